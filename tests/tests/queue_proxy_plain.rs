@@ -254,3 +254,37 @@ async fn a_plain_exchange_is_to_both_sides_what_it_is_on_the_whole_way() {
         }
     }
 }
+
+/// Long answers are spliced, all through one pipe.
+#[tokio::test]
+async fn long_answers_side_by_side_reach_their_own_clients_whoever_stalls_leaves_or_breaks_off() {
+    let sidecar = rig::sidecar(rig::sidecar_config(rig::app(app).await, 4)).await;
+    let mut clients = tokio::task::JoinSet::new();
+    for seed in 0..8 {
+        let mut rng = Rng::with_seed(seed as u64);
+        clients.spawn(async move {
+            // More than the kernel keeps for a client that does not read.
+            let all = bytes(6_000_000, seed + 1);
+            for _ in 0..10 {
+                let length = [50_000, 400_000, all.len()][rng.usize(..3)] - rng.usize(..3_000);
+                let by = rng.usize(1..length);
+                let (manner, expected) = match rng.u8(..6) {
+                    0 => (Manner::Short(by), length - by),
+                    1 => (Manner::Closing, length),
+                    _ => (Manner::Well, length),
+                };
+                let request = format!("GET {} HTTP/1.1\r\nhost: app.example\r\n\r\n", target(length, seed, manner));
+                let mut stream = TcpStream::connect(sidecar.address).await.unwrap();
+                if rng.u8(..5) == 0 {
+                    stream.write_all(request.as_bytes()).await.unwrap();
+                    stream.read_exact(&mut vec![0; expected / 4]).await.unwrap();
+                    continue;
+                }
+                let got = exchange(&mut stream, request.as_bytes(), &mut rng, seed % 2 == 0).await;
+                assert_eq!((got.body.len(), got.goes_on), (expected, expected == length), "{request}");
+                assert!(got.body == all[..expected], "{request}: other bytes");
+            }
+        });
+    }
+    tokio::time::timeout(Duration::from_secs(120), clients.join_all()).await.expect("slots come back");
+}

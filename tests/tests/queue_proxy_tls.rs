@@ -14,7 +14,9 @@ use tokio_rustls::client::TlsStream;
 
 const UPGRADE: &[u8] = b"GET /up HTTP/1.1\r\nhost: a\r\nconnection: upgrade\r\nupgrade: echo\r\n\r\n";
 
-/// `/up` switches to an echo, all else is answered with `ok`.
+const LONG_BYTES: usize = 256 << 10;
+
+/// `/up` switches to an echo, `/long` has a long answer, all else is answered with `ok`.
 async fn app() -> SocketAddr {
     rig::app(|mut stream| async move {
         loop {
@@ -26,7 +28,11 @@ async fn app() -> SocketAddr {
                 let _ = tokio::io::copy(&mut read, &mut write).await;
                 return;
             }
-            if head.is_empty() || stream.write_all(OK).await.is_err() {
+            if head.starts_with("GET /long") {
+                let body = "x".repeat(LONG_BYTES);
+                let answer = format!("HTTP/1.1 200 OK\r\ncontent-length: {LONG_BYTES}\r\n\r\n{body}");
+                stream.write_all(answer.as_bytes()).await.unwrap();
+            } else if head.is_empty() || stream.write_all(OK).await.is_err() {
                 return;
             }
         }
@@ -98,6 +104,17 @@ async fn requests_are_served_and_counted_as_on_the_plain_port() {
     assert_eq!(&echo, b"through");
     program.stat_with("the tunnel is counted", |stat| stat.average_concurrent_requests == 1.0).await;
     driver.abort();
+}
+
+#[tokio::test]
+async fn a_long_answer_is_not_spliced_past_the_encryption() {
+    let mounted = Mounted::new().unwrap();
+    let (_program, port) = started(&mounted).await;
+    let mut stream = client(port, &mounted.trust, &[]).await.unwrap();
+    // The short way needs a connection to the app that is kept.
+    ask(&mut stream, GET.as_bytes(), 1).await;
+    let seen = ask(&mut stream, format!("GET /long HTTP/1.1\r\nhost: a\r\n\r\n{GET}").as_bytes(), 1).await;
+    assert!(seen.contains(&format!("\r\n\r\n{}HTTP/1.1 200", "x".repeat(LONG_BYTES))));
 }
 
 #[tokio::test]

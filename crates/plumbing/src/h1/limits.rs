@@ -32,6 +32,12 @@ pub const BUFFERS_KEPT: [usize; 3] = [128, 32, 16];
 /// free; of the smallest class alone.
 pub const BUFFERS_LENT: usize = 16;
 
+/// Bytes of a plain answer's body that must be left for it to be spliced: fewer
+/// are copied for less than the further calls cost.
+pub const SPLICED_BYTES_MIN: u64 = 32 << 10;
+/// Bytes that are spliced at a time: as many as are read before a write.
+pub const SPLICED_BYTES_MAX: usize = 2 * BUFFER_BYTES[2];
+
 /// Bytes that are read ahead of a handler which does not read: enough to see
 /// that a client left behind its (pipelined) request.
 pub const READ_AHEAD_BYTES_MAX: usize = 16 << 10;

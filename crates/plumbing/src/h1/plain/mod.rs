@@ -20,6 +20,7 @@ mod held;
 mod line;
 mod relay;
 mod request;
+mod splice;
 
 pub use call::Called;
 pub(super) use exchange::{Exchanged, exchange};

@@ -4,21 +4,24 @@ use super::super::buffers;
 use super::super::client::Connection;
 use super::super::exchange::Sent;
 use super::super::inbox::Inbox;
-use super::super::limits::FLAT_BYTES_MAX;
+use super::super::limits::{FLAT_BYTES_MAX, SPLICED_BYTES_MIN};
 use super::super::link::Link;
 use super::answer::Head;
 use super::heads;
+use super::splice::Piece;
 use crate::body::Body;
 use crate::conn::Busy;
 use crate::deadline::Limits;
 use crate::forward::Home;
 use crate::meter::{Ended, Meter};
+use crate::socket::Socket;
 use crate::wheel::Sleep;
 use bytes::{Buf, BytesMut};
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use tokio::io::AsyncWrite;
+use tokio::task::coop::poll_proceed;
 use tokio::time::Instant;
 
 /// A plain answer whose head has come, on its connection.
@@ -52,7 +55,7 @@ impl Source {
 ///
 /// Boxed together with its meter, whatever that is.
 pub struct Relay<M: Meter + ?Sized = dyn Meter> {
-    /// `None` once all of it has come, or will not.
+    /// `None` once all of it has come, or will not: the meter was told so.
     from: Option<From>,
     /// Bytes of the body that have not come.
     left: u64,
@@ -62,8 +65,6 @@ pub struct Relay<M: Meter + ?Sized = dyn Meter> {
     /// What has come of the body and is not written, in order.
     body: [BytesMut; 2],
     cut: bool,
-    /// The meter was told of the end.
-    told: bool,
     /// That of its limits, once they are over.
     timer: Option<Box<Sleep>>,
     busy: Option<Busy>,
@@ -95,7 +96,6 @@ impl<M: Meter> Relay<M> {
             written: 0,
             body: [BytesMut::new(), BytesMut::new()],
             cut: false,
-            told: false,
             timer: None,
             busy: None,
             meter,
@@ -125,7 +125,15 @@ impl Relay {
     pub(super) fn poll(&mut self, link: &Link, cx: &mut Context<'_>) -> Poll<Sent> {
         loop {
             let idle = self.is_written();
-            if idle || self.may_gather() {
+            let splices = self.left >= SPLICED_BYTES_MIN && matches!(link.state().socket, Some(Socket::Plain(_)));
+            if splices && idle {
+                match self.poll_splice(link, cx) {
+                    Poll::Ready(true) => continue,
+                    Poll::Ready(false) => {}
+                    Poll::Pending => return self.poll_limits(cx),
+                }
+            }
+            if idle || (!splices && self.may_gather()) {
                 match self.poll_read(cx) {
                     Poll::Ready(Some(Ok(()))) => continue,
                     // What came before a fault is the client's all the same.
@@ -160,7 +168,24 @@ impl Relay {
         Poll::Ready(Some(Ok(())))
     }
 
-    /// Takes what was read, then. With the last byte the app's part is over.
+    /// Passes on what has come without reading it, once all before it is
+    /// written. False: nothing was taken, and a read will tell why.
+    fn poll_splice(&mut self, link: &Link, cx: &mut Context<'_>) -> Poll<bool> {
+        let turn = ready!(poll_proceed(cx));
+        let app = self.from.as_ref().map(|from| &from.connection.0.socket).filter(|app| app.has_input());
+        let Some(piece) = app.and_then(|app| Piece::take(app.tcp(), self.left)) else { return Poll::Ready(false) };
+        turn.made_progress();
+        // Before the client has it: its next request must find the slot free.
+        self.came(piece.bytes(), Instant::now());
+        let rest = link.state().socket.as_ref().and_then(|client| piece.give(client.tcp()).ok());
+        match rest {
+            Some(rest) => self.body = rest,
+            None => self.fail(Ended::Broken),
+        }
+        Poll::Ready(true)
+    }
+
+    /// Takes what was read, then.
     fn draw(&mut self, at: Instant) {
         let Some(from) = &mut self.from else { return };
         let bytes = &mut from.connection.0.inbox.bytes;
@@ -169,17 +194,23 @@ impl Relay {
             self.head.keep_alive = false;
             bytes.truncate(usize::try_from(self.left).unwrap_or(usize::MAX));
         }
-        self.left -= bytes.len() as u64;
-        if !bytes.is_empty() {
-            self.meter.passed(bytes.len());
-            from.limits.answered_at(at);
-        }
+        let count = bytes.len();
         let first = self.body[0].is_empty() && self.body[1].is_empty();
         if first && self.written == 0 && bytes.len() <= FLAT_BYTES_MAX {
             self.head.out.extend_from_slice(bytes);
             bytes.clear();
         } else {
             self.body[usize::from(!first)] = std::mem::take(bytes);
+        }
+        self.came(count, at);
+    }
+
+    /// So many bytes of the body came, then. With the last the app's part is over.
+    fn came(&mut self, bytes: usize, at: Instant) {
+        self.left -= bytes as u64;
+        if let (Some(from), 1..) = (&mut self.from, bytes) {
+            self.meter.passed(bytes);
+            from.limits.answered_at(at);
         }
         if self.left == 0
             && let Some(From { connection, home, limits }) = self.from.take()
@@ -188,7 +219,6 @@ impl Relay {
             if self.head.keep_alive && !connection.0.inbox.ended && connection.0.is_sent() {
                 home.put_back(connection.rest(), at);
             }
-            self.told = true;
             self.meter.ended(Ended::Whole, at);
         }
     }
@@ -196,8 +226,10 @@ impl Relay {
     /// Nothing more comes; slot, count and connection are let go of.
     fn fail(&mut self, how: Ended) {
         tracing::debug!(?how, "an answer was cut");
-        (self.from, self.cut, self.told) = (None, true, true);
-        self.meter.ended(how, Instant::now());
+        self.cut = true;
+        if self.from.take().is_some() {
+            self.meter.ended(how, Instant::now());
+        }
     }
 
     fn poll_limits(&mut self, cx: &mut Context<'_>) -> Poll<Sent> {
@@ -250,7 +282,7 @@ impl<M: Meter + ?Sized> Drop for Relay<M> {
     fn drop(&mut self) {
         heads::give(std::mem::take(&mut self.head.out));
         self.body.iter_mut().for_each(|piece| buffers::give(std::mem::take(piece)));
-        if !self.told {
+        if self.from.is_some() {
             self.meter.ended(Ended::Left, Instant::now());
         }
     }
