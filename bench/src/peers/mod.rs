@@ -157,7 +157,7 @@ impl Peer {
             Peer::Direct => Ok(Running { peer: self, address: setup.protocol.app(), processes: Vec::new() }),
             Peer::Floor => floor(setup, folder),
             Peer::QueueProxy => ours::queue_proxy(setup, folder),
-            Peer::Activator => ours::activator(setup, &ours::revisions(1, setup), true, folder),
+            Peer::Activator => ours::activator(setup, &ours::revisions(1, 1, setup), true, folder),
             Peer::Both => ours::both(setup, folder),
             Peer::Local => Err(anyhow::anyhow!("it is its row that starts it")),
             Peer::Nginx => nginx::start(setup, folder),

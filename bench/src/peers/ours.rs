@@ -46,12 +46,12 @@ pub(super) fn queue_proxy(setup: Setup, folder: &Path) -> anyhow::Result<Running
 }
 
 /// A snapshot of so many revisions with a pod each, which is the app itself at
-/// an address of its own. Revision `n` has the host `rN.example`.
-pub(crate) fn revisions(count: u32, setup: Setup) -> String {
+/// one of so many addresses. Revision `n` has the host `rN.example`.
+pub(crate) fn revisions(count: u32, addresses: u32, setup: Setup) -> String {
     let mut text = "revisions:\n".to_owned();
     for number in 0..count {
         // From 127.1.0.1 on: all of them are the loopback.
-        let address = Ipv4Addr::from_bits(Ipv4Addr::new(127, 1, 0, 1).to_bits() + number);
+        let address = Ipv4Addr::from_bits(Ipv4Addr::new(127, 1, 0, 1).to_bits() + number % addresses);
         let port = setup.protocol.app().port();
         let _ = writeln!(
             text,

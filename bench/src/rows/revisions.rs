@@ -12,6 +12,9 @@ use std::time::{Duration, Instant};
 pub(crate) const GROWTH: Measure = ("CPU with 10,000 revisions by CPU with 10", "");
 const FEW_CPU: Measure = ("CPU per request, 10 revisions", "us");
 const MANY_CPU: Measure = ("CPU per request, 10,000 revisions", "us");
+/// What revisions cost by themselves, without a socket each that has gone cold.
+const SHARED_CPU: Measure = ("CPU per request, 10,000 revisions at 10 addresses", "us");
+const SHARED_GROWTH: Measure = ("CPU with 10,000 revisions at 10 addresses by CPU with 10", "");
 
 const FEW: u32 = 10;
 const MANY: u32 = 10_000;
@@ -27,11 +30,12 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<()> {
     let folder = session.folder().to_owned();
     let rounds = if session.options.quick { 1 } else { session.options.rounds };
     for round in 0..rounds {
-        let mut figures = [None; 2];
+        let mut figures = [None; 3];
         // The same port, so one after the other.
-        for index in session.shuffled(2) {
-            let (count, measure) = [(FEW, FEW_CPU), (MANY, MANY_CPU)][index];
-            let activator = peers::activator(setup, &peers::revisions(count, setup), true, &folder)?;
+        for index in session.shuffled(if session.options.quick { 2 } else { 3 }) {
+            let (count, addresses, measure) =
+                [(FEW, FEW, FEW_CPU), (MANY, MANY, MANY_CPU), (MANY, FEW, SHARED_CPU)][index];
+            let activator = peers::activator(setup, &peers::revisions(count, addresses, setup), true, &folder)?;
             // Pods are asked once whose sidecar they have, and get a connection
             // with their first request: that is not what the row is about.
             warm(&activator, count)?;
@@ -45,8 +49,11 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<()> {
             session.book.add("revisions", measure, Peer::Activator, round, each);
             figures[index] = Some(each);
         }
-        if let [Some(few), Some(many)] = figures {
-            session.book.add("revisions", GROWTH, Peer::Activator, round, many / few);
+        let [few, many, shared] = figures;
+        for (measure, figure) in [(GROWTH, many), (SHARED_GROWTH, shared)] {
+            if let Some((few, figure)) = few.zip(figure) {
+                session.book.add("revisions", measure, Peer::Activator, round, figure / few);
+            }
         }
     }
     Ok(())
