@@ -7,8 +7,9 @@ use plumbing::headers;
 
 /// 64 random bits in hex, new for each try.
 pub(crate) fn nonce() -> HeaderValue {
-    let digits = format!("{:016x}", fastrand::u64(..));
-    HeaderValue::from_str(&digits).unwrap_or_else(|_| HeaderValue::from_static("0"))
+    let bits = fastrand::u64(..);
+    let digits: [u8; 16] = std::array::from_fn(|at| b"0123456789abcdef"[(bits >> (4 * at) & 15) as usize]);
+    HeaderValue::from_bytes(&digits).unwrap_or_else(|_| HeaderValue::from_static("0"))
 }
 
 /// Why a sidecar handed a request back.

@@ -57,6 +57,7 @@ pub(crate) fn serve(
             return Box::pin(going.whole()).await;
         }
         if going.waited {
+            going.request.shrink();
             return Some(Answered::Held(Box::pin(Held(Some(*going)))));
         }
         let granted = going.told();

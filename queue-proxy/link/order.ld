@@ -162,6 +162,7 @@ SECTIONS
       .text*._ZN11queue_proxy5chain7offered17h*
       .text*._ZN11queue_proxy5chain8conclude17h*
       .text*._ZN11queue_proxy5serve28_$u7b$$u7b$closure$u7d$$u7d$17h*
+      .text*._ZN11queue_proxy6config6Config3new17h*
       .text*._ZN11queue_proxy6report4Beat2of17h*
       .text*._ZN11queue_proxy6report6Latest3new17h*
       .text*._ZN11queue_proxy7sidecar7Sidecar3new17h*
@@ -384,6 +385,7 @@ SECTIONS
       .text*._ZN5tokio4time7instant7Instant14duration_since17h*
       .text*._ZN5tokio4time7instant7Instant22checked_duration_since17h*
       .text*._ZN5tokio4time7instant7Instant3now17h*
+      .text*._ZN5tokio4util12sharded_list19ShardGuard$LT$L$GT$4push17h*
       .text*._ZN5tokio4util12sharded_list20ShardedList$LT$L$GT$6remove17h*
       .text*._ZN5tokio4util4rand2rt16RngSeedGenerator9next_seed17h*
       .text*._ZN5tokio4util4rand7RngSeed3new17h*
@@ -504,6 +506,7 @@ SECTIONS
       .text*._ZN6policy5drain5Rules7at_once17h*
       .text*._ZN6policy5probe6Manner3new17h*
       .text*._ZN6policy6moment6Moment12unix_seconds17h*
+      .text*._ZN6policy8revision10RevisionId3new17h*
       .text*._ZN6policy8timeline11next_report17h*
       .text*._ZN6policy8timeline8Timeline5enter17h*
       .text*._ZN6policy8timeline8Timeline5leave17h*
@@ -599,6 +602,7 @@ SECTIONS
       .text*._ZN86_$LT$core..marker..PhantomData$LT$T$GT$$u20$as$u20$serde_core..de..DeserializeSeed$GT$11deserialize17h*
       .text*._ZN87_$LT$core..future..poll_fn..PollFn$LT$F$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
       .text*._ZN87_$LT$queue_proxy..process_log..events..Fields$u20$as$u20$tracing_core..field..Visit$GT$12record_debug17h*
+      .text*._ZN88_$LT$bytes..bytes..Bytes$u20$as$u20$core..convert..From$LT$alloc..string..String$GT$$GT$4from17h*
       .text*._ZN88_$LT$queue_proxy..process_log..events..Message$u20$as$u20$tracing_core..field..Visit$GT$12record_debug17h*
       .text*._ZN88_$LT$serde_json..value..de..KeyClassifier$u20$as$u20$serde_core..de..DeserializeSeed$GT$11deserialize17h*
       .text*._ZN88_$LT$tokio..runtime..io..registration..Registration$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
@@ -640,6 +644,8 @@ SECTIONS
       .text*._ZN8plumbing2h15plain5heads4give17h*
       .text*._ZN8plumbing2h15plain5heads4take17h*
       .text*._ZN8plumbing2h15plain6fields5field17h*
+      .text*._ZN8plumbing2h15plain6origin6Origin15write_forwarded17h*
+      .text*._ZN8plumbing2h15plain6origin6Origin9write_for17h*
       .text*._ZN8plumbing2h15plain7request4take17h*
       .text*._ZN8plumbing2h15plain7request5Plain10body_bytes17h*
       .text*._ZN8plumbing2h15plain7request5Plain10host_bytes17h*
@@ -752,6 +758,7 @@ SECTIONS
       .text*._ZN8plumbing7headers16marked_to_client17h*
       .text*._ZN8plumbing7headers18keep_alive_timeout17h*
       .text*._ZN8plumbing7headers5strip17h*
+      .text*._ZN8plumbing7headers9peer_line17h*
       .text*._ZN8plumbing7limiter7Limiter3new17h*
       .text*._ZN8plumbing7limiter7Limiter6ask_at17h*
       .text*._ZN8plumbing7signals7Signals3new17h*
@@ -792,6 +799,8 @@ SECTIONS
       .text*._RNvXs6_NtCs*_3std4timeNtB5_10SystemTimeINtNtNtCs*_4core3ops5arith3AddNtNtBS_4time8DurationE3add
       .text*._RNvXs8_NtCs*_3std2fsRNtB5_4FileNtNtB7_2io5Write14write_vectored
       .text*._RNvXs8_NtCs*_3std4timeNtB5_10SystemTimeINtNtNtCs*_4core3ops5arith3SubNtNtBS_4time8DurationE3sub
+      .text*._RNvXs_NtNtCs*_4core3str7patternNtB4_12CharSearcherNtB4_8Searcher10next_match
+      .text*._ZN108_$LT$core..iter..adapters..filter..Filter$LT$I$C$P$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
       .text*._ZN109_$LT$alloc..collections..vec_deque..iter..Iter$LT$T$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4fold17h*
       .text*._ZN10tokio_util4sync18cancellation_token9tree_node24decrease_handle_refcount17h*
       .text*._ZN11queue_proxy5ports10autometric6answer17h*
@@ -835,6 +844,7 @@ SECTIONS
       .text*._ZN4http6header3map18HeaderMap$LT$T$GT$11try_insert217h*
       .text*._ZN4http6header3map18HeaderMap$LT$T$GT$11try_reserve17h*
       .text*._ZN4http6header3map20VacantEntry$LT$T$GT$10try_insert17h*
+      .text*._ZN4http6header5value11HeaderValue16try_from_generic17h*
       .text*._ZN56_$LT$plumbing..body..Body$u20$as$u20$http_body..Body$GT$10poll_frame17h*
       .text*._ZN5alloc11collections9vec_deque21VecDeque$LT$T$C$A$GT$13push_back_mut17h*
       .text*._ZN5alloc11collections9vec_deque21VecDeque$LT$T$C$A$GT$4grow17h*
@@ -881,6 +891,7 @@ SECTIONS
       .text*._ZN62_$LT$proto..stats..Stat$u20$as$u20$prost..message..Message$GT$10encode_raw17h*
       .text*._ZN63_$LT$httpdate..date..HttpDate$u20$as$u20$core..fmt..Display$GT$3fmt17h*
       .text*._ZN68_$LT$hyper..common..date..CachedDate$u20$as$u20$core..fmt..Write$GT$9write_str17h*
+      .text*._ZN6policy5admit9Admission8try_take17h*
       .text*._ZN71_$LT$$RF$mio..net..tcp..stream..TcpStream$u20$as$u20$std..io..Write$GT$14write_vectored17h*
       .text*._ZN73_$LT$plumbing..forward..received..Received$u20$as$u20$http_body..Body$GT$10poll_frame17h*
       .text*._ZN75_$LT$http..header..map..Drain$LT$T$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
@@ -899,12 +910,15 @@ SECTIONS
       .text*._ZN89_$LT$tokio..net..tcp..stream..TcpStream$u20$as$u20$tokio..io..async_write..AsyncWrite$GT$19poll_write_vectored17h*
       .text*._ZN8plumbing2h15plain4call7Calling4poll17h*
       .text*._ZN8plumbing2h15plain5relay14Relay$LT$M$GT$3new17h*
+      .text*._ZN8plumbing2h15plain5relay43Relay$LT$dyn$u20$plumbing..meter..Meter$GT$4came17h*
       .text*._ZN8plumbing2h15plain5relay43Relay$LT$dyn$u20$plumbing..meter..Meter$GT$4draw17h*
       .text*._ZN8plumbing2h15plain5relay43Relay$LT$dyn$u20$plumbing..meter..Meter$GT$4poll17h*
       .text*._ZN8plumbing2h15plain5relay43Relay$LT$dyn$u20$plumbing..meter..Meter$GT$5begin17h*
       .text*._ZN8plumbing2h15plain6answer4Head6finish17h*
       .text*._ZN8plumbing2h15plain6answer4read17h*
       .text*._ZN8plumbing2h15plain6fields5write17h*
+      .text*._ZN8plumbing2h15plain6origin6Origin4look17h*
+      .text*._ZN8plumbing2h15plain7request5Found9give_body17h*
       .text*._ZN8plumbing2h15plain7request5Plain5bytes17h*
       .text*._ZN8plumbing2h16client19Connection$LT$B$GT$8is_stale17h*
       .text*._ZN8plumbing2h16decode7Decoder6decode17h*
@@ -913,6 +927,11 @@ SECTIONS
       .text*._ZN8plumbing2h16outbox6Outbox4data17h*
       .text*._ZN8plumbing4idle9IdleLimit9reuse_max17h*
       .text*._ZN8plumbing7headers18trailers_to_client17h*
+      .text*._ZN8plumbing7limiter7Limiter8try_take17h*
+      .text*._ZN8plumbing9forwarded10write_node17h*
+      .text*._ZN8plumbing9forwarded11write_value17h*
+      .text*._ZN8plumbing9forwarded13Said$LT$N$GT$5write17h*
+      .text*._ZN90_$LT$core..str..iter..Split$LT$P$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
       .text*._ZN91_$LT$hyper..proto..h1..encode..EncodedBuf$LT$B$GT$$u20$as$u20$bytes..buf..buf_impl..Buf$GT$7advance17h*
       .text*._ZN93_$LT$httpdate..date..HttpDate$u20$as$u20$core..convert..From$LT$std..time..SystemTime$GT$$GT$4from17h*
       .text*._ZN97_$LT$tokio_util..sync..cancellation_token..CancellationToken$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
@@ -1004,7 +1023,6 @@ SECTIONS
       .text*._ZN7observe8observer8Observer8begin_at17h*
       .text*._ZN86_$LT$tokio..sync..batch_semaphore..Acquire$u20$as$u20$core..future..future..Future$GT$4poll17h*
       .text*._ZN87_$LT$tokio..io..poll_evented..PollEvented$LT$E$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
-      .text*._ZN88_$LT$bytes..bytes..Bytes$u20$as$u20$core..convert..From$LT$alloc..string..String$GT$$GT$4from17h*
       .text*._ZN89_$LT$tokio..net..tcp..stream..TcpStream$u20$as$u20$tokio..io..async_write..AsyncWrite$GT$10poll_write17h*
       .text*._ZN8plumbing2h16server7preface17h*
       .text*._ZN8plumbing4body4Body8incoming17h*
@@ -1029,7 +1047,9 @@ SECTIONS
       .text*._ZN8plumbing5http210connection4send7request17h*
       .text*._ZN8plumbing5http210connection5heads57_$LT$impl$u20$plumbing..http2..connection..Connection$GT$4head17h*
       .text*._ZN8plumbing5http210connection5heads57_$LT$impl$u20$plumbing..http2..connection..Connection$GT$4head28_$u7b$$u7b$closure$u7d$$u7d$17h*
+      .text*._ZN8plumbing5http210connection6stream6Stream13put_elsewhere17h*
       .text*._ZN8plumbing5http210connection6stream6Stream3put17h*
+      .text*._ZN8plumbing5http210connection6stream6Stream7discard17h*
       .text*._ZN8plumbing5http210connection7receive57_$LT$impl$u20$plumbing..http2..connection..Connection$GT$10begin_data17h*
       .text*._ZN8plumbing5http210connection7receive57_$LT$impl$u20$plumbing..http2..connection..Connection$GT$10poll_piece17h*
       .text*._ZN8plumbing5http210connection7receive57_$LT$impl$u20$plumbing..http2..connection..Connection$GT$11told_stream17h*
@@ -1062,8 +1082,11 @@ SECTIONS
       .text*._ZN8plumbing5http25heads4look17h*
       .text*._ZN8plumbing5http25hpack4line4Line3new17h*
       .text*._ZN8plumbing5http25hpack4line4Name5parse17h*
+      .text*._ZN8plumbing5http25hpack5known4with17h*
+      .text*._ZN8plumbing5http25hpack5known5Lines4keep17h*
       .text*._ZN8plumbing5http25hpack6decode4Text5plain17h*
       .text*._ZN8plumbing5http25hpack6decode7Decoder4read17h*
+      .text*._ZN8plumbing5http25hpack6decode7Decoder8read_all17h*
       .text*._ZN8plumbing5http25hpack6encode7Encoder4line17h*
       .text*._ZN8plumbing5http25hpack6encode7Encoder5field17h*
       .text*._ZN8plumbing5http25hpack6encode7integer17h*
@@ -1077,6 +1100,7 @@ SECTIONS
       .text*._ZN8plumbing5http26outbox6Outbox7written17h*
       .text*._ZN8plumbing5http26outbox6Outbox9give_back17h*
       .text*._ZN8plumbing5http27message7Message12into_request17h*
+      .text*._ZN8plumbing5http27message7Message4take17h*
       .text*._ZN8plumbing5http27streams16Streams$LT$F$GT$3new17h*
       .text*._ZN8plumbing5http27streams16Streams$LT$F$GT$9poll_rung17h*
       .text*._ZN8plumbing5http27streams16Streams$LT$F$GT$9poll_turn17h*
@@ -1095,7 +1119,6 @@ SECTIONS
       .text*._ZN8plumbing7forward5http26Server4room17h*
       .text*._ZN8plumbing7headers6to_app17h*
       .text*._ZN8plumbing7headers7receive17h*
-      .text*._ZN8plumbing7headers9peer_line17h*
       .text*._ZN8plumbing8deadline6Limits5since17h*
       .text*._ZN94_$LT$tokio..io..util..write_all..WriteAll$LT$W$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
       .text*._ZN96_$LT$http..header..map..ValueIter$LT$T$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*

@@ -120,7 +120,7 @@ fn pass_plain(
         let mut now = Instant::now();
         let came = clock::at(now);
         let mut watch = sidecar.observer.begin_plain(request.method(), request.host_bytes(), caller.tls, came);
-        let offer = request.offer().cloned().map(Box::new);
+        let offer = request.take_offer();
         let offered = match offered(sidecar, offer.as_deref()) {
             Ok(permit) => permit,
             Err(full) => return whole(watch.answers(*full, End::Whole)),
@@ -166,7 +166,7 @@ fn pass_plain(
                 Err(reason) => return whole(refuse(sidecar, watch, Refusal::new(reason))),
             }
         };
-        let forwarded = Box::pin(send_plain(sidecar, caller, request, repeatable));
+        let forwarded = Box::pin(send_plain(sidecar, caller, request, repeatable, offer.is_some()));
         let sent = tokio::select! {
             sent = forwarded => sent,
             reason = limits.passed() => return whole(refuse(sidecar, watch, Refusal::new(reason))),
@@ -199,10 +199,11 @@ async fn send_plain(
     caller: &Caller,
     request: Plain,
     repeatable: bool,
+    is_offered: bool,
 ) -> Result<Response<Received>, SendError> {
     let trip = Trip {
         repeatable,
-        patience: if request.offer().is_some() { Duration::ZERO } else { sidecar.config.connect_retry },
+        patience: if is_offered { Duration::ZERO } else { sidecar.config.connect_retry },
         interim: Some(request.interim()),
         ..Trip::default()
     };

@@ -3,11 +3,13 @@
 
 use http::header::{FORWARDED, HeaderMap, HeaderName, HeaderValue};
 use policy::compat::Compat;
-use std::net::IpAddr;
+use std::io::Write;
+use std::net::Ipv6Addr;
 
 const FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 const HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
 const PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
+const LINE_BYTES_USUAL: usize = 128;
 
 /// Adds the field where there is none, or an empty one, and something to make
 /// it of. To be called before our own peer is appended: the field tells what
@@ -16,16 +18,21 @@ pub fn add(fields: &mut HeaderMap, compat: Compat) {
     if fields.get(FORWARDED).is_some_and(|value| !value.is_empty()) {
         return;
     }
-    let nodes = nodes(fields, compat);
-    let mut first: Vec<String> = nodes.first().map(|node| format!("for={node}")).into_iter().collect();
-    first.extend(text(fields, &HOST).map(|host| format!("host={}", value(host, compat))));
-    first.extend(text(fields, &PROTO).map(|proto| format!("proto={}", value(proto, compat))));
-    if first.is_empty() {
-        return;
-    }
-    let rest = nodes.iter().skip(1).map(|node| format!("for={node}"));
-    let line: Vec<String> = std::iter::once(first.join(";")).chain(rest).collect();
-    if let Ok(line) = HeaderValue::from_str(&line.join(", ")) {
+    let (host, proto) = (text(fields, &HOST), text(fields, &PROTO));
+    let mut line = Vec::with_capacity(LINE_BYTES_USUAL);
+    let written = match compat {
+        // The first line alone, without a last comma.
+        Compat::Strict => {
+            let first = text(fields, &FOR).map(|line| line.strip_suffix(',').unwrap_or(line));
+            let nodes = first.into_iter().flat_map(|line| line.split(',')).map(str::trim);
+            Said { nodes, host, proto }.write(compat, &mut line)
+        }
+        Compat::Better => {
+            let nodes = nodes(fields.get_all(FOR).iter().filter_map(|line| line.to_str().ok()));
+            Said { nodes, host, proto }.write(compat, &mut line)
+        }
+    };
+    if written && let Ok(line) = HeaderValue::from_bytes(&line) {
         fields.insert(FORWARDED, line);
     }
 }
@@ -34,39 +41,69 @@ fn text<'a>(fields: &'a HeaderMap, name: &HeaderName) -> Option<&'a str> {
     fields.get(name)?.to_str().ok().filter(|text| !text.is_empty())
 }
 
-fn nodes(fields: &HeaderMap, compat: Compat) -> Vec<String> {
-    match compat {
-        // The first line alone, without a last comma; whatever has a colon goes
-        // into brackets.
-        Compat::Strict => {
-            let line = text(fields, &FOR)
-                .map(|line| line.strip_suffix(',').unwrap_or(line).split(',').map(|node| node.trim()));
-            let write = |node: &str| if node.contains(':') { format!("\"[{node}]\"") } else { node.to_owned() };
-            line.map(|nodes| nodes.map(write).collect()).unwrap_or_default()
+/// The nodes in lines of `X-Forwarded-For`.
+pub(crate) fn nodes<'a>(lines: impl Iterator<Item = &'a str>) -> impl Iterator<Item = &'a str> {
+    lines.flat_map(|line| line.split(',')).map(str::trim_ascii).filter(|node| !node.is_empty())
+}
+
+/// What the hops before us said.
+pub(crate) struct Said<'a, N> {
+    pub(crate) nodes: N,
+    pub(crate) host: Option<&'a str>,
+    pub(crate) proto: Option<&'a str>,
+}
+
+impl<'a, N: Iterator<Item = &'a str>> Said<'a, N> {
+    /// Appends the field's value. False: there is nothing to make it of.
+    pub(crate) fn write(mut self, compat: Compat, out: &mut Vec<u8>) -> bool {
+        let start = out.len();
+        if let Some(first) = self.nodes.next() {
+            write_node(first, compat, out);
         }
-        Compat::Better => {
-            let lines = fields.get_all(FOR).iter().filter_map(|line| line.to_str().ok());
-            let nodes = lines.flat_map(|line| line.split(',')).map(str::trim).filter(|node| !node.is_empty());
-            nodes.map(node).collect()
+        for (name, value) in [("host=", self.host), ("proto=", self.proto)] {
+            let Some(value) = value else { continue };
+            if out.len() > start {
+                out.push(b';');
+            }
+            out.extend_from_slice(name.as_bytes());
+            write_value(value, compat, out);
         }
+        for node in self.nodes {
+            out.extend_from_slice(b", ");
+            write_node(node, compat, out);
+        }
+        out.len() > start
     }
 }
 
-/// A node as RFC 7239 writes it: IPv6 in brackets, and quotes around whatever
-/// is no token.
-fn node(given: &str) -> String {
-    match given.parse::<IpAddr>() {
-        Ok(IpAddr::V6(address)) => format!("\"[{address}]\""),
-        _ => value(given, Compat::Better),
+/// A node as RFC 7239 writes it: IPv6 in brackets. The reference takes whatever
+/// has a colon for that.
+fn write_node(given: &str, compat: Compat, out: &mut Vec<u8>) {
+    out.extend_from_slice(b"for=");
+    let has_colon = given.contains(':');
+    if has_colon && compat == Compat::Strict {
+        let _ = write!(out, "\"[{given}]\"");
+    } else if has_colon && let Ok(address) = given.parse::<Ipv6Addr>() {
+        let _ = write!(out, "\"[{address}]\"");
+    } else {
+        write_value(given, compat, out);
     }
 }
 
-fn value(given: &str, compat: Compat) -> String {
-    let token = |c: char| c.is_ascii_alphanumeric() || "!#$%&'*+-.^_`|~".contains(c);
-    if compat == Compat::Strict || given.chars().all(token) {
-        return given.to_owned();
+/// With quotes around whatever is no token.
+fn write_value(given: &str, compat: Compat, out: &mut Vec<u8>) {
+    let token = |byte: u8| byte.is_ascii_alphanumeric() || b".-!#$%&'*+^_`|~".contains(&byte);
+    if compat == Compat::Strict || given.bytes().all(token) {
+        return out.extend_from_slice(given.as_bytes());
     }
-    format!("\"{}\"", given.replace('\\', "\\\\").replace('"', "\\\""))
+    out.push(b'"');
+    for byte in given.bytes() {
+        if matches!(byte, b'\\' | b'"') {
+            out.push(b'\\');
+        }
+        out.push(byte);
+    }
+    out.push(b'"');
 }
 
 #[cfg(test)]

@@ -129,7 +129,7 @@ thread_local! {
 
 /// A peer's address as a line. Most requests in a row come from the same few
 /// peers, often from one activator.
-fn peer_line(peer: IpAddr) -> Option<HeaderValue> {
+pub(crate) fn peer_line(peer: IpAddr) -> Option<HeaderValue> {
     let peer = peer.to_canonical();
     PEER.with_borrow_mut(|last| match last {
         Some((address, line)) if *address == peer => Some(line.clone()),

@@ -12,7 +12,7 @@ pub struct Work {
     /// Its name in the budget.
     pub name: &'static str,
     /// Fields beside the host.
-    fields: usize,
+    fields: &'static [(&'static str, &'static str)],
     /// Bytes of its body.
     body: usize,
     /// Bytes of its answer's body.
@@ -20,11 +20,22 @@ pub struct Work {
 }
 
 /// All kinds, as they are compared with peers.
-pub const WORKS: [Work; 4] = [
-    Work { name: "get-0", fields: 0, body: 0, answer: 0 },
-    Work { name: "get-1k", fields: 1, body: 0, answer: 1024 },
-    Work { name: "get-12-headers", fields: 12, body: 0, answer: 1024 },
-    Work { name: "post-10k", fields: 1, body: 10 << 10, answer: 2 },
+pub const WORKS: [Work; 5] = [
+    Work { name: "get-0", fields: &[], body: 0, answer: 0 },
+    Work { name: "get-1k", fields: &[FIELDS[0]], body: 0, answer: 1024 },
+    Work { name: "get-12-headers", fields: &FIELDS, body: 0, answer: 1024 },
+    Work { name: "post-10k", fields: &[FIELDS[0]], body: 10 << 10, answer: 2 },
+    Work { name: "get-proxied", fields: &PROXIED, body: 0, answer: 1024 },
+];
+
+/// As they come through an ingress and our activator.
+const PROXIED: [(&str, &str); 6] = [
+    FIELDS[0],
+    ("x-forwarded-for", "203.0.113.7, 10.1.2.3"),
+    ("x-forwarded-proto", "https"),
+    ("k-original-host", "shop.example"),
+    ("k-proxy-request", "activator"),
+    ("x-zeroscale-offer", "00c0ffee00c0ffee"),
 ];
 
 /// As browsers and libraries send them.
@@ -82,7 +93,7 @@ impl Work {
     fn request(&self) -> Vec<u8> {
         let mut head = String::from(if self.body > 0 { "POST" } else { "GET" });
         head.push_str(" /catalogue/shoes?size=44 HTTP/1.1\r\nhost: shop.example\r\n");
-        for (name, value) in &FIELDS[..self.fields] {
+        for (name, value) in self.fields {
             let _ = write!(head, "{name}: {value}\r\n");
         }
         if self.body > 0 {

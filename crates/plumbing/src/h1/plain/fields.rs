@@ -1,6 +1,5 @@
 //! Fields as bytes: what each means, and how it is written.
 
-use crate::headers::{OFFER, ORIGINAL_HOST, PROXY_REQUEST, SERVING_NAMESPACE, SERVING_REVISION};
 use crate::marks::{Marks, is, mark};
 
 /// Content types of gRPC begin with this: such messages are not plain.
@@ -39,26 +38,19 @@ pub(super) fn field(name: &[u8]) -> Field {
         10 if is(b"keep-alive") => Field::KeepAlive,
         12 if is(b"content-type") => Field::ContentType,
         14 if is(b"content-length") => Field::Length,
+        15 if is(b"k-proxy-request") => Field::ProxyRequest,
+        15 if is(b"k-original-host") => Field::OriginalHost,
+        17 if is(b"x-zeroscale-offer") => Field::Offer,
+        24 if is(b"knative-serving-revision") => Field::Revision,
+        25 if is(b"knative-serving-namespace") => Field::Namespace,
         _ => match mark(name) {
             Marks::NONE => Field::Other,
             Marks::CONNECTION => Field::Connection,
             Marks::AGENT => Field::Agent,
             Marks::ORIGIN => Field::Origin,
-            _ => internal(name),
+            _ => Field::Special,
         },
     }
-}
-
-fn internal(name: &[u8]) -> Field {
-    let known = [
-        (PROXY_REQUEST, Field::ProxyRequest),
-        (ORIGINAL_HOST, Field::OriginalHost),
-        (OFFER, Field::Offer),
-        (SERVING_REVISION, Field::Revision),
-        (SERVING_NAMESPACE, Field::Namespace),
-    ];
-    let found = known.into_iter().find(|(known, _)| known.as_str().as_bytes().eq_ignore_ascii_case(name));
-    found.map_or(Field::Special, |(_, field)| field)
 }
 
 /// Each byte as it is written at the beginning of a word, and within one.

@@ -18,6 +18,7 @@ mod fields;
 mod heads;
 mod held;
 mod line;
+mod origin;
 mod relay;
 mod request;
 mod splice;

@@ -13,14 +13,14 @@ use super::super::{buffers, encode};
 use super::fields::{Field, GRPC, field, write};
 use super::heads;
 use super::line::{Line, Lines};
+use super::origin::Origin;
 use crate::deadline::Limits;
+use crate::headers;
 use crate::replay::PREFIX_BYTES_MAX;
 use crate::trust::Trust;
 use crate::wheel::{Sleep, Wheel};
-use crate::{forwarded, headers};
 use bytes::{Buf, Bytes, BytesMut};
-use http::{HeaderMap, HeaderName, HeaderValue, Method};
-use policy::compat::Compat;
+use http::{HeaderValue, Method};
 use policy::revision::Timeouts;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -32,18 +32,16 @@ pub(in super::super) const HEAD_BYTES_MAX: usize = 4 << 10;
 const BODY_BYTES_MAX: u64 = 64 << 10;
 /// The same of one that goes to a pod, and may be handed back.
 const BODY_BYTES_MAX_TO_POD: u64 = PREFIX_BYTES_MAX as u64;
-/// What the pod that it goes to adds to a head.
-const ADDRESS_BYTES: usize = 112;
 /// User agents of probers begin with these: what they send may be for us.
 const PROBERS: [&[u8]; 2] = [b"kube-probe/", b"Knative-"];
 
 /// By what the plain requests of a connection are made ready.
 pub struct Rules {
-    peer: IpAddr,
+    /// Its address, as `X-Forwarded-For` has it.
+    peer: Option<HeaderValue>,
     /// The peer may speak internally, and say where requests came from.
     may_speak: bool,
     may_say_origin: bool,
-    forwarded_for: Vec<u8>,
     to: To,
 }
 
@@ -70,10 +68,9 @@ impl Rules {
         let peer = peer.to_canonical();
         Rules {
             to,
-            peer,
+            peer: headers::peer_line(peer),
             may_speak: trust.peers.contains(peer),
             may_say_origin: trust.proxies.contains(peer),
-            forwarded_for: format!("X-Forwarded-For: {peer}\r\n").into_bytes(),
         }
     }
 }
@@ -118,9 +115,15 @@ impl Plain {
         self.found.proxied
     }
 
-    /// The nonce of an offer: serve at once, or hand back.
-    pub fn offer(&self) -> Option<&HeaderValue> {
-        self.found.offer.as_deref()
+    /// Takes the nonce of an offer: serve at once, or hand back.
+    pub fn take_offer(&mut self) -> Option<Box<HeaderValue>> {
+        self.found.offer.take()
+    }
+
+    /// It is to wait, perhaps for long: it keeps no more room than it needs.
+    pub fn shrink(&mut self) {
+        let exact = self.found.head.clone();
+        heads::give(std::mem::replace(&mut self.found.head, exact));
     }
 
     /// The revision that it names, by namespace and name, whatever of them is
@@ -248,8 +251,11 @@ impl Found {
     fn address(&mut self, rest: impl FnOnce(&mut Vec<u8>)) {
         if let Some(common) = self.common {
             self.head.truncate(common as usize);
-            // Only now: it may have waited until here.
-            self.head.reserve_exact(ADDRESS_BYTES);
+            if self.head.len() == self.head.capacity() {
+                // It has waited.
+                let exact = std::mem::replace(&mut self.head, heads::take());
+                self.head.extend_from_slice(&exact);
+            }
             rest(&mut self.head);
             self.head.extend_from_slice(b"\r\n");
         }
@@ -330,10 +336,7 @@ fn read(input: &[u8], rules: &Rules) -> Option<(Box<Found>, usize, usize)> {
     if body_bytes > if to_pod { BODY_BYTES_MAX_TO_POD } else { BODY_BYTES_MAX } {
         return None;
     }
-    let bytes = head_bytes + rules.forwarded_for.len() + 32;
-    // One for a pod may wait long: it has no more room than it needs.
-    let mut out = if to_pod { Vec::with_capacity(bytes) } else { heads::take() };
-    out.reserve(bytes);
+    let mut out = heads::take();
     let host = if to_pod { " HTTP/1.1\r\nK-Original-Host: " } else { " HTTP/1.1\r\nHost: " };
     for part in [method.as_str().as_bytes(), b" ", target, host.as_bytes()] {
         out.extend_from_slice(part);
@@ -350,15 +353,9 @@ fn read(input: &[u8], rules: &Rules) -> Option<(Box<Found>, usize, usize)> {
         let [name, colon, value, end] = field.map(usize::from);
         write(&input[name..colon], &input[value..end], &mut out);
     }
-    match head.origin {
-        None => out.extend_from_slice(&rules.forwarded_for),
-        Some(mut origin) => {
-            if !to_pod {
-                forwarded::add(&mut origin, Compat::Better);
-            }
-            headers::forwarded_for(&mut origin, rules.peer);
-            encode::fields(&origin, |_| true, &mut out);
-        }
+    head.origin.write_for(rules.peer.as_ref()?.as_bytes(), &mut out);
+    if !to_pod {
+        head.origin.write_forwarded(&mut out);
     }
     if head.length.is_some() || has_usually_a_body(&method) {
         out.extend_from_slice(b"Content-Length: ");
@@ -389,8 +386,8 @@ fn write_known(name: &[u8], value: &[u8], out: &mut Vec<u8>) {
 struct Head<'i> {
     host: Option<&'i [u8]>,
     length: Option<u64>,
-    /// Set when its peer may say where it came from, and does.
-    origin: Option<Box<HeaderMap>>,
+    /// Empty unless its peer may say where it came from.
+    origin: Origin<'i>,
     original_host: Option<&'i [u8]>,
     namespace: Option<&'i [u8]>,
     revision: Option<&'i [u8]>,
@@ -416,13 +413,7 @@ impl<'i> Head<'i> {
             Field::Agent if !PROBERS.iter().any(|prober| value.starts_with(prober)) => true,
             Field::ContentType if !value.starts_with(GRPC) => true,
             Field::Other | Field::Date => true,
-            Field::Origin => {
-                if rules.may_say_origin {
-                    let (name, value) = (HeaderName::from_bytes(name), HeaderValue::from_bytes(value));
-                    self.origin.get_or_insert_default().append(name.ok()?, value.ok()?);
-                }
-                false
-            }
+            Field::Origin => rules.may_say_origin && self.origin.look(Line { name, value })?,
             // What nobody may say who is not believed is not there.
             Field::ProxyRequest | Field::OriginalHost | Field::Offer | Field::Revision | Field::Namespace
                 if !rules.may_speak =>

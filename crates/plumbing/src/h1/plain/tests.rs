@@ -207,6 +207,28 @@ fn a_plain_request_says_the_same_to_the_app_as_on_the_whole_way() {
     assert!(plain > 2_000, "{plain}");
 }
 
+#[test]
+fn what_proxies_before_us_say_is_passed_on_as_on_the_whole_way() {
+    let names =
+        ["X-Forwarded-For", "x-forwarded-for", "X-Forwarded-Host", "x-forwarded-PROTO", "Forwarded", "X-Forwarded-By"];
+    let values = ["1.2.3.4", "a,,b", ",", "0:0::1, [::1]:80", "https", "ex.com:8443", "a\"b\\c", "for=x", "", "\u{e4}"];
+    let (mut rng, trust) = (Rng::with_seed(17), Trust::everybody());
+    let mut plain = 0;
+    for _ in 0..10_000 {
+        let mut head = "GET / HTTP/1.1\r\nHost: a\r\n".to_owned();
+        for _ in 0..rng.usize(1..9) {
+            head += &format!("{}: {}\r\n", rng.choice(names).unwrap(), rng.choice(values).unwrap());
+        }
+        head += "\r\n";
+        let mut inbox = Inbox::default();
+        inbox.bytes.extend_from_slice(head.as_bytes());
+        let Some(found) = request::take(&mut inbox, &Rules::of(PEER, &trust), |_| {}) else { continue };
+        plain += 1;
+        assert_eq!(sorted(found.pieces().0), sorted(&whole(&head, &trust).unwrap().0), "{head:?}");
+    }
+    assert!(plain > 3_000, "{plain}");
+}
+
 #[tokio::test]
 async fn a_plain_request_says_the_same_to_each_pod_as_on_the_whole_way() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -226,6 +248,9 @@ async fn a_plain_request_says_the_same_to_each_pod_as_on_the_whole_way() {
         let (named, host) = (request.named(), request.host());
         let named = (named.0.to_owned(), named.1.to_owned());
         let bare = crate::head::bare_host(host).into_owned();
+        if rng.bool() {
+            request.shrink();
+        }
         // One pod after the other.
         for (offer, held) in [(Some(&nonce), true), (None, false), (None, true)] {
             let seen = whole_to_pod(&head, trust, offer, held);
