@@ -12,7 +12,7 @@ use crate::http2;
 use crate::incoming::Incoming;
 use crate::onlookers::{Onlooker, Onlookers, Teller};
 use crate::shutdown::Shutdown;
-use crate::socket::Socket;
+use crate::socket::{Socket, keepalive};
 use crate::tls::Acceptor;
 use crate::wheel::Sleep;
 use crate::worker::{Worker, Workers};
@@ -130,6 +130,7 @@ pub async fn serve<S: Service>(
     service: S,
 ) {
     let Port { listener, tls } = port.into();
+    keepalive::on_listener(&listener);
     let http1 = h1::Settings {
         head_timeout: settings.head_timeout,
         head_bytes_max: settings.head_bytes_max,

@@ -1,5 +1,7 @@
 //! A connection's socket: plain, or under TLS.
 
+pub mod keepalive;
+
 use bytes::BufMut;
 use rustix::net::RecvFlags;
 use std::io::{self, IoSlice};

@@ -8,10 +8,12 @@ mod by_hyper;
 mod connect;
 mod http1;
 mod http2;
+mod protocol;
 mod received;
 
 pub use connect::CONNECT_TIMEOUT;
 pub use http1::Home;
+pub use protocol::AppProtocol;
 pub use received::Received;
 
 use crate::body::Body;
