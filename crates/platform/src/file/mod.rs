@@ -18,7 +18,7 @@ mod resolve;
 mod schema;
 mod watch;
 
-pub use orders::{Ordered, orders, read_orders};
+pub use orders::{Ordered, orders, pruned_orders, read_orders};
 
 use crate::file::history::History;
 use crate::file::read::Fault;

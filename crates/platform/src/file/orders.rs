@@ -4,7 +4,7 @@
 
 use crate::file::{folder, read};
 use policy::revision::RevisionId;
-use policy::world::{Order, Path};
+use policy::world::{Order, Path, Snapshot};
 use serde::Deserialize;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
@@ -12,8 +12,9 @@ use std::ffi::OsString;
 use std::fmt::Write;
 use std::io::Write as _;
 use std::path::{Path as FilePath, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
@@ -50,11 +51,34 @@ pub struct Ordered {
 /// # Panics
 /// Outside a tokio runtime.
 pub fn orders(path: PathBuf, shutdown: CancellationToken) -> (mpsc::Sender<Order>, JoinHandle<()>) {
-    let (give, given) = mpsc::channel(ORDERS_MAX);
-    (give, tokio::spawn(write_all(path, given, shutdown)))
+    pruned_orders(path, watch::channel(Arc::default()).1, shutdown)
 }
 
-async fn write_all(path: PathBuf, mut given: mpsc::Receiver<Order>, shutdown: CancellationToken) {
+/// Like [`orders`], but removes the orders of revisions that are not in `world`.
+/// Nothing is removed before the first good snapshot.
+///
+/// # Panics
+/// Outside a tokio runtime.
+pub fn pruned_orders(
+    path: PathBuf,
+    world: watch::Receiver<Arc<Snapshot>>,
+    shutdown: CancellationToken,
+) -> (mpsc::Sender<Order>, JoinHandle<()>) {
+    let (give, given) = mpsc::channel(ORDERS_MAX);
+    (give, tokio::spawn(write_all(path, given, world, shutdown)))
+}
+
+fn is_deleted(revision: &RevisionId, world: &Snapshot) -> bool {
+    world.version > 0 && !world.revisions.contains_key(revision)
+}
+
+async fn write_all(
+    path: PathBuf,
+    mut given: mpsc::Receiver<Order>,
+    mut world: watch::Receiver<Arc<Snapshot>>,
+    shutdown: CancellationToken,
+) {
+    world.mark_changed();
     let mut desk = Desk::new(path);
     let mut writing = None;
     let mut slice = Vec::with_capacity(SLICE);
@@ -64,6 +88,10 @@ async fn write_all(path: PathBuf, mut given: mpsc::Receiver<Order>, shutdown: Ca
             done = ended(&mut writing) => {
                 let Ok(done) = done else { return };
                 desk.note_end(done);
+                continue;
+            }
+            Ok(()) = world.changed() => {
+                desk.prune(&world.borrow_and_update());
                 continue;
             }
             count = given.recv_many(&mut slice, SLICE) => count,
@@ -77,7 +105,9 @@ async fn write_all(path: PathBuf, mut given: mpsc::Receiver<Order>, shutdown: Ca
             break;
         }
         desk.look();
-        slice.drain(..).for_each(|order| desk.note(order));
+        // An order may have been queued before its revision was deleted.
+        let world = world.borrow();
+        slice.drain(..).filter(|order| !is_deleted(&order.revision, &world)).for_each(|order| desk.note(order));
     }
     // What is left.
     if writing.is_some() {
@@ -118,8 +148,8 @@ struct Desk {
     path: PathBuf,
     /// The last order of each revision.
     known: HashMap<RevisionId, Wanted>,
-    /// Those that are not in the book yet.
-    changed: HashMap<RevisionId, Wanted>,
+    /// Those that are not in the book yet; `None` removes an order.
+    changed: HashMap<RevisionId, Option<Wanted>>,
     /// The file may say something else than the book.
     differs: bool,
     /// `None` while it is being written.
@@ -152,7 +182,12 @@ impl Desk {
             Some(known) => *known = (wanted, path, reason.into()),
             None => _ = self.known.insert(revision.clone(), (wanted, path, reason.into())),
         }
-        self.changed.insert(revision, (wanted, path, reason.into()));
+        self.changed.insert(revision, Some((wanted, path, reason.into())));
+    }
+
+    fn prune(&mut self, world: &Snapshot) {
+        let deleted = self.known.extract_if(|revision, _| is_deleted(revision, world));
+        self.changed.extend(deleted.map(|(revision, _)| (revision, None)));
     }
 
     fn has_news(&self) -> bool {
@@ -173,7 +208,12 @@ impl Desk {
         self.differs = false;
         Some(tokio::task::spawn_blocking(move || {
             let began = Instant::now();
-            book.extend(changed);
+            for (revision, wanted) in changed {
+                match wanted {
+                    Some(wanted) => book.insert(revision, wanted),
+                    None => book.remove(&revision),
+                };
+            }
             let text = text(&book);
             let took = began.elapsed();
             Written { failed: replace(&path, &text).err(), book, took }
