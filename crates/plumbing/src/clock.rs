@@ -2,29 +2,72 @@
 
 use policy::moment::Moment;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
-/// Wall time, read once, and the runtime's clock at that moment.
-static ANCHOR: OnceLock<(Instant, Moment)> = OnceLock::new();
+/// The clocks, read together once.
+struct Anchor {
+    runtime: Instant,
+    /// Unlike the runtime's clock, this one runs on when a test pauses time.
+    monotonic: std::time::Instant,
+    wall: Moment,
+}
+
+/// Smaller differences between the clocks are noise from reading them in turn.
+const STEP_MIN: Duration = Duration::from_millis(100);
+
+fn anchor() -> &'static Anchor {
+    static ANCHOR: OnceLock<Anchor> = OnceLock::new();
+    ANCHOR.get_or_init(|| Anchor { wall: system_time(), runtime: Instant::now(), monotonic: std::time::Instant::now() })
+}
+
+fn system_time() -> Moment {
+    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    Moment::from_unix_nanos(i64::try_from(since_epoch.as_nanos()).unwrap_or(i64::MAX))
+}
 
 /// Now. Follows the runtime's clock from one wall reading on, so it never goes
-/// back, and stands still when a test pauses time.
+/// back, and stands still when a test pauses time. It misses suspend and clock
+/// steps: use [`to_wall`] for a time that is shown, exported or scheduled.
 pub fn now() -> Moment {
     at(Instant::now())
 }
 
 /// The moment of an instant.
 pub fn at(instant: Instant) -> Moment {
-    let &(anchor, wall) = ANCHOR.get_or_init(|| {
-        let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let nanos = i64::try_from(since_epoch.as_nanos()).unwrap_or(i64::MAX);
-        (Instant::now(), Moment::from_unix_nanos(nanos))
-    });
+    let &Anchor { runtime: anchor, wall, .. } = anchor();
     match instant.checked_duration_since(anchor) {
         Some(since) => wall + since,
         None => wall - (anchor - instant),
     }
+}
+
+/// Converts a moment of [`now`] to the system clock as it is set at present.
+pub fn to_wall(moment: Moment) -> Moment {
+    Moment::from_unix_nanos(moment.unix_nanos().saturating_add(wall_offset_nanos()))
+}
+
+/// The inverse of [`to_wall`].
+pub fn from_wall(wall: Moment) -> Moment {
+    Moment::from_unix_nanos(wall.unix_nanos().saturating_sub(wall_offset_nanos()))
+}
+
+/// How far the system clock is ahead of [`now`]. The value changes only when the
+/// clock steps, so converting two moments preserves the time between them.
+pub fn wall_offset_nanos() -> i64 {
+    static OFFSET: AtomicI64 = AtomicI64::new(0);
+    let anchor = anchor();
+    let steady = || anchor.wall + anchor.monotonic.elapsed();
+    let known = OFFSET.load(Ordering::Relaxed);
+    // Two readings around the system clock's keep preemption from looking like a step.
+    let (before, wall, after) = (steady(), system_time().unix_nanos(), steady());
+    if (before - STEP_MIN..=after + STEP_MIN).contains(&Moment::from_unix_nanos(wall.saturating_sub(known))) {
+        return known;
+    }
+    let offset = wall.saturating_sub(after.unix_nanos());
+    OFFSET.store(offset, Ordering::Relaxed);
+    offset
 }
 
 /// Ticks each `period`, always `after` the beginning of a second of [`now`].
