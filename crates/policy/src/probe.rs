@@ -13,6 +13,12 @@ pub const EAGER_MAX: Duration = Duration::from_secs(10);
 /// Longest attempt where the probe does not say; Kubernetes' default.
 pub const ATTEMPT_MAX: Duration = Duration::from_secs(1);
 
+/// The pause before the next probe of an app that has been responding "not ready"
+/// for so long. Unlike a refused connection, each such probe costs the app work.
+pub fn backoff(unready_for: Duration) -> Duration {
+    (unready_for / 8).clamp(Duration::from_millis(5), Duration::from_millis(150))
+}
+
 /// How one check goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Manner {
