@@ -11,16 +11,17 @@ use observe::config::Metrics;
 use observe::{Component, Sending, Setup};
 use platform::file;
 use plumbing::body::Body;
-use plumbing::env::Env;
+use plumbing::env::{Env, help_or_version};
 use plumbing::fds::{self, Budget};
 use plumbing::listen::listen;
+use plumbing::log_writer::{self, FlushGuard};
 use plumbing::serve::Port;
 use plumbing::shutdown::Shutdown;
 use plumbing::signals::Signals;
 use plumbing::stats::{self, StatSource};
 use plumbing::tls::Acceptor;
 use plumbing::worker::Workers;
-use plumbing::{clock, duration, metrics, side, telemetry};
+use plumbing::{clock, critical, duration, metrics, side, telemetry};
 use policy::world::{Holding, Snapshot};
 use std::io::Write;
 use std::net::SocketAddr;
@@ -39,6 +40,11 @@ const LAST_REPORT: Duration = Duration::from_secs(1);
 const SIDE_PORT_MAX: Duration = Duration::from_millis(200);
 
 fn main() -> ExitCode {
+    if let Some(text) = help_or_version(std::env::args_os().skip(1), "activator", include_str!("help.txt")) {
+        let _ = write!(std::io::stdout(), "{text}");
+        return ExitCode::SUCCESS;
+    }
+    let _flush = FlushGuard::install();
     // The clock's anchor: before anything is measured.
     let _ = clock::now();
     let mut env = Env::new(std::env::vars_os());
@@ -79,7 +85,13 @@ async fn serve(mut settings: Settings) -> ExitCode {
         Ok(running) => running,
         Err(error) => return not_brought_up(&error),
     };
-    let _ = signals.next().await;
+    tokio::select! {
+        _ = signals.next() => {}
+        error = critical::ended() => {
+            tracing::error!(error, "the activator cannot continue");
+            return ExitCode::FAILURE;
+        }
+    }
     tracing::info!(settle = duration::text(settings.settle), "asked to end: going on until nobody sends requests here");
     running.activator.terminate();
     // The last message has what it counted: it must be there until then.
@@ -132,15 +144,18 @@ fn start(settings: &Settings) -> Result<Running, String> {
     let recorder = metrics::install()?;
     let ports = &settings.ports;
     let mut serving: Vec<Port> = Vec::new();
-    for (name, port) in [("http", ports.http), ("http2", ports.http2)] {
-        serving.push(open(name, ports.address(port))?.into());
+    for (name, variable, port) in
+        [("http", "ZEROSCALE_HTTP_PORT", ports.http), ("http2", "ZEROSCALE_HTTP2_PORT", ports.http2)]
+    {
+        serving.push(open(name, variable, ports.address(port))?.into());
     }
     if let Some(tls) = &settings.tls {
         let acceptor = Acceptor::new(tls).map_err(|error| format!("https: {error}"))?;
-        serving.push(Port::with_tls(open("https", ports.address(ports.https))?, acceptor));
+        serving.push(Port::with_tls(open("https", "ZEROSCALE_HTTPS_PORT", ports.address(ports.https))?, acceptor));
     }
-    let profiling = open("profiling", ports.address(ports.profiling))?;
-    let page = page_address(settings)?.map(|address| open("metrics", address)).transpose()?;
+    let profiling = open("profiling", "PROFILING_PORT", ports.address(ports.profiling))?;
+    let page =
+        page_address(settings)?.map(|address| open("metrics", "METRICS_PROMETHEUS_PORT", address)).transpose()?;
     let (requests, link, side_ports, workers) = (Shutdown::new(), Shutdown::new(), Shutdown::new(), Shutdown::new());
     let budget = fds::raise().map_or_else(|_| Budget::unlimited(), |(_, budget)| budget);
     let threads =
@@ -151,20 +166,26 @@ fn start(settings: &Settings) -> Result<Running, String> {
     let (reach, reached) = watch::channel(Reach::NeverYet);
     activator.reaches(reached);
     let linked = match settings.autoscaler.clone() {
-        Autoscaler::Websocket(settings) => tokio::spawn(link::run(settings, source, reach, link.clone())),
-        Autoscaler::Stream(address) => tokio::spawn(stream(address, source, reach, link.clone())),
+        Autoscaler::Websocket(settings) => {
+            critical::spawn("stats link", link::run(settings, source, reach, link.clone()))
+        }
+        Autoscaler::Stream(address) => critical::spawn("stats link", stream(address, source, reach, link.clone())),
     };
     tokio::spawn(metrics::upkeep(recorder.clone(), workers.clone()));
     tokio::spawn(side::serve(profiling, side_ports.clone(), |_| async { side::not_found() }));
     if let Some(listener) = page {
         let activator = activator.clone();
-        tokio::spawn(side::serve(listener, side_ports.clone(), move |request| {
-            let answer = exposition(request.method(), request.uri().path(), &recorder, &activator);
-            async move { answer }
-        }));
+        critical::spawn(
+            "metrics port",
+            side::serve(listener, side_ports.clone(), move |request| {
+                let answer = exposition(request.method(), request.uri().path(), &recorder, &activator);
+                async move { answer }
+            }),
+        );
     }
     let links = Links { world: world(&settings.platform, &workers), workers: threads };
-    let serving = tokio::spawn(activator::run(activator.clone(), Sockets { serving }, links, requests.clone()));
+    let serving =
+        critical::spawn("serving", activator::run(activator.clone(), Sockets { serving }, links, requests.clone()));
     Ok(Running { activator, serving, linked, requests, link, side_ports, workers })
 }
 
@@ -208,7 +229,9 @@ fn world(platform: &Platform, stop: &Shutdown) -> watch::Receiver<Arc<Snapshot>>
                 stop.stopping().await;
                 ended.cancel();
             });
-            file::snapshots(file::Source { path: path.clone(), now: clock::now }, over).world
+            let snapshots = file::snapshots(file::Source { path: path.clone(), now: clock::now }, over);
+            critical::spawn("snapshot file", snapshots.ended);
+            snapshots.world
         }
     }
 }
@@ -222,15 +245,15 @@ fn exposition(method: &Method, path: &str, recorder: &PrometheusHandle, activato
         *response.status_mut() = StatusCode::METHOD_NOT_ALLOWED;
         return response;
     }
-    let text = recorder.render() + &activator.exposition();
+    let text = recorder.render() + &log_writer::exposition() + &activator.exposition();
     let mut response = Response::new(Body::full(Bytes::from(text)));
     let plain = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
     response.headers_mut().insert(CONTENT_TYPE, plain);
     response
 }
 
-fn open(name: &str, address: SocketAddr) -> Result<TcpListener, String> {
-    let fault = |error: std::io::Error| format!("{name}: cannot listen on {address}: {error}");
+fn open(name: &str, variable: &str, address: SocketAddr) -> Result<TcpListener, String> {
+    let fault = |error: std::io::Error| format!("{name}: cannot listen on {address}: {error}; set {variable}");
     let listener = listen(address).map_err(fault)?;
     let address = listener.local_addr().map_err(fault)?;
     tracing::info!(name, %address, "listening");

@@ -15,9 +15,11 @@ use autoscaler::stat_server::Sinks;
 use autoscaler::{Autoscaler, Links, collect, forward, ingest, stat_server, state};
 use platform::file;
 use plumbing::fds::Budget;
+use plumbing::log_writer::FlushGuard;
 use plumbing::shutdown::Shutdown;
+use plumbing::signals::Signals;
 use plumbing::stats::{StatSink, StatSource};
-use plumbing::{clock, fds, listen, metrics, side, stats, telemetry};
+use plumbing::{clock, critical, fds, listen, metrics, side, stats, telemetry};
 use settings::{Asked, Settings};
 use std::io::Write;
 use std::net::SocketAddr;
@@ -25,7 +27,6 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
-use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -33,6 +34,7 @@ use tokio_util::sync::CancellationToken;
 const END_MAX: Duration = Duration::from_secs(5);
 
 fn main() -> ExitCode {
+    let _flush = FlushGuard::install();
     // The clock's anchor: before anything is measured.
     let _ = clock::now();
     let settings = match settings::read(std::env::args_os().skip(1), std::env::vars_os()) {
@@ -64,10 +66,10 @@ fn not_brought_up(error: &str) -> ExitCode {
 
 async fn serve(settings: Settings) -> Result<ExitCode, String> {
     let mut signals = Signals::new().map_err(|error| error.to_string())?;
-    let reports = open("stats", settings.stats)?;
-    let websockets = open("websockets", settings.transports.websocket)?;
-    let profiling = open("profiling", settings.transports.profiling)?;
-    let asked = open("admin", settings.admin)?;
+    let reports = open("stats", settings::STATS, settings.stats)?;
+    let websockets = open("websockets", transports::WEBSOCKET, settings.transports.websocket)?;
+    let profiling = open("profiling", "PROFILING_PORT", settings.transports.profiling)?;
+    let asked = open("admin", settings::ADMIN, settings.admin)?;
     // First: a handle that is made before it counts nothing.
     let recorder = metrics::install()?;
     let budget = fds::raise().map_or_else(|_| Budget::unlimited(), |(_, budget)| budget);
@@ -76,7 +78,8 @@ async fn serve(settings: Settings) -> Result<ExitCode, String> {
     let platform_stop = CancellationToken::new();
     let source = file::Source { path: settings.snapshots, now: clock::now };
     let snapshots = file::snapshots(source, platform_stop.clone());
-    let (orders, written) = file::orders(settings.orders, platform_stop.clone());
+    let (orders, written) = file::pruned_orders(settings.orders, snapshots.world.clone(), platform_stop.clone());
+    let written = critical::spawn("order file", written);
     let alone = settings.transports.owners == forward::Owners::default();
     let (owners, owned) = watch::channel(Arc::new(settings.transports.owners));
     let (sinks, stats) = to_decisions(alone, &owned, &shutdown);
@@ -84,32 +87,32 @@ async fn serve(settings: Settings) -> Result<ExitCode, String> {
     let autoscaler = Autoscaler::new(settings.config).among(owned.clone());
     let keeping = settings.state.map(|path| {
         state::restore(&autoscaler, &path);
-        tokio::spawn(state::keep(autoscaler.clone(), path, shutdown.clone()))
+        critical::spawn("state file", state::keep(autoscaler.clone(), path, shutdown.clone()))
     });
     let intake = match alone {
         true => ingest::Intake::Decisions(autoscaler.clone(), orders.clone()),
         false => sinks.direct.clone().into(),
     };
     let links = Links { world: snapshots.world.clone(), orders, stats };
-    let deciding = tokio::spawn(autoscaler::run(autoscaler.clone(), links, shutdown.clone()));
+    critical::spawn("decision", autoscaler::run(autoscaler.clone(), links, shutdown.clone()));
     tokio::spawn(metrics::upkeep(recorder.clone(), shutdown.clone()));
     if let Some(scrape) = settings.transports.scrape {
-        tokio::spawn(collect::run(autoscaler.clone(), scrape, budget, shutdown.clone()));
+        critical::spawn("scrape", collect::run(autoscaler.clone(), scrape, budget, shutdown.clone()));
     }
     let source = admin::Source::new(autoscaler.clone(), &snapshots, recorder);
-    let taking = tokio::spawn(ingest::serve(reports, intake, settings.limits, shutdown.clone()));
+    critical::spawn("stats port", ingest::serve(reports, intake, settings.limits, shutdown.clone()));
     let served = stat_server::Settings { limits: settings.transports.limits, compat, owners: owned };
-    let serving = tokio::spawn(stat_server::serve(websockets, sinks, served, shutdown.clone()));
+    critical::spawn("websocket port", stat_server::serve(websockets, sinks, served, shutdown.clone()));
     tokio::spawn(side::serve(profiling, shutdown.clone(), |_| async { side::not_found() }));
-    let telling = tokio::spawn(side::serve(asked, shutdown.clone(), move |request| source.clone().answer(request)));
+    critical::spawn("snapshot file", snapshots.ended);
+    critical::spawn("admin port", side::serve(asked, shutdown.clone(), move |request| source.clone().answer(request)));
 
     tokio::select! {
-        () = signals.next() => {}
-        _ = deciding => return Err("the decisions ended by themselves".to_owned()),
-        _ = taking => return Err("the ingest ended by itself".to_owned()),
-        _ = serving => return Err("the stat server ended by itself".to_owned()),
-        _ = telling => return Err("the admin port ended by itself".to_owned()),
-        _ = snapshots.ended => return Err("the file is not followed any more".to_owned()),
+        _ = signals.next() => {}
+        error = critical::ended() => {
+            tracing::error!(error, "the autoscaler cannot continue");
+            return Ok(ExitCode::FAILURE);
+        }
     }
     tracing::info!("ending");
     // Until now: who owns what is not told any more.
@@ -128,7 +131,7 @@ async fn serve(settings: Settings) -> Result<ExitCode, String> {
     };
     tokio::select! {
         () = ended => Ok(ExitCode::SUCCESS),
-        () = signals.next() => Ok(ExitCode::FAILURE),
+        _ = signals.next() => Ok(ExitCode::FAILURE),
     }
 }
 
@@ -144,33 +147,16 @@ fn to_decisions(
     }
     let ((direct, of_all), (forwarded, of_replicas)) = (stats::link(), stats::link());
     let links = forward::Links { direct: of_all, forwarded: of_replicas, local };
-    tokio::spawn(forward::run(links, owned.clone(), shutdown.clone()));
+    critical::spawn("stats forwarding", forward::run(links, owned.clone(), shutdown.clone()));
     (Sinks { direct, forwarded }, stats)
 }
 
-fn open(name: &str, address: SocketAddr) -> Result<TcpListener, String> {
-    let fault = |error: std::io::Error| format!("cannot listen on {address} ({name}): {error}");
+fn open(name: &str, variable: &str, address: SocketAddr) -> Result<TcpListener, String> {
+    let fault = |error: std::io::Error| {
+        format!("cannot listen on {address} ({name}): {error}; set {}", settings::spellings(variable))
+    };
     let listener = listen::listen(address).map_err(fault)?;
     let address = listener.local_addr().map_err(fault)?;
     tracing::info!(%address, "listening for {name}");
     Ok(listener)
-}
-
-/// TERM and INT, from when it is made.
-struct Signals {
-    term: Signal,
-    interrupt: Signal,
-}
-
-impl Signals {
-    fn new() -> std::io::Result<Signals> {
-        Ok(Signals { term: signal(SignalKind::terminate())?, interrupt: signal(SignalKind::interrupt())? })
-    }
-
-    async fn next(&mut self) {
-        tokio::select! {
-            _ = self.term.recv() => {}
-            _ = self.interrupt.recv() => {}
-        }
-    }
 }

@@ -18,8 +18,8 @@ const ORDERS: &str = "ZEROSCALE_ORDER_FILE";
 const SCHEDULES: &str = "ZEROSCALE_SCHEDULE_FILE";
 const STATE: &str = "ZEROSCALE_STATE_FILE";
 const HISTORY: &str = "ZEROSCALE_HISTORY_MIB_MAX";
-const STATS: &str = "ZEROSCALE_STATS_LISTEN";
-const ADMIN: &str = "ZEROSCALE_ADMIN_LISTEN";
+pub(crate) const STATS: &str = "ZEROSCALE_STATS_LISTEN";
+pub(crate) const ADMIN: &str = "ZEROSCALE_ADMIN_LISTEN";
 const TICK: &str = "ZEROSCALE_TICK";
 const CONNECTIONS: &str = "ZEROSCALE_STATS_CONNECTIONS_MAX";
 const STREAMS: &str = "ZEROSCALE_STATS_STREAMS_MAX";
@@ -90,12 +90,15 @@ pub(crate) fn read(
         if argument == "--help" || argument == "-h" {
             return Ok(Asked::Help(help()));
         }
+        if argument == "--version" || argument == "-V" {
+            return Ok(Asked::Help(format!("autoscaler {}\n", env!("CARGO_PKG_VERSION"))));
+        }
         let (name, value) = match argument.split_once('=') {
             Some((name, value)) => (name.to_owned(), Some(value.to_owned())),
             None => (argument, None),
         };
         match FLAGS.iter().find(|(flag, ..)| *flag == name) {
-            None => odd.push(format!("{name}: there is no such flag")),
+            None => odd.push(format!("{name}: there is no such flag; see --help")),
             Some((_, variable, _)) => match value.or_else(|| arguments.next()) {
                 // The last one wins.
                 Some(value) => given.push((variable.into(), value.into())),
@@ -106,7 +109,7 @@ pub(crate) fn read(
     let mut env = Env::new(given);
     odd.into_iter().for_each(|fault| env.fault(fault));
     let settings = settings(&mut env);
-    env.finish(settings).map(|settings| Asked::Run(Box::new(settings)))
+    env.finish(settings).map(|settings| Asked::Run(Box::new(settings))).map_err(with_flags)
 }
 
 fn settings(env: &mut Env) -> Settings {
@@ -138,13 +141,13 @@ fn settings(env: &mut Env) -> Settings {
         snapshots: file(env, SNAPSHOTS),
         orders: file(env, ORDERS),
         state: Some(env.text(STATE)).filter(|path| !path.is_empty()).map(PathBuf::from),
-        stats: env.own_form(STATS, "address").unwrap_or(SocketAddr::from(([0, 0, 0, 0], 8081))),
-        admin: env.own_form(ADMIN, "address").unwrap_or(SocketAddr::from(([0, 0, 0, 0], 9090))),
+        stats: env.listen_address(STATS).unwrap_or(SocketAddr::from(([0, 0, 0, 0], 8081))),
+        admin: env.listen_address(ADMIN).unwrap_or(SocketAddr::from(([0, 0, 0, 0], 9090))),
         limits,
         transports,
         config,
         log: (
-            env.own(LOG_FORMAT, format).unwrap_or(Format::Text),
+            env.own(LOG_FORMAT, str::parse).unwrap_or(Format::Text),
             env.own_form(LOG_LEVEL, "log level").unwrap_or(tracing::Level::INFO),
         ),
     }
@@ -172,19 +175,31 @@ fn tick(text: &str) -> Result<Duration, String> {
 }
 
 fn compat(text: &str) -> Result<Compat, String> {
-    match text {
+    match text.to_ascii_lowercase().as_str() {
         "better" => Ok(Compat::Better),
         "strict" => Ok(Compat::Strict),
         _ => Err(format!("`{text}` is neither better nor strict")),
     }
 }
 
-fn format(text: &str) -> Result<Format, String> {
-    match text {
-        "text" => Ok(Format::Text),
-        "json" => Ok(Format::Json),
-        _ => Err(format!("`{text}` is neither text nor json")),
+/// A variable's name, after its flag if it has one.
+pub(crate) fn spellings(variable: &str) -> String {
+    match FLAGS.iter().find(|(_, name, _)| *name == variable) {
+        Some((flag, ..)) => format!("{flag} or {variable}"),
+        None => variable.to_owned(),
     }
+}
+
+/// Adds the flag to each error that starts with a variable's name.
+fn with_flags(faults: Faults) -> Faults {
+    let mut named = Faults::new();
+    for line in faults.lines() {
+        match FLAGS.iter().find(|(_, variable, _)| line.split(':').next() == Some(variable)) {
+            Some((flag, ..)) => named.add(format!("{line} ({flag})")),
+            None => named.add(line),
+        }
+    }
+    named
 }
 
 fn help() -> String {

@@ -35,6 +35,7 @@ fn main() -> ExitCode {
     if std::env::args_os().nth(1).is_some_and(|argument| argument == run::GUARD_ARGUMENT) {
         return platform::process::guard::serve();
     }
+    let _flush = plumbing::log_writer::FlushGuard::install();
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
         Err(error) => {

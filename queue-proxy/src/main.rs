@@ -4,14 +4,15 @@
 
 use observe::config::Metrics;
 use observe::{Component, Sending, Setup};
-use plumbing::env::Env;
+use plumbing::env::{Env, help_or_version};
 use plumbing::fds::{self, Budget};
 use plumbing::listen::listen;
+use plumbing::log_writer::FlushGuard;
 use plumbing::shutdown::Shutdown;
 use plumbing::signals::Signals;
 use plumbing::tls::Acceptor;
 use plumbing::worker::Worker;
-use plumbing::{clock, duration};
+use plumbing::{clock, critical, duration};
 use queue_proxy::env::{self, Ports, Settings};
 use queue_proxy::process_log::ProcessLog;
 use queue_proxy::{Links, Sockets};
@@ -24,6 +25,11 @@ use tokio::net::TcpListener;
 const COMMIT: &str = env!("CARGO_PKG_VERSION");
 
 fn main() -> ExitCode {
+    if let Some(text) = help_or_version(std::env::args_os().skip(1), "queue-proxy", include_str!("help.txt")) {
+        let _ = write!(std::io::stdout(), "{text}");
+        return ExitCode::SUCCESS;
+    }
+    let _flush = FlushGuard::install();
     // The clock's anchor: before anything is measured.
     let _ = clock::now();
     let mut env = Env::new(std::env::vars_os());
@@ -38,7 +44,7 @@ fn main() -> ExitCode {
     let (log, fault) = ProcessLog::new(&settings.log.config, &settings.log.level, &settings.identity, COMMIT);
     log.install();
     if let Some(fault) = fault {
-        tracing::warn!(error = fault, "the logging configuration is of no use; the default one is");
+        log.warn_of_fallback(&fault, &settings.identity, COMMIT);
     }
     match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => {
@@ -75,6 +81,7 @@ async fn serve(settings: Settings) -> ExitCode {
     let mut running = std::pin::pin!(queue_proxy::run(settings.config, sockets, links, shutdown.clone()));
     tokio::select! {
         () = &mut running => return not_brought_up("the sidecar ended by itself"),
+        error = critical::ended() => return not_brought_up(&error),
         _ = signals.next() => {}
     }
     tracing::info!("Received TERM signal, attempting to gracefully shutdown servers.");
@@ -101,7 +108,8 @@ fn user_metrics(ports: &Ports, metrics: &Metrics) -> Option<TcpListener> {
         );
         return None;
     }
-    let listener = wanted.address(ports.bind).and_then(|address| open("user-metrics", address));
+    let listener =
+        wanted.address(ports.bind).and_then(|address| open("user-metrics", "METRICS_PROMETHEUS_PORT", address));
     listener.inspect_err(|error| tracing::error!(error, "the user metrics port stays closed")).ok()
 }
 
@@ -114,26 +122,28 @@ fn not_brought_up(error: &str) -> ExitCode {
 /// last: whoever finds it open finds all of them.
 fn bind(settings: &Settings) -> Result<Sockets, String> {
     let ports = &settings.ports;
-    let admin = open("admin", ports.address(ports.admin))?;
-    let autometric = open("metrics", ports.address(ports.autometric))?;
-    let lease = |port| open("lease", SocketAddr::new(ports.lease_ip(), port));
+    let admin = open("admin", "ZEROSCALE_ADMIN_PORT", ports.address(ports.admin))?;
+    let autometric = open("metrics", "ZEROSCALE_METRICS_PORT", ports.address(ports.autometric))?;
+    let lease = |port| open("lease", "ZEROSCALE_LEASE_PORT", SocketAddr::new(ports.lease_ip(), port));
     let lease = ports.lease.map(lease).transpose()?;
     let user_metrics = user_metrics(ports, &settings.observe.metrics);
     let serving_tls = |tls| {
         let acceptor = Acceptor::new(tls).map_err(|error| format!("main-tls server failed to serve: {error}"))?;
-        Ok::<_, String>((open("main-tls", ports.address(ports.serving_tls))?, acceptor))
+        Ok::<_, String>((open("main-tls", "QUEUE_SERVING_TLS_PORT", ports.address(ports.serving_tls))?, acceptor))
     };
     let serving_tls = settings.tls.as_ref().map(serving_tls).transpose()?;
-    let mut sockets = Sockets::serving(open("main", ports.address(ports.serving))?);
+    let mut sockets = Sockets::serving(open("main", "QUEUE_SERVING_PORT", ports.address(ports.serving))?);
     (sockets.admin, sockets.autometric, sockets.lease) = (Some(admin), Some(autometric), lease);
     (sockets.user_metrics, sockets.serving_tls) = (user_metrics, serving_tls);
     Ok(sockets)
 }
 
-fn open(name: &str, address: SocketAddr) -> Result<TcpListener, String> {
+fn open(name: &str, variable: &str, address: SocketAddr) -> Result<TcpListener, String> {
     let fault =
         |error: std::io::Error| format!("{name} server failed to serve: listen tcp :{}: bind: {error}", address.port());
-    let listener = listen(address).map_err(fault)?;
+    // The error keeps Knative's wording, so the hint gets a line of its own.
+    let hint = |_: &_| tracing::error!("cannot listen on {address}; set {variable}");
+    let listener = listen(address).inspect_err(hint).map_err(fault)?;
     let port = listener.local_addr().map_err(fault)?.port();
     tracing::info!("Starting http server {name}:{port}");
     Ok(listener)

@@ -4,10 +4,11 @@
 //! `main` does. Forms and texts follow the reference where it has some: a
 //! required variable may be empty, an empty number or boolean is a fault.
 
-use crate::duration;
 use crate::fault::Faults;
+use crate::{duration, listen};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -23,6 +24,16 @@ pub struct Env {
 const TRUE: [&str; 6] = ["1", "t", "T", "TRUE", "true", "True"];
 const FALSE: [&str; 6] = ["0", "f", "F", "FALSE", "false", "False"];
 
+/// The text to print if `arguments` ask for `--help` or `--version`, for a
+/// program that takes its settings from variables and ignores other arguments.
+pub fn help_or_version(mut arguments: impl Iterator<Item = OsString>, program: &str, help: &str) -> Option<String> {
+    arguments.find_map(|argument| match argument.to_str()? {
+        "--help" | "-h" => Some(help.to_owned()),
+        "--version" | "-V" => Some(format!("{program} {}\n", env!("CARGO_PKG_VERSION"))),
+        _ => None,
+    })
+}
+
 impl Env {
     /// Over the given variables. Bytes that are no text are replaced.
     pub fn new(variables: impl IntoIterator<Item = (OsString, OsString)>) -> Env {
@@ -34,6 +45,11 @@ impl Env {
     /// Adds a fault.
     pub fn fault(&mut self, line: impl Into<String>) {
         self.faults.add(line);
+    }
+
+    /// True once an invalid setting has been found.
+    pub fn has_faults(&self) -> bool {
+        !self.faults.is_empty()
     }
 
     /// The value, unless a fault was found.
@@ -92,6 +108,11 @@ impl Env {
     /// settings that the reference does not have.
     pub fn duration(&mut self, name: &str) -> Option<Duration> {
         self.own(name, duration::parse)
+    }
+
+    /// An address to listen on; a bare port means every IPv4 interface.
+    pub fn listen_address(&mut self, name: &str) -> Option<SocketAddr> {
+        self.own(name, |text| listen::parse_address(text, Ipv4Addr::UNSPECIFIED.into()))
     }
 
     /// A setting of ours in any form that can be read from text.

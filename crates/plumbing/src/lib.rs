@@ -13,10 +13,10 @@
 //! | upgraded connections | [`tunnel`], [`websocket`] (where frames end), [`farewell`] |
 //! | bodies | [`incoming`], [`body`], [`replay`], [`meter`] (told of what passes) |
 //! | answers of our own | [`reason`], [`refuse`], [`grpc_status`], [`probe`] |
-//! | stopping | [`signals`], [`shutdown`], [`drain`] |
+//! | stopping | [`signals`], [`shutdown`], [`drain`], [`critical`] (tasks whose end is fatal) |
 //! | settings | [`mod@env`], [`fault`] |
 //! | stats between components | [`stats`] |
-//! | logs and metrics | [`telemetry`], [`metrics`], [`trace_context`] |
+//! | logs and metrics | [`telemetry`], [`log_writer`], [`metrics`], [`trace_context`] |
 //!
 //! Nothing here ends the process, reads the environment, or spawns a task
 //! that a [`shutdown::Shutdown`] does not track.
@@ -25,6 +25,7 @@ pub mod alarm;
 pub mod body;
 pub mod clock;
 pub mod conn;
+pub mod critical;
 pub mod deadline;
 pub mod drain;
 pub use policy::duration;
@@ -47,6 +48,7 @@ pub mod idle;
 pub mod incoming;
 pub mod limiter;
 pub mod listen;
+pub mod log_writer;
 pub mod marks;
 pub mod meter;
 pub mod metrics;

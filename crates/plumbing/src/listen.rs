@@ -9,6 +9,23 @@ use tokio::net::{TcpListener, TcpSocket};
 /// Connections that may wait to be accepted (the system's own bound is 4096).
 const BACKLOG: u32 = 4096;
 
+/// Parses `IP:PORT`, `localhost:PORT`, `:PORT` (every IPv4 interface) or `PORT`
+/// (on `default_ip`), with or without `http://`.
+///
+/// # Errors
+/// A message that shows the accepted forms.
+pub fn parse_address(text: &str, default_ip: IpAddr) -> Result<SocketAddr, String> {
+    let bare = text.trim().trim_start_matches("http://").trim_end_matches('/');
+    let on = |ip: IpAddr, port: &str| port.parse().ok().map(|port| SocketAddr::new(ip, port));
+    let address = match bare.rsplit_once(':') {
+        None => on(default_ip, bare),
+        Some(("" | "*", port)) => on(Ipv4Addr::UNSPECIFIED.into(), port),
+        Some((host, port)) if host.eq_ignore_ascii_case("localhost") => on(Ipv4Addr::LOCALHOST.into(), port),
+        Some(_) => bare.parse().ok(),
+    };
+    address.ok_or_else(|| format!("`{text}` is not an address such as 8080, :8080, 127.0.0.1:8080 or [::1]:8080"))
+}
+
 /// Listens on an address. IPv6's wildcard takes IPv4 too; where there is no
 /// IPv6, IPv4's wildcard stands in for it.
 ///
@@ -58,5 +75,22 @@ mod tests {
         let address: SocketAddr = "127.0.0.9:0".parse().unwrap();
         let port = listen(address).unwrap().local_addr().unwrap().port();
         assert!(TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await.is_err());
+    }
+
+    #[test]
+    fn addresses_are_parsed_as_people_type_them() {
+        let parse = |text| parse_address(text, [127, 0, 0, 9].into()).map(|address| address.to_string());
+        for (text, address) in [
+            ("80", "127.0.0.9:80"),
+            (":80", "0.0.0.0:80"),
+            ("LocalHost:80", "127.0.0.1:80"),
+            ("http://localhost:80/", "127.0.0.1:80"),
+            ("[::1]:80", "[::1]:80"),
+        ] {
+            assert_eq!(parse(text).as_deref(), Ok(address));
+        }
+        for text in ["", "localhost", "65536", "::1", "127.0.0.1", "example.test:80"] {
+            assert!(parse(text).unwrap_err().contains("127.0.0.1:8080"), "{text}");
+        }
     }
 }

@@ -1,20 +1,22 @@
-//! The two signals that end a process.
+//! The signals that end a process.
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 /// Which signal came.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ending {
-    /// TERM: exit 0 after the drain.
+    /// TERM or HUP: exit 0 after the drain.
     Terminated,
     /// INT (Ctrl-C): exit 130 after the drain.
     Interrupted,
 }
 
-/// TERM and INT, from when it is made.
+/// TERM, INT and HUP, from when it is made.
 pub struct Signals {
     term: Signal,
     interrupt: Signal,
+    /// `None` under `nohup`, and after the first signal.
+    hangup: Option<Signal>,
 }
 
 impl Signals {
@@ -23,14 +25,29 @@ impl Signals {
     /// # Errors
     /// When the system refuses.
     pub fn new() -> std::io::Result<Signals> {
-        Ok(Signals { term: signal(SignalKind::terminate())?, interrupt: signal(SignalKind::interrupt())? })
+        // With a handler, a log file at `ulimit -f` fails the write instead of killing the process.
+        drop(signal(SignalKind::from_raw(rustix::process::Signal::XFSZ.as_raw()))?);
+        let hangup = (!is_ignored(SignalKind::hangup())).then(|| signal(SignalKind::hangup())).transpose()?;
+        Ok(Signals { term: signal(SignalKind::terminate())?, interrupt: signal(SignalKind::interrupt())?, hangup })
     }
 
-    /// The next one.
+    /// The next signal. HUP counts only as the first: a closing terminal can send
+    /// it twice, and a second signal would cut the drain short.
     pub async fn next(&mut self) -> Ending {
-        tokio::select! {
+        let ending = tokio::select! {
+            biased;
             _ = self.term.recv() => Ending::Terminated,
             _ = self.interrupt.recv() => Ending::Interrupted,
-        }
+            Some(()) = async { self.hangup.as_mut()?.recv().await } => Ending::Terminated,
+        };
+        self.hangup = None;
+        ending
     }
+}
+
+/// Reads the disposition from /proc, because `sigaction` needs unsafe code.
+fn is_ignored(kind: SignalKind) -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
+    mask.is_some_and(|mask| mask & (1 << (kind.as_raw_value() - 1)) != 0)
 }

@@ -1,5 +1,6 @@
 //! Logs: one line an event, keys and values, to standard error.
 
+use crate::log_writer;
 use std::io::IsTerminal;
 pub use tracing::Level;
 use tracing_subscriber::filter::LevelFilter;
@@ -14,14 +15,27 @@ pub enum Format {
     Json,
 }
 
+impl std::str::FromStr for Format {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Format, String> {
+        match text.to_ascii_lowercase().as_str() {
+            "text" => Ok(Format::Text),
+            "json" => Ok(Format::Json),
+            _ => Err(format!("`{text}` is neither text nor json")),
+        }
+    }
+}
+
 /// Installs the process's log. Later calls do nothing: tests share a process.
+/// Lines are buffered, so `main` should hold a [`log_writer::FlushGuard`].
 pub fn install(format: Format, level: Level) {
     // Colours only for a person's eyes.
     let colours = std::io::stderr().is_terminal();
     let lines = fmt()
         .with_ansi(colours)
         .with_max_level(LevelFilter::from_level(level))
-        .with_writer(std::io::stderr)
+        .with_writer(log_writer::stderr)
         .with_target(false);
     let _ = match format {
         Format::Text => lines.try_init(),

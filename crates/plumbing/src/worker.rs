@@ -1,6 +1,7 @@
 //! A worker: one thread, one runtime, and state that its requests share
 //! without contention.
 
+use crate::critical;
 use crate::fds::Budget;
 use crate::forward::Pool;
 use crate::http1::Http1;
@@ -38,13 +39,13 @@ impl Worker {
     /// The same, with the HTTP/1 that its connections speak.
     pub fn with(shutdown: &Shutdown, fds: Budget, http1: Http1) -> Worker {
         let wheel = Wheel::new();
-        let driver = wheel.clone().drive();
+        let driver = critical::watch("timer", wheel.clone().drive());
         let stop = shutdown.clone();
         tokio::spawn(async move {
             tokio::select! { () = driver => {}, () = stop.stopping() => {} }
         });
         let pool = Pool::new(wheel.clone(), fds.clone(), http1);
-        let (sweeper, stop) = (pool.clone().sweep(), shutdown.clone());
+        let (sweeper, stop) = (critical::watch("connection pool", pool.clone().sweep()), shutdown.clone());
         tokio::spawn(async move {
             tokio::select! { () = sweeper => {}, () = stop.stopping() => {} }
         });

@@ -70,7 +70,7 @@ impl Subscriber for Events {
         let mut message = Message(String::new());
         event.record(&mut message);
         let place = metadata.file().zip(metadata.line()).map(|(file, line)| Place { file, line });
-        let mut line = self.log.form.begin(level, clock::now(), place.as_ref(), &message.0);
+        let mut line = self.log.form.begin(level, clock::to_wall(clock::now()), place.as_ref(), &message.0);
         event.record(&mut Fields(&mut line));
         self.log.write(&line.end());
     }

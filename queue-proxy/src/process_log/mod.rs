@@ -1,8 +1,7 @@
 //! The process's own log, in the form that Knative's logging config asks for.
 //!
 //! The config is that of zap, Go's logger, laid over Knative's built-in one:
-//! JSON lines to standard error with severities in capitals. Written at once
-//! and in full, unlike the log of requests: the last words before an end count.
+//! JSON lines to standard error with severities in capitals.
 
 mod config;
 mod events;
@@ -15,9 +14,11 @@ use config::Config;
 use events::Events;
 use line::Form;
 use observe::Identity;
+#[cfg(test)]
 use parking_lot::Mutex;
 use plumbing::clock;
-use std::fs::{File, OpenOptions};
+use plumbing::log_writer::{self, LogWriter};
+use std::fs::OpenOptions;
 use std::io::Write;
 use std::sync::{Arc, OnceLock};
 
@@ -39,9 +40,7 @@ pub struct ProcessLog {
 }
 
 enum Target {
-    Stdout,
-    Stderr,
-    File(Mutex<File>),
+    Writer(LogWriter),
     /// Lines of tests.
     #[cfg(test)]
     Kept(Arc<Mutex<Vec<u8>>>),
@@ -54,7 +53,9 @@ impl ProcessLog {
         let read = Config::parse(config).and_then(|config| Ok((targets(&config.outputs)?, config)));
         let (targets, mut config, logger, fault) = match read {
             Ok((targets, config)) => (targets, config, LOGGER, None),
-            Err(fault) => (vec![Target::Stderr], Config::default(), FALLBACK, Some(fault)),
+            Err(fault) => {
+                (vec![Target::Writer(log_writer::stderr().clone())], Config::default(), FALLBACK, Some(fault))
+            }
         };
         if let Some(level) = Level::parse(level) {
             config.level = level;
@@ -70,26 +71,33 @@ impl ProcessLog {
         let _ = tracing::subscriber::set_global_default(Events::new(self.clone()));
     }
 
+    /// Reports a config that could not be used, with Knative's logger name and message.
+    pub fn warn_of_fallback(&self, error: &str, who: &Identity, commit: &str) {
+        let form = Form::new(Config::default(), "fallback-logger", who, commit);
+        let message = "Failed to parse logging config - using default zap production config";
+        let mut line = form.begin(Level::Warn, clock::to_wall(clock::now()), None, message);
+        line.text("error", error);
+        self.write(&line.end());
+    }
+
     /// The last line of a process that cannot go on; the caller ends it.
     /// `tracing` has no such level.
     pub fn fatal(&self, message: &str, error: &str) {
-        let mut line = self.form.begin(Level::Fatal, clock::now(), None, message);
+        let mut line = self.form.begin(Level::Fatal, clock::to_wall(clock::now()), None, message);
         if !error.is_empty() {
             line.text("error", error);
         }
         self.write(&line.end());
+        log_writer::flush();
     }
 
     fn write(&self, line: &str) {
         for target in self.targets.iter() {
-            // Whoever cannot log cannot say so either.
-            let _ = match target {
-                Target::Stdout => std::io::stdout().lock().write_all(line.as_bytes()),
-                Target::Stderr => std::io::stderr().lock().write_all(line.as_bytes()),
-                Target::File(file) => file.lock().write_all(line.as_bytes()),
+            match target {
+                Target::Writer(writer) => writer.push(line.as_bytes()),
                 #[cfg(test)]
-                Target::Kept(kept) => kept.lock().write_all(line.as_bytes()),
-            };
+                Target::Kept(kept) => kept.lock().extend(line.as_bytes()),
+            }
         }
     }
 }
@@ -111,12 +119,13 @@ fn targets(outputs: &[String]) -> Result<Vec<Target>, String> {
 
 fn target(output: &str) -> Result<Target, String> {
     match output {
-        "stdout" => Ok(Target::Stdout),
-        "stderr" => Ok(Target::Stderr),
+        "stdout" => Ok(Target::Writer(log_writer::stdout().clone())),
+        "stderr" => Ok(Target::Writer(log_writer::stderr().clone())),
         path => {
             let path = path.strip_prefix("file://").unwrap_or(path);
             let file = OpenOptions::new().append(true).create(true).open(path);
-            file.map(|file| Target::File(Mutex::new(file))).map_err(|error| format!("outputPaths: {path}: {error}"))
+            file.map(|file| Target::Writer(LogWriter::new(file)))
+                .map_err(|error| format!("outputPaths: {path}: {error}"))
         }
     }
 }
