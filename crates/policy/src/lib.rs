@@ -50,6 +50,7 @@ pub mod moment;
 pub mod names;
 pub mod overload;
 pub mod own;
+pub mod percent;
 pub mod pick;
 pub mod probe;
 pub mod probing;

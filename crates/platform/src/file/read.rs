@@ -46,14 +46,23 @@ pub(super) fn text(path: &Path) -> Result<String, Fault> {
         return Err(Fault::Bad(format!("it is longer than {BYTES_MAX} bytes")));
     }
     let text = String::from_utf8(bytes).map_err(|_| Fault::Bad("it is no UTF-8 text".to_owned()))?;
+    let text = text.trim_start_matches('\u{feff}').to_owned();
     if text.trim().is_empty() {
         return Err(Fault::Unfinished("it is empty".to_owned()));
     }
-    if text.trim_end().lines().next_back() != Some(END) {
-        let why = format!("its last line is not `{END}`, so it may be half of a file");
+    if !is_complete(&text) {
+        let why = format!("its last line is not `{END}`, so it may be half of a file; end it with that line");
         return Err(Fault::Unfinished(why));
     }
     Ok(text)
+}
+
+/// Whether only comments follow the end marker. JSON needs no marker, because
+/// half of an object does not parse.
+fn is_complete(text: &str) -> bool {
+    let mut lines = text.rsplit(['\n', '\r']).map(|line| line.split('#').next().unwrap_or_default().trim_end());
+    lines.find(|line| !line.is_empty()) == Some(END)
+        || (text.trim_start().starts_with('{') && text.trim_end().ends_with('}'))
 }
 
 /// Parses YAML of a known form.

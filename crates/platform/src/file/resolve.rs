@@ -96,7 +96,7 @@ fn view(revision: schema::Revision, id: &RevisionId, faults: &mut Faults) -> Vie
     let pods = revision.pods.into_iter().map(|pod| Pod {
         start_took: faults.span("startTook", pod.start_took.as_deref()),
         name: pod.name.into(),
-        address: pod.address,
+        address: pod.address.0,
         phase: match pod.phase {
             schema::Phase::Starting => PodPhase::Starting,
             schema::Phase::Ready => PodPhase::Ready,
@@ -144,11 +144,12 @@ fn network(revision: &schema::Revision, faults: &mut Faults) -> Network {
             faults.add(format!("activators: {address} is there twice"));
         }
     }
-    if revision.private_service.is_some_and(|address| address.port() == 0) {
+    let private_service = revision.private_service.map(|address| address.0);
+    if private_service.is_some_and(|address| address.port() == 0) {
         faults.add("privateService: its port is 0".to_owned());
     }
     let trust_probe = revision.trust_probe.unwrap_or(true);
-    Network { private_service: revision.private_service, activators, trust_probe }
+    Network { private_service, activators, trust_probe }
 }
 
 fn timeouts(given: &schema::Timeouts, faults: &mut Faults) -> Timeouts {
@@ -180,9 +181,10 @@ fn scale(given: &schema::Scale, limit: u32, faults: &mut Faults) -> ScaleSpec {
         }
     };
     let percent = "scale.targetUtilizationPercentage";
-    let share = faults.number(percent, given.target_utilization_percentage, 1.0, 100.0).unwrap_or(70.0);
+    let share = faults.number(percent, given.target_utilization_percentage.map(f64::from), 1.0, 100.0).unwrap_or(70.0);
     let burst = faults.number("scale.targetBurstCapacity", given.target_burst_capacity, -1.0, 1e9);
-    let panic = faults.number("scale.panicThresholdPercentage", given.panic_threshold_percentage, 110.0, 1000.0);
+    let panic =
+        faults.number("scale.panicThresholdPercentage", given.panic_threshold_percentage.map(f64::from), 110.0, 1000.0);
     ScaleSpec {
         metric,
         target: (total * share / 100.0).max(TARGET_MIN),
@@ -202,7 +204,8 @@ fn windows(given: &schema::Scale, faults: &mut Faults) -> WindowSpec {
     if stable < WINDOW.0 || stable > WINDOW.1 {
         faults.add("scale.window: it lies between 6s and 1h".to_owned());
     }
-    let percent = faults.number("scale.panicWindowPercentage", given.panic_window_percentage, 1.0, 100.0);
+    let percent =
+        faults.number("scale.panicWindowPercentage", given.panic_window_percentage.map(f64::from), 1.0, 100.0);
     let panic = stable.mul_f64(percent.unwrap_or(10.0) / 100.0).max(Duration::from_secs(1));
     WindowSpec { stable, panic, aggregation: Aggregation::Linear }
 }

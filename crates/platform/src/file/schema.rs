@@ -1,11 +1,12 @@
 //! The form of the snapshot file. What it means: `resolve`.
 
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
 use std::net::{IpAddr, SocketAddr};
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct File {
+    #[serde(deserialize_with = "or_default")]
     pub(super) revisions: Vec<Revision>,
 }
 
@@ -15,26 +16,26 @@ pub(super) struct Revision {
     pub(super) name: String,
     pub(super) service: Option<String>,
     pub(super) configuration: Option<String>,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "or_default")]
     pub(super) hosts: Vec<String>,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "or_default")]
     pub(super) fallback: bool,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "or_default")]
     pub(super) container_concurrency: u32,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "or_default")]
     pub(super) path: Path,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "or_default")]
     pub(super) timeouts: Timeouts,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "or_default")]
     pub(super) scale: Scale,
     pub(super) trouble: Option<Trouble>,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "or_default")]
     pub(super) without_room: u32,
-    pub(super) private_service: Option<SocketAddr>,
-    #[serde(default)]
+    pub(super) private_service: Option<Address>,
+    #[serde(default, deserialize_with = "or_default")]
     pub(super) activators: Vec<IpAddr>,
     pub(super) trust_probe: Option<bool>,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "or_default")]
     pub(super) pods: Vec<Pod>,
 }
 
@@ -42,7 +43,9 @@ pub(super) struct Revision {
 #[serde(rename_all = "camelCase")]
 pub(super) enum Path {
     #[default]
+    #[serde(alias = "Activator")]
     Activator,
+    #[serde(alias = "Direct")]
     Direct,
 }
 
@@ -58,18 +61,18 @@ pub(super) struct Timeouts {
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct Scale {
-    #[serde(default)]
+    #[serde(default, deserialize_with = "or_default")]
     pub(super) metric: Metric,
     pub(super) target: Option<f64>,
-    pub(super) target_utilization_percentage: Option<f64>,
+    pub(super) target_utilization_percentage: Option<Percent>,
     pub(super) target_burst_capacity: Option<f64>,
     pub(super) min: Option<u32>,
     pub(super) max: Option<u32>,
     pub(super) initial: Option<u32>,
     pub(super) activation: Option<u32>,
     pub(super) window: Option<String>,
-    pub(super) panic_window_percentage: Option<f64>,
-    pub(super) panic_threshold_percentage: Option<f64>,
+    pub(super) panic_window_percentage: Option<Percent>,
+    pub(super) panic_threshold_percentage: Option<Percent>,
     pub(super) scale_down_delay: Option<String>,
     pub(super) grace: Option<String>,
     pub(super) retention: Option<String>,
@@ -81,7 +84,9 @@ pub(super) struct Scale {
 #[serde(rename_all = "camelCase")]
 pub(super) enum Metric {
     #[default]
+    #[serde(alias = "Concurrency")]
     Concurrency,
+    #[serde(alias = "RPS", alias = "Rps")]
     Rps,
 }
 
@@ -103,8 +108,8 @@ pub(super) enum TroubleReason {
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct Pod {
     pub(super) name: String,
-    pub(super) address: SocketAddr,
-    #[serde(default)]
+    pub(super) address: Address,
+    #[serde(default, deserialize_with = "or_default")]
     pub(super) phase: Phase,
     pub(super) start_took: Option<String>,
 }
@@ -112,8 +117,51 @@ pub(super) struct Pod {
 #[derive(Clone, Copy, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum Phase {
+    #[serde(alias = "Starting")]
     Starting,
     #[default]
+    #[serde(alias = "Ready")]
     Ready,
+    #[serde(alias = "Terminating")]
     Terminating,
+}
+
+/// A key without a value, as a script's loop over no pods leaves it, has its default.
+fn or_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(value: D) -> Result<T, D::Error> {
+    Option::deserialize(value).map(Option::unwrap_or_default)
+}
+
+/// `IP:PORT` or `localhost:PORT`. Other names are refused, because their addresses
+/// could change while the file stays the same.
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(try_from = "String")]
+pub(super) struct Address(pub(super) SocketAddr);
+
+impl TryFrom<String> for Address {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Address, String> {
+        let bare = text.trim().trim_start_matches("http://").trim_end_matches('/').to_ascii_lowercase();
+        let address = bare.replace("localhost:", "127.0.0.1:").parse();
+        address.map(Address).map_err(|_| format!("the address `{text}` is neither IP:PORT nor localhost:PORT"))
+    }
+}
+
+/// `70` or `70%`.
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(try_from = "String")]
+pub(super) struct Percent(f64);
+
+impl TryFrom<String> for Percent {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Percent, String> {
+        policy::percent::parse(&text).map(Percent)
+    }
+}
+
+impl From<Percent> for f64 {
+    fn from(percent: Percent) -> f64 {
+        percent.0
+    }
 }

@@ -221,3 +221,45 @@ async fn a_file_behind_links_is_followed_wherever_it_goes() {
     max(9).await;
     stop.cancel();
 }
+
+#[test]
+fn ordinary_spellings_mean_the_same() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let read = |text: &str| {
+        std::fs::write(file.path(), text).unwrap();
+        read::world(file.path()).unwrap_or_else(|fault| panic!("{text:?}: {fault}"))
+    };
+    for (plain, typed) in [
+        ("...", "... # end"),
+        ("...", "...\n\n  # note"),
+        ("\n", "\r\n"),
+        ("revisions:", "\u{feff}---\nrevisions:"),
+        ("127.0.0.1", "localhost"),
+        ("starting", "Starting"),
+        ("max: 5", "max: 5, targetUtilizationPercentage: 70%, panicWindowPercentage: 10.0"),
+        ("  pods:", "  timeouts:\n  activators: ~\n  pods:"),
+    ] {
+        assert_eq!(read(&ONE.replace(plain, typed)), read(ONE), "{typed:?}");
+    }
+    assert_eq!(read("revisions:\n- name: a/b\n  pods:\n...\n"), read(r#"{"revisions": [{"name": "a/b"}]}"#));
+    assert!(read("revisions:\n...\n").revisions.is_empty());
+}
+
+#[tokio::test]
+async fn orders_of_deleted_revisions_are_removed_once_a_snapshot_is_known() {
+    let mut bench = Bench::start(None);
+    let path = bench.folder.path().join("orders.yaml");
+    let after_ordering = async |world, name: &str| {
+        let (give, ended) = pruned_orders(path.clone(), world, CancellationToken::new());
+        let revision = RevisionId::new("default", name);
+        give.send(Order { revision, wanted: 1, path: Way::Direct, reason: "", go_first: Vec::new() }).await.unwrap();
+        drop(give);
+        ended.await.unwrap();
+        read_orders(&path).unwrap().iter().map(|order| order.revision.name.to_string()).collect::<Vec<_>>()
+    };
+    assert_eq!(after_ordering(bench.snapshots.world.clone(), "old").await, ["old"]);
+    assert_eq!(after_ordering(bench.snapshots.world.clone(), "shop-00001").await, ["old", "shop-00001"]);
+    bench.write(ONE);
+    bench.version(1).await;
+    assert_eq!(after_ordering(bench.snapshots.world.clone(), "late").await, ["shop-00001"]);
+}
