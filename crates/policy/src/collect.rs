@@ -19,6 +19,9 @@ const LOWEST_COUNT: f64 = -1.0;
 /// So many reports may wait to be put into the windows.
 const OPEN_MAX: usize = 8;
 
+/// The smallest average that survives the windows' rounding.
+const LOAD_MIN: f64 = 1e-6;
+
 /// Load as the scale decision sees it.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Load {
@@ -201,7 +204,13 @@ impl Collection {
         if self.silence == Silence::Unknown && pair.stable.is_empty(now) {
             return Load::NoData;
         }
-        Load::Average { stable: pair.stable.average(now), panic: pair.panic.average(now) }
+        let mut stable = pair.stable.average(now);
+        // A fast request in a long window rounds to no concurrency, but must
+        // still postpone scale-to-zero.
+        if self.compat == Compat::Better && stable <= 0.0 && self.rps.stable.average(now) > 0.0 {
+            stable = LOAD_MIN;
+        }
+        Load::Average { stable, panic: pair.panic.average(now) }
     }
 
     /// The stable and the panic window of `metric`, as last settled.
@@ -391,5 +400,20 @@ mod tests {
         let sizes = [-5.0, 3.0, 5.0, 1000.0, 1e300, f64::INFINITY].map(sample_size);
         assert_eq!(sizes, [0, 3, 4, 16, 16, 16]);
         assert_eq!(sample_size(f64::NAN), 0);
+    }
+
+    #[test]
+    fn the_fastest_request_is_load_for_a_whole_window() {
+        let hour = Duration::from_secs(3600);
+        let spec = WindowSpec { stable: hour, panic: hour / 10, aggregation: Aggregation::Linear };
+        for (compat, expected) in [(Compat::Better, 3600), (Compat::Strict, 0)] {
+            let mut collection = Collection::new(&spec, Silence::Idle, compat);
+            let loaded = (0..8000).filter(|second| {
+                let (now, requests) = (Moment::from_unix_millis(second * 1000), f64::from(*second == 4000));
+                collection.add(now, requests * 1e-4, requests);
+                matches!(collection.load(Metric::Concurrency, now), Load::Average { stable, .. } if stable > 0.0)
+            });
+            assert_eq!(loaded.count(), expected, "{compat:?}");
+        }
     }
 }
