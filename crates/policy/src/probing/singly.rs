@@ -232,7 +232,11 @@ impl Singly {
             self.leave_cluster_ip(now);
         } else if !pod.healthy {
             let asked_since = pod.asked_since;
-            let again = now + self.pause(asked_since, now);
+            let mut again = now + self.pause(asked_since, now);
+            if answer == Answer::Odd {
+                // No sidecar responds this way, so each probe costs an app a request.
+                again = again.max(now + crate::probe::backoff(now.since(asked_since.unwrap_or(now))));
+            }
             if let Some(pod) = self.pods.get_mut(name) {
                 pod.ask = Some(again);
             }
