@@ -10,7 +10,9 @@ use crate::ingest::rows::Row;
 use crate::schedule::Schedule;
 use crate::status::{self, RevisionStatus};
 use crate::why::answer::Inquiry;
+use crate::why::early::EarlyReports;
 pub(crate) use held::Held;
+use plumbing::clock;
 use policy::collect::{Collection, Dropped, Silence};
 use policy::compat::Compat;
 use policy::decider::Status;
@@ -103,6 +105,7 @@ pub(crate) struct Decider {
     pub(crate) requested: Option<i32>,
     pub(crate) path: Path,
     pub(crate) history: History,
+    early: EarlyReports,
     /// Stats that were dropped because their numbers made no sense.
     pub(crate) dropped_stats: u64,
     /// Decisions made; the history may not go back so far.
@@ -134,6 +137,7 @@ impl Decider {
             requested: None,
             path: Path::Activator,
             history: History::default(),
+            early: EarlyReports::default(),
             dropped_stats: 0,
             decisions: 0,
             view,
@@ -252,6 +256,9 @@ impl Decider {
             Compat::Strict => self.collection.record(at, stat),
             Compat::Better => self.reporters.record(heard, at, stat, urgent, &mut self.collection),
         };
+        if urgent && recorded.is_ok() {
+            self.early.add(at, stat, self.view.spec.scale.metric);
+        }
         self.note(recorded);
     }
 
@@ -321,11 +328,12 @@ impl Decider {
             let is_known = |name: &str| asked && view.pods.iter().any(|pod| *pod.name == *name);
             self.reporters.fill(now, &mut self.collection, is_known);
         }
+        self.early.expire(now);
         let sight = Sight {
             ready: ready(&view),
             starting: starting(&view),
             pods: !view.pods.is_empty(),
-            floor: self.schedules.iter_mut().filter_map(|schedule| schedule.floor(now)).max(),
+            floor: self.schedules.iter_mut().filter_map(|schedule| schedule.floor(clock::to_wall(now))).max(),
             in_path_for: (view.path == Path::Activator).then(|| now.since(view.path_since)),
         };
         let mind = Mind {
@@ -376,6 +384,7 @@ impl Decider {
             + self.reporters.heap_bytes()
             + self.overload.heap_bytes()
             + self.memory.heap_bytes()
+            + self.early.heap_bytes()
     }
 
     pub(crate) fn id(&self) -> RevisionId {
@@ -409,6 +418,7 @@ impl Decider {
             ordered: self.ordered,
             schedules: self.schedules.clone(),
             history: self.history.clone(),
+            early: self.early.clone(),
         }
     }
 

@@ -24,8 +24,9 @@ pub struct Schedule {
     to: Crontab,
     pods: i32,
     written: Arc<Entry>,
-    /// What holds, and until when (milliseconds since 1970).
-    known: Option<(bool, i64)>,
+    /// Whether it applies, from when and until when (milliseconds since 1970).
+    /// The start matters because the system clock can step back.
+    known: Option<(bool, i64, i64)>,
 }
 
 #[derive(Deserialize)]
@@ -71,7 +72,7 @@ impl Schedule {
     /// inside when its next end comes before its next beginning.
     pub fn floor(&mut self, now: Moment) -> Option<i32> {
         let millis = now.unix_millis();
-        let known = match self.known.filter(|&(_, until)| millis < until) {
+        let known = match self.known.filter(|&(_, since, until)| (since..until).contains(&millis)) {
             Some(known) => known,
             None => self.at(millis),
         };
@@ -79,15 +80,15 @@ impl Schedule {
         known.0.then_some(self.pods)
     }
 
-    fn at(&self, millis: i64) -> (bool, i64) {
+    fn at(&self, millis: i64) -> (bool, i64, i64) {
         let next = |of: &Crontab| {
             let after = cronexpr::MakeTimestamp::from_millisecond(millis).ok()?;
             of.find_next(after).ok().map(|time| time.timestamp().as_millisecond())
         };
         match (next(&self.from), next(&self.to)) {
-            (Some(from), Some(to)) => (to < from, from.min(to)),
+            (Some(from), Some(to)) => (to < from, millis, from.min(to)),
             // It never comes again; ask anew in an hour.
-            _ => (false, millis.saturating_add(3_600_000)),
+            _ => (false, millis, millis.saturating_add(3_600_000)),
         }
     }
 }
@@ -105,7 +106,8 @@ fn parse(text: &str) -> Result<Vec<Schedule>, String> {
     if text.len() > BYTES_MAX {
         return Err(format!("it is longer than {BYTES_MAX} bytes"));
     }
-    let File { schedules } = serde_json::from_str(text).map_err(|error| error.to_string())?;
+    let File { schedules } =
+        serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| error.to_string())?;
     if schedules.len() > MOST {
         return Err(format!("there are more than {MOST} schedules"));
     }

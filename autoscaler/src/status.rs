@@ -182,12 +182,22 @@ fn sentence(record: &Record, unit: Metric, limits: &[LimitStatus]) -> String {
     };
     let (window, load) = if made.by_panic_window { ("panic", made.panic) } else { ("stable", made.stable) };
     let (unit, wish, load) = (metric(unit), made.wish(load), tidy(load));
-    let mut text = format!("{unit} {load:.2} over the {window} window / target {} = {wish} pods", made.target);
+    // Rounding hides binary noise such as 2.0999999999999996.
+    let (target, wish) = ((made.target * 1e6).round() / 1e6, pods(wish as i64));
+    let mut text = format!("{unit} {load:.2} over the {window} window / target {target} = {wish}");
     if made.in_panic {
         text.push_str(", in panic");
     }
     limits.iter().for_each(|limit| acted(&mut text, &limit.limit, limit.from, limit.to));
     text
+}
+
+/// `1 pod`, `2 pods`.
+pub(crate) fn pods(count: i64) -> String {
+    match count {
+        1 => "1 pod".to_owned(),
+        count => format!("{count} pods"),
+    }
 }
 
 /// Adds a limit that acted: pods before and after it.

@@ -5,6 +5,7 @@
 //! | --- | --- |
 //! | one revision's answer, now or at a time | `answer` |
 //! | which setting is behind a limit | `settings` |
+//! | load that was reported ahead of its second | `early` |
 //! | names that were meant, perhaps | `near` |
 //! | times as people write them | [`time`] |
 //! | the answer in words | [`words`] |
@@ -15,6 +16,7 @@
 
 pub(crate) mod answer;
 pub mod api;
+pub(crate) mod early;
 mod near;
 mod settings;
 pub mod time;

@@ -130,6 +130,7 @@ impl Decider {
             durations: _,
             requested: _,
             history: _,
+            early: _,
             dropped_stats: _,
             decisions: _,
             serial: _,

@@ -2,7 +2,7 @@
 
 use policy::compat::Compat;
 use policy::duration;
-use policy::revision::{Metric, RevisionSpec, WindowSpec};
+use policy::revision::{Metric, RevisionSpec, ScaleSpec, WindowSpec};
 use policy::world::RevisionView;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -21,6 +21,7 @@ pub struct Changes {
 enum Set {
     Target(f64),
     Total(f64),
+    Utilization(f64),
     ContainerConcurrency(u32),
     Metric(Metric),
     StableWindow(Duration),
@@ -72,7 +73,14 @@ impl Changes {
     /// What is wrong with it, naming the key.
     pub fn set(&mut self, text: &str) -> Result<(), String> {
         let (key, value) = text.split_once('=').ok_or_else(|| format!("`{text}` is not KEY=VALUE"))?;
-        self.set.push(Set::parse(key, value).map_err(|why| format!("{key}: {why}"))?);
+        self.set.push(Set::parse(key.trim(), value.trim()).map_err(|why| format!("{key}: {why}"))?);
+        // An explicit value wins over one derived from another setting, in any order.
+        self.set.sort_by_key(|set| match set {
+            Set::Total(_) => 1,
+            Set::Utilization(_) => 2,
+            Set::Target(_) => 3,
+            _ => 0,
+        });
         Ok(())
     }
 
@@ -95,19 +103,21 @@ impl Set {
     fn parse(key: &str, value: &str) -> Result<Set, String> {
         let scale = || number::<i32>(value, 0..=i32::MAX);
         let rate = || number(value, 1.0 + f64::EPSILON..=1e9);
+        let percent = |bounds| number::<f64>(value.trim_end_matches('%'), bounds);
         let span = |bounds| span(value, bounds);
         Ok(match key {
             "target" => Set::Target(number(value, 0.01..=1e9)?),
             "total" => Set::Total(number(value, 0.01..=1e9)?),
+            "target-utilization-percentage" => Set::Utilization(percent(1.0..=100.0)? / 100.0),
             "container-concurrency" => Set::ContainerConcurrency(number(value, 0..=u32::MAX)?),
-            "metric" => Set::Metric(match value {
+            "metric" => Set::Metric(match value.to_ascii_lowercase().as_str() {
                 "concurrency" => Metric::Concurrency,
                 "rps" => Metric::Rps,
                 _ => return Err(format!("`{value}` is neither concurrency nor rps")),
             }),
             "stable-window" | "window" => Set::StableWindow(span(Duration::from_secs(6)..=HOUR)?),
-            "panic-window-percentage" => Set::PanicWindow(number(value, 1.0..=100.0)?),
-            "panic-threshold-percentage" => Set::PanicThreshold(number(value, 110.0..=1000.0)? / 100.0),
+            "panic-window-percentage" => Set::PanicWindow(percent(1.0..=100.0)?),
+            "panic-threshold-percentage" => Set::PanicThreshold(percent(110.0..=1000.0)? / 100.0),
             "max-scale-up-rate" => Set::MaxScaleUpRate(rate()?),
             "max-scale-down-rate" => Set::MaxScaleDownRate(rate()?),
             "scale-down-delay" => Set::ScaleDownDelay(span(Duration::ZERO..=HOUR)?),
@@ -123,7 +133,12 @@ impl Set {
             "scale-to-zero-grace-period" | "grace" => Set::Grace(span(Duration::ZERO..=HOUR)?),
             "scale-to-zero-pod-retention-period" | "retention" => Set::Retention(span(Duration::ZERO..=HOUR)?),
             "progress-deadline" => Set::ProgressDeadline(span(Duration::from_secs(1)..=24 * HOUR)?),
-            _ => return Err(format!("there is no such setting; there are {}", KEYS.join(", "))),
+            _ => {
+                return Err(format!(
+                    "there is no such setting; there are {}, target-utilization-percentage",
+                    KEYS.join(", ")
+                ));
+            }
         })
     }
 
@@ -132,8 +147,9 @@ impl Set {
         match self {
             Set::Target(target) => scale.target = target,
             Set::Total(total) => scale.total = total,
-            Set::ContainerConcurrency(limit) => spec.container_concurrency = limit,
-            Set::Metric(metric) => scale.metric = metric,
+            Set::Utilization(share) => scale.target = scale.total * share,
+            Set::ContainerConcurrency(limit) => retarget(spec, spec.scale.metric, limit),
+            Set::Metric(metric) => retarget(spec, metric, spec.container_concurrency),
             Set::StableWindow(window) => {
                 // The panic window keeps its share.
                 let share = windows.panic.as_secs_f64() / windows.stable.as_secs_f64() * 100.0;
@@ -156,6 +172,28 @@ impl Set {
             Set::ProgressDeadline(deadline) => bounds.progress_deadline = deadline,
         }
     }
+}
+
+/// Sets the metric and the limit, and derives the target from them as a real run
+/// would. A recorded capacity other than the default counts as set explicitly.
+fn retarget(spec: &mut RevisionSpec, metric: Metric, limit: u32) {
+    /// Knative's `requests-per-second-target-default`.
+    const TOTAL_RPS: f64 = 200.0;
+    let default = |metric, limit| match (metric, limit) {
+        (Metric::Rps, _) => TOTAL_RPS,
+        (Metric::Concurrency, 0) => ScaleSpec::KNATIVE.total,
+        (Metric::Concurrency, limit) => f64::from(limit),
+    };
+    let scale = &mut spec.scale;
+    let total = match scale.total {
+        total if total == default(scale.metric, spec.container_concurrency) => default(metric, limit),
+        total if metric == Metric::Concurrency && limit > 0 => total.min(limit.into()),
+        total => total,
+    };
+    if total != scale.total {
+        scale.target = scale.target * total / scale.total;
+    }
+    (scale.total, scale.metric, spec.container_concurrency) = (total, metric, limit);
 }
 
 fn number<N>(text: &str, bounds: RangeInclusive<N>) -> Result<N, String>

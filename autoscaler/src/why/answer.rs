@@ -1,11 +1,13 @@
 //! One revision's answer, from a copy of what its decisions know.
 
+use super::early::EarlyReports;
 use super::settings::{of as setting_of, what};
 use super::{Change, Changes, Decision, Inputs, Limit, Load, Refused, Setting, Why, Window};
 use crate::decider::{ready, starting};
 use crate::history::{History, Record};
 use crate::schedule::Schedule;
 use crate::status::{metric, path, tidy};
+use plumbing::clock;
 use policy::active::Active;
 use policy::collect::Collection;
 use policy::compat::Compat;
@@ -40,6 +42,7 @@ pub(crate) struct Inquiry {
     pub(crate) ordered: Option<u32>,
     pub(crate) schedules: Vec<Schedule>,
     pub(crate) history: History,
+    pub(crate) early: EarlyReports,
 }
 
 impl Inquiry {
@@ -94,7 +97,7 @@ impl Inquiry {
 
     fn floor(&self) -> impl FnMut(Moment) -> Option<i32> + Clone {
         let mut schedules = self.schedules.clone();
-        move |at| schedules.iter_mut().filter_map(|schedule| schedule.floor(at)).max()
+        move |at| schedules.iter_mut().filter_map(|schedule| schedule.floor(clock::to_wall(at))).max()
     }
 
     fn inputs(&self, now: Moment) -> Inputs {
@@ -103,7 +106,7 @@ impl Inquiry {
         let window = |of: &policy::window::Window, length: Duration| Window {
             seconds: length.as_secs(),
             average: tidy(of.average(now)),
-            samples: of.seconds(now),
+            samples: self.early.correct(of.seconds(now), now),
         };
         let since = self.memory.panic_since();
         let activity = self.zero.activity();
@@ -174,8 +177,8 @@ impl Inquiry {
                 panic: tidy(made.panic),
                 panic_range: made.panic_range,
                 target: made.target,
-                wish_stable: made.wish(made.stable),
-                wish_panic: made.wish(made.panic),
+                wish_stable: made.wish(made.stable).max(0.0).abs(),
+                wish_panic: made.wish(made.panic).max(0.0).abs(),
                 ratio: made.ratio,
                 in_panic: made.in_panic,
                 window: if made.by_panic_window { "panic" } else { "stable" }.to_owned(),
@@ -253,5 +256,5 @@ fn away(beat: Beat) -> Duration {
 }
 
 fn seconds(at: Moment) -> f64 {
-    at.unix_millis() as f64 / 1000.0
+    clock::to_wall(at).unix_millis() as f64 / 1000.0
 }

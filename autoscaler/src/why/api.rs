@@ -4,6 +4,7 @@
 
 use super::{Refused, Why, time, words};
 use crate::Autoscaler;
+use plumbing::clock;
 use policy::moment::Moment;
 use serde::{Deserialize, Serialize};
 
@@ -52,11 +53,15 @@ pub fn answer(autoscaler: &Autoscaler, path: &str, query: Option<&str>, now: Mom
     let pairs: Vec<(String, String)> = query.unwrap_or_default().split('&').map(pair).collect();
     let value = |key: &str| pairs.iter().rev().find(|(name, _)| name == key).map(|(_, value)| value.as_str());
     let zone = time::zone();
-    let at = match value("at").map(|at| time::parse(at, now, &zone)).transpose() {
+    let at = match value("at").map(|at| time::parse(at, clock::to_wall(now), &zone)).transpose() {
         Ok(at) => at,
         Err(error) => return Some(fault(400, "bad_time", error, Vec::new(), None)),
     };
-    let asked = if name.len() <= NAME_MAX { autoscaler.why(&name, at, now) } else { Err(Refused::Unknown(Vec::new())) };
+    let asked = if name.len() <= NAME_MAX {
+        autoscaler.why(&name, at.map(clock::from_wall), now)
+    } else {
+        Err(Refused::Unknown(Vec::new()))
+    };
     Some(match asked {
         Ok(all) if value("format") == Some("text") => Answer { code: 200, json: false, body: words::text(&all, &zone) },
         Ok(all) => json(200, &Answers { revisions: all }),
@@ -74,6 +79,7 @@ fn refuse(name: &str, at: Option<Moment>, refused: Refused) -> Answer {
             fault(404, "unknown", format!("no service or revision is called `{name}`{hint}"), near, None)
         }
         Refused::TooEarly { revision, since: Some(since) } => {
+            let since = clock::to_wall(since);
             let asked = at.map(|at| format!(", after {}", time::rfc3339(at))).unwrap_or_default();
             let error = format!("the history of {revision} begins at {}{asked}", time::rfc3339(since));
             fault(404, "too_early", error, Vec::new(), Some(since.unix_millis() as f64 / 1000.0))

@@ -25,7 +25,13 @@ pub fn parse(text: &str, now: Moment, zone: &TimeZone) -> Result<Moment, String>
     if let Ok(time) = text.parse::<Timestamp>() {
         return i64::try_from(time.as_nanosecond()).map(Moment::from_unix_nanos).map_err(|_| understood());
     }
-    of_clock(text, now, zone).ok_or_else(understood)
+    of_clock(text, now, zone).or_else(|| of_day_and_clock(text, zone)).ok_or_else(understood)
+}
+
+/// `2026-05-04 09:30:15`, as `why` prints the times of other days.
+fn of_day_and_clock(text: &str, zone: &TimeZone) -> Option<Moment> {
+    let time: civil::DateTime = text.parse().ok().filter(|_| text.contains(':'))?;
+    time.to_zoned(zone.clone()).ok()?.timestamp().as_nanosecond().try_into().ok().map(Moment::from_unix_nanos)
 }
 
 /// The last time that a clock showed it.
@@ -81,6 +87,7 @@ mod tests {
         for (text, time) in [
             ("2026-05-04T09:30:00+02:00", "2026-05-04T07:30:00.000Z"),
             ("2026-05-04T09:30:00.25Z", "2026-05-04T09:30:00.250Z"),
+            ("2026-05-03 09:30:15", "2026-05-03T07:30:15.000Z"),
             ("-5m", "2026-05-04T12:55:00.000Z"),
             ("-90s", "2026-05-04T12:58:30.000Z"),
             ("14:59", "2026-05-04T12:59:00.000Z"),

@@ -2,6 +2,7 @@
 
 use super::time::clock;
 use super::{Change, Changes, Decision, Inputs, Limit, Why, Window};
+use crate::status::pods;
 use jiff::tz::TimeZone;
 use std::fmt::Write;
 
@@ -258,13 +259,6 @@ fn acted(place: usize, limit: &Limit) -> String {
         let _ = write!(line, " [{} = {}: {}]", setting.name, setting.value, places.join(", "));
     }
     line
-}
-
-fn pods(count: i64) -> String {
-    match count {
-        1 => "1 pod".to_owned(),
-        count => format!("{count} pods"),
-    }
 }
 
 /// With no more digits than it has, and two behind the point at most.

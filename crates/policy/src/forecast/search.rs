@@ -111,7 +111,7 @@ impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Search<'a, F> {
         match self.edge(within, Way::Fewer) {
             Some(change @ Change { when: When::Any, .. }) => found.fewer.push(change),
             edge => {
-                found.fewer.extend(edge);
+                found.fewer.extend(edge.filter(|edge| edge.when != When::Nothing));
                 found.fewer.push(first);
             }
         }
