@@ -12,21 +12,19 @@ use plumbing::fds::Budget;
 use plumbing::http1::Http1;
 use plumbing::shutdown::Shutdown;
 use plumbing::worker::Workers;
-use plumbing::{clock, metrics, stats};
+use plumbing::{clock, critical, metrics, stats};
 use policy::collect::Silence;
 use policy::world::{Holding, Snapshot};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::{TcpListener, TcpSocket};
+use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio::task::AbortHandle;
 use tokio_util::sync::CancellationToken;
 
 /// Sidecars that may be asked for at a time; beyond, starts wait their turn.
 const SEATS_ASKED_MAX: usize = 64;
-/// Connections that may wait to be accepted (the system's own bound is 4096).
-const BACKLOG: u32 = 4096;
 /// How long the platform may take to stop all processes, beside the grace
 /// that each of them has.
 const PLATFORM_MARGIN: Duration = Duration::from_secs(5);
@@ -55,17 +53,6 @@ pub(crate) struct Part {
     pub(crate) task: AbortHandle,
 }
 
-/// Listens on `address`; nothing else has been started when it fails.
-///
-/// # Errors
-/// When the address cannot be had.
-pub(crate) fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
-    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-    socket.set_reuseaddr(true)?;
-    socket.bind(address)?;
-    socket.listen(BACKLOG)
-}
-
 /// Starts everything, on the current runtime and on worker threads.
 ///
 /// # Errors
@@ -88,14 +75,16 @@ pub(crate) fn start(
 
     let (seats, asked) = mpsc::channel(SEATS_ASKED_MAX);
     let makers = Seats::new(workers.clone(), sink.clone(), &settings);
-    let seating = tokio::spawn(makers.run(asked)).abort_handle();
+    let seating = critical::spawn("sidecar", makers.run(asked)).abort_handle();
 
     let platform_stop = CancellationToken::new();
     let links = process::Links { seats, holding: held, now: clock::now };
     let mut config = process::Config::new(settings.services.clone(), settings.routes.clone(), guard);
     config.max_pods = settings.max_pods;
+    config.probing.attempt = settings.readiness_timeout;
     let Platform { world, orders, ended } =
-        process::start(config, links, platform_stop.clone()).context("starting the process platform")?;
+        process::start_with(config, settings.processes.clone(), links, platform_stop.clone())
+            .context("starting the process platform")?;
 
     let autoscaler = Autoscaler::new(autoscaler::Config {
         compat: settings.compat,
@@ -103,13 +92,14 @@ pub(crate) fn start(
         ..autoscaler::Config::default()
     });
     let links = autoscaler::Links { world: world.clone(), orders, stats: source };
-    let deciding = tokio::spawn(autoscaler::run(autoscaler.clone(), links, control.clone())).abort_handle();
+    let deciding =
+        critical::spawn("autoscaler", autoscaler::run(autoscaler.clone(), links, control.clone())).abort_handle();
 
     let front = Shutdown::new();
     let activator = Activator::new(activator_config(&settings), sink, holding);
     let links = activator::Links { world: world.clone(), workers };
     let sockets = activator::Sockets { serving: vec![listener.into()] };
-    let served = tokio::spawn(activator::run(activator.clone(), sockets, links, front.clone()));
+    let served = critical::spawn("activator", activator::run(activator.clone(), sockets, links, front.clone()));
 
     Ok(Floor {
         address,
@@ -119,7 +109,7 @@ pub(crate) fn start(
         front,
         served,
         platform_stop,
-        platform_ended: ended,
+        platform_ended: critical::spawn("platform", async { drop(ended.await) }),
         control,
         settings,
         recorder,

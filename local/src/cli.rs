@@ -1,8 +1,9 @@
 //! The command line: every flag, its default, and what it means.
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
+use plumbing::forward::AppProtocol;
 use std::ffi::OsString;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -64,13 +65,17 @@ fn duration(text: &str) -> Result<Duration, String> {
     plumbing::duration::parse(text)
 }
 
+fn listen_address(text: &str) -> Result<SocketAddr, String> {
+    plumbing::listen::parse_address(text, Ipv4Addr::LOCALHOST.into())
+}
+
 #[derive(Debug, Args)]
 pub(crate) struct RunFlags {
     /// Name of the service [default: the command's base name]
     #[arg(long, value_name = "NAME")]
     pub(crate) name: Option<String>,
-    /// Address to listen on; port 0 takes a free one
-    #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:8080")]
+    /// Address to listen on: 8080 (loopback), :8080 (all interfaces) or IP:PORT; port 0 takes a free one
+    #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:8080", value_parser = listen_address)]
     pub(crate) listen: SocketAddr,
 
     /// Requests at one instance at a time; 0 = no limit
@@ -80,16 +85,17 @@ pub(crate) struct RunFlags {
     #[arg(long, value_name = "N", help_heading = "Scaling")]
     pub(crate) target: Option<f64>,
     /// Percentage of that load to aim for
-    #[arg(long, value_name = "PERCENT", default_value_t = 70.0, help_heading = "Scaling")]
+    #[arg(long, value_name = "PERCENT", value_parser = policy::percent::parse, default_value_t = 70.0, help_heading = "Scaling")]
     pub(crate) target_utilization_percentage: f64,
     /// What load is measured in
-    #[arg(long, value_enum, default_value_t = MetricFlag::Concurrency, help_heading = "Scaling")]
+    #[arg(long, value_enum, ignore_case = true, default_value_t = MetricFlag::Concurrency, help_heading = "Scaling")]
     pub(crate) metric: MetricFlag,
     /// Instances that always run
     #[arg(long, value_name = "N", default_value_t = 0, help_heading = "Scaling")]
     pub(crate) min_scale: u32,
-    /// Instances at most; 0 = no bound of its own
-    #[arg(long, value_name = "N", default_value_t = 10, help_heading = "Scaling")]
+    /// Instances at most, including those still stopping; 0 = no bound of its own [default: 10; 1 with --app-port]
+    #[arg(long, value_name = "N", default_value_t = 10, hide_default_value = true, help_heading = "Scaling")]
+    #[arg(default_value_if("app_port", clap::builder::ArgPredicate::IsPresent, "1"))]
     pub(crate) max_scale: u32,
     /// Instances to start when the first is needed
     #[arg(long, value_name = "N", default_value_t = 1, help_heading = "Scaling")]
@@ -98,10 +104,10 @@ pub(crate) struct RunFlags {
     #[arg(long, value_name = "D", default_value = "60s", value_parser = duration, help_heading = "Scaling")]
     pub(crate) window: Duration,
     /// Length of the panic window, as a percentage of the window
-    #[arg(long, value_name = "PERCENT", default_value_t = 10.0, help_heading = "Scaling")]
+    #[arg(long, value_name = "PERCENT", value_parser = policy::percent::parse, default_value_t = 10.0, help_heading = "Scaling")]
     pub(crate) panic_window_percentage: f64,
     /// Load over the panic window that starts a panic, as a percentage of what is ready
-    #[arg(long, value_name = "PERCENT", default_value_t = 200.0, help_heading = "Scaling")]
+    #[arg(long, value_name = "PERCENT", value_parser = policy::percent::parse, default_value_t = 200.0, help_heading = "Scaling")]
     pub(crate) panic_threshold_percentage: f64,
     /// How long a lower load must last before instances go
     #[arg(long, value_name = "D", default_value = "0s", value_parser = duration, help_heading = "Scaling")]
@@ -119,13 +125,28 @@ pub(crate) struct RunFlags {
     #[arg(long, value_name = "N", default_value_t = 64, help_heading = "Scaling")]
     pub(crate) max_pods: u32,
     /// Whose rules apply where Knative's have known flaws
-    #[arg(long, value_enum, default_value_t = CompatFlag::Better, env = "ZEROSCALE_COMPAT", help_heading = "Scaling")]
+    #[arg(long, value_enum, ignore_case = true, default_value_t = CompatFlag::Better, env = "ZEROSCALE_COMPAT", help_heading = "Scaling")]
     pub(crate) compat: CompatFlag,
 
+    /// The port of an app that ignores $PORT; only one instance can run [default: a free port]
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..), help_heading = "Processes")]
+    pub(crate) app_port: Option<u16>,
+    /// The protocol that the app speaks: auto, http1 or h2c
+    #[arg(
+        long,
+        value_name = "PROTOCOL",
+        default_value = "auto",
+        env = "ZEROSCALE_APP_PROTOCOL",
+        help_heading = "Processes"
+    )]
+    pub(crate) app_protocol: AppProtocol,
     /// Ready when a GET of this path answers 200 to 399 [default: when the port accepts]
     #[arg(long, value_name = "PATH", help_heading = "Processes")]
     pub(crate) readiness_path: Option<String>,
-    /// A start that takes longer has failed, and is tried again
+    /// Timeout of one readiness probe
+    #[arg(long, alias = "probe-timeout", value_name = "D", default_value = "10s", value_parser = duration, help_heading = "Processes")]
+    pub(crate) readiness_timeout: Duration,
+    /// An instance that takes longer to start, or stays unready for as long, is replaced
     #[arg(long, value_name = "D", default_value = "60s", value_parser = duration, help_heading = "Processes")]
     pub(crate) start_timeout: Duration,
     /// From TERM to KILL
@@ -165,6 +186,9 @@ pub(crate) struct RunFlags {
     /// Count the wait for an instance toward the limits of a request, as Knative does
     #[arg(long, help_heading = "Requests")]
     pub(crate) charge_wait: bool,
+    /// When a client disconnects, keep its slot until the app has responded
+    #[arg(long, env = "ZEROSCALE_HOLD_SLOT", value_parser = clap::builder::BoolishValueParser::new(), help_heading = "Requests")]
+    pub(crate) hold_slot: bool,
     /// Times per second that one caller may wake a service [default: no bound]
     #[arg(long, value_name = "N", help_heading = "Requests")]
     pub(crate) wakes_per_caller: Option<u32>,
@@ -176,7 +200,7 @@ pub(crate) struct RunFlags {
     #[arg(long, value_name = "N", help_heading = "Process")]
     pub(crate) workers: Option<usize>,
     /// How log lines are written
-    #[arg(long, value_enum, default_value_t = LogFormat::Text, help_heading = "Process")]
+    #[arg(long, value_enum, ignore_case = true, default_value_t = LogFormat::Text, help_heading = "Process")]
     pub(crate) log_format: LogFormat,
     /// error, warn, info, debug or trace
     #[arg(long, value_name = "LEVEL", default_value = "info", help_heading = "Process")]
@@ -249,7 +273,7 @@ pub(crate) struct ExplainFlags {
     #[arg(required = true, value_name = "FILE")]
     pub(crate) files: Vec<PathBuf>,
     /// Decide in this mode [default: as recorded]
-    #[arg(long, value_enum)]
+    #[arg(long, value_enum, ignore_case = true)]
     pub(crate) mode: Option<ModeFlag>,
     /// Only this service or revision; can be given several times [default: all]
     #[arg(long, value_name = "NAME")]

@@ -10,6 +10,7 @@ use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use std::fmt;
 use std::io::ErrorKind;
+use std::os::unix::fs::FileTypeExt;
 use std::path::PathBuf;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -26,6 +27,18 @@ pub(crate) enum Port {
     Socket(PathBuf),
     /// A program with an admin port: host and port.
     Address(String),
+}
+
+impl Port {
+    /// Parses `--admin`: `HOST:PORT`, an `http://` URL, a port on this machine, or a socket's path.
+    pub(crate) fn parse(text: &str) -> Port {
+        let text = text.strip_prefix("http://").map_or(text, |rest| rest.trim_end_matches('/'));
+        match text.strip_prefix(':').unwrap_or(text).parse::<u16>() {
+            Ok(port) => Port::Address(format!("127.0.0.1:{port}")),
+            Err(_) if text.contains('/') || !text.contains(':') => Port::Socket(text.into()),
+            Err(_) => Port::Address(text.to_owned()),
+        }
+    }
 }
 
 impl fmt::Display for Port {
@@ -81,7 +94,10 @@ async fn get(port: &Port, path: &str) -> anyhow::Result<Option<(StatusCode, Byte
         Ok(stream) => stream,
         Err(error) if error.kind() == ErrorKind::ConnectionRefused => {
             // Whether that works is no matter: the next one tries again.
-            let _ = std::fs::remove_file(socket);
+            // A regular file refuses too, and `--admin` may name one by mistake.
+            if socket.metadata().is_ok_and(|file| file.file_type().is_socket()) {
+                let _ = std::fs::remove_file(socket);
+            }
             return Ok(None);
         }
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),

@@ -1,7 +1,7 @@
 //! `zeroscale explain`: decides on a recording once more.
 //!
 //! Exit 0 when nothing differs from what is recorded, 1 when something does, 2
-//! when a file makes no sense.
+//! when a file makes no sense, 64 for a service that the recording does not have.
 
 mod show;
 
@@ -31,41 +31,50 @@ pub(crate) fn main(flags: &ExplainFlags) -> ExitCode {
     });
     for set in &flags.set {
         if let Err(fault) = changes.set(set) {
-            eprintln!("zeroscale: --set: {fault}");
+            report!("--set: {fault}");
             return ExitCode::from(EXIT_USAGE);
         }
     }
     let mut show = Show::new(flags.json, changes.is_none() && changes.compat.is_none());
     match explain(flags, Replay::new(changes), &mut show) {
-        Ok(()) if show.end() => ExitCode::SUCCESS,
-        Ok(()) => ExitCode::from(EXIT_DIFFERS),
+        Ok(unknown) if !unknown.is_empty() => {
+            show.flush();
+            unknown.iter().for_each(|name| report!("--service: the recording has no decision for `{name}`"));
+            ExitCode::from(EXIT_USAGE)
+        }
+        Ok(_) if show.end() => ExitCode::SUCCESS,
+        Ok(_) => ExitCode::from(EXIT_DIFFERS),
         Err(error) => {
             show.flush();
-            eprintln!("zeroscale: {error:#}");
+            report!("{error:#}");
             ExitCode::from(EXIT_BAD_FILE)
         }
     }
 }
 
-fn explain(flags: &ExplainFlags, mut replay: Replay, show: &mut Show) -> anyhow::Result<()> {
-    let wanted = |step: &Step| {
-        let is_it = |name: &String| {
-            *name == *step.service
-                || *name == step.revision
-                || step.revision.split_once('/').is_some_and(|(_, short)| short == name)
-        };
-        flags.service.is_empty() || flags.service.iter().any(is_it)
-    };
+/// Returns the names given with `--service` that no decision matched.
+fn explain(flags: &ExplainFlags, mut replay: Replay, show: &mut Show) -> anyhow::Result<Vec<String>> {
+    let mut unknown = flags.service.clone();
     for path in all(&flags.files)? {
         read(&path, |line| {
-            match replay.line(line)? {
-                Told::Decision(step) if !wanted(&step) => {}
-                told => show.tell(&told),
+            let told = replay.line(line)?;
+            if let Told::Decision(step) = &told {
+                unknown.retain(|name| !is_called(step, name));
+                if !flags.service.is_empty() && !flags.service.iter().any(|name| is_called(step, name)) {
+                    return Ok(());
+                }
             }
+            show.tell(&told);
             Ok(())
         })?;
     }
-    Ok(())
+    Ok(unknown)
+}
+
+fn is_called(step: &Step, name: &str) -> bool {
+    *name == *step.service
+        || name == step.revision
+        || step.revision.split_once('/').is_some_and(|(_, short)| short == name)
 }
 
 /// The files, those of folders in their order.
@@ -91,27 +100,38 @@ fn read(path: &Path, mut take: impl FnMut(&[u8]) -> Result<(), Fault>) -> anyhow
     let file = File::open(path).with_context(|| format!("opening {}", path.display()))?;
     let mut lines = BufReader::new(file);
     let mut line = Vec::new();
+    let mut empty = true;
     for number in 1_u64.. {
         line.clear();
         let mut bounded = (&mut lines).take(LINE_MAX as u64);
         let length = bounded.read_until(b'\n', &mut line).with_context(|| format!("reading {}", path.display()))?;
         if length == 0 {
-            if number == 1 {
+            if empty {
                 bail!("{}: it is empty", path.display());
             }
             break;
         }
-        if line.pop_if(|byte| *byte == b'\n').is_none() {
-            if length == LINE_MAX {
-                bail!("{}:{number}: longer than {LINE_MAX} bytes", path.display());
-            }
-            if number == 1 {
+        let terminated = line.ends_with(b"\n");
+        if !terminated && length == LINE_MAX {
+            bail!("{}:{number}: longer than {LINE_MAX} bytes", path.display());
+        }
+        if line.starts_with(b"\xff\xfe") || line.starts_with(b"\xfe\xff") {
+            bail!("{}: it is UTF-16; save it as UTF-8", path.display());
+        }
+        // Editors add a byte order mark and blank lines, and remove the last newline.
+        let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&line).trim_ascii_end();
+        if line.is_empty() {
+            continue;
+        }
+        if !terminated && serde_json::from_slice::<serde::de::IgnoredAny>(line).is_err() {
+            if empty {
                 bail!("{}: there is no whole line in it", path.display());
             }
-            eprintln!("zeroscale: {}:{number}: the recording was cut off in this line", path.display());
+            report!("{}:{number}: the recording was cut off in this line", path.display());
             break;
         }
-        if let Err(Fault { column, what }) = take(&line) {
+        empty = false;
+        if let Err(Fault { column, what }) = take(line) {
             let column = column.map(|column| format!(":{column}")).unwrap_or_default();
             bail!("{}:{number}{column}: {what}", path.display());
         }

@@ -10,6 +10,14 @@
 //! | `explain` | [`explain`]: the same decisions once more |
 //! | `__guard` | the pods' parent process, started by ourselves |
 
+/// Prints `zeroscale: MESSAGE` to stderr. Unlike `eprintln!`, it neither panics
+/// on a closed pipe nor blocks on a full one.
+macro_rules! report {
+    ($($message:tt)*) => {
+        plumbing::log_writer::stderr().push(format!("zeroscale: {}\n", format_args!($($message)*)).as_bytes())
+    };
+}
+
 mod admin;
 mod assemble;
 mod cli;

@@ -26,7 +26,7 @@ pub(crate) fn main(flags: &RecordFlags) -> ExitCode {
     match run::on_runtime(record(flags)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("zeroscale: {error:#}");
+            report!("{error:#}");
             ExitCode::FAILURE
         }
     }
@@ -39,7 +39,7 @@ async fn record(flags: &RecordFlags) -> anyhow::Result<()> {
     let mut lines = client::begin(&port, &ask).await?;
     let folder = flags.out.clone().unwrap_or_else(by_time);
     let mut files = Files::new(&folder, usize::try_from(flags.files)?)?;
-    eprintln!("zeroscale: recording into {}; Ctrl-C ends it", folder.display());
+    report!("recording into {}; Ctrl-C ends it", folder.display());
     let mut over = pin!(async {
         match flags.length {
             Some(length) => tokio::time::sleep(length).await,

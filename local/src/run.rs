@@ -8,7 +8,7 @@ use platform::process::GuardCommand;
 use plumbing::fds::{self, Budget};
 use plumbing::signals::{Ending, Signals};
 use plumbing::telemetry::{self, Format};
-use std::io::Write;
+use plumbing::{critical, listen, log_writer};
 use std::process::ExitCode;
 
 /// Hidden first argument by which this program becomes the guard.
@@ -28,14 +28,14 @@ pub(crate) fn main(flags: &RunFlags) -> ExitCode {
             if level.is_err() {
                 faults.push(format!("--log-level: `{}` is none of error, warn, info, debug, trace", flags.log_level));
             }
-            faults.iter().for_each(|fault| eprintln!("zeroscale: {fault}"));
+            faults.iter().for_each(|fault| report!("{fault}"));
             return ExitCode::from(EXIT_USAGE);
         }
     };
     match on_runtime(serve(flags, settings)) {
         Ok(code) => code,
         Err(error) => {
-            eprintln!("zeroscale: {error:#}");
+            report!("{error:#}");
             ExitCode::FAILURE
         }
     }
@@ -48,7 +48,7 @@ pub(crate) fn on_runtime<T>(future: impl Future<Output = anyhow::Result<T>>) -> 
 
 async fn serve(flags: &RunFlags, settings: Settings) -> anyhow::Result<ExitCode> {
     let mut signals = Signals::new()?;
-    let listener = assemble::listen(flags.listen)
+    let listener = listen::listen(flags.listen)
         .map_err(|error| anyhow::anyhow!("cannot listen on {} (--listen): {error}", flags.listen))?;
     let (guard, budget) = prepare();
     let door = admin::open().inspect_err(|error| {
@@ -56,11 +56,19 @@ async fn serve(flags: &RunFlags, settings: Settings) -> anyhow::Result<ExitCode>
     });
     let floor = assemble::start(settings, listener, guard, budget)?;
     let admin = door.ok().map(|door| door.serve(admin::Source::of(&floor)));
-    // Whoever started us may have closed it; that is no reason to stop.
-    let _ = writeln!(std::io::stdout(), "zeroscale: listening on http://{}", floor.address);
-    let ending = signals.next().await;
-    tracing::info!(?ending, "ending");
-    let code = end(floor, signals, ending).await;
+    log_writer::stdout().push(format!("zeroscale: listening on http://{}\n", floor.address).as_bytes());
+    let code = tokio::select! {
+        ending = signals.next() => {
+            tracing::info!(?ending, "ending");
+            end(floor, signals, ending).await
+        }
+        error = critical::ended() => {
+            tracing::error!(error, "zeroscale cannot continue");
+            // The apps still get TERM and time to save their state.
+            end(floor, signals, Ending::Terminated).await;
+            ExitCode::FAILURE
+        }
+    };
     if let Some(admin) = admin {
         admin.close().await;
     }

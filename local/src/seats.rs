@@ -1,15 +1,15 @@
 //! A sidecar for each process: a task on one of the workers, with a listener
 //! of its own on loopback.
 
-use crate::assemble;
 use crate::settings::Settings;
 use observe::Observer;
 use platform::process::{Readiness as PodReadiness, Seat, SeatRequest};
+use plumbing::listen::listen;
 use plumbing::shutdown::Shutdown;
 use plumbing::stats::StatSink;
 use plumbing::trust::Trust;
 use plumbing::worker::{Worker, Workers};
-use policy::compat::Compat;
+use policy::probe::Manner;
 use policy::revision::RevisionId;
 use queue_proxy::{Config, Links, Readiness, Sockets};
 use std::collections::BTreeMap;
@@ -23,13 +23,13 @@ pub(crate) struct Seats {
     pub(crate) workers: Workers,
     pub(crate) stats: StatSink,
     readiness: BTreeMap<RevisionId, PodReadiness>,
-    compat: Compat,
+    settings: Settings,
 }
 
 impl Seats {
     pub(crate) fn new(workers: Workers, stats: StatSink, settings: &Settings) -> Seats {
         let readiness = settings.services.iter().map(|service| (service.revision.clone(), service.readiness.clone()));
-        Seats { workers, stats, readiness: readiness.collect(), compat: settings.compat }
+        Seats { workers, stats, readiness: readiness.collect(), settings: settings.clone() }
     }
 
     /// Makes sidecars until nobody asks any more.
@@ -44,7 +44,7 @@ impl Seats {
     fn seat(&self, request: &SeatRequest) -> io::Result<Seat> {
         // Made here and moved to the worker's runtime: a listener of the
         // standard library would have a backlog of 128, and a burst more.
-        let listener = assemble::listen((Ipv4Addr::LOCALHOST, 0).into())?.into_std()?;
+        let listener = listen((Ipv4Addr::LOCALHOST, 0).into())?.into_std()?;
         let address = listener.local_addr()?;
         let config = self.config(request);
         let drain = CancellationToken::new();
@@ -63,7 +63,12 @@ impl Seats {
         config.limit_to(request.spec.container_concurrency);
         config.timeouts = request.spec.timeouts;
         config.readiness = readiness(self.readiness.get(&request.revision), request.app);
-        config.compat = self.compat;
+        for probe in &mut config.readiness.probes {
+            probe.manner = Manner::Once { limit: self.settings.readiness_timeout };
+        }
+        config.compat = self.settings.compat;
+        config.app_protocol = self.settings.app_protocol;
+        config.hold_slot = self.settings.hold_slot;
         config
     }
 }

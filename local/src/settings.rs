@@ -2,7 +2,8 @@
 
 use crate::cli::{CompatFlag, MetricFlag, RunFlags};
 use autoscaler::knative::config::{TARGET_LOWEST, WINDOW_LONGEST, WINDOW_SHORTEST};
-use platform::process::{Readiness, Service};
+use platform::process::{Options, Readiness, Service};
+use plumbing::forward::AppProtocol;
 use plumbing::trust::{Ranges, Trust};
 use policy::compat::Compat;
 use policy::revision::{Aggregation, Bounds, Metric, RevisionId, RevisionSpec, ScaleSpec, Timeouts, WindowSpec};
@@ -22,6 +23,10 @@ mod knative {
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
     pub(crate) services: Vec<Service>,
+    pub(crate) processes: Options,
+    pub(crate) readiness_timeout: Duration,
+    pub(crate) app_protocol: AppProtocol,
+    pub(crate) hold_slot: bool,
     pub(crate) routes: Routes,
     pub(crate) max_pods: u32,
     pub(crate) compat: Compat,
@@ -62,8 +67,16 @@ pub(crate) fn of_run(flags: &RunFlags) -> Result<Settings, Vec<Fault>> {
     let service = service(flags, &name);
     let routes = Routes { hosts: BTreeMap::new(), fallback: Some(service.revision.clone()) };
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    let mut processes = Options::default();
+    processes.keep_stdin_open = true;
+    processes.wait_for_forwarders = true;
+    processes.fixed_ports.extend(flags.app_port.map(|port| (service.revision.clone(), port)));
     Ok(Settings {
         services: vec![service],
+        processes,
+        readiness_timeout: flags.readiness_timeout,
+        app_protocol: flags.app_protocol,
+        hold_slot: flags.hold_slot,
         routes,
         max_pods: flags.max_pods,
         compat: compat(flags.compat),
@@ -195,6 +208,12 @@ fn check_scale(flags: &RunFlags, faults: &mut Vec<Fault>) {
     if flags.max_scale > 0 && flags.activation_scale > flags.max_scale {
         faults.push(format!("--activation-scale: {} is above --max-scale {}", flags.activation_scale, flags.max_scale));
     }
+    if flags.app_port.is_some() && flags.max_scale != 1 {
+        faults.push("--max-scale: must be 1 with --app-port, because only one process can have the port".to_owned());
+    }
+    if flags.app_port == Some(flags.listen.port()) {
+        faults.push(format!("--app-port: zeroscale itself listens on {}; change --listen", flags.listen));
+    }
     if flags.max_pods > 0 && flags.min_scale > flags.max_pods {
         faults.push(format!("--min-scale: {} is above --max-pods {}", flags.min_scale, flags.max_pods));
     }
@@ -204,8 +223,12 @@ fn check_times(flags: &RunFlags, faults: &mut Vec<Fault>) {
     if flags.window < WINDOW_SHORTEST || flags.window > WINDOW_LONGEST || flags.window.subsec_nanos() != 0 {
         faults.push(format!("--window: {:?} is not a whole number of seconds from 6s to 1h", flags.window));
     }
-    let positive =
-        [("timeout", flags.timeout), ("start-timeout", flags.start_timeout), ("wait-limit", flags.wait_limit)];
+    let positive = [
+        ("timeout", flags.timeout),
+        ("start-timeout", flags.start_timeout),
+        ("wait-limit", flags.wait_limit),
+        ("readiness-timeout", flags.readiness_timeout),
+    ];
     for (flag, span) in positive {
         if span.is_zero() {
             faults.push(format!("--{flag}: must be more than 0"));
@@ -219,6 +242,9 @@ fn check_times(flags: &RunFlags, faults: &mut Vec<Fault>) {
     }
     if flags.readiness_path.as_deref().is_some_and(|path| !path.starts_with('/')) {
         faults.push("--readiness-path: must begin with /".to_owned());
+    }
+    if flags.readiness_path.as_deref().is_some_and(|path| !path.bytes().all(|byte| byte.is_ascii_graphic())) {
+        faults.push("--readiness-path: percent-encode spaces and non-ASCII characters, as in /a%20b".to_owned());
     }
     if flags.wakes_per_caller == Some(0) {
         faults.push("--wakes-per-caller: must be at least 1; leave it out for no bound".to_owned());

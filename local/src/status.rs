@@ -41,7 +41,7 @@ pub(crate) fn main(flags: &StatusFlags) -> ExitCode {
         });
     }
     print(flags.json, &shown);
-    faults.iter().for_each(|fault| eprintln!("zeroscale: {fault}"));
+    faults.iter().for_each(|fault| report!("{fault}"));
     if faults.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 

@@ -26,7 +26,12 @@ pub(crate) fn main(flags: &WhyFlags) -> ExitCode {
             Err(error) => return Ok(Err(error)),
         };
         let ports = match &flags.admin {
-            Some(address) => vec![Port::Address(address.clone())],
+            Some(admin) => match Port::parse(admin) {
+                Port::Socket(path) if !path.exists() => {
+                    anyhow::bail!("--admin: `{admin}` is neither HOST:PORT nor a socket")
+                }
+                port => vec![port],
+            },
             None => folder::sockets()?.into_iter().map(Port::Socket).collect(),
         };
         Ok(Ok(client::ask_all(ports, &api::path(&flags.service, at), ANSWER_LIMIT).await))
@@ -34,7 +39,7 @@ pub(crate) fn main(flags: &WhyFlags) -> ExitCode {
     let (answers, faults) = match asked {
         Ok(Ok(replies)) => sort(replies),
         Ok(Err(error)) => {
-            eprintln!("zeroscale: --at: {error}");
+            report!("--at: {error}");
             return ExitCode::from(EXIT_USAGE);
         }
         Err(error) => (Vec::new(), vec![format!("{error:#}")]),
@@ -45,7 +50,7 @@ pub(crate) fn main(flags: &WhyFlags) -> ExitCode {
     };
     // Whoever reads may have seen enough.
     let _ = std::io::stdout().write_all(text.as_bytes());
-    faults.iter().for_each(|fault| eprintln!("zeroscale: {fault}"));
+    faults.iter().for_each(|fault| report!("{fault}"));
     if faults.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 

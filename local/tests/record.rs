@@ -120,8 +120,20 @@ fn a_recording_of_a_running_instance_is_decided_alike_and_says_why() {
     {
         assert!(shown.contains(part), "{part:?} is not in\n{shown}");
     }
-    let (code, shown, _) = finished(&world, &["explain", "--service=blog", &path("all")]);
-    assert!(code == Some(0) && shown.contains("0 decisions"), "{shown}");
+    let (code, shown, faults) = finished(&world, &["explain", "--service=blog", &path("all")]);
+    assert!(code == Some(64) && faults.contains("`blog`") && !shown.contains("none differs"), "{shown}{faults}");
+
+    let recorded = std::fs::read_to_string(path("all/000001.jsonl")).unwrap();
+    let verdict = finished(&world, &["explain", &path("all/000001.jsonl")]);
+    for edited in [format!("\u{feff}{recorded}\n"), recorded.replace('\n', "\r\n\r\n"), recorded.trim_end().to_owned()]
+    {
+        std::fs::write(path("edited.jsonl"), edited).unwrap();
+        assert_eq!(finished(&world, &["explain", &path("edited.jsonl")]), verdict);
+    }
+    for (set, target) in [("container-concurrency=1", "/ target 0.7 ="), ("metric=RPS", "/ target 140")] {
+        let (code, shown, _) = finished(&world, &["explain", "--set", set, &path("all")]);
+        assert!(code == Some(1) && shown.contains(target), "{set}: {shown}");
+    }
 
     let (code, shown, _) = finished(&world, &["explain", "--set", "target=0.5", &path("all")]);
     assert_eq!(code, Some(1), "{shown}");
@@ -160,7 +172,7 @@ fn what_is_wrong_is_told_with_its_place() {
         ("{", ": there is no whole line in it"),
         ("{\"gap\":{\"now\":1,\"lost\":1}}\n", ":1: there is no `head` before it"),
         (&format!("{head}\n{{\"gap\":{{\"now\":1}}}}\n"), ":2:16: missing field `lost`"),
-        (&format!("{head}\n\n"), ":2:0: EOF while parsing a value"),
+        ("\n\n", ": it is empty"),
         (&format!("{head}\n{{\"gap\":{{\"now\":-1,\"lost\":1}}}}\n"), ":2: `now`: -1 is no time of a recording"),
         (&head.replace("\"format\":1", "\"format\":9").replace("}}", "}}\n"), ":1: `format`: it is 9, and 1 is known"),
     ] {

@@ -48,6 +48,7 @@ fn listen_exactly(address: SocketAddr) -> io::Result<TcpListener> {
     }
     socket.set_reuseaddr(true)?;
     socket.bind(address)?;
+    crate::socket::keepalive::on_listener(&socket);
     socket.listen(BACKLOG)
 }
 

@@ -63,7 +63,11 @@ impl Revision {
         let status = &self.status;
         format!(
             "{:.1} over {:.0} s, {:.1} over {:.0} s, target {} a pod",
-            status.stable, status.stable_window_seconds, status.panic, status.panic_window_seconds, status.target,
+            status.stable,
+            status.stable_window_seconds,
+            status.panic,
+            status.panic_window_seconds,
+            (status.target * 1e6).round() / 1e6,
         )
     }
 }
@@ -102,7 +106,7 @@ impl Source {
 
     /// Everything as text for Prometheus.
     pub(super) fn metrics(&self) -> String {
-        self.recorder.render() + &self.autoscaler.own_exposition()
+        self.recorder.render() + &plumbing::log_writer::exposition() + &self.autoscaler.own_exposition()
     }
 
     pub(super) fn autoscaler(&self) -> &Autoscaler {

@@ -71,14 +71,14 @@ const LOAD_MAX: Duration = Duration::from_secs(3600);
 
 pub(crate) fn main(flags: &DemoFlags) -> ExitCode {
     if !(LOAD_MIN..=LOAD_MAX).contains(&flags.load) {
-        eprintln!("zeroscale: --load: {:?} is not between 1s and 1h", flags.load);
+        report!("--load: {:?} is not between 1s and 1h", flags.load);
         return ExitCode::from(EXIT_USAGE);
     }
     let settings = settings().map_err(|faults| anyhow::anyhow!(faults.join("; ")));
     match settings.and_then(|settings| run::on_runtime(play(flags.load, settings))) {
         Ok(code) => code,
         Err(error) => {
-            eprintln!("zeroscale: {error:#}");
+            report!("{error:#}");
             ExitCode::FAILURE
         }
     }
@@ -95,7 +95,8 @@ fn settings() -> Result<Settings, Vec<Fault>> {
 /// No log here: it would write into the view.
 async fn play(load: Duration, settings: Settings) -> anyhow::Result<ExitCode> {
     let mut signals = Signals::new()?;
-    let listener = assemble::listen(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).context("listening on 127.0.0.1")?;
+    let listener =
+        plumbing::listen::listen(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).context("listening on 127.0.0.1")?;
     let (guard, budget) = run::prepare();
     // So that `status` in another terminal shows the demo too; it can do without.
     let door = admin::open().ok();
@@ -107,6 +108,7 @@ async fn play(load: Duration, settings: Settings) -> anyhow::Result<ExitCode> {
     let screen = Screen::start(source.clone(), tally.clone(), schedule.peak())?;
     let played = tokio::select! {
         course = show(&floor, schedule, &tally, &screen) => Ok(course),
+        error = plumbing::critical::ended() => Ok(Err(anyhow::Error::msg(error))),
         ending = signals.next() => Err(ending),
     };
     let best = screen.close();

@@ -22,14 +22,14 @@ const ANSWER_WORK: Duration = Duration::from_millis(40);
 pub(crate) fn main() -> ExitCode {
     let port = std::env::var("PORT").ok().and_then(|port| port.parse().ok());
     let Some(port) = port else {
-        eprintln!("zeroscale: the sample app needs a port in $PORT");
+        report!("the sample app needs a port in $PORT");
         return ExitCode::from(crate::EXIT_USAGE);
     };
     std::thread::sleep(START_WORK);
     match crate::run::on_runtime(serve(port)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("zeroscale: the sample app: {error:#}");
+            report!("the sample app: {error:#}");
             ExitCode::FAILURE
         }
     }

@@ -106,7 +106,11 @@ impl Show {
             self.put(&text);
         } else {
             let lost = if lost > 0 { format!(", {lost} inputs missing") } else { String::new() };
-            let differ = if differ == 0 { "none differs".to_owned() } else { format!("{differ} differ") };
+            let differ = match (decisions, differ) {
+                (0, _) => "nothing to compare".to_owned(),
+                (_, 0) => "none differs".to_owned(),
+                _ => format!("{differ} differ"),
+            };
             let each = if revisions == 1 { "revision" } else { "revisions" };
             self.put(&format!("{decisions} decisions on {revisions} {each}, {differ}{lost}"));
             if !self.as_recorded {

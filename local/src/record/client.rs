@@ -21,10 +21,14 @@ const REFUSAL_BYTES_MAX: usize = 4096;
 /// has a service of that name.
 pub(super) async fn find(given: Option<&str>, services: &[String]) -> anyhow::Result<Port> {
     if let Some(given) = given {
-        return Ok(of(given));
+        return Ok(Port::parse(given));
     }
     let sockets = folder::sockets()?;
     let mut running = status::running(sockets).await;
+    let unknown = |name: &&String| !running.iter().any(|(_, instance)| status::has(instance, name));
+    for name in services.iter().filter(unknown) {
+        report!("--service: no running instance has a service or revision `{name}`");
+    }
     if running.len() > 1 && !services.is_empty() {
         running.retain(|(_, instance)| services.iter().any(|name| status::has(instance, name)));
     }
@@ -35,13 +39,6 @@ pub(super) async fn find(given: Option<&str>, services: &[String]) -> anyhow::Re
             let sockets: Vec<_> = several.iter().map(|(socket, _)| socket.display().to_string()).collect();
             bail!("several instances run; name one by --admin: {}", sockets.join(", "))
         }
-    }
-}
-
-fn of(text: &str) -> Port {
-    match text.contains('/') || !text.contains(':') {
-        true => Port::Socket(text.into()),
-        false => Port::Address(text.to_owned()),
     }
 }
 
@@ -87,10 +84,13 @@ mod tests {
     fn an_address_has_a_port_and_everything_else_is_a_path() {
         let address = |text: &str| Port::Address(text.to_owned());
         for text in ["10.0.0.1:9090", "autoscaler:9090", "[::1]:9090"] {
-            assert_eq!(of(text), address(text));
+            assert_eq!(Port::parse(text), address(text));
+        }
+        for text in ["9090", ":9090", "http://127.0.0.1:9090/"] {
+            assert_eq!(Port::parse(text), address("127.0.0.1:9090"));
         }
         for text in ["/run/user/0/zeroscale/1.sock", "1.sock", "./a:b"] {
-            assert_eq!(of(text), Port::Socket(text.into()));
+            assert_eq!(Port::parse(text), Port::Socket(text.into()));
         }
     }
 }

@@ -6,6 +6,7 @@ use super::output::Output;
 use policy::moment::Moment;
 use policy::revision::{RevisionId, RevisionSpec};
 use policy::world::{Holding, PodName, Routes};
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io;
 use std::net::SocketAddr;
@@ -53,6 +54,20 @@ impl Config {
     }
 }
 
+/// Settings for [`super::start_with`]; all are off by default.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Options {
+    /// Gives apps a stdin that never ends instead of `/dev/null`. Development
+    /// servers such as esbuild exit at end of file.
+    pub keep_stdin_open: bool,
+    /// Fails [`Readiness::Tcp`] while the port closes new connections at once, as
+    /// a port forwarder does until the app behind it listens.
+    pub wait_for_forwarders: bool,
+    /// The ports of apps that ignore `PORT`. Their `max_scale` should be 1.
+    pub fixed_ports: BTreeMap<RevisionId, u16>,
+}
+
 /// One revision, and how a process of it is started and stopped.
 #[derive(Clone, Debug)]
 pub struct Service {
@@ -69,7 +84,8 @@ pub struct Service {
     pub env: Vec<(OsString, OsString)>,
     /// What makes a pod ready.
     pub readiness: Readiness,
-    /// A start that takes longer has failed, and is tried again.
+    /// A start that takes longer has failed, and is tried again. A pod that turns
+    /// unready for as long is replaced.
     pub start_timeout: Duration,
     /// From TERM to KILL.
     pub stop_timeout: Duration,
@@ -94,10 +110,10 @@ impl Service {
     }
 }
 
-/// What makes a pod ready; asked of 127.0.0.1 at the pod's port.
+/// What makes a pod ready; probed on 127.0.0.1 and ::1 at the pod's port.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Readiness {
-    /// Its port accepts a connection. Not asked again while the process lives.
+    /// Its port accepts a connection. From then on it must stay open.
     Tcp,
     /// A GET of this path (with its query) answers 200 to 399. Asked again
     /// while the pod is ready.
@@ -112,6 +128,7 @@ pub struct Probing {
     /// Between two checks of a ready pod (default 2 s).
     pub period: Duration,
     /// Failed checks in a row after which a ready pod is not ready (default 3).
+    /// Fewer suffice if they took as many periods.
     pub failures: u32,
 }
 

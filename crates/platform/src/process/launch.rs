@@ -7,11 +7,13 @@ use super::output::{LastWords, Pump, Stream};
 use super::port::Port;
 use super::words;
 use policy::world::PodName;
+use rustix::fs::{Access, access};
 use rustix::pipe::{PipeFlags, pipe_with};
 use std::ffi::{OsStr, OsString};
 use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::unix::pipe;
@@ -34,9 +36,12 @@ pub(super) struct Launched {
 const OUTPUT_LIMIT: Duration = Duration::from_millis(100);
 
 impl Launched {
-    /// Asks the guard for a process of `service`; it gets a new port.
+    /// Asks the guard for a process of `service`.
     pub(super) async fn start(shared: &Shared, pod: &PodName, service: &Service) -> io::Result<Launched> {
-        let port = Port::take()?;
+        let port = match shared.options.fixed_ports.get(&service.revision) {
+            Some(number) => Port::fixed(*number).await?,
+            None => Port::take()?,
+        };
         let mut line = service.command.iter().map(|part| with_port(part, port.number()));
         let program = line.next().unwrap_or_default();
         let args: Vec<OsString> = line.collect();
@@ -65,6 +70,7 @@ impl Launched {
                 env: environment(service, port.number()),
                 cwd: service.cwd.clone(),
                 soft_nofile: shared.soft_nofile,
+                keep_stdin_open: shared.options.keep_stdin_open,
             },
         };
         let since = Instant::now();
@@ -83,6 +89,24 @@ impl Launched {
     /// What the app wrote last on stderr, as the end of a sentence.
     pub(super) fn last_words(&self) -> String {
         words::last_words(&self.last_words.get())
+    }
+}
+
+/// Reports a command that cannot run before any request needs it. This is not
+/// fatal, because a build may still be producing the file.
+pub(super) fn warn_if_missing(service: &Service) {
+    let Some(program) = service.command.first() else { return };
+    let cwd = service.cwd.clone().unwrap_or_default();
+    let runs = |file: PathBuf| file.is_file() && access(&file, Access::EXEC_OK).is_ok();
+    let (found, problem) = if program.as_bytes().contains(&b'/') {
+        (runs(cwd.join(program)), "is missing or not executable")
+    } else {
+        let own = service.env.iter().rfind(|(name, _)| name == "PATH").map(|(_, path)| path.clone());
+        let Some(path) = own.or_else(|| std::env::var_os("PATH")) else { return };
+        (std::env::split_paths(&path).any(|folder| runs(cwd.join(folder).join(program))), "is not in PATH")
+    };
+    if !found {
+        tracing::error!("the command `{}` {problem}; requests will fail until it can run", program.display());
     }
 }
 

@@ -9,6 +9,8 @@ mod backoff;
 mod config;
 mod drain;
 pub mod guard;
+mod health;
+mod inspect;
 mod launch;
 mod names;
 mod output;
@@ -21,7 +23,7 @@ mod revision;
 mod words;
 
 pub use backoff::Backoff;
-pub use config::{Config, GuardCommand, Links, Probing, Readiness, Seat, SeatRequest, Service};
+pub use config::{Config, GuardCommand, Links, Options, Probing, Readiness, Seat, SeatRequest, Service};
 pub use output::{Line, Output, Sink, Stream};
 
 use crate::Platform;
@@ -48,6 +50,7 @@ struct Shared {
     links: Links,
     backoff: Backoff,
     probing: Probing,
+    options: Options,
     output: Output,
     seat_timeout: Duration,
     soft_nofile: Option<u64>,
@@ -68,13 +71,23 @@ struct Shared {
 /// # Panics
 /// Outside a tokio runtime with I/O and time.
 pub fn start(config: Config, links: Links, shutdown: CancellationToken) -> io::Result<Platform> {
+    start_with(config, Options::default(), links, shutdown)
+}
+
+/// Like [`start`], with options.
+///
+/// # Errors
+/// As for [`start`].
+pub fn start_with(config: Config, options: Options, links: Links, shutdown: CancellationToken) -> io::Result<Platform> {
     check(&config)?;
+    config.services.iter().for_each(launch::warn_if_missing);
     let (guard, guard_task) = guard::start(config.guard.clone())?;
     let shared = Shared {
         guard,
         links,
         backoff: config.backoff,
         probing: config.probing,
+        options,
         output: config.output.clone(),
         seat_timeout: config.seat_timeout,
         soft_nofile: config.guard.soft_nofile,

@@ -5,9 +5,10 @@ use super::Shared;
 use super::config::{Seat, SeatRequest, Service};
 use super::drain::{self, Wish};
 use super::guard::{End, Exit};
+use super::inspect::Tree;
 use super::launch::Launched;
-use super::readiness::{Miss, Probe};
-use super::words;
+use super::readiness::{Miss, Passed, Probe};
+use super::{health, words};
 use parking_lot::Mutex;
 use policy::revision::RevisionId;
 use policy::world::{PodName, TroubleKind};
@@ -27,6 +28,8 @@ pub(super) enum Note {
     Ready { address: SocketAddr, start_took: Duration },
     /// Its readiness probe fails, its process runs on.
     Unready,
+    /// It stayed unready: it should drain and stop, and another take its place.
+    Replace,
     /// Its process is gone, and its sidecar is of no use.
     Lost,
     /// It could not be started, and that is worth telling.
@@ -58,7 +61,7 @@ pub(super) struct PodTask {
     /// Processes in a row that failed, ready for a while or not: the next one
     /// waits the longer for it.
     pub(super) failures: u32,
-    /// Those in a row that were not ready, or only for a moment.
+    /// Those in a row that were not ready, only for a moment, or accepted no connection.
     pub(super) failed_starts: u32,
 }
 
@@ -104,10 +107,10 @@ impl PodTask {
         let mut was_ready = false;
         let cut = match self.start_up(&mut launched).await {
             Err(cut) => cut,
-            Ok((start_took, given)) => {
+            Ok((start_took, passed, given)) => {
                 let ready_since = Instant::now();
-                let cut = self.while_ready(&mut launched, seat.insert(given), start_took).await;
-                was_ready = ready_since.elapsed() >= MOMENT;
+                let cut = self.while_ready(&mut launched, passed.app, seat.insert(given), start_took).await;
+                was_ready = ready_since.elapsed() >= MOMENT && !passed.was_never_accepted();
                 if ready_since.elapsed() >= self.shared.backoff.reset_after {
                     self.failures = 0;
                 }
@@ -137,19 +140,26 @@ impl PodTask {
 
     /// Until the readiness probe has passed and the sidecar is there; both are
     /// waited for at once.
-    async fn start_up(&mut self, launched: &mut Launched) -> Result<(Duration, Seat), Cut> {
+    async fn start_up(&mut self, launched: &mut Launched) -> Result<(Duration, Passed, Seat), Cut> {
         let (app, since) = (launched.port.address(), launched.since);
         let progress = Mutex::new(Progress::default());
         let probe = Probe { app, readiness: &self.service.readiness, attempt: self.shared.probing.attempt };
+        let started = launched.process.started();
         let passed = async {
             let missed = |miss| progress.lock().miss = Some(miss);
-            probe.until_passed(&self.shared.crowd, missed).await;
+            let pid = if self.shared.options.wait_for_forwarders { started.await } else { None };
+            let passed = probe.until_passed(&self.shared.crowd, pid, missed).await;
             let took = since.elapsed();
             progress.lock().passed = true;
-            Ok(took)
+            Ok((took, passed))
         };
         let mut wish = self.wish.clone();
-        let both = async { tokio::try_join!(passed, self.ask_for_seat(app)) };
+        let both = async {
+            let ((took, passed), seat) = tokio::try_join!(passed, self.ask_for_seat(app))?;
+            // An app on ::1 needs a sidecar that connects there.
+            let seat = if passed.app == app { seat } else { self.ask_for_seat(passed.app).await? };
+            io::Result::Ok((took, passed, seat))
+        };
         tokio::select! {
             biased;
             end = launched.process.ended() => Err(Cut::Ended(end)),
@@ -176,18 +186,25 @@ impl PodTask {
         seat.await.unwrap_or_else(|_| Err(gone()))
     }
 
-    /// Tells that the pod is ready, and keeps asking where that was agreed,
-    /// until something ends it.
-    async fn while_ready(&self, launched: &mut Launched, seat: &mut Seat, start_took: Duration) -> Cut {
-        let ready = || Note::Ready { address: seat.address, start_took };
+    /// Tells that the pod is ready, and watches its health until something ends it.
+    async fn while_ready(
+        &self,
+        launched: &mut Launched,
+        app: SocketAddr,
+        seat: &mut Seat,
+        start_took: Duration,
+    ) -> Cut {
         info!(
             pod = %self.name, pid = launched.process.pid(), port = launched.port.number(),
             took_ms = start_took.as_secs_f64() * 1e3, "pod ready"
         );
-        self.note(ready()).await;
-        let app = launched.port.address();
+        self.note(Note::Ready { address: seat.address, start_took }).await;
         let mut wish = self.wish.clone();
-        let asking = self.keep_asking(app, &ready);
+        let asking = async {
+            health::watch(self, app, seat.address, start_took).await;
+            self.note(Note::Replace).await;
+            std::future::pending::<std::convert::Infallible>().await
+        };
         tokio::select! {
             biased;
             end = launched.process.ended() => Cut::Ended(end),
@@ -197,36 +214,6 @@ impl PodTask {
                 text: format!("the sidecar of pod {} ended by itself", self.name),
             }),
             never = asking => match never {},
-        }
-    }
-
-    async fn keep_asking(&self, app: SocketAddr, ready: &impl Fn() -> Note) -> std::convert::Infallible {
-        let readiness = &self.service.readiness;
-        let probing = &self.shared.probing;
-        if *readiness == super::Readiness::Tcp {
-            return std::future::pending().await;
-        }
-        let probe = Probe { app, readiness, attempt: probing.attempt };
-        let mut missed = 0_u32;
-        loop {
-            let unready = missed >= probing.failures;
-            sleep(if unready { probing.period.min(UNREADY_PERIOD) } else { probing.period }).await;
-            match probe.once().await {
-                Ok(()) => {
-                    missed = 0;
-                    if unready {
-                        info!(pod = %self.name, "pod ready again");
-                        self.note(ready()).await;
-                    }
-                }
-                Err(miss) => {
-                    missed = missed.saturating_add(1);
-                    if missed == probing.failures {
-                        warn!(pod = %self.name, %miss, "pod not ready any more");
-                        self.note(Note::Unready).await;
-                    }
-                }
-            }
         }
     }
 
@@ -282,19 +269,18 @@ impl PodTask {
                 format!("`{command}` did not pass GET {path} at port {port} within {limit:?}: {miss}")
             }
         };
-        let text = text + &launched.last_words();
+        let refused = !progress.passed && progress.miss == Some(Miss::Refused);
+        let hint = refused.then(|| words::port_hint(port, &Tree::of(launched.process.pid()).listeners()));
+        let text = text + &hint.unwrap_or_default() + &launched.last_words();
         Failure { kind: TroubleKind::StartTimeout, text }
     }
 
-    async fn note(&self, note: Note) {
+    pub(super) async fn note(&self, note: Note) {
         // Refused only when the reconciler is gone, and with it all pods.
         let (revision, pod) = (self.service.revision.clone(), Arc::clone(&self.name));
         let _ = self.notes.send(Told { revision, pod, note }).await;
     }
 }
-
-/// How often an unready pod is asked, at most; a ready one is asked less.
-const UNREADY_PERIOD: Duration = Duration::from_millis(100);
 
 /// How far a start has come, for the text should it take too long.
 #[derive(Debug, Default)]

@@ -8,6 +8,8 @@ use std::fs;
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::ops::Range;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
 
 /// A port that no other pod of this process has while this lives.
 #[derive(Debug)]
@@ -23,16 +25,30 @@ impl Port {
         for step in 0..length {
             let port = range.start + (first + step) % length;
             let Ok(port) = u16::try_from(port) else { continue };
-            if !TAKEN.lock().insert(port) {
-                continue;
-            }
-            let taken = Port(port);
-            if taken.is_free() {
+            if let Some(taken) = Port::claim(port) {
                 return Ok(taken);
             }
         }
         let text = format!("no free port from {} to {}", range.start, range.end - 1);
         Err(io::Error::new(io::ErrorKind::AddrInUse, text))
+    }
+
+    /// Takes this port. If another program listens on it, that program would get
+    /// the app's requests, so this is an error.
+    pub(super) async fn fixed(number: u16) -> io::Result<Port> {
+        let deadline = Instant::now() + RELEASE_TIMEOUT;
+        while Instant::now() < deadline {
+            if let Some(taken) = Port::claim(number) {
+                return Ok(taken);
+            }
+            sleep(RELEASE_TIMEOUT / 100).await;
+        }
+        Err(io::Error::new(io::ErrorKind::AddrInUse, format!("port {number} (--app-port) is already in use")))
+    }
+
+    fn claim(number: u16) -> Option<Port> {
+        let unclaimed = TAKEN.lock().insert(number);
+        unclaimed.then(|| Port(number)).filter(Port::is_free)
     }
 
     /// Its number.
@@ -63,6 +79,10 @@ impl Drop for Port {
 /// The ports of all pods of this process: ports belong to the machine, not to
 /// a platform, of which tests run several.
 static TAKEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
+
+/// How long a fixed port may stay in use: a container runtime releases it after
+/// the command that started the container has exited.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The lowest port given out: below are the ones that people choose by hand.
 const LOWEST: u32 = 10_000;

@@ -1,12 +1,13 @@
 //! Asks an app whether it is ready: one attempt, and the steps between them.
 
 use super::config::Readiness;
+use super::inspect::Tree;
 use super::pause::Pause;
 use rustix::io::Errno;
-use rustix::net::{self, AddressFamily, SocketFlags, SocketType, sockopt};
+use rustix::net::{self, AddressFamily, RecvFlags, SocketFlags, SocketType, sockopt};
 use std::fmt;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -28,6 +29,8 @@ pub(super) struct Probe<'a> {
 pub(super) enum Miss {
     /// Nothing listens.
     Refused,
+    /// It accepted the connection and closed it at once.
+    Closed,
     /// It listens, and did not answer in time.
     Silent,
     /// It answered, or closed, without an HTTP status.
@@ -40,60 +43,137 @@ impl fmt::Display for Miss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Miss::Refused => f.write_str("the connection was refused"),
-            Miss::Silent => f.write_str("there was no answer in time"),
+            Miss::Closed => f.write_str("connections are closed at once, as by a forwarder with no app behind it"),
+            Miss::Silent => f.write_str("there was no answer in time (--readiness-timeout)"),
             Miss::NotHttp => f.write_str("the answer was not HTTP"),
             Miss::Status(status) => write!(f, "the answer had status {status}"),
         }
     }
 }
 
+/// The attempt that ended a start.
+pub(super) struct Passed {
+    /// Where the app listens.
+    pub(super) app: SocketAddr,
+    /// The connection of a TCP probe, closed for writing.
+    connection: Option<TcpStream>,
+}
+
+impl Passed {
+    /// Whether an app that has exited never accepted the probe's connection, and
+    /// so served nobody: the kernel resets what is left in a closed listener's queue.
+    pub(super) fn was_never_accepted(&self) -> bool {
+        self.connection.as_ref().is_some_and(|stream| peek(stream) == Err(Errno::CONNRESET))
+    }
+}
+
 impl Probe<'_> {
     /// One attempt.
     pub(super) async fn once(&self) -> Result<(), Miss> {
+        self.ask("").await.map(drop)
+    }
+
+    /// Has the sidecar at this address probe its app. A direct probe would wait
+    /// behind the sidecar's idle connection if the app serves one at a time.
+    pub(super) async fn through_sidecar(&self) -> Result<(), Miss> {
+        self.ask("K-Network-Probe: queue\r\n").await.map(drop)
+    }
+
+    async fn ask(&self, headers: &str) -> Result<Passed, Miss> {
         let asked = async {
             let stream = connect(self.app).await.map_err(|_| Miss::Refused)?;
-            match self.readiness {
-                Readiness::Tcp => Ok(()),
-                Readiness::Http(path) => self.get(stream, path).await,
-            }
+            let connection = match self.readiness {
+                Readiness::Tcp => Some(stream),
+                Readiness::Http(path) => self.get(stream, path, headers).await.map(|()| None)?,
+            };
+            Ok(Passed { app: self.app, connection })
         };
         timeout(self.attempt, asked).await.unwrap_or(Err(Miss::Silent))
     }
 
-    async fn get(&self, mut stream: TcpStream, path: &str) -> Result<(), Miss> {
+    async fn get(&self, mut stream: TcpStream, path: &str, headers: &str) -> Result<(), Miss> {
         let app = self.app;
         let request = format!(
             "GET {path} HTTP/1.1\r\nHost: {app}\r\nUser-Agent: zeroscale-probe\r\n\
-             Accept: */*\r\nConnection: close\r\n\r\n"
+             {headers}Accept: */*\r\nConnection: close\r\n\r\n"
         );
         stream.write_all(request.as_bytes()).await.map_err(|_| Miss::NotHttp)?;
         let mut head = [0; STATUS_LINE];
         stream.read_exact(&mut head).await.map_err(|_| Miss::NotHttp)?;
-        match status(&head) {
-            Some(200..400) => {}
-            Some(status) => return Err(Miss::Status(status)),
-            None => return Err(Miss::NotHttp),
-        }
         // Read on beside: closing now would reset the app's answer.
         let rest = async move {
             let mut rest = stream.take(REST_LIMIT);
             tokio::io::copy(&mut rest, &mut tokio::io::sink()).await
         };
         tokio::spawn(timeout(self.attempt, rest));
-        Ok(())
+        match status(&head) {
+            Some(200..400) => Ok(()),
+            Some(status) => Err(Miss::Status(status)),
+            None => Err(Miss::NotHttp),
+        }
     }
 
-    /// Asks again and again until an attempt passes. `missed` is told of each
-    /// that did not.
-    pub(super) async fn until_passed(&self, crowd: &Crowd, missed: impl Fn(Miss)) {
+    /// Probes this address and `::1` until an attempt passes; `missed` gets each
+    /// failure. Given the app's `pid`, a TCP probe must also pass [`stays_open`].
+    pub(super) async fn until_passed(&self, crowd: &Crowd, pid: Option<u32>, missed: impl Fn(Miss)) -> Passed {
         let began = Instant::now();
         let _member = crowd.join();
         let pause = Pause::new();
-        while let Err(miss) = self.once().await {
+        let ipv6 = Probe { app: (Ipv6Addr::LOCALHOST, self.app.port()).into(), ..*self };
+        let mut open_since = None;
+        loop {
+            let mut outcome = match self.ask("").await {
+                Err(Miss::Refused) => ipv6.ask("").await,
+                outcome => outcome,
+            };
+            if let Ok(Passed { connection: Some(stream), .. }) = &mut outcome {
+                if pid.is_none() || stays_open(stream, pid, open_since.is_some(), &pause).await {
+                    let _ = stream.shutdown().await;
+                } else {
+                    outcome = Err(Miss::Closed);
+                }
+            }
+            let miss = match outcome {
+                Ok(passed) => return passed,
+                Err(miss) => miss,
+            };
             missed(miss);
-            pause.wait(step(began.elapsed(), crowd.size())).await;
+            let mut wait = step(began.elapsed(), crowd.size());
+            if miss != Miss::Refused {
+                wait = wait.max(policy::probe::backoff(open_since.get_or_insert_with(Instant::now).elapsed()));
+            }
+            pause.wait(wait).await;
         }
     }
+}
+
+/// How long a connection to a likely port forwarder must stay open.
+const FORWARDER_WAIT: Duration = Duration::from_millis(100);
+/// The same for an app whose threads keep running.
+const BUSY_WAIT: Duration = Duration::from_millis(20);
+
+/// Tells a server, which waits for a request, from a port forwarder with nothing
+/// behind it, which closes the connection.
+///
+/// A fixed wait would lengthen every cold start. Once all of the app's threads
+/// sleep, it has done what it will do with the connection. That shortcut does not
+/// hold if another program owns the port (`docker run -p`).
+async fn stays_open(stream: &TcpStream, pid: Option<u32>, failed_before: bool, pause: &Pause) -> bool {
+    let began = Instant::now();
+    let mut tree = Tree::of(pid);
+    if failed_before || !tree.has_tcp_socket() {
+        let _ = timeout(FORWARDER_WAIT, stream.readable()).await;
+    }
+    while tree.busy && began.elapsed() < BUSY_WAIT && peek(stream) == Err(Errno::AGAIN) {
+        pause.wait((began.elapsed() / 4).max(Duration::from_micros(100))).await;
+        tree = Tree::of(pid);
+    }
+    matches!(peek(stream), Ok(1..) | Err(Errno::AGAIN))
+}
+
+/// Asks the kernel directly, because the runtime's view of the socket may lag.
+fn peek(stream: &TcpStream) -> Result<usize, Errno> {
+    net::recv(stream, &mut [0_u8; 1], RecvFlags::PEEK | RecvFlags::DONTWAIT).map(|(count, _)| count)
 }
 
 /// Connects to an app of this machine.

@@ -164,7 +164,7 @@ impl Reconciler {
     fn grow(&mut self) {
         let mut room = self.max_pods.saturating_sub(self.revisions.values().map(Revision::len).sum());
         while room > 0 {
-            let lacking = self.revisions.iter().filter(|(_, revision)| revision.missing() > 0);
+            let lacking = self.revisions.iter().filter(|(_, revision)| revision.may_grow());
             let Some((id, _)) = lacking.min_by_key(|(_, revision)| revision.staying()) else {
                 break;
             };

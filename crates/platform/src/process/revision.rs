@@ -69,6 +69,13 @@ impl Revision {
         self.wanted.saturating_sub(self.staying())
     }
 
+    /// Whether a missing pod may start now. Terminating pods count toward
+    /// `max_scale`, because they may still hold a port, a lock or a GPU.
+    pub(super) fn may_grow(&self) -> bool {
+        let max_scale = u32::try_from(self.service.spec.bounds.max_scale).unwrap_or(0);
+        self.missing() > 0 && (max_scale == 0 || self.len() < max_scale.max(self.wanted) as usize)
+    }
+
     pub(super) fn want(&mut self, wanted: u32) {
         self.wanted = wanted;
         if wanted == 0 {
@@ -129,6 +136,7 @@ impl Revision {
                 self.trouble = None;
             }
             Note::Unready => entry.enter(PodPhase::Starting, now),
+            Note::Replace => entry.enter(PodPhase::Terminating, now),
             Note::Lost => {
                 entry.pod.address = NOWHERE;
                 entry.enter(PodPhase::Starting, now);

@@ -1,8 +1,10 @@
 //! Texts for people: what was run, and how it ended.
 
 use super::guard::Exit;
+use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::ffi::OsString;
+use std::net::SocketAddr;
 
 /// Longest command line in a text, in bytes.
 const COMMAND_LIMIT: usize = 120;
@@ -53,6 +55,20 @@ fn signal_name(signal: i32) -> Option<&'static str> {
         31 => "SYS",
         _ => return None,
     })
+}
+
+/// What to do about an app that opened `listeners` instead of `port` on loopback.
+pub(super) fn port_hint(port: u16, listeners: &BTreeSet<SocketAddr>) -> String {
+    const SHOWN_MAX: usize = 8;
+    let advice = match listeners.iter().any(|address| address.port() == port) {
+        true => "make it listen on 127.0.0.1 or ::1",
+        false => "make it use $PORT or {port}, or set --app-port",
+    };
+    let shown: Vec<String> = listeners.iter().take(SHOWN_MAX).map(SocketAddr::to_string).collect();
+    match shown.is_empty() {
+        true => format!("; raise --start-timeout, {advice}"),
+        false => format!("; it listens on {}: {advice}", shown.join(", ")),
+    }
 }
 
 /// The end of a sentence that quotes the app's last words; empty when it had none.

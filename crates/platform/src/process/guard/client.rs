@@ -5,12 +5,13 @@ use super::keeper::Keeper;
 use super::protocol::{Exit, ProcessId, Spawn};
 use super::running::Running;
 use crate::process::config::GuardCommand;
-use rustix::process::{getpid, set_child_subreaper};
+use rustix::process::{WaitOptions, getpid, set_child_subreaper, wait};
 use std::io;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
@@ -72,10 +73,22 @@ pub(super) enum Ask {
 pub(in crate::process) fn start(command: GuardCommand) -> io::Result<(Guard, JoinHandle<()>)> {
     // What has called setsid falls to this process when the guard is killed.
     set_child_subreaper(Some(getpid()))?;
+    if getpid().is_init() {
+        tokio::spawn(reap_orphans(signal(SignalKind::child())?));
+    }
     let running = Running::start(&command)?;
     let (asks, inbox) = mpsc::channel(ASKS);
     let task = tokio::spawn(Keeper::new(command, inbox).run(running));
     Ok((Guard { asks, next: Arc::default() }, task))
+}
+
+/// PID 1 inherits every orphan of its namespace, such as those of a container's
+/// exec health check. Unreaped, they would stay zombies.
+async fn reap_orphans(mut exits: Signal) {
+    loop {
+        while let Ok(Some(_)) = wait(WaitOptions::NOHANG) {}
+        exits.recv().await;
+    }
 }
 
 impl Guard {
@@ -97,6 +110,12 @@ impl Process {
     /// Its process id, once it is known.
     pub(in crate::process) fn pid(&self) -> Option<u32> {
         self.life.borrow().pid
+    }
+
+    /// Waits for its process id; `None` if it could not be started.
+    pub(in crate::process) fn started(&self) -> impl Future<Output = Option<u32>> + use<> {
+        let mut life = self.life.clone();
+        async move { life.wait_for(|life| life.pid.is_some()).await.ok()?.pid }
     }
 
     /// Waits until its first process has ended, or failed to start.

@@ -40,6 +40,7 @@ pub(in crate::process) struct Spawn {
     pub(in crate::process) cwd: Option<PathBuf>,
     /// Soft limit of file descriptors.
     pub(in crate::process) soft_nofile: Option<u64>,
+    pub(in crate::process) keep_stdin_open: bool,
 }
 
 /// From the guard to `zeroscale`.
@@ -84,6 +85,7 @@ impl Request {
                 out.number(u64::from(cwd.is_some())).text(cwd.unwrap_or_default());
                 out.number(u64::from(spawn.soft_nofile.is_some()));
                 out.number(spawn.soft_nofile.unwrap_or_default());
+                out.number(u64::from(spawn.keep_stdin_open));
             }
             Request::Stop(id, grace) => {
                 let millis = u64::try_from(grace.as_millis()).unwrap_or(u64::MAX);
@@ -113,6 +115,7 @@ impl Request {
                     env,
                     cwd: cwd.0.then(|| PathBuf::from(cwd.1)),
                     soft_nofile: nofile.0.then_some(nofile.1),
+                    keep_stdin_open: from.number()? != 0,
                 };
                 Some(Request::Spawn(id, spawn))
             }
@@ -245,6 +248,7 @@ mod tests {
             env: vec![("PORT".into(), "1".into())],
             cwd: Some("/tmp".into()),
             soft_nofile: Some(1024),
+            keep_stdin_open: true,
         };
         let requests =
             [Request::Spawn(7, spawn), Request::Spawn(8, Spawn::default()), Request::Stop(9, Duration::from_secs(10))];

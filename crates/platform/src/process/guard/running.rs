@@ -81,7 +81,8 @@ const PAUSE: Duration = Duration::from_millis(1);
 /// Waits for the guard, for a little longer than it gives itself.
 fn wait_or_kill(mut child: Child) -> io::Result<()> {
     let deadline = Instant::now() + SWEEP_LIMIT + SLACK;
-    while child.try_wait()?.is_none() {
+    // As PID 1, the reaper of orphans may have collected it, which makes this an error.
+    while let Ok(None) = child.try_wait() {
         if Instant::now() >= deadline {
             child.kill()?;
             child.wait()?;

@@ -8,17 +8,17 @@ use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::{ChildStdin, Command, Stdio};
 
 /// Starts it as leader of a group of its own, with these as stdout and stderr.
 /// The error is one sentence for people.
-pub(super) fn spawn(spawn: &Spawn, stdout: OwnedFd, stderr: OwnedFd) -> Result<Pid, String> {
+pub(super) fn spawn(spawn: &Spawn, stdout: OwnedFd, stderr: OwnedFd) -> Result<(Pid, Option<ChildStdin>), String> {
     let mut command = Command::new(&spawn.program);
     command
         .args(&spawn.args)
         .envs(spawn.env.iter().map(|(name, value)| (name, value)))
         .env(MARK, &spawn.pod)
-        .stdin(Stdio::null())
+        .stdin(if spawn.keep_stdin_open { Stdio::piped() } else { Stdio::null() })
         .stdout(stdout)
         .stderr(stderr)
         .process_group(0);
@@ -28,7 +28,7 @@ pub(super) fn spawn(spawn: &Spawn, stdout: OwnedFd, stderr: OwnedFd) -> Result<P
     raw::bind_to_parent(&mut command, getpid(), spawn.soft_nofile);
     // Dropping the child neither kills nor reaps it: the ward does.
     let child = command.spawn().map_err(|error| explain(spawn, &error))?;
-    Ok(Pid::from_child(&child))
+    Ok((Pid::from_child(&child), child.stdin))
 }
 
 fn explain(spawn: &Spawn, error: &io::Error) -> String {

@@ -6,6 +6,7 @@ use super::{SWEEP_LIMIT, spawn};
 use rustix::process::{Pid, Signal, WaitOptions, WaitStatus, getpid, kill_process, kill_process_group, wait};
 use std::collections::{BTreeMap, HashSet};
 use std::os::fd::OwnedFd;
+use std::process::ChildStdin;
 use std::time::{Duration, Instant};
 
 /// All that the guard watches over.
@@ -24,6 +25,8 @@ struct Held {
     /// Its group; it keeps its number while a member lives.
     group: Pid,
     stop: Option<Stop>,
+    /// Never written to; holding it keeps the app from reading end of file.
+    _stdin: Option<ChildStdin>,
 }
 
 /// On its way out.
@@ -61,8 +64,8 @@ impl Ward {
             Err(_) => Err("the guard got no descriptors for the output".to_owned()),
         };
         let event = match started {
-            Ok(pid) => {
-                let held = Held { pod: spawn.pod, main: Some(pid), group: pid, stop: None };
+            Ok((pid, _stdin)) => {
+                let held = Held { pod: spawn.pod, main: Some(pid), group: pid, stop: None, _stdin };
                 self.held.insert(id, held);
                 Event::Started(id, pid.as_raw_pid().cast_unsigned())
             }

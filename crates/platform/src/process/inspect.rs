@@ -1,0 +1,92 @@
+//! What /proc shows of an app's process and its descendants.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
+
+/// Bound on the processes of one app that are inspected.
+const PROCESSES_MAX: usize = 256;
+/// Bound on the threads and on the descriptors inspected in each.
+const ENTRIES_MAX: usize = 1024;
+
+/// A process and its descendants.
+pub(super) struct Tree {
+    pids: Vec<u32>,
+    /// A thread was running, or waiting for the CPU or the disk.
+    pub(super) busy: bool,
+}
+
+impl Tree {
+    pub(super) fn of(root: Option<u32>) -> Tree {
+        let mut tree = Tree { pids: root.into_iter().collect(), busy: false };
+        let mut next = 0;
+        while let Some(&pid) = tree.pids.get(next) {
+            for thread in entries(pid, "task") {
+                let read = |name| fs::read_to_string(thread.join(name)).unwrap_or_default();
+                tree.busy |= read("stat").rsplit_once(") ").is_some_and(|(_, state)| state.starts_with(['R', 'D']));
+                tree.pids.extend(read("children").split_whitespace().flat_map(str::parse::<u32>));
+            }
+            tree.pids.truncate(PROCESSES_MAX);
+            next += 1;
+        }
+        tree
+    }
+
+    /// Far cheaper than [`Tree::listeners`], which walks the kernel's whole table.
+    pub(super) fn has_tcp_socket(&self) -> bool {
+        self.descriptors().any(|descriptor| {
+            let mut name = [0_u8; 32];
+            let read = rustix::fs::getxattr(&descriptor, "system.sockprotoname", &mut name);
+            read.is_ok() && (name.starts_with(b"TCP") || name.starts_with(b"MPTCP"))
+        })
+    }
+
+    /// The TCP addresses that the processes listen on.
+    pub(super) fn listeners(&self) -> BTreeSet<SocketAddr> {
+        let open: BTreeSet<PathBuf> = self.descriptors().flat_map(fs::read_link).collect();
+        let tables: String = ["/proc/net/tcp", "/proc/net/tcp6"].into_iter().flat_map(fs::read_to_string).collect();
+        let listeners = tables.lines().filter_map(listener);
+        listeners.filter(|(_, socket)| open.contains(socket)).map(|(address, _)| address).collect()
+    }
+
+    fn descriptors(&self) -> impl Iterator<Item = PathBuf> {
+        self.pids.iter().flat_map(|pid| entries(*pid, "fd"))
+    }
+}
+
+fn entries(pid: u32, folder: &'static str) -> impl Iterator<Item = PathBuf> {
+    let entries = fs::read_dir(format!("/proc/{pid}/{folder}")).into_iter().flatten();
+    entries.take(ENTRIES_MAX).flatten().map(|entry| entry.path())
+}
+
+/// The address and descriptor link of a listening socket's row in /proc/net/tcp.
+fn listener(row: &str) -> Option<(SocketAddr, PathBuf)> {
+    const LISTEN: &str = "0A";
+    let [_, local, _, LISTEN, _, _, _, _, _, inode, ..] = row.split_whitespace().collect::<Vec<_>>()[..] else {
+        return None;
+    };
+    let (hex, port) = local.split_once(':')?;
+    // The address is printed as 32-bit words in the host's byte order.
+    let mut octets = u128::from_str_radix(hex, 16).ok()?.to_be_bytes();
+    octets.as_chunks_mut().0.iter_mut().for_each(|word| *word = u32::from_be_bytes(*word).to_ne_bytes());
+    let ip = if hex.len() == 8 { IpAddr::from(*octets.last_chunk::<4>()?) } else { IpAddr::from(octets) };
+    Some((SocketAddr::new(ip, u16::from_str_radix(port, 16).ok()?), format!("socket:[{inode}]").into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::net::TcpListener;
+
+    #[test]
+    fn a_process_shows_its_own_listeners() {
+        for address in ["127.0.0.9:0", "[::1]:0"] {
+            let listener = TcpListener::bind(address).unwrap();
+            let tree = Tree::of(Some(std::process::id()));
+            assert!(tree.busy && tree.has_tcp_socket());
+            assert!(tree.listeners().contains(&listener.local_addr().unwrap()), "{address}");
+            assert!(Tree::of(None).listeners().is_empty());
+        }
+    }
+}
