@@ -8,7 +8,7 @@ use crate::revision::{Entered, Inside, Revision};
 use crate::wait::{Turn, Waiter};
 use crate::wake::{Cold, Wake};
 use crate::{Activator, burst, passthrough, plain, report, route, strict, suspect};
-use http::header::{EXPECT, HeaderValue};
+use http::header::{CONTENT_LENGTH, EXPECT, HeaderValue};
 use http::{HeaderName, Request, Response, StatusCode, Version, request};
 use hyper::body::Body as _;
 use observe::{RequestFacts, Watch};
@@ -17,7 +17,7 @@ use plumbing::conn::Caller;
 use plumbing::deadline::Limits;
 use plumbing::forward::{Received, SendError, Trip};
 use plumbing::h1::{Answered, Break, Hold, Interim, OnUpgrade, Plain, Rules, Withheld};
-use plumbing::head::Head;
+use plumbing::head::{self, Head};
 use plumbing::incoming::Incoming;
 use plumbing::limiter::{Asked, Back, Permit, Waiting};
 use plumbing::reason::Reason;
@@ -39,6 +39,9 @@ use tokio::time::Instant;
 /// the one nearer to the app, which knows more.
 const SIDECAR_FIRST: Duration = Duration::from_secs(1);
 
+/// Wait for a sidecar's `100` over HTTP/2, which older sidecars never send.
+const HTTP2_CONTINUE_TIMEOUT: Duration = Duration::from_millis(250);
+
 /// The requests of a listener.
 #[derive(Clone)]
 pub(crate) struct Chain(pub(crate) Activator);
@@ -50,6 +53,10 @@ impl Service for Chain {
         request: Request<Incoming>,
     ) -> impl Future<Output = Response<Body>> + Send + 'static + use<> {
         serve(self.0.clone(), caller, request)
+    }
+
+    fn is_strict(&self) -> bool {
+        self.0.shared.config.compat == Compat::Strict
     }
 
     /// Strict mode, and whoever wants to know all of each request, goes the
@@ -311,7 +318,7 @@ impl Arrival {
         let interim = Some(request.interim());
         let (parts, body) = request.into_whole();
         let body = (!body.is_empty()).then(|| Kept::whole(body, &revision.budget));
-        Box::new(Arrival { aim: None, idempotent: parts.method.is_idempotent(), parts, body, interim, switch: None })
+        Box::new(Arrival { aim: None, idempotent: head::is_idempotent(&parts), parts, body, interim, switch: None })
     }
 
     /// Sending it twice does no harm, and it has no body.
@@ -459,7 +466,7 @@ async fn send(
     let Some(pod) = revision.pods.get(passage.permit.pod()) else { return Sent::Back(Back::Gone) };
     let better = activator.shared.config.compat == Compat::Better;
     let nonce = (better && pod.condition.is_ours()).then(offer::nonce);
-    let (mut request, mut hold) = outgoing(arrival, &pod, nonce.as_ref(), passage.inside.is_some());
+    let (mut request, mut hold) = outgoing(arrival, &pod, nonce.as_ref(), passage.inside.is_some(), caller);
     if !better && request.headers().contains_key(EXPECT) {
         hold = Hold::UntilContinueOr(caller.worker.wheel().sleep(strict::EXPECT_PATIENCE));
     }
@@ -512,7 +519,7 @@ pub(crate) fn judge(
     let better = activator.shared.config.compat == Compat::Better;
     match sent {
         Ok(response) => match nonce.and_then(|nonce| offer::handback(response.headers(), &nonce)) {
-            Some(_) if !whole => Sent::Failed(Refusal::new(Reason::ConnectFailed)),
+            Some(_) if !whole => Sent::Failed(Refusal::unprocessed()),
             Some(why) => {
                 tracing::debug!(revision = %revision.id, pod = %pod.name, ?why, "a request was handed back");
                 activator.shared.metrics.handed_back(why);
@@ -538,6 +545,9 @@ pub(crate) fn judge(
             Sent::Back(Back::Doubted)
         }
         Err(failed) => {
+            if let Some(refusal) = failed.refusal() {
+                return Sent::Failed(refusal);
+            }
             let sign = if matches!(failed, SendError::NotSent { .. }) { Sign::Unreachable } else { Sign::Reset };
             let blameless = matches!(failed, SendError::Broken { at: Break::RequestBody, .. });
             let refusal = fault(revision, pod, failed);
@@ -565,7 +575,13 @@ fn addressed(request: Request<Body>, revision: &Revision) -> Request<Body> {
     Request::from_parts(parts, body)
 }
 
-fn outgoing(arrival: &Arrival, pod: &Pod, nonce: Option<&HeaderValue>, held: bool) -> (Request<Body>, Hold) {
+fn outgoing(
+    arrival: &Arrival,
+    pod: &Pod,
+    nonce: Option<&HeaderValue>,
+    held: bool,
+    caller: &Caller,
+) -> (Request<Body>, Hold) {
     let mut parts = arrival.parts.clone();
     target::to_pod(&mut parts, pod.address);
     if let Some(nonce) = nonce {
@@ -576,13 +592,18 @@ fn outgoing(arrival: &Arrival, pod: &Pod, nonce: Option<&HeaderValue>, held: boo
     }
     let Some(body) = &arrival.body else { return (Request::from_parts(parts, Body::empty()), Hold::No) };
     // A longer body is sent only after the sidecar's 100, which comes when
-    // it has a slot and a connection to the app. HTTP/2 has no such answer
-    // here: there a request whose body has gone beyond the prefix is past return.
-    let gated = nonce.is_some() && parts.version != Version::HTTP_2 && !body.fits_prefix();
+    // it has a slot and a connection to the app. HTTP/2 bodies of unknown length
+    // are exempt: they are mostly short gRPC calls, not worth a round trip.
+    let http2 = parts.version == Version::HTTP_2;
+    let gated = nonce.is_some() && !body.fits_prefix() && (!http2 || parts.headers.contains_key(CONTENT_LENGTH));
     if gated {
         parts.headers.insert(EXPECT, HeaderValue::from_static("100-continue"));
     }
-    let hold = if gated { Hold::UntilContinue } else { Hold::No };
+    let hold = match (gated, http2) {
+        (false, _) => Hold::No,
+        (true, false) => Hold::UntilContinue,
+        (true, true) => Hold::UntilContinueOr(caller.worker.wheel().sleep(HTTP2_CONTINUE_TIMEOUT)),
+    };
     (Request::from_parts(parts, Body::replay(body.view())), hold)
 }
 

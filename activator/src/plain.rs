@@ -139,7 +139,7 @@ impl Going {
         let began = if activator.shared.config.charges_wait() { came } else { now };
         let timeouts = chain::limits(&activator, &revision.timeouts());
         let mut limits = request.limits(caller.worker.wheel(), &timeouts, began);
-        let repeatable = request.method().is_idempotent() && request.body_bytes() == 0;
+        let repeatable = request.is_retryable();
         watch.at_pod_plain(clock::at(now), request.body_bytes());
         let answer = tokio::select! {
             biased;

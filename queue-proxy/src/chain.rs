@@ -27,6 +27,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
+use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 /// How long an app that has been told `Expect: 100-continue` may take to ask
@@ -48,10 +49,13 @@ impl Service for Chain {
         serve(self.0.clone(), caller, request)
     }
 
-    /// Strict mode, and whoever wants to know all of each request, goes the
-    /// whole way.
+    fn is_strict(&self) -> bool {
+        self.0.config.compat == Compat::Strict
+    }
+
+    /// Strict mode, held slots and telemetry that reads headers need the general path.
     fn rules(&self, caller: &Caller) -> Option<Rules> {
-        let short = self.0.config.compat == Compat::Better && !self.0.observer.wants_heads();
+        let short = !self.is_strict() && !self.0.config.hold_slot && !self.0.observer.wants_heads();
         short.then(|| Rules::of(caller.ip(), &self.0.config.trust))
     }
 
@@ -99,8 +103,15 @@ async fn pass(sidecar: Arc<Sidecar>, caller: Arc<Caller>, request: Request<Incom
     let is_head = arrival.parts.method == Method::HEAD;
     let asked = Asked { switch: arrival.switch, is_head, offer: arrival.head.offer };
     let forwarded = Request::from_parts(arrival.parts, watch.reads(Body::incoming(arrival.incoming)));
+    if sidecar.config.hold_slot {
+        let sending = send_detached(sidecar.clone(), &caller, (forwarded, trip), limits, (inside, permit));
+        return match Box::pin(sending).await {
+            Ok((sent, limits, held)) => conclude(sent, asked, watch, limits, &sidecar, &caller, held),
+            Err(reason) => refuse(&sidecar, watch, Refusal::new(reason)),
+        };
+    }
     let sent = tokio::select! {
-        sent = send(&sidecar, &caller, forwarded, trip) => sent,
+        sent = version::send(&sidecar, caller.worker.pool(), forwarded, trip) => sent,
         reason = limits.passed() => return refuse(&sidecar, watch, Refusal::new(reason)),
     };
     conclude(sent, asked, watch, limits, &sidecar, &caller, (inside, permit))
@@ -137,7 +148,7 @@ fn pass_plain(
             },
         };
         watch.at_app_plain(at, request.body_bytes());
-        let repeatable = request.method().is_idempotent() && request.body_bytes() == 0;
+        let repeatable = request.is_retryable();
         // What is not kept from here on is not in this future, of which each
         // request has one: 1,032 bytes and more are dear to allocate.
         let request = {
@@ -184,7 +195,7 @@ fn conclude(
     limits: Limits,
     sidecar: &Sidecar,
     caller: &Caller,
-    held: (Option<Inside>, Option<Permit>),
+    held: Held,
 ) -> Response<Body> {
     match (sent, &asked.offer) {
         (Ok(answer), _) => carry(answer, watch, asked, limits, sidecar, caller, held),
@@ -209,7 +220,7 @@ async fn send_plain(
     };
     let (parts, body) = request.into_whole();
     let body = if body.is_empty() { Body::empty() } else { Body::full(body) };
-    send(sidecar, caller, Request::from_parts(parts, body), trip).await
+    version::send(sidecar, caller.worker.pool(), Request::from_parts(parts, body), trip).await
 }
 
 /// What a request leaves to know for its answer.
@@ -297,31 +308,28 @@ fn frame(parts: &mut request::Parts, incoming: &Incoming) {
     }
 }
 
-/// Sends the request to the app, in a version that the app speaks.
-async fn send(
-    sidecar: &Sidecar,
+/// What a request holds while it is at the app.
+type Held = (Option<Inside>, Option<Permit>);
+
+/// Sends the request in a task of its own, which keeps the slot until the app
+/// responds or a timeout passes, even if the client disconnects.
+async fn send_detached(
+    sidecar: Arc<Sidecar>,
     caller: &Caller,
-    request: Request<Body>,
-    mut trip: Trip,
-) -> Result<Response<Received>, SendError> {
-    let (mut parts, mut body) = request.into_parts();
-    version::choose(sidecar, caller, &mut parts).await;
-    loop {
-        let forwarded = Request::from_parts(parts, body);
-        match caller.worker.pool().send(sidecar.config.app, forwarded, trip).await {
-            Err(SendError::OtherVersion { head }) if sidecar.app_version.turned_out_http2() => {
-                parts = *head;
-                version::choose(sidecar, caller, &mut parts).await;
-                (trip, body) = (Trip::default(), Body::empty());
-            }
-            sent => {
-                if matches!(sent, Err(SendError::NotSent { .. })) {
-                    sidecar.app_version.forget();
-                }
-                return sent;
-            }
-        }
-    }
+    (request, trip): (Request<Body>, Trip),
+    mut limits: Limits,
+    held: Held,
+) -> Result<(Result<Response<Received>, SendError>, Limits, Held), Reason> {
+    let (done, outcome) = oneshot::channel();
+    let (pool, closing) = (caller.worker.pool().clone(), sidecar.closing.clone());
+    caller.worker.spawn(closing.track(async move {
+        let _ = done.send(tokio::select! {
+            sent = version::send(&sidecar, &pool, request, trip) => Ok((sent, limits, held)),
+            reason = limits.passed() => Err(reason),
+            () = sidecar.closing.stopping() => Err(Reason::Draining),
+        });
+    }));
+    outcome.await.unwrap_or(Err(Reason::Draining))
 }
 
 /// How the request goes to the app.
@@ -384,7 +392,7 @@ fn carry(
     mut limits: Limits,
     sidecar: &Sidecar,
     caller: &Caller,
-    held: (Option<Inside>, Option<Permit>),
+    held: Held,
 ) -> Response<Body> {
     let now = Instant::now();
     let marks = Marks::of(response.headers());
@@ -394,24 +402,19 @@ fn carry(
     let switching = response.status() == StatusCode::SWITCHING_PROTOCOLS;
     watch.answered_at(response.status().as_u16(), clock::at(now));
     let websocket = asked.switch.as_ref().is_some_and(|(_, asked)| asked.as_bytes().eq_ignore_ascii_case(b"websocket"));
-    let switched = match (switching, asked.switch) {
-        (true, None) => {
-            let text = "the app switched protocols without being asked";
+    let mut switched = None;
+    if switching {
+        let name = |value: Option<&HeaderValue>| {
+            String::from_utf8_lossy(value.map_or(&[][..], HeaderValue::as_bytes)).into_owned()
+        };
+        let (client, wanted) = asked.switch.unzip();
+        let (got, wanted) = (name(headers::upgrade_protocol(response.headers()).as_ref()), name(wanted.as_ref()));
+        if wanted.is_empty() || !got.eq_ignore_ascii_case(&wanted) {
+            let text = format!("backend tried to switch protocol \"{got}\" when \"{wanted}\" was requested");
             return refuse(sidecar, watch, Refusal::because(Reason::BadAnswer, text));
         }
-        (true, Some((client, asked))) => {
-            let got = headers::upgrade_protocol(response.headers());
-            if !got.as_ref().is_some_and(|got| got.as_bytes().eq_ignore_ascii_case(asked.as_bytes())) {
-                let words = |name: &[u8]| String::from_utf8_lossy(name).into_owned();
-                let got = words(got.as_ref().map_or(&b""[..], HeaderValue::as_bytes));
-                let asked = words(asked.as_bytes());
-                let text = format!("backend tried to switch protocol \"{got}\" when \"{asked}\" was requested");
-                return refuse(sidecar, watch, Refusal::because(Reason::BadAnswer, text));
-            }
-            response.body_mut().take_upgraded().map(|app| (client, app))
-        }
-        (false, _) => None,
-    };
+        switched = client.zip(response.body_mut().take_upgraded());
+    }
     headers::marked_to_client(response.headers_mut(), marks, true, switching);
     let (mut parts, received) = response.into_parts();
     let bodiless = asked.is_head || switching || matches!(parts.status.as_u16(), 204 | 304);
@@ -458,6 +461,10 @@ fn hand_back(nonce: &HeaderValue, why: &str, sidecar: &Sidecar) -> Response<Body
 }
 
 fn fault(sidecar: &Sidecar, failed: SendError) -> Refusal {
+    if let Some(refusal) = failed.refusal() {
+        tracing::warn!(pod = %sidecar.config.pod, reason = %refusal.reason, error = %refusal.text, "a request failed at the app");
+        return refusal;
+    }
     let (reason, error) = failed.into_reason();
     if reason == Reason::Malformed {
         tracing::debug!(pod = %sidecar.config.pod, %reason, error, "a request broke off");

@@ -63,7 +63,8 @@ async fn free_slot(sidecar: &Sidecar, caller: &Caller, longest: Duration) -> Res
 
 async fn readiness(sidecar: &Sidecar, caller: &Caller) -> Response<Body> {
     let mut response = Response::new(Body::empty());
-    if sidecar.prober.ask(&caller.worker, &sidecar.closing).await {
+    let probing = sidecar.prober.ask(&caller.worker, &sidecar.closing);
+    if Box::pin(caller.worker.pool().unblocking(sidecar.config.app, probing, |_| false)).await {
         *response.body_mut() = Body::full(Bytes::from_static(b"queue"));
         let plain = HeaderValue::from_static("text/plain; charset=utf-8");
         response.headers_mut().insert(CONTENT_TYPE, plain);

@@ -7,6 +7,7 @@ use observe::Observer;
 use parking_lot::Mutex;
 use plumbing::clock;
 use plumbing::drain::Drain;
+use plumbing::forward::AppProtocol;
 use plumbing::limiter::Limiter;
 use plumbing::shutdown::Shutdown;
 use policy::admit::Bounds;
@@ -36,7 +37,8 @@ pub(crate) struct Sidecar {
 }
 
 impl Sidecar {
-    pub(crate) fn new(config: Config, observer: Observer) -> Sidecar {
+    pub(crate) fn new(mut config: Config, observer: Observer) -> Sidecar {
+        config.readiness.detect_http2 |= config.app_protocol == AppProtocol::H2c;
         let limiter = (config.container_concurrency > 0).then(|| {
             let limit = config.container_concurrency;
             let places = (limit as usize).saturating_add(config.queue_depth);

@@ -1,53 +1,167 @@
-//! Which versions of HTTP the app speaks.
+//! Sends a request in an HTTP version that the app speaks.
 //!
-//! A request goes on in the version it came in. Where the app does not speak
-//! that one, it goes in the other.
+//! A request keeps its client's version unless there is evidence against it.
+//! Only a SETTINGS frame proves HTTP/2, and only a status line proves HTTP/1.
 
 use crate::sidecar::Sidecar;
-use http::{Version, request};
-use plumbing::conn::Caller;
-use plumbing::{headers, target};
-use std::sync::atomic::{AtomicU8, Ordering};
+use http::header::{CONNECTION, UPGRADE};
+use http::{Request, Response, Version, request};
+use parking_lot::Mutex;
+use plumbing::body::Body;
+use plumbing::forward::{AppProtocol, Greeting, Pool, Received, SendError, Trip};
+use plumbing::h1::Break;
+use plumbing::replay::Kept;
+use plumbing::{grpc_status, target};
+use policy::compat::Compat;
+use std::time::Duration;
+use tokio::time::{Instant, timeout};
 
-/// What is known of one app.
+/// Bytes of a body buffered while HTTP/1 is unproven. Linux's default socket
+/// buffers take a little over 4 MiB before the app has read anything.
+const UNPROVEN_BYTES_MAX: usize = 6 << 20;
+/// Pause after an inconclusive probe. Doubles each time, up to 64 s.
+const REPROBE: Duration = Duration::from_secs(1);
+const REPROBE_DOUBLINGS_MAX: u32 = 6;
+/// How much longer than a request the app may take to reject an HTTP/1 probe.
+const REJECTION_MARGIN: Duration = Duration::from_millis(200);
+
+/// What has been learned about one app.
 #[derive(Debug, Default)]
-pub(crate) struct AppVersion(AtomicU8);
-
-const UNKNOWN: u8 = 0;
-const HTTP1_ALONE: u8 = 1;
-const HTTP2_ALONE: u8 = 2;
-const HTTP2_TOO: u8 = 3;
-
-impl AppVersion {
-    /// It made nothing of HTTP/1, and spoke HTTP/2. True if this is news, and
-    /// so a reason to try again.
-    pub(crate) fn turned_out_http2(&self) -> bool {
-        self.0.swap(HTTP2_ALONE, Ordering::Relaxed) != HTTP2_ALONE
-    }
-
-    /// It is gone: the next may speak another.
-    pub(crate) fn forget(&self) {
-        self.0.store(UNKNOWN, Ordering::Relaxed);
-    }
+pub(crate) struct AppVersion {
+    evidence: Mutex<Evidence>,
+    /// Held during a probe, so that concurrent requests share it.
+    probing: tokio::sync::Mutex<()>,
 }
 
-/// Puts a request into the version in which it goes to the app.
-pub(crate) async fn choose(sidecar: &Sidecar, caller: &Caller, parts: &mut request::Parts) {
-    let known = &sidecar.app_version.0;
-    if parts.version != Version::HTTP_2 {
-        // Another protocol can be asked for in HTTP/1 alone.
-        if known.load(Ordering::Relaxed) == HTTP2_ALONE && headers::upgrade_protocol(&parts.headers).is_none() {
-            target::in_version(parts, Version::HTTP_2);
+#[derive(Clone, Copy, Debug, Default)]
+struct Evidence {
+    /// Whether the app speaks each version; `None` while unproven.
+    http1: Option<bool>,
+    http2: Option<bool>,
+    inconclusive_probes: u32,
+    next_probe: Option<Instant>,
+}
+
+/// Sends the request to the app.
+pub(crate) async fn send(
+    sidecar: &Sidecar,
+    pool: &Pool,
+    request: Request<Body>,
+    trip: Trip,
+) -> Result<Response<Received>, SendError> {
+    let (mut parts, body) = request.into_parts();
+    let evidence = &sidecar.app_version.evidence;
+    let known = *evidence.lock();
+    let upgrades = keep_upgrade(&mut parts, sidecar.config.compat);
+    let came_by_http2 = parts.version == Version::HTTP_2;
+    let http2 = match (sidecar.config.app_protocol, known.http2) {
+        // HTTP/2 has no upgrades.
+        _ if upgrades => false,
+        (AppProtocol::Http1, _) => false,
+        (AppProtocol::H2c, _) => true,
+        (AppProtocol::Auto, _) if !came_by_http2 => known.http1 == Some(false),
+        (AppProtocol::Auto, Some(speaks)) => speaks,
+        // Without evidence, HTTP/1 is the safe guess, since a wrong one is noticed
+        // and retried. A gRPC call has no use for it.
+        (AppProtocol::Auto, None) => {
+            Box::pin(probe_http2(sidecar, pool)).await.unwrap_or_else(|| grpc_status::is_call(&parts.headers))
         }
-        return;
+    };
+    if http2 != came_by_http2 {
+        target::in_version(&mut parts, if http2 { Version::HTTP_2 } else { Version::HTTP_11 });
     }
-    let mut seen = known.load(Ordering::Relaxed);
-    if seen == UNKNOWN {
-        let too = caller.worker.pool().speaks_http2(sidecar.config.app).await;
-        seen = if too { HTTP2_TOO } else { HTTP1_ALONE };
-        known.store(seen, Ordering::Relaxed);
+    let is_guess = !http2 && !upgrades && known.http1.is_none() && sidecar.config.app_protocol == AppProtocol::Auto;
+    let sent = match is_guess {
+        true => Box::pin(try_http1(sidecar, pool, parts, body, trip)).await,
+        false => pool.send_to_app(sidecar.config.app, Request::from_parts(parts, body), trip).await,
+    };
+    // The app is gone or has been replaced, and the next may speak another version.
+    if matches!(sent, Err(SendError::NotSent { .. })) || (!is_guess && !upgrades && is_wrong_version(&sent)) {
+        *evidence.lock() = Evidence::default();
     }
-    if seen == HTTP1_ALONE {
-        target::in_version(parts, Version::HTTP_11);
+    sent
+}
+
+/// True if the request asks for another protocol, such as a websocket. An offer
+/// of `h2c` does not count, and is declined except in strict mode: its tunnel
+/// would carry any number of requests in one slot.
+fn keep_upgrade(parts: &mut request::Parts, compat: Compat) -> bool {
+    let Some(protocol) = parts.headers.get(UPGRADE) else { return false };
+    let is_h2c = protocol.as_bytes().eq_ignore_ascii_case(b"h2c");
+    if is_h2c && compat == Compat::Better {
+        parts.headers.remove(UPGRADE);
+        parts.headers.remove(CONNECTION);
     }
+    !is_h2c
+}
+
+fn is_wrong_version(sent: &Result<Response<Received>, SendError>) -> bool {
+    matches!(sent, Err(SendError::OtherVersion { .. } | SendError::Broken { at: Break::Version, .. }))
+}
+
+/// Whether the app speaks HTTP/2; `None` without evidence.
+async fn probe_http2(sidecar: &Sidecar, pool: &Pool) -> Option<bool> {
+    let AppVersion { evidence, probing } = &sidecar.app_version;
+    let _probing = probing.lock().await;
+    let known = *evidence.lock();
+    if known.http2.is_some() || known.next_probe.is_some_and(|due| Instant::now() < due) {
+        return known.http2;
+    }
+    let greeting = pool.probe_protocol(sidecar.config.app, Version::HTTP_2).await;
+    let mut known = evidence.lock();
+    match greeting {
+        Greeting::Http2 => known.http2 = Some(true),
+        Greeting::Http1 => (known.http1, known.http2) = (Some(true), Some(false)),
+        Greeting::Rejected | Greeting::Silent => {
+            known.next_probe = Some(Instant::now() + REPROBE * (1 << known.inconclusive_probes));
+            known.inconclusive_probes = (known.inconclusive_probes + 1).min(REPROBE_DOUBLINGS_MAX);
+        }
+    }
+    known.http2
+}
+
+/// Sends by HTTP/1, and again by HTTP/2 if the app turns out to speak only that.
+async fn try_http1(
+    sidecar: &Sidecar,
+    pool: &Pool,
+    mut parts: request::Parts,
+    body: Body,
+    trip: Trip,
+) -> Result<Response<Received>, SendError> {
+    let (app, evidence) = (sidecar.config.app, &sidecar.app_version.evidence);
+    let body = Kept::for_retry(body, UNPROVEN_BYTES_MAX);
+    let retry =
+        Trip { repeatable: trip.repeatable, patience: trip.patience, interim: trip.interim.clone(), ..Trip::default() };
+    let began = Instant::now();
+    let mut sent = pool.send_to_app(app, Request::from_parts(parts.clone(), Body::rewound(body.as_ref())), trip).await;
+    let was_cut_off = matches!(sent, Err(SendError::Broken { at: Break::BeforeAnswer | Break::Answer, .. }));
+    if sent.is_ok() {
+        evidence.lock().http1 = Some(true);
+    } else if is_wrong_version(&sent) || (was_cut_off && rejects_http1(sidecar, pool, began.elapsed()).await) {
+        *evidence.lock() = Evidence { http1: Some(false), http2: Some(true), ..Evidence::default() };
+        if !body.as_ref().is_none_or(Kept::can_be_sent_again) {
+            return Err(SendError::unprocessed());
+        }
+        target::in_version(&mut parts, Version::HTTP_2);
+        sent = pool.send_to_app(app, Request::from_parts(parts, Body::rewound(body.as_ref())), retry).await;
+    }
+    body.iter().for_each(Kept::commit);
+    sent
+}
+
+/// Some HTTP/2 servers close an HTTP/1 connection without sending SETTINGS. Both
+/// versions are probed, because an app that speaks both may have processed the
+/// request before it closed. `took` is how long that close took.
+async fn rejects_http1(sidecar: &Sidecar, pool: &Pool, took: Duration) -> bool {
+    let app = sidecar.config.app;
+    let is_rejected = || async move {
+        let greeting = timeout(took + REJECTION_MARGIN, pool.probe_protocol(app, Version::HTTP_11)).await;
+        matches!(greeting, Ok(Greeting::Http2 | Greeting::Rejected))
+    };
+    // Twice, because an app that is restarting rejects everything for a moment.
+    sidecar.config.compat == Compat::Better
+        && is_rejected().await
+        && pool.speaks_http2(app).await
+        && is_rejected().await
+        && sidecar.app_version.evidence.lock().http1 != Some(true)
 }

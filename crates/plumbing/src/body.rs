@@ -11,7 +11,7 @@ use crate::http2;
 use crate::incoming::Incoming;
 use crate::meter::{Ended, Meter, Metered};
 use crate::reason::Reason;
-use crate::replay::View;
+use crate::replay::{Kept, View};
 use bytes::Bytes;
 use http_body::{Body as HttpBody, Frame, SizeHint};
 use parking_lot::Mutex;
@@ -111,6 +111,11 @@ impl Body {
     /// A request body that may be sent again.
     pub fn replay(view: View) -> Body {
         Body::of(Kind::Replay(view))
+    }
+
+    /// A buffered request body from its start; empty for `None`.
+    pub fn rewound(kept: Option<&Kept>) -> Body {
+        kept.map_or_else(Body::empty, |kept| Body::replay(kept.view()))
     }
 
     /// A response body with its limits, its guards, and the connection that it

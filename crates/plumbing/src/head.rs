@@ -23,7 +23,7 @@ pub struct Head {
     /// Lower-case host without port; empty without one, and at a sidecar, where
     /// nobody asks for it.
     pub host: String,
-    /// True when sending it twice does no harm: a safe or idempotent method.
+    /// True when sending it twice does no harm: see [`is_idempotent`].
     pub idempotent: bool,
 }
 
@@ -80,7 +80,7 @@ impl Head {
             upgrade: parts.method == Method::CONNECT
                 || (asks(Marks::CONNECTION) && headers::upgrade_protocol(fields).is_some()),
             host: String::new(),
-            idempotent: parts.method.is_idempotent(),
+            idempotent: is_idempotent(parts),
         }
     }
 }
@@ -141,6 +141,14 @@ fn without_port(host: &str) -> &str {
         Some((name, port)) if !port.ends_with(']') => name,
         _ => host,
     }
+}
+
+/// Headers by which a client declares a request safe to repeat.
+pub(crate) const IDEMPOTENCY_KEYS: [&str; 2] = ["idempotency-key", "x-idempotency-key"];
+
+/// True for an idempotent method or, as in Go, a request with an idempotency key.
+pub fn is_idempotent(parts: &http::request::Parts) -> bool {
+    parts.method.is_idempotent() || parts.headers.keys().any(|name| IDEMPOTENCY_KEYS.contains(&name.as_str()))
 }
 
 #[cfg(test)]

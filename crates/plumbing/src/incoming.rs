@@ -20,12 +20,11 @@ pub enum Incoming {
 }
 
 impl Incoming {
-    /// By which interim answers can be given; HTTP/2 has no way here, nor has
-    /// hyper.
+    /// By which interim answers can be given; hyper has no way.
     pub fn interim(&self) -> Option<h1::Interim> {
         match self {
             Incoming::Http1(body) => Some(body.interim()),
-            Incoming::Http2(_) => None,
+            Incoming::Http2(body) => body.interim.clone(),
             #[cfg(feature = "hyper-http1")]
             Incoming::Hyper(_) => None,
         }

@@ -2,6 +2,7 @@
 
 use crate::body::Body;
 use crate::headers;
+use crate::http2::RefuseStream;
 use crate::reason::Reason;
 use bytes::Bytes;
 use http::header::{CONNECTION, CONTENT_TYPE, HeaderValue, RETRY_AFTER, X_CONTENT_TYPE_OPTIONS};
@@ -9,6 +10,9 @@ use http::{Response, StatusCode};
 use policy::admit::Refused;
 use std::borrow::Cow;
 use std::time::Duration;
+
+/// The text of [`Refusal::unprocessed`].
+pub(crate) const UNPROCESSED: &str = "the app did not process the request; it is safe to retry";
 
 /// Why a request gets an answer of ours instead of the app's.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,6 +44,13 @@ impl Refusal {
     /// With a text that says more.
     pub fn because(reason: Reason, text: impl Into<Cow<'static, str>>) -> Refusal {
         Refusal { text: text.into(), ..Refusal::new(reason) }
+    }
+
+    /// For a request that upstream refused and that we cannot retry. HTTP/2
+    /// clients get REFUSED_STREAM, others 503.
+    pub fn unprocessed() -> Refusal {
+        let refusal = Refusal::because(Reason::ConnectFailed, UNPROCESSED);
+        Refusal { status: StatusCode::SERVICE_UNAVAILABLE, retry_after: Some(Duration::from_secs(1)), ..refusal }
     }
 
     /// With another status than the reason's own.
@@ -80,6 +91,9 @@ impl Refusal {
         }
         if self.close {
             fields.insert(CONNECTION, HeaderValue::from_static("close"));
+        }
+        if self.text == UNPROCESSED {
+            response.extensions_mut().insert(RefuseStream);
         }
         response
     }

@@ -5,19 +5,27 @@
 //! that a client has left only by reading, and a client that promised a body
 //! and left would otherwise keep its place.
 
-use crate::body::BodyError;
+use crate::body::{Body, BodyError};
 use crate::incoming::Incoming;
 use bytes::Bytes;
 use http::HeaderMap;
 use http_body::{Body as HttpBody, Frame, SizeHint};
 use parking_lot::Mutex;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::task::{Context, Poll};
 
 /// Bytes of a body that are kept, so that it can be sent again.
 pub const PREFIX_BYTES_MAX: usize = 16 * 1024;
+
+/// Frames of one body that are buffered while it is being sent.
+const FRAMES_MAX: usize = 4096;
+/// Smaller frames are copied, so that they do not each pin a read buffer.
+const COPIED_BYTES_MAX: usize = 4096;
+
+/// Shared by all bodies of the process that are buffered by [`Kept::for_retry`].
+static RETRY_BUDGET: LazyLock<PrefixBudget> = LazyLock::new(|| PrefixBudget::new(32 << 20));
 
 /// Memory that kept prefixes may take. Clones share it.
 #[derive(Clone, Debug)]
@@ -80,9 +88,11 @@ pub struct Kept {
 }
 
 struct State {
-    source: Option<Incoming>,
+    source: Option<Body>,
     frames: Vec<Bytes>,
     kept_bytes: usize,
+    /// Bytes buffered at most while the body is being sent.
+    bytes_max: usize,
     trailers: Option<HeaderMap>,
     ended: bool,
     /// Set once something was passed on that is not kept: it cannot be sent again.
@@ -91,6 +101,8 @@ struct State {
     unpaid: bool,
     /// The view that may read; older ones have been taken back.
     turn: u64,
+    /// The frame that this view reads next.
+    next: usize,
     hint: SizeHint,
     budget: PrefixBudget,
 }
@@ -105,8 +117,22 @@ impl Kept {
     /// Keeps the beginning of `source`.
     pub fn new(source: Incoming, budget: &PrefixBudget) -> Kept {
         let mut state = State::empty(budget);
-        (state.hint, state.source) = (source.size_hint(), Some(source));
+        (state.hint, state.source) = (source.size_hint(), Some(Body::incoming(source)));
         Kept::of(state)
+    }
+
+    /// Buffers up to `bytes_max` of a body as it is sent. `None` if it is empty.
+    pub fn for_retry(source: Body, bytes_max: usize) -> Option<Kept> {
+        (!source.is_end_stream()).then(|| {
+            let mut state = State::empty(&RETRY_BUDGET);
+            (state.hint, state.source, state.bytes_max) = (source.size_hint(), Some(source), bytes_max);
+            Kept::of(state)
+        })
+    }
+
+    /// Stops buffering, because no retry will follow.
+    pub fn commit(&self) {
+        self.shared.lock().spill();
     }
 
     /// One that has come in full, which fits the prefix.
@@ -174,8 +200,8 @@ impl Kept {
     /// The body from its beginning. Views given out before read nothing more.
     pub fn view(&self) -> View {
         let mut state = self.shared.lock();
-        state.turn += 1;
-        View { kept: self.clone(), turn: state.turn, next: 0, done: false }
+        (state.turn, state.next) = (state.turn + 1, 0);
+        View { kept: self.clone(), turn: state.turn, done: false }
     }
 }
 
@@ -185,6 +211,8 @@ impl State {
             source: None,
             frames: Vec::new(),
             kept_bytes: 0,
+            bytes_max: PREFIX_BYTES_MAX,
+            next: 0,
             trailers: None,
             ended: false,
             spilled: false,
@@ -231,8 +259,21 @@ impl State {
         true
     }
 
+    /// Buffers a frame that is being sent, or gives up on replay.
+    fn record(&mut self, bytes: &Bytes) {
+        let fits = self.kept_bytes + bytes.len() <= self.bytes_max && self.frames.len() < FRAMES_MAX;
+        if self.spilled || !fits || !self.budget.take(bytes.len()) {
+            return self.spill();
+        }
+        let copied = bytes.len() < COPIED_BYTES_MAX && !self.frames.is_empty();
+        self.frames.push(if copied { Bytes::copy_from_slice(bytes) } else { bytes.clone() });
+        self.kept_bytes += bytes.len();
+        self.next += 1;
+    }
+
     fn spill(&mut self) {
         self.spilled = true;
+        self.frames.drain(..std::mem::take(&mut self.next));
         self.budget.give(self.kept_bytes);
         self.kept_bytes = 0;
     }
@@ -242,7 +283,6 @@ impl State {
 pub struct View {
     kept: Kept,
     turn: u64,
-    next: usize,
     done: bool,
 }
 
@@ -255,9 +295,9 @@ impl View {
         if state.turn != self.turn {
             return Poll::Ready(Some(Err(BodyError::TakenBack)));
         }
-        if let Some(bytes) = state.frames.get(self.next) {
+        if let Some(bytes) = state.frames.get(state.next) {
             let bytes = bytes.clone();
-            self.next += 1;
+            state.next += 1;
             return Poll::Ready(Some(Ok(Frame::data(bytes))));
         }
         let frame = if state.ended { Ok(None) } else { std::task::ready!(state.poll_source(cx)) };
@@ -267,12 +307,7 @@ impl View {
                 Poll::Ready(Some(Err(error)))
             }
             Ok(Some(bytes)) => {
-                let room = state.kept_bytes + bytes.len() <= PREFIX_BYTES_MAX;
-                if !state.spilled && room && state.keep(bytes.clone()) {
-                    self.next += 1;
-                } else {
-                    state.spill();
-                }
+                state.record(&bytes);
                 Poll::Ready(Some(Ok(Frame::data(bytes))))
             }
             Ok(None) => {
@@ -284,7 +319,7 @@ impl View {
 
     pub(crate) fn is_end_stream(&self) -> bool {
         let state = self.kept.shared.lock();
-        self.done || (state.ended && self.next >= state.frames.len() && state.trailers.is_none())
+        self.done || (state.ended && state.next >= state.frames.len() && state.trailers.is_none())
     }
 
     pub(crate) fn size_hint(&self) -> SizeHint {
@@ -306,6 +341,15 @@ mod tests {
         a.give(6);
         b.give(4);
         assert_eq!((a.used(), b.used(), whole.used()), (0, 0, 0));
+    }
+
+    #[tokio::test]
+    async fn a_body_beyond_the_budget_is_sent_exactly_once() {
+        let kept = Kept::for_retry(Body::full(Bytes::from_static(b"hello")), 100).unwrap();
+        kept.charge_to(&PrefixBudget::new(1));
+        let sent = http_body_util::BodyExt::collect(Body::replay(kept.view())).await.unwrap();
+        assert_eq!(sent.to_bytes(), "hello");
+        assert!(!kept.can_be_sent_again());
     }
 
     #[test]

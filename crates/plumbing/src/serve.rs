@@ -36,18 +36,26 @@ use tokio::time::Instant;
 pub struct Port {
     listener: TcpListener,
     tls: Option<Acceptor>,
+    linger: Duration,
 }
 
 impl Port {
     /// All of its connections are under TLS.
     pub fn with_tls(listener: TcpListener, acceptor: Acceptor) -> Port {
-        Port { listener, tls: Some(acceptor) }
+        Port { listener, tls: Some(acceptor), linger: Duration::ZERO }
+    }
+
+    /// During a drain, keeps idle HTTP/1 connections open this long, so that the
+    /// close does not race with a request. One that arrives meanwhile is served
+    /// with `Connection: close`.
+    pub fn lingering(self, linger: Duration) -> Port {
+        Port { linger, ..self }
     }
 }
 
 impl From<TcpListener> for Port {
     fn from(listener: TcpListener) -> Port {
-        Port { listener, tls: None }
+        Port { listener, tls: None, linger: Duration::ZERO }
     }
 }
 
@@ -76,6 +84,9 @@ impl Default for Settings {
 /// How long to wait when descriptors have run out, before looking again.
 const FULL_PAUSE: Duration = Duration::from_millis(20);
 
+/// Connections accepted from the backlog once the drain has begun.
+const BACKLOG_MAX: usize = 4096;
+
 /// How long a connection with no request may outlast the close.
 const SILENT_MAX: Duration = Duration::from_millis(500);
 
@@ -90,6 +101,12 @@ pub trait Service: Clone + Send + Sync + 'static {
         caller: Arc<Caller>,
         request: Request<Incoming>,
     ) -> impl Future<Output = Response<Body>> + Send + 'static + use<Self>;
+
+    /// True to respond 400 to an HTTP/2 request with a connection-specific
+    /// header, as Knative does. Otherwise its stream is reset.
+    fn is_strict(&self) -> bool {
+        false
+    }
 
     /// What plain requests of a caller are made ready by; `None`: they go the
     /// whole way like all others.
@@ -129,7 +146,7 @@ pub async fn serve<S: Service>(
     shutdown: Shutdown,
     service: S,
 ) {
-    let Port { listener, tls } = port.into();
+    let Port { listener, tls, linger } = port.into();
     keepalive::on_listener(&listener);
     let http1 = h1::Settings {
         head_timeout: settings.head_timeout,
@@ -140,7 +157,7 @@ pub async fn serve<S: Service>(
         Ok(listener) => listener,
         Err(error) => return tracing::error!(%error, "a listener cannot be watched"),
     };
-    let served = Arc::new(Served { tls, settings, http1, shutdown, service, open: Onlookers::default() });
+    let served = Arc::new(Served { tls, linger, settings, http1, shutdown, service, open: Onlookers::default() });
     let shutdown = &served.shutdown;
     let _open = Teller(&served.open);
     loop {
@@ -151,8 +168,8 @@ pub async fn serve<S: Service>(
             }
         }
         let accepted = tokio::select! {
-            accepted = accept(&listener) => accepted,
-            () = shutdown.draining() => return,
+            accepted = listener.async_io(Interest::READABLE, accept) => accepted,
+            () = shutdown.draining() => break,
         };
         match accepted {
             Ok((stream, peer)) => {
@@ -165,6 +182,14 @@ pub async fn serve<S: Service>(
             }
         }
     }
+    // Closing the listener would reset the connections in its backlog.
+    for _ in (0..BACKLOG_MAX).take_while(|_| workers.fds().room() != Room::Full) {
+        match accept(listener.get_ref()) {
+            Ok((stream, peer)) => hand_over(stream, peer, &workers, &served),
+            Err(error) if is_of_one_connection(&error) => {}
+            Err(_) => break,
+        }
+    }
 }
 
 #[expect(deprecated, reason = "for what may lose its descriptor, and a listener does not; what replaces it is unsafe")]
@@ -174,14 +199,10 @@ fn watched(listener: std::net::TcpListener) -> io::Result<AsyncFd<std::net::TcpL
 
 /// A connection, which is no runtime's yet: it will be its worker's, who then
 /// has all that belongs to it in memory of its own.
-async fn accept(listener: &AsyncFd<std::net::TcpListener>) -> io::Result<(OwnedFd, SocketAddr)> {
-    let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
-    let accept = |listener: &std::net::TcpListener| {
-        let (socket, peer) = rustix::net::acceptfrom_with(listener, flags)?;
-        let peer = peer.and_then(|peer| SocketAddr::try_from(peer).ok());
-        Ok((socket, peer.ok_or(io::ErrorKind::ConnectionAborted)?))
-    };
-    listener.async_io(Interest::READABLE, accept).await
+fn accept(listener: &std::net::TcpListener) -> io::Result<(OwnedFd, SocketAddr)> {
+    let (socket, peer) = rustix::net::acceptfrom_with(listener, SocketFlags::NONBLOCK | SocketFlags::CLOEXEC)?;
+    let peer = peer.and_then(|peer| SocketAddr::try_from(peer).ok());
+    Ok((socket, peer.ok_or(io::ErrorKind::ConnectionAborted)?))
 }
 
 /// Faults of the connection that was to be accepted, not of the listener.
@@ -193,6 +214,7 @@ fn is_of_one_connection(error: &io::Error) -> bool {
 /// What the connections of a port have in common.
 struct Served<S> {
     tls: Option<Acceptor>,
+    linger: Duration,
     settings: Settings,
     /// Of `settings`.
     http1: h1::Settings,
@@ -303,7 +325,7 @@ impl<'c> Ending<'c> {
         };
         let over = late.stages.as_mut().poll(cx);
         if drained.load(Ordering::Relaxed) && late.last_call.is_none() {
-            late.last_call = Some(LastCall::new(&requests.caller.worker));
+            late.last_call = Some(LastCall::new(&requests.caller.worker, port.linger));
         }
         over
     }
@@ -393,7 +415,11 @@ impl<S: Service> Requests<'_, S> {
 
     async fn http2(&self, socket: Upgraded) -> Next {
         let Served { settings, shutdown, .. } = self.port;
-        let limits = http2::Limits { streams_max: settings.h2_streams_max, head_bytes_max: settings.head_bytes_max };
+        let limits = http2::Limits {
+            streams_max: settings.h2_streams_max,
+            head_bytes_max: settings.head_bytes_max,
+            strict: self.port.service.is_strict(),
+        };
         let begin = |request: Request<http2::Incoming>| {
             let answer = self.port.service.whole(self.caller.clone(), request.map(Incoming::Http2));
             (answer, self.caller.begin())
@@ -429,6 +455,10 @@ impl Future for Waits<'_> {
 }
 
 impl<S: Service> h1::Handler<Body> for &Requests<'_, S> {
+    fn linger(&self) -> Duration {
+        self.port.linger
+    }
+
     fn whole(&self, request: Request<h1::Incoming>) -> impl Future<Output = Response<Body>> {
         self.answer(request.map(Incoming::Http1))
     }
@@ -485,19 +515,26 @@ impl<F: Future<Output = Response<Body>>> Future for AnsweringHyper<F> {
 /// After the close has begun: ends a connection on which nothing happens and
 /// whose peer does not close it either, such as one with half a head, or one
 /// whose other end is no more.
-struct LastCall(Sleep);
+struct LastCall {
+    timer: Sleep,
+    linger: Duration,
+    was_busy: bool,
+}
 
 impl LastCall {
-    fn new(worker: &Worker) -> LastCall {
-        LastCall(worker.wheel().sleep(SILENT_MAX))
+    fn new(worker: &Worker, linger: Duration) -> LastCall {
+        LastCall { timer: worker.wheel().sleep(SILENT_MAX + linger), linger, was_busy: false }
     }
 
     fn poll_over(&mut self, caller: &Caller, cx: &mut Context<'_>) -> Poll<()> {
         if caller.is_busy() {
-            // Its last answer may take a while to get out.
-            self.0.reset(Instant::now() + LAST_ANSWER_MAX);
+            self.was_busy = true;
             return Poll::Pending;
         }
-        Pin::new(&mut self.0).poll(cx)
+        if std::mem::take(&mut self.was_busy) {
+            // The last response may take a while to get out.
+            self.timer.reset(Instant::now() + LAST_ANSWER_MAX + self.linger);
+        }
+        Pin::new(&mut self.timer).poll(cx)
     }
 }

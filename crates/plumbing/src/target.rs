@@ -9,9 +9,9 @@ use http::{Method, Version};
 use std::net::SocketAddr;
 
 /// The target as it stood in the request line, among a request's extensions:
-/// only where its URI could not hold it and so holds it escaped. Over HTTP/1 it
-/// goes on as it came.
-#[derive(Clone, Debug)]
+/// only where its URI could not hold it and so holds it escaped. It is
+/// forwarded unchanged.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AsItCame(pub(crate) Bytes);
 
 impl AsItCame {
@@ -27,6 +27,14 @@ impl AsItCame {
         if let Some(kept) = kept {
             parts.extensions.insert(kept);
         }
+    }
+}
+
+/// The path and query to send upstream. Need not be UTF-8.
+pub(crate) fn on_the_wire(parts: &Parts) -> &[u8] {
+    match parts.extensions.get::<AsItCame>() {
+        Some(target) => &target.0,
+        None => parts.uri.path_and_query().map_or("/", PathAndQuery::as_str).as_bytes(),
     }
 }
 

@@ -10,12 +10,13 @@ use crate::wheel::Wheel;
 use crate::worker::Worker;
 use parking_lot::Mutex;
 use std::io;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 
 /// How long an upgraded connection may last; `None` = without limit.
 #[derive(Clone, Copy, Debug)]
@@ -41,10 +42,15 @@ pub fn open(
 ) {
     let (wheel, over) = (worker.wheel().clone(), tunnels.clone());
     if is_websocket {
-        let leave = over.clone();
-        let pod = Farewell::new(pod, Box::pin(async move { leave.draining().await }));
+        let (draining, timed_out) = (over.clone(), CancellationToken::new());
+        let expired = timed_out.clone().cancelled_owned();
+        let leave = async move {
+            tokio::select! { () = draining.draining() => {}, () = expired => {} }
+        };
+        let pod = Farewell::new(pod, Box::pin(leave));
         worker.spawn(tunnels.track(async move {
-            tokio::select! { () = join(client, pod, limits, wheel, guard) => {}, () = over.stopping() => {} }
+            let relayed = relay(client, pod, limits, wheel, guard, Some(timed_out));
+            tokio::select! { () = relayed => {}, () = over.stopping() => {} }
         }));
     } else {
         worker.spawn(tunnels.track(async move {
@@ -55,8 +61,23 @@ pub fn open(
 
 /// Joins the two sides until both have ended, a limit has passed, or the task
 /// is dropped. A side that has ended for writing only is passed on as such.
-pub async fn join<P>(client: OnUpgrade, mut pod: P, limits: Limits, wheel: Wheel, guard: Guard)
+pub async fn join<P>(client: OnUpgrade, pod: P, limits: Limits, wheel: Wheel, guard: Guard)
 where
+    P: AsyncRead + AsyncWrite + Unpin,
+{
+    relay(client, pod, limits, wheel, guard, None).await;
+}
+
+/// [`join`], but a timeout first signals `timed_out` and allows [`LAST_WORDS`]
+/// for the closing handshake.
+async fn relay<P>(
+    client: OnUpgrade,
+    mut pod: P,
+    limits: Limits,
+    wheel: Wheel,
+    guard: Guard,
+    timed_out: Option<CancellationToken>,
+) where
     P: AsyncRead + AsyncWrite + Unpin,
 {
     let _guard = guard;
@@ -66,8 +87,9 @@ where
     let mut client = Watched { side: client, last_byte: last_byte.clone() };
     let over = over(limits.life, &wheel);
     let silent = silent(limits.idle, &wheel, &last_byte);
+    let mut copying = pin!(tokio::io::copy_bidirectional(&mut client, &mut pod));
     let reason = tokio::select! {
-        copied = tokio::io::copy_bidirectional(&mut client, &mut pod) => {
+        copied = &mut copying => {
             if let Err(error) = copied {
                 tracing::debug!(%error, "an upgraded connection broke off");
             }
@@ -77,6 +99,10 @@ where
         () = silent => Reason::IdleTimeout,
     };
     tracing::info!(%reason, "an upgraded connection was closed");
+    if let Some(timed_out) = timed_out {
+        timed_out.cancel();
+        tokio::select! { _ = copying => {}, () = wheel.sleep(LAST_WORDS) => {} }
+    }
 }
 
 async fn over(life: Option<Duration>, wheel: &Wheel) {

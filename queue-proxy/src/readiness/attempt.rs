@@ -39,7 +39,7 @@ pub(crate) async fn attempt(check: &Check, terms: &Terms<'_>) -> Result<(), Stri
 pub(crate) async fn connect(target: &Target) -> Result<TcpStream, String> {
     let authority = target.authority();
     let stream = match literal(&target.host) {
-        Some(ip) => TcpStream::connect(SocketAddr::new(ip, target.port)).await,
+        Some(ip) => plumbing::forward::dial(SocketAddr::new(ip, target.port)).await,
         // Looking a name up costs a thread for a moment; probes name one only
         // by a redirect to another host.
         None => TcpStream::connect(authority.as_str()).await,

@@ -1,9 +1,14 @@
 //! Making connections.
 
+use super::backlog::Backlogs;
 use crate::fds::{Budget, Taken};
+use crate::socket::keepalive;
 use crate::wheel::Wheel;
+use rustix::io::Errno;
+use rustix::net::{AddressFamily, SocketFlags, SocketType};
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
@@ -11,13 +16,17 @@ use tokio::time::Instant;
 /// Longest wait for a connection to be made.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Between two tries at a server that refuses; doubles up to the cap.
-const PAUSE: Duration = Duration::from_millis(5);
-const PAUSE_CAP: Duration = Duration::from_millis(80);
+pub(super) const PAUSE: Duration = Duration::from_millis(5);
+pub(super) const PAUSE_CAP: Duration = Duration::from_millis(80);
+/// Wait for a loopback handshake before starting another; doubles up to the cap.
+const REDIAL: Duration = Duration::from_millis(1);
+const REDIAL_CAP: Duration = Duration::from_millis(32);
 
 #[derive(Clone)]
 pub(super) struct Connector {
     pub(super) wheel: Wheel,
     pub(super) fds: Budget,
+    pub(super) backlogs: Arc<Backlogs>,
 }
 
 /// A connection that was made.
@@ -56,12 +65,62 @@ impl Connector {
     }
 
     async fn once(&self, address: SocketAddr) -> io::Result<TcpStream> {
+        let began = Instant::now();
+        if !address.ip().is_loopback() {
+            return self.dial_until(address, began + CONNECT_TIMEOUT).await.inspect(keepalive::on_upstream);
+        }
+        // One at a time, so that a burst enters the listen backlog in order and as
+        // fast as the server accepts. The timeout restarts whenever it does.
+        let backlog = self.backlogs.get(address);
+        let mut last_success = backlog.connecting.lock().await;
+        let since = last_success.map_or(began, |at| at.max(began));
+        let stream = self.dial_until(address, since + CONNECT_TIMEOUT).await?;
+        *last_success = Some(Instant::now());
+        Ok(stream)
+    }
+
+    async fn dial_until(&self, address: SocketAddr, deadline: Instant) -> io::Result<TcpStream> {
         tokio::select! {
-            stream = TcpStream::connect(address) => stream,
-            () = self.wheel.sleep(CONNECT_TIMEOUT) => {
+            biased;
+            stream = Box::pin(dial(address)) => stream,
+            () = self.wheel.sleep_until(deadline) => {
                 Err(io::Error::new(io::ErrorKind::TimedOut, "connection timed out"))
             }
         }
+    }
+}
+
+/// Connects, without a timeout. A loopback handshake that does not finish at once
+/// has met a full listen backlog. The kernel would retry only after a second or
+/// more, so a new handshake is started within milliseconds instead.
+///
+/// # Errors
+/// When the connection is refused or no socket can be opened.
+pub async fn dial(address: SocketAddr) -> io::Result<TcpStream> {
+    if !address.ip().is_loopback() {
+        return TcpStream::connect(address).await;
+    }
+    let family = if address.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
+    let mut pause = REDIAL;
+    loop {
+        let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
+        let socket = rustix::net::socket_with(family, SocketType::STREAM, flags, None)?;
+        match rustix::net::connect(&socket, &address) {
+            Ok(()) | Err(Errno::INPROGRESS) => {}
+            Err(error) => return Err(error.into()),
+        }
+        let stream = TcpStream::from_std(socket.into())?;
+        if stream.peer_addr().is_ok() {
+            return Ok(stream);
+        }
+        let _ = tokio::time::timeout(pause, stream.writable()).await;
+        if let Some(error) = stream.take_error()? {
+            return Err(error);
+        }
+        if stream.peer_addr().is_ok() {
+            return Ok(stream);
+        }
+        pause = (pause * 2).min(REDIAL_CAP);
     }
 }
 

@@ -2,19 +2,22 @@
 //! top, so that the rest grow old and are closed.
 
 use super::connect::{Connector, Made};
-use super::{Answer, Received, SendError, Trip};
+use super::{Answer, Pool, Received, SendError, Trip, pass_on};
 use crate::body::Body;
 use crate::fds::Taken;
-use crate::h1::{self, Break, Called, Connection, Interim, Options, Outgoing, Plain};
+use crate::h1::{self, Break, Called, Connection, Options, Outgoing, Plain};
 use crate::headers;
 use crate::idle::{IDLE_MAX, IdleLimit, Stake};
+use crate::replay::PREFIX_BYTES_MAX;
+use crate::socket::keepalive;
+use http::header::{EXPECT, UPGRADE};
 use http::{HeaderMap, Request, Response, StatusCode, Version};
 use http_body::Body as _;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::future::Future;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::task::{Wake, Waker};
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -49,6 +52,8 @@ struct Servers {
 struct Server {
     idle: Vec<Idle>,
     limit: IdleLimit,
+    /// See [`Http1::close_next`].
+    close_next: Option<Weak<()>>,
 }
 
 struct Idle {
@@ -64,11 +69,16 @@ pub struct Home {
     fd: Taken,
     /// It still worked after so long, which is to be learned.
     worked: Option<Duration>,
+    /// The request went without [`keepalive::limit_unacknowledged`].
+    may_fill_window: bool,
 }
 
 impl Home {
     /// It is idle since then.
     pub(crate) fn put_back(self, connection: Connection<Body>, since: Instant) {
+        if self.may_fill_window {
+            keepalive::limit_unacknowledged(connection.socket(), true);
+        }
         self.pool.put(self.address, Idle { connection, fd: self.fd, since }, self.worked);
     }
 }
@@ -93,14 +103,19 @@ impl Http1 {
         Arc::new(Http1 { connector, servers: Mutex::default(), bell, waker })
     }
 
+    /// `app_pool` is given when the server is an app: see [`Pool::unblocking`].
     pub(super) async fn send(
         self: &Arc<Self>,
         address: SocketAddr,
         mut request: Request<Body>,
         mut trip: Trip,
+        app_pool: Option<&Pool>,
     ) -> Result<Response<Received>, SendError> {
         *request.version_mut() = Version::HTTP_11;
         let is_empty = request.body().is_end_stream();
+        let expects = request.headers().contains_key(EXPECT);
+        let is_short = request.body().size_hint().upper().is_some_and(|bytes| bytes <= PREFIX_BYTES_MAX as u64);
+        let may_fill_window = !address.ip().is_loopback() && (!is_short || request.headers().contains_key(UPGRADE));
         let mut outgoing = Outgoing::from(request);
         let mut hold = std::mem::take(&mut trip.hold);
         let mut again = !trip.patience.is_zero();
@@ -108,7 +123,12 @@ impl Http1 {
             let (connection, fd, reused) = match self.take(address, trip.stake(), Instant::now()) {
                 Some(idle) => (idle.connection, idle.fd, Some(idle.since)),
                 None => {
-                    let Made { stream, fd } = match self.connector.connect(address, trip.patience).await {
+                    let connecting = Box::pin(self.connector.connect(address, trip.patience));
+                    let made = match app_pool {
+                        Some(pool) => Box::pin(pool.unblocking(address, connecting, |_| false)).await,
+                        None => connecting.await,
+                    };
+                    let Made { stream, fd } = match made {
                         Ok(made) => made,
                         Err(error) => {
                             self.forget(address);
@@ -119,16 +139,27 @@ impl Http1 {
                 }
             };
             trip.note_connected();
-            let mut on_interim = trip.interim.as_ref().map(|interim| |status, fields| pass_on(interim, status, fields));
+            if may_fill_window {
+                keepalive::limit_unacknowledged(connection.socket(), false);
+            }
+            let mut on_interim =
+                trip.interim.as_ref().map(|interim| |status, fields| pass_on(interim, expects, status, fields));
             let options = Options {
                 on_interim: on_interim.as_mut().map(|pass| pass as &mut (dyn FnMut(StatusCode, HeaderMap) + Send)),
                 hold_body: Some(&mut hold),
                 head_bytes_max: trip.head_bytes_max,
             };
-            match connection.send(outgoing, options).await {
+            let sent = match app_pool.filter(|_| reused.is_none()) {
+                Some(pool) => {
+                    let sending = Box::pin(connection.send(outgoing, options));
+                    Box::pin(pool.unblocking(address, sending, Result::is_ok)).await
+                }
+                None => connection.send(outgoing, options).await,
+            };
+            match sent {
                 Ok(response) => {
                     self.learn(address, reused, response.headers());
-                    let home = Home { pool: self.clone(), address, fd, worked: None };
+                    let home = Home { pool: self.clone(), address, fd, worked: None, may_fill_window };
                     return Ok(response.map(|body| Received::http1(body, home)));
                 }
                 Err(h1::SendError::NotSent { unsent, .. }) if reused.is_some() => {
@@ -174,10 +205,10 @@ impl Http1 {
                             self.learned(address, None, Some(limit));
                         }
                         let worked = Some(source.came_at().saturating_duration_since(since));
-                        return Answer::Plain(source, Home { pool: self, address, fd, worked });
+                        return Answer::Plain(source, Home { pool: self, address, fd, worked, may_fill_window: false });
                     }
                     Called::Whole(connection) => {
-                        let home = Home { pool: self.clone(), address, fd, worked: None };
+                        let home = Home { pool: self.clone(), address, fd, worked: None, may_fill_window: false };
                         let sent = Box::pin(self.whole(connection, home, since, &request)).await;
                         return Answer::Whole(Box::new(sent), request);
                     }
@@ -203,7 +234,7 @@ impl Http1 {
         request: &Plain,
     ) -> Result<Response<Received>, SendError> {
         let interim = request.interim();
-        let mut on_interim = |status, fields| pass_on(&interim, status, fields);
+        let mut on_interim = |status, fields| pass_on(&interim, false, status, fields);
         let options = Options { on_interim: Some(&mut on_interim), ..Options::default() };
         match connection.answer(request.method().clone(), options).await {
             Ok(response) => {
@@ -258,7 +289,8 @@ impl Http1 {
         if let Some(worked) = worked {
             server.limit.worked_after(worked);
         }
-        if server.idle.len() < IDLE_CONNECTIONS_MAX {
+        let blocks_another = server.close_next.take().is_some_and(|waiter| waiter.strong_count() > 0);
+        if !blocks_another && server.idle.len() < IDLE_CONNECTIONS_MAX {
             server.idle.push(idle);
         }
         let unwatched = !std::mem::replace(&mut servers.watched, true);
@@ -266,6 +298,20 @@ impl Http1 {
         if unwatched {
             self.bell.0.notify_one();
         }
+    }
+
+    /// Closes the oldest idle connection. False if there is none.
+    pub(super) fn close_idle(&self, address: SocketAddr) -> bool {
+        let mut servers = self.servers.lock();
+        let server = servers.by_address.get_mut(&address).filter(|server| !server.idle.is_empty());
+        server.map(|server| server.idle.remove(0)).is_some()
+    }
+
+    /// Closes the next connection that becomes idle while the result is alive.
+    pub(super) fn close_next(&self, address: SocketAddr) -> Arc<()> {
+        let waiter = Arc::new(());
+        self.servers.lock().by_address.entry(address).or_default().close_next = Some(Arc::downgrade(&waiter));
+        waiter
     }
 
     /// What an answer on a connection shows of its server.
@@ -321,7 +367,7 @@ impl Http1 {
         let mut servers = self.servers.lock();
         let mut due = None;
         for server in servers.by_address.values_mut() {
-            let Server { idle, limit } = server;
+            let Server { idle, limit, .. } = server;
             idle.retain(|idle| {
                 let age = now.saturating_duration_since(idle.since);
                 let open = idle.connection.watch(&self.waker);
@@ -335,14 +381,5 @@ impl Http1 {
         }
         servers.watched = due.is_some();
         due
-    }
-}
-
-/// The 100 of a server is its own: whether the client is asked for its body
-/// is for our side of the connection to say.
-fn pass_on(interim: &Interim, status: StatusCode, mut fields: HeaderMap) {
-    if status != StatusCode::CONTINUE {
-        headers::to_client(&mut fields, false, false);
-        interim.send(status, &fields);
     }
 }

@@ -1,35 +1,26 @@
 //! Kept HTTP/2 connections, shared by many requests.
 
+use super::SendError;
 use super::connect::Connector;
-use super::{Received, SendError, Trip};
-use crate::body::Body;
 use crate::fds::Taken;
 use crate::h1::Break;
-use crate::http2::{Driver, Error, Incoming, Link, Pipe, Reason, Receiving, for_server};
-use http::{Method, Request, Response, StatusCode, Version};
-use http_body::Body as _;
+use crate::h1::limits::ANSWER_HEAD_BYTES_MAX;
+use crate::http2::{Driver, Error, Link};
+use crate::wheel::TICK;
 use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::future::{Future, poll_fn};
+use std::future::poll_fn;
 use std::net::SocketAddr;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
 /// Streams put on one connection before another is made: what servers
-/// commonly allow at least. As many are opened before a server has said how
-/// many it allows.
+/// commonly allow at least.
 const STREAMS_PER_CONNECTION: u32 = 100;
-/// Largest head of an answer.
-const HEAD_BYTES_MAX: usize = 16 * 1024;
-/// How long a server may take to show which version it speaks.
-const ASK_MAX: Duration = Duration::from_secs(1);
 
 pub(super) struct Http2 {
-    connector: Connector,
+    pub(super) connector: Connector,
     servers: Arc<Servers>,
 }
 
@@ -39,7 +30,8 @@ type Servers = Mutex<HashMap<SocketAddr, Server, foldhash::fast::RandomState>>;
 struct Server {
     connections: Vec<Multiplexed>,
     /// Held while connecting: requests that come together share the connection.
-    gate: Arc<tokio::sync::Mutex<()>>,
+    /// Holds the connection whose SETTINGS are awaited, for the next in line.
+    gate: Arc<tokio::sync::Mutex<Option<Multiplexed>>>,
 }
 
 #[derive(Clone)]
@@ -57,6 +49,13 @@ struct State {
 
 /// Counts a stream on its connection.
 pub(super) struct Stream(Arc<State>);
+
+impl Stream {
+    /// Keeps further requests off this stream's connection.
+    pub(super) fn retire_connection(&self) {
+        self.0.closed.store(true, Ordering::Relaxed);
+    }
+}
 
 impl Drop for Stream {
     fn drop(&mut self) {
@@ -92,77 +91,15 @@ impl Http2 {
         Http2 { connector, servers: Arc::default() }
     }
 
-    pub(super) async fn send(
-        &self,
-        address: SocketAddr,
-        request: Request<Body>,
-        trip: &Trip,
-    ) -> Result<Response<Received>, SendError> {
-        let mut again = !trip.patience.is_zero();
-        let mut untouched = true;
-        let (mut parts, body) = request.into_parts();
-        let has_body = !body.is_end_stream();
-        for_server(&parts.method, &mut parts.headers, &body);
-        let mut body = Some(body);
-        let connect = parts.method == Method::CONNECT;
-        loop {
-            let (link, stream) = match self.link(address, trip.patience).await {
-                Ok(found) => found,
-                Err(error) => return Err(SendError::NotSent { error }),
-            };
-            trip.note_connected();
-            let (receiving, sending) = match poll_fn(|cx| link.poll_open(cx, &parts, has_body)).await {
-                Ok(opened) => opened,
-                Err(error) => {
-                    // It has ended, or lets in no more: no stream of it was used.
-                    stream.0.closed.store(true, Ordering::Relaxed);
-                    if !std::mem::replace(&mut again, false) {
-                        return Err(SendError::NotSent { error: error.to_string() });
-                    }
-                    continue;
-                }
-            };
-            let pipe = sending.zip(body.take()).map(|(sending, body)| Pipe::new(sending, body));
-            let error = match answer(receiving, pipe, connect).await {
-                Ok(response) => return Ok(response.map(|body| Received::http2(body, stream))),
-                Err(error) => error,
-            };
-            // The server says that it has not touched it.
-            let left = error == Error::GoneAway(Reason::NO_ERROR);
-            if (left || error == Error::Reset(Reason::REFUSED_STREAM))
-                && !has_body
-                && std::mem::replace(&mut untouched, false)
-            {
-                if left {
-                    stream.0.closed.store(true, Ordering::Relaxed);
-                }
-                continue;
-            }
-            // It has ended with its server. Without a body it can be said again.
-            if std::mem::replace(&mut again, false)
-                && trip.repeatable
-                && !has_body
-                && self.connector.is_gone(address).await
-            {
-                stream.0.closed.store(true, Ordering::Relaxed);
-                continue;
-            }
-            return Err(SendError::Broken { error: error.to_string(), at: Break::BeforeAnswer });
-        }
+    /// Closes one connection that has no streams. False if there is none.
+    pub(super) fn close_idle(&self, address: SocketAddr) -> bool {
+        let connections = self.servers.lock().get(&address).map(|server| server.connections.clone());
+        connections.into_iter().flatten().any(|connection| connection.link.close_if_idle())
     }
 
-    pub(super) async fn is_spoken(&self, address: SocketAddr) -> bool {
-        let asked = async {
-            let made = self.connector.connect(address, Duration::ZERO).await.ok()?;
-            first_bytes(made.stream).await.ok()
-        };
-        tokio::select! {
-            first = asked => first.is_none_or(|first| !first.starts_with(b"HTTP/") && !first.is_empty()),
-            () = self.connector.wheel.sleep(ASK_MAX) => true,
-        }
-    }
-
-    async fn link(&self, address: SocketAddr, patience: Duration) -> Result<(Link, Stream), String> {
+    /// A connection for one more stream. A new one is used only after the server's
+    /// SETTINGS, which hold its stream limit.
+    pub(super) async fn link(&self, address: SocketAddr, patience: Duration) -> Result<(Link, Stream), SendError> {
         let gate = {
             let mut servers = self.servers.lock();
             let server = servers.entry(address).or_default();
@@ -171,27 +108,52 @@ impl Http2 {
                 None => server.gate.clone(),
             }
         };
-        let _connecting = gate.lock().await;
-        // Whoever held the gate may have made one.
-        let made = self.servers.lock().get(&address).and_then(Server::room);
-        if let Some(found) = made {
-            return Ok(found);
+        let mut pending = gate.lock().await;
+        loop {
+            // Checked every tick: a server that takes one connection at a time
+            // never greets a second, but streams of the first become free.
+            let free = self.servers.lock().get(&address).and_then(Server::room);
+            if let Some(found) = free {
+                return Ok(found);
+            }
+            let connection = match pending.take().filter(|known| !known.state.closed.load(Ordering::Relaxed)) {
+                Some(connection) => connection,
+                None => {
+                    Box::pin(self.connect(address, patience)).await.map_err(|error| SendError::NotSent { error })?
+                }
+            };
+            *pending = Some(connection.clone());
+            let greeted = tokio::select! {
+                biased;
+                greeted = poll_fn(|cx| connection.link.poll_settings(cx)) => greeted,
+                () = self.connector.wheel.sleep(TICK) => continue,
+            };
+            *pending = None;
+            if let Err(Error::Broken(_)) = greeted {
+                return Err(SendError::Broken {
+                    error: "the server does not speak HTTP/2".to_owned(),
+                    at: Break::Version,
+                });
+            }
+            // Other requests may have filled it meanwhile. An unused one is taken
+            // in any case: opening the stream then waits, or reports the close.
+            if connection.state.streams.load(Ordering::Relaxed) == 0 {
+                return Ok(connection.stream());
+            }
         }
-        let connection = self.connect(address, patience).await?;
-        let found = connection.stream();
-        let mut servers = self.servers.lock();
-        let server = servers.entry(address).or_default();
-        server.forget_closed();
-        server.connections.push(connection);
-        Ok(found)
     }
 
     async fn connect(&self, address: SocketAddr, patience: Duration) -> Result<Multiplexed, String> {
         let made = self.connector.connect(address, patience).await?;
-        let driver = Driver::of_server(made.stream, STREAMS_PER_CONNECTION, HEAD_BYTES_MAX);
+        let driver = Driver::of_server(made.stream, STREAMS_PER_CONNECTION, ANSWER_HEAD_BYTES_MAX);
         let (link, state) = (driver.link().clone(), Arc::new(State::default()));
         tokio::spawn(drive(driver, state.clone(), self.servers.clone(), address, made.fd));
-        Ok(Multiplexed { link, state })
+        let connection = Multiplexed { link, state };
+        let mut servers = self.servers.lock();
+        let server = servers.entry(address).or_default();
+        server.forget_closed();
+        server.connections.push(connection.clone());
+        Ok(connection)
     }
 }
 
@@ -202,44 +164,6 @@ async fn drive(mut driver: Driver, state: Arc<State>, servers: Arc<Servers>, add
     }
     state.closed.store(true, Ordering::Relaxed);
     forget_closed(&servers, address);
-}
-
-/// Waits for the answer; the request's body goes out meanwhile, and further
-/// if it takes longer.
-async fn answer(mut receiving: Receiving, mut pipe: Option<Pipe>, connect: bool) -> Result<Response<Incoming>, Error> {
-    let answered = poll_fn(|cx| {
-        if let Some(going) = &mut pipe
-            && Pin::new(going).poll(cx).is_ready()
-        {
-            pipe = None;
-        }
-        receiving.poll_answer(cx)
-    })
-    .await;
-    let head = answered?;
-    if let Some(pipe) = pipe {
-        tokio::spawn(pipe);
-    }
-    let body = match connect && head.status == StatusCode::OK {
-        true => Incoming::shut(Some(receiving)),
-        false => Incoming::new(Some(receiving), head.length),
-    };
-    let mut response = Response::new(body);
-    *response.status_mut() = head.status;
-    *response.version_mut() = Version::HTTP_2;
-    *response.headers_mut() = head.fields;
-    Ok(response)
-}
-
-/// How a server begins that is greeted in HTTP/2: with its settings, or with
-/// an answer in HTTP/1; with nothing if it closes.
-async fn first_bytes(mut stream: TcpStream) -> std::io::Result<Vec<u8>> {
-    const GREETING: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
-    stream.write_all(GREETING).await?;
-    let mut first = vec![0; 5];
-    let count = stream.read(&mut first).await?;
-    first.truncate(count);
-    Ok(first)
 }
 
 /// Forgets connections that have ended, and addresses that none are left for:

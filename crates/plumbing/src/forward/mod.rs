@@ -3,27 +3,32 @@
 //! Each worker has its own pool: no lock that another core takes, no hop to
 //! another thread.
 
+mod backlog;
 #[cfg(feature = "hyper-http1")]
 mod by_hyper;
 mod connect;
 mod http1;
 mod http2;
+mod http2_request;
 mod protocol;
 mod received;
 
-pub use connect::CONNECT_TIMEOUT;
+pub use connect::{CONNECT_TIMEOUT, dial};
 pub use http1::Home;
-pub use protocol::AppProtocol;
+pub use protocol::{AppProtocol, Greeting};
 pub use received::Received;
 
 use crate::body::Body;
 use crate::fds::Budget;
+use crate::h1::limits::{HEAD_TOO_LARGE, TOO_MANY_FIELDS};
 use crate::h1::{Break, Hold, Interim, Plain, Source};
+use crate::headers;
 use crate::idle::Stake;
 use crate::reason::Reason;
+use crate::refuse::{Refusal, UNPROCESSED};
 use crate::wheel::Wheel;
 use connect::Connector;
-use http::{Request, Response, Version, request};
+use http::{HeaderMap, Request, Response, StatusCode, Version, request};
 use http1::Http1;
 use http2::Http2;
 use std::net::SocketAddr;
@@ -91,7 +96,29 @@ pub enum SendError {
     },
 }
 
+/// Begins the error for a head beyond the server's announced limit.
+const REQUEST_HEAD_TOO_LARGE: &str = "the request head exceeds the app's limit";
+
 impl SendError {
+    /// The server did not process the request, but it cannot be retried here.
+    pub fn unprocessed() -> SendError {
+        SendError::Broken { error: UNPROCESSED.to_owned(), at: Break::BeforeAnswer }
+    }
+
+    /// The response for a failure that concerns only this request and says
+    /// nothing about the server's health: a refused stream or an oversized head.
+    pub fn refusal(&self) -> Option<Refusal> {
+        let SendError::Broken { error, .. } = self else { return None };
+        match error.as_str() {
+            UNPROCESSED => Some(Refusal::unprocessed()),
+            HEAD_TOO_LARGE | TOO_MANY_FIELDS => Some(Refusal::because(Reason::BadAnswer, error.clone())),
+            _ => error.starts_with(REQUEST_HEAD_TOO_LARGE).then(|| {
+                Refusal::because(Reason::Malformed, error.clone())
+                    .with_status(StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE)
+            }),
+        }
+    }
+
     /// The reason that an answer of ours gives for it, and what failed, for
     /// the log.
     pub fn into_reason(self) -> (Reason, String) {
@@ -123,6 +150,7 @@ pub struct Pool {
 }
 
 struct Shared {
+    connector: Connector,
     http1: Arc<Http1>,
     http2: Http2,
     /// Instead of `http1`.
@@ -133,14 +161,15 @@ struct Shared {
 impl Pool {
     /// Without connections. Those that are made count against `fds`.
     pub fn new(wheel: Wheel, fds: Budget, http1: crate::http1::Http1) -> Pool {
-        let connector = Connector { wheel, fds };
+        let connector = Connector { wheel, fds, backlogs: Arc::default() };
         #[cfg(feature = "hyper-http1")]
         let by_hyper = (http1 == crate::http1::Http1::Hyper).then(|| by_hyper::ByHyper::new(connector.clone()));
         #[cfg(not(feature = "hyper-http1"))]
         let crate::http1::Http1::Own = http1;
         let shared = Shared {
             http1: Http1::new(connector.clone()),
-            http2: Http2::new(connector),
+            http2: Http2::new(connector.clone()),
+            connector,
             #[cfg(feature = "hyper-http1")]
             by_hyper,
         };
@@ -157,10 +186,9 @@ impl Pool {
         self.shared.http1.sweep().await;
     }
 
-    /// Does the server at `address` speak HTTP/2? Asked once, before the first
-    /// request of that version; without an answer it is taken to.
+    /// True if the server at `address` replies to the HTTP/2 preface with SETTINGS.
     pub async fn speaks_http2(&self, address: SocketAddr) -> bool {
-        self.shared.http2.is_spoken(address).await
+        self.probe_protocol(address, Version::HTTP_2).await == Greeting::Http2
     }
 
     /// Sends a request to `address`, in the version it came in: 2 as h2c, all
@@ -169,20 +197,44 @@ impl Pool {
     /// # Errors
     /// See [`SendError`]. A reused connection that turned out to be dead is
     /// not among them where another try is safe.
-    pub async fn send(
+    pub fn send(
         &self,
         address: SocketAddr,
         request: Request<Body>,
         trip: Trip,
+    ) -> impl Future<Output = Result<Response<Received>, SendError>> {
+        self.dispatch(address, request, trip, false)
+    }
+
+    /// [`Pool::send`] for an app, which unlike a sidecar may serve only a few
+    /// connections at a time: see [`Pool::unblocking`].
+    ///
+    /// # Errors
+    /// See [`SendError`].
+    pub fn send_to_app(
+        &self,
+        address: SocketAddr,
+        request: Request<Body>,
+        trip: Trip,
+    ) -> impl Future<Output = Result<Response<Received>, SendError>> {
+        self.dispatch(address, request, trip, true)
+    }
+
+    async fn dispatch(
+        &self,
+        address: SocketAddr,
+        request: Request<Body>,
+        trip: Trip,
+        is_app: bool,
     ) -> Result<Response<Received>, SendError> {
         if request.version() == Version::HTTP_2 {
-            return self.shared.http2.send(address, request, &trip).await;
+            return self.shared.http2.send(address, request, trip).await;
         }
         #[cfg(feature = "hyper-http1")]
         if let Some(by_hyper) = &self.shared.by_hyper {
             return by_hyper.send(address, request, trip).await;
         }
-        self.shared.http1.send(address, request, trip).await
+        self.shared.http1.send(address, request, trip, is_app.then_some(self)).await
     }
 
     /// Sends a plain request to `address`, if there is a connection for it;
@@ -196,5 +248,14 @@ impl Pool {
     ) -> impl Future<Output = Answer> + use<> {
         let stake = if repeatable { Stake::Nothing } else { Stake::Request };
         self.shared.http1.clone().call(address, request, stake, now)
+    }
+}
+
+/// Forwards a 1xx response, except the `100` that our own `Expect` asked for: the
+/// client gets that one when its body is first read.
+fn pass_on(interim: &Interim, expects: bool, status: StatusCode, mut fields: HeaderMap) {
+    if !(expects && status == StatusCode::CONTINUE) {
+        headers::to_client(&mut fields, false, false);
+        interim.send(status, &fields);
     }
 }

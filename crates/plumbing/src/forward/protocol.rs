@@ -1,6 +1,20 @@
-//! The setting that selects an app's HTTP version.
+//! An app's HTTP version: the setting, and the probes that detect it.
 
+use super::Pool;
+use crate::http2::{FRAME_HEAD_BYTES, begins_with_settings};
+use http::Version;
+use std::net::SocketAddr;
 use std::str::FromStr;
+use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+/// How long a server may take to reply to a probe.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The client preface, with empty SETTINGS.
+const HTTP2_PROBE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
+/// An unfinished head. An HTTP/1 server waits for the rest, so no handler runs;
+/// a server that speaks only HTTP/2 rejects it.
+const HTTP1_PROBE: &[u8] = b"OPTIONS * HTTP/1.1\r\nHost: localhost\r\n";
 
 /// The HTTP version used towards an app.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -23,6 +37,42 @@ impl FromStr for AppProtocol {
             "http1" => Ok(AppProtocol::Http1),
             "h2c" => Ok(AppProtocol::H2c),
             _ => Err(format!("`{text}` is not one of `auto`, `http1`, `h2c`")),
+        }
+    }
+}
+
+/// How a server replied to a protocol probe.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Greeting {
+    /// With a SETTINGS frame.
+    Http2,
+    /// With an HTTP/1 status line.
+    Http1,
+    /// With something else, or by closing the connection.
+    Rejected,
+    /// Not in time, or it could not be reached.
+    Silent,
+}
+
+impl Pool {
+    /// Greets the server in `version` on a new connection, which is then closed.
+    pub async fn probe_protocol(&self, address: SocketAddr, version: Version) -> Greeting {
+        let connector = &self.shared.connector;
+        let exchange = async {
+            let Ok(mut made) = connector.connect(address, Duration::ZERO).await else { return Greeting::Silent };
+            // A failed write may still leave a reply to read.
+            let _ = made.stream.write_all(if version == Version::HTTP_2 { HTTP2_PROBE } else { HTTP1_PROBE }).await;
+            let mut reply = [0; FRAME_HEAD_BYTES];
+            match made.stream.read_exact(&mut reply).await {
+                Ok(_) if begins_with_settings(&reply) => Greeting::Http2,
+                Ok(_) if reply.starts_with(b"HTTP/1.") => Greeting::Http1,
+                _ => Greeting::Rejected,
+            }
+        };
+        tokio::select! {
+            biased;
+            greeting = self.unblocking(address, exchange, |_| false) => greeting,
+            () = connector.wheel.sleep(PROBE_TIMEOUT) => Greeting::Silent,
         }
     }
 }

@@ -11,15 +11,15 @@ use super::outgoing::{Break, Hold, Options, Outgoing, SendError, framing, write_
 use super::received::Received;
 use super::reply::{self, Head};
 use super::start::{Start, Started};
+use crate::http2;
 use crate::socket::Socket;
 use crate::unacked;
 use bytes::Bytes;
 use http::{Method, Response, StatusCode, Version};
 use http_body::Body;
 use std::fmt::Display;
-use std::future::{Future, poll_fn};
+use std::future::poll_fn;
 use std::io;
-use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 use tokio::net::TcpStream;
 
@@ -59,6 +59,10 @@ where
             feed: None,
             hold: Hold::No,
         }))
+    }
+
+    pub(crate) fn socket(&self) -> &TcpStream {
+        self.0.socket.tcp()
     }
 
     /// True if the other side has closed an idle connection, or said something
@@ -199,7 +203,7 @@ where
             return Ok(());
         }
         loop {
-            let held = self.is_held(cx);
+            let held = self.hold.is_held(cx);
             let fed = match self.feed.as_mut().filter(|_| !self.spent) {
                 Some(feed) if !held || feed.is_whole() => feed.poll(&mut self.out, cx)?,
                 Some(_) => Fed::Waiting,
@@ -264,18 +268,6 @@ where
             pieces.into_iter().for_each(|piece| self.out.data(Bytes::copy_from_slice(piece)));
         }
     }
-
-    fn is_held(&mut self, cx: &mut Context<'_>) -> bool {
-        let held = match &mut self.hold {
-            Hold::No => false,
-            Hold::UntilContinue => true,
-            Hold::UntilContinueOr(sleep) => Pin::new(sleep).poll(cx).is_pending(),
-        };
-        if !held {
-            self.hold = Hold::No;
-        }
-        held
-    }
 }
 
 /// The answer's head, on its way in.
@@ -299,7 +291,9 @@ impl Answering {
         let most = options.head_bytes_max.unwrap_or(ANSWER_HEAD_BYTES_MAX);
         loop {
             match reply::head(&mut wire.inbox.bytes, &mut self.scan, &self.method, most) {
-                Err(_) if is_http2(&wire.inbox.bytes) => {
+                // Possibly the start of a frame header: read on.
+                Err(_) if wire.inbox.bytes.starts_with(&[0]) && wire.inbox.bytes.len() < http2::FRAME_HEAD_BYTES => {}
+                Err(_) if http2::begins_with_settings(&wire.inbox.bytes) => {
                     return Poll::Ready(Err(broken("the server speaks HTTP/2", Break::Version)));
                 }
                 Err(what) => return Poll::Ready(Err(broken(what, Break::Answer))),
@@ -328,11 +322,6 @@ impl Answering {
             }
         }
     }
-}
-
-/// A server of HTTP/2 begins with SETTINGS, a frame of the connection itself.
-fn is_http2(input: &[u8]) -> bool {
-    matches!(input, [_, _, _, 4, _, 0, 0, 0, 0, ..])
 }
 
 fn not_sent<B>(unsent: Outgoing<B>, error: &str) -> SendError<B> {

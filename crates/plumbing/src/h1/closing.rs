@@ -6,7 +6,7 @@
 
 use super::chunk::Piece;
 use super::exchange::After;
-use super::limits::{DRAIN_BYTES_MAX, DRAIN_TIME_MAX, LINGER_QUIET_MAX, LINGER_TIME_MAX};
+use super::limits::{DRAIN_TIME_MAX, LINGER_QUIET_MAX, LINGER_TIME_MAX};
 use super::link::{Link, State};
 use super::malformed::Malformed;
 use super::outbox::Outbox;
@@ -34,26 +34,17 @@ pub(super) async fn refuse(link: &Link, wheel: &Wheel, what: Malformed) -> After
 /// Reads the rest of a request away. True: it is gone, and the next may come.
 pub(super) async fn drain(link: &Link, wheel: &Wheel) -> bool {
     let mut late = pin!(wheel.sleep(DRAIN_TIME_MAX));
-    let mut read = 0;
-    if link.state().decoder.hint().lower() > DRAIN_BYTES_MAX {
-        return false;
-    }
     poll_fn(|cx| {
-        let drained = poll_drain(&mut link.state(), &mut read, cx);
+        let drained = poll_drain(&mut link.state(), cx);
         if drained.is_pending() { late.as_mut().poll(cx).map(|()| false) } else { drained }
     })
     .await
 }
 
-fn poll_drain(state: &mut State, read: &mut u64, cx: &mut Context<'_>) -> Poll<bool> {
+fn poll_drain(state: &mut State, cx: &mut Context<'_>) -> Poll<bool> {
     loop {
         match state.decoder.decode(&mut state.inbox.bytes) {
-            Ok(Piece::Data(data)) => {
-                *read += data.len() as u64;
-                if *read > DRAIN_BYTES_MAX {
-                    return Poll::Ready(false);
-                }
-            }
+            Ok(Piece::Data(_)) => {}
             Ok(Piece::End | Piece::Trailers(_)) => return Poll::Ready(true),
             Err(_) => return Poll::Ready(false),
             Ok(Piece::More) => match std::task::ready!(state.poll_fill(cx)) {

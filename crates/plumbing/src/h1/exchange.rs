@@ -183,14 +183,18 @@ where
         // No client could tell where such an answer ends.
         parts.status = StatusCode::BAD_GATEWAY;
     }
+    let exact = body.size_hint().exact();
     {
         let mut state = link.state();
         // A client that was not told to send its body may send it or not: what
         // comes next cannot be known.
         asked.keep_alive &= !state.awaits_continue;
+        // A close must be announced here, or the client's next request is lost.
+        // A successful streamed response may still consume the upload.
+        let may_be_duplex = exact.is_none() && parts.status.is_success();
+        asked.keep_alive &= may_be_duplex || !state.has_long_remainder();
         state.begin_answer();
     }
-    let exact = body.size_hint().exact();
     let plan = Plan::of(&asked, &parts, exact);
     let mut out = Outbox::default();
     answer::with_scratch(|head| {

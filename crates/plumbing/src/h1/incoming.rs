@@ -6,6 +6,7 @@ use super::error::BodyError;
 use super::link::Link;
 use super::malformed::Malformed;
 use super::upgrade::OnUpgrade;
+use crate::http2;
 use bytes::Bytes;
 use http::{HeaderMap, StatusCode};
 use http_body::{Body, Frame, SizeHint};
@@ -33,7 +34,7 @@ impl Incoming {
 
     /// By which interim answers can be given. Keeps working when the body is gone.
     pub fn interim(&self) -> Interim {
-        Interim { link: self.link.clone(), turn: self.turn }
+        Interim::new(self.link.clone(), self.turn)
     }
 
     /// The raw connection, if the request asks for another protocol (or is a
@@ -134,14 +135,23 @@ impl Drop for Incoming {
 
 /// Gives interim answers (1xx) before the answer of the same request.
 #[derive(Clone)]
-pub struct Interim {
-    link: Arc<Link>,
-    turn: u64,
+pub struct Interim(Client);
+
+#[derive(Clone)]
+enum Client {
+    /// With the low half of the request's turn, to keep held requests small.
+    Http1(Arc<Link>, u32),
+    /// With the stream's identifier.
+    Http2(http2::Link, u32),
 }
 
 impl Interim {
     pub(super) fn new(link: Arc<Link>, turn: u64) -> Interim {
-        Interim { link, turn }
+        Interim(Client::Http1(link, turn as u32))
+    }
+
+    pub(crate) fn http2(link: http2::Link, stream: u32) -> Interim {
+        Interim(Client::Http2(link, stream))
     }
 
     /// Sends one at once. False if none can be sent: the answer has begun, the
@@ -149,6 +159,9 @@ impl Interim {
     pub fn send(&self, status: StatusCode, fields: &HeaderMap) -> bool {
         status.is_informational()
             && status != StatusCode::SWITCHING_PROTOCOLS
-            && self.link.interim(self.turn, status, fields)
+            && match &self.0 {
+                Client::Http1(link, turn) => link.interim(*turn, status, fields),
+                Client::Http2(link, stream) => link.send_interim(*stream, status, fields),
+            }
     }
 }

@@ -8,6 +8,9 @@ pub const FIELDS_USUAL: usize = 64;
 pub const FIELDS_MAX: usize = 1024;
 /// Bytes of an answer's head. (A request's: [`super::Settings::head_bytes_max`].)
 pub const ANSWER_HEAD_BYTES_MAX: usize = 1 << 20;
+/// The errors that name these two limits.
+pub(crate) const HEAD_TOO_LARGE: &str = "the response head exceeds the limit of 1 MiB";
+pub(crate) const TOO_MANY_FIELDS: &str = "the response head exceeds the limit of 1024 fields";
 /// Interim answers (1xx) before one final answer.
 pub const INTERIM_MAX: usize = 64;
 
@@ -52,11 +55,10 @@ pub const FLAT_BYTES_MAX: usize = 1024;
 /// How often to look whether a client whose end was seen, or cannot be seen,
 /// has gone.
 pub const GONE_STEP: Duration = Duration::from_millis(25);
-/// Bytes of an unread request body that are read away after an early answer,
-/// to keep the connection.
+/// An early response announces a close if more of the request body is unread.
 pub const DRAIN_BYTES_MAX: u64 = 256 << 10;
-/// How long that may take.
-pub const DRAIN_TIME_MAX: Duration = Duration::from_secs(5);
+/// How long the rest of a body is read and discarded if no close was announced.
+pub const DRAIN_TIME_MAX: Duration = LINGER_TIME_MAX;
 /// How long a connection that we have ended goes on reading what its client
 /// still sends: closing at once would reset it, and the reset may overtake our
 /// answer.

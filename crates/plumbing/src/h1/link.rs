@@ -8,7 +8,7 @@
 use super::decode::Decoder;
 use super::encode;
 use super::inbox::Inbox;
-use super::limits::READ_AHEAD_BYTES_MAX;
+use super::limits::{DRAIN_BYTES_MAX, READ_AHEAD_BYTES_MAX};
 use super::malformed::Malformed;
 use super::outbox::Outbox;
 use super::presence::{Doubt, Seen};
@@ -127,9 +127,9 @@ impl Link {
     }
 
     /// Queues an interim answer. False if none can be sent any more.
-    pub(super) fn interim(&self, turn: u64, status: StatusCode, fields: &HeaderMap) -> bool {
+    pub(super) fn interim(&self, turn: u32, status: StatusCode, fields: &HeaderMap) -> bool {
         let mut state = self.0.lock();
-        if state.turn != turn || !state.interim_allowed || state.broken {
+        if state.turn as u32 != turn || !state.interim_allowed || state.broken {
             return false;
         }
         if status == StatusCode::CONTINUE && state.continued {
@@ -255,6 +255,13 @@ impl State {
             self.interim = None;
         }
         out.poll_flush(socket, cx)
+    }
+
+    /// True if the rest of the request body is long, or of unknown length.
+    pub(super) fn has_long_remainder(&self) -> bool {
+        !self.decoder.is_done()
+            && self.decoder.hint().exact().is_none_or(|left| left > DRAIN_BYTES_MAX)
+            && !self.decoder.would_end_with(&self.inbox.bytes)
     }
 
     /// The final answer begins: no interim answer may follow.

@@ -2,12 +2,14 @@
 
 use super::encode::{self, Encoder};
 use super::request::named_length;
-use crate::target::AsItCame;
+use crate::target;
 use crate::wheel::Sleep;
 use bytes::Bytes;
 use http::header::{CONTENT_LENGTH, EXPECT, HOST, TRANSFER_ENCODING};
 use http::{HeaderMap, Method, Request, StatusCode, request};
 use http_body::Body;
+use std::pin::Pin;
+use std::task::Context;
 
 /// A request that can be handed on unharmed when nothing of it was sent, even
 /// if its body had begun to be read.
@@ -79,7 +81,7 @@ pub enum Break {
     BeforeAnswer,
     /// The answer is no valid HTTP.
     Answer,
-    /// The other side speaks HTTP/2 alone: the request meant nothing to it.
+    /// The other side speaks only the other HTTP version: the request meant nothing to it.
     Version,
 }
 
@@ -110,6 +112,16 @@ pub enum Hold {
 }
 
 impl Hold {
+    /// True while the body must wait. Becomes [`Hold::No`] when its time is up.
+    pub(crate) fn is_held(&mut self, cx: &mut Context<'_>) -> bool {
+        if let Hold::UntilContinueOr(sleep) = self
+            && Pin::new(sleep).poll(cx).is_ready()
+        {
+            *self = Hold::No;
+        }
+        !matches!(self, Hold::No)
+    }
+
     pub(super) fn for_request(self, fields: &HeaderMap) -> Hold {
         let waits = fields.get(EXPECT).is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"100-continue"));
         if waits { self } else { Hold::No }
@@ -135,12 +147,12 @@ pub(super) fn write_head(parts: &request::Parts, encoder: Encoder, out: &mut Vec
         (None, Some(authority)) if parts.method == Method::CONNECT => {
             out.extend_from_slice(authority.as_str().as_bytes());
         }
-        (path, _) => {
-            let path = AsItCame::of(parts).unwrap_or_else(|| path.map_or("/", |path| path.as_str()));
-            if !path.starts_with('/') && path != "*" {
+        _ => {
+            let path = target::on_the_wire(parts);
+            if !path.starts_with(b"/") && path != b"*" {
                 out.push(b'/');
             }
-            out.extend_from_slice(path.as_bytes());
+            out.extend_from_slice(path);
         }
     }
     out.extend_from_slice(b" HTTP/1.1\r\n");

@@ -129,8 +129,22 @@ fn spans(kind: Kind, input: &[u8], table: &mut Table) -> Result<Option<Spans>, F
             fields.resize_with(FIELDS_MAX, MaybeUninit::uninit);
             spans_within(kind, input, &mut fields, table)
         }
+        Err(Fault::Byte) if kind == Kind::Request => spans(kind, &mask_target(input).ok_or(Fault::Byte)?, table),
         found => found,
     }
+}
+
+/// A copy of `input` with ASCII in place of the target's high bytes, if it has
+/// any. httparse accepts only UTF-8 there, but clients send Latin-1 too. Spans
+/// found in the copy are valid in the original.
+#[cold]
+fn mask_target(input: &[u8]) -> Option<Vec<u8>> {
+    let mut words = input.split(|byte| *byte == b'\n').next()?.split(|byte| *byte == b' ');
+    let start = words.next()?.len() + 1;
+    let target = words.next().filter(|target| !target.is_ascii())?;
+    let mut masked = input.to_vec();
+    masked[start..][..target.len()].iter_mut().filter(|byte| !byte.is_ascii()).for_each(|byte| *byte = b'x');
+    Some(masked)
 }
 
 fn spans_within<'i>(

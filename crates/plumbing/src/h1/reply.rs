@@ -5,6 +5,7 @@ use super::answer::is_bodiless;
 use super::chunk::Chunked;
 use super::decode::Decoder;
 use super::fields::Coding;
+use super::limits::{ANSWER_HEAD_BYTES_MAX, HEAD_TOO_LARGE, TOO_MANY_FIELDS};
 use super::lines::{Scan, empty_lines};
 use super::parse::{self, Fault, Kind};
 use bytes::{Buf, BytesMut};
@@ -46,12 +47,13 @@ pub(super) fn head(
     let before = input.len();
     let raw = match parse::head(Kind::Answer, input, scan) {
         Ok(Some(raw)) => raw,
+        Ok(None) if before >= ANSWER_HEAD_BYTES_MAX.max(most) => return Err(HEAD_TOO_LARGE),
         Ok(None) if before >= most => return Err("the head is too large"),
         Ok(None) => return Ok(None),
         Err(Fault::Byte) => return Err("malformed HTTP response"),
         Err(Fault::FieldName) => return Err("invalid header name"),
         Err(Fault::Version) => return Err("malformed HTTP version"),
-        Err(Fault::TooManyFields) => return Err("too many header fields"),
+        Err(Fault::TooManyFields) => return Err(TOO_MANY_FIELDS),
     };
     let status = StatusCode::from_bytes(&raw.first).map_err(|_| "malformed HTTP status code")?;
     let (mut fields, framing, modern) = (raw.fields, raw.framing, raw.minor_version == 1);

@@ -64,6 +64,11 @@ pub trait Handler<B> {
     /// Answers a request.
     fn whole(&self, request: Request<Incoming>) -> impl Future<Output = Response<B>>;
 
+    /// How long an idle connection stays open during a drain.
+    fn linger(&self) -> Duration {
+        Duration::ZERO
+    }
+
     /// Answers a plain one: whoever sets [`Conditions::plain`] does. `None`:
     /// the connection ends.
     fn plain(&self, request: Plain) -> impl Future<Output = Option<Answered<B>>> {
@@ -98,7 +103,8 @@ pub enum End<B> {
 pub(crate) const H2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// Serves a connection until it ends. `drain`: once it is ready, the request
-/// that is served is the last; without one the connection ends at once.
+/// that is served is the last; without one the connection ends after
+/// [`Handler::linger`].
 ///
 /// The handler's future, and then its answer's body, are dropped as soon as
 /// the client has gone. Set `TCP_NODELAY` before.
@@ -153,7 +159,7 @@ where
     D: Future<Output = ()> + Unpin,
 {
     // Not an `async` function: that has room for what it is given twice.
-    let mut drain = Drain { signal: drain, begun: false };
+    let mut drain = Drain { signal: drain, begun: false, linger: handler.linger(), lingering: None };
     async move {
         let Open(link) = &open;
         let mut since = Some(Instant::now());
@@ -222,6 +228,8 @@ fn preface<B>(link: &Link) -> End<B> {
 pub(super) struct Drain<D> {
     signal: D,
     begun: bool,
+    linger: Duration,
+    lingering: Option<Box<Sleep>>,
 }
 
 impl<D: Future<Output = ()> + Unpin> Drain<D> {
@@ -229,6 +237,15 @@ impl<D: Future<Output = ()> + Unpin> Drain<D> {
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> bool {
         self.begun = self.begun || Pin::new(&mut self.signal).poll(cx).is_ready();
         self.begun
+    }
+
+    /// True once an idle connection is to be closed.
+    fn poll_idle(&mut self, wheel: &Wheel, cx: &mut Context<'_>) -> bool {
+        if !self.poll(cx) || self.linger.is_zero() {
+            return self.begun;
+        }
+        let timer = self.lingering.get_or_insert_with(|| Box::new(wheel.sleep(self.linger)));
+        Pin::new(&mut **timer).poll(cx).is_ready()
     }
 }
 
@@ -271,7 +288,11 @@ impl<G> Waiting<'_, G> {
                 Poll::Ready(Err(_)) => return Poll::Ready(Next::Ended),
                 // Only now: a request that is in the socket already would be
                 // lost, and its client told so by a reset.
-                Poll::Pending if state.inbox.bytes.is_empty() && drain.poll(cx) && !state.has_unseen() => {
+                Poll::Pending
+                    if state.inbox.bytes.is_empty()
+                        && drain.poll_idle(self.conditions.wheel, cx)
+                        && !state.has_unseen() =>
+                {
                     return Poll::Ready(Next::Ended);
                 }
                 Poll::Pending => break,

@@ -1,6 +1,7 @@
 //! Connections without a socket, for those who try what no peer would say.
 
 use super::connection::{Connection, Key, Limits, Piece, Side};
+use super::hpack::{Decoder, Discard, Encoder, Line};
 use super::outbox::SLICES;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Request, StatusCode};
@@ -109,6 +110,36 @@ impl Bare {
 impl Stream {
     fn new(key: Key, has_reader: bool) -> Stream {
         Stream { key, has_reader, body: Vec::new(), fields: Vec::new(), end: None }
+    }
+}
+
+/// Decodes the HPACK blocks of one connection, up to the first invalid one.
+///
+/// # Panics
+/// If the fields change on being encoded and decoded again, or if discarding the
+/// blocks in fragments of `step` bytes leaves a different dynamic table.
+pub fn check_hpack(blocks: &[&[u8]], step: usize) {
+    let decode = |decoder: &mut Decoder, block: &[u8]| {
+        let mut lines = Vec::new();
+        (decoder.read(block, &mut |line, _| lines.push(line)).is_ok(), lines)
+    };
+    let dynamic_table: Vec<u8> = (0xbe..0xff).collect();
+    let (mut decoder, mut discarding) = (Decoder::new(), Decoder::new());
+    let (mut encoder, mut next_hop) = (Encoder::new(), Decoder::new());
+    for block in blocks {
+        let mut discard = Discard::default();
+        let discarded = block.chunks(step).try_for_each(|fragment| discard.feed(&mut discarding, fragment));
+        let (true, mut lines) = decode(&mut decoder, block) else { return };
+        assert!(discarded.is_ok() && discard.is_complete());
+        assert_eq!(decode(&mut decoder, &dynamic_table), decode(&mut discarding, &dynamic_table));
+        let mut encoded = Vec::new();
+        encoder.begin(&mut encoded);
+        lines.retain(|line| {
+            let Line::Field(name, value) = line else { return false };
+            encoder.field(&mut encoded, name.as_str(), value);
+            true
+        });
+        assert_eq!(decode(&mut next_hop, &encoded), (true, lines));
     }
 }
 

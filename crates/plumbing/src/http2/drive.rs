@@ -150,6 +150,7 @@ impl Driver {
             let could_read = connection.may_read();
             let written = write_out(&mut self.socket, &mut connection, cx);
             if let Poll::Ready(Err(_)) = written {
+                read_remainder(&self.socket, &mut connection);
                 connection.closed();
             }
             if !could_read && connection.may_read() {
@@ -185,6 +186,18 @@ impl Drop for Driver {
         let wakes = std::mem::take(&mut connection.wakes);
         drop(connection);
         wakes.into_iter().for_each(Waker::wake);
+    }
+}
+
+/// Reads what the peer sent before it reset the connection. That may hold
+/// responses, and the GOAWAY that says which streams are safe to retry. The
+/// runtime may not have seen it yet, so the kernel is asked directly.
+#[cold]
+fn read_remainder(socket: &Socket, connection: &mut Connection) {
+    let Socket::Plain(socket) = socket else { return };
+    let mut buffer = vec![0; BUFFER_BYTES];
+    while let Ok(count @ 1..) = rustix::io::read(socket, &mut buffer[..]) {
+        connection.receive(&buffer[..count]);
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::reason::Reason;
 
-pub(super) const HEAD_BYTES: usize = 9;
+pub(crate) const HEAD_BYTES: usize = 9;
 /// Largest payload that may be sent to us, and to whoever says nothing else.
 pub(super) const PAYLOAD_BYTES_MAX: usize = 16 * 1024;
 /// What a client's connection begins with.
@@ -132,6 +132,15 @@ pub(super) fn unpad(head: Head, payload: &[u8]) -> Option<&[u8]> {
     }
     let (padding, rest) = payload.split_first()?;
     rest.get(..rest.len().checked_sub(usize::from(*padding))?)
+}
+
+/// True if `input` starts with the SETTINGS frame that opens every HTTP/2
+/// server's side of a connection (RFC 9113, 3.4).
+pub(crate) fn begins_with_settings(input: &[u8]) -> bool {
+    input.first_chunk().map(Head::read).is_some_and(|head| {
+        let has_valid_length = head.length <= PAYLOAD_BYTES_MAX && head.length.is_multiple_of(6);
+        head.kind == kind::SETTINGS && head.stream == 0 && !head.has(flag::ACK) && has_valid_length
+    })
 }
 
 #[cfg(test)]

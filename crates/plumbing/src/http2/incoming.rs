@@ -3,7 +3,9 @@
 use super::connection::Piece;
 use super::link::Receiving;
 use super::reason::Error;
+use crate::h1::Interim;
 use bytes::Bytes;
+use http::{HeaderMap, StatusCode};
 use http_body::{Body, Frame, SizeHint};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -15,19 +17,23 @@ pub struct Incoming {
     length: Option<u64>,
     /// As far as is known since it was last read.
     ended: bool,
+    /// Set on requests.
+    pub(crate) interim: Option<Interim>,
+    /// The client waits for `100 Continue`, which the first read sends.
+    pub(super) expects_continue: bool,
 }
 
 impl Incoming {
     /// The body of a message that says to have this length.
     pub(crate) fn new(stream: Option<Receiving>, length: Option<u64>) -> Incoming {
         let ended = stream.as_ref().is_none_or(Receiving::is_read);
-        Incoming { stream, length: if ended { Some(0) } else { length }, ended }
+        Incoming { stream, length: if ended { Some(0) } else { length }, ended, interim: None, expects_continue: false }
     }
 
     /// Of a CONNECT, for which there is no way through here: what comes is for
     /// the tunnel, and there is none.
     pub(crate) fn shut(stream: Option<Receiving>) -> Incoming {
-        Incoming { stream, length: Some(0), ended: true }
+        Incoming { stream, length: Some(0), ended: true, interim: None, expects_continue: false }
     }
 }
 
@@ -38,6 +44,11 @@ impl Body for Incoming {
     fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Error>>> {
         let this = self.get_mut();
         let Some(stream) = this.stream.as_mut().filter(|_| !this.ended) else { return Poll::Ready(None) };
+        if std::mem::take(&mut this.expects_continue)
+            && let Some(interim) = &this.interim
+        {
+            interim.send(StatusCode::CONTINUE, &HeaderMap::new());
+        }
         let (piece, last) = ready!(stream.poll_piece(cx));
         this.ended = last;
         Poll::Ready(match piece {

@@ -3,7 +3,8 @@
 
 use super::connection::{Connection, Key, Limits, Piece, Side};
 use super::message::{AnswerHead, RequestHead};
-use super::reason::{Error, Reason};
+use super::reason::{Error, Reason, Unprocessed};
+use crate::h1::Interim;
 use bytes::Bytes;
 use http::{HeaderMap, StatusCode, request};
 use parking_lot::{Mutex, MutexGuard};
@@ -54,6 +55,26 @@ impl Link {
         self.0.lock().has_room()
     }
 
+    /// Ready once the server's SETTINGS have arrived, or cannot any more.
+    pub(crate) fn poll_settings(&self, cx: &Context<'_>) -> Poll<Result<(), Error>> {
+        self.0.lock().poll_settings(cx)
+    }
+
+    /// The server's announced header list limit, if this head exceeds it.
+    pub(crate) fn exceeded_head_limit(&self, head: &request::Parts) -> Option<usize> {
+        self.0.lock().exceeded_head_limit(head)
+    }
+
+    /// Closes a client connection that has no streams. True if it did.
+    pub(crate) fn close_if_idle(&self) -> bool {
+        self.with(Connection::close_if_idle)
+    }
+
+    /// Sends a 1xx response. False once the final response has begun.
+    pub(crate) fn send_interim(&self, id: u32, status: StatusCode, fields: &HeaderMap) -> bool {
+        self.with(|connection| connection.send_interim(id, status, fields))
+    }
+
     /// Opens a stream of ours for a request with this head: whoever reads its
     /// answer, and whoever sends its body, if it has one.
     pub(crate) fn poll_open(
@@ -81,6 +102,16 @@ impl Receiving {
         self.link.0.lock().poll_answer(self.key, cx)
     }
 
+    /// Takes the 1xx responses that have arrived.
+    pub(crate) fn take_interim(&mut self) -> Vec<AnswerHead> {
+        self.link.0.lock().take_interim(self.key)
+    }
+
+    /// Whether the server guarantees that it did not process the stream.
+    pub(crate) fn unprocessed(&self) -> Option<Unprocessed> {
+        self.link.0.lock().unprocessed(self.key)
+    }
+
     /// What comes next, and whether that is all.
     pub(super) fn poll_piece(&mut self, cx: &Context<'_>) -> Poll<(Option<Result<Piece, Error>>, bool)> {
         self.link.with(|connection| connection.poll_piece(self.key, cx))
@@ -105,6 +136,11 @@ pub(crate) struct Sending {
 }
 
 impl Sending {
+    /// A sender of 1xx responses, which does not keep the stream open.
+    pub(super) fn interim(&self) -> Interim {
+        Interim::http2(self.link.clone(), self.link.0.lock().id(self.key))
+    }
+
     pub(super) fn send_answer(&mut self, status: StatusCode, fields: &HeaderMap, end: bool) -> Result<(), Error> {
         self.link.with(|connection| connection.send_answer(self.key, status, fields, end))
     }

@@ -2,6 +2,7 @@
 //! 9113, 8 wants.
 
 use super::hpack::Line;
+use crate::target::AsItCame;
 use http::uri::{Authority, PathAndQuery, Scheme};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri};
 
@@ -19,7 +20,9 @@ pub(super) struct Message {
     scheme: Option<Scheme>,
     authority: Option<Option<Authority>>,
     path: Option<PathAndQuery>,
+    raw_path: Option<Box<AsItCame>>,
     status: Option<StatusCode>,
+    expects_continue: bool,
     fields: HeaderMap,
     /// What the body's length is said to be.
     length: Option<u64>,
@@ -34,6 +37,9 @@ pub(super) struct Message {
 pub(super) struct RequestHead {
     pub(super) method: Method,
     pub(super) uri: Uri,
+    /// The target as received, if `uri` holds it escaped.
+    pub(super) raw_path: Option<Box<AsItCame>>,
+    pub(super) expects_continue: bool,
     pub(super) fields: HeaderMap,
     /// What its body's length is said to be.
     pub(super) length: Option<u64>,
@@ -62,6 +68,17 @@ impl Message {
         Message { bytes_max, ..Message::default() }
     }
 
+    /// Stands for a head that was discarded for its size.
+    pub(super) fn oversized() -> Message {
+        Message { bytes: usize::MAX, ..Message::default() }
+    }
+
+    /// The first header present that HTTP/2 forbids, spelled as Go does.
+    pub(super) fn connection_header(&self) -> Option<&'static str> {
+        let names = ["Connection", "Keep-Alive", "Proxy-Connection", "Transfer-Encoding", "Upgrade"];
+        names.into_iter().find(|name| self.wrong && self.fields.contains_key(*name))
+    }
+
     /// The next line, and its size.
     pub(super) fn take(&mut self, line: Line, bytes: usize) {
         self.bytes = self.bytes.saturating_add(bytes);
@@ -75,6 +92,10 @@ impl Message {
             Line::Scheme(scheme) => put(&mut self.scheme, scheme, &mut self.wrong, &self.fields),
             Line::Authority(authority) => put(&mut self.authority, authority, &mut self.wrong, &self.fields),
             Line::Path(path) => put(&mut self.path, path, &mut self.wrong, &self.fields),
+            Line::RawPath(both) => {
+                put(&mut self.path, both.0, &mut self.wrong, &self.fields);
+                self.raw_path = Some(Box::new(both.1));
+            }
             Line::Status(status) => put(&mut self.status, status, &mut self.wrong, &self.fields),
             Line::Wrong(_) => self.wrong = true,
         }
@@ -87,6 +108,7 @@ impl Message {
                 _ => self.wrong = true,
             },
             "connection" | "keep-alive" | "proxy-connection" | "transfer-encoding" | "upgrade" => self.wrong = true,
+            "expect" => self.expects_continue = value.as_bytes().eq_ignore_ascii_case(b"100-continue"),
             "te" => self.wrong |= value != "trailers",
             _ => {}
         }
@@ -121,7 +143,8 @@ impl Message {
         parts.authority = authority;
         parts.path_and_query = self.path;
         let uri = Uri::from_parts(parts).map_err(|_| Unfit::Malformed)?;
-        Ok(RequestHead { method, uri, fields: self.fields, length: self.length })
+        let Message { raw_path, expects_continue, fields, length, .. } = self;
+        Ok(RequestHead { method, uri, raw_path, expects_continue, fields, length })
     }
 
     pub(super) fn into_answer(self) -> Result<AnswerHead, Unfit> {

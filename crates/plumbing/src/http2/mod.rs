@@ -36,11 +36,13 @@ mod server;
 mod streams;
 
 pub(crate) use drive::Driver;
+pub(crate) use frame::{HEAD_BYTES as FRAME_HEAD_BYTES, begins_with_settings};
 pub(crate) use heads::for_server;
 pub use incoming::Incoming;
 pub(crate) use link::{Link, Receiving};
 pub(crate) use pipe::Pipe;
 pub use reason::{Error, Reason};
+pub(crate) use reason::{RefuseStream, Unprocessed};
 pub(crate) use server::{Limits, serve};
 
 /// The window of a request's stream that is read, as the reference announces it.

@@ -111,7 +111,7 @@ async fn ours() -> (TcpStream, oneshot::Sender<()>) {
             };
             (answer, caller.begin())
         };
-        let limits = Limits { streams_max: 250, head_bytes_max: 1 << 16 };
+        let limits = Limits { streams_max: 250, head_bytes_max: 1 << 16, strict: false };
         let drain = async { stopped.await.unwrap_or_default() };
         serve(Upgraded::new(Socket::Plain(socket), Bytes::new()), limits, drain, begin).await.unwrap();
         assert!(!caller.is_busy());

@@ -17,6 +17,8 @@ impl Reason {
     pub(crate) const CANCEL: Reason = Reason(8);
     pub(crate) const COMPRESSION_ERROR: Reason = Reason(9);
     pub(crate) const ENHANCE_YOUR_CALM: Reason = Reason(11);
+    /// We reset a stream with this code only for an oversized response head.
+    pub(crate) const HEAD_TOO_LARGE: Reason = Reason::ENHANCE_YOUR_CALM;
 
     pub(super) fn new(code: u32) -> Reason {
         Reason(code)
@@ -89,3 +91,16 @@ impl Error {
         }
     }
 }
+
+/// Why a server did not process a stream, which is therefore safe to retry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Unprocessed {
+    /// The server retired the connection after accepting earlier streams.
+    Retired,
+    /// The server refused the stream, or the whole connection.
+    Refused,
+}
+
+/// A response extension: an HTTP/2 client gets REFUSED_STREAM instead.
+#[derive(Clone, Copy)]
+pub(crate) struct RefuseStream;

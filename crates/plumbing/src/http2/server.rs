@@ -17,6 +17,8 @@ pub(crate) struct Limits {
     pub(crate) streams_max: u32,
     /// Largest head, in bytes.
     pub(crate) head_bytes_max: usize,
+    /// See [`crate::serve::Service::is_strict`].
+    pub(crate) strict: bool,
 }
 
 /// Serves a connection until it ends, by what `begin` gives for each request:
@@ -36,8 +38,9 @@ where
     F: Future<Output = Response<Body>> + 'static,
 {
     let (socket, early) = socket.into_parts();
-    let limits = connection::Limits { streams_max: limits.streams_max, head_bytes_max: limits.head_bytes_max };
-    let mut driver = Driver::of_client(socket, early, limits);
+    let Limits { streams_max, head_bytes_max, strict } = limits;
+    let mut driver = Driver::of_client(socket, early, connection::Limits { streams_max, head_bytes_max });
+    driver.link().lock().strict = strict;
     let mut drain = pin!(drain);
     let mut draining = false;
     let mut streams = Streams::new();

@@ -7,7 +7,7 @@
 use super::drive::{Driver, Fault};
 use super::link::{Receiving, Sending};
 use super::message::RequestHead;
-use super::{Incoming, Pipe, heads};
+use super::{Incoming, Pipe, Reason, RefuseStream, heads};
 use crate::body::Body;
 use crate::conn::Busy;
 use http::{Method, Request, Response, Version};
@@ -98,11 +98,15 @@ impl<F: Future<Output = Response<Body>> + 'static> Streams<F> {
         respond: Sending,
         begin: impl Fn(Request<Incoming>) -> (F, Busy),
     ) {
-        let incoming = match head.method == Method::CONNECT {
+        let mut incoming = match head.method == Method::CONNECT {
             true => Incoming::shut(receiving),
             false => Incoming::new(receiving, head.length),
         };
+        (incoming.interim, incoming.expects_continue) = (Some(respond.interim()), head.expects_continue);
         let mut request = Request::new(incoming);
+        if let Some(target) = head.raw_path {
+            request.extensions_mut().insert(*target);
+        }
         *request.method_mut() = head.method;
         *request.uri_mut() = head.uri;
         *request.version_mut() = Version::HTTP_2;
@@ -187,6 +191,10 @@ fn leave<F: 'static>(mut room: Room<F>) {
 /// Sends the head of an answer; its body is to follow, if there is one.
 fn send(mut respond: Sending, response: Response<Body>, busy: Option<Busy>) -> Option<Pipe> {
     let (mut parts, body) = response.into_parts();
+    if parts.extensions.get::<RefuseStream>().is_some() {
+        respond.send_reset(Reason::REFUSED_STREAM);
+        return None;
+    }
     let body = body.keeping(busy);
     heads::for_client(&mut parts.headers, &body);
     let ended = body.is_end_stream();
@@ -365,7 +373,7 @@ mod tests {
                 };
                 (answer, caller.begin())
             };
-            let limits = Limits { streams_max: 1000, head_bytes_max: 1 << 14 };
+            let limits = Limits { streams_max: 1000, head_bytes_max: 1 << 14, strict: false };
             let _ = serve(socket, limits, std::future::pending(), begin).await;
             assert!(!caller.is_busy());
         });

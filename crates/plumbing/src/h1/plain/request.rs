@@ -146,6 +146,16 @@ impl Plain {
         });
     }
 
+    /// True if it has no body and is [idempotent](crate::head::is_idempotent).
+    pub fn is_retryable(&self) -> bool {
+        let is_key = |line: &[u8]| {
+            let name = line.split(|byte| *byte == b':').next().unwrap_or_default();
+            crate::head::IDEMPOTENCY_KEYS.iter().any(|key| name.eq_ignore_ascii_case(key.as_bytes()))
+        };
+        self.body_bytes() == 0
+            && (self.method().is_idempotent() || self.found.head.split(|byte| *byte == b'\n').any(is_key))
+    }
+
     /// The length of its body, in bytes.
     pub fn body_bytes(&self) -> usize {
         self.found.body.iter().map(BytesMut::len).sum()

@@ -43,6 +43,7 @@ impl Connection {
             self.setting(u16::from_be_bytes([a, b]), u32::from_be_bytes([c, d, e, f]))?;
         }
         self.greeted = true;
+        self.wakes.extend(self.openers.drain(..));
         self.reply(|out| frame::write(out, kind::SETTINGS, flag::ACK, 0, &[]));
         self.idle_frame()
     }
@@ -53,10 +54,8 @@ impl Connection {
             setting::ENABLE_PUSH if value > 1 || (value == 1 && self.side == Side::Client) => {
                 return Err(Reason::PROTOCOL_ERROR);
             }
-            setting::MAX_CONCURRENT_STREAMS => {
-                self.peer.streams_max = value as usize;
-                self.wakes.extend(self.openers.drain(..));
-            }
+            setting::MAX_CONCURRENT_STREAMS => self.peer.streams_max = value as usize,
+            setting::MAX_HEADER_LIST_SIZE => self.peer.head_bytes_max = value as usize,
             setting::INITIAL_WINDOW_SIZE => return self.initial_window(i64::from(value)),
             setting::MAX_FRAME_SIZE => match value {
                 0x4000..=0xff_ffff => self.peer.frame_bytes_max = FRAME_BYTES_MAX.min(value as usize),

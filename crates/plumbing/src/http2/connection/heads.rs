@@ -1,6 +1,7 @@
 //! Heads that come: put together, read, and given to their streams.
 
-use super::super::frame::{self, Head, flag};
+use super::super::frame::{self, Head, flag, kind};
+use super::super::hpack::Discard;
 use super::super::message::{Message, Unfit};
 use super::super::reason::Reason;
 use super::stream::Stream;
@@ -9,6 +10,11 @@ use http::{Method, StatusCode};
 
 /// A head may take so much more in frames than as a list.
 const SLACK_BYTES: usize = 16 * 1024;
+/// A head up to this multiple of the limit fails only its stream. A longer one
+/// is a CONTINUATION flood, and ends the connection.
+const DISCARD_FACTOR: usize = 10;
+/// 1xx responses queued for one stream's reader; further ones are dropped.
+const INTERIM_QUEUED_MAX: usize = 16;
 /// Frames of a head that may be small.
 const FRAMES_MAX: usize = 32;
 /// Beyond them each has this much at least, on the whole.
@@ -22,6 +28,9 @@ pub(super) struct Block {
     end_stream: bool,
     bytes: Vec<u8>,
     frames: usize,
+    received: usize,
+    /// Replaces `bytes` once the head exceeds the limit.
+    discard: Option<Box<Discard>>,
 }
 
 impl Connection {
@@ -37,25 +46,36 @@ impl Connection {
         if head.has(flag::END_HEADERS) {
             return self.head(head.stream, end_stream, bytes);
         }
-        self.block = Some(Block { stream: head.stream, end_stream, bytes: bytes.to_vec(), frames: 1 });
+        let (received, bytes) = (bytes.len(), bytes.to_vec());
+        self.block = Some(Block { stream: head.stream, end_stream, bytes, frames: 1, received, discard: None });
         Ok(())
     }
 
     pub(super) fn continuation(&mut self, head: Head, payload: &[u8]) -> Result<(), Reason> {
-        let most = self.limits.head_bytes_max.saturating_add(SLACK_BYTES);
+        let limit = self.limits.head_bytes_max;
         let block = self.block.as_mut().ok_or(Reason::PROTOCOL_ERROR)?;
         block.frames += 1;
-        let many = block.frames > FRAMES_MAX + block.bytes.len() / FRAME_BYTES_MIN;
-        if many || block.bytes.len() + payload.len() > most {
+        let many = block.frames > FRAMES_MAX + block.received / FRAME_BYTES_MIN;
+        block.received += payload.len();
+        let size = block.received.saturating_sub(SLACK_BYTES);
+        if many || size > limit.saturating_mul(DISCARD_FACTOR) {
             return Err(Reason::ENHANCE_YOUR_CALM);
         }
         block.bytes.extend_from_slice(payload);
-        if head.has(flag::END_HEADERS)
-            && let Some(block) = self.block.take()
-        {
-            return self.head(block.stream, block.end_stream, &block.bytes);
+        if size > limit {
+            let discard = block.discard.get_or_insert_default();
+            for fragment in std::mem::take(&mut block.bytes).chunks(frame::PAYLOAD_BYTES_MAX) {
+                discard.feed(&mut self.decoder, fragment).map_err(|_| Reason::ENHANCE_YOUR_CALM)?;
+            }
         }
-        Ok(())
+        let Some(block) = self.block.take_if(|_| head.has(flag::END_HEADERS)) else { return Ok(()) };
+        match block.discard {
+            None => self.head(block.stream, block.end_stream, &block.bytes),
+            Some(discard) if discard.is_complete() => {
+                self.dispatch(block.stream, block.end_stream, Message::oversized())
+            }
+            Some(_) => Err(Reason::COMPRESSION_ERROR),
+        }
     }
 
     /// A whole head. It is read in any case: what follows depends on it.
@@ -63,6 +83,10 @@ impl Connection {
         let mut message = Message::new(self.limits.head_bytes_max);
         let read = self.decoder.read(block, &mut |line, bytes| message.take(line, bytes));
         read.map_err(|_| Reason::COMPRESSION_ERROR)?;
+        self.dispatch(id, end_stream, message)
+    }
+
+    fn dispatch(&mut self, id: u32, end_stream: bool, message: Message) -> Result<(), Reason> {
         match (self.key(id), self.side) {
             (Some(key), Side::Client) if !self.stream(key).answered => self.answer_head(key, end_stream, message),
             (Some(key), _) => self.trailers(key, end_stream, message),
@@ -87,10 +111,16 @@ impl Connection {
             self.say_reset(id, Reason::REFUSED_STREAM);
             return self.idle_frame();
         }
+        if self.strict
+            && let Some(name) = message.connection_header()
+        {
+            self.reject(id, end_stream, "400", &format!("request header \"{name}\" is not valid in HTTP/2\n"));
+            return self.count_fault();
+        }
         let head = match message.into_request() {
             Ok(head) if !end_stream || head.length.unwrap_or(0) == 0 => head,
             Err(Unfit::TooLarge) => {
-                self.too_large(id, end_stream);
+                self.reject(id, end_stream, "431", "");
                 return self.count_fault();
             }
             _ => {
@@ -106,14 +136,25 @@ impl Connection {
         Ok(())
     }
 
-    /// Refuses a request for its size, on a stream that nobody will see.
-    fn too_large(&mut self, id: u32, end_stream: bool) {
+    /// Responds to a request that no handler will see. The text is left out if
+    /// flow control would delay it.
+    fn reject(&mut self, id: u32, end_stream: bool, status: &str, text: &str) {
+        let has_body = (1..=self.room.min(self.peer.window)).contains(&(text.len() as i64));
         let (encoder, out) = (&mut self.encoder, self.outbox.small());
         let start = out.len();
         out.extend_from_slice(&[0; frame::HEAD_BYTES]);
         encoder.begin(out);
-        encoder.line(out, ":status", b"431");
-        frame::close_headers(out, start, id, true, self.peer.frame_bytes_max);
+        encoder.line(out, ":status", status.as_bytes());
+        if has_body {
+            encoder.line(out, "content-type", b"text/plain; charset=utf-8");
+            encoder.line(out, "x-content-type-options", b"nosniff");
+            encoder.line(out, "content-length", text.len().to_string().as_bytes());
+        }
+        frame::close_headers(out, start, id, !has_body, self.peer.frame_bytes_max);
+        if has_body {
+            frame::write(out, kind::DATA, flag::END_STREAM, id, text.as_bytes());
+            self.room -= text.len() as i64;
+        }
         self.replies_bytes += out.len() - start;
         if end_stream {
             return;
@@ -122,12 +163,23 @@ impl Connection {
     }
 
     fn answer_head(&mut self, key: Key, end_stream: bool, message: Message) -> Result<(), Reason> {
-        let Ok(head) = message.into_answer() else {
-            return self.fault(key, Reason::PROTOCOL_ERROR);
+        let head = match message.into_answer() {
+            Ok(head) => head,
+            Err(Unfit::TooLarge) => return self.fault(key, Reason::HEAD_TOO_LARGE),
+            Err(Unfit::Malformed) => return self.fault(key, Reason::PROTOCOL_ERROR),
         };
         if head.status.is_informational() {
-            let wrong = end_stream || head.status == StatusCode::SWITCHING_PROTOCOLS;
-            return if wrong { self.fault(key, Reason::PROTOCOL_ERROR) } else { self.idle_frame() };
+            if end_stream || head.status == StatusCode::SWITCHING_PROTOCOLS {
+                return self.fault(key, Reason::PROTOCOL_ERROR);
+            }
+            let stream = self.stream(key);
+            let queued = stream.interim.get_or_insert_default();
+            if queued.len() < INTERIM_QUEUED_MAX {
+                queued.push(head);
+            }
+            let reader = stream.reader.take();
+            self.wakes.extend(reader);
+            return self.idle_frame();
         }
         let stream = self.stream(key);
         // Those say how long it would be.

@@ -115,6 +115,9 @@ pub(super) type Key = u32;
 pub(super) struct Connection {
     side: Side,
     limits: Limits,
+    /// Responds 400 to connection-specific headers, as Go does, instead of
+    /// resetting the stream.
+    pub(super) strict: bool,
     reading: receive::Reading,
     /// The other side has said its settings.
     greeted: bool,
@@ -168,6 +171,7 @@ struct Peer {
     window: i64,
     frame_bytes_max: usize,
     streams_max: usize,
+    head_bytes_max: usize,
 }
 
 /// How far we are with an end that loses nothing.
@@ -187,6 +191,7 @@ impl Connection {
             limits,
             reading: receive::Reading::first(side),
             greeted: false,
+            strict: false,
             decoder: Decoder::new(),
             block: None,
             encoder: Encoder::new(),
@@ -199,11 +204,11 @@ impl Connection {
             new: VecDeque::new(),
             last_theirs: 0,
             next_ours: 1,
-            // A client begins before its server has said how much it allows.
             peer: Peer {
                 window: DEFAULT_WINDOW_BYTES,
                 frame_bytes_max: PAYLOAD_BYTES_MAX,
                 streams_max: limits.streams_max as usize,
+                head_bytes_max: usize::MAX,
             },
             room: DEFAULT_WINDOW_BYTES,
             window: i64::from(limits.window(side)),
@@ -314,6 +319,16 @@ impl Connection {
             frame::write_goaway(out, WINDOW_BYTES_MAX as u32, Reason::NO_ERROR);
             frame::write(out, frame::kind::PING, 0, 0, LAST_PING);
         }
+    }
+
+    /// Closes a client connection that has no streams. True if it did.
+    pub(super) fn close_if_idle(&mut self) -> bool {
+        let idle = self.has_room() && self.ids.is_empty();
+        if idle {
+            self.gone_away = Some((self.next_ours, Reason::NO_ERROR));
+            frame::write_goaway(self.outbox.small(), 0, Reason::NO_ERROR);
+        }
+        idle
     }
 
     /// All that the client had opened before it knew has come.

@@ -1,13 +1,14 @@
 //! What goes: heads, and bodies as there is room for them.
 
 use super::super::frame::{self, HEAD_BYTES, Head, flag, kind};
-use super::super::hpack::Encoder;
+use super::super::hpack::{Encoder, LINE_BYTES};
 use super::super::message::AnswerHead;
-use super::super::reason::{Error, Reason};
+use super::super::reason::{Error, Reason, Unprocessed};
 use super::stream::Stream;
 use super::{Connection, Key, OUTBOX_BYTES_MAX, OUTBOX_STOP_BYTES};
+use crate::target;
 use bytes::Bytes;
-use http::{HeaderMap, Method, StatusCode, Uri, request};
+use http::{HeaderMap, Method, StatusCode, request};
 use std::task::{Context, Poll};
 
 /// Our streams count up to this.
@@ -32,9 +33,7 @@ impl Connection {
             return Poll::Ready(Err(Error::GoneAway(Reason::NO_ERROR)));
         }
         if !self.fits_one_more() {
-            if !self.openers.iter().any(|known| known.will_wake(cx.waker())) {
-                self.openers.push_back(cx.waker().clone());
-            }
+            self.wait_to_open(cx);
             return Poll::Pending;
         }
         let id = self.next_ours;
@@ -45,15 +44,73 @@ impl Connection {
         stream.head_only = Connection::asks_for_head(&head.method);
         let key = self.add(stream);
         self.write_block(id, !has_body, |encoder, out| {
-            request(encoder, out, &head.method, &head.uri);
+            request(encoder, out, head);
             fields(encoder, out, &head.headers);
         });
         Poll::Ready(Ok(key))
     }
 
+    fn wait_to_open(&mut self, cx: &Context<'_>) {
+        if !self.openers.iter().any(|known| known.will_wake(cx.waker())) {
+            self.openers.push_back(cx.waker().clone());
+        }
+    }
+
+    /// Ready once the server's SETTINGS have arrived, or cannot any more.
+    pub(in super::super) fn poll_settings(&mut self, cx: &Context<'_>) -> Poll<Result<(), Error>> {
+        match (self.greeted, self.end) {
+            (true, _) => Poll::Ready(Ok(())),
+            (false, Some(error)) => Poll::Ready(Err(error)),
+            (false, None) => {
+                self.wait_to_open(cx);
+                Poll::Pending
+            }
+        }
+    }
+
+    /// The server's announced header list limit, if this head exceeds it.
+    pub(in super::super) fn exceeded_head_limit(&self, head: &request::Parts) -> Option<usize> {
+        let limit = Some(self.peer.head_bytes_max).filter(|limit| *limit != usize::MAX)?;
+        let fields = head.headers.iter().map(|(name, value)| name.as_str().len() + value.len() + LINE_BYTES);
+        (fields.sum::<usize>() + target::on_the_wire(head).len() > limit).then_some(limit)
+    }
+
+    /// Whether the server guarantees that it did not process this stream
+    /// (RFC 9113, 8.7).
+    pub(in super::super) fn unprocessed(&self, key: Key) -> Option<Unprocessed> {
+        let stream = &self.streams[key as usize];
+        match self.gone_away {
+            Some((0, _)) => Some(Unprocessed::Refused),
+            Some((last, _)) if stream.id > last => Some(Unprocessed::Retired),
+            _ => (stream.error == Some(Error::Reset(Reason::REFUSED_STREAM))).then_some(Unprocessed::Refused),
+        }
+    }
+
+    /// Takes the 1xx responses that have arrived.
+    pub(in super::super) fn take_interim(&mut self, key: Key) -> Vec<AnswerHead> {
+        self.stream(key).interim.take().map_or_else(Vec::new, |queued| *queued)
+    }
+
+    /// Sends a 1xx response. False once the final response has begun.
+    pub(in super::super) fn send_interim(&mut self, id: u32, status: StatusCode, lines: &HeaderMap) -> bool {
+        let allowed = self.key(id).is_some_and(|key| !self.stream(key).answered);
+        if allowed {
+            self.write_block(id, false, |encoder, out| {
+                answer(encoder, out, status);
+                fields(encoder, out, lines);
+            });
+        }
+        allowed
+    }
+
+    /// The stream's identifier on the wire.
+    pub(in super::super) fn id(&self, key: Key) -> u32 {
+        self.streams[key as usize].id
+    }
+
     /// Another stream can be opened at once.
     pub(in super::super) fn has_room(&self) -> bool {
-        self.end.is_none() && self.gone_away.is_none() && self.fits_one_more()
+        self.greeted && self.end.is_none() && self.gone_away.is_none() && self.fits_one_more()
     }
 
     fn fits_one_more(&self) -> bool {
@@ -87,6 +144,7 @@ impl Connection {
         end: bool,
     ) -> Result<(), Error> {
         let id = self.sendable(key)?;
+        self.stream(key).answered = true;
         self.write_block(id, end, |encoder, out| {
             answer(encoder, out, status);
             fields(encoder, out, lines);
@@ -235,7 +293,8 @@ fn fields(encoder: &mut Encoder, out: &mut Vec<u8>, fields: &HeaderMap) {
     }
 }
 
-fn request(encoder: &mut Encoder, out: &mut Vec<u8>, method: &Method, uri: &Uri) {
+fn request(encoder: &mut Encoder, out: &mut Vec<u8>, head: &request::Parts) {
+    let request::Parts { method, uri, .. } = head;
     match *method {
         Method::GET => encoder.known(out, 2),
         Method::POST => encoder.known(out, 3),
@@ -252,9 +311,9 @@ fn request(encoder: &mut Encoder, out: &mut Vec<u8>, method: &Method, uri: &Uri)
         encoder.line(out, ":authority", authority.as_str().as_bytes());
     }
     if *method != Method::CONNECT {
-        match uri.path_and_query().map_or("/", |path| path.as_str()) {
-            "/" | "" => encoder.known(out, 4),
-            path => encoder.line(out, ":path", path.as_bytes()),
+        match target::on_the_wire(head) {
+            b"/" | b"" => encoder.known(out, 4),
+            path => encoder.line(out, ":path", path),
         }
     }
 }

@@ -22,7 +22,7 @@ pub(super) struct Stream {
     pub(super) open: bool,
     pub(super) sent_end: bool,
     pub(super) got_end: bool,
-    /// An answer's head has come.
+    /// An answer's head has come or, on a server, has been sent.
     pub(super) answered: bool,
     /// It asks for a head alone.
     pub(super) head_only: bool,
@@ -39,6 +39,9 @@ pub(super) struct Stream {
     /// What is still to come, as far as it was said.
     pub(super) length: Option<u64>,
     pub(super) answer: Option<Box<AnswerHead>>,
+    /// 1xx responses that the reader has not taken yet.
+    #[expect(clippy::box_collection, reason = "rare, and each stream would be 16 bytes larger")]
+    pub(super) interim: Option<Box<Vec<AnswerHead>>>,
     /// What has come and was not read: the first piece, and those behind it.
     first: Vec<u8>,
     #[expect(clippy::box_collection, reason = "few have any, and each stream would be 24 bytes larger")]

@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 
 /// Integers have so many bytes beyond the first at most: more than any length
 /// that we could take.
-const INTEGER_BYTES_MAX: usize = 4;
+pub(super) const INTEGER_BYTES_MAX: usize = 4;
 
 /// It is no HPACK: nothing more can be read on this connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -165,6 +165,11 @@ impl Decoder {
         }
     }
 
+    /// Has the effect of adding an entry larger than the table (RFC 7541, 4.4).
+    pub(super) fn clear_table(&mut self) {
+        self.shrink(TABLE_BYTES + 1);
+    }
+
     /// Drops the oldest, until there is room for so many bytes more.
     fn shrink(&mut self, more: usize) {
         while self.bytes + more > self.bytes_max
@@ -212,7 +217,7 @@ fn skip_text<'b>(block: &mut &'b [u8]) -> Result<Text<'b>, Broken> {
 }
 
 /// An integer that begins in the low bits of the first byte (RFC 7541, 5.1).
-fn integer(block: &mut &[u8], bits: u32) -> Result<usize, Broken> {
+pub(super) fn integer(block: &mut &[u8], bits: u32) -> Result<usize, Broken> {
     let (first, mut rest) = block.split_first().ok_or(Broken)?;
     let most = (1_usize << bits) - 1;
     let mut value = usize::from(*first) & most;

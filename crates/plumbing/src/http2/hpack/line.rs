@@ -1,6 +1,7 @@
 //! A line of a head, in the types that a request or an answer is made of, so
 //! that what comes again is not parsed again.
 
+use crate::target::{self, AsItCame};
 use bytes::Bytes;
 use http::uri::{Authority, PathAndQuery, Scheme};
 use http::{HeaderName, HeaderValue, Method, StatusCode};
@@ -13,6 +14,8 @@ pub(crate) enum Line {
     /// `None`: it is empty.
     Authority(Option<Authority>),
     Path(PathAndQuery),
+    /// A path with bytes that a URI cannot hold: escaped, and as received.
+    RawPath(Box<(PathAndQuery, AsItCame)>),
     Status(StatusCode),
     Field(HeaderName, HeaderValue),
     /// Its name or its value is none: the message that has it is malformed.
@@ -62,7 +65,7 @@ impl Line {
                 Ok(authority) => Line::Authority(Some(authority)),
                 Err(_) => Line::Wrong(name),
             },
-            Name::Path => path(value).map_or(Line::Wrong(name), Line::Path),
+            Name::Path => path(value).unwrap_or(Line::Wrong(name)),
             Name::Status => StatusCode::from_bytes(&value).map_or(Line::Wrong(name), Line::Status),
             Name::Wrong => Line::Wrong(name),
         }
@@ -73,7 +76,7 @@ impl Line {
             Line::Method(_) => Name::Method,
             Line::Scheme(_) => Name::Scheme,
             Line::Authority(_) => Name::Authority,
-            Line::Path(_) => Name::Path,
+            Line::Path(_) | Line::RawPath(_) => Name::Path,
             Line::Status(_) => Name::Status,
             Line::Field(name, _) => Name::Field(name.clone()),
             Line::Wrong(name) => name.clone(),
@@ -82,9 +85,12 @@ impl Line {
 }
 
 /// One that begins as it must, or the asterisk (RFC 9113, 8.3.1).
-fn path(value: Bytes) -> Option<PathAndQuery> {
+fn path(value: Bytes) -> Option<Line> {
     if value.first() != Some(&b'/') && *value != *b"*" {
         return None;
     }
-    PathAndQuery::from_maybe_shared(value).ok()
+    Some(match target::path_and_query(value)? {
+        (path, None) => Line::Path(path),
+        (path, Some(raw)) => Line::RawPath(Box::new((path, raw))),
+    })
 }

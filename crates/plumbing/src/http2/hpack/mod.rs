@@ -6,9 +6,11 @@
 //! | the lines that everybody knows | `fixed` |
 //! | Huffman's code | `huffman` |
 //! | reading | `decode`, with lines read before in `known` |
+//! | skipping an oversized block | `discard` |
 //! | writing | `encode` |
 
 mod decode;
+mod discard;
 mod encode;
 mod fixed;
 mod huffman;
@@ -16,6 +18,7 @@ mod known;
 mod line;
 
 pub(crate) use decode::Decoder;
+pub(crate) use discard::Discard;
 pub(crate) use encode::Encoder;
 pub(crate) use line::Line;
 

@@ -1,0 +1,170 @@
+//! How connections are opened, shared and closed.
+
+use crate::support::{Client, Proxies};
+use plumbing::body::Body;
+use plumbing::fds::Budget;
+use plumbing::serve::{Port, Settings, serve};
+use plumbing::shutdown::Shutdown;
+use plumbing::websocket::GOING_AWAY;
+use plumbing::worker::{Worker, Workers};
+use policy::compat::Compat;
+use queue_proxy::Readiness;
+use std::net::SocketAddr;
+use std::time::Duration;
+use tests::rig::{self, Gate};
+use tests::sidecar::h1::{self, Conn};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpSocket};
+use tokio::time::{sleep, timeout};
+
+/// An app with a tiny listen backlog that serves `requests` on one connection
+/// before it accepts the next.
+fn serial_app(requests: usize, response: &'static [u8]) -> SocketAddr {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let listener = socket.listen(2).unwrap();
+    let address = listener.local_addr().unwrap();
+    tokio::spawn(async move {
+        while let Ok((socket, _)) = listener.accept().await {
+            let mut connection = Conn::over(socket);
+            for _ in 0..requests {
+                if connection.request().await.is_none() || connection.send(response).await.is_err() {
+                    break;
+                }
+            }
+        }
+    });
+    address
+}
+
+#[tokio::test]
+async fn a_burst_passes_through_a_small_listen_backlog() {
+    let proxies = Proxies::start(serial_app(1, b"HTTP/1.0 200 OK\r\n\r\nok")).await;
+    for entry in proxies.entries() {
+        Client::Http1.expect_all(entry, 100, 2000, "ok").await;
+    }
+}
+
+#[tokio::test]
+async fn idle_connections_starve_neither_requests_nor_probes() {
+    let app = serial_app(usize::MAX, rig::OK);
+    let probe = format!(r#"{{"httpGet":{{"port":{}}},"periodSeconds":1,"timeoutSeconds":10}}"#, app.port());
+    let readiness = Readiness::parse(&probe, false, app, Compat::Better).unwrap();
+    let proxies = Proxies::with(app, |config| config.readiness = readiness).await;
+    for entry in proxies.entries() {
+        Client::Http1.expect_all(entry, 10, 1, "ok").await;
+        // The pooled connection becomes too old to be trusted with a POST.
+        sleep(Duration::from_millis(300)).await;
+        Client::Http1.expect_all(entry, 1, 1, "ok").await;
+        Client::Http2.expect_all(entry, 3, 1, "ok").await;
+    }
+    let probe = b"GET / HTTP/1.1\r\nhost: a\r\nuser-agent: kube-probe/1\r\nk-network-probe: queue\r\n\r\n";
+    assert_eq!(h1::ask(proxies.sidecar.address, probe).await.unwrap().body, b"queue");
+}
+
+#[tokio::test]
+async fn after_an_early_response_the_close_is_announced_or_the_connection_goes_on() {
+    let app = rig::app(|mut socket| async move {
+        let response = match rig::read_head(&mut socket).await.starts_with("PUT /streamed") {
+            true => "HTTP/1.1 200 OK\r\nconnection: close\r\ntransfer-encoding: chunked\r\n\r\n0\r\n\r\n",
+            false => "HTTP/1.1 413 Too Large\r\nconnection: close\r\ncontent-length: 0\r\n\r\n",
+        };
+        let _ = socket.write_all(response.as_bytes()).await;
+        let _ = socket.read_to_end(&mut Vec::new()).await;
+    });
+    let proxies = Proxies::start(app.await).await;
+    for entry in proxies.entries() {
+        for (path, framing, rest) in [
+            ("/", "content-length: 1000000", None),
+            ("/", "transfer-encoding: chunked", None),
+            ("/", "content-length: 100000", Some(100_000)),
+            ("/streamed", "content-length: 1000000", Some(1_000_000)),
+        ] {
+            let mut client = Conn::open(entry).await.unwrap();
+            client.send(format!("PUT {path} HTTP/1.1\r\nhost: a\r\n{framing}\r\n\r\n").as_bytes()).await.unwrap();
+            assert_eq!(
+                client.answer().await.unwrap().field("connection") == "close",
+                rest.is_none(),
+                "{path} {framing}"
+            );
+            if let Some(rest) = rest {
+                client.send(&[&vec![0; rest], rig::GET.as_bytes()].concat()).await.unwrap();
+                assert_eq!(client.answer().await.unwrap().status, 413);
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_websocket_that_times_out_gets_a_close_frame() {
+    const UPGRADE: &str = "connection: upgrade\r\nupgrade: websocket\r\n\r\n";
+    let app = rig::app(|mut socket| async move {
+        rig::read_head(&mut socket).await;
+        let _ = socket.write_all(format!("HTTP/1.1 101 Switching\r\n{UPGRADE}").as_bytes()).await;
+        let _ = socket.read_to_end(&mut Vec::new()).await;
+    })
+    .await;
+    let limit = Some(Duration::from_secs(2));
+    for limits in [(limit, None), (None, limit)] {
+        let proxies = Proxies::with(app, |config| (config.timeouts.upgrade, config.timeouts.idle) = limits).await;
+        let mut client = rig::send(proxies.activator.address, &format!("GET / HTTP/1.1\r\nhost: a\r\n{UPGRADE}")).await;
+        assert!(rig::read_head(&mut client).await.starts_with("HTTP/1.1 101"));
+        let mut frames = Vec::new();
+        timeout(rig::PATIENCE, client.read_to_end(&mut frames)).await.unwrap().unwrap();
+        assert_eq!(frames, GOING_AWAY);
+    }
+}
+
+#[tokio::test]
+async fn a_held_slot_outlasts_its_client() {
+    for (hold_slot, wait_ms, free) in [(false, 10_000, "1"), (true, 300, "0")] {
+        let gate = Gate::default();
+        let mut config = rig::sidecar_config(rig::gated_app(&gate).await, 1);
+        config.hold_slot = hold_slot;
+        let sidecar = rig::sidecar(config).await;
+        let free_slots = async |wait_ms| {
+            let header = plumbing::headers::AWAIT_SLOT;
+            let probe = format!(
+                "GET / HTTP/1.1\r\nhost: a\r\nuser-agent: kube-probe/1\r\nk-network-probe: queue\r\n{header}: {wait_ms}\r\n\r\n"
+            );
+            h1::ask(sidecar.address, probe.as_bytes()).await.unwrap().field(plumbing::headers::FREE.as_str()).to_owned()
+        };
+        let client = rig::send(sidecar.address, rig::GET).await;
+        rig::until("the app has the request", || gate.inside() == 1).await;
+        client.set_zero_linger().unwrap();
+        drop(client);
+        assert_eq!(free_slots(wait_ms).await, free);
+        gate.open.notify_one();
+        assert_eq!(free_slots(10_000).await, "1");
+    }
+}
+
+#[tokio::test]
+async fn accepted_connections_run_a_keepalive_timer() {
+    let proxies = Proxies::start(serial_app(usize::MAX, rig::OK)).await;
+    for entry in proxies.entries() {
+        Client::Http1.expect_all(entry, 1, 0, "ok").await;
+        let client = rig::send(entry, "G").await;
+        let ends = format!(":{:04X} 0100007F:{:04X} ", entry.port(), client.local_addr().unwrap().port());
+        rig::until("the kernel shows timer 2, keepalive", || {
+            let sockets = std::fs::read_to_string("/proc/net/tcp").unwrap();
+            sockets.lines().any(|line| line.contains(&ends) && line.contains(" 02:"))
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn a_lingering_port_serves_its_backlog_and_then_closes_idle_connections() {
+    let (listener, shutdown) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), Shutdown::new());
+    let address = listener.local_addr().unwrap();
+    let (mut late, mut idle) = (Conn::open(address).await.unwrap(), Conn::open(address).await.unwrap());
+    let workers = Workers::only(Worker::here(&shutdown, Budget::unlimited()));
+    shutdown.drain();
+    let port = Port::from(listener).lingering(Duration::from_secs(4));
+    serve(port, workers, Settings::default(), shutdown, |_, _| async { http::Response::new(Body::empty()) }).await;
+    assert!(timeout(Duration::from_millis(700), late.more()).await.is_err(), "the connection stays open");
+    late.send(rig::GET.as_bytes()).await.unwrap();
+    assert_eq!(late.answer().await.unwrap().field("connection"), "close");
+    assert_eq!(idle.more().await.unwrap(), 0);
+}

@@ -1,0 +1,119 @@
+//! The choice of HTTP version towards the app.
+
+use crate::support::{Client, Proxies, payload};
+use plumbing::forward::AppProtocol;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+use tests::rig;
+use tests::sidecar::dual::{self, Call, Reply};
+use tests::sidecar::frames::{frame, kind};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::sync::OnceCell;
+use tokio::task::JoinSet;
+
+const CLIENTS: [Client; 3] = [Client::Http1, Client::UpgradeH2c, Client::Http2];
+/// Longer than the protocol probe waits.
+const SLOW_START: Duration = Duration::from_millis(1300);
+
+/// What an app speaks, and how it treats the other version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum App {
+    Both,
+    Http1,
+    Http1WithoutStatusLine,
+    Http1Silent,
+    Http2,
+    Http2WithoutSettings,
+}
+
+async fn has_preface(socket: &TcpStream) -> bool {
+    let mut start = [0; 3];
+    socket.peek(&mut start).await.is_ok() && start == *b"PRI"
+}
+
+impl App {
+    /// Responds with `body`, from `delay` after its first connection.
+    async fn start(self, delay: Duration, body: fn(&Call) -> String) -> SocketAddr {
+        let started = Arc::new(OnceCell::new());
+        rig::app(move |mut socket| {
+            let started = started.clone();
+            async move {
+                let http2 = has_preface(&socket).await;
+                started.get_or_init(|| tokio::time::sleep(delay)).await;
+                let _ = match (self, http2) {
+                    (App::Http1, true) => socket.write(b"HTTP/1.1 400 Bad Request\r\n\r\n").await,
+                    (App::Http1WithoutStatusLine, true) => socket.write(b"<!DOCTYPE HTML>").await,
+                    (App::Http1Silent, true) => socket.read_to_end(&mut Vec::new()).await,
+                    (App::Http2, false) => socket.write(&frame(kind::SETTINGS, 0, 0, &[])).await,
+                    (App::Http2WithoutSettings, false) => return,
+                    _ => return dual::serve(socket, move |call| async move { Reply::ok(body(&call)) }).await,
+                };
+            }
+        })
+        .await
+    }
+}
+
+#[tokio::test]
+async fn the_first_requests_of_every_client_reach_every_app() {
+    use App::*;
+    for app in [Both, Http1, Http1WithoutStatusLine, Http1Silent, Http2, Http2WithoutSettings] {
+        for (entry, concurrent) in [(0, 1), (1, 3)] {
+            let mut cases = JoinSet::new();
+            for client in CLIENTS {
+                for length in [0, 3, 400_000] {
+                    for delay in [Duration::ZERO, SLOW_START] {
+                        cases.spawn(async move {
+                            let check =
+                                |call: &Call| format!("{} {}", call.body.len(), call.body == payload(call.body.len()));
+                            let proxies = Proxies::start(app.start(delay, check).await).await;
+                            client
+                                .expect_all(proxies.entries()[entry], concurrent, length, &format!("{length} true"))
+                                .await;
+                        });
+                    }
+                }
+            }
+            println!("{app:?}, {concurrent} at once");
+            cases.join_all().await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_setting_overrides_the_version_of_the_client() {
+    let app = App::Both.start(Duration::ZERO, |call| format!("{:?}", call.version)).await;
+    for (setting, version) in [("http1", "HTTP/1.1"), ("h2c", "HTTP/2.0")] {
+        let proxies = Proxies::with(app, |config| config.app_protocol = setting.parse().unwrap()).await;
+        for client in CLIENTS {
+            client.expect_all(proxies.activator.address, 2, 3, version).await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_wrong_setting_fails_instead_of_waiting() {
+    for (app, setting) in [(App::Http1, AppProtocol::H2c), (App::Http2, AppProtocol::Http1)] {
+        let app = app.start(Duration::ZERO, |_| String::new()).await;
+        let proxies = Proxies::with(app, |config| config.app_protocol = setting).await;
+        assert_eq!(Client::Http1.post(proxies.activator.address, 3).await.unwrap().0, 502);
+    }
+}
+
+#[tokio::test]
+async fn a_post_dropped_by_an_app_that_speaks_both_is_not_repeated() {
+    static POSTS: AtomicUsize = AtomicUsize::new(0);
+    let app = rig::app(|mut socket| async move {
+        if has_preface(&socket).await {
+            dual::serve(socket, |_| async { Reply::ok("repeated") }).await;
+        } else if rig::read_head(&mut socket).await.starts_with("POST") {
+            POSTS.fetch_add(1, Ordering::SeqCst);
+        }
+    });
+    let proxies = Proxies::start(app.await).await;
+    assert_eq!(Client::Http1.post(proxies.sidecar.address, 3).await.unwrap().0, 502);
+    assert_eq!(POSTS.load(Ordering::SeqCst), 1);
+}

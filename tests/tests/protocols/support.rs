@@ -1,0 +1,143 @@
+//! Proxies, clients and a frame-level app for these tests.
+
+use bytes::Bytes;
+use queue_proxy::Config;
+use std::net::SocketAddr;
+use tests::bench::{Bench, bench};
+use tests::rig::{self, Running};
+use tests::sidecar::frames::{self, ACK, END_HEADERS, END_STREAM, Frame, PREFACE, fields, frame, kind};
+use tests::sidecar::{PATIENCE, h1, h2c};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+/// A sidecar and an activator in front of it.
+pub(crate) struct Proxies {
+    pub(crate) sidecar: Running,
+    pub(crate) activator: Bench,
+}
+
+impl Proxies {
+    pub(crate) async fn start(app: SocketAddr) -> Proxies {
+        Proxies::with(app, |_| {}).await
+    }
+
+    pub(crate) async fn with(app: SocketAddr, change: impl FnOnce(&mut Config)) -> Proxies {
+        let mut config = rig::sidecar_config(app, 0);
+        change(&mut config);
+        let (sidecar, activator) = (rig::sidecar(config).await, bench(0, |_| {}).await);
+        activator.ready(&[("pod", sidecar.address)]).await;
+        Proxies { sidecar, activator }
+    }
+
+    pub(crate) fn entries(&self) -> [SocketAddr; 2] {
+        [self.sidecar.address, self.activator.address]
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Client {
+    Http1,
+    UpgradeH2c,
+    Http2,
+}
+
+impl Client {
+    /// Posts `length` bytes on a new connection. Returns the status and body.
+    pub(crate) async fn post(self, to: SocketAddr, length: usize) -> anyhow::Result<(u16, String)> {
+        let upgrade = match self {
+            Client::Http1 => "",
+            Client::UpgradeH2c => "connection: Upgrade, HTTP2-Settings\r\nupgrade: h2c\r\nhttp2-settings: \r\n",
+            Client::Http2 => {
+                let mut request = h2c::request("POST", "/");
+                request.headers_mut().insert("content-length", length.into());
+                let (response, mut stream) = h2c::Client::open(to).await?.begin(request, false).await?;
+                stream.send_data(Bytes::from(payload(length)), true)?;
+                let response = h2c::read(response).await?;
+                return Ok((response.status, String::from_utf8(response.body)?));
+            }
+        };
+        let head = format!("POST / HTTP/1.1\r\nhost: a\r\n{upgrade}content-length: {length}\r\n\r\n");
+        let response = h1::ask(to, &[head.into_bytes(), payload(length)].concat()).await?;
+        Ok((response.status, String::from_utf8(response.body)?))
+    }
+
+    /// Posts `count` times at once, and expects 200 with this body each time.
+    pub(crate) async fn expect_all(self, to: SocketAddr, count: usize, length: usize, body: &str) {
+        let posts: tokio::task::JoinSet<_> = (0..count).map(|_| self.post(to, length)).collect();
+        for response in posts.join_all().await {
+            assert_eq!(response.unwrap(), (200, body.to_owned()), "{self:?}, {length} bytes");
+        }
+    }
+}
+
+/// Bytes in which a lost or repeated piece shows.
+pub(crate) fn payload(length: usize) -> Vec<u8> {
+    let mut bytes = Vec::from_iter(0..251).repeat(length / 251 + 1);
+    bytes.truncate(length);
+    bytes
+}
+
+/// Either end of an HTTP/2 connection, frame by frame.
+pub(crate) struct Peer {
+    socket: TcpStream,
+    unread: Vec<u8>,
+}
+
+impl Peer {
+    pub(crate) async fn client(to: SocketAddr) -> Peer {
+        Peer { socket: frames::open(to, &[]).await.unwrap(), unread: Vec::new() }
+    }
+
+    /// A server that speaks only HTTP/2. It reads no frames from other clients.
+    pub(crate) async fn server(socket: TcpStream, settings: &[u8]) -> Peer {
+        let mut peer = Peer { socket, unread: Vec::new() };
+        peer.write(&frame(kind::SETTINGS, 0, 0, settings)).await;
+        let mut preface = [0; PREFACE.len()];
+        if peer.socket.read_exact(&mut preface).await.is_err() || preface != PREFACE {
+            let _ = peer.socket.read_to_end(&mut Vec::new()).await;
+        }
+        peer
+    }
+
+    pub(crate) async fn write(&mut self, bytes: &[u8]) {
+        let _ = self.socket.write_all(bytes).await;
+    }
+
+    /// Sends a head of any size.
+    pub(crate) async fn head(&mut self, stream: u32, flags: u8, lines: &[(&str, &str)]) {
+        let (mut kind, mut flags) = (kind::HEADERS, flags);
+        for fragment in fields(lines).chunks(16 << 10) {
+            self.write(&frame(kind, flags, stream, fragment)).await;
+            (kind, flags) = (kind::CONTINUATION, 0);
+        }
+        self.write(&frame(kind, END_HEADERS, stream, &[])).await;
+    }
+
+    pub(crate) async fn respond(&mut self, stream: u32) {
+        self.head(stream, 0, &[(":status", "200")]).await;
+        self.write(&frame(kind::DATA, END_STREAM, stream, b"ok")).await;
+    }
+
+    /// The next HEADERS, DATA or RST_STREAM frame.
+    pub(crate) async fn next(&mut self) -> Option<Frame> {
+        loop {
+            let next = timeout(PATIENCE, frames::next(&mut self.socket, &mut self.unread)).await.ok()??;
+            match next.kind {
+                kind::SETTINGS if next.flags == 0 => self.write(&frame(kind::SETTINGS, ACK, 0, &[])).await,
+                kind::HEADERS | kind::DATA | kind::RST_STREAM => return Some(next),
+                _ => {}
+            }
+        }
+    }
+
+    /// The next frame that ends a stream.
+    pub(crate) async fn next_end(&mut self) -> Option<Frame> {
+        loop {
+            let next = self.next().await?;
+            if next.flags & END_STREAM != 0 {
+                return Some(next);
+            }
+        }
+    }
+}
