@@ -6,8 +6,10 @@
 //! | reading a certificate and its key | `pair` |
 //! | cipher suites and curves by their names | [`names`] |
 //! | a client that speaks HTTP to a TLS port | `plain` |
+//! | outgoing connections | [`client`] |
 //! | settings from variables | [`variables`] |
 
+pub mod client;
 mod current;
 pub mod names;
 mod pair;

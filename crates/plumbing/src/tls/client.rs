@@ -1,0 +1,194 @@
+//! TLS for outgoing connections off the request path: collectors and probes.
+
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{WebPkiServerVerifier, verify_server_name};
+use rustls::crypto::ring;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
+use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+
+/// A connection with or without TLS.
+pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
+
+/// How the server's certificate is verified.
+#[derive(Clone, Debug)]
+pub enum Verify {
+    /// Against the system's roots, or those in `SSL_CERT_FILE` and `SSL_CERT_DIR`.
+    SystemRoots,
+    /// Against the roots in this PEM file.
+    Roots(PathBuf),
+    /// Not at all, as in kubelet's probes.
+    Never,
+}
+
+/// Client settings. Files are read for each connection, so rotated certificates take effect.
+#[derive(Clone, Debug)]
+pub struct Connector {
+    /// Which servers to accept.
+    pub verify: Verify,
+    /// PEM files of the client's certificate chain and key.
+    pub identity: Option<(PathBuf, PathBuf)>,
+    /// The one ALPN protocol to offer.
+    pub alpn: &'static str,
+}
+
+impl Connector {
+    /// Performs the handshake with `host`, a name or an IP address. The caller sets the timeout.
+    ///
+    /// # Errors
+    /// When a file cannot be read or the handshake fails.
+    pub async fn connect(self, host: &str, stream: TcpStream) -> Result<Box<dyn Stream>, String> {
+        let name = ServerName::try_from(host.to_owned()).map_err(|error| format!("{host}: {error}"))?;
+        // The system's roots can be hundreds of files, and this thread also serves requests.
+        let config = tokio::task::spawn_blocking(move || self.config()).await.map_err(|error| error.to_string())??;
+        let stream = TlsConnector::from(Arc::new(config)).connect(name, stream).await;
+        Ok(Box::new(stream.map_err(|error| format!("TLS handshake failed: {error}"))?))
+    }
+
+    fn config(&self) -> Result<ClientConfig, String> {
+        let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+            .with_safe_default_protocol_versions()
+            .map_err(|error| error.to_string())?;
+        let builder = match &self.verify {
+            Verify::SystemRoots => {
+                builder.with_root_certificates(roots(rustls_native_certs::load_native_certs().certs))
+            }
+            Verify::Roots(file) => {
+                builder.dangerous().with_custom_certificate_verifier(Arc::new(FileRoots::read(file)?))
+            }
+            Verify::Never => builder.dangerous().with_custom_certificate_verifier(Arc::new(AcceptAny)),
+        };
+        let mut config = match &self.identity {
+            Some((chain, file)) => {
+                let key = PrivateKeyDer::from_pem_file(file).map_err(|error| in_file(file, error))?;
+                builder.with_client_auth_cert(certificates(chain)?, key).map_err(|error| in_file(chain, error))?
+            }
+            None => builder.with_no_client_auth(),
+        };
+        config.alpn_protocols = vec![self.alpn.into()];
+        Ok(config)
+    }
+}
+
+fn roots(certificates: Vec<CertificateDer<'static>>) -> RootCertStore {
+    let mut store = RootCertStore::empty();
+    store.add_parsable_certificates(certificates);
+    store
+}
+
+fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+    let all: Vec<_> =
+        CertificateDer::pem_file_iter(file).and_then(Iterator::collect).map_err(|error| in_file(file, error))?;
+    if all.is_empty() { Err(in_file(file, "no PEM certificate found")) } else { Ok(all) }
+}
+
+fn in_file(file: &Path, error: impl std::fmt::Display) -> String {
+    format!("{}: {error}", file.display())
+}
+
+/// Standard verification, except that a server may present one of the roots itself.
+/// `openssl req -x509` marks a self-signed certificate as a CA; Go accepts that from
+/// a server and webpki does not.
+#[derive(Debug)]
+struct FileRoots {
+    certificates: Vec<CertificateDer<'static>>,
+    standard: Arc<WebPkiServerVerifier>,
+}
+
+impl FileRoots {
+    fn read(file: &Path) -> Result<FileRoots, String> {
+        let certificates = certificates(file)?;
+        let (roots, provider) = (roots(certificates.clone()), ring::default_provider());
+        let standard = WebPkiServerVerifier::builder_with_provider(roots.into(), provider.into()).build();
+        Ok(FileRoots { certificates, standard: standard.map_err(|error| in_file(file, error))? })
+    }
+}
+
+impl ServerCertVerifier for FileRoots {
+    fn verify_server_cert(
+        &self,
+        leaf: &CertificateDer<'_>,
+        chain: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        match self.standard.verify_server_cert(leaf, chain, name, ocsp, now) {
+            // webpki checks expiry before the CA flag, and reports it as a different error.
+            Err(rustls::Error::InvalidCertificate(CertificateError::Other(_))) if self.certificates.contains(leaf) => {
+                verify_server_name(&ParsedCertificate::try_from(leaf)?, name).map(|()| ServerCertVerified::assertion())
+            }
+            verdict => verdict,
+        }
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        leaf: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.standard.verify_tls12_signature(message, leaf, signature)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        leaf: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.standard.verify_tls13_signature(message, leaf, signature)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.standard.supported_verify_schemes()
+    }
+}
+
+/// Skips the signatures too: they prove nothing about an unverified certificate,
+/// and checking them would reject X.509 v1 certificates that kubelet accepts.
+#[derive(Debug)]
+struct AcceptAny;
+
+impl ServerCertVerifier for AcceptAny {
+    fn verify_server_cert(
+        &self,
+        _: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        _: &[u8],
+        _: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        _: &[u8],
+        _: &CertificateDer<'_>,
+        _: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        Ok(HandshakeSignatureValid::assertion())
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        _: &[u8],
+        _: &CertificateDer<'_>,
+        _: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        Ok(HandshakeSignatureValid::assertion())
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        ring::default_provider().signature_verification_algorithms.supported_schemes()
+    }
+}
