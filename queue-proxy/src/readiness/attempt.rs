@@ -9,6 +9,9 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use tokio::net::TcpStream;
 
+/// Starts the error of an attempt that never reached the app.
+pub(super) const DIAL_FAILED: &str = "dial tcp";
+
 /// What an attempt needs to know beside the probe itself.
 pub(crate) struct Terms<'a> {
     /// Strict: HTTP probes have the reference's flaws.
@@ -19,6 +22,8 @@ pub(crate) struct Terms<'a> {
     pub(crate) http1_only: &'a AtomicBool,
     /// Told to gRPC servers; whoever calls keeps to it by dropping the attempt.
     pub(crate) limit: Duration,
+    /// When to stop reading a response body: before `limit`, so that a slow body cannot fail the probe.
+    pub(crate) body_deadline: tokio::time::Instant,
 }
 
 /// Asks once.
@@ -44,7 +49,7 @@ pub(crate) async fn connect(target: &Target) -> Result<TcpStream, String> {
         // by a redirect to another host.
         None => TcpStream::connect(authority.as_str()).await,
     };
-    let stream = stream.map_err(|error| format!("dial tcp {authority}: connect: {}", words(&error)))?;
+    let stream = stream.map_err(|error| format!("{DIAL_FAILED} {authority}: connect: {}", words(&error)))?;
     let _ = stream.set_nodelay(true);
     Ok(stream)
 }

@@ -1,7 +1,7 @@
-//! A GET of the app, by hand: one request on one connection, of whose answer
-//! only the head counts.
+//! HTTP and HTTPS probes: one GET per connection, judged by its status.
 
 use super::attempt::{Terms, connect};
+use super::body::{self, Framing};
 use super::spec::{HttpGet, Target};
 use bytes::Bytes;
 use http::header::{
@@ -9,9 +9,11 @@ use http::header::{
     USER_AGENT as AGENT,
 };
 use http::{Method, Request, Version};
+use plumbing::tls::client::{Connector, Stream, Verify};
 use policy::compat::Compat;
 use std::sync::atomic::Ordering;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::time::timeout_at;
 
 /// As the reference names itself; apps match on `kube-probe/`.
 pub(super) const USER_AGENT: &str = "kube-probe//";
@@ -24,25 +26,22 @@ const FIELDS_MAX: usize = 128;
 
 /// Asks once; passes on an answer from 200 to 399.
 pub(super) async fn ask(probe: &HttpGet, terms: &Terms<'_>) -> Result<(), String> {
-    if probe.https {
-        return Err("https probes are not supported: this sidecar has no TLS client".to_owned());
-    }
-    if !terms.detect_http2 {
-        return http1(probe, terms.compat, true).await;
+    if probe.https || !terms.detect_http2 {
+        return http1(probe, terms, true).await;
     }
     let strict = terms.compat == Compat::Strict;
     if !strict && terms.http1_only.load(Ordering::Relaxed) {
         // An app that has spoken HTTP/1 is not sent a preface that it would
         // log as a bad request, unless it stops answering.
-        let passed = http1(probe, terms.compat, true).await;
+        let passed = http1(probe, terms, true).await;
         terms.http1_only.store(passed.is_ok(), Ordering::Relaxed);
         return passed;
     }
     // The reference finds out with one request and asks with another.
-    if http2(probe, terms.compat, !strict).await.and_then(passes).is_ok() {
-        return if strict { http2(probe, terms.compat, true).await.and_then(passes) } else { Ok(()) };
+    if http2(probe, terms, !strict).await.and_then(passes).is_ok() {
+        return if strict { http2(probe, terms, true).await.and_then(passes) } else { Ok(()) };
     }
-    let passed = http1(probe, terms.compat, !strict).await;
+    let passed = http1(probe, terms, !strict).await;
     terms.http1_only.store(passed.is_ok(), Ordering::Relaxed);
     passed
 }
@@ -55,26 +54,52 @@ fn passes(status: u16) -> Result<(), String> {
 }
 
 /// Over HTTP/1.1, along redirects.
-async fn http1(probe: &HttpGet, compat: Compat, configured: bool) -> Result<(), String> {
+async fn http1(probe: &HttpGet, terms: &Terms<'_>, configured: bool) -> Result<(), String> {
     let mut probe = probe.clone();
     if !configured {
         probe.headers.clear();
     }
     for _ in 0..=REDIRECTS_MAX {
-        let (status, location) = exchange(&probe, compat).await?;
+        let ResponseHead { status, location, .. } = exchange(&probe, terms).await?;
         let Some(location) = location.filter(|_| matches!(status, 301 | 302 | 303 | 307 | 308)) else {
             return passes(status);
         };
-        probe = redirected(&probe, &location)?;
+        let next = redirected(&probe, &location)?;
+        // Like kubelet, pass a redirect to another host, such as a login page, without following it.
+        if terms.compat == Compat::Better && next.target.host != probe.target.host {
+            return Ok(());
+        }
+        probe = next;
     }
     Err(format!("stopped after {REDIRECTS_MAX} redirects"))
 }
 
-/// One request; the answer's status, and where it points.
-async fn exchange(probe: &HttpGet, compat: Compat) -> Result<(u16, Option<String>), String> {
-    let mut stream = connect(&probe.target).await?;
+#[derive(Debug, PartialEq, Eq)]
+struct ResponseHead {
+    status: u16,
+    location: Option<String>,
+    framing: Framing,
+}
+
+async fn open(probe: &HttpGet, compat: Compat) -> Result<Box<dyn Stream>, String> {
+    let stream = connect(&probe.target).await?;
+    if !probe.https {
+        return Ok(Box::new(stream));
+    }
+    // Knative verifies the certificate; kubelet does not.
+    let verify = if compat == Compat::Strict { Verify::SystemRoots } else { Verify::Never };
+    let connector = Connector { verify, identity: None, alpn: "http/1.1" };
+    Box::pin(connector.connect(&probe.target.host, stream))
+        .await
+        .map_err(|error| format!("Get {}: {error}", url(probe)))
+}
+
+/// Sends one request and reads its response.
+async fn exchange(probe: &HttpGet, terms: &Terms<'_>) -> Result<ResponseHead, String> {
+    let mut stream = open(probe, terms.compat).await?;
     let told = |error: std::io::Error| format!("Get {}: {error}", url(probe));
-    stream.write_all(&head(probe, compat)).await.map_err(told)?;
+    stream.write_all(&head(probe, terms.compat)).await.map_err(told)?;
+    stream.flush().await.map_err(told)?;
     let mut seen = Vec::with_capacity(1024);
     loop {
         if seen.len() >= HEAD_BYTES_MAX {
@@ -84,14 +109,19 @@ async fn exchange(probe: &HttpGet, compat: Compat) -> Result<(u16, Option<String
             return Err(format!("Get {}: EOF", url(probe)));
         }
         if let Some(answer) = answer(&mut seen).map_err(|error| format!("Get {}: {error}", url(probe)))? {
+            let finish = async {
+                body::discard_http1(&mut stream, answer.framing, &seen).await;
+                // Sends TLS close_notify, without which the app may log an error.
+                stream.shutdown().await
+            };
+            let _ = timeout_at(terms.body_deadline, finish).await;
             return Ok(answer);
         }
     }
 }
 
-/// The answer in what has come so far, if its head is whole. Answers that
-/// only announce another one (103, say) are passed over.
-fn answer(seen: &mut Vec<u8>) -> Result<Option<(u16, Option<String>)>, httparse::Error> {
+/// Removes the response head from `seen` once it is complete, skipping 1xx responses.
+fn answer(seen: &mut Vec<u8>) -> Result<Option<ResponseHead>, httparse::Error> {
     loop {
         let mut fields = [httparse::EMPTY_HEADER; FIELDS_MAX];
         let mut parsed = httparse::Response::new(&mut fields);
@@ -101,9 +131,18 @@ fn answer(seen: &mut Vec<u8>) -> Result<Option<(u16, Option<String>)>, httparse:
             seen.drain(..length);
             continue;
         }
-        let location = parsed.headers.iter().find(|field| field.name.eq_ignore_ascii_case("location"));
-        let location = location.map(|field| String::from_utf8_lossy(field.value).into_owned());
-        return Ok(Some((status, location)));
+        let field = |name: &str| {
+            let field = parsed.headers.iter().find(|field| field.name.eq_ignore_ascii_case(name))?;
+            Some(String::from_utf8_lossy(field.value).into_owned())
+        };
+        let framing = match status {
+            101 | 204 | 304 => Framing::Length(0),
+            _ if field("transfer-encoding").is_some() => Framing::Chunked,
+            _ => field("content-length").and_then(|length| length.parse().ok()).map_or(Framing::Close, Framing::Length),
+        };
+        let head = ResponseHead { status, location: field("location"), framing };
+        seen.drain(..length);
+        return Ok(Some(head));
     }
 }
 
@@ -156,13 +195,14 @@ fn title_case(name: &HeaderName) -> String {
 fn redirected(from: &HttpGet, location: &str) -> Result<HttpGet, String> {
     let location = location.split('#').next().unwrap_or_default();
     let fault = || format!("Get {}: redirected to `{location}`", url(from));
+    let mut https = from.https;
     let (authority, path) = match location.split_once("//") {
-        Some((scheme, rest)) if scheme.is_empty() || scheme.eq_ignore_ascii_case("http:") => {
+        Some((scheme, rest)) if ["", "http:", "https:"].iter().any(|known| scheme.eq_ignore_ascii_case(known)) => {
+            if !scheme.is_empty() {
+                https = scheme.eq_ignore_ascii_case("https:");
+            }
             let end = rest.find(['/', '?']).unwrap_or(rest.len());
             (Some(&rest[..end]), rest[end..].to_owned())
-        }
-        Some((scheme, _)) if scheme.eq_ignore_ascii_case("https:") => {
-            return Err(format!("{}, but this sidecar has no TLS client", fault()));
         }
         _ if location.starts_with('/') => (None, location.to_owned()),
         _ => {
@@ -172,36 +212,42 @@ fn redirected(from: &HttpGet, location: &str) -> Result<HttpGet, String> {
             (None, format!("{base}{location}"))
         }
     };
-    let target = authority.map_or_else(|| Ok(from.target.clone()), |text| target(text).ok_or_else(fault))?;
+    let target = authority.map_or_else(|| Ok(from.target.clone()), |text| target(text, https).ok_or_else(fault))?;
     let headers = if target == from.target { from.headers.clone() } else { Vec::new() };
-    Ok(HttpGet { target, path: super::spec::rooted(&path), https: false, headers })
+    Ok(HttpGet { target, path: super::spec::rooted(&path), https, headers })
 }
 
-fn target(authority: &str) -> Option<Target> {
+fn target(authority: &str, https: bool) -> Option<Target> {
     let authority: http::uri::Authority = authority.parse().ok()?;
     let host = authority.host().trim_start_matches('[').trim_end_matches(']').to_owned();
-    (!host.is_empty()).then(|| Target { host, port: authority.port_u16().unwrap_or(80) })
+    (!host.is_empty()).then(|| Target { host, port: authority.port_u16().unwrap_or(if https { 443 } else { 80 }) })
 }
 
 fn url(probe: &HttpGet) -> String {
-    format!("\"http://{}{}\"", probe.target.authority(), probe.path)
+    let scheme = if probe.https { "https" } else { "http" };
+    format!("\"{scheme}://{}{}\"", probe.target.authority(), probe.path)
 }
 
 /// Over HTTP/2 with prior knowledge; redirects count as answers.
-async fn http2(probe: &HttpGet, compat: Compat, configured: bool) -> Result<u16, String> {
+async fn http2(probe: &HttpGet, terms: &Terms<'_>, configured: bool) -> Result<u16, String> {
     let told = |error: h2::Error| format!("Get {}: {error}", url(probe));
     let stream = connect(&probe.target).await?;
     let (sender, connection) = h2::client::handshake(stream).await.map_err(told)?;
     let exchange = async {
         let mut sender: h2::client::SendRequest<Bytes> = sender.ready().await.map_err(told)?;
-        let request = http2_request(probe, compat, configured)?;
+        let request = http2_request(probe, terms.compat, configured)?;
         let (answer, _) = sender.send_request(request, true).map_err(told)?;
-        Ok(answer.await.map_err(told)?.status().as_u16())
+        let (head, body) = answer.await.map_err(told)?.into_parts();
+        let _ = timeout_at(terms.body_deadline, body::discard_http2(body)).await;
+        Ok(head.status.as_u16())
     };
+    let mut exchange = std::pin::pin!(exchange);
     tokio::select! {
-        status = exchange => status,
-        ended = connection => Err(ended.map_or_else(told, |()| format!("Get {}: EOF", url(probe)))),
+        status = &mut exchange => return status,
+        _ = connection => {}
     }
+    // The response may have arrived before the connection closed.
+    exchange.await
 }
 
 fn http2_request(probe: &HttpGet, compat: Compat, configured: bool) -> Result<Request<()>, String> {
@@ -255,7 +301,9 @@ mod tests {
 
     #[test]
     fn an_answer_is_read_when_its_head_is_whole() {
-        let read = |text: &str| answer(&mut text.as_bytes().to_vec());
+        let read = |text: &str| {
+            answer(&mut text.as_bytes().to_vec()).map(|head| head.map(|head| (head.status, head.location)))
+        };
         assert_eq!(read("HTTP/1.1 200 OK\r\nA: b\r\n"), Ok(None));
         assert_eq!(read("HTTP/1.1 103 E\r\n\r\nHTTP/1.1 404 N\r\n\r\nx"), Ok(Some((404, None))));
         let moved = Ok(Some((302, Some("/x".to_owned()))));
@@ -275,7 +323,7 @@ mod tests {
         assert_eq!(to("http://127.0.0.1:8080/c"), here("/c"));
         assert_eq!(to("http://other/c d"), Ok(("other:80".into(), "/c%20d".into(), 0)));
         assert_eq!(to("//[::1]:9"), Ok(("[::1]:9".into(), "/".into(), 0)));
-        assert!(to("https://127.0.0.1/").unwrap_err().contains("TLS"));
+        assert_eq!(to("https://127.0.0.1/"), Ok(("127.0.0.1:443".into(), "/".into(), 0)));
         assert!(to("http://").is_err() && to("http://a b/").is_err());
     }
 }

@@ -1,6 +1,7 @@
 //! Is the app ready? Asked by kubelet and activators, through us.
 
 mod attempt;
+mod body;
 mod get;
 mod grpc;
 mod share;
@@ -9,17 +10,17 @@ mod spec;
 pub use spec::{Check, HttpGet, Probe, Readiness, Target};
 
 pub(crate) use attempt::connect;
-use attempt::{Terms, attempt};
+use attempt::{DIAL_FAILED, Terms, attempt};
 use parking_lot::Mutex;
 use plumbing::clock;
 use plumbing::shutdown::Shutdown;
 use plumbing::wheel::Wheel;
 use plumbing::worker::Worker;
 use policy::compat::Compat;
-use policy::probe::{EAGER_ATTEMPT_MAX, Eager, Manner, Streak};
+use policy::moment::Moment;
+use policy::probe::{EAGER_ATTEMPT_MAX, Eager, Manner, Streak, backoff};
 use share::Share;
 use std::future::Future;
-use std::io::Write;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -44,6 +45,8 @@ struct Container {
     http1_only: AtomicBool,
     /// Why it was not ready when it was asked last.
     trouble: Mutex<Option<String>>,
+    /// First and last of the consecutive failures that reached the app.
+    unready: Mutex<Option<(Moment, Moment)>>,
 }
 
 impl Prober {
@@ -53,6 +56,7 @@ impl Prober {
             streak: Mutex::default(),
             http1_only: AtomicBool::new(false),
             trouble: Mutex::default(),
+            unready: Mutex::default(),
         };
         let containers = readiness.probes.iter().map(container).collect();
         Prober { containers, detect_http2: readiness.detect_http2, compat, in_pod, share: Share::default() }
@@ -98,12 +102,28 @@ impl Prober {
             _ => container.probe.manner,
         };
         match manner {
-            Manner::Once { limit } => match self.attempt(container, limit, wheel).await {
+            Manner::Once { limit } => match self.attempt_with_backoff(container, limit, wheel).await {
                 Ok(()) => self.recovered(container),
                 Err(reason) => self.failed(container, &reason, &reason),
             },
             Manner::Eager { threshold } => self.eagerly(container, threshold, wheel).await,
         }
+    }
+
+    /// During a cold start our activator probes every millisecond. That is cheap
+    /// while the port is closed, but must not reach an app that is warming up.
+    async fn attempt_with_backoff(&self, container: &Container, limit: Duration, wheel: &Wheel) -> Result<(), String> {
+        let unready = *container.unready.lock();
+        if let (Some((first, last)), Compat::Better) = (unready, self.compat)
+            && let Some(pause) = backoff(last.since(first)).checked_sub(clock::now().since(last))
+        {
+            wheel.sleep(pause).await;
+        }
+        let outcome = self.attempt(container, limit, wheel).await;
+        let rejected = outcome.as_ref().is_err_and(|error| !error.starts_with(DIAL_FAILED));
+        let now = clock::now();
+        *container.unready.lock() = rejected.then(|| (unready.map_or(now, |(first, _)| first), now));
+        outcome
     }
 
     async fn eagerly(&self, container: &Container, threshold: u32, wheel: &Wheel) -> bool {
@@ -132,8 +152,10 @@ impl Prober {
 
     async fn attempt(&self, container: &Container, limit: Duration, wheel: &Wheel) -> Result<(), String> {
         let Container { probe, http1_only, .. } = container;
-        let terms = Terms { compat: self.compat, detect_http2: self.detect_http2, http1_only, limit };
+        let body_deadline = tokio::time::Instant::now() + limit.mul_f64(0.8);
+        let terms = Terms { compat: self.compat, detect_http2: self.detect_http2, http1_only, limit, body_deadline };
         tokio::select! {
+            biased;
             outcome = attempt(&probe.check, &terms) => outcome,
             () = wheel.sleep(limit) => Err(format!("no answer within {}", plumbing::duration::text(limit))),
         }
@@ -144,7 +166,7 @@ impl Prober {
         let new = container.trouble.lock().replace(reason.to_owned()).is_none_or(|before| before != reason);
         match (self.in_pod, self.compat) {
             // As the reference: a bare line each time, also where lines are JSON.
-            (true, Compat::Strict) => drop(writeln!(std::io::stderr(), "{told}")),
+            (true, Compat::Strict) => plumbing::log_writer::stderr().push(format!("{told}\n").as_bytes()),
             (true, Compat::Better) if new => tracing::warn!(error = told, "the app is not ready"),
             (true, Compat::Better) => {}
             (false, _) => tracing::debug!(error = told, "the app is not ready"),
