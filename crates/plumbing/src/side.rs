@@ -31,7 +31,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
 
 /// Serves until `shutdown` drains, then closes the listener. Connections are
 /// tracked by `shutdown`, finish the answer they are at, and are dropped at
-/// its second stage.
+/// its second stage. Each request carries its peer's `SocketAddr` as an extension.
 pub async fn serve<H, F, B>(listener: TcpListener, shutdown: Shutdown, handler: H)
 where
     H: Fn(Request<Incoming>) -> F + Clone + Send + Sync + 'static,
@@ -64,7 +64,9 @@ where
     B: HttpBody<Data = Bytes, Error: Into<Box<dyn Error + Send + Sync>>> + Send + 'static,
 {
     let _ = stream.set_nodelay(true);
-    let service = service_fn(|request| {
+    let Ok(peer) = stream.peer_addr() else { return };
+    let service = service_fn(|mut request: Request<Incoming>| {
+        request.extensions_mut().insert(peer);
         let answer = handler(request);
         async move { Ok::<_, Infallible>(answer.await) }
     });

@@ -1,12 +1,14 @@
 //! The admin port (8022): the app's stop hook.
 
 use crate::sidecar::Sidecar;
-use http::Request;
-use http::Response;
+use bytes::Bytes;
+use http::{Request, Response, StatusCode};
 use hyper::body::Incoming;
 use plumbing::body::Body;
 use plumbing::shutdown::Shutdown;
 use plumbing::side;
+use plumbing::trust::UNKNOWN_PEER;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::net::TcpListener;
 
@@ -23,7 +25,14 @@ async fn answer(sidecar: Arc<Sidecar>, request: Request<Incoming>) -> Response<B
     if request.uri().path() != WAIT_FOR_DRAIN {
         return side::not_found();
     }
-    tracing::info!(method = %request.method(), "Attached drain handler from user-container");
+    let peer = request.extensions().get::<SocketAddr>().map_or(UNKNOWN_PEER, |peer| peer.ip().to_canonical());
+    if !sidecar.config.trust.peers.contains(peer) {
+        tracing::warn!(%peer, "rejected a drain hook call from outside ZEROSCALE_TRUSTED_PEERS");
+        let mut response = Response::new(Body::full(Bytes::from_static(b"caller is not in ZEROSCALE_TRUSTED_PEERS\n")));
+        *response.status_mut() = StatusCode::FORBIDDEN;
+        return response;
+    }
+    tracing::info!(method = %request.method(), %peer, "Attached drain handler from user-container");
     sidecar.drain.hook().await;
     Response::new(Body::empty())
 }
