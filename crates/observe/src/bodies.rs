@@ -1,7 +1,7 @@
 //! A watch goes with the bodies of its request, and ends with the answer's.
 
 use super::watch::{End, Outcome, Watch};
-use http::Response;
+use http::{HeaderMap, Response};
 use hyper::body::Body as _;
 use plumbing::body::Body;
 use plumbing::clock;
@@ -33,10 +33,12 @@ impl Watch {
     }
 
     /// An answer of the app's: it ends with its body.
-    pub fn passes_on(self, response: Response<Body>) -> Response<Body> {
+    pub fn passes_on(mut self, response: Response<Body>) -> Response<Body> {
         if self.is_off() {
             return response;
         }
+        // A gRPC call that fails before its first message has its status in the headers.
+        self.record_grpc_status(response.headers());
         let meter = self.meter(response.status().as_u16(), |_| {});
         response.map(|body| body.metered(Box::new(meter)))
     }
@@ -84,6 +86,10 @@ struct Written<L> {
 impl<L: FnOnce(Moment) + Send> Meter for Written<L> {
     fn passed(&mut self, bytes: usize) {
         self.bytes += bytes as u64;
+    }
+
+    fn trailers(&mut self, fields: &HeaderMap) {
+        self.watch.record_grpc_status(fields);
     }
 
     fn ended(&mut self, how: Ended, at: Instant) {

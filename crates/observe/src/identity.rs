@@ -44,7 +44,7 @@ pub struct Resource {
     pub service_name: Option<String>,
     /// `POD_NAME`, else `HOSTNAME`.
     pub pod_name: Option<String>,
-    /// `OTEL_RESOURCE_ATTRIBUTES`; they win over ours.
+    /// `OTEL_RESOURCE_ATTRIBUTES`; they win over ours, but not over `service_name`.
     pub attributes: Vec<(String, String)>,
 }
 
@@ -75,19 +75,17 @@ impl Resource {
             ("k8s.namespace.name", &*who.namespace),
             ("k8s.pod.name", pod),
             ("service.instance.id", pod),
-            ("service.name", self.service_name.as_deref().unwrap_or(service)),
+            ("service.name", service),
             ("service.version", env!("CARGO_PKG_VERSION")),
             ("telemetry.sdk.language", "rust"),
             ("telemetry.sdk.name", "zeroscale"),
             ("telemetry.sdk.version", env!("CARGO_PKG_VERSION")),
         ];
-        let mut all: Vec<(String, String)> = self.attributes.clone();
-        for &(name, value) in ours.iter().chain(served) {
-            if !all.iter().any(|(known, _)| known == name) {
-                all.push((name.to_owned(), value.to_owned()));
-            }
-        }
-        all.sort();
+        // In order of precedence, which the stable sort keeps. Of a repeated attribute the last wins.
+        let named = self.service_name.iter().map(|name| ("service.name".to_owned(), name.clone()));
+        let defaults = ours.iter().chain(served).map(|&(name, value)| (name.to_owned(), value.to_owned()));
+        let mut all: Vec<_> = named.chain(self.attributes.iter().rev().cloned()).chain(defaults).collect();
+        all.sort_by(|a, b| a.0.cmp(&b.0));
         all.dedup_by(|later, first| later.0 == first.0);
         all
     }
@@ -129,7 +127,8 @@ mod tests {
         };
         assert_eq!(named(Resource::default(), who()), "svc1");
         assert_eq!(named(Resource::default(), Identity { service: "".into(), ..who() }), "cfg1");
-        let told = Resource { service_name: Some("other".to_owned()), ..Resource::default() };
+        let attributes = vec![("service.name".to_owned(), "attribute".to_owned())];
+        let told = Resource { service_name: Some("other".to_owned()), attributes, ..Resource::default() };
         assert_eq!(named(told, who()), "other");
     }
 

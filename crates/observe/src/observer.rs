@@ -6,16 +6,20 @@ use super::facts::RequestFacts;
 use super::identity::Identity;
 use super::metrics::{Dropped, Metrics, More, Setup as MetricsSetup};
 use super::otlp::{Signal, Uplink};
-use super::request_log::{Lines, RequestLog, Template};
+use super::request_log::{RequestLog, Template};
 use super::trace::{self, RequestTrace, Sampler, SpanQueue};
 use super::watch::Watch;
 use plumbing::clock;
+use plumbing::log_writer::{self, LogWriter};
 use plumbing::marks::Marks;
 use policy::compat::Compat;
 use policy::moment::Moment;
 use std::future::Future;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
+
+/// Knative's message for a template that cannot be used.
+pub(crate) const NO_REQUEST_LOG: &str = "Error setting up request logger. Request logs will be unavailable.";
 
 /// Who is observed, and how.
 pub struct Setup {
@@ -57,7 +61,7 @@ pub(super) struct Inner {
     metrics_to: Option<(Uplink, Duration)>,
     spans_to: Option<SpansTo>,
     resource: Vec<(String, String)>,
-    lines: Option<Lines>,
+    lines: Option<LogWriter>,
     dropped: Arc<Dropped>,
 }
 
@@ -67,8 +71,8 @@ pub(super) struct Tracer {
 }
 
 enum SpansTo {
-    Stdout(Lines),
-    Collector(Uplink),
+    Stdout(LogWriter),
+    Collector(Box<Uplink>),
 }
 
 impl Observer {
@@ -86,14 +90,13 @@ impl Observer {
         let template = config.request_log.and_then(|log| match Template::compile(&log.template) {
             Ok(template) => Some((template, log.probes)),
             Err(faults) => {
-                let head = "Error setting up request logger. Request logs will be unavailable.";
-                unmet.errors.extend(faults.iter().map(|fault| format!("{head} requestLogTemplate: {fault}")));
+                unmet.errors.extend(faults.iter().map(|fault| format!("{NO_REQUEST_LOG} requestLogTemplate: {fault}")));
                 None
             }
         });
         let traces = config.tracing != Tracing::Off;
         let wants_lines = template.is_some() || config.tracing == Tracing::Stdout;
-        let lines = wants_lines.then(|| Lines::to_stdout(dropped.clone()));
+        let lines = wants_lines.then(|| log_writer::stdout().clone());
         let log = template
             .zip(lines.clone())
             .map(|((template, probes), lines)| RequestLog::new(template, setup.who, component, compat, probes, lines));
@@ -112,7 +115,7 @@ impl Observer {
             Tracing::Off | Tracing::Unrecorded => None,
             Tracing::Stdout => lines.clone().map(SpansTo::Stdout),
             Tracing::Otlp(export) => {
-                Some(SpansTo::Collector(Uplink::new(export, component, Signal::Traces, dropped.clone())))
+                Some(SpansTo::Collector(Box::new(Uplink::new(export, component, Signal::Traces, dropped.clone()))))
             }
         };
         let queue = SpanQueue::new(dropped.clone());
@@ -222,7 +225,7 @@ impl Observer {
     /// The last thing before the process ends; blocks the thread.
     pub fn close(&self, longest: Duration) {
         if let Some(lines) = self.inner.as_ref().and_then(|inner| inner.lines.as_ref()) {
-            lines.flush(longest);
+            lines.wait_until_written(Instant::now() + longest);
         }
     }
 }

@@ -2,7 +2,7 @@
 //! to its end.
 
 use crate::config::Config;
-use crate::observer::{Observer, Setup};
+use crate::observer::{NO_REQUEST_LOG, Observer, Setup};
 use plumbing::shutdown::Shutdown;
 use policy::compat::Compat;
 use std::time::Duration;
@@ -27,7 +27,9 @@ impl Sending {
     pub fn start(config: Config, setup: Setup) -> Sending {
         let compat = setup.compat;
         let (observer, unmet) = Observer::start(config, setup);
-        unmet.errors.iter().for_each(|error| tracing::error!("{error}"));
+        for error in &unmet.errors {
+            tracing::error!(error = error.trim_start_matches(NO_REQUEST_LOG).trim_start(), "{NO_REQUEST_LOG}");
+        }
         unmet.notices.iter().for_each(|notice| tracing::warn!("{notice}"));
         let longest = match compat {
             Compat::Better => LAST_MESSAGES,

@@ -41,7 +41,7 @@ fn statuses(observer: &Observer) -> (Vec<String>, Vec<String>) {
     let page = metrics::answer(&observer.metrics().unwrap(), &Method::GET, "/metrics");
     let page = String::from_utf8(page.into_body().to_vec()).unwrap();
     let of = |name: &str| {
-        let lines = page.lines().filter(|line| line.starts_with(name));
+        let lines = page.lines().filter(|line| line.starts_with(name) && !line.ends_with(" 0"));
         let status = |line: &str| line.split_once("status_code=\"").unwrap().1[..3].to_owned();
         lines.map(status).collect()
     };

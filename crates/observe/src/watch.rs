@@ -3,7 +3,7 @@
 use super::component::Component;
 use super::facts::RequestFacts;
 use super::identity::Identity;
-use super::metrics::{Book, Labels, Series};
+use super::metrics::{Book, Labels, Series, Status};
 use super::observer::Inner;
 use super::request_log::Captured;
 use super::trace::{Ended, RequestTrace};
@@ -40,6 +40,7 @@ struct Live {
     called: Option<Moment>,
     /// When the app answered, and what.
     answered: Option<(Moment, NonZeroU16)>,
+    grpc_status: Option<u8>,
     labels: Option<Labels>,
     /// What is counted of its revision, at an activator, once that is known.
     book: Option<Arc<Book>>,
@@ -311,6 +312,13 @@ impl Watch {
         }
     }
 
+    /// Records `grpc-status` from the response's headers or trailers. Knative has no such label.
+    pub(super) fn record_grpc_status(&mut self, fields: &HeaderMap) {
+        if let Some(live) = self.live.as_mut().filter(|live| live.inner.compat == Compat::Better) {
+            live.grpc_status = plumbing::grpc_status::code(fields).or(live.grpc_status);
+        }
+    }
+
     /// It is over.
     pub fn finish(self, outcome: Outcome) {
         if !self.is_off() {
@@ -343,6 +351,7 @@ impl Live {
             began,
             called: None,
             answered: None,
+            grpc_status: None,
             labels,
             book: None,
             read: None,
@@ -390,9 +399,10 @@ impl Live {
         }
         if let (Some(book), Some(labels)) = (self.book(), self.labels) {
             if let (Some(span), Component::Sidecar) = (called, self.inner.component) {
-                book.invoked(shown.invocation, span);
+                book.invoked(Status::new(shown.invocation, self.grpc_status), span);
             }
-            book.served(labels, shown.server, now.since(self.began), self.bytes_read(), outcome.response_bytes);
+            let status = Status::new(shown.server, self.grpc_status);
+            book.served(labels, status, now.since(self.began), self.bytes_read(), outcome.response_bytes);
         }
         let who = self.aim.as_ref().and_then(|aim| aim.who.as_deref());
         if let (Some(trace), Some(tracer)) = (self.trace.take(), &self.inner.tracer) {

@@ -5,6 +5,8 @@
 
 pub mod stream;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD_NO_PAD;
 use bytes::{BufMut, Bytes, BytesMut};
 use h2::client;
 use http::header::{CONTENT_TYPE, HeaderName, HeaderValue, TE, USER_AGENT};
@@ -77,6 +79,8 @@ where
 pub struct Link<S> {
     sender: client::SendRequest<Bytes>,
     connection: Pin<Box<client::Connection<S>>>,
+    scheme: &'static str,
+    status_details: Option<HeaderValue>,
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Link<S> {
@@ -87,7 +91,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Link<S> {
     pub async fn open(stream: S) -> Result<Link<S>, CallError> {
         let opening = client::Builder::new().enable_push(false).handshake(stream);
         let (sender, connection) = opening.await.map_err(broken)?;
-        Ok(Link { sender, connection: Box::pin(connection) })
+        Ok(Link { sender, connection: Box::pin(connection), scheme: "http", status_details: None })
+    }
+
+    /// Marks the connection as TLS, so that calls carry the `https` scheme.
+    pub fn over_tls(self) -> Link<S> {
+        Link { scheme: "https", ..self }
+    }
+
+    /// The encoded `google.rpc.Status` that ended the last call, if the server sent one.
+    pub fn status_details(&self) -> Option<Vec<u8>> {
+        STANDARD_NO_PAD.decode(self.status_details.as_ref()?.to_str().ok()?.trim_end_matches('=')).ok()
     }
 
     /// Calls, and returns the answer's message. A call that is dropped is
@@ -96,7 +110,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Link<S> {
     /// # Errors
     /// See [`CallError`].
     pub async fn call(&mut self, call: &Call<'_>) -> Result<Bytes, CallError> {
-        let mut answer = pin!(exchange(self.sender.clone(), call));
+        self.status_details = None;
+        let mut answer = pin!(exchange(self.sender.clone(), self.scheme, call, &mut self.status_details));
         tokio::select! {
             answer = &mut answer => return answer,
             ended = &mut self.connection => ended.map_err(broken)?,
@@ -114,9 +129,18 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Link<S> {
     }
 }
 
-async fn exchange(sender: client::SendRequest<Bytes>, call: &Call<'_>) -> Result<Bytes, CallError> {
+async fn exchange(
+    sender: client::SendRequest<Bytes>,
+    scheme: &str,
+    call: &Call<'_>,
+    details: &mut Option<HeaderValue>,
+) -> Result<Bytes, CallError> {
+    let mut status = |fields: &HeaderMap| {
+        *details = fields.get("grpc-status-details-bin").cloned();
+        status(fields)
+    };
     let mut sender = sender.ready().await.map_err(broken)?;
-    let (answer, mut body) = sender.send_request(request(call)?, false).map_err(broken)?;
+    let (answer, mut body) = sender.send_request(request(scheme, call)?, false).map_err(broken)?;
     body.send_data(framed(call.message), true).map_err(broken)?;
     let (parts, mut body) = answer.await.map_err(broken)?.into_parts();
     if !parts.status.is_success() {
@@ -139,8 +163,11 @@ async fn exchange(sender: client::SendRequest<Bytes>, call: &Call<'_>) -> Result
     unframed(bytes.freeze())
 }
 
-fn request(call: &Call<'_>) -> Result<Request<()>, CallError> {
+fn request(scheme: &str, call: &Call<'_>) -> Result<Request<()>, CallError> {
     let mut request = bare_request(call.authority, call.path, call.user_agent)?;
+    if let Ok(uri) = format!("{scheme}://{}{}", call.authority, call.path).parse() {
+        *request.uri_mut() = uri;
+    }
     let fields = request.headers_mut();
     if let Ok(span) = HeaderValue::from_str(&timeout(call.timeout)) {
         fields.insert(TIMEOUT, span);

@@ -27,6 +27,12 @@ pub fn is_call(fields: &HeaderMap) -> bool {
     fields.get(CONTENT_TYPE).is_some_and(of_grpc)
 }
 
+/// The `grpc-status` in these fields. Anything but the defined codes 0 to 16 is UNKNOWN (2).
+pub fn code(fields: &HeaderMap) -> Option<u8> {
+    let code = fields.get(GRPC_STATUS)?.to_str().ok().and_then(|text| text.parse().ok());
+    Some(code.filter(|code| *code <= 16).unwrap_or(2))
+}
+
 /// An answer as a gRPC caller is to get it: one of ours becomes a status, but
 /// for a handback, which is for an activator; others stay.
 pub fn instead_of(answer: Response<Body>) -> Response<Body> {

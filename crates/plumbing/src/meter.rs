@@ -3,6 +3,7 @@
 use crate::body::BodyError;
 use crate::reason::Reason;
 use bytes::Bytes;
+use http::HeaderMap;
 use http_body::Frame;
 use std::task::Poll;
 use tokio::time::Instant;
@@ -24,6 +25,9 @@ pub enum Ended {
 pub trait Meter: Send {
     /// So many bytes more have passed.
     fn passed(&mut self, bytes: usize);
+
+    /// The body's trailers have passed.
+    fn trailers(&mut self, _fields: &HeaderMap) {}
 
     /// It has ended, then; told once.
     fn ended(&mut self, how: Ended, at: Instant);
@@ -48,6 +52,9 @@ impl Metered {
         match given {
             Some(Ok(frame)) => {
                 meter.passed(frame.data_ref().map_or(0, Bytes::len));
+                if let Some(fields) = frame.trailers_ref() {
+                    meter.trailers(fields);
+                }
                 if last {
                     self.end(Ended::Whole);
                 }

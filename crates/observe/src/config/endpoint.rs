@@ -11,14 +11,17 @@ pub struct Endpoint {
     pub host: String,
     /// Port.
     pub port: u16,
-    /// Path and query, exactly as given; `/` if none was.
+    /// Path and query.
     pub path: String,
 }
 
 impl Endpoint {
-    /// Reads a URL. For gRPC `host:port` alone will do; the path means nothing there.
-    pub(super) fn parse(text: &str, bare: bool) -> Option<Endpoint> {
-        let whole = if bare && !text.contains("://") { format!("http://{text}") } else { text.to_owned() };
+    /// Parses a URL, filling in a missing scheme and an empty path.
+    pub(super) fn parse(text: &str, default_scheme: &str, default_path: &str) -> Option<Endpoint> {
+        let (scheme, rest) = text.trim().split_once("://").unwrap_or((default_scheme, text.trim()));
+        let (authority, path) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
+        let default_path = if path.starts_with('/') { "" } else { default_path };
+        let whole = format!("{scheme}://{authority}{default_path}{path}");
         let uri: Uri = whole.parse().ok()?;
         let tls = match uri.scheme_str()? {
             "http" => false,
@@ -43,7 +46,6 @@ impl Endpoint {
             }
         };
         let path = uri.path_and_query().map_or("/", http::uri::PathAndQuery::as_str);
-        let path = if path.is_empty() { "/" } else { path };
         Some(Endpoint { tls, host: host.to_owned(), port, path: path.to_owned() })
     }
 
@@ -72,7 +74,7 @@ mod tests {
     use super::*;
 
     fn read(text: &str) -> Option<(bool, String, String)> {
-        Endpoint::parse(text, false).map(|at| (at.tls, at.authority(), at.path))
+        Endpoint::parse(text, "https", "/").map(|at| (at.tls, at.authority(), at.path))
     }
 
     #[test]
@@ -82,14 +84,9 @@ mod tests {
         assert_eq!(read("http://collector"), plain("collector:80", "/"));
         assert_eq!(read("http://[::1]:4318/x/"), plain("[::1]:4318", "/x/"));
         assert_eq!(read("https://c").map(|at| (at.0, at.1)), Some((true, "c:443".to_owned())));
-        for bad in ["", "collector:4318", "ftp://x", "http://", "http://:80/", "http://a b/", "http://a:99999/"] {
+        for bad in ["", "ftp://x", "http://", "http://:80/", "http://a b/", "http://a:99999/"] {
             assert_eq!(read(bad), None, "{bad}");
         }
-    }
-
-    #[test]
-    fn grpc_needs_no_scheme() {
-        assert_eq!(Endpoint::parse("collector:4317", true).unwrap().authority(), "collector:4317");
     }
 
     #[test]

@@ -1,18 +1,21 @@
 //! `OBSERVABILITY_CONFIG` and the variables that take precedence over it.
 //!
-//! Pure: strings in, settings out. Whatever cannot be is a fault with the
-//! name of the field or variable, and all faults are told together. What can
-//! be but is not done here is a notice: the sidecar starts, and says so.
+//! A malformed field is an error, which only strict mode treats as fatal. An
+//! unusable endpoint or an unsupported setting is a notice for the log. Both
+//! name the field or variable.
 
 mod endpoint;
 mod json;
 mod variables;
 
 pub use endpoint::Endpoint;
+pub(crate) use variables::exporter_variable;
 
 use super::component::Component;
 use super::trace::Sampler;
 use json::Fields;
+use plumbing::env::Env;
+use policy::compat::Compat;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::time::Duration;
 use variables::Variables;
@@ -120,7 +123,7 @@ pub struct Export {
     pub endpoint: Endpoint,
     /// Headers of each message (`OTEL_EXPORTER_OTLP_HEADERS`).
     pub headers: Vec<(String, String)>,
-    /// Longest time of one message (`OTEL_EXPORTER_OTLP_TIMEOUT`).
+    /// Longest time of one message (`OTEL_EXPORTER_OTLP_TIMEOUT`); `Duration::MAX` for no limit.
     pub timeout: Duration,
 }
 
@@ -152,6 +155,31 @@ impl Config {
         text: &str,
         variable: impl Fn(&str) -> Option<String>,
     ) -> Result<Config, Vec<String>> {
+        let (config, errors) = Config::parse_lenient(component, text, variable);
+        if errors.is_empty() { Ok(config) } else { Err(errors) }
+    }
+
+    /// Reads a program's telemetry settings; `text` is `OBSERVABILITY_CONFIG`.
+    ///
+    /// The settings are cluster-wide, so a mistake must not stop every new pod:
+    /// errors become notices. They are added to `env` instead in strict mode, and
+    /// when startup has already failed and the notices would never be logged.
+    pub fn from_env(component: Component, text: &str, env: &mut Env, compat: Compat) -> Config {
+        let (mut config, errors) = Config::parse_lenient(component, text, |name| env.raw(name).map(str::to_owned));
+        if compat == Compat::Strict || env.has_faults() {
+            errors.into_iter().for_each(|error| env.fault(error));
+        } else {
+            config.notices.extend(errors.iter().map(|error| format!("{error}; starting without this setting")));
+        }
+        config
+    }
+
+    /// The valid settings, and an error for each of the others.
+    fn parse_lenient(
+        component: Component,
+        text: &str,
+        variable: impl Fn(&str) -> Option<String>,
+    ) -> (Config, Vec<String>) {
         let mut faults = Vec::new();
         let mut notices = Vec::new();
         let root = Fields::parse(text, &mut faults);
@@ -171,10 +199,8 @@ impl Config {
         let resource = env.resource();
         faults.append(&mut env.faults);
         notices.append(&mut env.notices);
-        if !faults.is_empty() {
-            return Err(faults);
-        }
-        Ok(Config { metrics, tracing, sampler, profiling: profiling == "enabled", request_log, resource, notices })
+        let profiling = profiling == "enabled";
+        (Config { metrics, tracing, sampler, profiling, request_log, resource, notices }, faults)
     }
 }
 

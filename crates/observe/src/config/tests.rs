@@ -62,10 +62,6 @@ fn collectors_are_found_by_the_nearest_variable() {
     assert_eq!(url(&[base]).0, "base:1/p/v1/metrics");
     assert_eq!(url(&[base, ("OTEL_EXPORTER_OTLP_METRICS_ENDPOINT", "http://m:2")]).0, "m:2/");
     assert_eq!(url(&[("OTEL_METRIC_EXPORT_INTERVAL", "2000")]).1, 2);
-    let fault = parse(r#"{"tracing":{"protocol":"grpc","endpoint":"gopher://x"}}"#, &[]).unwrap_err();
-    assert!(fault[0].starts_with("OBSERVABILITY_CONFIG: tracing.endpoint:"));
-    let secure = good(r#"{"tracing":{"protocol":"grpc","endpoint":"https://c"}}"#, &[]);
-    assert!(secure.notices[0].starts_with("https collectors cannot be used yet"));
     let headers = good(
         r#"{"tracing":{"protocol":"grpc"}}"#,
         &[("OTEL_EXPORTER_OTLP_HEADERS", "api-key=a%20b, x=y"), ("OTEL_EXPORTER_OTLP_TRACES_TIMEOUT", "50")],
@@ -97,4 +93,63 @@ fn the_request_log_is_off_without_a_template_or_the_switch() {
     assert_eq!(log(r#"{"enableRequestLog":true,"requestLogTemplate":""}"#), None);
     let template = crate::request_log::DEFAULT_TEMPLATE.to_owned();
     assert_eq!(log(r#"{"enableRequestLog":true}"#), Some(RequestLog { template, probes: false }));
+}
+
+fn tracing(protocol: &str, endpoint: &str, variables: &[(&str, &str)]) -> Config {
+    good(&format!(r#"{{"tracing":{{"protocol":"{protocol}","endpoint":"{endpoint}"}}}}"#), variables)
+}
+
+fn export(config: Config) -> Export {
+    match config.tracing {
+        Tracing::Otlp(export) => export,
+        _ => panic!("{config:?}"),
+    }
+}
+
+#[test]
+fn an_endpoint_without_a_scheme_uses_tls() {
+    let insecure = ("OTEL_EXPORTER_OTLP_INSECURE", "true");
+    let variable = ("OTEL_EXPORTER_OTLP_ENDPOINT", "c:4317");
+    for protocol in ["grpc", "http/protobuf"] {
+        assert!(export(tracing(protocol, "c:4317", &[insecure])).endpoint.tls);
+        assert!(export(tracing(protocol, "", &[variable])).endpoint.tls);
+        assert_eq!(export(tracing(protocol, "", &[variable, insecure])).endpoint.tls, protocol != "grpc");
+    }
+}
+
+#[test]
+fn only_an_empty_path_gets_the_default() {
+    for (url, path) in [("c:1", "/v1/traces"), ("http://c?a=b", "/v1/traces?a=b"), ("http://c/", "/"), ("c:1/x", "/x")]
+    {
+        assert_eq!(export(tracing("http/protobuf", url, &[])).endpoint.path, path, "{url}");
+    }
+}
+
+#[test]
+fn an_unusable_endpoint_turns_its_signal_off() {
+    let config = tracing("grpc", "gopher://x", &[]);
+    assert_eq!(config.tracing, Tracing::Off);
+    assert!(config.notices[0].starts_with("OBSERVABILITY_CONFIG: tracing.endpoint:"), "{config:?}");
+}
+
+#[test]
+fn invalid_and_unsupported_variables_are_ignored_with_a_notice() {
+    let sampler = ("OTEL_TRACES_SAMPLER", "TraceIdRatio");
+    for variable in [
+        ("OTEL_EXPORTER_OTLP_TIMEOUT", "10s"),
+        ("OTEL_EXPORTER_OTLP_TRACES_TIMEOUT", "-1"),
+        ("OTEL_TRACES_SAMPLER_ARG", "endpoint=http://jaeger"),
+        ("OTEL_TRACES_SAMPLER_ARG", "NaN"),
+        ("OTEL_BSP_SCHEDULE_DELAY", "100"),
+        ("OTEL_EXPORTER_OTLP_TRACES_COMPRESSION", "gzip"),
+    ] {
+        let mut config = tracing("grpc", "", &[sampler, variable]);
+        assert!(config.notices.remove(0).starts_with(variable.0));
+        assert_eq!(config, tracing("grpc", "", &[sampler]));
+    }
+}
+
+#[test]
+fn a_timeout_of_zero_is_no_limit() {
+    assert_eq!(export(tracing("grpc", "", &[("OTEL_EXPORTER_OTLP_TIMEOUT", "0")])).timeout, Duration::MAX);
 }

@@ -9,14 +9,44 @@ use std::time::Duration;
 /// Longest time of one message when nobody says, that of the OTLP specification.
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
+const TLS_CERT: &str = "METRICS_PROMETHEUS_TLS_CERT";
+const TLS_KEY: &str = "METRICS_PROMETHEUS_TLS_KEY";
+
 /// Variables that change what is sent and that nothing here follows.
-const IGNORED: [&str; 5] = [
+const IGNORED: &[&str] = &[
+    "OTEL_ATTRIBUTE_COUNT_LIMIT",
+    "OTEL_ATTRIBUTE_VALUE_LENGTH_LIMIT",
+    "OTEL_BSP_EXPORT_TIMEOUT",
+    "OTEL_BSP_MAX_EXPORT_BATCH_SIZE",
+    "OTEL_BSP_MAX_QUEUE_SIZE",
+    "OTEL_BSP_SCHEDULE_DELAY",
     "OTEL_EXPORTER_OTLP_COMPRESSION",
+    "OTEL_EXPORTER_OTLP_METRICS_COMPRESSION",
     "OTEL_EXPORTER_OTLP_METRICS_DEFAULT_HISTOGRAM_AGGREGATION",
+    "OTEL_EXPORTER_OTLP_METRICS_PROTOCOL",
     "OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE",
+    "OTEL_EXPORTER_OTLP_PROTOCOL",
+    "OTEL_EXPORTER_OTLP_TRACES_COMPRESSION",
+    "OTEL_EXPORTER_OTLP_TRACES_PROTOCOL",
+    "OTEL_METRICS_EXEMPLAR_FILTER",
+    "OTEL_METRICS_EXPORTER",
+    "OTEL_METRIC_EXPORT_TIMEOUT",
     "OTEL_PROPAGATORS",
     "OTEL_SDK_DISABLED",
+    "OTEL_SPAN_ATTRIBUTE_COUNT_LIMIT",
+    "OTEL_SPAN_ATTRIBUTE_VALUE_LENGTH_LIMIT",
+    "OTEL_TRACES_EXPORTER",
 ];
+
+/// Name and value of `OTEL_EXPORTER_OTLP_{signal}_{suffix}`, or else of the variable for both signals.
+pub(crate) fn exporter_variable(
+    get: impl Fn(&str) -> Option<String>,
+    signal: &str,
+    suffix: &str,
+) -> Option<(String, String)> {
+    let names = [format!("OTEL_EXPORTER_OTLP_{signal}_{suffix}"), format!("OTEL_EXPORTER_OTLP_{suffix}")];
+    names.into_iter().find_map(|name| get(&name).filter(|value| !value.is_empty()).map(|value| (name, value)))
+}
 
 /// A look at the environment.
 pub(super) struct Variables<'a> {
@@ -45,7 +75,7 @@ impl<'a> Variables<'a> {
         let value = self.get(name)?;
         let number = value.trim().parse().ok();
         if number.is_none() {
-            self.faults.push(format!("{name}: \"{value}\" is no number"));
+            self.notices.push(format!("{name}: \"{value}\" is not a valid number; ignoring it"));
         }
         number
     }
@@ -58,28 +88,37 @@ impl<'a> Variables<'a> {
         given: &str,
         fault: &dyn Fn(&str) -> String,
     ) -> Option<Export> {
-        let own = format!("OTEL_EXPORTER_OTLP_{signal}_ENDPOINT");
-        let (url, name) = match (self.get(&own), self.get("OTEL_EXPORTER_OTLP_ENDPOINT")) {
-            (Some(url), _) => (url, own),
-            (None, Some(base)) => (below(&base, signal, protocol), "OTEL_EXPORTER_OTLP_ENDPOINT".to_owned()),
-            (None, None) if given.is_empty() => (default_url(signal, protocol), String::new()),
-            (None, None) => (given.to_owned(), String::new()),
+        let path = format!("/v1/{}", signal.to_lowercase());
+        let endpoint = match self.of_signal(signal, "ENDPOINT") {
+            Some((name, url)) => {
+                // The specification applies INSECURE only to gRPC endpoints without a scheme.
+                let insecure =
+                    self.of_signal(signal, "INSECURE").is_some_and(|(_, value)| value.eq_ignore_ascii_case("true"));
+                let scheme = if insecure && protocol == Protocol::Grpc { "http" } else { "https" };
+                let mut endpoint = Endpoint::parse(&url, scheme, "/");
+                if let (Some(base), "OTEL_EXPORTER_OTLP_ENDPOINT") = (&mut endpoint, name.as_str()) {
+                    base.path = format!("{}{path}", base.path.trim_end_matches('/'));
+                }
+                endpoint.ok_or_else(|| format!("{name}: \"{url}\""))
+            }
+            // Knative puts `https://` before a bare host:port, for both protocols.
+            None => {
+                let url = if given.is_empty() { default_url(protocol) } else { given };
+                Endpoint::parse(url, "https", &path).ok_or_else(|| fault(&format!("\"{url}\"")))
+            }
         };
-        let Some(endpoint) = Endpoint::parse(&url, protocol == Protocol::Grpc) else {
-            let text = format!("\"{url}\" is no http or https URL");
-            self.faults.push(if name.is_empty() { fault(&text) } else { format!("{name}: {text}") });
-            return None;
-        };
-        if endpoint.tls {
-            let collector = endpoint.authority();
-            self.notices.push(format!("https collectors cannot be used yet: nothing is sent to {collector}"));
-        }
+        let unusable = |setting| format!("{setting} is not an http or https URL; {} are off", signal.to_lowercase());
+        let endpoint = endpoint.map_err(|setting| self.notices.push(unusable(setting))).ok()?;
         let timeout = self
             .number(&format!("OTEL_EXPORTER_OTLP_{signal}_TIMEOUT"))
             .or_else(|| self.number("OTEL_EXPORTER_OTLP_TIMEOUT"))
-            .map_or(EXPORT_TIMEOUT, Duration::from_millis);
+            .map_or(EXPORT_TIMEOUT, |millis| if millis == 0 { Duration::MAX } else { Duration::from_millis(millis) });
         let headers = self.pairs(&[&format!("OTEL_EXPORTER_OTLP_{signal}_HEADERS"), "OTEL_EXPORTER_OTLP_HEADERS"]);
         Some(Export { protocol, endpoint, headers, timeout })
+    }
+
+    fn of_signal(&self, signal: &str, suffix: &str) -> Option<(String, String)> {
+        exporter_variable(self.get, signal, suffix)
     }
 
     /// How often metrics are sent, if a variable says.
@@ -89,8 +128,15 @@ impl<'a> Variables<'a> {
     }
 
     pub(super) fn sampler(&mut self) -> Option<Sampler> {
-        let name = self.get("OTEL_TRACES_SAMPLER")?;
-        let rate: f64 = self.number("OTEL_TRACES_SAMPLER_ARG").unwrap_or(1.0);
+        let Some(name) = self.get("OTEL_TRACES_SAMPLER") else {
+            if self.get("OTEL_TRACES_SAMPLER_ARG").is_some() {
+                self.notices.push("OTEL_TRACES_SAMPLER_ARG has no effect without OTEL_TRACES_SAMPLER".to_owned());
+            }
+            return None;
+        };
+        let name = name.trim().to_ascii_lowercase();
+        // Other samplers take arguments that are not numbers.
+        let rate = if name.ends_with("traceidratio") { self.sampling_rate().unwrap_or(1.0) } else { 1.0 };
         let sampler = Sampler::named(&name, rate);
         if sampler.is_none() {
             self.notices.push(format!("OTEL_TRACES_SAMPLER: \"{name}\" is unknown and has no effect"));
@@ -98,27 +144,32 @@ impl<'a> Variables<'a> {
         sampler
     }
 
+    fn sampling_rate(&mut self) -> Option<f64> {
+        let rate = self.number("OTEL_TRACES_SAMPLER_ARG")?;
+        if !(0.0..=1.0).contains(&rate) {
+            self.notices.push(format!("OTEL_TRACES_SAMPLER_ARG: {rate} is not between 0 and 1; ignoring it"));
+            return None;
+        }
+        Some(rate)
+    }
+
     pub(super) fn listener(&mut self, host: String, port: u16) -> Listener {
         let host = self.get("METRICS_PROMETHEUS_HOST").unwrap_or(host);
         let port = self.number("METRICS_PROMETHEUS_PORT").unwrap_or(port);
-        let tls = match (self.get("METRICS_PROMETHEUS_TLS_CERT"), self.get("METRICS_PROMETHEUS_TLS_KEY")) {
-            (Some(certificate), Some(key)) => Some(ListenerTls {
-                certificate,
-                key,
-                client_auth: self.get("METRICS_PROMETHEUS_TLS_CLIENT_AUTH").unwrap_or_else(|| "none".to_owned()),
-                client_ca: self.get("METRICS_PROMETHEUS_TLS_CLIENT_CA_FILE"),
-                min_version: self.get("METRICS_PROMETHEUS_TLS_MIN_VERSION"),
-            }),
-            (None, None) => None,
-            (Some(_), None) => self.lone("METRICS_PROMETHEUS_TLS_CERT", "METRICS_PROMETHEUS_TLS_KEY"),
-            (None, Some(_)) => self.lone("METRICS_PROMETHEUS_TLS_KEY", "METRICS_PROMETHEUS_TLS_CERT"),
-        };
+        let (certificate, key) = (self.get(TLS_CERT), self.get(TLS_KEY));
+        if certificate.is_some() != key.is_some() {
+            let (given, missing) = if key.is_some() { (TLS_KEY, TLS_CERT) } else { (TLS_CERT, TLS_KEY) };
+            self.faults.push(format!("{missing}: is needed beside {given}"));
+        }
+        // Half a pair still asks for TLS: the port must not open in plain text instead.
+        let tls = (certificate.is_some() || key.is_some()).then(|| ListenerTls {
+            certificate: certificate.unwrap_or_default(),
+            key: key.unwrap_or_default(),
+            client_auth: self.get("METRICS_PROMETHEUS_TLS_CLIENT_AUTH").unwrap_or_else(|| "none".to_owned()),
+            client_ca: self.get("METRICS_PROMETHEUS_TLS_CLIENT_CA_FILE"),
+            min_version: self.get("METRICS_PROMETHEUS_TLS_MIN_VERSION"),
+        });
         Listener { host, port, tls }
-    }
-
-    fn lone(&mut self, given: &str, missing: &str) -> Option<ListenerTls> {
-        self.faults.push(format!("{missing}: is needed beside {given}"));
-        None
     }
 
     pub(super) fn resource(&mut self) -> Resource {
@@ -148,18 +199,11 @@ impl<'a> Variables<'a> {
     }
 }
 
-fn below(base: &str, signal: &str, protocol: Protocol) -> String {
-    match protocol {
-        Protocol::Grpc => base.to_owned(),
-        Protocol::Http => format!("{}/v1/{}", base.trim_end_matches('/'), signal.to_lowercase()),
-    }
-}
-
 /// OTLP's own default.
-fn default_url(signal: &str, protocol: Protocol) -> String {
+fn default_url(protocol: Protocol) -> &'static str {
     match protocol {
-        Protocol::Grpc => "http://localhost:4317".to_owned(),
-        Protocol::Http => below("http://localhost:4318", signal, protocol),
+        Protocol::Grpc => "http://localhost:4317",
+        Protocol::Http => "http://localhost:4318",
     }
 }
 

@@ -1,7 +1,7 @@
 //! All series, and for each thread a sheet that knows where they are.
 
 use super::histogram::{Bytes, Seconds};
-use super::labels::{Labels, Method};
+use super::labels::{Labels, Method, Status};
 use super::names::{Known, Names, shortened};
 use crate::component::Component;
 use crate::facts::RequestFacts;
@@ -60,7 +60,7 @@ pub(crate) struct Book {
     client: First<Labels, ClientSeries>,
     host: FirstName,
     tag: FirstName,
-    invocation: First<u16, Seconds>,
+    invocation: First<Status, Seconds>,
     /// Those of threads that have counted anything else.
     sheets: [OnceLock<Box<Mutex<Sheet>>>; SHEETS],
     master: Mutex<Master>,
@@ -74,7 +74,7 @@ struct Sheet {
     tags: Known,
     server: Index<Labels, ServerSeries>,
     client: Index<Labels, ClientSeries>,
-    invocation: Index<u16, Seconds>,
+    invocation: Index<Status, Seconds>,
 }
 
 struct Master {
@@ -82,7 +82,7 @@ struct Master {
     tags: Names,
     server: Index<Labels, ServerSeries>,
     client: Index<Labels, ClientSeries>,
-    invocation: Index<u16, Seconds>,
+    invocation: Index<Status, Seconds>,
 }
 
 /// Keys are small numbers of ours: a client cannot choose them to collide.
@@ -116,13 +116,17 @@ impl Book {
             (Compat::Better, Component::Activator) => (HOSTS, TAGS, SETS_EACH),
             (Compat::Strict, _) => (HOSTS_STRICT, TAGS_STRICT, SETS_STRICT),
         };
-        let master = Master {
+        let mut master = Master {
             hosts: Names::new(hosts),
             tags: Names::new(tags),
             server: Index::default(),
             client: Index::default(),
             invocation: Index::default(),
         };
+        if (compat, component) == (Compat::Better, Component::Sidecar) {
+            // `rate()` misses a pod's first requests unless the series was scraped at zero.
+            master.invocation.insert(Status::new(200, None), Arc::default());
+        }
         Book {
             server: First::new(),
             client: First::new(),
@@ -182,7 +186,7 @@ impl Book {
     }
 
     /// A request has ended.
-    pub(crate) fn served(&self, labels: Labels, status: u16, took: Duration, request: u64, response: u64) {
+    pub(crate) fn served(&self, labels: Labels, status: Status, took: Duration, request: u64, response: u64) {
         self.record_served(labels.with_status(status), |series| {
             series.duration.record(nanos(took));
             series.request_size.record(request);
@@ -192,7 +196,7 @@ impl Book {
 
     /// The app, or the pod of this address, has answered, or has failed to (status 0).
     pub(crate) fn called(&self, labels: Labels, pod: Option<&str>, status: u16, took: Duration, request: u64) {
-        let labels = labels.with_status(status).of_client();
+        let labels = labels.with_status(Status::new(status, None)).of_client();
         let labels = pod.map_or(labels, |pod| labels.with_host(self.host(pod)));
         self.record_called(labels, |series| {
             series.duration.record(nanos(took));
@@ -201,7 +205,7 @@ impl Book {
     }
 
     /// A request that had a place at the app has ended.
-    pub(crate) fn invoked(&self, status: u16, took: Duration) {
+    pub(crate) fn invoked(&self, status: Status, took: Duration) {
         self.record_invoked(status, |duration| duration.record(nanos(took)));
     }
 
@@ -221,8 +225,8 @@ impl Book {
         }
     }
 
-    fn record_invoked(&self, status: u16, record: impl FnOnce(&Seconds)) {
-        let fetch = || share(&mut self.master.lock().invocation, status, 0, self.sets);
+    fn record_invoked(&self, status: Status, record: impl FnOnce(&Seconds)) {
+        let fetch = || share(&mut self.master.lock().invocation, status, Status::new(0, None), self.sets);
         match first(&self.invocation, status, fetch) {
             Some(series) => record(series),
             None => with(&mut self.sheet().lock().invocation, status, self.sets, fetch, record),
@@ -239,7 +243,7 @@ impl Book {
         master.client.iter().map(|(labels, series)| master.entry(*labels, series)).collect()
     }
 
-    pub(super) fn invocations(&self) -> Vec<(u16, Arc<Seconds>)> {
+    pub(super) fn invocations(&self) -> Vec<(Status, Arc<Seconds>)> {
         self.master.lock().invocation.iter().map(|(status, series)| (*status, series.clone())).collect()
     }
 }

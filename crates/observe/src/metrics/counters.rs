@@ -6,15 +6,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// fill the memory, so where there is no room something falls, and is counted.
 #[derive(Debug, Default)]
 pub struct Dropped {
-    lines: AtomicU64,
     spans: AtomicU64,
     exports: AtomicU64,
+    /// Metric data points that a collector rejected.
+    points: AtomicU64,
 }
 
 impl Dropped {
-    /// Lines for standard output.
+    /// Lines of the request log and the process log.
     pub fn lines(&self) -> u64 {
-        self.lines.load(Ordering::Relaxed)
+        plumbing::log_writer::dropped()
     }
 
     /// Spans.
@@ -27,12 +28,18 @@ impl Dropped {
         self.exports.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn add_line(&self) {
-        self.lines.fetch_add(1, Ordering::Relaxed);
-    }
-
     pub(crate) fn add_spans(&self, count: usize) {
         self.spans.fetch_add(u64::try_from(count).unwrap_or(u64::MAX), Ordering::Relaxed);
+    }
+
+    pub(crate) fn add_points(&self, count: usize) {
+        self.points.fetch_add(count as u64, Ordering::Relaxed);
+    }
+
+    /// Each counter with the value of its `what` label.
+    pub(crate) fn by_label(&self) -> [(&'static str, u64); 4] {
+        let points = self.points.load(Ordering::Relaxed);
+        [("exports", self.exports()), ("lines", self.lines()), ("points", points), ("spans", self.spans())]
     }
 
     pub(crate) fn add_export(&self) {

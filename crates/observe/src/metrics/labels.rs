@@ -1,6 +1,7 @@
 //! The labels of a request, packed into one number.
 
 use super::names::OTHER;
+use super::reading::Attribute;
 use crate::facts::RequestFacts;
 
 /// Methods that are labels; all others are one.
@@ -24,6 +25,25 @@ impl Method {
 /// A method as a label's text.
 pub(crate) fn method_name(method: Method) -> &'static str {
     METHODS.get(usize::from(method.0)).copied().unwrap_or(OTHER_METHOD)
+}
+
+/// An HTTP status in the low ten bits, and above them the gRPC status plus one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub(crate) struct Status(u16);
+
+const GRPC_AT: u32 = 10;
+
+impl Status {
+    pub(crate) fn new(http: u16, grpc: Option<u8>) -> Status {
+        Status(http.min(999) | grpc.map_or(0, |code| u16::from(code) + 1) << GRPC_AT)
+    }
+
+    /// Its labels. HTTP status 0 means that there was no response.
+    pub(super) fn attributes(self) -> impl Iterator<Item = (&'static str, Attribute)> {
+        let http = Some(self.0 % (1 << GRPC_AT)).filter(|code| *code > 0);
+        let codes = [("http.response.status_code", http), ("rpc.grpc.status_code", (self.0 >> GRPC_AT).checked_sub(1))];
+        codes.into_iter().filter_map(|(name, code)| Some((name, Attribute::Int(code?.into()))))
+    }
 }
 
 /// A set of labels: method, HTTP version, scheme, status, route tag and host,
@@ -60,8 +80,8 @@ impl Labels {
         Labels(self.0 & !(0xffff << HOST_AT) | u64::from(host) << HOST_AT)
     }
 
-    pub(super) fn with_status(self, status: u16) -> Labels {
-        Labels(self.0 & !(0xffff << STATUS_AT) | u64::from(status) << STATUS_AT)
+    pub(super) fn with_status(self, status: Status) -> Labels {
+        Labels(self.0 & !(0xffff << STATUS_AT) | u64::from(status.0) << STATUS_AT)
     }
 
     /// Without what the app's side does not tell apart.
@@ -90,9 +110,8 @@ impl Labels {
         if self.part(TLS_AT) & 1 == 1 { "https" } else { "http" }
     }
 
-    /// 0: there is none.
-    pub(super) fn status(self) -> u16 {
-        self.part(STATUS_AT)
+    pub(super) fn status(self) -> Status {
+        Status(self.part(STATUS_AT))
     }
 
     pub(super) fn tag(self) -> u16 {
@@ -111,11 +130,13 @@ mod tests {
     #[test]
     fn parts_do_not_touch_each_other() {
         let get = Method::of(&http::Method::GET);
-        let labels = Labels::new(get, http::Version::HTTP_2, true, 7, 65_535).with_status(599).with_status(204);
+        let labels = Labels::new(get, http::Version::HTTP_2, true, 7, 65_535)
+            .with_status(Status::new(599, Some(16)))
+            .with_status(Status(204));
         assert_eq!((labels.method(), labels.version(), labels.scheme()), ("GET", "2", "https"));
-        assert_eq!((labels.status(), labels.tag(), labels.host()), (204, 7, 65_535));
+        assert_eq!((labels.status().0, labels.tag(), labels.host()), (204, 7, 65_535));
         let client = labels.of_client();
-        assert_eq!((client.method(), client.scheme(), client.status(), client.tag()), ("GET", "http", 204, 7));
+        assert_eq!((client.method(), client.scheme(), client.status().0, client.tag()), ("GET", "http", 204, 7));
         assert_eq!(client.host(), 0);
     }
 

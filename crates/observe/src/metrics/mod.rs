@@ -29,7 +29,7 @@ pub use reading::{Attribute, Family, Point, Sample};
 pub use text::{families, page};
 
 pub(crate) use book::Book;
-pub(crate) use labels::{Labels, Method, method_name};
+pub(crate) use labels::{Labels, Method, Status, method_name};
 pub(crate) use reading::Reading;
 
 use super::component::Component;

@@ -108,10 +108,9 @@ impl Metrics {
         push(&mut families, &SERVER_RESPONSE_SIZE, &server, of_server, |series| bytes(&series.response_size));
         let mut invocations = self.own.invocations();
         invocations.sort_by_key(|(status, _)| *status);
-        let status = |status: u16| ("http.response.status_code", Attribute::Int(i64::from(status)));
         let points = invocations
             .iter()
-            .map(|(code, series)| Point { attributes: vec![status(*code)], sample: seconds(series) })
+            .map(|(status, series)| Point { attributes: status.attributes().collect(), sample: seconds(series) })
             .collect();
         push_family(&mut families, &INVOCATION_DURATION, points);
         let depth = self.depth().map(|depth| Point { attributes: Vec::new(), sample: Sample::Gauge(depth) });
@@ -140,10 +139,7 @@ impl Metrics {
         }
         let text = |text: &str| Attribute::Text(text.to_owned());
         let mut all = vec![("http.request.method", text(labels.method()))];
-        // None when the app did not answer.
-        if labels.status() > 0 {
-            all.push(("http.response.status_code", Attribute::Int(i64::from(labels.status()))));
-        }
+        all.extend(labels.status().attributes());
         if self.component == Component::Sidecar {
             all.push(("kn.route.tag", text(&entry.tag)));
         }

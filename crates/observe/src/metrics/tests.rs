@@ -38,6 +38,7 @@ fn serve(metrics: &Metrics, lines: &[(&str, &str)], status: u16) {
     let span = Duration::from_millis(3);
     metrics.started();
     metrics.own.called(labels, None, status, span, 0);
+    let status = super::Status::new(status, None);
     metrics.own.invoked(status, span);
     metrics.own.served(labels, status, span, 0, 2);
 }

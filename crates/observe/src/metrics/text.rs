@@ -6,6 +6,7 @@ use super::instruments::Scope;
 use super::process;
 use super::reading::{Attribute, Family, Point, Sample};
 use crate::go_text;
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
 /// All of a component's, as text.
@@ -114,24 +115,32 @@ fn shown(value: &Attribute) -> String {
     }
 }
 
-/// A name as the text form allows it.
+/// A valid label name. It cannot start with a digit, and Prometheus reserves a leading `__`.
 fn underscored(name: &str) -> String {
     let allowed = |c: char| if c.is_ascii_alphanumeric() || c == '_' { c } else { '_' };
-    name.chars().map(allowed).collect()
+    let name: String = name.chars().map(allowed).collect();
+    if name.starts_with(|c: char| c.is_ascii_digit()) || name.starts_with("__") { format!("key_{name}") } else { name }
 }
 
 fn write_target(out: &mut String, resource: &[(String, String)]) {
     header(out, "target_info", "Target metadata", "gauge");
-    let names: Vec<String> = resource.iter().map(|(name, _)| underscored(name)).collect();
+    // A repeated label would invalidate the page; Go's exporter joins the values too.
+    let mut labels = BTreeMap::<String, String>::new();
+    for (name, value) in resource {
+        labels
+            .entry(underscored(name))
+            .and_modify(|joined| joined.extend([";", value]))
+            .or_insert_with(|| value.clone());
+    }
     out.push_str("target_info{");
-    write_pairs(out, names.iter().map(String::as_str).zip(resource.iter().map(|(_, value)| value.as_str())));
+    write_pairs(out, labels.iter().map(|(name, value)| (name.as_str(), value.as_str())));
     out.push_str("} 1\n");
 }
 
 fn write_dropped(out: &mut String, dropped: &Dropped) {
     let name = "zeroscale_telemetry_dropped_total";
     header(out, name, "What telemetry let go of for want of room or of a collector.", "counter");
-    for (what, count) in [("exports", dropped.exports()), ("lines", dropped.lines()), ("spans", dropped.spans())] {
+    for (what, count) in dropped.by_label() {
         let _ = writeln!(out, "{name}{{what=\"{what}\"}} {count}");
     }
 }

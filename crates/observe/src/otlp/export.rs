@@ -1,28 +1,39 @@
 //! Sending, now and then, to a collector that may be slow, gone or hanging.
 
-use super::{grpc, http, metrics, spans};
+use super::connection::Connection;
+use super::messages::{ExportResponse, PartialSuccess};
+use super::{metrics, spans};
 use crate::component::Component;
-use crate::config::{Export, Protocol};
+use crate::config::Export;
 use crate::metrics::{Dropped, Metrics};
 use crate::trace::Span;
+use bytes::Bytes;
 use prost::Message;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use tokio::sync::Mutex;
+use tokio::time::Instant;
 
-/// Tries of one message. All of them together, with the pauses, have the
-/// time of one message.
-const TRIES: u32 = 3;
+/// Attempts per message. The export timeout usually ends them sooner, but it can be unlimited.
+const ATTEMPTS_MAX: u32 = 6;
+/// Mean delay before the first retry; it doubles with each attempt.
+const FIRST_BACKOFF: Duration = Duration::from_secs(1);
+/// Longest delay that a collector can ask for.
+const THROTTLE_MAX: Duration = Duration::from_secs(300);
 
-/// The pause after the first try; it doubles.
-const PAUSE: Duration = Duration::from_millis(500);
-
-/// Why a message was not taken.
-#[derive(Debug, PartialEq, Eq)]
+/// Why an attempt failed.
 pub(super) enum SendError {
-    /// Another try may help.
-    Again(String),
-    Never(String),
+    /// The connection failed; retry on a new one.
+    Transport(String),
+    /// The collector allows a retry, and may have named a delay.
+    Retryable(String, Option<Duration>),
+    Permanent(String),
+}
+
+impl SendError {
+    pub(super) fn transport(error: impl std::fmt::Display) -> SendError {
+        SendError::Transport(error.to_string())
+    }
 }
 
 /// What is sent.
@@ -33,14 +44,14 @@ pub(crate) enum Signal {
 }
 
 impl Signal {
-    fn method(self) -> &'static str {
+    pub(super) fn method(self) -> &'static str {
         match self {
             Signal::Metrics => "/opentelemetry.proto.collector.metrics.v1.MetricsService/Export",
             Signal::Traces => "/opentelemetry.proto.collector.trace.v1.TraceService/Export",
         }
     }
 
-    fn name(self) -> &'static str {
+    pub(super) fn name(self) -> &'static str {
         match self {
             Signal::Metrics => "metrics",
             Signal::Traces => "traces",
@@ -53,14 +64,23 @@ pub(crate) struct Uplink {
     export: Export,
     component: Component,
     signal: Signal,
-    /// The last message was not taken: it has been told.
-    failing: AtomicBool,
+    state: Mutex<State>,
     dropped: Arc<Dropped>,
+}
+
+#[derive(Default)]
+struct State {
+    idle: Option<Connection>,
+    /// The end of a delay that the collector asked for. It also holds back later messages.
+    throttled_until: Option<Instant>,
+    /// Failures and partial successes are logged when they begin, not for each message.
+    failing: bool,
+    rejecting: bool,
 }
 
 impl Uplink {
     pub(crate) fn new(export: Export, component: Component, signal: Signal, dropped: Arc<Dropped>) -> Uplink {
-        Uplink { export, component, signal, failing: AtomicBool::new(false), dropped }
+        Uplink { export, component, signal, state: Mutex::default(), dropped }
     }
 
     pub(crate) async fn send_metrics(&self, all: &Metrics) -> bool {
@@ -73,49 +93,85 @@ impl Uplink {
         self.send(message).await
     }
 
-    /// True when the collector has it.
+    /// True when the collector accepted the message, even in part.
     async fn send(&self, message: Vec<u8>) -> bool {
-        let error = match tokio::time::timeout(self.export.timeout, self.tries(message)).await {
-            Ok(Ok(())) => {
-                if self.failing.swap(false, Ordering::Relaxed) {
+        let state = &mut *self.state.lock().await;
+        if let Some(until) = state.throttled_until {
+            tokio::time::sleep_until(until).await;
+        }
+        let sent = tokio::time::timeout(self.export.timeout, self.with_retries(state, message.into())).await;
+        match sent.unwrap_or_else(|_| Err("no response within OTEL_EXPORTER_OTLP_TIMEOUT".to_owned())) {
+            Ok(response) => {
+                if std::mem::take(&mut state.failing) {
                     tracing::info!(signal = self.signal.name(), "the collector takes telemetry again");
                 }
-                return true;
+                self.count_rejected(state, response);
+                true
             }
-            Ok(Err(error)) => error,
-            Err(_) => "no answer in time".to_owned(),
-        };
-        self.dropped.add_export();
-        if !self.failing.swap(true, Ordering::Relaxed) {
-            let (signal, collector) = (self.signal.name(), self.export.endpoint.authority());
-            tracing::warn!(signal, collector, error, "the collector does not take telemetry");
-        }
-        false
-    }
-
-    async fn tries(&self, message: Vec<u8>) -> Result<(), String> {
-        let mut pause = PAUSE;
-        for _ in 1..TRIES {
-            match self.once(message.clone()).await {
-                Ok(()) => return Ok(()),
-                Err(SendError::Never(error)) => return Err(error),
-                Err(SendError::Again(error)) => {
-                    tracing::debug!(signal = self.signal.name(), error, "telemetry is sent again");
+            Err(error) => {
+                self.dropped.add_export();
+                if !std::mem::replace(&mut state.failing, true) {
+                    let (signal, collector) = (self.signal.name(), self.export.endpoint.authority());
+                    tracing::warn!(signal, collector, error, "the collector does not take telemetry");
                 }
+                false
             }
-            tokio::time::sleep(pause).await;
-            pause *= 2;
         }
-        self.once(message).await.map_err(|error| match error {
-            SendError::Again(error) | SendError::Never(error) => error,
-        })
     }
 
-    async fn once(&self, message: Vec<u8>) -> Result<(), SendError> {
-        let agent = format!("zeroscale-{}/{}", self.component.name(), env!("CARGO_PKG_VERSION"));
-        match self.export.protocol {
-            Protocol::Http => http::post(&self.export, &agent, message).await,
-            Protocol::Grpc => grpc::call(&self.export, &agent, self.signal.method(), &message).await,
+    fn count_rejected(&self, state: &mut State, response: Bytes) {
+        let partial = ExportResponse::decode(response).ok().and_then(|response| response.partial_success);
+        let PartialSuccess { rejected, error_message: error } = partial.unwrap_or_default();
+        let rejected = usize::try_from(rejected).unwrap_or(0);
+        match self.signal {
+            Signal::Metrics => self.dropped.add_points(rejected),
+            Signal::Traces => self.dropped.add_spans(rejected),
         }
+        // A message with nothing rejected is a warning from the collector.
+        let rejecting = rejected > 0 || !error.is_empty();
+        if rejecting && !state.rejecting {
+            tracing::warn!(signal = self.signal.name(), rejected, error, "the collector reported a partial success");
+        }
+        state.rejecting = rejecting;
+    }
+
+    async fn with_retries(&self, state: &mut State, message: Bytes) -> Result<Bytes, String> {
+        let started = Instant::now();
+        let mut attempts = 0;
+        loop {
+            let reused = state.idle.is_some();
+            let (error, throttle) = match self.attempt(&mut state.idle, &message).await {
+                Ok(response) => return Ok(response),
+                Err(SendError::Permanent(error)) => return Err(error),
+                // The collector may have closed the idle connection: reconnect at once.
+                Err(SendError::Transport(_)) if reused => continue,
+                Err(SendError::Transport(error)) => (error, None),
+                Err(SendError::Retryable(error, delay)) => (error, delay.map(|delay| delay.min(THROTTLE_MAX))),
+            };
+            state.throttled_until = throttle.map(|delay| Instant::now() + delay);
+            // Jitter keeps the pods of a cluster from retrying in step.
+            let backoff = (FIRST_BACKOFF * (1 << attempts)).mul_f64(0.5 + fastrand::f64());
+            let delay = backoff.max(throttle.unwrap_or_default());
+            attempts += 1;
+            if attempts == ATTEMPTS_MAX || started.elapsed() + delay >= self.export.timeout {
+                return Err(error);
+            }
+            tracing::debug!(signal = self.signal.name(), error, ?delay, "retrying an export");
+            tokio::time::sleep(delay).await;
+        }
+    }
+
+    /// Takes the connection out of `idle` while it is in use, so that a timeout closes it.
+    async fn attempt(&self, idle: &mut Option<Connection>, message: &Bytes) -> Result<Bytes, SendError> {
+        let mut connection = match idle.take() {
+            Some(connection) => connection,
+            None => Box::pin(Connection::open(&self.export, self.signal)).await?,
+        };
+        let agent = format!("zeroscale-{}/{}", self.component.name(), env!("CARGO_PKG_VERSION"));
+        let sent = connection.send(&self.export, self.signal, &agent, message).await;
+        if !matches!(sent, Err(SendError::Transport(_))) {
+            *idle = Some(connection);
+        }
+        sent
     }
 }

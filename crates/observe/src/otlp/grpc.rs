@@ -1,19 +1,29 @@
-//! A message by gRPC: one unary call on a connection of its own.
+//! OTLP over gRPC.
 
+use super::connection::RESPONSE_BYTES_MAX;
 use super::export::SendError;
-use super::http::{connect, fields};
+use super::http::fields;
+use super::messages::{RetryInfo, RpcStatus};
 use crate::config::Export;
-use plumbing::grpc::{self, Call, CallError};
+use bytes::Bytes;
+use plumbing::grpc::{Call, CallError, Link};
+use plumbing::tls::client::Stream;
+use prost::Message;
+use std::time::Duration;
 
-/// A collector says little.
-const ANSWER_BYTES_MAX: usize = 64 << 10;
-
-/// Codes after which OTLP allows another try: cancelled, deadline exceeded,
-/// resource exhausted, aborted, out of range, unavailable, data loss.
-const AGAIN: [u32; 7] = [1, 4, 8, 10, 11, 14, 15];
+/// CANCELLED, DEADLINE_EXCEEDED, ABORTED, OUT_OF_RANGE, UNAVAILABLE and DATA_LOSS.
+const RETRYABLE: [u32; 6] = [1, 4, 10, 11, 14, 15];
+/// Retryable only with `RetryInfo`: without it, the message may simply be too large.
+const RESOURCE_EXHAUSTED: u32 = 8;
 
 /// Calls a method with one message.
-pub(super) async fn call(export: &Export, agent: &str, method: &str, message: &[u8]) -> Result<(), SendError> {
+pub(super) async fn call(
+    link: &mut Link<Box<dyn Stream>>,
+    export: &Export,
+    agent: &str,
+    method: &str,
+    message: &[u8],
+) -> Result<Bytes, SendError> {
     let call = Call {
         authority: &export.endpoint.authority(),
         path: method,
@@ -21,13 +31,22 @@ pub(super) async fn call(export: &Export, agent: &str, method: &str, message: &[
         fields: &fields(export),
         message,
         timeout: export.timeout,
-        answer_max: ANSWER_BYTES_MAX,
+        answer_max: RESPONSE_BYTES_MAX,
     };
-    match grpc::unary(connect(export).await?, &call).await {
-        Ok(_) => Ok(()),
-        Err(error @ CallError::Status { code, .. }) if !AGAIN.contains(&code) => {
-            Err(SendError::Never(error.to_string()))
+    link.call(&call).await.map_err(|error| {
+        let CallError::Status { code, .. } = error else { return SendError::transport(error) };
+        let delay = link.status_details().and_then(|status| retry_delay(&status));
+        if RETRYABLE.contains(&code) || (code == RESOURCE_EXHAUSTED && delay.is_some()) {
+            SendError::Retryable(error.to_string(), delay)
+        } else {
+            SendError::Permanent(error.to_string())
         }
-        Err(error) => Err(SendError::Again(error.to_string())),
-    }
+    })
+}
+
+fn retry_delay(status: &[u8]) -> Option<Duration> {
+    let details = RpcStatus::decode(status).ok()?.details;
+    let info = details.iter().find(|detail| detail.type_url.ends_with("/google.rpc.RetryInfo"))?;
+    let delay = RetryInfo::decode(&info.value[..]).ok()?.retry_delay.unwrap_or_default();
+    Some(Duration::new(delay.seconds.try_into().ok()?, delay.nanos.try_into().ok()?))
 }

@@ -1,47 +1,58 @@
-//! A message by POST, on a connection of its own: one goes out each minute.
+//! OTLP over HTTP/1.1.
 
+use super::connection::RESPONSE_BYTES_MAX;
 use super::export::SendError;
 use crate::config::Export;
-use http::header::{CONTENT_TYPE, HOST, HeaderName, HeaderValue, USER_AGENT};
-use http::{Request, StatusCode};
-use http_body_util::Full;
-use hyper::body::{Body, Bytes};
+use bytes::Bytes;
+use http::header::{CONTENT_TYPE, HOST, HeaderName, HeaderValue, RETRY_AFTER, USER_AGENT};
+use http::{HeaderMap, Request};
+use http_body_util::{BodyExt, Full, Limited};
+use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
-use std::pin::pin;
-use tokio::net::TcpStream;
+use plumbing::tls::client::Stream;
+use std::time::{Duration, SystemTime};
+use tokio::task::AbortHandle;
 
 const PROTOBUF: HeaderValue = HeaderValue::from_static("application/x-protobuf");
 
-/// Sends one message; `agent` is what we call ourselves.
-pub(super) async fn post(export: &Export, agent: &str, message: Vec<u8>) -> Result<(), SendError> {
-    let request = request(export, agent, message)?;
-    let stream = connect(export).await?;
-    let again = |error: hyper::Error| SendError::Again(error.to_string());
-    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(again)?;
-    let exchange = async {
-        let response = sender.send_request(request).await.map_err(again)?;
-        let status = response.status();
-        // To its end, so that the collector is not cut off in its answer.
-        let mut body = pin!(response.into_body());
-        while let Some(frame) = std::future::poll_fn(|cx| body.as_mut().poll_frame(cx)).await {
-            frame.map_err(again)?;
-        }
-        judge(status)
-    };
-    // The connection works only while it is polled; it ends with the exchange.
-    let (mut exchange, mut connection) = (pin!(exchange), pin!(connection));
-    tokio::select! {
-        done = &mut exchange => return done,
-        ended = &mut connection => ended.map_err(again)?,
-    }
-    exchange.await
+/// One connection, closed on drop.
+pub(super) struct Client {
+    sender: SendRequest<Full<Bytes>>,
+    driver: AbortHandle,
 }
 
-fn request(export: &Export, agent: &str, message: Vec<u8>) -> Result<Request<Full<Bytes>>, SendError> {
-    let never = |error: String| SendError::Never(error);
-    let mut request = Request::post(&export.endpoint.path)
-        .body(Full::new(Bytes::from(message)))
-        .map_err(|error| never(error.to_string()))?;
+impl Client {
+    pub(super) async fn open(stream: Box<dyn Stream>) -> Result<Client, SendError> {
+        let (sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(SendError::transport)?;
+        Ok(Client { sender, driver: tokio::spawn(connection).abort_handle() })
+    }
+
+    pub(super) async fn post(&mut self, export: &Export, agent: &str, message: Bytes) -> Result<Bytes, SendError> {
+        let request = request(export, agent, message)?;
+        self.sender.ready().await.map_err(SendError::transport)?;
+        let (head, body) = self.sender.send_request(request).await.map_err(SendError::transport)?.into_parts();
+        // The status alone decides: retrying after a 200 with a bad body would duplicate data.
+        let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await.unwrap_or_default().to_bytes();
+        match head.status.as_u16() {
+            200..300 => Ok(body),
+            status @ (429 | 502..=504) => {
+                Err(SendError::Retryable(format!("status {status}"), retry_after(&head.headers)))
+            }
+            status => Err(SendError::Permanent(format!("status {status}"))),
+        }
+    }
+}
+
+impl Drop for Client {
+    fn drop(&mut self) {
+        self.driver.abort();
+    }
+}
+
+fn request(export: &Export, agent: &str, message: Bytes) -> Result<Request<Full<Bytes>>, SendError> {
+    let never = SendError::Permanent;
+    let mut request =
+        Request::post(&export.endpoint.path).body(Full::new(message)).map_err(|error| never(error.to_string()))?;
     let host = HeaderValue::from_str(&export.endpoint.authority()).map_err(|error| never(error.to_string()))?;
     let head = request.headers_mut();
     head.insert(HOST, host);
@@ -60,24 +71,9 @@ pub(super) fn fields(export: &Export) -> Vec<(HeaderName, HeaderValue)> {
     export.headers.iter().filter_map(pair).collect()
 }
 
-pub(super) async fn connect(export: &Export) -> Result<TcpStream, SendError> {
-    let endpoint = &export.endpoint;
-    if endpoint.tls {
-        return Err(SendError::Never("https collectors are not supported yet".to_owned()));
-    }
-    let stream = TcpStream::connect((endpoint.host.as_str(), endpoint.port)).await;
-    stream.map_err(|error| SendError::Again(error.to_string()))
-}
-
-/// Statuses after which OTLP allows another try.
-fn judge(status: StatusCode) -> Result<(), SendError> {
-    let text = || format!("status {}", status.as_u16());
-    match status {
-        status if status.is_success() => Ok(()),
-        StatusCode::TOO_MANY_REQUESTS
-        | StatusCode::BAD_GATEWAY
-        | StatusCode::SERVICE_UNAVAILABLE
-        | StatusCode::GATEWAY_TIMEOUT => Err(SendError::Again(text())),
-        _ => Err(SendError::Never(text())),
-    }
+/// `Retry-After`, in seconds or as a date.
+fn retry_after(headers: &HeaderMap) -> Option<Duration> {
+    let value = headers.get(RETRY_AFTER)?.to_str().ok()?;
+    let until_date = || httpdate::parse_http_date(value).ok()?.duration_since(SystemTime::now()).ok();
+    value.parse().ok().map(Duration::from_secs).or_else(until_date)
 }

@@ -25,7 +25,7 @@ pub(super) fn message(component: Component, reading: &Reading, dropped: &Dropped
 
 /// Our own counters: nobody else's scope.
 fn own(component: Component, reading: &Reading, dropped: &Dropped) -> ScopeMetrics {
-    let all = [("exports", dropped.exports()), ("lines", dropped.lines()), ("spans", dropped.spans())];
+    let all = dropped.by_label();
     let point = |(what, count): (&str, u64)| NumberDataPoint {
         start_time_unix_nano: nanos(reading.began),
         time_unix_nano: nanos(reading.at),
@@ -124,7 +124,7 @@ pub(super) fn scope(scope: Scope) -> InstrumentationScope {
 }
 
 pub(super) fn nanos(at: Moment) -> u64 {
-    u64::try_from(at.unix_nanos()).unwrap_or_default()
+    u64::try_from(plumbing::clock::to_wall(at).unix_nanos()).unwrap_or_default()
 }
 
 fn whole(count: u64) -> i64 {

@@ -4,6 +4,7 @@
 //! HTTP/1.1 or called over gRPC; no SDK. What cannot be sent is counted and
 //! told once; nothing waits for a collector but the task that sends.
 
+mod connection;
 mod export;
 mod grpc;
 mod http;

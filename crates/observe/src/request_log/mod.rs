@@ -9,6 +9,7 @@ mod capture;
 mod check;
 mod escape;
 mod funcs;
+mod json;
 mod lex;
 mod number;
 mod parse;
@@ -17,7 +18,6 @@ mod program;
 mod run;
 mod url;
 mod value;
-mod write;
 
 #[cfg(test)]
 mod golden;
@@ -27,13 +27,13 @@ mod tests;
 pub use program::Template;
 
 pub(crate) use capture::{Captured, Entry};
-pub(crate) use write::Lines;
 
 use super::component::Component;
 use super::facts::RequestFacts;
 use super::identity::Identity;
 use super::trace::RequestTrace;
 use http::{HeaderName, HeaderValue};
+use plumbing::log_writer::LogWriter;
 use policy::compat::Compat;
 use std::cell::RefCell;
 use std::fmt::Write;
@@ -65,7 +65,7 @@ pub(crate) struct RequestLog {
     compat: Compat,
     /// True when probes are logged too.
     pub(crate) probes: bool,
-    lines: Lines,
+    lines: LogWriter,
 }
 
 impl RequestLog {
@@ -75,7 +75,7 @@ impl RequestLog {
         component: Component,
         compat: Compat,
         probes: bool,
-        lines: Lines,
+        lines: LogWriter,
     ) -> RequestLog {
         RequestLog { template, who, component, compat, probes, lines }
     }

@@ -2,6 +2,7 @@
 
 use super::capture::Entry;
 use super::funcs;
+use super::json::{JsonGuard, is_json};
 use super::program::{Base, Branch, Command, Function, Node, Operand, Pipe};
 use super::url;
 use super::value::{Member, Object, Value, is_canonical, member};
@@ -26,7 +27,15 @@ const BYTES: usize = 16 << 20;
 /// Runs a template to its end.
 pub(super) fn run(body: &[Node], entry: &Entry<'_>, compat: Compat, out: &mut String) -> Done<()> {
     let root = Value::Object(Object::Root);
-    let mut run = Run { entry, compat, out, variables: vec![root.clone()], steps: STEPS, bytes: BYTES };
+    let mut run = Run {
+        entry,
+        compat,
+        out,
+        json: JsonGuard::default(),
+        variables: vec![root.clone()],
+        steps: STEPS,
+        bytes: BYTES,
+    };
     run.nodes(body, &root)
 }
 
@@ -34,6 +43,7 @@ struct Run<'a> {
     entry: &'a Entry<'a>,
     compat: Compat,
     out: &'a mut String,
+    json: JsonGuard,
     variables: Vec<Value<'a>>,
     steps: u32,
     bytes: usize,
@@ -57,7 +67,11 @@ impl<'a> Run<'a> {
                 Node::Action(pipe) => {
                     let value = self.pipe(pipe, dot)?;
                     if pipe.sets.is_empty() {
+                        let start = self.out.len();
                         self.print(&value)?;
+                        if self.compat == Compat::Better {
+                            self.json.escape_value(self.out, start);
+                        }
                     }
                 }
                 Node::If(branch) => self.branch(branch, dot, false)?,
@@ -219,11 +233,26 @@ impl<'a> Run<'a> {
         funcs::call(function, &args, self.compat)
     }
 
+    /// The id is client text. Log backends index a JSON line by it, so there it must
+    /// be a real W3C or B3 id; elsewhere it only must not contain a separator.
+    fn accepts_trace_id(&self, id: &str) -> bool {
+        match self.compat {
+            Compat::Strict => true,
+            Compat::Better if is_json(self.out) => {
+                matches!(id.len(), 16 | 32) && id.bytes().all(|byte| byte.is_ascii_hexdigit())
+            }
+            Compat::Better => id.bytes().all(|byte| byte.is_ascii_alphanumeric()),
+        }
+    }
+
     fn values(&self, name: &str) -> Vec<Cow<'a, str>> {
         let request = self.entry.request;
         let same = |known: &http::HeaderName| known.as_str().eq_ignore_ascii_case(name);
         let found = request.headers.iter().filter(|(known, _)| same(known));
-        found.map(|(_, value)| String::from_utf8_lossy(value.as_bytes())).collect()
+        // Up to Knative 1.20 the default template prints this header instead of `.TraceID`.
+        let validate = name.eq_ignore_ascii_case("x-b3-traceid");
+        let values = found.map(|(_, value)| String::from_utf8_lossy(value.as_bytes()));
+        values.filter(|value| !validate || self.accepts_trace_id(value)).collect()
     }
 
     /// Members one after the other; arguments belong to the last.
@@ -266,7 +295,10 @@ impl<'a> Run<'a> {
             (Object::Root, "Request") => Value::Object(Object::Request),
             (Object::Root, "Response") => Value::Object(Object::Response),
             (Object::Root, "Revision") => Value::Object(Object::Revision),
-            (Object::Root, "TraceID") => Value::Text(request.trace_id()),
+            (Object::Root, "TraceID") => match request.trace_id() {
+                id if self.accepts_trace_id(&id) => Value::Text(id),
+                _ => text(""),
+            },
             (Object::Request, "Method") => text(request.method.as_str()),
             (Object::Request, "RequestURI") => text(&request.target),
             (Object::Request, "Host") => text(&request.host),

@@ -94,7 +94,7 @@ fn write_attributes<'a>(out: &mut String, all: impl Iterator<Item = (&'a str, At
 }
 
 fn write_time(out: &mut String, at: Moment) {
-    crate::go_time::rfc3339_nanos(out, at);
+    crate::go_time::rfc3339_nanos(out, plumbing::clock::to_wall(at));
 }
 
 #[cfg(test)]
