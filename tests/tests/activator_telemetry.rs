@@ -418,6 +418,7 @@ async fn series_are_a_revisions_bounded_and_gone_with_it() {
     once.sort_unstable();
     once.dedup();
     assert_eq!(once.len(), families.len(), "each family stands once: {families:#?}");
+    assert_eq!(page.matches("# HELP").count(), families.len(), "each family has help text: {page}");
 
     // Gone, and another of the same name counts from nothing.
     world::put(&stage.file, "revisions: []\n...\n");

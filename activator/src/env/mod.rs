@@ -131,7 +131,7 @@ pub fn read(env: &mut Env, resolver: &str) -> Settings {
         })
         .unwrap_or_else(|| websocket(format!("autoscaler.{namespace}.svc.{domain}:{AUTOSCALER}")));
     idle_connections(env);
-    let observe = observability(env);
+    let mut observe = observability(env, compat);
     let identity = Identity {
         namespace: namespace.into(),
         pod: config.pod_name.clone(),
@@ -141,7 +141,7 @@ pub fn read(env: &mut Env, resolver: &str) -> Settings {
     Settings {
         config,
         identity,
-        ports: ports(env, compat, &observe.metrics),
+        ports: ports(env, compat, &mut observe),
         observe,
         tls: certificates(env, compat),
         autoscaler,
@@ -229,33 +229,35 @@ fn bounds(env: &mut Env, config: &mut Config) {
 
 /// What is told of requests. A trace goes on where that is asked for, also if
 /// nothing of it is recorded here.
-fn observability(env: &mut Env) -> observe::Config {
+fn observability(env: &mut Env, compat: Compat) -> observe::Config {
     let goes_on = env.own("ZEROSCALE_TRACE_CONTEXT", |text| match text {
         "pass" => Ok(false),
         "continue" => Ok(true),
         _ => Err(format!("`{text}` is neither `pass` nor `continue`")),
     });
-    let variable = |name: &str| env.raw(name).map(str::to_owned);
-    let read = observe::Config::parse(Component::Activator, &env.text("OBSERVABILITY_CONFIG"), variable);
-    let mut config = read.unwrap_or_else(|faults| {
-        faults.into_iter().for_each(|fault| env.fault(fault));
-        observe::Config::default()
-    });
+    let mut config = observe::Config::from_env(Component::Activator, &env.text("OBSERVABILITY_CONFIG"), env, compat);
     if goes_on == Some(true) && config.tracing == Tracing::Off {
         config.tracing = Tracing::Unrecorded;
     }
     config
 }
 
-fn ports(env: &mut Env, compat: Compat, metrics: &Metrics) -> Ports {
-    let metrics = match metrics {
+fn ports(env: &mut Env, compat: Compat, observe: &mut observe::Config) -> Ports {
+    let metrics = match &observe.metrics {
         // That variable has been read with it.
         Metrics::Prometheus(listener) => Some(listener.port),
-        Metrics::Off | Metrics::Otlp { .. } => env.own_form("METRICS_PROMETHEUS_PORT", "port"),
+        Metrics::Off | Metrics::Otlp { .. } => {
+            let text = env.text("METRICS_PROMETHEUS_PORT");
+            let port = text.parse().ok();
+            if port.is_none() && !text.is_empty() {
+                observe.notices.push(format!("METRICS_PROMETHEUS_PORT: `{text}` is not a port; ignoring it"));
+            }
+            port
+        }
     };
     // The reference has that port only where a config map says so.
     let unset = if compat == Compat::Strict { None } else { Some(METRICS) };
-    let ports = Ports {
+    let mut ports = Ports {
         bind: env.own_form("ZEROSCALE_BIND", "IP address").unwrap_or(IpAddr::V6(Ipv6Addr::UNSPECIFIED)),
         http: env.own_form("ZEROSCALE_HTTP_PORT", "port").unwrap_or(HTTP),
         http2: env.own_form("ZEROSCALE_HTTP2_PORT", "port").unwrap_or(HTTP2),
@@ -268,12 +270,20 @@ fn ports(env: &mut Env, compat: Compat, metrics: &Metrics) -> Ports {
         ("ZEROSCALE_HTTP2_PORT", Some(ports.http2)),
         ("ZEROSCALE_HTTPS_PORT", Some(ports.https)),
         ("PROFILING_PORT", Some(ports.profiling)),
-        ("METRICS_PROMETHEUS_PORT", ports.metrics),
     ];
     for (place, (name, port)) in named.iter().enumerate() {
         let earlier = named[..place].iter().find(|(_, other)| port.is_some_and(|port| port > 0) && other == port);
         if let (Some((taken, _)), Some(port)) = (earlier, port) {
             env.fault(format!("{name}: {port} is taken by {taken}"));
+        }
+    }
+    if let Some((taken, Some(port @ 1..))) = named.iter().find(|(_, port)| *port == ports.metrics) {
+        observe
+            .notices
+            .push(format!("METRICS_PROMETHEUS_PORT: {port} is taken by {taken}; the metrics port stays closed"));
+        ports.metrics = None;
+        if matches!(observe.metrics, Metrics::Prometheus(_)) {
+            observe.metrics = Metrics::Off;
         }
     }
     ports
@@ -288,7 +298,7 @@ fn platform(env: &mut Env) -> Platform {
     const NAME: &str = "ZEROSCALE_PLATFORM";
     let read = |text: &str| match text.strip_prefix("file:") {
         Some(path) if !path.is_empty() => Ok(Platform::File(path.into())),
-        _ => Err(format!("`{text}` is no platform of this build, such as file:PATH")),
+        _ => Err(format!("`{text}` is neither file:PATH nor kubernetes")),
     };
     let missing = env.raw(NAME).is_none_or(str::is_empty);
     if missing {
@@ -334,11 +344,7 @@ fn idle_connections(env: &mut Env) {
 }
 
 fn log(env: &mut Env) -> (Format, tracing::Level) {
-    let format = env.own("ZEROSCALE_LOG_FORMAT", |text| match text {
-        "json" => Ok(Format::Json),
-        "text" => Ok(Format::Text),
-        _ => Err(format!("`{text}` is neither `json` nor `text`")),
-    });
+    let format = env.own("ZEROSCALE_LOG_FORMAT", str::parse);
     let level = env.own_form("ZEROSCALE_LOG_LEVEL", "log level");
     (format.unwrap_or(Format::Json), level.unwrap_or(tracing::Level::INFO))
 }

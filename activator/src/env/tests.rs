@@ -55,8 +55,6 @@ fn each_fault_names_its_variable() {
         ("PROBE_FREQUENCY", "5"),
         ("MAX_IDLE_PROXY_CONNS", "many"),
         ("MAX_IDLE_PROXY_CONNS_PER_HOST", "1.5"),
-        ("METRICS_PROMETHEUS_PORT", "http"),
-        ("METRICS_PROMETHEUS_PORT", "8012"),
         ("PROFILING_PORT", "8013"),
         ("ZEROSCALE_HTTP_PORT", "70000"),
         ("ZEROSCALE_BIND", "localhost"),
@@ -69,9 +67,6 @@ fn each_fault_names_its_variable() {
         ("ZEROSCALE_POD_ADDRESSABILITY", "maybe"),
         ("ZEROSCALE_MESH", "yes"),
         ("ZEROSCALE_TRACE_CONTEXT", "on"),
-        ("OBSERVABILITY_CONFIG", "{"),
-        ("OBSERVABILITY_CONFIG", r#"{"metrics":{"protocol":"carrier-pigeon"}}"#),
-        ("OBSERVABILITY_CONFIG", r#"{"tracing":{"protocol":"grpc","endpoint":"gopher://x"}}"#),
         ("ZEROSCALE_HELD_MAX", "-1"),
         ("ZEROSCALE_HELD_ALL_MAX", "x"),
         ("ZEROSCALE_HELD_BYTES_MAX", "64M"),
@@ -128,4 +123,18 @@ fn our_own_settings_are_read() {
     assert_eq!((settings.ports.metrics, settings.ports.http), (None, 0));
     let ours = with(&[("ZEROSCALE_AUTOSCALER", "grpc://autoscaler:9000")], &[]).map(|settings| settings.autoscaler);
     assert_eq!(ours, Ok(Autoscaler::Stream("autoscaler:9000".into())));
+}
+
+#[test]
+fn a_bad_telemetry_setting_is_only_a_notice() {
+    for (name, value) in [
+        ("METRICS_PROMETHEUS_PORT", "http"),
+        ("METRICS_PROMETHEUS_PORT", "8012"),
+        ("OBSERVABILITY_CONFIG", "{"),
+        ("OBSERVABILITY_CONFIG", r#"{"metrics":{"protocol":"carrier-pigeon"}}"#),
+        ("OBSERVABILITY_CONFIG", r#"{"tracing":{"protocol":"grpc","endpoint":"gopher://x"}}"#),
+    ] {
+        let notices = with(&[(name, value)], &[]).unwrap().observe.notices;
+        assert!(notices.len() == 1 && notices[0].contains(name), "{name}={value}: {notices:?}");
+    }
 }

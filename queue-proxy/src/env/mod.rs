@@ -4,11 +4,13 @@
 //! faults are collected and told together. The default mode also refuses what
 //! the reference takes although it cannot work, such as an empty `USER_PORT`.
 
+mod legacy;
 mod ports;
 #[cfg(test)]
 mod tests;
 
 pub use ports::Ports;
+pub(crate) use ports::target;
 
 use crate::config::{Config, QUEUE_DEPTH_PER_SLOT};
 use crate::readiness::Readiness;
@@ -61,13 +63,17 @@ pub fn read(env: &mut Env, exists: impl Fn(&Path) -> bool) -> Settings {
     let compat = compat(env);
     let ports = Ports::read(env, compat);
     let app = app(env, compat);
-    let observe = observability(env);
     let tls = tls(env, compat, exists);
-    ports::differ(env, &ports, tls.is_some(), &observe.metrics, app, compat);
+    ports::differ(env, &ports, tls.is_some(), app, compat);
     let configuration = env.required("SERVING_CONFIGURATION");
     let pod_ip = env.required("SERVING_POD_IP");
     let log = Log { config: env.required("SERVING_LOGGING_CONFIG"), level: env.required("SERVING_LOGGING_LEVEL") };
-    let config = config(env, app, compat);
+    let mut config = config(env, app, compat);
+    if legacy::is_controller(env) {
+        config.timeouts = legacy::timeouts(config.timeouts);
+    }
+    let mut observe = observability(env, compat);
+    ports::disable_clashing_metrics(&mut observe, &ports, tls.is_some(), app);
     let identity = Identity {
         namespace: config.revision.namespace.clone(),
         service: env.text("SERVING_SERVICE").into(),
@@ -115,7 +121,7 @@ fn config(env: &mut Env, app: SocketAddr, compat: Compat) -> Config {
     config.readiness = readiness(env, app, compat);
     config.app_protocol = env.own("ZEROSCALE_APP_PROTOCOL", str::parse).unwrap_or_default();
     config.hold_slot = !env.text("ZEROSCALE_HOLD_SLOT").is_empty() && env.flag("ZEROSCALE_HOLD_SLOT");
-    config.stats_push = env.own("ZEROSCALE_STATS_ADDR", ports::target);
+    config.stats_push = env.own("ZEROSCALE_STATS_ADDR", target);
     config
 }
 
@@ -203,12 +209,21 @@ fn positive(env: &mut Env, name: &str, seconds: i64, compat: Compat) -> Option<D
     Some(Duration::from_secs(seconds).min(NO_LIMIT))
 }
 
-fn observability(env: &mut Env) -> observe::Config {
-    let variable = |name: &str| env.raw(name).map(str::to_owned);
-    observe::Config::parse(Component::Sidecar, &env.text("OBSERVABILITY_CONFIG"), variable).unwrap_or_else(|faults| {
-        faults.into_iter().for_each(|fault| env.fault(fault));
-        observe::Config::default()
-    })
+fn observability(env: &mut Env, compat: Compat) -> observe::Config {
+    let mut notices = Vec::new();
+    let text = match legacy::is_controller(env) {
+        true => legacy::observability_config(env, &mut notices),
+        false => env.text("OBSERVABILITY_CONFIG"),
+    };
+    if let Some(port) = env.raw("AGGREGATE_PROMETHEUS_METRICS_PORT").filter(|port| !port.is_empty()) {
+        notices.push(format!(
+            "AGGREGATE_PROMETHEUS_METRICS_PORT: KServe's metrics aggregation is not supported and port {port} \
+             stays closed; scrape the model server and the sidecar separately"
+        ));
+    }
+    let mut config = observe::Config::from_env(Component::Sidecar, &text, env, compat);
+    config.notices.append(&mut notices);
+    config
 }
 
 fn readiness(env: &mut Env, app: SocketAddr, compat: Compat) -> Readiness {

@@ -71,22 +71,11 @@ pub(super) fn required(env: &mut Env, name: &str, compat: Compat) -> u16 {
 
 /// Two listeners cannot share a port, and a sidecar that is its own app would
 /// send each request round for ever.
-pub(super) fn differ(env: &mut Env, ports: &Ports, tls: bool, metrics: &Metrics, app: SocketAddr, compat: Compat) {
+pub(super) fn differ(env: &mut Env, ports: &Ports, tls: bool, app: SocketAddr, compat: Compat) {
     if compat == Compat::Strict {
         return;
     }
-    let user_metrics = match metrics {
-        Metrics::Prometheus(listener) if listener.host.is_empty() => listener.port,
-        _ => 0,
-    };
-    let ours = [
-        ("QUEUE_SERVING_PORT", ports.address(ports.serving)),
-        ("QUEUE_SERVING_TLS_PORT", ports.address(if tls { ports.serving_tls } else { 0 })),
-        ("ZEROSCALE_ADMIN_PORT", ports.address(ports.admin)),
-        ("ZEROSCALE_METRICS_PORT", ports.address(ports.autometric)),
-        ("ZEROSCALE_LEASE_PORT", SocketAddr::new(ports.lease_ip(), ports.lease.unwrap_or(0))),
-        ("OBSERVABILITY_CONFIG: requestMetrics.endpoint", ports.address(user_metrics)),
-    ];
+    let ours = listeners(ports, tls);
     for (at, (name, address)) in ours.iter().enumerate().filter(|(_, (_, address))| address.port() != 0) {
         for (other, _) in ours[..at].iter().filter(|(_, other)| clash(*other, *address)) {
             env.fault(format!("{name}: {} is taken by {other}", address.port()));
@@ -97,6 +86,32 @@ pub(super) fn differ(env: &mut Env, ports: &Ports, tls: bool, metrics: &Metrics,
     }
 }
 
+/// Turns the Prometheus listener off if it would take the port of the app or of another listener.
+pub(super) fn disable_clashing_metrics(observe: &mut observe::Config, ports: &Ports, tls: bool, app: SocketAddr) {
+    let Metrics::Prometheus(listener) = &observe.metrics else { return };
+    let wanted = SocketAddr::new(listener.host.parse().unwrap_or(ports.bind), listener.port);
+    let mut taken = listeners(ports, tls).into_iter().chain([("USER_PORT", app)]);
+    if let Some((name, _)) = taken.find(|(_, address)| wanted.port() != 0 && clash(*address, wanted)) {
+        observe.metrics = Metrics::Off;
+        observe.notices.push(format!(
+            "OBSERVABILITY_CONFIG: requestMetrics.endpoint (or METRICS_PROMETHEUS_PORT): port {} is taken by {name}; \
+             metrics are off",
+            wanted.port()
+        ));
+    }
+}
+
+/// The listeners that the sidecar cannot start without, by variable. An unused one has port 0.
+fn listeners(ports: &Ports, tls: bool) -> [(&'static str, SocketAddr); 5] {
+    [
+        ("QUEUE_SERVING_PORT", ports.address(ports.serving)),
+        ("QUEUE_SERVING_TLS_PORT", ports.address(if tls { ports.serving_tls } else { 0 })),
+        ("ZEROSCALE_ADMIN_PORT", ports.address(ports.admin)),
+        ("ZEROSCALE_METRICS_PORT", ports.address(ports.autometric)),
+        ("ZEROSCALE_LEASE_PORT", SocketAddr::new(ports.lease_ip(), ports.lease.unwrap_or(0))),
+    ]
+}
+
 /// True when two listeners cannot be on both.
 fn clash(one: SocketAddr, other: SocketAddr) -> bool {
     let everywhere = one.ip().is_unspecified() || other.ip().is_unspecified();
@@ -104,7 +119,7 @@ fn clash(one: SocketAddr, other: SocketAddr) -> bool {
 }
 
 /// `host:port`.
-pub(super) fn target(text: &str) -> Result<Target, String> {
+pub(crate) fn target(text: &str) -> Result<Target, String> {
     let authority: Option<http::uri::Authority> = text.parse().ok();
     let found = authority.and_then(|authority| {
         let host = authority.host().trim_start_matches('[').trim_end_matches(']').to_owned();

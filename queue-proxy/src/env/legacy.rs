@@ -1,0 +1,48 @@
+//! Knative 1.15 to 1.18: separate telemetry variables, and a request timeout
+//! that ends when the response begins.
+
+use plumbing::env::Env;
+use policy::revision::{NO_LIMIT, Timeouts};
+use serde_json::json;
+
+const METRICS_BACKEND: &str = "SERVING_REQUEST_METRICS_BACKEND";
+
+/// These controllers always set the metrics backend; `OBSERVABILITY_CONFIG` replaced it in 1.19.
+pub(super) fn is_controller(env: &Env) -> bool {
+    env.raw(METRICS_BACKEND).is_some() && env.raw("OBSERVABILITY_CONFIG").is_none_or(str::is_empty)
+}
+
+/// Turns the total timeout into a first-byte timeout, so that long streams are not cut.
+pub(super) fn timeouts(timeouts: Timeouts) -> Timeouts {
+    let response_start = timeouts.response_start.map_or(timeouts.total, |start| start.min(timeouts.total));
+    Timeouts { total: NO_LIMIT, response_start: Some(response_start), ..timeouts }
+}
+
+/// The equivalent `OBSERVABILITY_CONFIG`. Settings without an equivalent are added to `notices`.
+pub(super) fn observability_config(env: &Env, notices: &mut Vec<String>) -> String {
+    // The controller writes booleans with Go's `FormatBool`.
+    let enabled = |name| env.text(name).eq_ignore_ascii_case("true");
+    let backend = env.text(METRICS_BACKEND).to_ascii_lowercase();
+    if !matches!(backend.as_str(), "" | "none" | "prometheus") {
+        notices.push(format!(
+            "{METRICS_BACKEND}={backend} is not supported; no metrics are sent to METRICS_COLLECTOR_ADDRESS"
+        ));
+    }
+    let tracing = env.text("TRACING_CONFIG_BACKEND");
+    if !matches!(tracing.as_str(), "" | "none") {
+        notices.push(format!(
+            "TRACING_CONFIG_BACKEND={tracing} is not supported; TRACING_CONFIG_ZIPKIN_ENDPOINT, \
+             TRACING_CONFIG_SAMPLE_RATE and TRACING_CONFIG_DEBUG have no effect"
+        ));
+    }
+    if enabled("ENABLE_PROFILING") {
+        notices.push("ENABLE_PROFILING has no effect; there is no profiling port".to_owned());
+    }
+    let config = json!({
+        "requestMetrics": { "protocol": if backend == "prometheus" { "prometheus" } else { "none" } },
+        "enableRequestLog": enabled("SERVING_ENABLE_REQUEST_LOG"),
+        "enableProbeRequestLog": enabled("SERVING_ENABLE_PROBE_REQUEST_LOG"),
+        "requestLogTemplate": env.raw("SERVING_REQUEST_LOG_TEMPLATE"),
+    });
+    config.to_string()
+}
