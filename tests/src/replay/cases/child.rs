@@ -122,6 +122,7 @@ async fn run(case: &Case, mode: Compat, job: &Job, jitter: Jitter) -> Report {
                     Ok(got) => report.got.push(got),
                     Err(error) => {
                         fault = Some(format!("step {number} ({}): {error:#}", step.op.name()));
+                        report.step = Some(number);
                         break;
                     }
                 }
@@ -135,7 +136,7 @@ async fn run(case: &Case, mode: Compat, job: &Job, jitter: Jitter) -> Report {
     }
     let slack = (jitter.finish().worst * 3).min(MOST_SLACK);
     let steps = || case.steps.iter().zip(&report.got);
-    report.step = steps().position(|(step, got)| compare::step(step, got, Slack(slack)).is_err());
+    report.step = steps().position(|(step, got)| compare::step(step, got, Slack(slack)).is_err()).or(report.step);
     report.slack_ms = u64::try_from(slack.as_millis()).unwrap_or_default();
     let seen = Observed { case, got: &report.got, mode, slack: Slack(slack) };
     match judge::judge(&seen) {

@@ -23,7 +23,9 @@ pub(super) fn row(
 ) -> io::Result<()> {
     let name = &row.case.name;
     let matched_by_default = row.case.verdict == Kind::Match && row.mode == Compat::Better;
-    let named = table::difference(name).filter(|_| matched_by_default);
+    let not_copied = table::NOT_COPIED.iter().find(|difference| difference.row == name);
+    let named = not_copied.or(table::difference(name).filter(|_| matched_by_default));
+    let modes = if not_copied.is_some() { "both modes" } else { "the default mode" };
     match (&report.why, named) {
         (_, _) if report.not_judged => {
             tally.skipped += 1;
@@ -31,7 +33,7 @@ pub(super) fn row(
         }
         (Some(why), Some(named)) if report.step == Some(named.step) => {
             tally.skipped += 1;
-            writeln!(out, "{name}: differs in the default mode: {} ({why})", named.reason)?;
+            writeln!(out, "{name}: differs in {modes}: {} ({why})", named.reason)?;
         }
         (Some(why), _) => {
             tally.failed += 1;
@@ -39,7 +41,7 @@ pub(super) fn row(
         }
         (None, Some(_)) => {
             tally.passed += 1;
-            writeln!(out, "{name}: named as different in the default mode, but is as recorded")?;
+            writeln!(out, "{name}: named as different in {modes}, but is as recorded")?;
         }
         (None, None) => tally.passed += 1,
     }

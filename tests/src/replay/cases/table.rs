@@ -1,4 +1,4 @@
-//! Where the default mode differs from the original on purpose.
+//! Where the sidecar differs from the original on purpose.
 //!
 //! Every row that is to be matched passes in the default mode too, but for
 //! these. A row that is named and does not differ is reported, so that the
@@ -25,6 +25,14 @@ pub const DIFFERENT_BY_DEFAULT: &[Difference] = &[
     differs("request-log-probe-off", 10, "K-Kubelet-Probe from anyone is a request like others, and logged"),
     differs("probe-grpc-not-serving", 2, "the reason of a failed probe is a JSON line like all others"),
     differs("probe-empty-object", 2, "the reason of a failed probe is a JSON line like all others"),
+    differs("probe-grpc-unimplemented", 2, "the reason of a failed probe is a JSON line like all others"),
+];
+
+/// Details of Knative's Go implementation that neither mode copies.
+pub const NOT_COPIED: &[Difference] = &[
+    differs("profiling-on", 0, "there is no Go profiling port"),
+    differs("request-log-bad-template", 2, "the error names requestLogTemplate instead of Go's template"),
+    differs("tls-bad-min-version", 1, "invalid variables are reported together, as plain text"),
 ];
 
 /// How this row may differ in the default mode.

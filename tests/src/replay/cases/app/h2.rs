@@ -79,7 +79,11 @@ impl Answer {
     /// One action; `None` ends the script.
     async fn act(&mut self, act: &Act, respond: &mut SendResponse<Bytes>) -> Option<()> {
         if let Some(headers) = &act.headers {
-            self.stream = Some(respond.send_response(head(headers)?, act.end == Some(true)).ok()?);
+            let head = head(headers)?;
+            if head.status().is_informational() {
+                return respond.send_informational(head).ok();
+            }
+            self.stream = Some(respond.send_response(head, act.end == Some(true)).ok()?);
         }
         if let Some(data) = data(act) {
             self.stream.as_mut()?.send_data(data.into(), act.end == Some(true)).ok()?;

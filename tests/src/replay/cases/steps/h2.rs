@@ -6,17 +6,18 @@ use super::super::latin;
 use super::super::stage::Stage;
 use super::super::tls;
 use super::super::wire;
+use super::illegal_fields::{inject, is_illegal};
 use anyhow::Context;
 use bytes::Bytes;
 use h2::client::{ResponseFuture, SendRequest};
 use h2::{Reason, SendStream};
 use http::{HeaderMap, Request};
+use plumbing::tls::client::Stream;
 use serde_json::{Map, Value, json};
 use std::future::poll_fn;
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 
@@ -34,7 +35,9 @@ struct Exchange {
 
 /// Sends all requests, then reads all answers.
 pub(super) async fn requests(stage: &mut Stage, name: &str, step: &H2) -> anyhow::Result<Value> {
-    if !stage.h2.contains_key(name) {
+    if stage.h2.contains_key(name) {
+        anyhow::ensure!(!has_illegal_fields(step), "illegal fields can be sent only in a connection's first step");
+    } else {
         match open(stage, step).await {
             Ok(conn) => stage.h2.insert(name.to_owned(), conn),
             Err(error) => {
@@ -67,18 +70,23 @@ async fn open(stage: &Stage, step: &H2) -> io::Result<H2Conn> {
     let port = Port::number(step.port.as_ref()).map_err(io::Error::other)?;
     let stream = TcpStream::connect(("127.0.0.1", port)).await?;
     stream.set_nodelay(true)?;
-    match &step.tls {
-        None => H2Conn::over(stream).await,
+    let stream: Box<dyn Stream> = match &step.tls {
+        None => Box::new(stream),
         Some(wanted) => {
             let trust = stage.mounted.as_ref().map(|mounted| &mounted.trust);
             let (stream, _) = tls::secure(stream, wanted, trust).await?;
-            H2Conn::over(stream).await
+            Box::new(stream)
         }
-    }
+    };
+    H2Conn::over(if has_illegal_fields(step) { Box::new(inject(stream, &step.requests)?) } else { stream }).await
+}
+
+fn has_illegal_fields(step: &H2) -> bool {
+    step.requests.iter().flat_map(|request| &request.headers).any(is_illegal)
 }
 
 impl H2Conn {
-    async fn over(stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static) -> io::Result<H2Conn> {
+    async fn over(stream: Box<dyn Stream>) -> io::Result<H2Conn> {
         let (send, connection) = h2::client::handshake(stream).await.map_err(io::Error::other)?;
         let driver = tokio::spawn(async move {
             let ended = connection.await;
@@ -138,10 +146,18 @@ impl Outgoing {
         *head.method_mut() = pseudo(":method").parse()?;
         *head.uri_mut() = target.parse()?;
         *head.version_mut() = http::Version::HTTP_2;
-        let plain: Vec<_> = wanted.headers.iter().filter(|(name, _)| !name.starts_with(':')).cloned().collect();
+        let plain: Vec<_> =
+            wanted.headers.iter().filter(|field| !field.0.starts_with(':') && !is_illegal(field)).cloned().collect();
         *head.headers_mut() = header_map(&plain).context("malformed row: headers")?;
         Ok(Outgoing { head, rest: (!bare).then(|| Rest { body: body.into(), trailers }) })
     }
+}
+
+/// A response head as rows write it.
+fn head_fields(status: http::StatusCode, headers: &HeaderMap) -> Value {
+    let mut all = vec![(":status".to_owned(), status.as_str().to_owned())];
+    all.extend(fields(headers));
+    json!(all)
 }
 
 /// An answer that is being read.
@@ -181,13 +197,11 @@ impl Reading {
         let mut early = Vec::new();
         while let Some(hint) = poll_fn(|context| answer.poll_informational(context)).await {
             let hint = hint?;
-            early.push(json!([hint.status().as_u16(), fields(hint.headers())]));
+            early.push(head_fields(hint.status(), hint.headers()));
             self.tell("informational", json!(early));
         }
         let (head, mut body) = answer.await?.into_parts();
-        let mut all = vec![(":status".to_owned(), head.status.as_str().to_owned())];
-        all.extend(fields(&head.headers));
-        self.tell("headers", json!(all));
+        self.tell("headers", head_fields(head.status, &head.headers));
         let mut data = Vec::new();
         while let Some(piece) = body.data().await {
             let piece = piece?;

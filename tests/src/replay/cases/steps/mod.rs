@@ -3,6 +3,7 @@
 
 pub mod h2;
 mod http1;
+mod illegal_fields;
 mod metrics;
 mod process;
 
