@@ -9,8 +9,8 @@
 //! | anything, as a websocket | an echo; not with gunicorn |
 //! | `/bytes`, `/received` | see `asgi.py`; with uvicorn alone |
 
-use crate::lags::tell;
 use crate::program::{Lines, follow};
+use crate::skip;
 use rustix::process::{Pid, Signal, kill_process_group};
 use std::ffi::OsString;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -126,7 +126,7 @@ fn python(modules: &[&str]) -> Option<Command> {
         is_wanted("python3-", modules) && succeeds(command.args(["-c", &script]))
     });
     let Some(python) = found else {
-        tell(&format!("SKIPPED: there is no python3 with {}", modules.join(", ")));
+        skip(&format!("there is no python3 with {}", modules.join(", ")));
         return None;
     };
     let mut command = Command::new(python);
@@ -149,7 +149,7 @@ fn node(modules: &[&str]) -> Option<Command> {
     if is_wanted("node-", modules) && succeeds(command().args(["-e", &script])) {
         return Some(command());
     }
-    tell(&format!("SKIPPED: there is no node with {}", modules.join(", ")));
+    skip(&format!("there is no node with {}", modules.join(", ")));
     None
 }
 

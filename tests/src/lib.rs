@@ -23,9 +23,12 @@ pub mod rig;
 pub mod scraped;
 pub mod sidecar;
 pub mod simulation;
+mod skip;
 pub mod soak;
 pub mod stat_load;
 pub mod stock;
 pub mod testapp;
 pub mod wake_signal;
 pub mod websocket;
+
+pub use skip::skip;

@@ -1,19 +1,19 @@
 //! A burst while the platform announces pods piece by piece, half of them not
-//! ready, some taken out and put in again (the figures, a fifth as long).
+//! ready, some taken out and put in again.
 
 use policy::world::{Path, PodPhase};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 use tests::bench::bench;
-use tests::rig::{OK, Running, app, read_head, read_until, send, sidecar, sidecar_config};
+use tests::rig::{OK, Running, app, read_head, read_until, send, sidecar, sidecar_config, until};
 use tokio::io::AsyncWriteExt;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-const REQUESTS: usize = 300;
+const CLIENTS: usize = 300;
 const LIMIT: u32 = 2;
 const READY: usize = 10;
 const MORE: usize = 150;
@@ -72,14 +72,20 @@ async fn a_burst_is_served_by_all_pods_as_they_come_and_go() {
     let first: Vec<_> = (0..READY).map(|n| (names[n].as_str(), pods[n].address)).collect();
     bench.ready(&first).await;
 
-    let began = Instant::now();
+    // Requests keep waiting until every new pod has served one.
+    let done = Arc::new(AtomicBool::new(false));
     let mut clients = JoinSet::new();
-    for _ in 0..REQUESTS {
-        let address = bench.address;
+    for _ in 0..CLIENTS {
+        let (address, done) = (bench.address, done.clone());
         clients.spawn(async move {
-            let request = "POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 0\r\n\r\n";
-            let answer = read_until(&mut send(address, request).await, "\r\n\r\nok").await;
-            assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+            let mut sent = 0;
+            while !done.load(Ordering::SeqCst) {
+                let request = "POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 0\r\n\r\n";
+                let answer = read_until(&mut send(address, request).await, "\r\n\r\nok").await;
+                assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+                sent += 1;
+            }
+            sent
         });
     }
 
@@ -116,21 +122,17 @@ async fn a_burst_is_served_by_all_pods_as_they_come_and_go() {
         bench.publish(&shown, Path::Activator, None).await;
         sleep(OVER / 10).await;
     }
-    clients.join_all().await;
-    let took = began.elapsed();
+    assert_eq!(ready_since.len(), MORE / 10);
+    until("every new pod serves", || ready_since.keys().all(|n| seen.first.lock().unwrap().contains_key(n))).await;
+    done.store(true, Ordering::SeqCst);
+    let sent: usize = clients.join_all().await.into_iter().sum();
 
-    assert_eq!(seen.all.load(Ordering::SeqCst), REQUESTS, "each is served once");
+    assert_eq!(seen.all.load(Ordering::SeqCst), sent, "each is served once");
     assert!(seen.most.load(Ordering::SeqCst) <= LIMIT as usize, "no app has more than it takes");
-    // As the ten from the start alone would: 300 at 20 a time.
-    let alone = WORK * (REQUESTS / (READY * LIMIT as usize)) as u32;
-    assert!(took <= alone + WORK * SLACK, "{took:?}, {alone:?} by the first pods alone");
     let first = seen.first.lock().unwrap();
-    let end = began + took.saturating_sub(WORK * 2);
-    for (n, since) in ready_since.iter().filter(|ready| *ready.1 + WORKS_WITHIN * SLACK < end) {
-        let began = first.get(n).unwrap_or_else(|| panic!("{} never worked", names[*n]));
-        let late = began.saturating_duration_since(*since);
+    for (n, since) in &ready_since {
+        let late = first[n].saturating_duration_since(*since);
         assert!(late <= WORKS_WITHIN * SLACK, "{} worked after {late:?}", names[*n]);
     }
-    assert!(first.len() > READY, "the new ones work too: {}", first.len());
     assert_eq!((bench.held(), bench.in_flight()), (0, 0));
 }

@@ -12,7 +12,7 @@ const SLACK: u32 = 10;
 #[tokio::test]
 async fn a_common_server_starts_at_the_first_request_ends_when_idle_and_wakes_again() {
     if Command::new("python3").arg("--version").output().is_err() {
-        eprintln!("SKIPPED: there is no python3");
+        tests::skip("there is no python3");
         return;
     }
     let command = ["python3", "-m", "http.server", "{port}"].map(OsString::from);

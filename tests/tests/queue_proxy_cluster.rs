@@ -88,7 +88,7 @@ fn open(node: &Namespace, port: u16) -> bool {
 
 fn serves(name: &str) {
     if let Some(why) = missing() {
-        eprintln!("SKIPPED: {name}: {why}");
+        tests::skip(&why);
         return;
     }
     let mut pod = Pod::start(deployment(name));
@@ -202,7 +202,7 @@ fn it_ends_with_the_pod(mut pod: Pod) {
 #[test]
 fn nothing_is_left_of_a_network() {
     if let Some(why) = missing() {
-        eprintln!("SKIPPED: {why}");
+        tests::skip(&why);
         return;
     }
     let network = Network::new().unwrap();

@@ -308,7 +308,7 @@ fn a_name_that_is_being_looked_up_does_not_hold_the_end() {
     command.env("RESOLV", resolv.path()).env("BINARY", binaries::queue_proxy().unwrap());
     command.envs(BASE.iter().copied()).envs([(ADDR, "stats.example:1"), SHORT]);
     let Ok(output) = command.output() else {
-        eprintln!("SKIPPED: there is no unshare (util-linux)");
+        tests::skip("there is no unshare (util-linux)");
         return;
     };
     let (said, wrong) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
@@ -316,8 +316,8 @@ fn a_name_that_is_being_looked_up_does_not_hold_the_end() {
     match (output.status.code(), took) {
         // The lookup would go on for 14 s.
         (Some(0), Some(took)) => assert!(took < 5_000, "{took} ms\n{wrong}"),
-        (Some(1), None) if wrong.contains("unshare failed") => eprintln!("SKIPPED: no namespaces here: {wrong}"),
-        (Some(77), None) => eprintln!("SKIPPED: no nameserver can be made up here: {wrong}"),
+        (Some(1), None) if wrong.contains("unshare failed") => tests::skip(&format!("no namespaces here: {wrong}")),
+        (Some(77), None) => tests::skip(&format!("cannot set up a nameserver here: {wrong}")),
         odd => panic!("{odd:?}\n{said}{wrong}"),
     }
 }

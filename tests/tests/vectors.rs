@@ -373,18 +373,17 @@ fn broken_row(text: &str, how: &Break) -> (String, String) {
     panic!("no row has something to break at {}", how.pointer);
 }
 
+/// Recordings must not be edited to make a test pass. The list is in `sha256sum` format.
 #[test]
 fn the_copy_of_the_vectors_is_as_handed() {
-    let handed = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/vectors");
-    if !handed.is_dir() {
-        eprintln!("skipped: {} is not here", handed.display());
-        return;
-    }
-    let (handed_files, own_files) = (tree(&handed), tree(&vectors()));
-    assert_eq!(own_files, handed_files);
-    for file in handed_files {
-        let same = fs::read(handed.join(&file)).unwrap() == fs::read(vectors().join(&file)).unwrap();
-        assert!(same, "{} differs from what was handed", file.display());
+    let listed: Vec<&str> = include_str!("../vectors.sha256").lines().collect();
+    let files = tree(&vectors());
+    assert_eq!(files.len(), listed.len(), "tests/vectors.sha256 lists every file");
+    for file in files {
+        let digest = ring::digest::digest(&ring::digest::SHA256, &fs::read(vectors().join(&file)).unwrap());
+        let hex: String = digest.as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
+        let line = format!("{hex}  {}", file.display());
+        assert!(listed.contains(&line.as_str()), "not in tests/vectors.sha256: {line}");
     }
 }
 

@@ -1,5 +1,7 @@
 //! Nothing outlives us.
 
+#[path = "../../../tests/src/skip.rs"]
+pub mod skip;
 mod support;
 
 use platform::process::Config;
@@ -110,7 +112,7 @@ fn a_killed_guard_is_no_trouble_in_a_pid_namespace_of_its_own() {
     const NAMESPACE: [&str; 3] = ["--pid", "--fork", "--mount-proc"];
     let allowed = Command::new("unshare").args(NAMESPACE).arg("true").output();
     if !allowed.is_ok_and(|tried| tried.status.success()) {
-        eprintln!("SKIPPED: no PID namespaces here");
+        skip::skip("no PID namespaces here");
         return;
     }
     let run = Command::new("unshare")

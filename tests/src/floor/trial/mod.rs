@@ -81,8 +81,9 @@ impl Report {
     /// For tests.
     ///
     /// # Panics
-    /// Showing everything, when something did not pass.
+    /// Showing everything, when a check failed or there was none.
     pub fn assert(&self) {
+        assert!(self.rows.iter().any(|row| row.passed.is_some()), "the report has no checks:\n{self}");
         assert!(self.rows.iter().all(|row| row.passed != Some(false)), "\n{self}");
     }
 }
