@@ -159,3 +159,15 @@ fn a_named_difference_of_the_default_mode_is_no_failure() {
     named["name"] = json!("another");
     assert_eq!(bench.replay(&[named], &["--mode", "default"]).0, 1);
 }
+
+#[test]
+fn the_real_sidecar_matches_the_recorded_edge_cases() {
+    let sidecar = tests::floor::binaries::queue_proxy().unwrap();
+    let output = Command::new(env!("CARGO_BIN_EXE_replay"))
+        .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("edge-cases"))
+        .env("ZEROSCALE_BIN_DIR", sidecar.parent().unwrap())
+        .output()
+        .unwrap();
+    let out = String::from_utf8_lossy(&output.stdout);
+    assert!(out.ends_with("\n8 passed, 0 failed, 3 skipped\n"), "{out}");
+}

@@ -26,6 +26,7 @@ pub const DIFFERENT_BY_DEFAULT: &[Difference] = &[
     differs("probe-grpc-not-serving", 2, "the reason of a failed probe is a JSON line like all others"),
     differs("probe-empty-object", 2, "the reason of a failed probe is a JSON line like all others"),
     differs("probe-grpc-unimplemented", 2, "the reason of a failed probe is a JSON line like all others"),
+    differs("h2-connection-header", 0, "the stream is reset, as RFC 9113 requires"),
 ];
 
 /// Details of Knative's Go implementation that neither mode copies.
