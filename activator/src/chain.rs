@@ -7,7 +7,7 @@ use crate::probes::Probe;
 use crate::revision::{Entered, Inside, Revision};
 use crate::wait::{Turn, Waiter};
 use crate::wake::{Cold, Wake};
-use crate::{Activator, burst, passthrough, plain, report, route, strict, suspect};
+use crate::{Activator, burst, no_sidecar, passthrough, plain, report, route, strict, suspect};
 use http::header::{CONTENT_LENGTH, EXPECT, HeaderValue};
 use http::{HeaderName, Request, Response, StatusCode, Version, request};
 use hyper::body::Body as _;
@@ -34,6 +34,7 @@ use std::future::{Future, poll_fn};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::time::Instant;
+use tokio_util::either::Either;
 
 /// How much longer than the sidecar we wait, so that the limit that fires is
 /// the one nearer to the app, which knows more.
@@ -189,7 +190,7 @@ pub(crate) async fn travel(
     let Waiter { activator, revision, caller, .. } = waiter;
     let sent = send(activator, arrival, revision, caller, &passage, began, watch).await;
     let again = Again { repeatable: arrival.is_repeatable(), sent_again };
-    settle(waiter, sent, passage, again, arrival.switch.take(), watch).await
+    settle(waiter, sent, passage, again, &mut arrival.switch, watch).await
 }
 
 /// May a request be sent again that a pod has lost?
@@ -205,14 +206,15 @@ pub(crate) async fn settle(
     sent: Sent,
     passage: Passage,
     Again { repeatable, sent_again }: Again<'_>,
-    switch: Option<OnUpgrade>,
+    // Taken only by a response: a request that is retried still needs it.
+    switch: &mut Option<OnUpgrade>,
     watch: &mut Watch,
 ) -> Travelled {
     watch.tried(sent.told());
     let key = passage.permit.pod();
     let (why, lost) = match sent {
         Sent::Answered(answer) => {
-            let answer = carry(activator, *answer, switch, passage, revision, caller, watch);
+            let answer = carry(activator, *answer, switch.take(), passage, revision, caller, watch);
             return Travelled::Arrived(answer);
         }
         Sent::Failed(refusal) => return Travelled::Arrived(refuse(activator, revision, refusal)),
@@ -224,7 +226,7 @@ pub(crate) async fn settle(
             let again = !*sent_again && repeatable && sign == Sign::Reset;
             if !again || !Box::pin(is_gone(revision, key, caller)).await {
                 return Travelled::Arrived(match loss {
-                    Loss::Told(answer) => carry(activator, *answer, switch, passage, revision, caller, watch),
+                    Loss::Told(answer) => carry(activator, *answer, switch.take(), passage, revision, caller, watch),
                     Loss::Ours(refusal) => refuse(activator, revision, refusal),
                 });
             }
@@ -486,8 +488,12 @@ async fn send(
     };
     let timeouts = limits(activator, &revision.timeouts());
     let mut limits = Limits::since(caller.worker.wheel(), &timeouts, began);
+    let sending = match pod.condition.has_sidecar() {
+        true => Either::Left(caller.worker.pool().send(pod.address, request, trip)),
+        false => Either::Right(Box::pin(no_sidecar::send(revision, caller.worker.pool(), pod.address, request, trip))),
+    };
     let sent = tokio::select! {
-        sent = caller.worker.pool().send(pod.address, request, trip) => sent,
+        sent = sending => sent,
         reason = limits.passed() => {
             return lost(activator, Loss::Ours(strict::timed_out(reason)), Sign::Late);
         }

@@ -14,17 +14,29 @@ pub(crate) struct Condition {
     /// Many pods behind one address: what one of them says of itself is not
     /// true of all.
     many: bool,
+    /// The address is the app's own.
+    no_sidecar: bool,
 }
 
 impl Condition {
     /// Of a pod that has not failed yet.
     pub(crate) fn new(is_ours: bool) -> Condition {
-        Condition { failures: AtomicU32::new(0), ours: AtomicBool::new(is_ours), many: false }
+        Condition { failures: AtomicU32::new(0), ours: AtomicBool::new(is_ours), many: false, no_sidecar: false }
     }
 
     /// Of an address that many pods are behind.
     pub(crate) fn of_many() -> Condition {
         Condition { many: true, ..Condition::new(false) }
+    }
+
+    /// Of a pod that the platform knows to have our sidecar, or none at all.
+    pub(crate) fn with_sidecar(injected: bool) -> Condition {
+        Condition { no_sidecar: !injected, ..Condition::new(injected) }
+    }
+
+    /// Without a sidecar nobody responds to our probes or restores `Host`.
+    pub(crate) fn has_sidecar(&self) -> bool {
+        !self.no_sidecar
     }
 
     /// True of an address that many pods are behind.

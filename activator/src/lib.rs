@@ -17,13 +17,16 @@ pub mod env;
 mod exposition;
 mod full;
 mod health;
+pub mod keeper;
 pub mod link;
 mod metrics;
+mod no_sidecar;
 mod offer;
 mod parked;
 mod passthrough;
 mod plain;
 mod pods;
+mod ports;
 mod prober;
 mod probes;
 mod question;
@@ -44,6 +47,7 @@ mod wake;
 
 pub use config::{Cluster, Config};
 
+use plumbing::critical;
 use plumbing::head::Head;
 use plumbing::replay::PrefixBudget;
 use plumbing::serve;
@@ -54,9 +58,10 @@ use plumbing::worker::Workers;
 use policy::compat::Compat;
 use policy::moment::Moment;
 use policy::revision::RevisionId;
-use policy::world::{Holding, Snapshot};
-use std::sync::Arc;
+use policy::world::{Frontends, Holding, Snapshot};
+use std::net::IpAddr;
 use std::sync::atomic::AtomicUsize;
+use std::sync::{Arc, OnceLock};
 use tokio::sync::{Notify, watch};
 
 /// What an activator listens on.
@@ -76,7 +81,23 @@ pub struct Links {
 /// An activator. Clones share it.
 #[derive(Clone)]
 pub struct Activator {
-    shared: Arc<Shared>,
+    shared: Arc<Scope>,
+}
+
+/// The shared state as one listener sees it. It sits behind a single pointer,
+/// because every held request has an [`Activator`].
+struct Scope {
+    all: Arc<Shared>,
+    /// Set where every request of the listener is for this revision.
+    revision: Option<Arc<revision::Revision>>,
+}
+
+impl std::ops::Deref for Scope {
+    type Target = Shared;
+
+    fn deref(&self) -> &Shared {
+        &self.all
+    }
 }
 
 struct Shared {
@@ -95,6 +116,7 @@ struct Shared {
     waits: Notify,
     tracked: tracked::Tracked,
     firsts: report::Firsts,
+    ports: OnceLock<Arc<ports::Ports>>,
 }
 
 /// What an activator does for one revision now.
@@ -138,12 +160,23 @@ impl Activator {
             waits,
             tracked,
             firsts,
+            ports: OnceLock::new(),
         };
         let shared = Arc::new(shared);
         let seen = Arc::downgrade(&shared);
         // The counters are the activator's own: they must not keep it.
         shared.config.observer.read_more(move || seen.upgrade().map(|all| exposition::all(&all)).unwrap_or_default());
-        Activator { shared }
+        Activator { shared: Arc::new(Scope { all: shared, revision: None }) }
+    }
+
+    /// Makes [`run`] listen on `bind` at the port of each revision's frontend.
+    pub fn listen_per_revision(&self, frontends: watch::Receiver<Arc<Frontends>>, bind: IpAddr) {
+        let _ = self.shared.ports.set(Arc::new(ports::Ports { frontends, bind, sockets: keeper::Client::default() }));
+    }
+
+    /// True once it serves the platform's first complete snapshot.
+    pub fn is_synced(&self) -> bool {
+        self.shared.table.version() > 0
     }
 
     /// Its kubelet is told from now on that it is on its way out; everybody
@@ -182,17 +215,21 @@ impl Activator {
 pub async fn run(activator: Activator, sockets: Sockets, links: Links, shutdown: Shutdown) {
     // The reference tells once.
     let repeating = (activator.shared.config.compat == Compat::Better)
-        .then(|| tokio::spawn(repeat::run(activator.clone(), links.world.clone())));
-    let following = tokio::spawn(table::follow(activator.clone(), links.world, links.workers.clone()));
-    let reporting = tokio::spawn(report::run(activator.clone()));
-    let telling = tokio::spawn(report::tell_firsts(activator.clone()));
+        .then(|| critical::spawn("wake-up retry", repeat::run(activator.clone(), links.world.clone())));
+    let following = critical::spawn(
+        "snapshot",
+        table::follow(activator.clone(), links.world, links.workers.clone(), shutdown.clone()),
+    );
+    let reporting = critical::spawn("report", report::run(activator.clone()));
+    let telling = critical::spawn("first request", report::tell_firsts(activator.clone()));
     let settings = activator.shared.config.serve.clone();
     let mut serving = Vec::new();
     for listener in sockets.serving {
         let chain = chain::Chain(activator.clone());
         let served = serve::serve(listener, links.workers.clone(), settings.clone(), shutdown.clone(), chain);
-        serving.push(tokio::spawn(served));
+        serving.push(critical::spawn("listener", served));
     }
+    shutdown.draining().await;
     for listener in serving {
         let _ = listener.await;
     }

@@ -127,9 +127,10 @@ impl Going {
     /// It has a slot.
     async fn go(mut self: Box<Self>, permit: Permit) -> Option<Answered<Body>> {
         let now = if self.waited { Instant::now() } else { self.came };
-        // Who waited for a start is told of it, and a mesh wants other words.
+        // Cold starts add timing headers, and a mesh or a pod without a sidecar
+        // needs the request rewritten, so these use the general path.
         let short = self.wake.is_none() && !self.revision.is_passed_through();
-        let Some(pod) = self.revision.pods.get(permit.pod()).filter(|_| short) else {
+        let Some(pod) = self.revision.pods.get(permit.pod()).filter(|pod| short && pod.condition.has_sidecar()) else {
             self.turn = Turn::Asked(Asked::Go(permit));
             return Box::pin(self.whole()).await;
         };
@@ -216,7 +217,7 @@ async fn otherwise(
         Other::Sent(sent, request) => {
             let repeatable = request.as_ref().is_some_and(|(_, repeatable)| *repeatable);
             let again = Again { repeatable, sent_again: &mut sent_again };
-            let travelled = chain::settle(waiter, sent, passage, again, None, watch).await;
+            let travelled = chain::settle(waiter, sent, passage, again, &mut None, watch).await;
             let back = request.filter(|_| matches!(travelled, Travelled::Back(_)));
             (travelled, back.map(|(request, _)| Arrival::of_plain(request, waiter.revision)))
         }

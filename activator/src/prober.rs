@@ -29,11 +29,14 @@ use policy::moment::Moment;
 use policy::names::private_service;
 use policy::probing::{Answer, Probe, Settings, Subject, Watch};
 use policy::revision::RevisionId;
-use policy::world::{PodName, PodPhase, RevisionView};
-use std::collections::BTreeSet;
+use policy::world::{Frontend, PodName, PodPhase, RevisionView};
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
 use std::sync::Arc;
 use tokio::sync::Notify;
+
+/// Failed probes in a row after which a ready pod is reported.
+const WARN_AFTER_FAILURES: u32 = 10;
 
 pub(crate) struct Prober {
     settings: Settings,
@@ -58,6 +61,8 @@ struct State {
     stale: bool,
     /// Pods that get requests unasked and have been asked whose they are.
     met: BTreeSet<Destination>,
+    /// Consecutive failures of pods that the platform lists as ready.
+    failed_probes: BTreeMap<Destination, u32>,
     ended: bool,
 }
 
@@ -91,6 +96,7 @@ impl Prober {
             place: Place::default(),
             stale: false,
             met: BTreeSet::new(),
+            failed_probes: BTreeMap::new(),
             ended: false,
         };
         Prober {
@@ -112,16 +118,13 @@ impl Prober {
     /// What the platform says now.
     pub(crate) fn listed(&self, revision: &Revision, view: &Arc<RevisionView>) {
         self.change(revision, |state, now| {
-            let before = state.view.replace(view.clone());
-            if before.is_some_and(|before| Arc::ptr_eq(&before, view)) {
-                return;
-            }
+            state.view = Some(view.clone());
             state.stale = true;
             state.seat.listed(view.network.activators.iter().map(|address| &**address), now);
             state.watch.set_trust_probe(view.network.trust_probe);
             let service = view.network.private_service.map(|address| Destination::from(address.to_string()));
             state.watch.service(service, now);
-            let (listed, known) = read(view, &state.known);
+            let (listed, known) = read(view, revision.frontend(Arc::clone).as_deref(), &state.known);
             // Another pod at the same address has shown nothing yet.
             let replaced = |pod: &Destination| {
                 let names = state.known.get(pod).zip(known.get(pod));
@@ -136,6 +139,7 @@ impl Prober {
                 state.watch.endpoints(listed.clone(), now);
             }
             state.met.retain(|pod| known.contains_key(pod) && !replaced.contains(pod));
+            state.failed_probes.retain(|pod, _| listed.ready.contains(pod));
             (state.listed, state.known) = (listed, known);
         });
     }
@@ -164,6 +168,9 @@ impl Prober {
         self.change(revision, |state, now| {
             if probe.subject == Subject::Pod && heard.answer == Answer::Passed {
                 state.hear(&probe.to, heard);
+                state.failed_probes.remove(&probe.to);
+            } else if state.listed.ready.contains(&probe.to) {
+                state.probe_failed(revision, &probe.to, heard.answer);
             }
             state.watch.answered(probe.id, heard.answer, now);
         });
@@ -219,7 +226,11 @@ impl Prober {
             };
             turn.probes.extend(state.watch.next_probe(now).map(|probe| (probe, leave)));
         }
-        if self.compat == Compat::Better && self.settings.mesh == MeshMode::Disabled {
+        // A frontend says which pods have our sidecar.
+        if self.compat == Compat::Better
+            && self.settings.mesh == MeshMode::Disabled
+            && revision.frontend(|_| ()).is_none()
+        {
             self.meet(&mut state, &mut turn, spare);
         }
         let leaves = state.seat.leaves_at().filter(|at| *at > now);
@@ -245,6 +256,19 @@ impl Prober {
 }
 
 impl State {
+    /// Warns once, because requests would otherwise wait with no visible cause.
+    fn probe_failed(&mut self, revision: &Revision, address: &Destination, outcome: Answer) {
+        let failures = self.failed_probes.entry(address.clone()).or_default();
+        *failures = failures.saturating_add(1);
+        if *failures == WARN_AFTER_FAILURES {
+            let pod = self.known.get(address).map(|pod| &*pod.name);
+            tracing::warn!(
+                revision = %revision.id, pod, %address, ?outcome,
+                "a pod listed as ready fails its probe and gets no requests; check that its queue-proxy is reachable there"
+            );
+        }
+    }
+
     /// What a pod's answer says of its sidecar counts for the share.
     fn hear(&mut self, pod: &Destination, heard: &Heard) {
         self.met.insert(pod.clone());
@@ -253,13 +277,15 @@ impl State {
 }
 
 /// The pods that may be asked, and what is known of each.
-fn read(view: &RevisionView, before: &Known) -> (Listed, Known) {
+fn read(view: &RevisionView, frontend: Option<&Frontend>, before: &Known) -> (Listed, Known) {
     let (mut listed, mut known) = (Listed::default(), Known::new());
     let asked = view.pods.iter().filter(|pod| pod.phase != PodPhase::Terminating && pod.address.port() != 0);
     for pod in asked {
         let destination = Destination::from(pod.address.to_string());
         let same = before.get(&destination).filter(|before| before.name == pod.name);
-        let new = || Pod::new(pod.name.clone(), pod.address, Condition::new(false));
+        let injected = frontend.map(|frontend| !frontend.without_sidecar.contains(&pod.name));
+        let new =
+            || Pod::new(pod.name.clone(), pod.address, injected.map_or(Condition::new(false), Condition::with_sidecar));
         known.insert(destination.clone(), same.cloned().unwrap_or_else(new));
         if pod.phase == PodPhase::Ready {
             listed.not_ready.remove(&destination);
@@ -301,9 +327,11 @@ pub(crate) async fn run(revision: Arc<Revision>, prober: Arc<Prober>, worker: Wo
 }
 
 async fn ask(revision: Arc<Revision>, prober: Arc<Prober>, probe: Probe, leave: Leave, worker: Worker) {
-    let heard = match probe.to.parse() {
-        Ok(address) => question::ask(&revision, address, prober.settings.answer_max, &worker).await,
-        Err(_) => Heard::nothing(),
+    let pod = prober.state.lock().known.get(&probe.to).cloned();
+    let heard = match (pod, probe.to.parse()) {
+        (Some(pod), _) => question::probe(&revision, &pod, prober.settings.answer_max, &worker).await,
+        (None, Ok(address)) => question::ask(&revision, address, prober.settings.answer_max, &worker).await,
+        (None, Err(_)) => Heard::nothing(),
     };
     drop(leave);
     prober.answered(&revision, &probe, &heard);

@@ -2,6 +2,7 @@
 //! and what its answer means.
 
 use crate::passthrough;
+use crate::pods::Pod;
 use crate::revision::Revision;
 use bytes::Bytes;
 use http::header::{HOST, HeaderValue, USER_AGENT};
@@ -50,6 +51,18 @@ pub(crate) fn of(revision: &Revision, address: SocketAddr) -> Request<Body> {
     let (mut parts, body) = request.into_parts();
     passthrough::mark(&mut parts, &revision.id);
     Request::from_parts(parts, body)
+}
+
+/// Probes a pod. An app without a sidecar would take a probe for a request, so
+/// it only has to accept a connection.
+pub(crate) async fn probe(revision: &Revision, pod: &Pod, longest: Duration, worker: &Worker) -> Heard {
+    if pod.condition.has_sidecar() {
+        return ask(revision, pod.address, longest, worker).await;
+    }
+    match tokio::time::timeout(longest, tokio::net::TcpStream::connect(pod.address)).await {
+        Ok(Ok(_)) => Heard { answer: Answer::Passed, ..Heard::nothing() },
+        _ => Heard::nothing(),
+    }
 }
 
 /// Asks once; the answer may take so long.

@@ -22,10 +22,11 @@ use policy::pick::Rule;
 use policy::revision::{RevisionId, RevisionSpec, Timeouts};
 use policy::timeline::{Meter, MeterReport};
 use policy::wake::{self, WakeHistory};
-use policy::world::{Path, PodPhase, RevisionView};
+use policy::world::{Frontend, Path, PodPhase, RevisionView};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
+use tokio_util::sync::CancellationToken;
 
 /// In this order: what each request touches stands first and together, since
 /// there may be ten thousand of them.
@@ -53,6 +54,8 @@ pub(crate) struct Revision {
     listed: AtomicBool,
     /// The platform knows it no longer.
     gone: AtomicBool,
+    /// Starts the drain of its own port, which ends by retiring it.
+    pub(crate) removed: CancellationToken,
 }
 
 #[derive(Default)]
@@ -73,6 +76,7 @@ struct State {
     spec: Arc<RevisionSpec>,
     /// Of `spec`.
     identity: Arc<Identity>,
+    frontend: Option<Arc<Frontend>>,
 }
 
 /// A request that has come in.
@@ -112,6 +116,7 @@ impl Revision {
             carried: Carried::by(0, &spec),
             spec,
             identity,
+            frontend: None,
         };
         Revision {
             id,
@@ -129,11 +134,12 @@ impl Revision {
             wakes: Mutex::default(),
             listed: AtomicBool::new(false),
             gone: AtomicBool::new(false),
+            removed: CancellationToken::new(),
         }
     }
 
     /// Takes in what the platform says of the revision.
-    pub(crate) fn apply(&self, view: &Arc<RevisionView>, metrics: &Metrics) {
+    pub(crate) fn apply(&self, view: &Arc<RevisionView>, frontend: Option<&Arc<Frontend>>, metrics: &Metrics) {
         {
             let mut state = self.state.write();
             if !Arc::ptr_eq(&state.spec, &view.spec) {
@@ -141,6 +147,7 @@ impl Revision {
                 state.timeouts = view.spec.timeouts;
                 state.identity = identity(&self.id, &view.spec);
             }
+            state.frontend = frontend.cloned();
             state.path = view.path;
             state.without_room = view.without_room > 0;
             let made = view.pods.iter().filter(|pod| pod.phase != PodPhase::Terminating).count();
@@ -182,6 +189,29 @@ impl Revision {
         Some(wake)
     }
 
+    /// Reads its frontend, if it has a port of its own.
+    pub(crate) fn frontend<T>(&self, read: impl FnOnce(&Arc<Frontend>) -> T) -> Option<T> {
+        self.state.read().frontend.as_ref().map(read)
+    }
+
+    /// False for the frontend of a recreated revision, or one on another port.
+    pub(crate) fn is_behind(&self, frontend: Option<&Arc<Frontend>>) -> bool {
+        let identity = |frontend: &Arc<Frontend>| (frontend.uid.clone(), frontend.port);
+        self.frontend(identity) == frontend.map(identity)
+    }
+
+    /// The platform no longer has it.
+    pub(crate) fn remove(&self) {
+        match self.frontend(|_| ()) {
+            Some(()) => self.removed.cancel(),
+            None => self.retire(),
+        }
+    }
+
+    pub(crate) fn is_retired(&self) -> bool {
+        self.gone.load(Ordering::Relaxed)
+    }
+
     /// The revision is gone: nobody waits for it any more.
     pub(crate) fn retire(&self) {
         self.gone.store(true, Ordering::Relaxed);
@@ -217,7 +247,8 @@ impl Revision {
 
     /// Why a request cannot be held: pods cannot be started.
     pub(crate) fn trouble(&self, caller: &Caller) -> Option<Refusal> {
-        self.troubled.refusal(caller)
+        // A local cause names the command and its output; a cluster's is written for callers.
+        self.troubled.refusal(|| caller.ip().is_loopback() || self.frontend(|_| ()).is_some())
     }
 
     /// The right to be held although pods cannot be started, to see whether

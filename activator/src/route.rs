@@ -63,12 +63,20 @@ pub(crate) fn find_plain(activator: &Activator, request: &Plain) -> Result<Arc<R
     by(activator, named, || bare_host(request.host()))
 }
 
-/// By namespace and name, in a cluster; else, or where that leads to none, by host.
+/// By the listener's port; else by namespace and name, in a cluster; else,
+/// or where that leads to none, by host.
 fn by<'h>(
     activator: &Activator,
     named: Option<(&str, &str)>,
     host: impl FnOnce() -> Cow<'h, str>,
 ) -> Result<Arc<Revision>, Box<Refusal>> {
+    if let Some(revision) = &activator.shared.revision {
+        return if revision.is_retired() {
+            Err(Box::new(Refusal::new(Reason::RevisionRemoved)))
+        } else {
+            Ok(revision.clone())
+        };
+    }
     let table = &activator.shared.table;
     let Some((namespace, name)) = named else {
         return table.lookup(&host()).ok_or_else(|| Box::new(Refusal::new(Reason::NoRoute)));

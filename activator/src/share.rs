@@ -31,6 +31,15 @@ pub(crate) fn of(
     known: &Known,
     service: &PodName,
 ) -> Share {
+    if let Backends::Pods(pods) = backends
+        && limit > 0
+        && known.values().any(|pod| !pod.condition.has_sidecar())
+    {
+        return Share {
+            pods: pods.iter().filter_map(|pod| known.get(pod).cloned()).collect(),
+            limit: Some(part(limit, place)),
+        };
+    }
     let is_ours =
         |pod: &Destination| compat == Compat::Better && known.get(pod).is_some_and(|pod| pod.condition.is_ours());
     let Plan { to, capacity } = plan(limit, backends, place, is_ours);
@@ -44,6 +53,14 @@ pub(crate) fn of(
             Share { pods: all.into_iter().collect(), limit: (limit > 0 || capacity < CAPACITY_MAX).then_some(capacity) }
         }
     }
+}
+
+/// This activator's part of a limit that no sidecar enforces. The parts of all
+/// activators in the path add up to the limit.
+fn part(limit: u32, place: Place) -> u32 {
+    let activators = place.activators.max(1);
+    let remainder = place.index.is_some_and(|index| index < limit % activators);
+    (limit / activators + u32::from(remainder)).max(1)
 }
 
 /// Pods that are everybody's are chosen from the own share on, so that

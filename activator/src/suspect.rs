@@ -78,7 +78,7 @@ fn doubt(revision: &Arc<Revision>, key: PodKey, sign: Sign, failures: fn(&Condit
 
 /// Asks once.
 pub(crate) async fn is_ready(revision: &Revision, pod: &Pod, worker: &Worker) -> bool {
-    let Heard { answer, fields } = question::ask(revision, pod.address, ATTEMPT_MAX, worker).await;
+    let Heard { answer, fields } = question::probe(revision, pod, ATTEMPT_MAX, worker).await;
     let passed = answer == Answer::Passed;
     if passed {
         pod.condition.heard(&fields);

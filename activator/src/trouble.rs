@@ -2,7 +2,6 @@
 //! request at a time is held, to see whether they can by now.
 
 use parking_lot::Mutex;
-use plumbing::conn::Caller;
 use plumbing::reason::Reason;
 use plumbing::refuse::Refusal;
 use policy::admit::Refused;
@@ -42,14 +41,12 @@ impl Troubled {
         trouble.map(|trouble| trouble.kind)
     }
 
-    /// The answer for a request that is not held. The details name the command
-    /// and its last words, so they are for this machine only.
-    pub(crate) fn refusal(&self, caller: &Caller) -> Option<Refusal> {
+    /// The response to a request that is not held, with the cause if the caller may see it.
+    pub(crate) fn refusal(&self, with_cause: impl FnOnce() -> bool) -> Option<Refusal> {
         let state = self.0.lock();
         let trouble = state.trouble.as_ref()?;
         let reason = reason(trouble.kind);
-        let near = caller.ip().is_loopback();
-        Some(if near { Refusal::because(reason, trouble.text.to_string()) } else { Refusal::new(reason) })
+        Some(if with_cause() { Refusal::because(reason, trouble.text.to_string()) } else { Refusal::new(reason) })
     }
 
     /// See [`crate::revision::Revision::attempt`].

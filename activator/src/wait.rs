@@ -54,7 +54,8 @@ impl Waiter<'_> {
     /// or one of the app where the wait is charged to it.
     fn limit(self) -> (Instant, Reason) {
         let config = &self.activator.shared.config;
-        let wait = (self.came + config.wait_max, Reason::WaitTimeout);
+        let wait_max = self.revision.frontend(|frontend| frontend.wait_limit).unwrap_or(config.wait_max);
+        let wait = (self.came + wait_max, Reason::WaitTimeout);
         if !config.charges_wait() {
             return wait;
         }

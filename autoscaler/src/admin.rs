@@ -12,12 +12,15 @@ use http::{Method, Request, Response, StatusCode, Uri};
 use http_body_util::{Either, Full};
 use hyper::body::Incoming;
 use metrics_exporter_prometheus::PrometheusHandle;
-use platform::file::{Health, Snapshots};
-use plumbing::clock;
+use platform::file::Health;
+use plumbing::shutdown::Shutdown;
+use plumbing::{clock, critical, log_writer, side};
 use policy::world::Snapshot;
 use serde::Serialize;
 use std::sync::Arc;
+use tokio::net::TcpListener;
 use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
 
 /// Changes of the snapshot file that were taken in.
 const FILE_CHANGES: &str = "zeroscale_file_changes_total";
@@ -29,10 +32,13 @@ const FILE_GOOD: &str = "zeroscale_file_good";
 /// What is told, and where it is known from. Clones share it.
 #[derive(Clone)]
 pub(crate) struct Source {
-    autoscaler: Autoscaler,
-    world: watch::Receiver<Arc<Snapshot>>,
-    file: watch::Receiver<Health>,
-    recorder: PrometheusHandle,
+    pub(crate) autoscaler: Autoscaler,
+    pub(crate) world: watch::Receiver<Arc<Snapshot>>,
+    /// The snapshot file, where there is one.
+    pub(crate) file: Option<watch::Receiver<Health>>,
+    /// Cancelled once the platform is ready, where that takes more than a snapshot.
+    pub(crate) ready: Option<CancellationToken>,
+    pub(crate) recorder: PrometheusHandle,
 }
 
 #[derive(Serialize)]
@@ -60,13 +66,26 @@ struct Healthy {
 }
 
 impl Source {
-    pub(crate) fn new(autoscaler: Autoscaler, snapshots: &Snapshots, recorder: PrometheusHandle) -> Source {
-        Source { autoscaler, world: snapshots.world.clone(), file: snapshots.health.clone(), recorder }
+    /// With a `diagnostics` port, the admin port serves only health and metrics.
+    pub(crate) fn serve(self, admin: TcpListener, diagnostics: Option<TcpListener>, shutdown: &Shutdown) {
+        let admin = (admin, diagnostics.is_none());
+        for (listener, all_paths) in diagnostics.map(|listener| (listener, true)).into_iter().chain([admin]) {
+            let source = self.clone();
+            let handler = move |request| source.clone().answer(request, all_paths);
+            critical::spawn("admin port", side::serve(listener, shutdown.clone(), handler));
+        }
+    }
+
+    fn file(&self) -> Option<Health> {
+        self.file.as_ref().map(|file| file.borrow().clone())
     }
 
     /// What may be long is put together on a thread of its own: decisions and
     /// stats go on meanwhile.
-    pub(crate) async fn answer(self, request: Request<Incoming>) -> Response<Body> {
+    async fn answer(self, request: Request<Incoming>, all_paths: bool) -> Response<Body> {
+        if !all_paths && !matches!(request.uri().path(), "/livez" | "/healthz" | "/metrics") {
+            return not_found().map(Either::Left);
+        }
         if request.uri().path() == answer::PATH && request.method() == Method::GET {
             return answer::answer(&self.autoscaler, request.uri().query().unwrap_or_default());
         }
@@ -103,13 +122,13 @@ impl Source {
     }
 
     fn health(&self) -> Response<Full<Bytes>> {
-        let ok = self.world.borrow().version > 0;
+        let ok = self.world.borrow().version > 0 && self.ready.as_ref().is_none_or(CancellationToken::is_cancelled);
         let code = if ok { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
-        json(code, &Healthy { ok, fault: self.file.borrow().fault.clone() })
+        json(code, &Healthy { ok, fault: self.file().and_then(|file| file.fault) })
     }
 
     fn status(&self) -> Status {
-        let Health { fault, good, bad } = self.file.borrow().clone();
+        let Health { fault, good, bad } = self.file().unwrap_or_default();
         let version = self.world.borrow().version;
         Status {
             version: env!("CARGO_PKG_VERSION"),
@@ -119,11 +138,15 @@ impl Source {
     }
 
     fn metrics(&self) -> String {
-        let Health { fault, good, bad } = self.file.borrow().clone();
-        metrics::counter!(FILE_CHANGES).absolute(good);
-        metrics::counter!(FILE_FAULTS).absolute(bad);
-        metrics::gauge!(FILE_GOOD).set(if fault.is_none() { 1.0 } else { 0.0 });
-        self.recorder.render() + &self.autoscaler.own_exposition() + &self.autoscaler.exposition()
+        if let Some(Health { fault, good, bad }) = self.file() {
+            metrics::counter!(FILE_CHANGES).absolute(good);
+            metrics::counter!(FILE_FAULTS).absolute(bad);
+            metrics::gauge!(FILE_GOOD).set(if fault.is_none() { 1.0 } else { 0.0 });
+        }
+        self.recorder.render()
+            + &log_writer::exposition()
+            + &self.autoscaler.own_exposition()
+            + &self.autoscaler.exposition()
     }
 }
 

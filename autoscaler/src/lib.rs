@@ -333,6 +333,11 @@ impl Autoscaler {
         self.deciders.lock().iter().fold((0, 0), sum)
     }
 
+    /// Pods of all revisions.
+    fn pod_count(&self) -> usize {
+        self.deciders.lock().iter().map(|decider| decider.view.pods.len()).sum()
+    }
+
     /// Whose pods are to be asked for their load.
     fn targets(&self, now: Moment) -> Vec<Target> {
         self.deciders.lock().iter().filter_map(|decider| decider.target(now)).collect()

@@ -5,29 +5,29 @@
 //! | --- | --- |
 //! | environment and flags | [`settings`] |
 //! | how stats come, beside our own stream | [`transports`] |
+//! | the wiring of each platform | [`on_files`], `on_kubernetes` |
 //! | health, status, metrics | [`admin`] |
 
 mod admin;
+mod on_files;
+#[cfg(feature = "kube")]
+mod on_kubernetes;
 mod settings;
 mod transports;
 
-use autoscaler::stat_server::Sinks;
-use autoscaler::{Autoscaler, Links, collect, forward, ingest, stat_server, state};
-use platform::file;
+use autoscaler::{Autoscaler, state};
 use plumbing::fds::Budget;
 use plumbing::log_writer::FlushGuard;
 use plumbing::shutdown::Shutdown;
 use plumbing::signals::Signals;
-use plumbing::stats::{StatSink, StatSource};
-use plumbing::{clock, critical, fds, listen, metrics, side, stats, telemetry};
-use settings::{Asked, Settings};
+use plumbing::{clock, critical, fds, listen, metrics, telemetry};
+use settings::{Asked, Platform, Settings};
 use std::io::Write;
 use std::net::SocketAddr;
 use std::process::ExitCode;
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
-use tokio::sync::watch;
+use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 /// How long connections and the last orders may take at the end.
@@ -64,48 +64,34 @@ fn not_brought_up(error: &str) -> ExitCode {
     ExitCode::FAILURE
 }
 
+/// An autoscaler that is wired to its platform.
+struct Running {
+    autoscaler: Autoscaler,
+    /// Ends after the platform's last write.
+    platform: JoinHandle<()>,
+}
+
 async fn serve(settings: Settings) -> Result<ExitCode, String> {
     let mut signals = Signals::new().map_err(|error| error.to_string())?;
-    let reports = open("stats", settings::STATS, settings.stats)?;
-    let websockets = open("websockets", transports::WEBSOCKET, settings.transports.websocket)?;
-    let profiling = open("profiling", "PROFILING_PORT", settings.transports.profiling)?;
-    let asked = open("admin", settings::ADMIN, settings.admin)?;
     // First: a handle that is made before it counts nothing.
     let recorder = metrics::install()?;
     let budget = fds::raise().map_or_else(|_| Budget::unlimited(), |(_, budget)| budget);
 
     let shutdown = Shutdown::new();
     let platform_stop = CancellationToken::new();
-    let source = file::Source { path: settings.snapshots, now: clock::now };
-    let snapshots = file::snapshots(source, platform_stop.clone());
-    let (orders, written) = file::pruned_orders(settings.orders, snapshots.world.clone(), platform_stop.clone());
-    let written = critical::spawn("order file", written);
-    let alone = settings.transports.owners == forward::Owners::default();
-    let (owners, owned) = watch::channel(Arc::new(settings.transports.owners));
-    let (sinks, stats) = to_decisions(alone, &owned, &shutdown);
-    let compat = settings.config.compat;
-    let autoscaler = Autoscaler::new(settings.config).among(owned.clone());
+    let stop = platform_stop.clone();
+    tokio::spawn(metrics::upkeep(recorder.clone(), shutdown.clone()));
+    let Running { autoscaler, platform } = match &settings.platform {
+        Platform::Files(options) => on_files::start(&settings, options, recorder, budget, &shutdown, stop)?,
+        #[cfg(feature = "kube")]
+        Platform::Kubernetes(options) => on_kubernetes::start(&settings, options, recorder, &shutdown, stop)?,
+    };
+    let written = critical::spawn("platform", platform);
+    // No task has run yet: they share this thread.
     let keeping = settings.state.map(|path| {
         state::restore(&autoscaler, &path);
         critical::spawn("state file", state::keep(autoscaler.clone(), path, shutdown.clone()))
     });
-    let intake = match alone {
-        true => ingest::Intake::Decisions(autoscaler.clone(), orders.clone()),
-        false => sinks.direct.clone().into(),
-    };
-    let links = Links { world: snapshots.world.clone(), orders, stats };
-    critical::spawn("decision", autoscaler::run(autoscaler.clone(), links, shutdown.clone()));
-    tokio::spawn(metrics::upkeep(recorder.clone(), shutdown.clone()));
-    if let Some(scrape) = settings.transports.scrape {
-        critical::spawn("scrape", collect::run(autoscaler.clone(), scrape, budget, shutdown.clone()));
-    }
-    let source = admin::Source::new(autoscaler.clone(), &snapshots, recorder);
-    critical::spawn("stats port", ingest::serve(reports, intake, settings.limits, shutdown.clone()));
-    let served = stat_server::Settings { limits: settings.transports.limits, compat, owners: owned };
-    critical::spawn("websocket port", stat_server::serve(websockets, sinks, served, shutdown.clone()));
-    tokio::spawn(side::serve(profiling, shutdown.clone(), |_| async { side::not_found() }));
-    critical::spawn("snapshot file", snapshots.ended);
-    critical::spawn("admin port", side::serve(asked, shutdown.clone(), move |request| source.clone().answer(request)));
 
     tokio::select! {
         _ = signals.next() => {}
@@ -115,8 +101,6 @@ async fn serve(settings: Settings) -> Result<ExitCode, String> {
         }
     }
     tracing::info!("ending");
-    // Until now: who owns what is not told any more.
-    drop(owners);
     let ended = async {
         // Whoever records gets what there is, and the end.
         autoscaler.end_recordings();
@@ -133,22 +117,6 @@ async fn serve(settings: Settings) -> Result<ExitCode, String> {
         () = ended => Ok(ExitCode::SUCCESS),
         _ = signals.next() => Ok(ExitCode::FAILURE),
     }
-}
-
-/// Where stats go: straight to the decisions, or by way of who owns them.
-fn to_decisions(
-    alone: bool,
-    owned: &watch::Receiver<Arc<forward::Owners>>,
-    shutdown: &Shutdown,
-) -> (Sinks, StatSource) {
-    let (local, stats): (StatSink, StatSource) = stats::link();
-    if alone {
-        return (Sinks { direct: local.clone(), forwarded: local }, stats);
-    }
-    let ((direct, of_all), (forwarded, of_replicas)) = (stats::link(), stats::link());
-    let links = forward::Links { direct: of_all, forwarded: of_replicas, local };
-    critical::spawn("stats forwarding", forward::run(links, owned.clone(), shutdown.clone()));
-    (Sinks { direct, forwarded }, stats)
 }
 
 fn open(name: &str, variable: &str, address: SocketAddr) -> Result<TcpListener, String> {

@@ -9,10 +9,11 @@ use plumbing::telemetry::Format;
 use policy::compat::Compat;
 use std::ffi::OsString;
 use std::fmt::Write;
-use std::net::SocketAddr;
+use std::net::{Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+const PLATFORM: &str = "ZEROSCALE_PLATFORM";
 const SNAPSHOTS: &str = "ZEROSCALE_SNAPSHOT_FILE";
 const ORDERS: &str = "ZEROSCALE_ORDER_FILE";
 const SCHEDULES: &str = "ZEROSCALE_SCHEDULE_FILE";
@@ -20,6 +21,7 @@ const STATE: &str = "ZEROSCALE_STATE_FILE";
 const HISTORY: &str = "ZEROSCALE_HISTORY_MIB_MAX";
 pub(crate) const STATS: &str = "ZEROSCALE_STATS_LISTEN";
 pub(crate) const ADMIN: &str = "ZEROSCALE_ADMIN_LISTEN";
+pub(crate) const DIAGNOSTICS: &str = "ZEROSCALE_DIAGNOSTICS_LISTEN";
 const TICK: &str = "ZEROSCALE_TICK";
 const CONNECTIONS: &str = "ZEROSCALE_STATS_CONNECTIONS_MAX";
 const STREAMS: &str = "ZEROSCALE_STATS_STREAMS_MAX";
@@ -30,12 +32,14 @@ const LOG_FORMAT: &str = "ZEROSCALE_LOG_FORMAT";
 const LOG_LEVEL: &str = "ZEROSCALE_LOG_LEVEL";
 
 /// Flag, variable, what it is for.
-const FLAGS: [(&str, &str, &str); 22] = [
+const FLAGS: [(&str, &str, &str); 24] = [
+    ("--platform", PLATFORM, "file or kubernetes (file)"),
     ("--snapshots", SNAPSHOTS, "the snapshot file"),
     ("--orders", ORDERS, "the order file"),
-    ("--stats-listen", STATS, "stats of activators and sidecars (0.0.0.0:8081)"),
-    ("--websocket-listen", transports::WEBSOCKET, "the same from the reference's, and the kubelet (0.0.0.0:8080)"),
-    ("--admin-listen", ADMIN, "health, status, why, metrics (0.0.0.0:9090)"),
+    ("--stats-listen", STATS, "stats of activators and sidecars ([::]:8081)"),
+    ("--websocket-listen", transports::WEBSOCKET, "the same from the reference's, and the kubelet ([::]:8080)"),
+    ("--admin-listen", ADMIN, "health, status, why, metrics ([::]:9090)"),
+    ("--diagnostics-listen", DIAGNOSTICS, "moves status, why and record off the admin port (none)"),
     ("--tick", TICK, "how often each revision is decided on (2s)"),
     ("--stats-connections-max", CONNECTIONS, "connections of reporters (1000)"),
     ("--stats-streams-max", STREAMS, "streams of reporters (200)"),
@@ -63,12 +67,19 @@ pub(crate) enum Asked {
 }
 
 #[derive(Debug)]
+pub(crate) enum Platform {
+    Files(crate::on_files::Options),
+    #[cfg(feature = "kube")]
+    Kubernetes(crate::on_kubernetes::Options),
+}
+
+#[derive(Debug)]
 pub(crate) struct Settings {
-    pub(crate) snapshots: PathBuf,
-    pub(crate) orders: PathBuf,
+    pub(crate) platform: Platform,
     pub(crate) state: Option<PathBuf>,
     pub(crate) stats: SocketAddr,
     pub(crate) admin: SocketAddr,
+    pub(crate) diagnostics: Option<SocketAddr>,
     pub(crate) limits: Limits,
     pub(crate) transports: Transports,
     pub(crate) config: Config,
@@ -138,11 +149,11 @@ fn settings(env: &mut Env) -> Settings {
         config.schedules = schedules.into();
     }
     Settings {
-        snapshots: file(env, SNAPSHOTS),
-        orders: file(env, ORDERS),
+        platform: platform(env),
+        diagnostics: env.listen_address(DIAGNOSTICS),
         state: Some(env.text(STATE)).filter(|path| !path.is_empty()).map(PathBuf::from),
-        stats: env.listen_address(STATS).unwrap_or(SocketAddr::from(([0, 0, 0, 0], 8081))),
-        admin: env.listen_address(ADMIN).unwrap_or(SocketAddr::from(([0, 0, 0, 0], 9090))),
+        stats: env.listen_address(STATS).unwrap_or(SocketAddr::from((Ipv6Addr::UNSPECIFIED, 8081))),
+        admin: env.listen_address(ADMIN).unwrap_or(SocketAddr::from((Ipv6Addr::UNSPECIFIED, 9090))),
         limits,
         transports,
         config,
@@ -151,6 +162,17 @@ fn settings(env: &mut Env) -> Settings {
             env.own_form(LOG_LEVEL, "log level").unwrap_or(tracing::Level::INFO),
         ),
     }
+}
+
+fn platform(env: &mut Env) -> Platform {
+    match env.text(PLATFORM).as_str() {
+        #[cfg(feature = "kube")]
+        "kubernetes" => return Platform::Kubernetes(crate::on_kubernetes::Options::read(env)),
+        // The activator's `file:PATH` may be in the same environment.
+        name if name.is_empty() || name.starts_with("file") => {}
+        other => env.fault(format!("{PLATFORM}: `{other}` is not a platform of this build; see --help")),
+    }
+    Platform::Files(crate::on_files::Options { snapshots: file(env, SNAPSHOTS), orders: file(env, ORDERS) })
 }
 
 fn file(env: &mut Env, name: &str) -> PathBuf {
@@ -232,7 +254,9 @@ mod tests {
         let Ok(Asked::Run(settings)) = read(&["--snapshots", "c", "--tick=500ms"], &variables) else {
             panic!("no fault")
         };
-        assert_eq!((settings.snapshots.to_str(), settings.orders.to_str()), (Some("c"), Some("b")));
+        assert!(
+            matches!(&settings.platform, Platform::Files(files) if files.snapshots == Path::new("c") && files.orders == Path::new("b"))
+        );
         assert_eq!((settings.limits.rate, settings.config.compat), (7, Compat::Strict));
         assert_eq!(settings.config.tick, Duration::from_millis(500));
     }

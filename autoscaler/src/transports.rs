@@ -7,7 +7,7 @@ use autoscaler::stat_server::Limits;
 use plumbing::env::Env;
 use policy::compat::Compat;
 use policy::mesh::MeshMode;
-use std::net::SocketAddr;
+use std::net::{Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
 pub(crate) const WEBSOCKET: &str = "ZEROSCALE_WEBSOCKET_LISTEN";
@@ -39,8 +39,8 @@ pub(crate) struct Transports {
 
 /// Reads them. `connections` and `rate` are those of the stream too.
 pub(crate) fn read(env: &mut Env, compat: Compat, (connections, rate): (usize, u32)) -> Transports {
-    let everywhere = SocketAddr::from(([0, 0, 0, 0], WEBSOCKET_PORT));
-    let websocket = env.own_form(WEBSOCKET, "address").unwrap_or(everywhere);
+    let everywhere = SocketAddr::from((Ipv6Addr::UNSPECIFIED, WEBSOCKET_PORT));
+    let websocket = env.listen_address(WEBSOCKET).unwrap_or(everywhere);
     let mut limits = Limits { connections, rate, ..Limits::default() };
     if let Some(most) = env.own(MESSAGE_BYTES, positive) {
         limits.message_bytes = most;

@@ -29,6 +29,9 @@ pub(crate) enum Command {
     Record(RecordFlags),
     /// Decide on a recording once more: what was decided, why, and what differs now.
     Explain(ExplainFlags),
+    /// Add the sidecar to Kubernetes manifests, as the webhook would.
+    #[cfg(feature = "kube")]
+    Inject(crate::inject::InjectFlags),
     /// The app that `demo` serves.
     #[command(name = "__sample-app", hide = true)]
     SampleApp,
@@ -220,6 +223,8 @@ pub(crate) struct DemoFlags {
 
 #[derive(Debug, Args)]
 pub(crate) struct StatusFlags {
+    #[command(flatten)]
+    pub(crate) cluster: crate::cluster::KubeFlags,
     /// Only this service
     #[arg(value_name = "NAME")]
     pub(crate) name: Option<String>,
@@ -230,6 +235,8 @@ pub(crate) struct StatusFlags {
 
 #[derive(Debug, Args)]
 pub(crate) struct WhyFlags {
+    #[command(flatten)]
+    pub(crate) cluster: crate::cluster::KubeFlags,
     /// A service, or one revision of it
     #[arg(value_name = "SERVICE")]
     pub(crate) service: String,
@@ -240,12 +247,14 @@ pub(crate) struct WhyFlags {
     #[arg(long)]
     pub(crate) json: bool,
     /// Ask the `autoscaler` program with this admin port (host:port), not the running instances
-    #[arg(long, value_name = "ADDRESS")]
+    #[arg(long, value_name = "ADDRESS", conflicts_with = "kube")]
     pub(crate) admin: Option<String>,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct RecordFlags {
+    #[command(flatten)]
+    pub(crate) cluster: crate::cluster::KubeFlags,
     /// Folder for the files; made if need be [default: zeroscale-recording-TIME]
     #[arg(long, value_name = "FOLDER")]
     pub(crate) out: Option<PathBuf>,
@@ -257,7 +266,7 @@ pub(crate) struct RecordFlags {
     pub(crate) length: Option<Duration>,
     /// Where it is asked: HOST:PORT of the admin port of `autoscaler`, or the path of an admin socket
     /// [default: the socket of the running zeroscale]
-    #[arg(long, value_name = "ADDRESS")]
+    #[arg(long, value_name = "ADDRESS", conflicts_with = "kube")]
     pub(crate) admin: Option<String>,
     /// MiB of a file; then the next one begins
     #[arg(long, value_name = "MIB", default_value_t = 64, value_parser = clap::value_parser!(u64).range(1..=1 << 20))]

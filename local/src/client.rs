@@ -18,7 +18,7 @@ use tokio::net::{TcpStream, UnixStream};
 use tokio::task::JoinSet;
 
 /// Far more than the status of all pods there can be.
-const BODY_BYTES_MAX: usize = 16 << 20;
+const BODY_BYTES_MAX: usize = 256 << 20;
 
 /// Whom to ask.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,6 +27,8 @@ pub(crate) enum Port {
     Socket(PathBuf),
     /// A program with an admin port: host and port.
     Address(String),
+    /// The autoscaler of a cluster, with its namespace if that was given.
+    Cluster(Option<String>),
 }
 
 impl Port {
@@ -46,6 +48,7 @@ impl fmt::Display for Port {
         match self {
             Port::Socket(path) => path.display().fmt(f),
             Port::Address(address) => address.fmt(f),
+            Port::Cluster(_) => "--kube".fmt(f),
         }
     }
 }
@@ -72,7 +75,7 @@ pub(crate) async fn ask_all(ports: Vec<Port>, path: &str, limit: Duration) -> Ve
     replies.into_iter().map(|(_, reply)| reply).collect()
 }
 
-async fn ask(port: &Port, path: &str, limit: Duration) -> Reply {
+pub(crate) async fn ask(port: &Port, path: &str, limit: Duration) -> Reply {
     match tokio::time::timeout(limit, get(port, path)).await {
         Ok(Ok(Some((code, body)))) => Reply::Answer(code, body),
         Ok(Ok(None)) => Reply::Gone,
@@ -87,6 +90,10 @@ async fn get(port: &Port, path: &str) -> anyhow::Result<Option<(StatusCode, Byte
         Port::Address(address) => {
             let stream = TcpStream::connect(address).await.context("cannot be reached")?;
             return exchange(stream, address, path).await.map(Some);
+        }
+        Port::Cluster(namespace) => {
+            let stream = crate::cluster::connect(namespace.as_deref()).await.map_err(anyhow::Error::msg)?;
+            return exchange(stream, "localhost", path).await.map(Some);
         }
         Port::Socket(socket) => socket,
     };

@@ -8,6 +8,7 @@
 //! | `why` | [`why`], over the same or an admin port |
 //! | `record` | [`record`]: what an autoscaler takes in and decides, as files |
 //! | `explain` | [`explain`]: the same decisions once more |
+//! | `inject` | `inject`: the sidecar, into Kubernetes manifests |
 //! | `__guard` | the pods' parent process, started by ourselves |
 
 /// Prints `zeroscale: MESSAGE` to stderr. Unlike `eprintln!`, it neither panics
@@ -22,8 +23,11 @@ mod admin;
 mod assemble;
 mod cli;
 mod client;
+mod cluster;
 mod demo;
 mod explain;
+#[cfg(feature = "kube")]
+mod inject;
 mod record;
 mod run;
 mod seats;
@@ -58,6 +62,8 @@ fn main() -> ExitCode {
         Command::Why(flags) => why::main(&flags),
         Command::Record(flags) => record::main(&flags),
         Command::Explain(flags) => explain::main(&flags),
+        #[cfg(feature = "kube")]
+        Command::Inject(flags) => inject::main(flags),
         Command::SampleApp => demo::sample_app::main(),
     }
 }

@@ -34,8 +34,16 @@ pub(crate) fn main(flags: &RecordFlags) -> ExitCode {
 
 async fn record(flags: &RecordFlags) -> anyhow::Result<()> {
     let mut signals = Signals::new()?;
-    let ask = Ask { services: flags.service.clone(), file_bytes: flags.file_mib << 20 };
-    let port = client::find(flags.admin.as_deref(), &flags.service).await?;
+    let mut ask = Ask { services: flags.service.clone(), file_bytes: flags.file_mib << 20 };
+    let port = match flags.cluster.port() {
+        Some(port) if flags.cluster.scope().is_none() && flags.service.is_empty() => port,
+        Some(port) => {
+            let chosen = flags.cluster.status(&port, &flags.service).await?.revisions;
+            ask.services = chosen.into_iter().map(|status| status.revision).collect();
+            port
+        }
+        None => client::find(flags.admin.as_deref(), &flags.service).await?,
+    };
     let mut lines = client::begin(&port, &ask).await?;
     let folder = flags.out.clone().unwrap_or_else(by_time);
     let mut files = Files::new(&folder, usize::try_from(flags.files)?)?;

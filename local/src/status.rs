@@ -11,6 +11,7 @@ use crate::admin::report::Instance;
 use crate::cli::StatusFlags;
 use crate::client::{self, Port, Reply};
 use crate::run;
+use autoscaler::status::RevisionStatus;
 use http::StatusCode;
 use std::io::Write;
 use std::path::PathBuf;
@@ -21,6 +22,9 @@ use std::time::Duration;
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 
 pub(crate) fn main(flags: &StatusFlags) -> ExitCode {
+    if let Some(port) = flags.cluster.port() {
+        return of_cluster(flags, &port);
+    }
     let asked = folder::sockets().and_then(|sockets| {
         let ports = sockets.into_iter().map(Port::Socket).collect();
         run::on_runtime(async { Ok(client::ask_all(ports, "/status", ANSWER_LIMIT).await) })
@@ -40,9 +44,16 @@ pub(crate) fn main(flags: &StatusFlags) -> ExitCode {
             _ => "no instance is running".to_owned(),
         });
     }
-    print(flags.json, &shown);
+    print(flags.json, &shown, layout::text);
     faults.iter().for_each(|fault| report!("{fault}"));
     if faults.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+fn of_cluster(flags: &StatusFlags, port: &Port) -> ExitCode {
+    let status = run::on_runtime(flags.cluster.status(port, flags.name.as_slice()));
+    let status = status.inspect_err(|error| report!("{error:#}")).ok();
+    print(flags.json, status.as_slice(), layout::clusters);
+    if status.is_some() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 /// The instances that run, each with its socket; those that do not answer are
@@ -85,19 +96,21 @@ fn sort(replies: Vec<Reply>) -> (Vec<Instance>, Vec<String>) {
 fn named(running: Vec<Instance>, name: &str) -> Vec<Instance> {
     let keep = |instance: Instance| {
         let mut instance = instance;
-        instance.revisions.retain(|revision| {
-            let id = &revision.status.revision;
-            revision.status.service == name || id == name || id.split_once('/').is_some_and(|(_, short)| short == name)
-        });
+        instance.revisions.retain(|revision| is_named(&revision.status, name));
         instance
     };
     running.into_iter().map(keep).filter(|instance| !instance.revisions.is_empty()).collect()
 }
 
-fn print(json: bool, shown: &[Instance]) {
+pub(crate) fn is_named(status: &RevisionStatus, name: &str) -> bool {
+    let id = &status.revision;
+    status.service == name || id == name || id.split_once('/').is_some_and(|(_, short)| short == name)
+}
+
+fn print<T: serde::Serialize>(json: bool, shown: &[T], layout: fn(&[T]) -> String) {
     let text = match json {
         true => serde_json::to_string_pretty(shown).map(|text| text + "\n").unwrap_or_default(),
-        false => layout::text(shown),
+        false => layout(shown),
     };
     // Whoever reads may have seen enough: `status | head`.
     let _ = std::io::stdout().write_all(text.as_bytes());

@@ -32,9 +32,10 @@ pub(crate) fn main(flags: &WhyFlags) -> ExitCode {
                 }
                 port => vec![port],
             },
+            None if let Some(port) = flags.cluster.port() => vec![port],
             None => folder::sockets()?.into_iter().map(Port::Socket).collect(),
         };
-        Ok(Ok(client::ask_all(ports, &api::path(&flags.service, at), ANSWER_LIMIT).await))
+        Ok(Ok(client::ask_all(ports, &api::path(&flags.cluster.qualify(&flags.service), at), ANSWER_LIMIT).await))
     });
     let (answers, faults) = match asked {
         Ok(Ok(replies)) => sort(replies),

@@ -6,15 +6,17 @@
 //! | the call by which sidecars push stats | [`push`] |
 //! | the stream by which activators report them | [`report`] |
 //! | stats, read without copies | [`borrowed`] |
+//! | readiness, announced by sidecars to activators | [`readiness`] |
 //! | the health check of gRPC servers | [`health`] |
 //!
-//! The structs are written by hand, since a compiler for protocol files is a
-//! heavy thing to need for nine messages. Field numbers are the wire contract:
+//! [`readiness`] is generated from its `.proto` file (see `tests/generated.rs`);
+//! the other structs are written by hand. Field numbers are the wire contract:
 //! never change one, never use one again.
 
 pub mod borrowed;
 pub mod health;
 pub mod push;
+pub mod readiness;
 pub mod report;
 pub mod stats;
 

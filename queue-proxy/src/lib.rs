@@ -4,11 +4,13 @@
 //! counts until the last byte, enforces the request's time limits, answers
 //! probes, and drains. The request path is `chain`.
 
+mod announce;
 mod chain;
 mod config;
 mod end;
 pub mod env;
 mod lease;
+mod options;
 mod ports;
 mod probes;
 pub mod process_log;
@@ -20,9 +22,11 @@ mod version;
 
 use crate::chain::Chain;
 pub use config::{Config, QUEUE_DEPTH_PER_SLOT};
+pub use options::Options;
 pub use readiness::Readiness;
 
 use observe::Observer;
+use plumbing::critical;
 use plumbing::serve::{self, Port};
 use plumbing::shutdown::Shutdown;
 use plumbing::stats::StatSink;
@@ -33,7 +37,14 @@ use push::Push;
 use report::Latest;
 use sidecar::Sidecar;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::net::TcpListener;
+
+/// Longest quiet time of an injected sidecar. Its clients keep their connections
+/// until they are asked to close them, so their requests would never let it end.
+const INJECTED_QUIET_MAX: Duration = Duration::from_secs(8);
+/// How long such a client's idle connection may send a last request.
+const INJECTED_LINGER: Duration = Duration::from_secs(2);
 
 /// What a sidecar listens on; the side ports only where they are there.
 pub struct Sockets {
@@ -72,13 +83,31 @@ pub struct Links {
 /// request has ended; returns then, at the latest at the second stage. Run it
 /// on the thread of `links.worker`.
 pub async fn run(config: Config, sockets: Sockets, links: Links, shutdown: Shutdown) {
+    run_with(config, Options::default(), sockets, links, shutdown).await;
+}
+
+/// Like [`run`], with options.
+pub async fn run_with(mut config: Config, options: Options, sockets: Sockets, links: Links, shutdown: Shutdown) {
+    let mut plain = Port::from(sockets.serving);
+    if options.token_file.is_some() {
+        config.drain.longest = Some(config.drain.quiet.max(INJECTED_QUIET_MAX));
+        plain = plain.lingering(INJECTED_LINGER);
+    }
     let sidecar = Arc::new(Sidecar::new(config, links.observer));
     let latest = Arc::new(Latest::new(&sidecar.config.pod));
     let pushing = sidecar.config.stats_push.clone().map(|receiver| {
-        let push = Push { receiver, revision: sidecar.config.revision.clone(), reports: latest.follow() };
-        tokio::spawn(push.run())
+        let push = Push {
+            receiver,
+            revision: sidecar.config.revision.clone(),
+            token_file: options.token_file.clone(),
+            reports: latest.follow(),
+        };
+        critical::spawn("stats push", push.run())
     });
-    let reporting = tokio::spawn(report::run(sidecar.clone(), latest.clone(), links.stats));
+    let announcing = options.announce_to.map(|activators| {
+        tokio::spawn(announce::run(sidecar.clone(), links.worker.clone(), activators, options.token_file))
+    });
+    let reporting = critical::spawn("report", report::run(sidecar.clone(), latest.clone(), links.stats));
     // In the order in which they are closed.
     let mut side_ports = Vec::new();
     let mut side_port = || {
@@ -87,19 +116,19 @@ pub async fn run(config: Config, sockets: Sockets, links: Links, shutdown: Shutd
         port
     };
     if let Some(listener) = sockets.lease {
-        tokio::spawn(ports::lease::serve(sidecar.clone(), listener, side_port()));
+        critical::spawn("lease port", ports::lease::serve(sidecar.clone(), listener, side_port()));
     }
     if let Some(listener) = sockets.admin {
-        tokio::spawn(admin::serve(sidecar.clone(), listener, side_port()));
+        critical::spawn("admin port", admin::serve(sidecar.clone(), listener, side_port()));
     }
     if let (Some(listener), Some(metrics)) = (sockets.user_metrics, sidecar.observer.metrics()) {
         tokio::spawn(usermetric::serve(metrics, listener, side_port()));
     }
     if let Some(listener) = sockets.autometric {
-        tokio::spawn(autometric::serve(latest, listener, side_port()));
+        critical::spawn("stat port", autometric::serve(latest, listener, side_port()));
     }
     let serving = async {
-        serve_main(&sidecar, sockets.serving, sockets.serving_tls, links.worker, &shutdown).await;
+        serve_main(&sidecar, plain, sockets.serving_tls, links.worker, &shutdown).await;
         end::finish(&sidecar).await;
         end::close(&side_ports).await;
     };
@@ -112,15 +141,13 @@ pub async fn run(config: Config, sockets: Sockets, links: Links, shutdown: Shutd
         stage.stop();
     }
     reporting.abort();
-    if let Some(pushing) = pushing {
-        pushing.abort();
-    }
+    pushing.iter().chain(&announcing).for_each(|task| task.abort());
 }
 
 /// Serves the main port, under TLS too, until the quiet time is over.
 async fn serve_main(
     sidecar: &Arc<Sidecar>,
-    plain: TcpListener,
+    plain: Port,
     tls: Option<(TcpListener, Acceptor)>,
     worker: Worker,
     shutdown: &Shutdown,
@@ -132,7 +159,7 @@ async fn serve_main(
         let chain = Chain(sidecar.clone());
         serve::serve(port, workers.clone(), settings.clone(), sidecar.closing.clone(), chain)
     };
-    let plain = serve_port(plain.into());
+    let plain = serve_port(plain);
     let tls = tls.map(|(listener, acceptor)| serve_port(Port::with_tls(listener, acceptor)));
     let tls = async {
         if let Some(served) = tls {

@@ -15,7 +15,7 @@ use plumbing::worker::Worker;
 use plumbing::{clock, critical, duration};
 use queue_proxy::env::{self, Ports, Settings};
 use queue_proxy::process_log::ProcessLog;
-use queue_proxy::{Links, Sockets};
+use queue_proxy::{Links, Options, Sockets};
 use std::io::Write;
 use std::net::SocketAddr;
 use std::process::ExitCode;
@@ -34,6 +34,7 @@ fn main() -> ExitCode {
     let _ = clock::now();
     let mut env = Env::new(std::env::vars_os());
     let settings = env::read(&mut env, |file| file.is_file());
+    let options = Options::read(&mut env);
     let settings = match env.finish(settings) {
         Ok(settings) => settings,
         Err(faults) => {
@@ -48,7 +49,7 @@ fn main() -> ExitCode {
     }
     match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => {
-            let code = runtime.block_on(serve(settings));
+            let code = runtime.block_on(serve(settings, options));
             // A name that is being looked up would hold the end otherwise.
             runtime.shutdown_background();
             code
@@ -58,7 +59,7 @@ fn main() -> ExitCode {
 }
 
 /// Serves until a signal, drains, and is done; a second signal ends at once.
-async fn serve(settings: Settings) -> ExitCode {
+async fn serve(settings: Settings, options: Options) -> ExitCode {
     tracing::info!("Starting queue-proxy");
     let (mut signals, sockets) = match (Signals::new(), bind(&settings)) {
         (Ok(signals), Ok(sockets)) => (signals, sockets),
@@ -78,7 +79,7 @@ async fn serve(settings: Settings) -> ExitCode {
     let worker = Worker::with(&shutdown, budget, settings.http1);
     let links = Links { stats: None, observer: telemetry.observer.clone(), worker };
     let quiet = settings.config.drain.quiet;
-    let mut running = std::pin::pin!(queue_proxy::run(settings.config, sockets, links, shutdown.clone()));
+    let mut running = std::pin::pin!(queue_proxy::run_with(settings.config, options, sockets, links, shutdown.clone()));
     tokio::select! {
         () = &mut running => return not_brought_up("the sidecar ended by itself"),
         error = critical::ended() => return not_brought_up(&error),

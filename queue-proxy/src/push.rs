@@ -10,12 +10,16 @@ use plumbing::grpc::{Call, Link};
 use policy::revision::RevisionId;
 use proto::push::PUSH;
 use proto::stats::{Stat, WireStatMessage, WireStatMessages};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 use tokio::sync::watch;
+use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 /// What we call ourselves.
-const AGENT: &str = concat!("zeroscale-queue-proxy/", env!("CARGO_PKG_VERSION"));
+pub(crate) const AGENT: &str = concat!("zeroscale-queue-proxy/", env!("CARGO_PKG_VERSION"));
 /// How long the receiver may take to be connected to.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long it may take to answer: longer, and what it has is stale.
@@ -27,17 +31,55 @@ const PAUSE_FIRST: Duration = Duration::from_millis(500);
 /// The longest pause.
 const PAUSE_MAX: Duration = Duration::from_secs(16);
 
+/// How often the replicas of a receiver are looked up. It is below the shortest
+/// window, so a new replica hears of a pod before it could take it for idle.
+const RESOLVE_EVERY: Duration = Duration::from_secs(5);
+/// Most addresses that are used of one name.
+const REPLICAS_MAX: usize = 64;
+
+/// The addresses behind a headless Service, in one IP family so that each replica is there once.
+pub(crate) async fn resolve(name: &Target) -> std::io::Result<BTreeSet<SocketAddr>> {
+    let all: Vec<SocketAddr> = tokio::net::lookup_host((name.host.as_str(), name.port)).await?.collect();
+    Ok(all.iter().filter(|address| address.is_ipv4() == all[0].is_ipv4()).take(REPLICAS_MAX).copied().collect())
+}
+
 /// Whose stats, and to whom.
+#[derive(Clone)]
 pub(crate) struct Push {
     pub(crate) receiver: Target,
     pub(crate) revision: RevisionId,
+    pub(crate) token_file: Option<PathBuf>,
     /// Each report as it is made.
     pub(crate) reports: watch::Receiver<Stat>,
 }
 
 impl Push {
     /// Pushes each report, for ever.
-    pub(crate) async fn run(mut self) {
+    pub(crate) async fn run(self) {
+        if self.token_file.is_some() { self.push_to_all().await } else { self.push().await }
+    }
+
+    /// On Kubernetes every autoscaler replica decides, so each needs the stats.
+    async fn push_to_all(self) {
+        let mut pushes = BTreeMap::<SocketAddr, JoinSet<()>>::new();
+        loop {
+            match resolve(&self.receiver).await {
+                Ok(replicas) => {
+                    pushes.retain(|address, _| replicas.contains(address));
+                    for address in replicas {
+                        let start = || JoinSet::from_iter([Push { receiver: address.into(), ..self.clone() }.push()]);
+                        pushes.entry(address).or_insert_with(start);
+                    }
+                }
+                Err(error) => {
+                    tracing::debug!(%error, "cannot resolve ZEROSCALE_STATS_ADDR; keeping the last addresses")
+                }
+            }
+            sleep(RESOLVE_EVERY).await;
+        }
+    }
+
+    async fn push(mut self) {
         let receiver = self.receiver.authority();
         let mut failures = None;
         loop {
@@ -60,6 +102,7 @@ impl Push {
     async fn connection(&mut self, receiver: &str, failures: Option<u32>) -> (String, bool) {
         let opened = timeout(CONNECT_TIMEOUT, async {
             let stream = connect(&self.receiver).await?;
+            plumbing::socket::keepalive::on_upstream(&stream);
             Link::open(stream).await.map_err(|error| error.to_string())
         });
         let mut link = match opened.await {
@@ -75,11 +118,15 @@ impl Push {
                 _ = self.reports.changed() => {}
             }
             let message = self.message();
+            let headers = match plumbing::token::headers(self.token_file.as_deref()) {
+                Ok(headers) => headers,
+                Err(error) => return (error, taken),
+            };
             let call = Call {
                 authority: receiver,
                 path: PUSH,
                 user_agent: AGENT,
-                fields: &[],
+                fields: &headers,
                 message: &message,
                 timeout: CALL_TIMEOUT,
                 answer_max: ANSWER_BYTES_MAX,

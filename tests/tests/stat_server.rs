@@ -91,6 +91,9 @@ async fn connections_beyond_the_bound_are_closed_and_their_places_come_back() {
     let mut beyond = TcpStream::connect(server.address).await.unwrap();
     let _ = beyond.write_all(b"GET / HTTP/1.1\r\nhost: a\r\n\r\n").await;
     assert_eq!(timeout(PATIENCE, beyond.read(&mut [0; 8])).await.unwrap().unwrap_or(0), 0);
+    let mut kubelet =
+        tests::rig::send(server.address, "GET / HTTP/1.1\r\nhost: a\r\nuser-agent: kube-probe/1.34\r\n\r\n").await;
+    assert!(tests::rig::read_head(&mut kubelet).await.starts_with("HTTP/1.1 200"));
     for (n, socket) in open.iter_mut().enumerate() {
         socket.writer.send(BINARY, &message(n as f64, 0)).await.unwrap();
         assert_eq!(server.count().await, n as f64);

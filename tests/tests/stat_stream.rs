@@ -274,3 +274,14 @@ async fn connections_beyond_the_bound_are_closed_at_once() {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
+
+#[tokio::test]
+async fn silent_connections_neither_stay_nor_lock_out_an_activator() {
+    let ingest = Ingest::start("127.0.0.1:0", Limits { connections: 1, streams: 1, ..Limits::default() }).await;
+    let mut silent = tokio::net::TcpStream::connect(ingest.address).await.unwrap();
+    let mut activator = report(ingest.address).await;
+    assert_eq!(timeout(PATIENCE, activator.next()).await.unwrap(), Ok(Event::Accepted));
+    timeout(3 * PATIENCE, tokio::io::copy(&mut silent, &mut tokio::io::sink())).await.unwrap().unwrap();
+    activator.send(&message(1)).unwrap();
+    assert!(matches!(timeout(PATIENCE, activator.next()).await.unwrap(), Ok(Event::Message(_))));
+}

@@ -242,7 +242,7 @@ pub(super) fn message(batch: &StatBatch) -> WireStatMessages {
     // A poke is about now, however long it waited.
     if !batch.poke && clock::now().since(batch.at) > LATE {
         let stats = messages.messages.iter_mut().filter_map(|message| message.stat.as_mut());
-        stats.for_each(|stat| stat.timestamp = batch.at.unix_seconds());
+        stats.for_each(|stat| stat.timestamp = clock::to_wall(batch.at).unix_seconds());
     }
     messages
 }

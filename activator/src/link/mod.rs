@@ -147,6 +147,7 @@ async fn open(settings: &Settings) -> Result<Connection, String> {
     let opened = timeout(HANDSHAKE_TIMEOUT, async {
         let mut stream = TcpStream::connect(autoscaler).await.map_err(|error| error.to_string())?;
         let _ = stream.set_nodelay(true);
+        plumbing::socket::keepalive::on_upstream(&stream);
         let rest = handshake::open(&mut stream, autoscaler, PATH).await.map_err(|error| error.to_string())?;
         Ok(Connection::new(stream, rest, settings.compat))
     });

@@ -16,6 +16,7 @@ use policy::stat::StatBatch;
 use proto::report::{Batch, REPORT, Receipt};
 use proto::stats::WireStatMessages;
 use std::future::Future;
+use std::path::{Path, PathBuf};
 use std::pin::{Pin, pin};
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -41,7 +42,7 @@ const PAUSE_QUIET_MAX: Duration = Duration::from_secs(10);
 /// How long the last batch may take at the end.
 const LAST_WORDS: Duration = Duration::from_millis(500);
 
-/// 1 while the autoscaler takes stats, else 0.
+/// Autoscaler replicas that take stats.
 pub(crate) const CONNECTED: &str = "zeroscale_activator_stats_connected";
 /// Connections that were lost, and tries that failed.
 pub(crate) const FAILURES: &str = "zeroscale_activator_stats_failures_total";
@@ -53,10 +54,29 @@ pub(crate) const REPLACED: &str = "zeroscale_activator_stats_replaced_total";
 /// returns. `connected` is told when the autoscaler takes stats and when it
 /// does not.
 pub async fn run(receiver: String, source: StatSource, connected: watch::Sender<bool>, end: impl Future<Output = ()>) {
+    run_with_token(receiver, None, source, connected, end).await;
+}
+
+/// Like [`run`], and presents the bearer token in `token_file`.
+pub async fn run_with_token(
+    receiver: String,
+    token_file: Option<PathBuf>,
+    source: StatSource,
+    connected: watch::Sender<bool>,
+    end: impl Future<Output = ()>,
+) {
     let gauges = Gauges { connected: gauge!(CONNECTED), failures: counter!(FAILURES), replaced: counter!(REPLACED) };
-    gauges.connected.set(0.0);
-    let mut uplink =
-        Uplink { receiver, source, outbox: Outbox::default(), connected, gauges, failed: None, news: false };
+    gauges.connected.increment(0.0);
+    let mut uplink = Uplink {
+        receiver,
+        token_file,
+        source,
+        outbox: Outbox::default(),
+        connected,
+        gauges,
+        failed: None,
+        news: false,
+    };
     let mut end = pin!(end);
     let mut row = 0u32;
     loop {
@@ -89,6 +109,7 @@ pub async fn run(receiver: String, source: StatSource, connected: watch::Sender<
 
 struct Uplink {
     receiver: String,
+    token_file: Option<PathBuf>,
     source: StatSource,
     outbox: Outbox,
     connected: watch::Sender<bool>,
@@ -97,6 +118,12 @@ struct Uplink {
     failed: Option<Instant>,
     /// Something came since the last try began.
     news: bool,
+}
+
+impl Drop for Uplink {
+    fn drop(&mut self) {
+        self.gauges.connected.decrement(u8::from(*self.connected.borrow()));
+    }
 }
 
 struct Gauges {
@@ -116,8 +143,8 @@ enum Ended {
 impl Uplink {
     /// One connection, from its first try to its end.
     async fn connection(&mut self, mut end: Pin<&mut impl Future<Output = ()>>) -> Ended {
-        let receiver = self.receiver.clone();
-        let mut opened = pin!(timeout(CONNECT_TIMEOUT, open(&receiver)));
+        let (receiver, token_file) = (self.receiver.clone(), self.token_file.clone());
+        let mut opened = pin!(timeout(CONNECT_TIMEOUT, open(&receiver, token_file.as_deref())));
         let mut closing = None;
         let opened = loop {
             tokio::select! {
@@ -224,7 +251,7 @@ impl Uplink {
     fn tell(&mut self, connected: bool) -> bool {
         let changed = self.connected.send_if_modified(|before| std::mem::replace(before, connected) != connected);
         if changed {
-            self.gauges.connected.set(if connected { 1.0 } else { 0.0 });
+            self.gauges.connected.increment(if connected { 1.0 } else { -1.0 });
         }
         if changed && connected {
             let without_ms = self.failed.take().map(|since| since.elapsed().as_millis() as u64);
@@ -245,11 +272,12 @@ impl Uplink {
     }
 }
 
-async fn open(receiver: &str) -> Result<Stream<TcpStream>, String> {
+async fn open(receiver: &str, token_file: Option<&Path>) -> Result<Stream<TcpStream>, String> {
     let stream = TcpStream::connect(receiver).await.map_err(|error| error.to_string())?;
     let _ = stream.set_nodelay(true);
+    plumbing::socket::keepalive::on_upstream(&stream);
     let opening = Opening { authority: receiver, path: REPORT, user_agent: AGENT, message_max: RECEIPT_BYTES_MAX };
-    Stream::open(stream, opening).await.map_err(|error| error.to_string())
+    Stream::open_with(stream, opening, plumbing::token::headers(token_file)?).await.map_err(|error| error.to_string())
 }
 
 fn message(number: u64, batch: &StatBatch) -> Vec<u8> {

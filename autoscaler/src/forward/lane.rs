@@ -139,7 +139,7 @@ fn note(outcome: Result<(), GivenUp>) {
 fn message(item: &Item) -> WireStatMessage {
     let mut stat = proto::stats::Stat::of(&item.stat, Duration::ZERO);
     // The receiver would take it for its own second otherwise.
-    stat.timestamp = item.at.unix_seconds();
+    stat.timestamp = plumbing::clock::to_wall(item.at).unix_seconds();
     let RevisionId { namespace, name } = &item.revision;
     WireStatMessage { namespace: namespace.as_bytes().to_vec(), name: name.as_bytes().to_vec(), stat: Some(stat) }
 }

@@ -46,6 +46,7 @@ impl Link {
     async fn at(address: &str) -> Result<Link, String> {
         let mut stream = TcpStream::connect(address).await.map_err(|error| error.to_string())?;
         let _ = stream.set_nodelay(true);
+        plumbing::socket::keepalive::on_upstream(&stream);
         let rest = handshake::open(&mut stream, address, super::PATH).await.map_err(|error| error.to_string())?;
         let mut reader = Reader::default();
         reader.feed(&rest);

@@ -1,7 +1,8 @@
 //! The two calls by which stats come.
 
+use super::access::Scope;
 use super::codec::{Came, Form, Kept, StatCodec, Stats};
-use super::{Kind, Place, Shared, refused};
+use super::{Place, Shared, refused};
 use crate::rate::Rate;
 use http::Request;
 use hyper::body::Incoming;
@@ -28,11 +29,12 @@ pub(super) struct Caller {
     pub(super) shared: Arc<Shared>,
     pub(super) rate: Arc<Rate>,
     pub(super) shutdown: Shutdown,
+    pub(super) scope: Scope,
 }
 
 impl Caller {
     pub(super) async fn answer(self, request: Request<Incoming>) -> http::Response<tonic::body::Body> {
-        let most = self.shared.limits.message_bytes;
+        let most = self.scope.message_bytes(self.shared.limits.message_bytes);
         let kept = Kept::default();
         match request.uri().path() {
             PUSH => {
@@ -57,6 +59,7 @@ impl Caller {
             let most = self.shared.limits.rate;
             return Err(Status::resource_exhausted(format!("more than {most} messages a second on one connection")));
         }
+        self.scope.check(&came.stats)?;
         let at = clock::now() - Duration::from_millis(came.head.age_millis).min(AGE_MAX);
         let taken = match came.stats {
             Stats::Each(stats) => self.shared.intake.take(StatBatch { at, stats, poke: came.head.poke }),
@@ -100,7 +103,7 @@ impl StreamingService<Came> for Report {
 
     fn call(&mut self, request: tonic::Request<Streaming<Came>>) -> Self::Future {
         let caller = self.0.clone();
-        let Some(place) = Place::take(&caller.shared, Kind::Stream) else {
+        let Some(place) = Place::stream(&caller.shared) else {
             refused("streams");
             let most = caller.shared.limits.streams;
             return ready(Err(Status::resource_exhausted(format!("{most} streams report already"))));

@@ -25,6 +25,14 @@ impl From<StatSink> for Intake {
 }
 
 impl Intake {
+    /// Pods that may each keep a connection, as far as is known here.
+    pub(super) fn pod_count(&self) -> usize {
+        match self {
+            Intake::Link(_) => 0,
+            Intake::Decisions(autoscaler, _) => autoscaler.pod_count(),
+        }
+    }
+
     /// False when they are not taken: the decisions stand still.
     pub(super) fn take(&self, batch: StatBatch) -> bool {
         match self {

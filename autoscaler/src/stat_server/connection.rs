@@ -260,9 +260,10 @@ fn by_time(
     let mut batches: BTreeMap<Moment, Vec<_>> = BTreeMap::new();
     for message in messages.messages {
         let Some(stat) = &message.stat else { continue };
+        let taken = if stat.timestamp == 0 { stat.at(now) } else { clock::from_wall(stat.at(now)) };
         let at = match compat {
-            Compat::Strict => stat.at(now),
-            Compat::Better => stat.at(now).min(now.truncated_to_second()),
+            Compat::Strict => taken,
+            Compat::Better => taken.min(now.truncated_to_second()),
         };
         batches.entry(at).or_default().push((message.revision(), stat.observed()));
     }

@@ -21,6 +21,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use metrics::{Counter, Gauge, counter, gauge};
+use plumbing::quota::{Permit, Quota};
 use plumbing::shutdown::Shutdown;
 use plumbing::stats::StatSink;
 use policy::compat::Compat;
@@ -37,6 +38,9 @@ use tokio::sync::watch;
 const HEAD_TIMEOUT: Duration = Duration::from_secs(60);
 /// Largest head, in bytes.
 const HEAD_BYTES_MAX: usize = 16 << 10;
+/// Connections beyond the limit that may be probes, and how long each may take.
+const PROBES_MAX: usize = 16;
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long to wait before accepting again when that failed.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
 
@@ -46,7 +50,7 @@ pub(crate) const CONNECTIONS: &str = "zeroscale_autoscaler_websockets";
 /// Bounds of what senders may do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Connections; further ones are closed at once.
+    /// Connections; further ones are closed, unless they are the kubelet's probes.
     pub connections: usize,
     /// Bytes of one message; a longer one ends its connection with code 1009.
     /// An activator of the reference tells of all its revisions in one: this
@@ -141,6 +145,7 @@ pub async fn serve(listener: TcpListener, sinks: Sinks, settings: Settings, shut
         gauge: gauge!(CONNECTIONS),
         messages,
     });
+    let probes = Quota::new(PROBES_MAX);
     loop {
         let accepted = tokio::select! {
             accepted = listener.accept() => accepted,
@@ -149,7 +154,12 @@ pub async fn serve(listener: TcpListener, sinks: Sinks, settings: Settings, shut
         match accepted {
             Ok((stream, _)) => match Place::take(&shared) {
                 Some(place) => shutdown.spawn(begin(stream, place)),
-                None => refused("connections"),
+                None => {
+                    refused("connections");
+                    if let Some(permit) = probes.acquire(()) {
+                        shutdown.spawn(probe_only(stream, permit));
+                    }
+                }
             },
             Err(error) => {
                 tracing::debug!(%error, "accepting a sender's connection failed");
@@ -157,6 +167,19 @@ pub async fn serve(listener: TcpListener, sinks: Sinks, settings: Settings, shut
             }
         }
     }
+}
+
+/// Serves the kubelet beyond the connection limit: a failed liveness probe would
+/// restart a replica that is merely full. Any other request closes the connection.
+async fn probe_only(stream: TcpStream, _permit: Permit<()>) {
+    let service = service_fn(async |request: Request<Incoming>| {
+        request::is_of_kubelet(request.headers()).then(|| request::Answer::Empty.into_response()).ok_or("not a probe")
+    });
+    let served = http1::Builder::new()
+        .keep_alive(false)
+        .max_buf_size(HEAD_BYTES_MAX)
+        .serve_connection(TokioIo::new(stream), service);
+    let _ = tokio::time::timeout(PROBE_TIMEOUT, served).await;
 }
 
 /// HTTP, until it is over or has become a websocket.

@@ -37,7 +37,7 @@ pub(super) fn answer<B>(request: &Request<B>, owners: &Owners) -> Answer {
     }
 }
 
-fn is_of_kubelet(fields: &HeaderMap) -> bool {
+pub(super) fn is_of_kubelet(fields: &HeaderMap) -> bool {
     let agent = fields.get(USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(KUBELET.as_bytes()));
     agent || fields.get(KUBELET_MARK).is_some_and(|mark| !mark.is_empty())
 }

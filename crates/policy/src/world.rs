@@ -168,3 +168,31 @@ impl Holding {
         self.version >= version && !self.pods.contains(pod)
     }
 }
+
+/// How a revision is reached where it has an activator port of its own. A
+/// platform publishes it before the snapshot that has the revision's view.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Frontend {
+    /// Tells a recreated revision from the deleted one of the same name.
+    pub uid: Arc<str>,
+    /// Every request on this activator port is for the revision.
+    pub port: u16,
+    /// How long a request may wait for a pod.
+    pub wait_limit: std::time::Duration,
+    /// The protocol that the app is declared to speak, if any.
+    pub protocol: Option<Protocol>,
+    /// Pods whose address is the app's own, because they have no sidecar.
+    pub without_sidecar: BTreeSet<PodName>,
+}
+
+/// The frontends of all revisions that have one.
+pub type Frontends = BTreeMap<RevisionId, Arc<Frontend>>;
+
+/// An HTTP version in clear text.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Protocol {
+    /// HTTP/1.1.
+    Http1,
+    /// HTTP/2 with prior knowledge.
+    H2c,
+}

@@ -11,17 +11,25 @@ pub(super) fn text(instances: &[Instance]) -> String {
     instances.iter().map(instance).collect::<Vec<_>>().join("\n")
 }
 
+/// An autoscaler does not know how many requests the activators hold.
+pub(super) fn clusters(all: &[crate::cluster::Status]) -> String {
+    let revisions = all.iter().flat_map(|cluster| &cluster.revisions).cloned();
+    let blocks =
+        revisions.map(|status| block(&Revision { status, held: 0, oldest_held_seconds: None, in_flight: 0 }, None));
+    blocks.collect::<Vec<_>>().join("\n")
+}
+
 fn instance(of: &Instance) -> String {
     let up = span(of.up_seconds);
     let mut text =
         format!("zeroscale {}, process {}, up {up}, listening on http://{}\n", of.version, of.pid, of.listen);
     for revision in &of.revisions {
-        let _ = write!(text, "\n{}", block(revision));
+        let _ = write!(text, "\n{}", block(revision, Some(&requests(revision))));
     }
     text
 }
 
-fn block(revision: &Revision) -> String {
+fn block(revision: &Revision, requests: Option<&str>) -> String {
     let status = &revision.status;
     let mut text = format!("{} ({})\n", status.service, status.revision);
     let mut row = |name: &str, value: &str| {
@@ -32,7 +40,7 @@ fn block(revision: &Revision) -> String {
     row("mode", &status.mode);
     row("path", &format!("{} (spare capacity {})", status.path, status.excess_burst_capacity));
     row(&status.metric, &revision.load_in_words());
-    row("requests", &requests(revision));
+    requests.into_iter().for_each(|requests| row("requests", requests));
     match status.decisions.first() {
         Some(made) => row("decided", &decision(made)),
         None => row("decided", "nothing yet"),

@@ -2,9 +2,9 @@
 //!
 //! `ZEROSCALE_BIN_DIR` names their folder. Without it cargo is asked to build
 //! them beside this program, in its profile: a no-op when they are fresh, and
-//! never yesterday's binary under today's test. Each by itself: two packages in
-//! one command are built with the features of both, which would make cargo
-//! build everything anew, back and forth.
+//! never yesterday's binary under today's test. The sidecar is built alone, as
+//! it ships. The others are built with the whole workspace's features, so that
+//! they share one build of the Kubernetes client.
 
 use anyhow::{Context, bail};
 use std::path::{Path, PathBuf};
@@ -128,10 +128,11 @@ fn build(place: &Place, package: &str, name: &str) -> anyhow::Result<()> {
     // Cargo itself lets one build at a time into a target folder.
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let built = Command::new(cargo)
-        .args(["build", "--quiet", "--locked", "--package", package, "--bin", name])
+        .args(["build", "--quiet", "--locked", "--bin", name])
+        .args((package == "queue-proxy").then_some("--package=queue-proxy"))
         .args(["--profile", profile, "--target-dir"])
         .arg(target)
-        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
         .status()
         .context("running cargo")?;
     if !built.success() {

@@ -5,6 +5,7 @@ use super::{CallError, PREFIX_BYTES, bare_request, broken, framed, status};
 use bytes::{Buf, Bytes, BytesMut};
 use h2::client::{self, Connection, ResponseFuture};
 use h2::{Ping, PingPong, RecvStream, SendStream};
+use http::{HeaderName, HeaderValue};
 use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -57,12 +58,25 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Stream<S> {
     /// # Errors
     /// When the connection is broken.
     pub async fn open(stream: S, opening: Opening<'_>) -> Result<Stream<S>, CallError> {
+        Stream::open_with(stream, opening, Vec::new()).await
+    }
+
+    /// Like [`Stream::open`], with further request headers.
+    ///
+    /// # Errors
+    /// When the connection is broken.
+    pub async fn open_with(
+        stream: S,
+        opening: Opening<'_>,
+        headers: Vec<(HeaderName, HeaderValue)>,
+    ) -> Result<Stream<S>, CallError> {
         let shaken = client::Builder::new().enable_push(false).handshake(stream);
         let (sender, connection) = shaken.await.map_err(broken)?;
         let mut connection = Box::pin(connection);
         let pings = connection.ping_pong().ok_or(CallError::Broken("no ping can be sent".to_owned()))?;
         let mut sender = sender.ready().await.map_err(broken)?;
-        let request = bare_request(opening.authority, opening.path, opening.user_agent)?;
+        let mut request = bare_request(opening.authority, opening.path, opening.user_agent)?;
+        request.headers_mut().extend(headers);
         let (answer, sending) = sender.send_request(request, false).map_err(broken)?;
         let answer = Answer::Head(answer);
         let message_max = opening.message_max;

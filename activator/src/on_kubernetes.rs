@@ -1,0 +1,87 @@
+//! The program's wiring for `ZEROSCALE_PLATFORM=kubernetes`.
+
+use crate::Joined;
+use activator::env::Settings;
+use activator::link::Reach;
+use activator::{Activator, uplink};
+use kubernetes::announce::{self, Announcements};
+use kubernetes::auth::Authenticator;
+use kubernetes::cluster::Cluster;
+use kubernetes::names::{ANNOUNCE_PORT, STATS_PORT};
+use kubernetes::snapshots::{self, Reader};
+use plumbing::critical;
+use plumbing::shutdown::Shutdown;
+use plumbing::stats::{self, StatSink, StatSource};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+/// How often the state of the links is published.
+const REACH_EVERY: Duration = Duration::from_secs(1);
+
+/// Opens no shared request port: through it any caller could name any service.
+pub(crate) fn join(
+    settings: &Settings,
+    token_file: &Path,
+    activator: &Activator,
+    (source, reach): (StatSource, watch::Sender<Reach>),
+    link: &Shutdown,
+) -> Result<Joined, String> {
+    let listener = crate::open("announcements", "ZEROSCALE_BIND", settings.ports.address(ANNOUNCE_PORT))?;
+    let mut tasks = JoinSet::new();
+    let cluster = Cluster::connect(&mut tasks)?;
+    let announcements = Arc::new(Announcements::default());
+    let snapshots = snapshots::start(cluster.clone(), Reader::Activator(announcements.clone()), &mut tasks);
+    let authenticator = Authenticator::start(cluster.clone(), &mut tasks);
+    tasks.spawn(announce::serve(listener, authenticator, announcements));
+    critical::spawn("Kubernetes", async move { tasks.join_next().await });
+    activator.listen_per_revision(snapshots.frontends, settings.ports.bind);
+    let reporting = report(cluster.autoscalers(), source, token_file.to_owned(), reach, link.clone());
+    Ok(Joined { world: snapshots.world, serving: Vec::new(), linked: critical::spawn("stats link", reporting) })
+}
+
+/// Sends every batch to every autoscaler replica, until `link` drains.
+async fn report(
+    mut replicas: watch::Receiver<BTreeSet<IpAddr>>,
+    mut source: StatSource,
+    token_file: PathBuf,
+    reach: watch::Sender<Reach>,
+    link: Shutdown,
+) {
+    let mut uplinks = BTreeMap::<IpAddr, (StatSink, watch::Receiver<bool>)>::new();
+    let mut ticks = tokio::time::interval(REACH_EVERY);
+    replicas.mark_changed();
+    loop {
+        tokio::select! {
+            biased;
+            Ok(()) = replicas.changed() => {
+                let replicas = replicas.borrow_and_update();
+                // An uplink ends when its entry is dropped.
+                uplinks.retain(|ip, _| replicas.contains(ip));
+                for ip in replicas.iter() {
+                    uplinks.entry(*ip).or_insert_with(|| connect(*ip, &token_file, &link));
+                }
+            }
+            Some(batch) = source.next() => uplinks.values().for_each(|(sink, _)| _ = sink.send(batch.clone())),
+            () = link.draining() => break,
+            _ = ticks.tick() => {
+                let any = uplinks.values().any(|(_, connected)| *connected.borrow());
+                reach.send_replace(if any { Reach::Up } else { Reach::Lost });
+            }
+        }
+    }
+    uplinks.clear();
+    link.finished().await;
+}
+
+fn connect(replica: IpAddr, token_file: &Path, link: &Shutdown) -> (StatSink, watch::Receiver<bool>) {
+    let ((sink, source), (connected, state)) = (stats::link(), watch::channel(false));
+    let (address, dropped) = (SocketAddr::new(replica, STATS_PORT).to_string(), connected.clone());
+    let end = async move { dropped.closed().await };
+    link.spawn(uplink::run_with_token(address, Some(token_file.to_owned()), source, connected, end));
+    (sink, state)
+}

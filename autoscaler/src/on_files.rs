@@ -1,0 +1,93 @@
+//! The program's wiring for the file platform.
+
+use crate::admin;
+use crate::settings::{self, Settings};
+use crate::{Running, open, transports};
+use autoscaler::stat_server::Sinks;
+use autoscaler::{Autoscaler, Links, collect, forward, ingest, stat_server};
+use metrics_exporter_prometheus::PrometheusHandle;
+use platform::file;
+use plumbing::fds::Budget;
+use plumbing::shutdown::Shutdown;
+use plumbing::stats::{StatSink, StatSource};
+use plumbing::{clock, critical, side, stats};
+use std::path::PathBuf;
+use std::sync::Arc;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+/// What only this platform needs.
+#[derive(Debug)]
+pub(crate) struct Options {
+    pub(crate) snapshots: PathBuf,
+    pub(crate) orders: PathBuf,
+}
+
+pub(crate) fn start(
+    settings: &Settings,
+    options: &Options,
+    recorder: PrometheusHandle,
+    budget: Budget,
+    shutdown: &Shutdown,
+    platform_stop: CancellationToken,
+) -> Result<Running, String> {
+    let reports = open("stats", settings::STATS, settings.stats)?;
+    let websockets = open("websockets", transports::WEBSOCKET, settings.transports.websocket)?;
+    let profiling = open("profiling", "PROFILING_PORT", settings.transports.profiling)?;
+    let admin = open("admin", settings::ADMIN, settings.admin)?;
+    let diagnostics =
+        settings.diagnostics.map(|address| open("diagnostics", settings::DIAGNOSTICS, address)).transpose()?;
+
+    let snapshots =
+        file::snapshots(file::Source { path: options.snapshots.clone(), now: clock::now }, platform_stop.clone());
+    let (orders, written) = file::pruned_orders(options.orders.clone(), snapshots.world.clone(), platform_stop);
+    let alone = settings.transports.owners == forward::Owners::default();
+    let (owners, owned) = watch::channel(Arc::new(settings.transports.owners.clone()));
+    let draining = shutdown.clone();
+    tokio::spawn(async move {
+        draining.draining().await;
+        drop(owners);
+    });
+    let (sinks, stats) = to_decisions(alone, &owned, shutdown);
+    let autoscaler = Autoscaler::new(settings.config.clone()).among(owned.clone());
+    let intake = match alone {
+        true => ingest::Intake::Decisions(autoscaler.clone(), orders.clone()),
+        false => sinks.direct.clone().into(),
+    };
+    let links = Links { world: snapshots.world.clone(), orders, stats };
+    critical::spawn("decision", autoscaler::run(autoscaler.clone(), links, shutdown.clone()));
+    if let Some(scrape) = settings.transports.scrape {
+        critical::spawn("scrape", collect::run(autoscaler.clone(), scrape, budget, shutdown.clone()));
+    }
+    critical::spawn("stats port", ingest::serve(reports, intake, settings.limits, shutdown.clone()));
+    let served =
+        stat_server::Settings { limits: settings.transports.limits, compat: settings.config.compat, owners: owned };
+    critical::spawn("websocket port", stat_server::serve(websockets, sinks, served, shutdown.clone()));
+    tokio::spawn(side::serve(profiling, shutdown.clone(), |_| async { side::not_found() }));
+    critical::spawn("snapshot file", snapshots.ended);
+    let source = admin::Source {
+        autoscaler: autoscaler.clone(),
+        world: snapshots.world,
+        file: Some(snapshots.health),
+        ready: None,
+        recorder,
+    };
+    source.serve(admin, diagnostics, shutdown);
+    Ok(Running { autoscaler, platform: written })
+}
+
+/// Where stats go: straight to the decisions, or by way of who owns them.
+fn to_decisions(
+    alone: bool,
+    owned: &watch::Receiver<Arc<forward::Owners>>,
+    shutdown: &Shutdown,
+) -> (Sinks, StatSource) {
+    let (local, stats): (StatSink, StatSource) = stats::link();
+    if alone {
+        return (Sinks { direct: local.clone(), forwarded: local }, stats);
+    }
+    let ((direct, of_all), (forwarded, of_replicas)) = (stats::link(), stats::link());
+    let links = forward::Links { direct: of_all, forwarded: of_replicas, local };
+    critical::spawn("stats forwarding", forward::run(links, owned.clone(), shutdown.clone()));
+    (Sinks { direct, forwarded }, stats)
+}

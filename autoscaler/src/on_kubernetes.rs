@@ -1,0 +1,86 @@
+//! The program's wiring for `ZEROSCALE_PLATFORM=kubernetes`.
+//!
+//! Stats come only over gRPC and only with a token: Knative's websocket port
+//! stays closed, and no pod is scraped.
+
+use crate::admin;
+use crate::settings::{self, Settings};
+use crate::{Running, open};
+use autoscaler::ingest::{self, Access, Intake};
+use autoscaler::{AFTER_ANSWERS, Autoscaler, Config, Links};
+use kubernetes::auth::Authenticator;
+use kubernetes::cluster::Cluster;
+use kubernetes::controller;
+use kubernetes::inject::Injector;
+use kubernetes::names::{DIAGNOSTICS_PORT, WEBHOOK_PORT};
+use metrics_exporter_prometheus::PrometheusHandle;
+use plumbing::env::Env;
+use plumbing::shutdown::Shutdown;
+use plumbing::{critical, stats};
+use policy::collect::Silence;
+use std::net::{Ipv4Addr, SocketAddr};
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
+
+/// What only this platform needs.
+#[derive(Debug)]
+pub(crate) struct Options {
+    pod: String,
+    injector: Injector,
+}
+
+impl Options {
+    pub(crate) fn read(env: &mut Env) -> Options {
+        let injector =
+            env.own("ZEROSCALE_INJECTOR", |json| serde_json::from_str(json).map_err(|error| error.to_string()));
+        Options { pod: env.required("POD_NAME"), injector: injector.unwrap_or_default() }
+    }
+}
+
+pub(crate) fn start(
+    settings: &Settings,
+    options: &Options,
+    recorder: PrometheusHandle,
+    shutdown: &Shutdown,
+    platform_stop: CancellationToken,
+) -> Result<Running, String> {
+    let mut tasks = JoinSet::new();
+    let cluster = Cluster::connect(&mut tasks)?;
+    let reports = open("stats", settings::STATS, settings.stats)?;
+    let public = open("admin", settings::ADMIN, settings.admin)?;
+    let loopback = (Ipv4Addr::LOCALHOST, DIAGNOSTICS_PORT).into();
+    let private = open("diagnostics", settings::DIAGNOSTICS, settings.diagnostics.unwrap_or(loopback))?;
+    let webhook = open("webhook", settings::ADMIN, SocketAddr::new(settings.admin.ip(), WEBHOOK_PORT))?;
+    let access = Access::Tokens(Authenticator::start(cluster.clone(), &mut tasks));
+    let ready = CancellationToken::new();
+    let config = controller::Config {
+        pod: options.pod.clone(),
+        injector: options.injector.clone(),
+        webhook,
+        ready: ready.clone(),
+    };
+    let platform = controller::start(cluster, config, tasks, platform_stop);
+
+    // An idle pod without a sidecar has nobody who reports for it.
+    let config = Config { silence: Silence::Idle, after_reports: AFTER_ANSWERS, ..settings.config.clone() };
+    let autoscaler = Autoscaler::new(config);
+    let source = admin::Source {
+        autoscaler: autoscaler.clone(),
+        world: platform.world.clone(),
+        file: None,
+        ready: Some(ready),
+        recorder,
+    };
+    source.serve(public, Some(private), shutdown);
+    let intake = Intake::Decisions(autoscaler.clone(), platform.orders.clone());
+    critical::spawn("stats port", ingest::serve_with(reports, intake, settings.limits, access, shutdown.clone()));
+    let (unused, stats) = stats::link();
+    let links = Links { world: platform.world, orders: platform.orders, stats };
+    let deciding = autoscaler::run(autoscaler.clone(), links, shutdown.clone());
+    critical::spawn("decision", async move {
+        // The decisions would end with the link's last sender.
+        let _open = unused;
+        deciding.await;
+    });
+    Ok(Running { autoscaler, platform: platform.ended })
+}

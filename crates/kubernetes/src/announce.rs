@@ -1,0 +1,92 @@
+//! The activator's end of `zeroscale.v1.Readiness`.
+
+use crate::auth::{Authenticator, Rejection};
+use crate::cluster::Name;
+use crate::server;
+use dashmap::DashMap;
+use generated::readiness_server::{Readiness, ReadinessServer};
+use hyper::server::conn::http2;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::service::TowerToHyperService;
+use proto::readiness::{AnnounceReply, Announcement};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::net::TcpListener;
+use tonic::{Request, Response, Status};
+use tower::ServiceBuilder;
+use tower::limit::GlobalConcurrencyLimitLayer;
+
+#[allow(unreachable_pub, reason = "generated code")]
+mod generated {
+    include!("generated/readiness.rs");
+}
+
+const ACCEPTED: &str = "zeroscale_activator_announcements_total";
+/// How long an announcement counts unless the API confirms it.
+const VALID_FOR: Duration = Duration::from_secs(10);
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// Calls at a time, in all and on one connection.
+const CALLS_MAX: usize = 512;
+const STREAMS_MAX: u32 = 2;
+const CONNECTIONS_PER_PEER: usize = 8;
+/// A message holds two names.
+const MESSAGE_BYTES_MAX: usize = 1024;
+
+/// Recent announcements, by pod UID.
+#[derive(Default)]
+pub struct Announcements(DashMap<String, (IpAddr, Instant)>);
+
+impl Announcements {
+    pub(crate) fn address_of(&self, uid: &str) -> Option<IpAddr> {
+        let (address, at) = *self.0.get(uid)?;
+        (at.elapsed() < VALID_FOR).then_some(address)
+    }
+
+    fn add(&self, uid: String, address: IpAddr) {
+        self.0.retain(|_, (_, at)| at.elapsed() < VALID_FOR);
+        self.0.insert(uid, (address, Instant::now()));
+    }
+}
+
+/// The calls of one connection.
+struct Handler {
+    peer: IpAddr,
+    authenticator: Arc<Authenticator>,
+    announcements: Arc<Announcements>,
+}
+
+#[tonic::async_trait]
+impl Readiness for Handler {
+    async fn announce(&self, request: Request<Announcement>) -> Result<Response<AnnounceReply>, Status> {
+        let (metadata, _, announcement) = request.into_parts();
+        let caller = self.authenticator.verify(&metadata.into_headers()).await?;
+        let service = Name::new(announcement.namespace, announcement.name);
+        if !caller.belongs_to(&service) {
+            return Err(Rejection::WrongService.count());
+        }
+        if announcement.ready && caller.pod.may_serve_early() {
+            self.announcements.add(caller.pod.uid.clone(), self.peer);
+            self.authenticator.cluster.notify(&service);
+            metrics::counter!(ACCEPTED).increment(1);
+        }
+        Ok(Response::new(AnnounceReply {}))
+    }
+}
+
+/// Takes announcements until it is dropped.
+pub async fn serve(listener: TcpListener, authenticator: Arc<Authenticator>, announcements: Arc<Announcements>) {
+    metrics::describe_counter!(ACCEPTED, "Pods that announced their readiness before the API server reported it.");
+    metrics::counter!(ACCEPTED).increment(0);
+    let layers =
+        ServiceBuilder::new().load_shed().layer(GlobalConcurrencyLimitLayer::new(CALLS_MAX)).timeout(CALL_TIMEOUT);
+    server::accept(listener, CONNECTIONS_PER_PEER, |stream, peer| {
+        let handler = Handler { peer, authenticator: authenticator.clone(), announcements: announcements.clone() };
+        let service = layers.service(ReadinessServer::new(handler).max_decoding_message_size(MESSAGE_BYTES_MAX));
+        let connection = http2::Builder::new(TokioExecutor::new())
+            .max_concurrent_streams(STREAMS_MAX)
+            .serve_connection(TokioIo::new(stream), TowerToHyperService::new(service));
+        futures::FutureExt::map(connection, drop)
+    })
+    .await;
+}

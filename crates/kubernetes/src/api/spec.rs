@@ -1,0 +1,253 @@
+//! What the user writes.
+#![allow(missing_docs, reason = "the CustomResource derive generates undocumented fields")]
+
+use super::ScaledServiceStatus;
+use kube::CustomResource;
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
+use std::fmt;
+
+/// Names end up in API paths, so they must not contain a slash or be `..`.
+const NAME: &str = "^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$";
+
+/// The workload, its Service, and how to scale it.
+#[derive(CustomResource, JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[kube(group = "zeroscale.dev", version = "v1alpha1", kind = "ScaledService", namespaced, shortname = "zs")]
+#[kube(status = "ScaledServiceStatus", doc = "Scales a workload, down to zero, by the requests to its Service.")]
+#[kube(
+    annotation("helm.sh/resource-policy", "keep"),
+    printcolumn(name = "Target", type_ = "string", json_path = ".spec.scaleTargetRef.name"),
+    printcolumn(name = "Desired", type_ = "integer", json_path = ".status.lastDecision.desiredReplicas"),
+    printcolumn(name = "Pods", type_ = "integer", json_path = ".status.readyReplicas"),
+    printcolumn(name = "Path", type_ = "string", json_path = ".status.path"),
+    printcolumn(name = "Ready", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].status"),
+    printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].reason"),
+    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
+)]
+#[schemars(extend("x-kubernetes-validations" = [{
+    "rule": "self.containerConcurrency == 0 || self.scaling.metric == 'rps' || !has(self.scaling.target) \
+             || self.scaling.target <= double(self.containerConcurrency)",
+    "message": "scaling.target must not exceed containerConcurrency"
+}]))]
+#[serde(rename_all = "camelCase")]
+pub struct ScaledServiceSpec {
+    /// The workload to scale. It must have a scale subresource with a selector.
+    pub scale_target_ref: TargetRef,
+    /// The Service that callers use.
+    pub service: ServiceRef,
+    /// Most requests that one pod gets at a time. 0 means no limit.
+    #[serde(default)]
+    #[schemars(range(min = 0, max = 1_000_000))]
+    pub container_concurrency: i32,
+    /// Whether to inject the sidecar. Without it every request passes through an activator.
+    #[serde(default = "enabled")]
+    pub sidecar: bool,
+    /// How the number of pods is decided.
+    #[serde(default)]
+    pub scaling: Scaling,
+    /// Timeouts of requests and pods.
+    #[serde(default)]
+    pub timeouts: Timeouts,
+}
+
+/// A workload in the same namespace.
+#[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct TargetRef {
+    /// API group and version of the workload.
+    #[serde(default = "apps_v1")]
+    #[schemars(length(max = 317), regex(pattern = "^([a-z0-9][-a-z0-9.]*/)?[a-z][a-z0-9]*$"))]
+    pub api_version: String,
+    /// Kind of the workload.
+    #[serde(default = "deployment")]
+    #[schemars(length(min = 1, max = 63))]
+    pub kind: String,
+    /// Name of the workload.
+    #[schemars(length(max = 253), regex(pattern = NAME))]
+    pub name: String,
+}
+
+/// A Service in the same namespace.
+#[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ServiceRef {
+    /// Name of the Service.
+    #[schemars(length(max = 63), regex(pattern = NAME))]
+    pub name: String,
+    /// Number or name of the Service port to scale by. Needed only if there are several.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub port: Option<PortRef>,
+}
+
+/// How the number of pods is decided.
+#[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[schemars(extend("x-kubernetes-validations" = [
+    {"rule": "self.maxScale == 0 || self.minScale <= self.maxScale", "message": "minScale must not exceed maxScale"},
+    {
+        "rule": "self.maxScale == 0 || self.activationScale <= self.maxScale",
+        "message": "activationScale must not exceed maxScale"
+    },
+]))]
+#[serde(rename_all = "camelCase", default)]
+pub struct Scaling {
+    /// Pods that always run.
+    #[schemars(range(min = 0, max = 100_000))]
+    pub min_scale: i32,
+    /// Most pods. 0 means no limit.
+    #[schemars(range(min = 0, max = 100_000))]
+    pub max_scale: i32,
+    /// Pods to start when the service wakes.
+    #[schemars(range(min = 1, max = 100_000))]
+    pub activation_scale: i32,
+    /// What load is measured in.
+    pub metric: Metric,
+    /// Load that one pod can carry. Default: containerConcurrency, else 100; 200 for rps.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0.01, max = 1_000_000_000))]
+    pub target: Option<f64>,
+    /// Share of the target to aim for.
+    #[schemars(range(min = 1, max = 100))]
+    pub target_utilization_percentage: f64,
+    /// Spare capacity needed before requests bypass the activators. 0: as soon as a pod is ready. -1: never.
+    #[schemars(range(min = -1, max = 1_000_000_000))]
+    pub target_burst_capacity: i32,
+    /// Time over which load is averaged, 6s to 1h.
+    #[schemars(extend("x-kubernetes-validations" = [{
+        "rule": "duration(self) >= duration('6s') && duration(self) <= duration('1h')",
+        "message": "must be between 6s and 1h"
+    }]))]
+    pub window: GoDuration,
+    /// Length of the panic window, as a share of the window.
+    #[schemars(range(min = 1, max = 100))]
+    pub panic_window_percentage: f64,
+    /// Load over the panic window, relative to ready capacity, that starts panic mode.
+    #[schemars(range(min = 110, max = 1000))]
+    pub panic_threshold_percentage: f64,
+    /// How long a lower load must last before pods are removed, up to 1h.
+    pub scale_down_delay: GoDuration,
+    /// How long the activators must be in the path before the last pod is removed.
+    pub grace: GoDuration,
+    /// How long the last pod stays after the service became idle.
+    pub retention: GoDuration,
+}
+
+impl Default for Scaling {
+    fn default() -> Scaling {
+        Scaling {
+            min_scale: 0,
+            max_scale: 10,
+            activation_scale: 1,
+            metric: Metric::Concurrency,
+            target: None,
+            target_utilization_percentage: 70.0,
+            target_burst_capacity: 211,
+            window: "60s".into(),
+            panic_window_percentage: 10.0,
+            panic_threshold_percentage: 200.0,
+            scale_down_delay: "0s".into(),
+            grace: "30s".into(),
+            retention: "0s".into(),
+        }
+    }
+}
+
+/// What load is measured in.
+#[derive(JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Metric {
+    Concurrency,
+    Rps,
+}
+
+/// Timeouts of requests and pods.
+#[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Timeouts {
+    /// The whole request, once a pod has it.
+    pub total: GoDuration,
+    /// Until the first byte of the response. 0s turns it off.
+    pub response_start: GoDuration,
+    /// Silence within a response. 0s turns it off.
+    pub idle: GoDuration,
+    /// Lifetime of an upgraded connection. Default: total. 0s turns it off.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub upgrade: Option<GoDuration>,
+    /// How long a request may wait for a pod.
+    pub wait: GoDuration,
+    /// How long a scheduled pod may take to become ready.
+    pub start: GoDuration,
+    /// Time for the app to exit after its last request.
+    pub stop: GoDuration,
+}
+
+impl Default for Timeouts {
+    fn default() -> Timeouts {
+        Timeouts {
+            total: "300s".into(),
+            response_start: "0s".into(),
+            idle: "0s".into(),
+            upgrade: None,
+            wait: "300s".into(),
+            start: "600s".into(),
+            stop: "30s".into(),
+        }
+    }
+}
+
+/// A duration such as 500ms, 60s or 1m30s.
+#[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GoDuration(
+    #[schemars(length(max = 32), regex(pattern = r"^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$"))] pub String,
+);
+
+impl From<&str> for GoDuration {
+    fn from(text: &str) -> GoDuration {
+        GoDuration(text.to_owned())
+    }
+}
+
+/// A port's number or name. The number is as wide as the API server accepts:
+/// one object that does not decode would stop the watch of all of them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum PortRef {
+    Number(i64),
+    Name(String),
+}
+
+impl JsonSchema for PortRef {
+    fn schema_name() -> Cow<'static, str> {
+        "PortRef".into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        json_schema!({"x-kubernetes-int-or-string": true})
+    }
+}
+
+impl fmt::Display for PortRef {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            PortRef::Number(number) => number.fmt(f),
+            PortRef::Name(name) => name.fmt(f),
+        }
+    }
+}
+
+impl fmt::Display for TargetRef {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.kind, self.name)
+    }
+}
+
+fn enabled() -> bool {
+    true
+}
+
+fn apps_v1() -> String {
+    "apps/v1".to_owned()
+}
+
+fn deployment() -> String {
+    "Deployment".to_owned()
+}

@@ -1,0 +1,169 @@
+//! The connection to the API server, and the objects that both programs watch.
+
+pub(crate) mod cache;
+pub(crate) mod pod;
+pub(crate) mod scaled;
+mod selector;
+
+use crate::names;
+use cache::{Cache, Key};
+use kube::{Client, Config, ResourceExt};
+use parking_lot::Mutex;
+use pod::PodInfo;
+use scaled::Scaled;
+use std::collections::{BTreeSet, HashSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{Notify, watch};
+use tokio::task::JoinSet;
+
+const WATCH_ERRORS: &str = "zeroscale_kubernetes_watch_errors_total";
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Namespace and name of an object. A ScaledService's is also its revision's.
+pub(crate) type Name = policy::revision::RevisionId;
+
+pub(crate) fn name_of(object: &impl ResourceExt) -> Name {
+    Name::new(object.namespace().unwrap_or_default(), object.name_any())
+}
+
+/// ScaledServices and pods, as last seen.
+pub struct Cluster {
+    pub(crate) client: Client,
+    /// Has a longer read timeout than `client`.
+    pub(crate) watch_client: Client,
+    /// The namespace of the activators and autoscalers.
+    pub(crate) namespace: String,
+    pub(crate) scaled: Cache<Scaled>,
+    pub(crate) pods: Cache<PodInfo>,
+    subscribers: Mutex<Vec<Arc<Changes>>>,
+    autoscalers: watch::Sender<BTreeSet<IpAddr>>,
+}
+
+impl Cluster {
+    /// Starts the watches in `tasks`, as the pod's service account. Like every
+    /// task that this crate starts, they end only by a panic.
+    ///
+    /// # Errors
+    /// When the process does not run in a pod.
+    pub fn connect(tasks: &mut JoinSet<()>) -> Result<Arc<Cluster>, String> {
+        let mut config = Config::incluster()
+            .map_err(|error| format!("ZEROSCALE_PLATFORM: `kubernetes` needs a pod's service account: {error}"))?;
+        config.connect_timeout = Some(CONNECT_TIMEOUT);
+        config.reset_reader_on_write = true;
+        let client = |read_timeout| {
+            let mut config = config.clone();
+            config.read_timeout = Some(read_timeout);
+            Client::try_from(config).map_err(|error| format!("cannot create the Kubernetes client: {error}"))
+        };
+        let cluster = Arc::new(Cluster {
+            client: client(REQUEST_TIMEOUT)?,
+            watch_client: client(REQUEST_TIMEOUT + Duration::from_secs(cache::WATCH_SECONDS.into()))?,
+            namespace: config.default_namespace,
+            scaled: Cache::default(),
+            pods: Cache::default(),
+            subscribers: Mutex::default(),
+            autoscalers: watch::Sender::default(),
+        });
+        metrics::describe_counter!(WATCH_ERRORS, "Failed lists and watches of the API server.");
+        tasks.spawn(cluster.clone().watch());
+        Ok(cluster)
+    }
+
+    async fn watch(self: Arc<Self>) {
+        tokio::select! {
+            () = self.scaled.watch(self.watch_client.clone(), |scaled| self.notify(&scaled.name)) => {}
+            () = self.pods.watch(self.watch_client.clone(), |pod| self.pod_changed(pod)) => {}
+        }
+    }
+
+    /// Resolves once the first lists are complete.
+    pub(crate) async fn synced(&self) {
+        tokio::join!(self.scaled.synced(), self.pods.synced());
+    }
+
+    /// The addresses of the autoscaler replicas.
+    pub fn autoscalers(&self) -> watch::Receiver<BTreeSet<IpAddr>> {
+        self.autoscalers.subscribe()
+    }
+
+    /// Collects the services that change from now on, beginning with all.
+    pub(crate) fn subscribe(&self) -> Arc<Changes> {
+        let changes = Arc::<Changes>::default();
+        self.subscribers.lock().push(changes.clone());
+        self.scaled.names().iter().for_each(|name| changes.add(name));
+        changes
+    }
+
+    pub(crate) fn notify(&self, service: &Name) {
+        self.subscribers.lock().iter().for_each(|changes| changes.add(service));
+    }
+
+    fn pod_changed(&self, pod: &PodInfo) {
+        self.services_of(pod).for_each(|scaled| self.notify(&scaled.name));
+        if self.runs_as(pod, names::ACTIVATOR) {
+            self.scaled.names().iter().for_each(|name| self.notify(name));
+        } else if self.runs_as(pod, names::AUTOSCALER) {
+            let replicas = self.replicas(names::AUTOSCALER);
+            self.autoscalers.send_replace(replicas.iter().filter_map(|pod| pod.ips.first().copied()).collect());
+        }
+    }
+
+    /// Whether the pod is a replica of one of our programs.
+    pub(crate) fn runs_as(&self, pod: &PodInfo, account: &str) -> bool {
+        *pod.name.namespace == self.namespace && pod.service_account == account && !pod.finished
+    }
+
+    fn replicas(&self, account: &str) -> Vec<Arc<PodInfo>> {
+        let mut pods = self.pods.find(Key::label(&self.namespace, Some(("app.kubernetes.io/name", "zeroscale"))));
+        pods.retain(|pod| self.runs_as(pod, account) && !pod.ips.is_empty());
+        pods
+    }
+
+    /// The activators of a service. There are never more than its concurrency
+    /// limit, so that they can divide the limit of a pod without a sidecar.
+    /// With none ready, those that are restarting or terminating still hold
+    /// connections, which is better than an empty Service.
+    pub(crate) fn activators_of(&self, scaled: &Scaled) -> Vec<Arc<PodInfo>> {
+        let mut all = self.replicas(names::ACTIVATOR);
+        let some_serve = all.iter().any(|pod| pod.is_serving());
+        all.retain(|pod| if some_serve { pod.is_serving() } else { pod.was_ready });
+        let limit = scaled.settings.revision.container_concurrency as usize;
+        let chosen = policy::subset::choose(all.iter().map(|pod| &*pod.name.name), &scaled.uid, limit);
+        all.iter().filter(|pod| chosen.contains(&*pod.name.name)).cloned().collect()
+    }
+
+    pub(crate) fn pods_of(&self, scaled: &Scaled) -> Vec<Arc<PodInfo>> {
+        let mut pods = scaled.pod_key().map(|key| self.pods.find(key)).unwrap_or_default();
+        pods.retain(|pod| scaled.owns(pod));
+        pods
+    }
+
+    pub(crate) fn services_of(&self, pod: &PodInfo) -> impl Iterator<Item = Arc<Scaled>> {
+        pod.label_keys().flat_map(|key| self.scaled.find(key)).filter(|scaled| scaled.owns(pod))
+    }
+}
+
+/// Services to look at again. Each is in it once, which coalesces events.
+#[derive(Default)]
+pub(crate) struct Changes {
+    names: Mutex<HashSet<Name>>,
+    added: Notify,
+}
+
+impl Changes {
+    pub(crate) fn add(&self, name: &Name) {
+        self.names.lock().insert(name.clone());
+        self.added.notify_one();
+    }
+
+    pub(crate) async fn wait(&self) {
+        self.added.notified().await;
+    }
+
+    pub(crate) fn take(&self) -> HashSet<Name> {
+        std::mem::take(&mut self.names.lock())
+    }
+}

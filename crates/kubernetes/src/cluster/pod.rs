@@ -1,0 +1,154 @@
+//! What is kept of a pod.
+
+use super::Name;
+use super::cache::{Entry, Key};
+use crate::api::PortRef;
+use crate::{inject, names};
+use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
+use k8s_openapi::jiff::Timestamp;
+use kube::api::ObjectMeta;
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct PodInfo {
+    pub(crate) name: Name,
+    pub(crate) uid: String,
+    pub(crate) labels: BTreeMap<String, String>,
+    /// Kind and name of the workload that created it.
+    pub(crate) workload: Option<(String, String)>,
+    pub(crate) service_account: String,
+    pub(crate) node: Option<String>,
+    pub(crate) ips: Vec<IpAddr>,
+    named_ports: Vec<(String, i32)>,
+    /// The settings that its sidecar was given; `None` without a sidecar.
+    pub(crate) sidecar: Option<String>,
+    /// The sidecar runs every check that the kubelet's readiness depends on.
+    sidecar_knows_readiness: bool,
+    pub(crate) ready: bool,
+    pub(crate) was_ready: bool,
+    pub(crate) terminating: bool,
+    /// It has succeeded or failed, and its address may be another pod's by now.
+    pub(crate) finished: bool,
+    pub(crate) created: Option<Timestamp>,
+    /// When a kubelet took it on.
+    pub(crate) started: Option<Timestamp>,
+    pub(crate) deletion_cost: Option<String>,
+    /// Why a container does not start.
+    pub(crate) failure: Option<String>,
+    /// The scheduler's explanation, while no node fits.
+    pub(crate) unschedulable: Option<String>,
+}
+
+pub(crate) const DELETION_COST: &str = "controller.kubernetes.io/pod-deletion-cost";
+
+impl Entry for PodInfo {
+    type Object = Pod;
+
+    fn new(name: Name, pod: Pod, previous: Option<&PodInfo>) -> PodInfo {
+        let (meta, spec, status) = (pod.metadata, pod.spec.unwrap_or_default(), pod.status.unwrap_or_default());
+        let condition = |kind| status.conditions.iter().flatten().find(|condition| condition.type_ == kind);
+        let annotation = |key| meta.annotations.as_ref()?.get(key).cloned();
+        let uid = meta.uid.clone().unwrap_or_default();
+        let ready = condition("Ready").is_some_and(|ready| ready.status == "True");
+        let injected = spec.containers.iter().any(|container| container.name == names::SIDECAR);
+        let sidecar = annotation(names::SIDECAR_ANNOTATION).filter(|_| injected);
+        let containers = spec.containers.iter().chain(spec.init_containers.iter().flatten());
+        let ports = containers.flat_map(|container| container.ports.iter().flatten());
+        PodInfo {
+            name,
+            workload: workload(&meta),
+            ips: status.pod_ips.iter().flatten().filter_map(|address| address.ip.parse().ok()).collect(),
+            named_ports: ports.filter_map(|port| Some((port.name.clone()?, port.container_port))).collect(),
+            sidecar_knows_readiness: sidecar.is_some() && inject::probes::app_probes(&spec).is_some(),
+            sidecar,
+            ready,
+            was_ready: ready || previous.is_some_and(|previous| previous.uid == uid && previous.was_ready),
+            terminating: meta.deletion_timestamp.is_some(),
+            finished: matches!(status.phase.as_deref(), Some("Succeeded" | "Failed")),
+            deletion_cost: annotation(DELETION_COST),
+            failure: status
+                .init_container_statuses
+                .iter()
+                .chain(&status.container_statuses)
+                .flatten()
+                .find_map(failure),
+            unschedulable: condition("PodScheduled")
+                .filter(|scheduled| scheduled.status == "False")
+                .map(|scheduled| scheduled.message.clone().unwrap_or_default()),
+            created: meta.creation_timestamp.map(|time| time.0),
+            started: status.start_time.map(|time| time.0),
+            uid,
+            labels: meta.labels.unwrap_or_default(),
+            service_account: spec.service_account_name.unwrap_or_default(),
+            node: spec.node_name,
+        }
+    }
+
+    fn keys(&self) -> Vec<Key> {
+        let calls_us = !self.finished && (self.sidecar.is_some() || self.service_account == names::ACTIVATOR);
+        self.label_keys().chain(self.ips.iter().filter(|_| calls_us).map(Key::new)).collect()
+    }
+}
+
+impl PodInfo {
+    pub(super) fn label_keys(&self) -> impl Iterator<Item = Key> {
+        let labels = self.labels.iter().map(|(key, value)| Some((key.as_str(), value.as_str())));
+        labels.chain([None]).map(|label| Key::label(&self.name.namespace, label))
+    }
+
+    pub(crate) fn is_serving(&self) -> bool {
+        self.ready && !self.terminating && !self.ips.is_empty()
+    }
+
+    /// Whether it may get requests on its sidecar's word. That ends when the API
+    /// first reports it as ready, failing or terminating.
+    pub(crate) fn may_serve_early(&self) -> bool {
+        self.sidecar_knows_readiness && !self.was_ready && !self.terminating && self.failure.is_none()
+    }
+
+    pub(crate) fn app_port(&self, port: &PortRef) -> Option<u16> {
+        match port {
+            PortRef::Number(number) => (*number).try_into().ok(),
+            PortRef::Name(name) => self.named_ports.iter().find(|(own, _)| own == name)?.1.try_into().ok(),
+        }
+    }
+
+    /// Where requests for the scaled port go.
+    pub(crate) fn serving_port(&self, port: &PortRef) -> Option<u16> {
+        if self.sidecar.is_some() { Some(names::SIDECAR_PORT) } else { self.app_port(port) }
+    }
+}
+
+/// A Deployment names its ReplicaSets `NAME-HASH`, so it is known without a watch of them.
+fn workload(meta: &ObjectMeta) -> Option<(String, String)> {
+    let owner = meta.owner_references.iter().flatten().find(|owner| owner.controller == Some(true))?;
+    let hash = meta.labels.as_ref().and_then(|labels| labels.get("pod-template-hash"));
+    Some(match hash.and_then(|hash| owner.name.strip_suffix(hash)?.strip_suffix('-')) {
+        Some(deployment) if owner.kind == "ReplicaSet" => ("Deployment".to_owned(), deployment.to_owned()),
+        _ => (owner.kind.clone(), owner.name.clone()),
+    })
+}
+
+/// The cause reaches callers, so it leaves out the kubelet's message, which can
+/// name registries and Secrets. The kubelet alternates between an error and its
+/// back-off; both give the same text.
+fn failure(container: &ContainerStatus) -> Option<String> {
+    let state = container.state.as_ref()?;
+    let crash_loop = || match state.terminated.as_ref().or(container.last_state.as_ref()?.terminated.as_ref()) {
+        Some(exit) => Some(format!("CrashLoopBackOff (exit code {})", exit.exit_code)),
+        None => Some("CrashLoopBackOff".to_owned()),
+    };
+    let crashed_again =
+        container.restart_count > 0 && state.terminated.as_ref().is_some_and(|exit| exit.exit_code != 0);
+    let cause = match state.waiting.as_ref().and_then(|waiting| waiting.reason.as_deref()) {
+        Some("ErrImagePull" | "ImagePullBackOff") => "ImagePullBackOff".to_owned(),
+        Some("CrashLoopBackOff") => crash_loop()?,
+        Some(
+            reason @ ("InvalidImageName" | "ErrImageNeverPull" | "CreateContainerConfigError" | "RunContainerError"),
+        ) => reason.to_owned(),
+        None if crashed_again => crash_loop()?,
+        _ => return None,
+    };
+    Some(format!("container {} cannot start: {cause}", container.name))
+}

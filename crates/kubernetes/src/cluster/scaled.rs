@@ -1,0 +1,85 @@
+//! A ScaledService, parsed once per change.
+
+use super::cache::{Entry, Key};
+use super::pod::PodInfo;
+use super::{Name, selector};
+use crate::api::{Binding, RequestPath, ScaledService, ScaledServiceSpec, Settings, TargetRef};
+use kube::core::{Expression, SelectorExt};
+use std::sync::Arc;
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Scaled {
+    pub(crate) name: Name,
+    pub(crate) uid: Arc<str>,
+    pub(crate) deleting: bool,
+    pub(crate) spec: ScaledServiceSpec,
+    pub(crate) settings: Settings,
+    pub(crate) binding: Option<Binding>,
+    pub(crate) path: Option<RequestPath>,
+    selector: Vec<Expression>,
+}
+
+impl Entry for Scaled {
+    type Object = ScaledService;
+
+    fn new(name: Name, object: ScaledService, _: Option<&Scaled>) -> Scaled {
+        let status = object.status.unwrap_or_default();
+        Scaled {
+            name,
+            uid: object.metadata.uid.unwrap_or_default().into(),
+            deleting: object.metadata.deletion_timestamp.is_some(),
+            settings: Settings::new(&object.spec),
+            spec: object.spec,
+            selector: status.binding.as_ref().map(|binding| selector::parse(&binding.selector)).unwrap_or_default(),
+            binding: status.binding,
+            path: status.path,
+        }
+    }
+
+    fn keys(&self) -> Vec<Key> {
+        let wanted = [self.service_key(&self.spec.service.name), self.target_key(&self.spec.scale_target_ref)];
+        wanted.into_iter().chain(self.held_keys()).chain(self.pod_key()).collect()
+    }
+}
+
+impl Scaled {
+    pub(crate) fn service_key(&self, service: &str) -> Key {
+        Key::service(&self.name.namespace, service)
+    }
+
+    pub(crate) fn target_key(&self, target: &TargetRef) -> Key {
+        Key::workload(&self.name.namespace, &target.kind, &target.name)
+    }
+
+    /// The Service, workload and activator port that it has taken over.
+    pub(crate) fn held_keys(&self) -> impl Iterator<Item = Key> {
+        self.binding.iter().flat_map(|binding| {
+            [self.service_key(&binding.service), self.target_key(&binding.target), Key::new(binding.activator_port)]
+        })
+    }
+
+    /// A key that all its pods have. A label whose value is part of the
+    /// workload's name is the likeliest to match few other pods.
+    pub(super) fn pod_key(&self) -> Option<Key> {
+        let target = &self.binding.as_ref()?.target;
+        let labels = self.selector.iter().filter_map(|expression| match expression {
+            Expression::Equal(key, value) => Some((key.as_str(), value.as_str())),
+            _ => None,
+        });
+        let label = labels.max_by_key(|(_, value)| (target.name.contains(value), value.len()));
+        Some(Key::label(&self.name.namespace, label))
+    }
+
+    /// Whether the pod is one of the target's. Selectors overlap in practice:
+    /// canaries and migration Jobs often carry the labels of the main workload.
+    pub(crate) fn owns(&self, pod: &PodInfo) -> bool {
+        let Some(Binding { target, .. }) = &self.binding else { return false };
+        let is_foreign = pod.workload.as_ref().is_some_and(|(kind, name)| {
+            matches!(target.kind.as_str(), "Deployment" | "StatefulSet") && (kind, name) != (&target.kind, &target.name)
+        });
+        pod.name.namespace == self.name.namespace
+            && !pod.finished
+            && !is_foreign
+            && self.selector.iter().all(|expression| expression.matches(&pod.labels))
+    }
+}

@@ -1,0 +1,51 @@
+//! Label selectors in the text form of the scale subresource, which kube can
+//! write but not read.
+
+use kube::core::Expression;
+
+/// Reads `a=b,c in (d,e),!f`.
+pub(super) fn parse(text: &str) -> Vec<Expression> {
+    let mut in_set = false;
+    let terms = text.split(|char| {
+        in_set = (in_set || char == '(') && char != ')';
+        char == ',' && !in_set
+    });
+    terms.map(|term| expression(term.trim())).collect()
+}
+
+fn expression(term: &str) -> Expression {
+    let word = |text: &str| text.trim_matches([' ', '=', '(', ')']).to_owned();
+    if let Some((key, values)) = term.split_once(" notin ") {
+        Expression::NotIn(word(key), values.split(',').map(word).collect())
+    } else if let Some((key, values)) = term.split_once(" in ") {
+        Expression::In(word(key), values.split(',').map(word).collect())
+    } else if let Some((key, value)) = term.split_once("!=") {
+        Expression::NotEqual(word(key), word(value))
+    } else if let Some((key, value)) = term.split_once('=') {
+        Expression::Equal(word(key), word(value))
+    } else if let Some(key) = term.strip_prefix('!') {
+        Expression::DoesNotExist(word(key))
+    } else {
+        Expression::Exists(word(term))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_operator_is_read() {
+        let set = || ["x".to_owned(), "y".to_owned()].into();
+        let expected = [
+            Expression::Equal("example.com/a".into(), "b".into()),
+            Expression::In("c".into(), set()),
+            Expression::NotIn("in".into(), set()),
+            Expression::NotEqual("e".into(), "f".into()),
+            Expression::DoesNotExist("g".into()),
+            Expression::Exists("h".into()),
+            Expression::Equal("i".into(), String::new()),
+        ];
+        assert_eq!(parse("example.com/a==b,c in (x,y), in notin (x, y),e!=f,!g,h,i="), expected);
+    }
+}

@@ -1,0 +1,230 @@
+//! Carries out the autoscaler's orders, and keeps each ScaledService's
+//! EndpointSlices and status current.
+//!
+//! Every autoscaler replica receives all stats and decides, so a standby has
+//! full windows when it takes over. Only the holder of the Lease writes.
+
+pub(crate) mod adopt;
+mod bind;
+mod leader;
+pub(crate) mod objects;
+mod reconcile;
+mod release;
+mod scale;
+mod slices;
+mod status;
+
+use crate::api::ScaledService;
+use crate::cluster::cache::{self, Cache, Key};
+use crate::cluster::{Changes, Cluster, Name, name_of};
+use crate::inject::{self, Injector};
+use crate::names;
+use crate::snapshots::{self, Reader};
+use futures::{StreamExt, stream};
+use kube::api::{Patch, PatchParams, PostParams};
+use kube::core::NamespaceResourceScope;
+use kube::runtime::controller::{self, Action, Controller};
+use kube::runtime::events::{Recorder, Reporter};
+use kube::runtime::reflector::{self, ObjectRef};
+use kube::runtime::{WatchStreamExt, watcher};
+use kube::{Api, Resource};
+use objects::{HpaInfo, ServiceInfo, SliceInfo};
+use parking_lot::Mutex;
+use platform::Platform;
+use policy::world::Order;
+use serde::de::DeserializeOwned;
+use std::collections::HashMap;
+use std::fmt::Debug;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+use tokio::net::TcpListener;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
+
+const ERRORS: &str = "zeroscale_kubernetes_reconcile_errors_total";
+/// Orders on their way from the autoscaler, which waits when they are not taken.
+const ORDERS_MAX: usize = 1024;
+/// Services that are reconciled at a time.
+const CONCURRENCY: u16 = 8;
+/// A conflict only means that a cache was a moment behind.
+const CONFLICT_RETRY: Duration = Duration::from_millis(200);
+
+/// What the controller is started with.
+pub struct Config {
+    /// This pod's name, which is its identity in the Lease.
+    pub pod: String,
+    /// How sidecars are injected.
+    pub injector: Injector,
+    /// The webhook's port.
+    pub webhook: TcpListener,
+    /// Cancelled by the controller once the webhook can be called.
+    pub ready: CancellationToken,
+}
+
+pub(crate) struct Context {
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) services: Cache<ServiceInfo>,
+    slices: Cache<SliceInfo>,
+    pub(crate) hpas: Cache<HpaInfo>,
+    changes: Arc<Changes>,
+    leading: AtomicBool,
+    progress: Mutex<HashMap<Name, Progress>>,
+    claims: bind::Claims,
+    events: Recorder,
+}
+
+/// What is remembered of a service between reconciles.
+#[derive(Clone, Default)]
+struct Progress {
+    /// The latest order; earlier ones no longer matter.
+    order: Option<Order>,
+    /// Since when the Service has led to the activators alone.
+    proxied_since: Option<Instant>,
+    /// Since when the workload is being restored.
+    releasing_since: Option<Instant>,
+}
+
+/// Starts the platform. It ends, and gives up the Lease, when `stop` is
+/// cancelled or one of `tasks` ends.
+pub fn start(cluster: Arc<Cluster>, config: Config, mut tasks: JoinSet<()>, stop: CancellationToken) -> Platform {
+    metrics::describe_counter!(ERRORS, "Reconciles that failed and will be retried.");
+    metrics::counter!(ERRORS).increment(0);
+    let world = snapshots::start(cluster.clone(), Reader::Autoscaler, &mut tasks).world;
+    let reporter = Reporter { controller: names::AUTOSCALER.to_owned(), instance: Some(config.pod.clone()) };
+    let context = Arc::new(Context {
+        services: Cache::default(),
+        slices: Cache::default(),
+        hpas: Cache::default(),
+        changes: cluster.subscribe(),
+        leading: AtomicBool::new(false),
+        progress: Mutex::default(),
+        claims: bind::Claims::default(),
+        events: Recorder::new(cluster.client.clone(), reporter),
+        cluster,
+    });
+    let (orders, received) = mpsc::channel(ORDERS_MAX);
+    tasks.spawn(context.clone().watch());
+    tasks.spawn(scale::take_orders(context.clone(), received));
+    tasks.spawn(run(context.clone()));
+    tasks.spawn(inject::webhook::serve(config.webhook, context.clone(), config.injector, config.ready));
+    let ended = tokio::spawn(async move {
+        tokio::select! {
+            () = leader::campaign(&context, &config.pod) => {}
+            () = stop.cancelled() => {}
+            _ = tasks.join_next() => {}
+        }
+        tasks.shutdown().await;
+        leader::resign(&context, &config.pod).await;
+    });
+    Platform { world, orders, ended }
+}
+
+async fn run(context: Arc<Context>) {
+    let (store, writer) = reflector::store();
+    let objects = watcher(Api::<ScaledService>::all(context.cluster.watch_client.clone()), cache::watcher_config())
+        .then(|event| async {
+            if event.is_err() {
+                tokio::time::sleep(cache::RETRY).await;
+            }
+            event
+        })
+        .modify(|object| object.metadata.managed_fields = None)
+        .reflect(writer)
+        .applied_objects()
+        // The controller would back off all its triggers after an error, orders included.
+        .filter(|object| std::future::ready(object.is_ok()));
+    let triggers = stream::unfold(context.clone(), |context| async move {
+        context.changes.wait().await;
+        let names = context.changes.take();
+        for deleted in names.iter().filter(|name| context.cluster.scaled.get(name).is_none()) {
+            context.progress.lock().remove(deleted);
+        }
+        Some((stream::iter(names), context))
+    });
+    Controller::for_stream(objects, store)
+        .with_config(controller::Config::default().concurrency(CONCURRENCY))
+        .reconcile_on(triggers.flatten().map(|name| ObjectRef::new(&name.name).within(&name.namespace)))
+        .run(reconcile::reconcile, retry, context)
+        .for_each(|_| std::future::ready(()))
+        .await;
+}
+
+fn retry(object: Arc<ScaledService>, error: &kube::Error, _: Arc<Context>) -> Action {
+    if matches!(code(error), Some(404 | 409)) {
+        return Action::requeue(CONFLICT_RETRY);
+    }
+    metrics::counter!(ERRORS).increment(1);
+    tracing::warn!(service = %name_of(&*object), %error, "reconcile failed");
+    Action::requeue(cache::RETRY)
+}
+
+impl Context {
+    async fn watch(self: Arc<Self>) {
+        let client = || self.cluster.watch_client.clone();
+        let changed = |key: Key| self.cluster.scaled.find(key).iter().for_each(|scaled| self.changes.add(&scaled.name));
+        tokio::select! {
+            () = self.services.watch(client(), |service| changed(service.key())) => {}
+            () = self.slices.watch(client(), |slice| changed(slice.service)) => {}
+            () = self.hpas.watch(client(), |hpa| changed(hpa.target)) => {}
+        }
+    }
+
+    pub(crate) async fn synced(&self) {
+        tokio::join!(self.cluster.synced(), self.services.synced(), self.slices.synced(), self.hpas.synced());
+    }
+
+    fn is_leading(&self) -> bool {
+        self.leading.load(Ordering::Relaxed)
+    }
+
+    fn progress<T>(&self, service: &Name, with: impl FnOnce(&mut Progress) -> T) -> T {
+        with(self.progress.lock().entry(service.clone()).or_default())
+    }
+
+    /// The Service of that name in the namespace of a ScaledService.
+    pub(crate) fn service(&self, beside: &Name, name: &str) -> Option<Arc<ServiceInfo>> {
+        self.services.get(&Name::new(beside.namespace.clone(), name))
+    }
+
+    fn api<K: Namespaced>(&self, beside: &Name) -> Api<K> {
+        Api::namespaced(self.cluster.client.clone(), &beside.namespace)
+    }
+
+    /// Applies a JSON merge patch. An object that is gone needs none.
+    async fn patch<K: Namespaced>(&self, name: &Name, patch: serde_json::Value) -> kube::Result<()> {
+        found(self.api::<K>(name).patch(&name.name, &patch_params(), &Patch::Merge(patch)).await).map(drop)
+    }
+
+    async fn delete<K: Namespaced>(&self, name: &Name) -> kube::Result<()> {
+        found(self.api::<K>(name).delete(&name.name, &Default::default()).await).map(drop)
+    }
+}
+
+trait Namespaced: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + DeserializeOwned + Debug {}
+
+impl<K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + DeserializeOwned + Debug> Namespaced
+    for K
+{
+}
+
+pub(crate) fn patch_params() -> PatchParams {
+    PatchParams::apply(names::MANAGER)
+}
+
+pub(crate) fn post_params() -> PostParams {
+    PostParams { field_manager: Some(names::MANAGER.to_owned()), ..PostParams::default() }
+}
+
+fn code(error: &kube::Error) -> Option<u16> {
+    if let kube::Error::Api(status) = error { Some(status.code) } else { None }
+}
+
+/// Turns 404 into `None`.
+fn found<T>(result: kube::Result<T>) -> kube::Result<Option<T>> {
+    match result {
+        Err(error) if code(&error) == Some(404) => Ok(None),
+        other => other.map(Some),
+    }
+}

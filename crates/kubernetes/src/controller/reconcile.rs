@@ -1,0 +1,197 @@
+//! One pass over one ScaledService: bind, route, scale, report.
+//!
+//! Every step writes only what differs, and every write triggers the next pass.
+
+use super::status::{self, Observed};
+use super::{Context, adopt, bind, code, release, scale, slices};
+use crate::api::{Binding, Invalid, RequestPath, ScaledService};
+use crate::cluster::cache::Entry;
+use crate::cluster::name_of;
+use crate::cluster::pod::PodInfo;
+use crate::cluster::scaled::Scaled;
+use crate::names::FINALIZER;
+use kube::ResourceExt;
+use kube::runtime::controller::Action;
+use policy::world::Path;
+use serde_json::json;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::net::TcpStream;
+
+/// Catches what no watch reports, such as a workload that is deleted at zero.
+const RESYNC: Duration = Duration::from_secs(600);
+/// Rechecks an invalid object, and pods that are not ready.
+const SLOW_POLL: Duration = Duration::from_secs(3);
+/// Rechecks a handover that is under way.
+const FAST_POLL: Duration = Duration::from_millis(500);
+/// The shortest grace period: kube-proxy applies changes once a second.
+const GRACE_MIN: Duration = Duration::from_secs(2);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+
+pub(super) async fn reconcile(object: Arc<ScaledService>, context: Arc<Context>) -> kube::Result<Action> {
+    if !context.is_leading() {
+        return Ok(Action::await_change());
+    }
+    let scaled = Scaled::new(name_of(&*object), ScaledService::clone(&object), None);
+    let (pods, activators) = (context.cluster.pods_of(&scaled), context.cluster.activators_of(&scaled));
+    let pass = Pass { context: &context, object: &object, scaled: &scaled, pods: &pods, activators: &activators };
+    let next = if scaled.deleting { pass.finalize().await } else { pass.apply().await };
+    next.map(Action::requeue)
+}
+
+/// The inputs of one pass.
+pub(super) struct Pass<'a> {
+    pub(super) context: &'a Context,
+    pub(super) object: &'a ScaledService,
+    pub(super) scaled: &'a Scaled,
+    pub(super) pods: &'a [Arc<PodInfo>],
+    activators: &'a [Arc<PodInfo>],
+}
+
+impl Pass<'_> {
+    /// Returns the time until the next pass.
+    async fn apply(&self) -> kube::Result<Duration> {
+        let (replicas, invalid) = match bind::resolve(self.context, self.scaled).await {
+            Ok((binding, replicas)) if self.scaled.binding.as_ref() == Some(&binding) && self.has_finalizer() => {
+                (Some(replicas), None)
+            }
+            Ok((binding, _)) => return self.rebind(binding).await.map(|()| FAST_POLL),
+            Err(bind::Error::Invalid(invalid)) => (None, Some(invalid)),
+            Err(bind::Error::Api(error)) => return Err(error),
+        };
+        let mut observed = Observed { invalid, ..Observed::default() };
+        let mut next = RESYNC;
+        // After a bad edit the last valid binding keeps the service running.
+        if let Some(binding) = &self.scaled.binding {
+            // A failure to route must not keep held requests from getting their pods.
+            let routed = self.route(binding).await;
+            let scaled = self.scale(binding, replicas).await;
+            observed.path = routed.as_ref().map_or(self.scaled.path, |path| *path);
+            match routed.and(scaled) {
+                Ok(wait) => next = wait,
+                Err(error) if matches!(code(&error), Some(400 | 403 | 422)) => {
+                    observed.invalid.get_or_insert(Invalid::new("WriteDenied", "spec", error.to_string()));
+                }
+                Err(error) => return Err(error),
+            }
+            observed.order = self.context.progress(&self.scaled.name, |progress| progress.order.clone());
+        }
+        if observed.invalid.is_some() || self.pods.iter().any(|pod| pod.started.is_some() && !pod.was_ready) {
+            next = next.min(SLOW_POLL);
+        } else if observed.path.is_none() {
+            next = FAST_POLL;
+        }
+        status::report(self, &observed).await?;
+        Ok(next)
+    }
+
+    /// Records a new binding. Nothing of the user's is changed before the
+    /// finalizer and the original replicas are stored.
+    async fn rebind(&self, binding: Binding) -> kube::Result<()> {
+        if !self.has_finalizer() {
+            return self.set_finalizer(true).await;
+        }
+        let mut status = self.object.status.clone().unwrap_or_default();
+        match &self.scaled.binding {
+            Some(old) if old.service != binding.service => {
+                if !release::step(self, old).await? {
+                    return Ok(());
+                }
+                status.path = None;
+            }
+            Some(old) if old.target != binding.target => _ = release::restore_replicas(self, old).await?,
+            _ => {}
+        }
+        status.binding = Some(binding);
+        status::write(self, status).await
+    }
+
+    async fn finalize(&self) -> kube::Result<Duration> {
+        if self.has_finalizer() {
+            if let Some(binding) = &self.scaled.binding
+                && !release::step(self, binding).await?
+            {
+                return Ok(FAST_POLL);
+            }
+            self.set_finalizer(false).await?;
+        }
+        Ok(RESYNC)
+    }
+
+    fn has_finalizer(&self) -> bool {
+        self.object.finalizers().iter().any(|finalizer| finalizer == FINALIZER)
+    }
+
+    async fn set_finalizer(&self, present: bool) -> kube::Result<()> {
+        let others = self.object.finalizers().iter().map(String::as_str).filter(|finalizer| *finalizer != FINALIZER);
+        let finalizers: Vec<&str> = others.chain(present.then_some(FINALIZER)).collect();
+        let patch = json!({"metadata": {"resourceVersion": self.object.resource_version(), "finalizers": finalizers}});
+        self.context.patch::<ScaledService>(&self.scaled.name, patch).await
+    }
+
+    /// Points the Service at the activators or the pods. `None` until it has been taken over.
+    async fn route(&self, binding: &Binding) -> kube::Result<Option<RequestPath>> {
+        let Pass { context, scaled, .. } = *self;
+        let proxied_since = context.progress(&scaled.name, |progress| progress.proxied_since.take());
+        let service = context.service(&scaled.name, &binding.service);
+        let Some(service) = service.filter(|service| service.has_cluster_ip()) else { return Ok(None) };
+        if scaled.path.is_none() && !self.activators_listen(binding).await {
+            return Ok(None);
+        }
+        let unchanged = if scaled.path == Some(RequestPath::Direct) { Path::Direct } else { Path::Activator };
+        let ordered = context.progress(&scaled.name, |progress| progress.order.as_ref().map(|order| order.path));
+        let path = slices::path(ordered.unwrap_or(unchanged), self.pods, self.activators);
+        slices::apply(context, &service, &slices::desired(&service, binding, path, self.pods, self.activators)).await?;
+        if !adopt::take_over(context, &service).await? {
+            return Ok(scaled.path.and(Some(path)));
+        }
+        if path == RequestPath::Activator {
+            context.progress(&scaled.name, |progress| progress.proxied_since = proxied_since.or(Some(Instant::now())));
+        }
+        Ok(Some(path))
+    }
+
+    /// Writes the ordered replicas, and returns when to look again.
+    ///
+    /// The autoscaler decides that a service is idle, but the step to zero is
+    /// taken here, where it is known whether requests really reach an activator.
+    async fn scale(&self, binding: &Binding, current: Option<i64>) -> kube::Result<Duration> {
+        let Pass { context, scaled, .. } = *self;
+        let current = match current {
+            Some(replicas) => Some(replicas),
+            None => scale::read(context, &scaled.name, &binding.target, &binding.resource).await?.map(|read| read.0),
+        };
+        let progress = context.progress(&scaled.name, |progress| progress.clone());
+        let Some((current, order)) = current.zip(progress.order) else { return Ok(RESYNC) };
+        let wanted = match context.hpas.find(scaled.target_key(&binding.target)).is_empty() {
+            true => i64::from(order.wanted),
+            // An HPA that came later owns the replicas, but it never scales from zero.
+            false => current.max(1),
+        };
+        if wanted == current {
+            return Ok(RESYNC);
+        }
+        if wanted == 0 {
+            let grace = scaled.settings.revision.bounds.grace.max(GRACE_MIN);
+            let left = progress.proxied_since.map_or(SLOW_POLL, |since| grace.saturating_sub(since.elapsed()));
+            if !left.is_zero() {
+                return Ok(left);
+            }
+            if !self.activators_listen(binding).await {
+                return Ok(SLOW_POLL);
+            }
+        } else if wanted < current {
+            scale::mark_idle(context, &order, self.pods).await;
+        }
+        scale::write(context, &scaled.name, binding, wanted).await?;
+        Ok(RESYNC)
+    }
+
+    /// Whether each of the service's activators has opened its port.
+    async fn activators_listen(&self, binding: &Binding) -> bool {
+        let addresses = self.activators.iter().filter_map(|pod| pod.ips.first());
+        let probes: Vec<_> = addresses.map(|ip| TcpStream::connect((*ip, binding.activator_port))).collect();
+        let connected = tokio::time::timeout(PROBE_TIMEOUT, futures::future::try_join_all(probes)).await;
+        matches!(connected, Ok(Ok(all)) if !all.is_empty())
+    }
+}

@@ -1,0 +1,101 @@
+//! Orders, and the writes to the scale subresource.
+
+use super::{Context, found, patch_params};
+use crate::api::{Binding, TargetRef};
+use crate::cluster::Name;
+use crate::cluster::pod::{DELETION_COST, PodInfo};
+use crate::cluster::scaled::Scaled;
+use k8s_openapi::api::core::v1::Pod;
+use kube::Api;
+use kube::api::{ApiResource, DynamicObject, GroupVersionKind, Patch};
+use policy::world::Order;
+use serde_json::json;
+use std::sync::Arc;
+use tokio::sync::{Semaphore, mpsc};
+
+/// Wake-ups that are written at a time. Further ones wait in the controller's queue.
+const WAKES_MAX: usize = 64;
+/// Marks the pods to remove first. Any other value is the user's and stays.
+const IDLE_COST: &str = "-1001";
+
+/// Keeps the latest order of each service. The autoscaler repeats them every
+/// tick, so only a change is passed on. A wake-up skips the controller's queue.
+pub(super) async fn take_orders(context: Arc<Context>, mut orders: mpsc::Receiver<Order>) {
+    let wakes = Arc::new(Semaphore::new(WAKES_MAX));
+    while let Some(order) = orders.recv().await {
+        let Some(scaled) = context.cluster.scaled.get(&order.revision) else { continue };
+        let (wanted, path) = (order.wanted, order.path);
+        let previous = context.progress(&scaled.name, |progress| progress.order.replace(order));
+        if previous.as_ref().is_some_and(|previous| (previous.wanted, previous.path) == (wanted, path)) {
+            continue;
+        }
+        let is_wake = wanted > 0
+            && previous.is_none_or(|previous| previous.wanted == 0)
+            && !scaled.deleting
+            && context.is_leading()
+            && context.cluster.pods_of(&scaled).iter().all(|pod| pod.terminating);
+        if is_wake && let Ok(permit) = wakes.clone().try_acquire_owned() {
+            let context = context.clone();
+            tokio::spawn(async move {
+                wake(&context, &scaled, wanted).await;
+                drop(permit);
+            });
+        } else {
+            context.changes.add(&scaled.name);
+        }
+    }
+}
+
+async fn wake(context: &Context, scaled: &Scaled, wanted: u32) {
+    if let Some(binding) = &scaled.binding
+        && let Err(error) = write(context, &scaled.name, binding, wanted.into()).await
+    {
+        tracing::warn!(service = %scaled.name, %error, "wake-up failed; retrying");
+    }
+    // The reconcile repeats a failed write, and corrects one that overtook a newer order.
+    context.changes.add(&scaled.name);
+}
+
+fn api(context: &Context, service: &Name, target: &TargetRef, resource: &str) -> Api<DynamicObject> {
+    let (group, version) = target.api_version.split_once('/').unwrap_or(("", &target.api_version));
+    let resource = ApiResource::from_gvk_with_plural(&GroupVersionKind::gvk(group, version, &target.kind), resource);
+    Api::namespaced_with(context.cluster.client.clone(), &service.namespace, &resource)
+}
+
+/// The workload's replicas and selector, or `None` if it does not exist.
+/// Workloads are not watched: a change of their replicas shows in their pods.
+pub(super) async fn read(
+    context: &Context,
+    service: &Name,
+    target: &TargetRef,
+    resource: &str,
+) -> kube::Result<Option<(i64, String)>> {
+    let scale = found(api(context, service, target, resource).get_scale(&target.name).await)?;
+    Ok(scale.map(|scale| {
+        let replicas = scale.spec.and_then(|spec| spec.replicas).unwrap_or(0);
+        (replicas.into(), scale.status.and_then(|status| status.selector).unwrap_or_default())
+    }))
+}
+
+/// Sets the workload's replicas. False if it does not exist.
+pub(super) async fn write(context: &Context, service: &Name, binding: &Binding, replicas: i64) -> kube::Result<bool> {
+    let patch = Patch::Merge(json!({"spec": {"replicas": replicas}}));
+    let api = api(context, service, &binding.target, &binding.resource);
+    Ok(found(api.patch_scale(&binding.target.name, &patch_params(), &patch).await)?.is_some())
+}
+
+/// Makes a ReplicaSet remove the order's idlest pods first.
+pub(super) async fn mark_idle(context: &Context, order: &Order, pods: &[Arc<PodInfo>]) {
+    for pod in pods.iter().filter(|pod| !pod.terminating) {
+        let cost = match (pod.deletion_cost.as_deref(), order.go_first.contains(&pod.name.name)) {
+            (None, true) => Some(IDLE_COST),
+            (Some(IDLE_COST), false) => None,
+            _ => continue,
+        };
+        let patch = json!({"metadata": {"annotations": {DELETION_COST: cost}}});
+        // Any pod drains before it goes, so a failure must not hold up scaling.
+        if let Err(error) = context.patch::<Pod>(&pod.name, patch).await {
+            tracing::warn!(pod = %pod.name, %error, "cannot set the deletion cost");
+        }
+    }
+}

@@ -1,0 +1,251 @@
+//! Adds the sidecar to a pod. The webhook and `zeroscale inject` share this.
+//!
+//! Pods are edited as JSON, so that fields newer than our API types survive.
+
+mod certificate;
+pub mod manifests;
+pub(crate) mod probes;
+pub(crate) mod webhook;
+
+use crate::api::{self, ScaledPort, Settings};
+use crate::names;
+use k8s_openapi::api::core::v1::PodSpec;
+use policy::duration;
+use policy::world::Protocol;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+const DRAIN_PORT: u16 = 8022;
+/// Not the sidecar's usual 9090, which many apps use for their own metrics.
+const STAT_PORT: u16 = 8023;
+const TOKEN_VOLUME: &str = "zeroscale-token";
+const TOKEN_FOLDER: &str = "/var/run/secrets/zeroscale.dev";
+const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
+/// Kubernetes' default, which the API server fills in before a webhook sees the pod.
+const DEFAULT_GRACE_SECONDS: i64 = 30;
+/// Covers the sidecar's wait for proxies to drop the pod.
+const GRACE_SECONDS_MIN: i64 = 15;
+
+/// The installation's settings for sidecars. The defaults are the chart's.
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[serde(rename_all = "camelCase", default, deny_unknown_fields)]
+pub struct Injector {
+    /// The sidecar's image.
+    pub image: String,
+    /// Its pull policy.
+    pub image_pull_policy: String,
+    /// The namespace that Zeroscale is installed in.
+    pub namespace: String,
+    /// The cluster's DNS domain.
+    pub cluster_domain: String,
+    /// Whether sidecars announce their readiness.
+    pub announce: bool,
+    /// The ranges of nodes and pods.
+    pub trusted_ranges: Vec<String>,
+    /// The container's resources.
+    pub resources: Value,
+    /// Further variables. They override ours.
+    pub env: BTreeMap<String, String>,
+}
+
+impl Default for Injector {
+    fn default() -> Injector {
+        Injector {
+            image: concat!("localhost/zeroscale/queue-proxy:", env!("CARGO_PKG_VERSION")).to_owned(),
+            image_pull_policy: "IfNotPresent".to_owned(),
+            namespace: names::DEFAULT_NAMESPACE.to_owned(),
+            cluster_domain: "cluster.local".to_owned(),
+            announce: true,
+            trusted_ranges: ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7"]
+                .map(str::to_owned)
+                .into(),
+            resources: json!({"requests": {"cpu": "10m", "memory": "16Mi"}, "limits": {"memory": "256Mi"}}),
+            env: BTreeMap::new(),
+        }
+    }
+}
+
+/// What a sidecar is given by its ScaledService. A running one cannot change,
+/// so a pod with another summary is outdated.
+pub(crate) fn summary(service: &str, settings: &Settings, port: &ScaledPort) -> String {
+    let values = service_env(service, settings, port).map(|(_, value)| value);
+    format!("{},{}", values.join(","), port.target_port)
+}
+
+fn service_env(service: &str, settings: &Settings, port: &ScaledPort) -> [(&'static str, String); 7] {
+    let timeouts = &settings.revision.timeouts;
+    let seconds = |timeout: Option<Duration>| timeout.unwrap_or_default().as_secs_f64().ceil().to_string();
+    let protocol = match api::protocol(port) {
+        Some(Protocol::Http1) => "http1",
+        Some(Protocol::H2c) => "h2c",
+        None => "auto",
+    };
+    [
+        ("SERVING_REVISION", service.to_owned()),
+        ("CONTAINER_CONCURRENCY", settings.revision.container_concurrency.to_string()),
+        ("REVISION_TIMEOUT_SECONDS", seconds(Some(timeouts.total))),
+        ("REVISION_RESPONSE_START_TIMEOUT_SECONDS", seconds(timeouts.response_start)),
+        ("REVISION_IDLE_TIMEOUT_SECONDS", seconds(timeouts.idle)),
+        ("ZEROSCALE_UPGRADE_TIMEOUT", duration::text(timeouts.upgrade.unwrap_or_default())),
+        ("ZEROSCALE_APP_PROTOCOL", protocol.to_owned()),
+    ]
+}
+
+pub(crate) fn is_injected(pod: &Value) -> bool {
+    pod["metadata"]["annotations"][names::SIDECAR_ANNOTATION].is_string()
+}
+
+impl Injector {
+    /// Returns the pod or pod template with a sidecar, which replaces an earlier one.
+    pub(crate) fn inject(
+        &self,
+        pod: &Value,
+        service: &str,
+        settings: &Settings,
+        port: &ScaledPort,
+    ) -> Result<Value, String> {
+        let list = |key: &str, ours: &str| -> Vec<Value> {
+            let items = pod["spec"][key].as_array().into_iter().flatten();
+            items.filter(|item| !(is_injected(pod) && item["name"] == ours)).cloned().collect()
+        };
+        let (mut containers, mut volumes) = (list("containers", names::SIDECAR), list("volumes", TOKEN_VOLUME));
+        let spec = typed(&pod["spec"], &containers)?;
+        let app_port = app_port(&spec, port)?;
+        // The kubelet sends TERM once the hook returns, which is after the last request.
+        let hook = json!({"lifecycle": {"preStop": {"httpGet": {"path": "/wait-for-drain", "port": DRAIN_PORT}}}});
+        for container in containers.iter_mut().filter(|container| container["lifecycle"]["preStop"].is_null()) {
+            json_patch::merge(container, &hook);
+        }
+        let chosen = pod["metadata"]["annotations"].get(DEFAULT_CONTAINER);
+        let default_container = chosen.unwrap_or(&containers[0]["name"]).clone();
+        // Containers start in order: the sidecar must be up when the app listens.
+        containers.insert(0, self.container(self.env(&spec, app_port, service, settings, port)));
+        let token = json!({"audience": names::AUDIENCE, "expirationSeconds": 86_400, "path": "token"});
+        volumes.push(json!({"name": TOKEN_VOLUME, "projected": {"sources": [{"serviceAccountToken": token}]}}));
+        let grace = match spec.termination_grace_period_seconds {
+            None | Some(DEFAULT_GRACE_SECONDS) => {
+                (settings.revision.timeouts.total + settings.stop).as_secs().cast_signed()
+            }
+            Some(chosen) => chosen,
+        };
+        let changes = json!({
+            "metadata": {"annotations": {
+                names::SIDECAR_ANNOTATION: summary(service, settings, port),
+                DEFAULT_CONTAINER: default_container,
+            }},
+            "spec": {
+                "containers": containers,
+                "volumes": volumes,
+                "terminationGracePeriodSeconds": grace.max(GRACE_SECONDS_MIN),
+            },
+        });
+        let mut pod = pod.clone();
+        json_patch::merge(&mut pod, &changes);
+        Ok(pod)
+    }
+
+    fn env(&self, spec: &PodSpec, app_port: i64, service: &str, settings: &Settings, port: &ScaledPort) -> Vec<Value> {
+        // The final dot spares the resolver its search list.
+        let address = |name, port| format!("{name}.{}.svc.{}.:{port}", self.namespace, self.cluster_domain);
+        let trusted = [&self.trusted_ranges[..], &["$(HOST_IP)".to_owned()]].concat().join(",");
+        let app_probes = probes::app_probes(spec);
+        let announce = self.announce && app_probes.is_some();
+        let probes = probes::with_port_check(app_probes.unwrap_or_default(), app_port);
+        let mut values = BTreeMap::from([
+            ("SERVING_SERVICE", settings.revision.service.to_string()),
+            ("SERVING_CONFIGURATION", settings.revision.configuration.to_string()),
+            ("SERVING_LOGGING_CONFIG", String::new()),
+            ("SERVING_LOGGING_LEVEL", String::new()),
+            // The kubelet would expand `$(NAME)` in a probe's path or headers.
+            ("SERVING_READINESS_PROBE", probes.to_string().replace('$', "$$")),
+            ("ENABLE_MULTI_CONTAINER_PROBES", true.to_string()),
+            ("USER_PORT", app_port.to_string()),
+            ("QUEUE_SERVING_PORT", names::SIDECAR_PORT.to_string()),
+            ("QUEUE_SERVING_TLS_PORT", 0.to_string()),
+            ("ZEROSCALE_METRICS_PORT", STAT_PORT.to_string()),
+            // On the direct path nobody retries, so the sidecar buffers a burst
+            // and waits out a restart of the app.
+            ("ZEROSCALE_QUEUE_DEPTH", 10_000.to_string()),
+            ("ZEROSCALE_CONNECT_RETRY", "30s".to_owned()),
+            ("ZEROSCALE_DRAIN_SETTLE", "3s".to_owned()),
+            ("ZEROSCALE_TRUSTED_PEERS", trusted.clone()),
+            ("ZEROSCALE_TRUSTED_PROXIES", trusted),
+            ("ZEROSCALE_TOKEN_FILE", format!("{TOKEN_FOLDER}/token")),
+            ("ZEROSCALE_STATS_ADDR", address(names::AUTOSCALER, names::STATS_PORT)),
+        ]);
+        values.extend(announce.then(|| ("ZEROSCALE_ANNOUNCE_ADDR", address(names::ACTIVATOR, names::ANNOUNCE_PORT))));
+        values.extend(service_env(service, settings, port));
+        values.extend(self.env.iter().map(|(name, value)| (name.as_str(), value.clone())));
+        let fields = [
+            ("SERVING_NAMESPACE", "metadata.namespace"),
+            ("SERVING_POD", "metadata.name"),
+            ("SERVING_POD_IP", "status.podIP"),
+            ("HOST_IP", "status.hostIP"),
+        ];
+        let fields = fields.map(|(name, path)| json!({"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}}));
+        fields.into_iter().chain(values.iter().map(|(name, value)| json!({"name": name, "value": value}))).collect()
+    }
+
+    fn container(&self, env: Vec<Value>) -> Value {
+        json!({
+            "name": names::SIDECAR,
+            "image": self.image,
+            "imagePullPolicy": self.image_pull_policy,
+            "env": env,
+            "ports": [{"name": "zeroscale", "containerPort": names::SIDECAR_PORT}],
+            "resources": self.resources,
+            // Keeps the pod unready until the app listens. Unlike a readiness
+            // probe it costs nothing afterwards, when the app's own probes decide.
+            "startupProbe": {
+                "httpGet": {"port": names::SIDECAR_PORT, "httpHeaders": [{"name": "K-Network-Probe", "value": "queue"}]},
+                "periodSeconds": 1,
+                "timeoutSeconds": 60,
+                "failureThreshold": 86_400,
+            },
+            "securityContext": {
+                "runAsNonRoot": true,
+                // The pod's own setting may be root.
+                "runAsUser": 65_532,
+                "readOnlyRootFilesystem": true,
+                "allowPrivilegeEscalation": false,
+                "capabilities": {"drop": ["ALL"]},
+                "seccompProfile": {"type": "RuntimeDefault"},
+            },
+            "volumeMounts": [{"name": TOKEN_VOLUME, "mountPath": TOKEN_FOLDER, "readOnly": true}],
+        })
+    }
+}
+
+/// Decodes the fields that injection reads. Others may be in forms that only
+/// the API server accepts, such as a quantity written as a number.
+fn typed(spec: &Value, containers: &[Value]) -> Result<PodSpec, String> {
+    let pick = |from: &Value, keys: &[&str]| -> Value { keys.iter().map(|key| (*key, from[key].clone())).collect() };
+    let container = |from| pick(from, &["name", "ports", "readinessProbe", "startupProbe", "lifecycle"]);
+    let mut picked = pick(spec, &["hostNetwork", "readinessGates", "terminationGracePeriodSeconds"]);
+    picked["containers"] = containers.iter().map(container).collect();
+    picked["initContainers"] = spec["initContainers"].as_array().into_iter().flatten().map(container).collect();
+    serde_path_to_error::deserialize(picked).map_err(|error| format!("spec.{error}"))
+}
+
+/// The app's port, unless the pod cannot take a sidecar.
+fn app_port(spec: &PodSpec, port: &ScaledPort) -> Result<i64, String> {
+    if spec.containers.is_empty() {
+        return Err("spec.containers: there are none".to_owned());
+    }
+    if spec.host_network == Some(true) {
+        return Err("spec.hostNetwork: the sidecar's ports would be the node's".to_owned());
+    }
+    if probes::containers(spec).any(|container| container.name == names::SIDECAR) {
+        return Err(format!("spec.containers: the name {} is taken", names::SIDECAR));
+    }
+    let number = probes::containers(spec).find_map(|container| probes::port_number(container, &port.target_port));
+    let number = number.ok_or_else(|| format!("spec.containers: no port is named {}", port.target_port))?;
+    let declared = probes::containers(spec).flat_map(|container| container.ports.iter().flatten());
+    let ours = [names::SIDECAR_PORT, DRAIN_PORT, STAT_PORT].map(i64::from);
+    match declared.map(|port| port.container_port.into()).chain([number]).find(|port| ours.contains(port)) {
+        Some(taken) => Err(format!("spec.containers: the sidecar needs port {taken}")),
+        None => Ok(number),
+    }
+}

@@ -1,0 +1,24 @@
+//! The Kubernetes platform.
+//!
+//! | job | module | runs in |
+//! | --- | --- | --- |
+//! | the `ScaledService` resource | [`api`] | |
+//! | watched objects | [`cluster`] | both |
+//! | snapshots of them | [`snapshots`] | both |
+//! | service account tokens | [`auth`] | both |
+//! | readiness announced by sidecars | [`announce`] | activator |
+//! | replicas, EndpointSlices and status from orders | [`controller`] | autoscaler |
+//! | sidecar injection | [`inject`] | autoscaler, CLI |
+//! | port forwarding to the admin port | [`forward`] | CLI |
+
+pub mod announce;
+pub mod api;
+pub mod auth;
+pub mod cluster;
+pub mod controller;
+pub mod forward;
+pub mod inject;
+pub mod names;
+mod server;
+pub mod snapshots;
+mod view;

@@ -1,0 +1,40 @@
+//! Names and ports that the programs and the Helm chart agree on.
+
+use std::ops::RangeInclusive;
+
+/// The namespace of the documented install.
+pub const DEFAULT_NAMESPACE: &str = "zeroscale-system";
+/// The activators' service account and headless Service.
+pub const ACTIVATOR: &str = "zeroscale-activator";
+/// The autoscalers' service account, headless Service and Lease.
+pub const AUTOSCALER: &str = "zeroscale-autoscaler";
+/// The webhook's Service, Secret and MutatingWebhookConfiguration.
+pub const WEBHOOK: &str = "zeroscale-webhook";
+/// The injected container.
+pub const SIDECAR: &str = "queue-proxy";
+/// The audience of the tokens that pods present.
+pub const AUDIENCE: &str = "zeroscale.dev";
+/// Our name as a field manager and as the manager of EndpointSlices.
+pub const MANAGER: &str = "zeroscale.dev";
+
+/// Keeps a ScaledService until its workload is restored.
+pub const FINALIZER: &str = "zeroscale.dev/restore";
+/// Label of a Service whose selector was removed.
+pub const ADOPTED_LABEL: &str = "zeroscale.dev/adopted";
+/// Annotation with that selector, as JSON.
+pub const SELECTOR_ANNOTATION: &str = "zeroscale.dev/selector";
+/// Annotation of an injected pod: the settings that its sidecar was given.
+pub const SIDECAR_ANNOTATION: &str = "zeroscale.dev/sidecar";
+
+/// Where a sidecar takes requests.
+pub const SIDECAR_PORT: u16 = 8012;
+/// Where an activator takes announcements.
+pub const ANNOUNCE_PORT: u16 = 8082;
+/// Where an autoscaler takes stats.
+pub const STATS_PORT: u16 = 8081;
+/// Where an autoscaler serves the webhook.
+pub const WEBHOOK_PORT: u16 = 8443;
+/// Where an autoscaler serves status, why and record, on loopback only.
+pub const DIAGNOSTICS_PORT: u16 = 9091;
+/// Activator ports, one per service. Linux's ephemeral ports begin above them.
+pub const SERVICE_PORTS: RangeInclusive<u16> = 20_000..=32_767;

@@ -1,0 +1,134 @@
+//! Publishes snapshots of the cluster. Nothing is published before the first
+//! lists are complete, and a view that has not changed keeps its `Arc`.
+
+use crate::announce::Announcements;
+use crate::cluster::{Cluster, Name};
+use crate::view::{self, Inputs, Stall};
+use k8s_openapi::jiff::Timestamp;
+use plumbing::clock;
+use policy::world::{Frontends, Snapshot, TroubleKind};
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{MissedTickBehavior, interval, sleep};
+
+const SYNC_SECONDS: &str = "zeroscale_kubernetes_sync_seconds";
+const SERVICES: &str = "zeroscale_kubernetes_services";
+/// Pause between snapshots, per service. Readers compare every view of a
+/// snapshot, so this bounds their share of a core in a cluster of any size.
+const PAUSE_PER_SERVICE: Duration = Duration::from_micros(10);
+/// How often starting pods are checked for their timeouts.
+const RECHECK: Duration = Duration::from_secs(1);
+
+/// Who reads the snapshots.
+pub enum Reader {
+    /// An activator, with the announcements that it has received.
+    Activator(Arc<Announcements>),
+    /// An autoscaler.
+    Autoscaler,
+}
+
+/// The published state.
+pub struct Snapshots {
+    /// Version 0 until the first lists are complete.
+    pub world: watch::Receiver<Arc<Snapshot>>,
+    /// Published before `world`.
+    pub frontends: watch::Receiver<Arc<Frontends>>,
+}
+
+/// Starts publishing in `tasks`.
+pub fn start(cluster: Arc<Cluster>, reader: Reader, tasks: &mut JoinSet<()>) -> Snapshots {
+    metrics::describe_gauge!(SYNC_SECONDS, "Time from start to the first complete snapshot.");
+    metrics::describe_gauge!(SERVICES, "ScaledServices in the last snapshot.");
+    let (world, frontends) = (watch::Sender::default(), watch::Sender::default());
+    let snapshots = Snapshots { world: world.subscribe(), frontends: frontends.subscribe() };
+    let publisher =
+        Publisher { cluster, reader, world: Arc::default(), frontends: Arc::default(), starting: HashSet::new() };
+    tasks.spawn(publisher.run(world, frontends));
+    snapshots
+}
+
+struct Publisher {
+    cluster: Arc<Cluster>,
+    reader: Reader,
+    world: Arc<Snapshot>,
+    frontends: Arc<Frontends>,
+    /// Services whose view can change by time alone.
+    starting: HashSet<Name>,
+}
+
+impl Publisher {
+    async fn run(mut self, world: watch::Sender<Arc<Snapshot>>, frontends: watch::Sender<Arc<Frontends>>) {
+        let began = Instant::now();
+        self.cluster.synced().await;
+        let changes = self.cluster.subscribe();
+        let mut recheck = interval(RECHECK);
+        recheck.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            changes.take().into_iter().for_each(|name| self.update(name));
+            if self.world.version == 0 {
+                metrics::gauge!(SYNC_SECONDS).set(began.elapsed());
+            }
+            // A change has copied the snapshot away from the published one.
+            if !Arc::ptr_eq(&self.world, &world.borrow()) {
+                Arc::make_mut(&mut self.world).version += 1;
+                frontends.send_replace(self.frontends.clone());
+                world.send_replace(self.world.clone());
+                let services = self.world.revisions.len() as f64;
+                metrics::gauge!(SERVICES).set(services);
+                sleep(PAUSE_PER_SERVICE.mul_f64(services)).await;
+            }
+            tokio::select! {
+                () = changes.wait() => {}
+                _ = recheck.tick(), if !self.starting.is_empty() => {
+                    self.starting.drain().for_each(|name| changes.add(&name));
+                }
+            }
+        }
+    }
+
+    fn update(&mut self, name: Name) {
+        let scaled = self.cluster.scaled.get(&name);
+        let Some((scaled, binding)) = scaled.as_ref().and_then(|scaled| Some((scaled, scaled.binding.as_ref()?)))
+        else {
+            if self.frontends.contains_key(&name) {
+                Arc::make_mut(&mut self.frontends).remove(&name);
+                Arc::make_mut(&mut self.world).revisions.remove(&name);
+            }
+            return;
+        };
+        let mut pods = self.cluster.pods_of(scaled);
+        pods.sort_by_key(|pod| pod.created);
+        if pods.iter().any(|pod| !pod.was_ready) {
+            self.starting.insert(name.clone());
+        }
+        let stall = view::stall(&pods, scaled.settings.revision.bounds.progress_deadline, Timestamp::now());
+        let inputs = Inputs {
+            scaled,
+            binding,
+            pods: &pods,
+            activators: &self.cluster.activators_of(scaled),
+            announced: &|pod| match &self.reader {
+                Reader::Activator(announcements) => announcements.address_of(&pod.uid),
+                Reader::Autoscaler => None,
+            },
+            trouble: match (stall, &self.reader) {
+                (Some(Stall::Failed(kind, text)), _) => Some((kind, text)),
+                // An autoscaler only shows trouble in `why`; an activator would reject requests.
+                (Some(Stall::Unschedulable(text)), Reader::Autoscaler) => Some((TroubleKind::StartTimeout, text)),
+                _ => None,
+            },
+        };
+        let old_frontend = self.frontends.get(&name).filter(|old| old.uid == scaled.uid).map(Arc::as_ref);
+        let old_view = old_frontend.and(self.world.revisions.get(&name)).map(Arc::as_ref);
+        let (frontend, view) = (inputs.frontend(), inputs.view(old_view, clock::now()));
+        if old_frontend != Some(&frontend) {
+            Arc::make_mut(&mut self.frontends).insert(name.clone(), Arc::new(frontend));
+        } else if old_view == Some(&view) {
+            return;
+        }
+        Arc::make_mut(&mut self.world).revisions.insert(name, Arc::new(view));
+    }
+}

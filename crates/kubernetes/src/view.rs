@@ -1,0 +1,109 @@
+//! From a ScaledService and its pods to a revision's view. No I/O.
+
+use crate::api::{self, Binding, RequestPath};
+use crate::cluster::pod::PodInfo;
+use crate::cluster::scaled::Scaled;
+use k8s_openapi::jiff::Timestamp;
+use policy::duration;
+use policy::moment::Moment;
+use policy::world::{Frontend, Network, Path, Pod, PodPhase, RevisionView, Trouble, TroubleKind};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The address of a pod that must get neither requests nor probes.
+const NO_ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
+
+/// Why a service that has pods has no ready one.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Stall {
+    /// Held requests are rejected.
+    Failed(TroubleKind, String),
+    /// Held requests keep waiting, since a node may be booting.
+    Unschedulable(String),
+}
+
+/// `None` while any pod may still become ready by itself.
+pub(crate) fn stall(pods: &[Arc<PodInfo>], start_timeout: Duration, now: Timestamp) -> Option<Stall> {
+    let of_pod = |pod: &Arc<PodInfo>| {
+        let overdue = pod.started.is_some_and(|started| started + start_timeout < now);
+        if let Some(message) = &pod.unschedulable {
+            Some(Stall::Unschedulable(format!("pod {} is unschedulable, requests wait: {message}", pod.name.name)))
+        } else if let Some(failure) = pod.failure.as_ref().filter(|_| !pod.ready) {
+            Some(Stall::Failed(TroubleKind::StartFailed, failure.clone()))
+        } else {
+            let text = || format!("no pod became ready within {}", duration::text(start_timeout));
+            (overdue && !pod.was_ready).then(|| Stall::Failed(TroubleKind::StartTimeout, text()))
+        }
+    };
+    let stalls: Vec<Stall> = pods.iter().filter(|pod| !pod.terminating).map(of_pod).collect::<Option<_>>()?;
+    stalls.into_iter().min_by_key(|stall| matches!(stall, Stall::Unschedulable(_)))
+}
+
+/// What a view is made from.
+pub(crate) struct Inputs<'a> {
+    pub(crate) scaled: &'a Scaled,
+    pub(crate) binding: &'a Binding,
+    /// Oldest first.
+    pub(crate) pods: &'a [Arc<PodInfo>],
+    pub(crate) activators: &'a [Arc<PodInfo>],
+    /// The address from which a pod has announced its readiness.
+    pub(crate) announced: &'a dyn Fn(&PodInfo) -> Option<IpAddr>,
+    pub(crate) trouble: Option<(TroubleKind, String)>,
+}
+
+impl Inputs<'_> {
+    pub(crate) fn frontend(&self) -> Frontend {
+        let without_sidecar = self.pods.iter().filter(|pod| pod.sidecar.is_none() && !pod.terminating);
+        Frontend {
+            uid: self.scaled.uid.clone(),
+            port: self.binding.activator_port,
+            wait_limit: self.scaled.settings.wait,
+            protocol: api::protocol(&self.binding.port),
+            without_sidecar: without_sidecar.map(|pod| pod.name.name.clone()).collect(),
+        }
+    }
+
+    pub(crate) fn view(&self, previous: Option<&RevisionView>, now: Moment) -> RevisionView {
+        let mut spec = self.scaled.settings.revision.clone();
+        // A new autoscaler has no stats yet. An initial scale makes it keep the
+        // pods that it finds for a whole window, and not take them for idle.
+        let running = i32::from(self.pods.iter().any(|pod| !pod.terminating));
+        spec.scale.initial_scale = previous.map_or(running, |previous| previous.spec.scale.initial_scale);
+        let path = if self.scaled.path == Some(RequestPath::Activator) { Path::Activator } else { Path::Direct };
+        let trouble = self.trouble.as_ref().map(|(kind, text)| {
+            let same = previous.and_then(|previous| previous.trouble.as_ref()).filter(|known| known.kind == *kind);
+            Trouble { kind: *kind, text: text.as_str().into(), since: same.map_or(now, |known| known.since) }
+        });
+        let activators = self.activators.iter().filter_map(|pod| Some(pod.ips.first()?.to_string().into())).collect();
+        RevisionView {
+            spec: previous.map(|view| view.spec.clone()).filter(|old| **old == spec).unwrap_or_else(|| Arc::new(spec)),
+            pods: self.pods.iter().map(|pod| self.pod(pod, previous, now)).collect(),
+            path,
+            path_since: previous.filter(|previous| previous.path == path).map_or(now, |previous| previous.path_since),
+            trouble,
+            without_room: 0,
+            network: Network { activators, ..Network::default() },
+        }
+    }
+
+    fn pod(&self, pod: &PodInfo, previous: Option<&RevisionView>, now: Moment) -> Pod {
+        let early = pod.may_serve_early();
+        let announced = (self.announced)(pod).filter(|ip| early && (pod.ips.is_empty() || pod.ips.contains(ip)));
+        let ip = pod.ips.first().copied().or(announced);
+        let address = ip.zip(pod.serving_port(&self.binding.port.target_port)).map(SocketAddr::from);
+        let (phase, address) = match address {
+            _ if pod.terminating => (PodPhase::Terminating, address.unwrap_or(NO_ADDRESS)),
+            Some(address) if pod.ready || announced.is_some() => (PodPhase::Ready, address),
+            // Activators probe a starting pod that has an address.
+            Some(address) if early => (PodPhase::Starting, address),
+            _ => (PodPhase::Starting, NO_ADDRESS),
+        };
+        let name = pod.name.name.clone();
+        let same = previous.and_then(|view| view.pods.iter().find(|known| known.name == name && known.phase == phase));
+        Pod { name, address, phase, since: same.map_or(now, |known| known.since), start_took: None }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,18 @@
+//! The chart's CustomResourceDefinition matches the types. `UPDATE_GENERATED=1` rewrites it.
+
+use kube::CustomResourceExt;
+use kubernetes::api::ScaledService;
+
+/// Among the templates, because Helm never upgrades what is in `crds/`.
+const FILE: &str = "../../deploy/helm/zeroscale/templates/crd.yaml";
+
+#[test]
+fn the_charts_definition_is_current() {
+    let yaml = serde_saphyr::to_string(&ScaledService::crd()).unwrap();
+    let generated =
+        format!("# Generated from crates/kubernetes/src/api by: UPDATE_GENERATED=1 cargo test --test crd\n{yaml}");
+    if std::env::var_os("UPDATE_GENERATED").is_some() {
+        std::fs::write(FILE, &generated).unwrap();
+    }
+    assert_eq!(std::fs::read_to_string(FILE).unwrap(), generated, "{FILE} is stale");
+}

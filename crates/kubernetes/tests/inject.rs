@@ -1,0 +1,71 @@
+//! Offline injection, on manifests as people write them.
+
+use kubernetes::inject::{Injector, manifests};
+use serde_json::{Value, json};
+
+const SAMPLE: &str = include_str!("web.yaml");
+
+fn inject(bytes: &[u8]) -> Result<String, String> {
+    manifests::inject(manifests::parse(bytes)?, &Injector::default())
+}
+
+fn pod(text: &str) -> Value {
+    manifests::parse(inject(text.as_bytes()).unwrap().as_bytes()).unwrap()[0]["spec"]["template"]["spec"].take()
+}
+
+fn variable(pod: &Value, name: &str) -> Value {
+    let all = pod["containers"][0]["env"].as_array().unwrap();
+    all.iter().find(|variable| variable["name"] == name).map_or(Value::Null, |variable| variable["value"].clone())
+}
+
+#[test]
+fn the_sidecar_gets_the_services_settings_and_the_app_keeps_its_own() {
+    let pod = pod(SAMPLE);
+    for (name, value) in [("USER_PORT", "3000"), ("CONTAINER_CONCURRENCY", "4"), ("ZEROSCALE_APP_PROTOCOL", "h2c")] {
+        assert_eq!(variable(&pod, name), value);
+    }
+    assert_eq!(pod["terminationGracePeriodSeconds"], 120);
+    assert_eq!(pod["volumes"][0]["configMap"]["defaultMode"], 0o644);
+    assert_eq!(pod["containers"][1]["args"], json!(["on", "0755", "1e3", "null", "a: b # c", "two\nlines\n"]));
+    assert_eq!(pod["containers"][1]["resources"]["limits"]["cpu"], 0.5);
+}
+
+#[test]
+fn other_spellings_and_a_second_pass_give_the_same_result() {
+    let expected = inject(SAMPLE.as_bytes()).unwrap();
+    let list = json!({"kind": "List", "items": manifests::parse(SAMPLE.as_bytes()).unwrap()});
+    let windows = format!("\u{feff}{}", SAMPLE.replace('\n', "\r\n"));
+    for text in [&expected, &windows, &list.to_string(), &format!("---\n# empty\n---\n{SAMPLE}\n---\n")] {
+        assert_eq!(inject(text.as_bytes()).unwrap(), expected);
+    }
+    assert_eq!(inject(&windows.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>()).unwrap(), expected);
+}
+
+#[test]
+fn readiness_is_announced_only_if_the_sidecar_can_check_it() {
+    assert!(variable(&pod(SAMPLE), "ZEROSCALE_ANNOUNCE_ADDR").is_string());
+    for (from, to) in
+        [("readinessProbe", "startupProbe"), ("httpGet", "exec"), ("periodSeconds", "initialDelaySeconds")]
+    {
+        assert_eq!(variable(&pod(&SAMPLE.replace(from, to)), "ZEROSCALE_ANNOUNCE_ADDR"), Value::Null, "{to}");
+    }
+}
+
+#[test]
+fn errors_name_the_field() {
+    for (from, to, expected) in [
+        ("containerConcurrency: 4", "containerConcurrency: four", "spec.containerConcurrency"),
+        ("containerConcurrency: 4", "containerConcurrency: -4", "spec.containerConcurrency"),
+        ("total: 90s", "total: soon", "spec.timeouts.total"),
+        ("containerPort: 3000", "containerPort: 8012", "the sidecar needs port 8012"),
+        ("containerPort: 3000", "containerPort: x", "spec.template.spec.containers[0].ports[0].containerPort"),
+        ("targetPort: http", "targetPort: grpc", "no port is named grpc"),
+        ("      volumes:", "      hostNetwork: true\n      volumes:", "spec.hostNetwork"),
+        ("kind: Deployment", "kind: Job", "spec.scaleTargetRef: Deployment web is not in the input"),
+        ("kind: ScaledService", "kind: Other", "no ScaledService"),
+        ("kind: Service", "sort: Service", "document 2"),
+    ] {
+        let error = inject(SAMPLE.replace(from, to).as_bytes()).unwrap_err();
+        assert!(error.contains(expected), "{to}: {error}");
+    }
+}

@@ -1,0 +1,432 @@
+# Generated from crates/kubernetes/src/api by: UPDATE_GENERATED=1 cargo test --test crd
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    helm.sh/resource-policy: keep
+  name: scaledservices.zeroscale.dev
+spec:
+  group: zeroscale.dev
+  names:
+    kind: ScaledService
+    plural: scaledservices
+    shortNames:
+    - zs
+    singular: scaledservice
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.scaleTargetRef.name
+      name: Target
+      type: string
+    - jsonPath: .status.lastDecision.desiredReplicas
+      name: Desired
+      type: integer
+    - jsonPath: .status.readyReplicas
+      name: Pods
+      type: integer
+    - jsonPath: .status.path
+      name: Path
+      type: string
+    - jsonPath: .status.conditions[?(@.type=='Ready')].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[?(@.type=='Ready')].reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: Scales a workload, down to zero, by the requests to its Service.
+        properties:
+          spec:
+            description: The workload, its Service, and how to scale it.
+            properties:
+              containerConcurrency:
+                default: 0
+                description: Most requests that one pod gets at a time. 0 means no limit.
+                format: int32
+                maximum: 1000000.0
+                minimum: 0.0
+                type: integer
+              scaleTargetRef:
+                description: The workload to scale. It must have a scale subresource with a selector.
+                properties:
+                  apiVersion:
+                    default: apps/v1
+                    description: API group and version of the workload.
+                    maxLength: 317
+                    pattern: ^([a-z0-9][-a-z0-9.]*/)?[a-z][a-z0-9]*$
+                    type: string
+                  kind:
+                    default: Deployment
+                    description: Kind of the workload.
+                    maxLength: 63
+                    minLength: 1
+                    type: string
+                  name:
+                    description: Name of the workload.
+                    maxLength: 253
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                required:
+                - name
+                type: object
+              scaling:
+                default:
+                  activationScale: 1
+                  grace: 30s
+                  maxScale: 10
+                  metric: concurrency
+                  minScale: 0
+                  panicThresholdPercentage: 200.0
+                  panicWindowPercentage: 10.0
+                  retention: 0s
+                  scaleDownDelay: 0s
+                  targetBurstCapacity: 211
+                  targetUtilizationPercentage: 70.0
+                  window: 60s
+                description: How the number of pods is decided.
+                properties:
+                  activationScale:
+                    default: 1
+                    description: Pods to start when the service wakes.
+                    format: int32
+                    maximum: 100000.0
+                    minimum: 1.0
+                    type: integer
+                  grace:
+                    default: 30s
+                    description: How long the activators must be in the path before the last pod is removed.
+                    maxLength: 32
+                    pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
+                    type: string
+                  maxScale:
+                    default: 10
+                    description: Most pods. 0 means no limit.
+                    format: int32
+                    maximum: 100000.0
+                    minimum: 0.0
+                    type: integer
+                  metric:
+                    default: concurrency
+                    description: What load is measured in.
+                    enum:
+                    - concurrency
+                    - rps
+                    type: string
+                  minScale:
+                    default: 0
+                    description: Pods that always run.
+                    format: int32
+                    maximum: 100000.0
+                    minimum: 0.0
+                    type: integer
+                  panicThresholdPercentage:
+                    default: 200.0
+                    description: Load over the panic window, relative to ready capacity, that starts panic mode.
+                    format: double
+                    maximum: 1000.0
+                    minimum: 110.0
+                    type: number
+                  panicWindowPercentage:
+                    default: 10.0
+                    description: Length of the panic window, as a share of the window.
+                    format: double
+                    maximum: 100.0
+                    minimum: 1.0
+                    type: number
+                  retention:
+                    default: 0s
+                    description: How long the last pod stays after the service became idle.
+                    maxLength: 32
+                    pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
+                    type: string
+                  scaleDownDelay:
+                    default: 0s
+                    description: How long a lower load must last before pods are removed, up to 1h.
+                    maxLength: 32
+                    pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
+                    type: string
+                  target:
+                    description: "Load that one pod can carry. Default: containerConcurrency, else 100; 200 for rps."
+                    format: double
+                    maximum: 1000000000.0
+                    minimum: 0.01
+                    nullable: true
+                    type: number
+                  targetBurstCapacity:
+                    default: 211
+                    description: "Spare capacity needed before requests bypass the activators. 0: as soon as a pod is ready. -1: never."
+                    format: int32
+                    maximum: 1000000000.0
+                    minimum: -1.0
+                    type: integer
+                  targetUtilizationPercentage:
+                    default: 70.0
+                    description: Share of the target to aim for.
+                    format: double
+                    maximum: 100.0
+                    minimum: 1.0
+                    type: number
+                  window:
+                    default: 60s
+                    description: Time over which load is averaged, 6s to 1h.
+                    maxLength: 32
+                    pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
+                    type: string
+                    x-kubernetes-validations:
+                    - message: must be between 6s and 1h
+                      rule: duration(self) >= duration('6s') && duration(self) <= duration('1h')
+                type: object
+                x-kubernetes-validations:
+                - message: minScale must not exceed maxScale
+                  rule: self.maxScale == 0 || self.minScale <= self.maxScale
+                - message: activationScale must not exceed maxScale
+                  rule: self.maxScale == 0 || self.activationScale <= self.maxScale
+              service:
+                description: The Service that callers use.
+                properties:
+                  name:
+                    description: Name of the Service.
+                    maxLength: 63
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                  port:
+                    description: >-
+                      Number or name of the Service port to scale by. Needed only if there are
+                      several.
+                    nullable: true
+                    x-kubernetes-int-or-string: true
+                required:
+                - name
+                type: object
+              sidecar:
+                default: true
+                description: >-
+                  Whether to inject the sidecar. Without it every request passes through an
+                  activator.
+                type: boolean
+              timeouts:
+                default:
+                  idle: 0s
+                  responseStart: 0s
+                  start: 600s
+                  stop: 30s
+                  total: 300s
+                  wait: 300s
+                description: Timeouts of requests and pods.
+                properties:
+                  idle:
+                    default: 0s
+                    description: Silence within a response. 0s turns it off.
+                    maxLength: 32
+                    pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
+                    type: string
+                  responseStart:
+                    default: 0s
+                    description: Until the first byte of the response. 0s turns it off.
+                    maxLength: 32
+                    pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
+                    type: string
+                  start:
+                    default: 600s
+                    description: How long a scheduled pod may take to become ready.
+                    maxLength: 32
+                    pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
+                    type: string
+                  stop:
+                    default: 30s
+                    description: Time for the app to exit after its last request.
+                    maxLength: 32
+                    pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
+                    type: string
+                  total:
+                    default: 300s
+                    description: The whole request, once a pod has it.
+                    maxLength: 32
+                    pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
+                    type: string
+                  upgrade:
+                    description: "Lifetime of an upgraded connection. Default: total. 0s turns it off."
+                    maxLength: 32
+                    nullable: true
+                    pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
+                    type: string
+                  wait:
+                    default: 300s
+                    description: How long a request may wait for a pod.
+                    maxLength: 32
+                    pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
+                    type: string
+                type: object
+            required:
+            - scaleTargetRef
+            - service
+            type: object
+            x-kubernetes-validations:
+            - message: scaling.target must not exceed containerConcurrency
+              rule: >-
+                self.containerConcurrency == 0 || self.scaling.metric == 'rps' ||
+                !has(self.scaling.target) || self.scaling.target <= double(self.containerConcurrency)
+          status:
+            description: The observed state.
+            nullable: true
+            properties:
+              binding:
+                description: >-
+                  What the last valid spec resolved to. Activators serve from it, and deletion
+                  restores from it.
+                nullable: true
+                properties:
+                  activatorPort:
+                    description: The port on which the activators take this service's requests.
+                    format: int32
+                    maximum: 65535.0
+                    minimum: 1.0
+                    type: integer
+                  originalReplicas:
+                    description: The workload's replicas before it was taken over.
+                    format: int64
+                    type: integer
+                  port:
+                    description: The Service port that is scaled by.
+                    properties:
+                      appProtocol:
+                        description: The app's protocol.
+                        nullable: true
+                        type: string
+                      name:
+                        description: Its name, which may be empty.
+                        type: string
+                      targetPort:
+                        description: The app's port.
+                        x-kubernetes-int-or-string: true
+                    required:
+                    - name
+                    - targetPort
+                    type: object
+                  resource:
+                    description: The workload's resource name in API paths.
+                    pattern: ^[-a-z0-9]+$
+                    type: string
+                  selector:
+                    description: Label selector of the workload's pods.
+                    type: string
+                  service:
+                    description: Name of the Service.
+                    type: string
+                  target:
+                    description: The workload.
+                    properties:
+                      apiVersion:
+                        default: apps/v1
+                        description: API group and version of the workload.
+                        maxLength: 317
+                        pattern: ^([a-z0-9][-a-z0-9.]*/)?[a-z][a-z0-9]*$
+                        type: string
+                      kind:
+                        default: Deployment
+                        description: Kind of the workload.
+                        maxLength: 63
+                        minLength: 1
+                        type: string
+                      name:
+                        description: Name of the workload.
+                        maxLength: 253
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - name
+                    type: object
+                required:
+                - activatorPort
+                - originalReplicas
+                - port
+                - resource
+                - selector
+                - service
+                - target
+                type: object
+              conditions:
+                default: []
+                description: Ready, Active and SidecarInjected.
+                items:
+                  description: One aspect of the state.
+                  properties:
+                    lastTransitionTime:
+                      description: When the status last changed.
+                      type: string
+                    message:
+                      description: The cause, for people.
+                      type: string
+                    observedGeneration:
+                      description: The generation that this condition describes.
+                      format: int64
+                      type: integer
+                    reason:
+                      description: The cause, for programs.
+                      type: string
+                    status:
+                      description: True, False or Unknown.
+                      type: string
+                    type:
+                      description: The aspect.
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - observedGeneration
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+              lastDecision:
+                description: The last change of the desired number of pods.
+                nullable: true
+                properties:
+                  desiredReplicas:
+                    description: The new number.
+                    format: int64
+                    type: integer
+                  reason:
+                    description: The cause in a word. `zeroscale why --kube` has the details.
+                    type: string
+                  time:
+                    description: When it was decided.
+                    type: string
+                required:
+                - desiredReplicas
+                - reason
+                - time
+                type: object
+              observedGeneration:
+                default: 0
+                description: The generation that this status describes.
+                format: int64
+                type: integer
+              path:
+                description: Where the Service's EndpointSlices point.
+                enum:
+                - activator
+                - direct
+                nullable: true
+                type: string
+              readyReplicas:
+                default: 0
+                description: Pods that take requests.
+                format: int64
+                type: integer
+            type: object
+        required:
+        - spec
+        title: ScaledService
+        type: object
+    served: true
+    storage: true
+    subresources:
+      status: {}

@@ -1,0 +1,68 @@
+//! `zeroscale inject`: what the webhook does, without a cluster.
+
+use anyhow::{Context, ensure};
+use clap::Args;
+use kubernetes::inject::{Injector, manifests};
+use std::io::{Read, Write};
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+const FILE_MIB_MAX: u64 = 16;
+
+#[derive(Debug, Args)]
+pub(crate) struct InjectFlags {
+    /// YAML or JSON with ScaledServices, their workloads and their Services; - is standard input
+    #[arg(required = true, value_name = "FILE")]
+    files: Vec<PathBuf>,
+    /// The sidecar's image
+    #[arg(long, default_value_t = Injector::default().image)]
+    image: String,
+    /// Where Zeroscale is installed
+    #[arg(long, value_name = "NAMESPACE", default_value_t = Injector::default().namespace)]
+    system_namespace: String,
+    /// The cluster's DNS domain
+    #[arg(long, value_name = "DOMAIN", default_value_t = Injector::default().cluster_domain)]
+    cluster_domain: String,
+    /// The ranges of pods and nodes
+    #[arg(long, value_name = "CIDRS", value_delimiter = ',', value_parser = range)]
+    #[arg(default_values_t = Injector::default().trusted_ranges)]
+    trusted_ranges: Vec<String>,
+    /// Leave it to the kubelet to report readiness
+    #[arg(long)]
+    no_announce: bool,
+}
+
+fn range(text: &str) -> Result<String, String> {
+    text.parse::<plumbing::trust::Ranges>().map(|_| text.trim().to_owned())
+}
+
+pub(crate) fn main(flags: InjectFlags) -> ExitCode {
+    inject(flags).map_or_else(
+        |error| {
+            report!("{error:#}");
+            ExitCode::FAILURE
+        },
+        |()| ExitCode::SUCCESS,
+    )
+}
+
+fn inject(flags: InjectFlags) -> anyhow::Result<()> {
+    let InjectFlags { files, image, system_namespace: namespace, cluster_domain, trusted_ranges, no_announce } = flags;
+    let injector =
+        Injector { image, namespace, cluster_domain, trusted_ranges, announce: !no_announce, ..Injector::default() };
+    let mut objects = Vec::new();
+    for file in &files {
+        objects.extend(read(file).with_context(|| file.display().to_string())?);
+    }
+    let yaml = manifests::inject(objects, &injector).map_err(anyhow::Error::msg)?;
+    Ok(std::io::stdout().write_all(yaml.as_bytes())?)
+}
+
+fn read(file: &Path) -> anyhow::Result<Vec<serde_json::Value>> {
+    let source: Box<dyn Read> =
+        if file == "-" { Box::new(std::io::stdin()) } else { Box::new(std::fs::File::open(file)?) };
+    let (mut limited, mut bytes) = (source.take((FILE_MIB_MAX << 20) + 1), Vec::new());
+    limited.read_to_end(&mut bytes)?;
+    ensure!(limited.limit() > 0, "larger than {FILE_MIB_MAX} MiB");
+    manifests::parse(&bytes).map_err(anyhow::Error::msg)
+}

@@ -1,0 +1,28 @@
+//! Optional behaviour of a sidecar. Unlike [`crate::Config`], which callers may
+//! build field by field, this can grow without breaking them.
+
+use crate::readiness::Target;
+use plumbing::env::Env;
+use std::path::PathBuf;
+
+/// Everything is off by default.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Options {
+    /// The pod's service account token (`ZEROSCALE_TOKEN_FILE`). It marks an
+    /// injected sidecar, which pushes stats to every address of its receiver
+    /// and which clients reach without an ingress in between.
+    pub token_file: Option<PathBuf>,
+    /// A name that resolves to all activators (`ZEROSCALE_ANNOUNCE_ADDR`).
+    pub announce_to: Option<Target>,
+}
+
+impl Options {
+    /// From the environment; errors are collected in `env`.
+    pub fn read(env: &mut Env) -> Options {
+        Options {
+            token_file: env.own_form("ZEROSCALE_TOKEN_FILE", "path"),
+            announce_to: env.own("ZEROSCALE_ANNOUNCE_ADDR", crate::env::target),
+        }
+    }
+}

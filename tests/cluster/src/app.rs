@@ -1,0 +1,53 @@
+//! An app that describes itself and the request. `/MILLIS` takes that long.
+//! It exits at once on TERM, so only Zeroscale's drain saves its requests.
+
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full};
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{Request, Response};
+use hyper_util::rt::TokioIo;
+use serde_json::json;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::TcpListener;
+use tokio::signal::unix::{SignalKind, signal};
+
+pub(crate) async fn serve() -> anyhow::Result<()> {
+    let mut term = signal(SignalKind::terminate())?;
+    tokio::select! {
+        failed = listen(8080) => failed,
+        failed = listen(9090) => failed,
+        _ = term.recv() => Ok(()),
+    }
+}
+
+async fn listen(port: u16) -> anyhow::Result<()> {
+    let listener = TcpListener::bind(("0.0.0.0", port)).await?;
+    let (listening, in_flight) = (crate::unix_seconds(), Arc::new(()));
+    loop {
+        let (stream, _) = listener.accept().await?;
+        let in_flight = Arc::downgrade(&in_flight);
+        let service = service_fn(move |request: Request<Incoming>| {
+            let guard = in_flight.upgrade();
+            let header = |name| request.headers().get(name).and_then(|value| value.to_str().ok());
+            let description = json!({
+                "pod": std::env::var("HOSTNAME").ok(),
+                "port": port,
+                "listening": listening,
+                "concurrency": in_flight.strong_count() - 1,
+                "host": header("host"),
+                "via": header("k-proxy-request"),
+            });
+            async move {
+                let millis = request.uri().path()[1..].parse().unwrap_or(0);
+                request.into_body().collect().await?;
+                tokio::time::sleep(Duration::from_millis(millis)).await;
+                drop(guard);
+                hyper::Result::Ok(Response::new(Full::<Bytes>::from(description.to_string())))
+            }
+        });
+        tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
+    }
+}

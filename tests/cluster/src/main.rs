@@ -1,0 +1,33 @@
+//! What the cluster tests run in pods.
+//!
+//! | command | what |
+//! | --- | --- |
+//! | none | an app on ports 8080 and 9090 |
+//! | `once URL` | one timed request |
+//! | `burst URL N` | N requests at once |
+//! | `load URL` | 200 POSTs a second until `/tmp/stop` exists |
+//! | `websocket URL N SECONDS` | N connections that expect an echo |
+
+mod app;
+mod client;
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> anyhow::Result<()> {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let report = match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+        [] => return app::serve().await,
+        ["once", url] => client::once(url.parse()?).await?,
+        ["burst", url, count] => client::burst(url.parse()?, count.parse()?).await,
+        ["load", url] => client::load(url.parse()?).await,
+        ["websocket", url, count, seconds] => client::websockets(url, count.parse()?, seconds.parse()?),
+        _ => anyhow::bail!("unknown command: {arguments:?}"),
+    };
+    println!("{report}");
+    Ok(())
+}
+
+fn unix_seconds() -> f64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64()
+}
