@@ -1,0 +1,42 @@
+{{- $this := list . "activator" -}}
+{{- $env := dict
+  "ZEROSCALE_TOKEN_FILE" "/var/run/secrets/zeroscale.dev/token"
+  "ZEROSCALE_TRUSTED_PROXIES" (join "," .Values.trustedRanges)
+  "ZEROSCALE_DRAIN_SETTLE" "10s"
+  "ZEROSCALE_DRAIN_WAIT" "300s"
+  "ZEROSCALE_MESH" "disabled"
+  "PROBE_TIMEOUT" "10s" -}}
+{{ include "zeroscale.deployment" $this }}
+      # Covers the default wait and request timeouts.
+      terminationGracePeriodSeconds: 620
+      containers:
+        # Holds the listening sockets, so that a crash refuses no connection.
+        - name: socket-keeper
+          {{- include "zeroscale.container" $this | nindent 10 }}
+          args: [--keep-sockets]
+          resources:
+            requests: {cpu: 1m, memory: 8Mi}
+            limits: {memory: 1Gi}
+        - name: activator
+          {{- include "zeroscale.container" $this | nindent 10 }}
+          env:
+            {{- include "zeroscale.env" (list .Values.activator.env $env) | nindent 12 }}
+          ports:
+            - {name: announce, containerPort: 8082}
+            - {name: metrics, containerPort: 9090}
+          readinessProbe:
+            httpGet: {path: /readyz, port: metrics}
+            periodSeconds: 2
+            timeoutSeconds: 3
+          livenessProbe:
+            httpGet: {path: /livez, port: metrics}
+            timeoutSeconds: 5
+            failureThreshold: 6
+          resources: {{ toJson .Values.activator.resources }}
+          volumeMounts:
+            - {name: token, mountPath: /var/run/secrets/zeroscale.dev, readOnly: true}
+      volumes:
+        - name: token
+          projected:
+            sources:
+              - serviceAccountToken: {audience: zeroscale.dev, expirationSeconds: 86400, path: token}

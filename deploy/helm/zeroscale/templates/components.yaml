@@ -1,0 +1,59 @@
+{{- range $component, $port := dict "activator" 8082 "autoscaler" 8081 }}
+{{- $metadata := include "zeroscale.metadata" (list $ $component) }}
+{{- $labels := include "zeroscale.labels" $component }}
+---
+apiVersion: v1
+kind: ServiceAccount
+{{ $metadata }}
+---
+# Headless: sidecars call every replica, also one that is starting or draining.
+apiVersion: v1
+kind: Service
+{{ $metadata }}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {{ $labels }}
+  ports:
+    - {name: grpc, port: {{ $port }}}
+    - {name: metrics, port: 9090}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+{{ $metadata }}
+spec:
+  maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels: {{ $labels }}
+{{- if $.Values.networkPolicy.enabled }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+{{ $metadata }}
+spec:
+  podSelector:
+    matchLabels: {{ $labels }}
+  policyTypes: [Ingress]
+  ingress:
+    # Every call on this port needs a pod's token.
+    - ports: [{port: {{ $port }}}]
+      from: [{namespaceSelector: {}}]
+    {{- with $.Values.networkPolicy.monitoring }}
+    - ports: [{port: 9090}]
+      from: {{ toJson . }}
+    {{- end }}
+    {{- if eq $component "autoscaler" }}
+    # No selector can name the API server.
+    - ports: [{port: 8443}]
+    {{- else }}
+    - ports: [{port: 20000, endPort: 32767}]
+      {{- with $.Values.networkPolicy.callers }}
+      from:
+        - podSelector:
+            matchLabels: {{ include "zeroscale.labels" "autoscaler" }}
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+    {{- end }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,74 @@
+{{- range $component := list "activator" "autoscaler" }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: zeroscale-{{ $component }}
+rules:
+  - {apiGroups: [zeroscale.dev], resources: [scaledservices], verbs: [list, watch]}
+  - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
+  - {apiGroups: [authentication.k8s.io], resources: [tokenreviews], verbs: [create]}
+  {{- if eq $component "autoscaler" }}
+  # The finalizer and the status.
+  - {apiGroups: [zeroscale.dev], resources: [scaledservices], verbs: [patch]}
+  - {apiGroups: [zeroscale.dev], resources: [scaledservices/status], verbs: [update]}
+  - {apiGroups: [events.k8s.io], resources: [events], verbs: [create, patch]}
+  # The deletion cost of idle pods.
+  - {apiGroups: [""], resources: [pods], verbs: [patch]}
+  # Adopting a Service and routing it.
+  - {apiGroups: [""], resources: [services], verbs: [list, watch, patch]}
+  - {apiGroups: [""], resources: [endpoints], verbs: [delete]}
+  - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch, create, patch, delete]}
+  - {apiGroups: [autoscaling], resources: [horizontalpodautoscalers], verbs: [list, watch]}
+  - apiGroups: [admissionregistration.k8s.io]
+    resources: [mutatingwebhookconfigurations]
+    resourceNames: [zeroscale-webhook]
+    verbs: [get, update]
+  {{- range $target := $.Values.scaleTargets }}
+  {{- range .resources }}
+  - {apiGroups: [{{ quote $target.apiGroup }}], resources: [{{ printf "%s/scale" . | quote }}], verbs: [get, patch]}
+  {{- end }}
+  {{- end }}
+  {{- end }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: zeroscale-{{ $component }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: zeroscale-{{ $component }}}
+subjects:
+  - {kind: ServiceAccount, name: zeroscale-{{ $component }}, namespace: {{ quote $.Release.Namespace }}}
+{{- end }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+{{ include "zeroscale.metadata" (list . "autoscaler") }}
+rules:
+  - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}
+  - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [zeroscale-autoscaler], verbs: [get, patch]}
+  - {apiGroups: [""], resources: [secrets], resourceNames: [zeroscale-webhook], verbs: [get, update]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+{{ include "zeroscale.metadata" (list . "autoscaler") }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: zeroscale-autoscaler}
+subjects:
+  - {kind: ServiceAccount, name: zeroscale-autoscaler, namespace: {{ quote .Release.Namespace }}}
+---
+# Bind it to those who may run `zeroscale status|why|record --kube`.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+{{ include "zeroscale.metadata" (list . "diagnostics") }}
+rules:
+  - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [zeroscale-autoscaler], verbs: [get]}
+  - {apiGroups: [""], resources: [pods/portforward], verbs: [get, create]}
+{{- range $role, $verbs := dict "view" "get, list, watch" "edit" "create, update, patch, delete, deletecollection" }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: zeroscale-{{ $role }}
+  labels: {rbac.authorization.k8s.io/aggregate-to-{{ $role }}: "true"}
+rules:
+  - {apiGroups: [zeroscale.dev], resources: [scaledservices], verbs: [{{ $verbs }}]}
+{{- end }}

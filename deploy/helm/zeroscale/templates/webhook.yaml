@@ -1,0 +1,42 @@
+# The autoscalers fill in this Secret and the caBundles below, and rotate them.
+apiVersion: v1
+kind: Secret
+{{ include "zeroscale.metadata" (list . "webhook") }}
+---
+apiVersion: v1
+kind: Service
+{{ include "zeroscale.metadata" (list . "webhook") }}
+spec:
+  selector: {{ include "zeroscale.labels" "autoscaler" }}
+  ports:
+    - {name: https, port: 443, targetPort: 8443}
+---
+{{- define "zeroscale.webhook" }}
+    admissionReviewVersions: [v1]
+    sideEffects: None
+    # Requests are served without the webhook, so it never blocks the cluster.
+    failurePolicy: Ignore
+    timeoutSeconds: 5
+    clientConfig:
+      service: {name: zeroscale-webhook, namespace: {{ quote .Release.Namespace }}}
+{{- end }}
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingWebhookConfiguration
+metadata:
+  name: zeroscale-webhook
+webhooks:
+  - name: pods.zeroscale.dev
+    {{- include "zeroscale.webhook" . }}
+    namespaceSelector:
+      matchLabels: {zeroscale.dev/inject: enabled}
+    rules:
+      - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE], scope: Namespaced}
+  - name: services.zeroscale.dev
+    {{- include "zeroscale.webhook" . }}
+    objectSelector:
+      matchLabels: {zeroscale.dev/adopted: "true"}
+    matchConditions:
+      - name: not-the-controller
+        expression: request.userInfo.username != "system:serviceaccount:{{ .Release.Namespace }}:zeroscale-autoscaler"
+    rules:
+      - {apiGroups: [""], apiVersions: [v1], resources: [services], operations: [UPDATE], scope: Namespaced}

@@ -1,0 +1,62 @@
+image:
+  # Images are REPOSITORY/activator, /autoscaler and /queue-proxy. The default
+  # matches the archives of deploy/images.
+  repository: localhost/zeroscale
+  # Default: the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+  # Names of Secrets. Workloads need their own to pull the sidecar.
+  pullSecrets: []
+
+clusterDomain: cluster.local
+
+# Sidecars report their readiness to the activators, ahead of the kubelet.
+announcements:
+  enabled: true
+
+# Must cover the pods and nodes. X-Forwarded-* is believed from these addresses,
+# and sidecars accept probes and the activators' headers from them.
+trustedRanges: [10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16, 100.64.0.0/10, "fc00::/7"]
+
+# The resources whose scale subresource may be written.
+scaleTargets:
+  - apiGroup: apps
+    resources: [deployments, statefulsets, replicasets]
+
+activator:
+  replicas: 2
+  resources:
+    requests: {cpu: 50m, memory: 64Mi}
+    limits: {memory: 1Gi}
+  # Further variables, such as ZEROSCALE_HELD_MAX.
+  env: {}
+  podAnnotations: {}
+  priorityClassName: ""
+  nodeSelector: {}
+  tolerations: []
+
+autoscaler:
+  replicas: 2
+  resources:
+    requests: {cpu: 25m, memory: 64Mi}
+    limits: {memory: 1Gi}
+  env: {}
+  podAnnotations: {}
+  priorityClassName: ""
+  nodeSelector: {}
+  tolerations: []
+
+sidecar:
+  resources:
+    requests: {cpu: 10m, memory: 16Mi}
+    limits: {memory: 256Mi}
+  env: {}
+
+networkPolicy:
+  enabled: true
+  # NetworkPolicy peers that may send requests through the activators. Empty: all.
+  callers: []
+  # Peers that may read /metrics.
+  monitoring:
+    - namespaceSelector:
+        matchLabels: {kubernetes.io/metadata.name: monitoring}

@@ -1,0 +1,867 @@
+---
+# Source: zeroscale/templates/components.yaml
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: zeroscale-activator
+  namespace: "zeroscale-system"
+  labels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: activator}
+spec:
+  podSelector:
+    matchLabels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: activator}
+  policyTypes: [Ingress]
+  ingress:
+    # Every call on this port needs a pod's token.
+    - ports: [{port: 8082}]
+      from: [{namespaceSelector: {}}]
+    - ports: [{port: 9090}]
+      from: [{"namespaceSelector":{"matchLabels":{"kubernetes.io/metadata.name":"monitoring"}}}]
+    - ports: [{port: 20000, endPort: 32767}]
+---
+# Source: zeroscale/templates/components.yaml
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: zeroscale-autoscaler
+  namespace: "zeroscale-system"
+  labels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
+spec:
+  podSelector:
+    matchLabels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
+  policyTypes: [Ingress]
+  ingress:
+    # Every call on this port needs a pod's token.
+    - ports: [{port: 8081}]
+      from: [{namespaceSelector: {}}]
+    - ports: [{port: 9090}]
+      from: [{"namespaceSelector":{"matchLabels":{"kubernetes.io/metadata.name":"monitoring"}}}]
+    # No selector can name the API server.
+    - ports: [{port: 8443}]
+
+---
+# Source: zeroscale/templates/components.yaml
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: zeroscale-activator
+  namespace: "zeroscale-system"
+  labels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: activator}
+spec:
+  maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: activator}
+---
+# Source: zeroscale/templates/components.yaml
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: zeroscale-autoscaler
+  namespace: "zeroscale-system"
+  labels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
+spec:
+  maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
+---
+# Source: zeroscale/templates/components.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: zeroscale-activator
+  namespace: "zeroscale-system"
+  labels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: activator}
+---
+# Source: zeroscale/templates/components.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: zeroscale-autoscaler
+  namespace: "zeroscale-system"
+  labels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
+---
+# Source: zeroscale/templates/webhook.yaml
+# The autoscalers fill in this Secret and the caBundles below, and rotate them.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: zeroscale-webhook
+  namespace: "zeroscale-system"
+  labels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: webhook}
+---
+# Source: zeroscale/templates/crd.yaml
+# Generated from crates/kubernetes/src/api by: UPDATE_GENERATED=1 cargo test --test crd
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    helm.sh/resource-policy: keep
+  name: scaledservices.zeroscale.dev
+spec:
+  group: zeroscale.dev
+  names:
+    kind: ScaledService
+    plural: scaledservices
+    shortNames:
+    - zs
+    singular: scaledservice
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.scaleTargetRef.name
+      name: Target
+      type: string
+    - jsonPath: .status.lastDecision.desiredReplicas
+      name: Desired
+      type: integer
+    - jsonPath: .status.readyReplicas
+      name: Pods
+      type: integer
+    - jsonPath: .status.path
+      name: Path
+      type: string
+    - jsonPath: .status.conditions[?(@.type=='Ready')].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[?(@.type=='Ready')].reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: Scales a workload, down to zero, by the requests to its Service.
+        properties:
+          spec:
+            description: The workload, its Service, and how to scale it.
+            properties:
+              containerConcurrency:
+                default: 0
+                description: Most requests that one pod gets at a time. 0 means no limit.
+                format: int32
+                maximum: 1000000.0
+                minimum: 0.0
+                type: integer
+              scaleTargetRef:
+                description: The workload to scale. It must have a scale subresource with a selector.
+                properties:
+                  apiVersion:
+                    default: apps/v1
+                    description: API group and version of the workload.
+                    maxLength: 317
+                    pattern: ^([a-z0-9][-a-z0-9.]*/)?[a-z][a-z0-9]*$
+                    type: string
+                  kind:
+                    default: Deployment
+                    description: Kind of the workload.
+                    maxLength: 63
+                    minLength: 1
+                    type: string
+                  name:
+                    description: Name of the workload.
+                    maxLength: 253
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                required:
+                - name
+                type: object
+              scaling:
+                default:
+                  activationScale: 1
+                  grace: 30s
+                  maxScale: 10
+                  metric: concurrency
+                  minScale: 0
+                  panicThresholdPercentage: 200.0
+                  panicWindowPercentage: 10.0
+                  retention: 0s
+                  scaleDownDelay: 0s
+                  targetBurstCapacity: 211
+                  targetUtilizationPercentage: 70.0
+                  window: 60s
+                description: How the number of pods is decided.
+                properties:
+                  activationScale:
+                    default: 1
+                    description: Pods to start when the service wakes.
+                    format: int32
+                    maximum: 100000.0
+                    minimum: 1.0
+                    type: integer
+                  grace:
+                    default: 30s
+                    description: How long the activators must be in the path before the last pod is removed.
+                    maxLength: 32
+                    pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
+                    type: string
+                  maxScale:
+                    default: 10
+                    description: Most pods. 0 means no limit.
+                    format: int32
+                    maximum: 100000.0
+                    minimum: 0.0
+                    type: integer
+                  metric:
+                    default: concurrency
+                    description: What load is measured in.
+                    enum:
+                    - concurrency
+                    - rps
+                    type: string
+                  minScale:
+                    default: 0
+                    description: Pods that always run.
+                    format: int32
+                    maximum: 100000.0
+                    minimum: 0.0
+                    type: integer
+                  panicThresholdPercentage:
+                    default: 200.0
+                    description: Load over the panic window, relative to ready capacity, that starts panic mode.
+                    format: double
+                    maximum: 1000.0
+                    minimum: 110.0
+                    type: number
+                  panicWindowPercentage:
+                    default: 10.0
+                    description: Length of the panic window, as a share of the window.
+                    format: double
+                    maximum: 100.0
+                    minimum: 1.0
+                    type: number
+                  retention:
+                    default: 0s
+                    description: How long the last pod stays after the service became idle.
+                    maxLength: 32
+                    pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
+                    type: string
+                  scaleDownDelay:
+                    default: 0s
+                    description: How long a lower load must last before pods are removed, up to 1h.
+                    maxLength: 32
+                    pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
+                    type: string
+                  target:
+                    description: "Load that one pod can carry. Default: containerConcurrency, else 100; 200 for rps."
+                    format: double
+                    maximum: 1000000000.0
+                    minimum: 0.01
+                    nullable: true
+                    type: number
+                  targetBurstCapacity:
+                    default: 211
+                    description: "Spare capacity needed before requests bypass the activators. 0: as soon as a pod is ready. -1: never."
+                    format: int32
+                    maximum: 1000000000.0
+                    minimum: -1.0
+                    type: integer
+                  targetUtilizationPercentage:
+                    default: 70.0
+                    description: Share of the target to aim for.
+                    format: double
+                    maximum: 100.0
+                    minimum: 1.0
+                    type: number
+                  window:
+                    default: 60s
+                    description: Time over which load is averaged, 6s to 1h.
+                    maxLength: 32
+                    pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
+                    type: string
+                    x-kubernetes-validations:
+                    - message: must be between 6s and 1h
+                      rule: duration(self) >= duration('6s') && duration(self) <= duration('1h')
+                type: object
+                x-kubernetes-validations:
+                - message: minScale must not exceed maxScale
+                  rule: self.maxScale == 0 || self.minScale <= self.maxScale
+                - message: activationScale must not exceed maxScale
+                  rule: self.maxScale == 0 || self.activationScale <= self.maxScale
+              service:
+                description: The Service that callers use.
+                properties:
+                  name:
+                    description: Name of the Service.
+                    maxLength: 63
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                  port:
+                    description: >-
+                      Number or name of the Service port to scale by. Needed only if there are
+                      several.
+                    nullable: true
+                    x-kubernetes-int-or-string: true
+                required:
+                - name
+                type: object
+              sidecar:
+                default: true
+                description: >-
+                  Whether to inject the sidecar. Without it every request passes through an
+                  activator.
+                type: boolean
+              timeouts:
+                default:
+                  idle: 0s
+                  responseStart: 0s
+                  start: 600s
+                  stop: 30s
+                  total: 300s
+                  wait: 300s
+                description: Timeouts of requests and pods.
+                properties:
+                  idle:
+                    default: 0s
+                    description: Silence within a response. 0s turns it off.
+                    maxLength: 32
+                    pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
+                    type: string
+                  responseStart:
+                    default: 0s
+                    description: Until the first byte of the response. 0s turns it off.
+                    maxLength: 32
+                    pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
+                    type: string
+                  start:
+                    default: 600s
+                    description: How long a scheduled pod may take to become ready.
+                    maxLength: 32
+                    pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
+                    type: string
+                  stop:
+                    default: 30s
+                    description: Time for the app to exit after its last request.
+                    maxLength: 32
+                    pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
+                    type: string
+                  total:
+                    default: 300s
+                    description: The whole request, once a pod has it.
+                    maxLength: 32
+                    pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
+                    type: string
+                  upgrade:
+                    description: "Lifetime of an upgraded connection. Default: total. 0s turns it off."
+                    maxLength: 32
+                    nullable: true
+                    pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
+                    type: string
+                  wait:
+                    default: 300s
+                    description: How long a request may wait for a pod.
+                    maxLength: 32
+                    pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
+                    type: string
+                type: object
+            required:
+            - scaleTargetRef
+            - service
+            type: object
+            x-kubernetes-validations:
+            - message: scaling.target must not exceed containerConcurrency
+              rule: >-
+                self.containerConcurrency == 0 || self.scaling.metric == 'rps' ||
+                !has(self.scaling.target) || self.scaling.target <= double(self.containerConcurrency)
+          status:
+            description: The observed state.
+            nullable: true
+            properties:
+              binding:
+                description: >-
+                  What the last valid spec resolved to. Activators serve from it, and deletion
+                  restores from it.
+                nullable: true
+                properties:
+                  activatorPort:
+                    description: The port on which the activators take this service's requests.
+                    format: int32
+                    maximum: 65535.0
+                    minimum: 1.0
+                    type: integer
+                  originalReplicas:
+                    description: The workload's replicas before it was taken over.
+                    format: int64
+                    type: integer
+                  port:
+                    description: The Service port that is scaled by.
+                    properties:
+                      appProtocol:
+                        description: The app's protocol.
+                        nullable: true
+                        type: string
+                      name:
+                        description: Its name, which may be empty.
+                        type: string
+                      targetPort:
+                        description: The app's port.
+                        x-kubernetes-int-or-string: true
+                    required:
+                    - name
+                    - targetPort
+                    type: object
+                  resource:
+                    description: The workload's resource name in API paths.
+                    pattern: ^[-a-z0-9]+$
+                    type: string
+                  selector:
+                    description: Label selector of the workload's pods.
+                    type: string
+                  service:
+                    description: Name of the Service.
+                    type: string
+                  target:
+                    description: The workload.
+                    properties:
+                      apiVersion:
+                        default: apps/v1
+                        description: API group and version of the workload.
+                        maxLength: 317
+                        pattern: ^([a-z0-9][-a-z0-9.]*/)?[a-z][a-z0-9]*$
+                        type: string
+                      kind:
+                        default: Deployment
+                        description: Kind of the workload.
+                        maxLength: 63
+                        minLength: 1
+                        type: string
+                      name:
+                        description: Name of the workload.
+                        maxLength: 253
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - name
+                    type: object
+                required:
+                - activatorPort
+                - originalReplicas
+                - port
+                - resource
+                - selector
+                - service
+                - target
+                type: object
+              conditions:
+                default: []
+                description: Ready, Active and SidecarInjected.
+                items:
+                  description: One aspect of the state.
+                  properties:
+                    lastTransitionTime:
+                      description: When the status last changed.
+                      type: string
+                    message:
+                      description: The cause, for people.
+                      type: string
+                    observedGeneration:
+                      description: The generation that this condition describes.
+                      format: int64
+                      type: integer
+                    reason:
+                      description: The cause, for programs.
+                      type: string
+                    status:
+                      description: True, False or Unknown.
+                      type: string
+                    type:
+                      description: The aspect.
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - observedGeneration
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+              lastDecision:
+                description: The last change of the desired number of pods.
+                nullable: true
+                properties:
+                  desiredReplicas:
+                    description: The new number.
+                    format: int64
+                    type: integer
+                  reason:
+                    description: The cause in a word. `zeroscale why --kube` has the details.
+                    type: string
+                  time:
+                    description: When it was decided.
+                    type: string
+                required:
+                - desiredReplicas
+                - reason
+                - time
+                type: object
+              observedGeneration:
+                default: 0
+                description: The generation that this status describes.
+                format: int64
+                type: integer
+              path:
+                description: Where the Service's EndpointSlices point.
+                enum:
+                - activator
+                - direct
+                nullable: true
+                type: string
+              readyReplicas:
+                default: 0
+                description: Pods that take requests.
+                format: int64
+                type: integer
+            type: object
+        required:
+        - spec
+        title: ScaledService
+        type: object
+    served: true
+    storage: true
+    subresources:
+      status: {}
+
+---
+# Source: zeroscale/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: zeroscale-activator
+rules:
+  - {apiGroups: [zeroscale.dev], resources: [scaledservices], verbs: [list, watch]}
+  - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
+  - {apiGroups: [authentication.k8s.io], resources: [tokenreviews], verbs: [create]}
+---
+# Source: zeroscale/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: zeroscale-autoscaler
+rules:
+  - {apiGroups: [zeroscale.dev], resources: [scaledservices], verbs: [list, watch]}
+  - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
+  - {apiGroups: [authentication.k8s.io], resources: [tokenreviews], verbs: [create]}
+  # The finalizer and the status.
+  - {apiGroups: [zeroscale.dev], resources: [scaledservices], verbs: [patch]}
+  - {apiGroups: [zeroscale.dev], resources: [scaledservices/status], verbs: [update]}
+  - {apiGroups: [events.k8s.io], resources: [events], verbs: [create, patch]}
+  # The deletion cost of idle pods.
+  - {apiGroups: [""], resources: [pods], verbs: [patch]}
+  # Adopting a Service and routing it.
+  - {apiGroups: [""], resources: [services], verbs: [list, watch, patch]}
+  - {apiGroups: [""], resources: [endpoints], verbs: [delete]}
+  - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch, create, patch, delete]}
+  - {apiGroups: [autoscaling], resources: [horizontalpodautoscalers], verbs: [list, watch]}
+  - apiGroups: [admissionregistration.k8s.io]
+    resources: [mutatingwebhookconfigurations]
+    resourceNames: [zeroscale-webhook]
+    verbs: [get, update]
+  - {apiGroups: ["apps"], resources: ["deployments/scale"], verbs: [get, patch]}
+  - {apiGroups: ["apps"], resources: ["statefulsets/scale"], verbs: [get, patch]}
+  - {apiGroups: ["apps"], resources: ["replicasets/scale"], verbs: [get, patch]}
+---
+# Source: zeroscale/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: zeroscale-edit
+  labels: {rbac.authorization.k8s.io/aggregate-to-edit: "true"}
+rules:
+  - {apiGroups: [zeroscale.dev], resources: [scaledservices], verbs: [create, update, patch, delete, deletecollection]}
+---
+# Source: zeroscale/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: zeroscale-view
+  labels: {rbac.authorization.k8s.io/aggregate-to-view: "true"}
+rules:
+  - {apiGroups: [zeroscale.dev], resources: [scaledservices], verbs: [get, list, watch]}
+
+---
+# Source: zeroscale/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: zeroscale-activator
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: zeroscale-activator}
+subjects:
+  - {kind: ServiceAccount, name: zeroscale-activator, namespace: "zeroscale-system"}
+---
+# Source: zeroscale/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: zeroscale-autoscaler
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: zeroscale-autoscaler}
+subjects:
+  - {kind: ServiceAccount, name: zeroscale-autoscaler, namespace: "zeroscale-system"}
+---
+# Source: zeroscale/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: zeroscale-autoscaler
+  namespace: "zeroscale-system"
+  labels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
+rules:
+  - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}
+  - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [zeroscale-autoscaler], verbs: [get, patch]}
+  - {apiGroups: [""], resources: [secrets], resourceNames: [zeroscale-webhook], verbs: [get, update]}
+---
+# Source: zeroscale/templates/rbac.yaml
+# Bind it to those who may run `zeroscale status|why|record --kube`.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: zeroscale-diagnostics
+  namespace: "zeroscale-system"
+  labels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: diagnostics}
+rules:
+  - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [zeroscale-autoscaler], verbs: [get]}
+  - {apiGroups: [""], resources: [pods/portforward], verbs: [get, create]}
+---
+# Source: zeroscale/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: zeroscale-autoscaler
+  namespace: "zeroscale-system"
+  labels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: zeroscale-autoscaler}
+subjects:
+  - {kind: ServiceAccount, name: zeroscale-autoscaler, namespace: "zeroscale-system"}
+---
+# Source: zeroscale/templates/components.yaml
+# Headless: sidecars call every replica, also one that is starting or draining.
+apiVersion: v1
+kind: Service
+metadata:
+  name: zeroscale-activator
+  namespace: "zeroscale-system"
+  labels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: activator}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: activator}
+  ports:
+    - {name: grpc, port: 8082}
+    - {name: metrics, port: 9090}
+---
+# Source: zeroscale/templates/components.yaml
+# Headless: sidecars call every replica, also one that is starting or draining.
+apiVersion: v1
+kind: Service
+metadata:
+  name: zeroscale-autoscaler
+  namespace: "zeroscale-system"
+  labels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
+  ports:
+    - {name: grpc, port: 8081}
+    - {name: metrics, port: 9090}
+---
+# Source: zeroscale/templates/webhook.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: zeroscale-webhook
+  namespace: "zeroscale-system"
+  labels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: webhook}
+spec:
+  selector: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
+  ports:
+    - {name: https, port: 443, targetPort: 8443}
+---
+# Source: zeroscale/templates/activator.yaml
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: zeroscale-activator
+  namespace: "zeroscale-system"
+  labels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: activator}
+spec:
+  replicas: 2
+  strategy:
+    rollingUpdate: {maxUnavailable: 0, maxSurge: 1}
+  selector:
+    matchLabels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: activator}
+  template:
+    metadata:
+      labels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: activator}
+      annotations:
+        kubectl.kubernetes.io/default-container: activator
+        prometheus.io/scrape: "true"
+        prometheus.io/port: "9090"
+    spec:
+      serviceAccountName: zeroscale-activator
+      # Service links would set ZEROSCALE_* variables.
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        seccompProfile: {type: RuntimeDefault}
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: activator}
+      # Covers the default wait and request timeouts.
+      terminationGracePeriodSeconds: 620
+      containers:
+        # Holds the listening sockets, so that a crash refuses no connection.
+        - name: socket-keeper
+          image: "localhost/zeroscale/activator:0.1.0"
+          imagePullPolicy: IfNotPresent
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          args: [--keep-sockets]
+          resources:
+            requests: {cpu: 1m, memory: 8Mi}
+            limits: {memory: 1Gi}
+        - name: activator
+          image: "localhost/zeroscale/activator:0.1.0"
+          imagePullPolicy: IfNotPresent
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          env:
+            - {name: ZEROSCALE_PLATFORM, value: kubernetes}
+            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+            - {name: SYSTEM_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+            - {name: "PROBE_TIMEOUT", value: "10s"}
+            - {name: "ZEROSCALE_DRAIN_SETTLE", value: "10s"}
+            - {name: "ZEROSCALE_DRAIN_WAIT", value: "300s"}
+            - {name: "ZEROSCALE_MESH", value: "disabled"}
+            - {name: "ZEROSCALE_TOKEN_FILE", value: "/var/run/secrets/zeroscale.dev/token"}
+            - {name: "ZEROSCALE_TRUSTED_PROXIES", value: "10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,100.64.0.0/10,fc00::/7"}
+          ports:
+            - {name: announce, containerPort: 8082}
+            - {name: metrics, containerPort: 9090}
+          readinessProbe:
+            httpGet: {path: /readyz, port: metrics}
+            periodSeconds: 2
+            timeoutSeconds: 3
+          livenessProbe:
+            httpGet: {path: /livez, port: metrics}
+            timeoutSeconds: 5
+            failureThreshold: 6
+          resources: {"limits":{"memory":"1Gi"},"requests":{"cpu":"50m","memory":"64Mi"}}
+          volumeMounts:
+            - {name: token, mountPath: /var/run/secrets/zeroscale.dev, readOnly: true}
+      volumes:
+        - name: token
+          projected:
+            sources:
+              - serviceAccountToken: {audience: zeroscale.dev, expirationSeconds: 86400, path: token}
+
+---
+# Source: zeroscale/templates/autoscaler.yaml
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: zeroscale-autoscaler
+  namespace: "zeroscale-system"
+  labels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
+spec:
+  replicas: 2
+  strategy:
+    rollingUpdate: {maxUnavailable: 0, maxSurge: 1}
+  selector:
+    matchLabels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
+  template:
+    metadata:
+      labels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
+      annotations:
+        kubectl.kubernetes.io/default-container: autoscaler
+        prometheus.io/scrape: "true"
+        prometheus.io/port: "9090"
+    spec:
+      serviceAccountName: zeroscale-autoscaler
+      # Service links would set ZEROSCALE_* variables.
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        seccompProfile: {type: RuntimeDefault}
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
+      containers:
+        - name: autoscaler
+          image: "localhost/zeroscale/autoscaler:0.1.0"
+          imagePullPolicy: IfNotPresent
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          env:
+            - {name: ZEROSCALE_PLATFORM, value: kubernetes}
+            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+            - {name: SYSTEM_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+            - {name: "ZEROSCALE_INJECTOR", value: "{\"announce\":true,\"clusterDomain\":\"cluster.local\",\"env\":{},\"image\":\"localhost/zeroscale/queue-proxy:0.1.0\",\"imagePullPolicy\":\"IfNotPresent\",\"namespace\":\"zeroscale-system\",\"resources\":{\"limits\":{\"memory\":\"256Mi\"},\"requests\":{\"cpu\":\"10m\",\"memory\":\"16Mi\"}},\"trustedRanges\":[\"10.0.0.0/8\",\"172.16.0.0/12\",\"192.168.0.0/16\",\"100.64.0.0/10\",\"fc00::/7\"]}"}
+            - {name: "ZEROSCALE_LOG_FORMAT", value: "json"}
+          ports:
+            - {name: stats, containerPort: 8081}
+            - {name: webhook, containerPort: 8443}
+            - {name: metrics, containerPort: 9090}
+          readinessProbe:
+            httpGet: {path: /healthz, port: metrics}
+            periodSeconds: 2
+            timeoutSeconds: 3
+          livenessProbe:
+            httpGet: {path: /livez, port: metrics}
+            timeoutSeconds: 5
+            failureThreshold: 6
+          lifecycle:
+            # Serves the webhook until kube-proxy has dropped this pod.
+            preStop: {sleep: {seconds: 3}}
+          resources: {"limits":{"memory":"1Gi"},"requests":{"cpu":"25m","memory":"64Mi"}}
+
+---
+# Source: zeroscale/templates/webhook.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingWebhookConfiguration
+metadata:
+  name: zeroscale-webhook
+webhooks:
+  - name: pods.zeroscale.dev
+    admissionReviewVersions: [v1]
+    sideEffects: None
+    # Requests are served without the webhook, so it never blocks the cluster.
+    failurePolicy: Ignore
+    timeoutSeconds: 5
+    clientConfig:
+      service: {name: zeroscale-webhook, namespace: "zeroscale-system"}
+    namespaceSelector:
+      matchLabels: {zeroscale.dev/inject: enabled}
+    rules:
+      - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE], scope: Namespaced}
+  - name: services.zeroscale.dev
+    admissionReviewVersions: [v1]
+    sideEffects: None
+    # Requests are served without the webhook, so it never blocks the cluster.
+    failurePolicy: Ignore
+    timeoutSeconds: 5
+    clientConfig:
+      service: {name: zeroscale-webhook, namespace: "zeroscale-system"}
+    objectSelector:
+      matchLabels: {zeroscale.dev/adopted: "true"}
+    matchConditions:
+      - name: not-the-controller
+        expression: request.userInfo.username != "system:serviceaccount:zeroscale-system:zeroscale-autoscaler"
+    rules:
+      - {apiGroups: [""], apiVersions: [v1], resources: [services], operations: [UPDATE], scope: Namespaced}
