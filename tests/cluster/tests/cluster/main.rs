@@ -1,0 +1,21 @@
+//! Tests against a real cluster with the chart installed. `tests/cluster/run` starts them.
+//!
+//! Those in `services` share the installation. Those in `system` disrupt or
+//! measure it and run alone. Lines that begin with `figure:` are measurements.
+
+mod services {
+    mod chart;
+    mod injection;
+    mod lifecycle;
+    mod routing;
+    mod scaling;
+    mod start_failures;
+    mod trust;
+}
+mod support;
+mod system {
+    mod cold_start;
+    mod disruption;
+    mod install;
+    mod size;
+}

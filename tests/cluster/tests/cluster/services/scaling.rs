@@ -1,0 +1,97 @@
+//! From zero to several pods and back.
+
+use crate::support::*;
+
+/// Repeats `load` from zero until three pods are ready, then waits for zero. Returns the requests served.
+fn cycle(ns: &Namespace, load: impl Fn() -> u64) -> u64 {
+    assert_eq!(ns.pods("web"), [] as [Value; 0]);
+    let mut served = 0;
+    until("scale-out", || {
+        served += load();
+        ns.status("web")["readyReplicas"] == 3
+    });
+    assert!(ns.pods("web").iter().all(has_sidecar));
+    ns.until_pods("web", 0);
+    assert!(served > 0);
+    served
+}
+
+fn wrk(ns: &Namespace) -> u64 {
+    let output = ns.exec("wrk -t1 -c40 -d8s --timeout 60s http://web:80/100");
+    assert!(!output.contains("Socket errors") && !output.contains("Non-2xx"), "{output}");
+    output.lines().find_map(|line| line.split_once(" requests in")).unwrap().0.trim().parse().unwrap()
+}
+
+#[test]
+fn a_running_deployment_goes_to_zero_and_back_under_wrk() {
+    let (_shared, ns) = (shared(), Namespace::new("wrk"));
+    let app = App::new("web").workload(json!({"replicas": 1}));
+    ns.apply(&format!("{}\n{}", app.workload, app.service));
+    ns.until_pods("web", 1);
+    ns.deploy(&app);
+    ns.until_pods("web", 0);
+    let served: Vec<u64> = (0..count(2, 10)).map(|_| cycle(&ns, || wrk(&ns))).collect();
+    println!("figure: HTTP/1.1 requests per cycle, none lost: {served:?}");
+    assert_eq!(ns.status("web")["lastDecision"]["desiredReplicas"], 0);
+    assert_contains(&ns.kubectl("events --for scaledservice/web"), "Desired replicas: 3");
+    assert_contains(&ns.kubectl("get zs"), "activator");
+}
+
+#[test]
+fn a_stateful_set_scales_too() {
+    let (_shared, ns) = (shared(), Namespace::new("stateful"));
+    let mut app = App::new("web").scaled(json!({"scaleTargetRef": {"kind": "StatefulSet"}}));
+    app.workload["kind"] = "StatefulSet".into();
+    ns.deploy(&app);
+    println!("figure: StatefulSet requests, none lost: {}", cycle(&ns, || wrk(&ns)));
+    // The same pod name, with a new UID and address.
+    assert_eq!(ns.curl("web")["pod"], "web-0");
+}
+
+#[test]
+fn etcd_scales_by_its_grpc_calls() {
+    let (_shared, ns) = (shared(), Namespace::new("grpc"));
+    let urls = "--listen-client-urls=http://0.0.0.0:8080 --advertise-client-urls=http://web:80";
+    let command = format!("etcd --data-dir=/tmp/data --unsafe-no-fsync {urls}");
+    let app = App::new("web")
+        .container(json!({"command": command.split(' ').collect::<Vec<_>>()}))
+        .service(json!({"ports": [{"port": 80, "targetPort": 8080, "appProtocol": "kubernetes.io/h2c"}]}))
+        .scaled(json!({"scaling": {"metric": "rps", "target": 1}}));
+    ns.deploy(&app);
+    let served = cycle(&ns, || {
+        // etcdctl logs each retry, so the output shows a call that failed at first.
+        let put = "etcdctl --endpoints web:80 --dial-timeout 60s --command-timeout 60s put key value 2>&1";
+        assert_eq!(ns.exec(&format!("busybox sh -c 'for i in $(busybox seq 20); do {put}; done'")), "OK\n".repeat(20));
+        20
+    });
+    println!("figure: gRPC calls, none lost: {served}");
+}
+
+#[test]
+fn websockets_count_as_load() {
+    let (_shared, ns) = (shared(), Namespace::new("websocket"));
+    let app = App::new("web").container(json!({"command": ["websocketd", "--port=8080", "busybox", "cat"]}));
+    ns.deploy(&app.scaled(json!({"containerConcurrency": 4})));
+    cycle(&ns, || {
+        assert_none_lost("websockets", &parse(&ns.exec("fixture websocket ws://web/ 10 8")));
+        10
+    });
+}
+
+#[test]
+fn on_the_direct_path_sidecars_report_and_the_busy_pod_stays() {
+    let (_shared, ns) = (shared(), Namespace::new("direct"));
+    ns.deploy(&App::new("web").scaled(json!({"scaling": {"minScale": 2, "targetBurstCapacity": 0}})));
+    ns.until_pods("web", 2);
+    let older = ns.pods("web");
+    ns.patch("scaledservices/web", json!({"spec": {"scaling": {"minScale": 3}}}));
+    // Left to itself, a ReplicaSet removes its newest pod first.
+    let busy = ns.until_pods("web", 3).into_iter().find(|pod| older.iter().all(|old| name(old) != name(pod))).unwrap();
+    until("the direct path", || ns.curl("web")["via"].is_null());
+    ns.exec(&format!("busybox sh -c 'curl {}:8012/200000 >/dev/null 2>&1 &'", text(&busy["status"]["podIP"])));
+    let load =
+        || parse(&sh(&format!("zeroscale status --kube -n {} --json", ns.0)))[0]["revisions"][0]["stable"].as_f64();
+    until("the sidecar's stats", || load() > Some(0.5));
+    ns.patch("scaledservices/web", json!({"spec": {"scaling": {"minScale": 0}}}));
+    assert_eq!(name(&ns.until_pods("web", 1)[0]), name(&busy));
+}

@@ -1,0 +1,36 @@
+//! Pods that do not start.
+
+use crate::support::*;
+
+#[test]
+fn held_callers_learn_the_cause_and_a_fix_recovers() {
+    let (_shared, ns) = (shared(), Namespace::new("broken"));
+    let cases = [
+        ("pull", json!({"image": "127.0.0.1:1/missing:1", "imagePullPolicy": "Always"}), "ImagePullBackOff"),
+        ("crash", json!({"command": ["busybox", "sh", "-c", "exit 3"]}), "CrashLoopBackOff (exit code 3)"),
+    ];
+    for (app, container, cause) in cases {
+        ns.deploy(&App::new(app).container(container));
+        let response = ns.exec(&format!("curl -si --max-time 100 {app}"));
+        assert_contains(&response, "start_failed");
+        assert_contains(&response, cause);
+        assert_contains(&ns.until_reason(app, "Active", "StartFailed"), cause);
+        ns.patch(&format!("deployments/{app}"), json!({"spec": {"template": {"spec": pod_spec(json!({}))}}}));
+        until("recovery", || ns.try_exec(&format!("curl -sf {app}"), b"").is_ok());
+    }
+}
+
+#[test]
+fn an_unschedulable_pod_keeps_callers_waiting_and_why_says_so() {
+    let (_shared, ns) = (shared(), Namespace::new("pending"));
+    let on_nodes = |selector| json!({"template": {"spec": {"nodeSelector": selector}}});
+    ns.deploy(&App::new("web").workload(on_nodes(json!({"pool": "booting"}))));
+    std::thread::scope(|scope| {
+        let caller = scope.spawn(|| ns.curl("web"));
+        ns.until_reason("web", "Active", "Unschedulable");
+        assert_contains(&sh(&format!("zeroscale why web --kube -n {}", ns.0)), "is unschedulable");
+        assert!(!caller.is_finished());
+        ns.patch("deployments/web", json!({"spec": on_nodes(Value::Null)}));
+        assert_eq!(caller.join().unwrap()["port"], 8080);
+    });
+}

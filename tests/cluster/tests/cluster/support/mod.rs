@@ -1,0 +1,82 @@
+mod api;
+mod namespace;
+mod system;
+
+pub(crate) use api::*;
+pub(crate) use namespace::*;
+pub(crate) use serde_json::{Value, json};
+pub(crate) use system::*;
+
+use std::io::Write;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+pub(crate) const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
+
+pub(crate) fn is_full() -> bool {
+    std::env::var_os("ZEROSCALE_TEST_FULL").is_some()
+}
+
+/// The count for CI, or the one for `--full`.
+pub(crate) fn count(small: usize, full: usize) -> usize {
+    if is_full() { full } else { small }
+}
+
+#[track_caller]
+pub(crate) fn until(what: &str, mut holds: impl FnMut() -> bool) {
+    let began = Instant::now();
+    while !holds() {
+        assert!(began.elapsed().as_secs() < count(150, 900) as u64, "timed out waiting for: {what}");
+        std::thread::sleep((began.elapsed() / 20).clamp(Duration::from_millis(200), Duration::from_secs(3)));
+    }
+}
+
+/// Runs a shell command in the repository. Returns its output, or on failure all that it printed.
+pub(crate) fn try_sh(command: &str, input: &[u8]) -> Result<String, String> {
+    let mut shell = Command::new("sh");
+    shell.args(["-c", command]).current_dir(ROOT).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = shell.spawn().unwrap();
+    child.stdin.take().unwrap().write_all(input).unwrap();
+    let output = child.wait_with_output().unwrap();
+    let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
+    if output.status.success() {
+        Ok(stdout)
+    } else {
+        Err(format!("{stdout}{}", String::from_utf8_lossy(&output.stderr)))
+    }
+}
+
+#[track_caller]
+pub(crate) fn sh(command: &str) -> String {
+    try_sh(command, b"").expect(command)
+}
+
+pub(crate) fn merged(mut base: Value, patch: Value) -> Value {
+    json_patch::merge(&mut base, &patch);
+    base
+}
+
+#[track_caller]
+pub(crate) fn parse(text: &str) -> Value {
+    serde_json::from_str(text).expect(text)
+}
+
+#[track_caller]
+pub(crate) fn text(value: &Value) -> &str {
+    value.as_str().unwrap()
+}
+
+pub(crate) fn items(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], Vec::as_slice)
+}
+
+#[track_caller]
+pub(crate) fn assert_contains(text: &str, part: &str) {
+    assert!(text.contains(part), "`{part}` is not in: {text}");
+}
+
+#[track_caller]
+pub(crate) fn assert_none_lost(what: &str, report: &Value) {
+    println!("figure: {what}: {report}");
+    assert!(report["ok"].as_u64() > Some(0) && report["failures"] == json!({}), "{what}: {report}");
+}

@@ -1,0 +1,99 @@
+//! Zeroscale's own pods, and the node.
+
+use super::*;
+use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+
+pub(crate) const SYSTEM: &str = "zeroscale-system";
+
+static INSTALLATION: RwLock<()> = RwLock::new(());
+
+pub(crate) fn shared() -> RwLockReadGuard<'static, ()> {
+    INSTALLATION.read().unwrap_or_else(PoisonError::into_inner)
+}
+
+pub(crate) fn exclusive() -> RwLockWriteGuard<'static, ()> {
+    let guard = INSTALLATION.write().unwrap_or_else(PoisonError::into_inner);
+    until_settled();
+    guard
+}
+
+pub(crate) fn replicas(component: &str) -> Vec<Value> {
+    list(SYSTEM, "pods", &format!("app.kubernetes.io/component={component}"))
+}
+
+pub(crate) fn leader() -> Option<Value> {
+    let lease = get(SYSTEM, "leases/zeroscale-autoscaler");
+    replicas("autoscaler").into_iter().find(|pod| lease["spec"]["holderIdentity"] == name(pod))
+}
+
+pub(crate) fn until_settled() {
+    until("two ready replicas of each program, and a leader", || {
+        let pods = list(SYSTEM, "pods", "");
+        pods.len() == 4 && pods.iter().all(is_ready) && leader().is_some()
+    });
+}
+
+/// Waits until what earlier tests left is gone, before a measurement.
+pub(crate) fn until_quiet() {
+    let terminating = "/api/v1/namespaces?labelSelector=zeroscale.dev/test&fieldSelector=status.phase=Terminating";
+    until("earlier namespaces to go", || items(&parse(&request("GET", terminating, "").unwrap())["items"]).is_empty());
+}
+
+pub(crate) fn helm_upgrade(arguments: &str) {
+    sh(&format!(
+        "helm upgrade --install zeroscale deploy/helm/zeroscale -n {SYSTEM} --reset-values --wait {arguments}"
+    ));
+    until_settled();
+}
+
+pub(crate) fn metrics(pod: &Value) -> String {
+    request("GET", &path(SYSTEM, &format!("pods/{}:9090/proxy/metrics", name(pod))), "").unwrap()
+}
+
+pub(crate) fn metric(pod: &Value, series: &str) -> f64 {
+    metrics(pod).lines().find_map(|line| line.strip_prefix(series)?.trim().parse().ok()).expect(series)
+}
+
+/// The state folder of the node that the runner has started.
+pub(crate) fn own_node() -> String {
+    std::env::var("ZEROSCALE_TEST_NODE").expect("this test needs the runner's own node")
+}
+
+/// Every write of Zeroscale's so far, from the audit log.
+pub(crate) fn writes() -> Vec<Value> {
+    let log = std::fs::read_to_string(format!("{}/audit.jsonl", own_node())).unwrap();
+    log.split_inclusive('\n').filter(|line| line.ends_with('\n')).map(parse).collect()
+}
+
+pub(crate) fn container_status<'a>(pod: &'a Value, container: &str) -> &'a Value {
+    items(&pod["status"]["containerStatuses"]).iter().find(|status| status["name"] == container).unwrap()
+}
+
+/// Runs `ctr tasks` on the own node, with the container's id in place of `{}`.
+fn task(pod: &Value, container: &str, command: &str) -> String {
+    let id = text(&container_status(pod, container)["containerID"]).trim_start_matches("containerd://");
+    sh(&format!("ctr -a {}/run/containerd.sock -n k8s.io tasks {}", own_node(), command.replace("{}", id)))
+}
+
+pub(crate) fn kill(pod: &Value, container: &str) {
+    task(pod, container, "kill --signal KILL {}");
+}
+
+/// Sends KILL, and waits until the container has been restarted and is ready.
+pub(crate) fn crash(pod: &Value, container: &str) {
+    kill(pod, container);
+    let restarts = |pod: &Value| container_status(pod, container)["restartCount"].as_u64();
+    until("the container's restart", || {
+        let now = get(text(&pod["metadata"]["namespace"]), &format!("pods/{}", name(pod)));
+        restarts(&now) > restarts(pod) && is_ready(&now)
+    });
+}
+
+/// Resident memory of all containers of a pod.
+pub(crate) fn resident_mib(pod: &Value) -> f64 {
+    let kib = |container: &Value| {
+        let pid = task(pod, text(&container["name"]), "ps {} | awk 'NR == 2 { printf $1 }'");
+        sh(&format!("awk '/VmRSS/ {{ printf $2 }}' /proc/{pid}/status")).parse::<f64>().unwrap()
+    };
+    items(&pod["spec"]["containers"]).iter().map(kib).sum::<f64>() / 1024.0
+}

@@ -1,0 +1,125 @@
+//! 200 POSTs a second through everything that happens to a cluster.
+
+use crate::support::*;
+
+/// Two pods behind the activators.
+fn two_pods(name: &str) -> (Namespace, App) {
+    let ns = Namespace::new(name);
+    let app = App::new("web").scaled(json!({"scaling": {"minScale": 2, "maxScale": 2}}));
+    ns.deploy(&app);
+    assert!(ns.until_pods("web", 2).iter().all(has_sidecar));
+    (ns, app)
+}
+
+/// Returns once a new connection takes that path.
+fn switch(ns: &Namespace, path: &str) {
+    ns.patch(
+        "scaledservices/web",
+        json!({"spec": {"scaling": {"targetBurstCapacity": if path == "direct" { 0 } else { -1 }}}}),
+    );
+    until(path, || ns.status("web")["path"] == path && ns.curl("web")["via"].is_null() == (path == "direct"));
+}
+
+#[test]
+fn changes_to_the_workload_lose_nothing() {
+    let (_exclusive, (ns, app)) = (exclusive(), two_pods("workload"));
+    let switches = count(4, 50);
+    let report =
+        ns.under_load(|| ["direct", "activator"].iter().cycle().take(switches).for_each(|path| switch(&ns, path)));
+    assert_none_lost(&format!("{switches} path switches"), &report);
+    for path in ["activator", "direct"] {
+        switch(&ns, path);
+        let report = ns.under_load(|| {
+            ns.kubectl("rollout restart deploy/web");
+            ns.kubectl("rollout status deploy/web --timeout 150s");
+            let pod = ns.until_pods("web", 2).remove(0);
+            let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name(&pod)}});
+            ns.create(&format!("pods/{}/eviction", name(&pod)), &eviction).unwrap();
+            ns.until_pods("web", 2);
+            // The original manifests bring back the selector, and `replicas: 0`.
+            ns.apply(&format!("{}\n{}", app.service, app.workload));
+            assert_eq!(ns.get("services/web")["spec"]["selector"], Value::Null);
+            until("the replicas", || ns.get("deployments/web")["spec"]["replicas"] == 2);
+            ns.until_pods("web", 2);
+        });
+        assert_none_lost(&format!("rolling update, eviction and re-apply, {path} path"), &report);
+    }
+}
+
+#[test]
+fn an_upgrade_loses_nothing() {
+    let (_exclusive, (ns, _)) = (exclusive(), two_pods("upgrade"));
+    let before = list(SYSTEM, "pods", "");
+    let report = ns.under_load(|| {
+        helm_upgrade(&format!("--set activator.podAnnotations.test={0},autoscaler.podAnnotations.test={0}", ns.0))
+    });
+    assert!(list(SYSTEM, "pods", "").iter().all(|new| before.iter().all(|old| name(old) != name(new))));
+    assert_none_lost("helm upgrade", &report);
+}
+
+#[test]
+fn a_service_wakes_after_all_activators_were_replaced() {
+    let (_exclusive, ns) = (exclusive(), Namespace::new("replaced"));
+    ns.deploy(&App::new("web"));
+    sh(&format!("kubectl -n {SYSTEM} delete pods -l app.kubernetes.io/component=activator"));
+    until_settled();
+    assert!(ns.pods("web").is_empty());
+    assert_eq!(ns.curl("web")["via"], "activator");
+}
+
+#[test]
+fn a_crash_fails_only_its_own_requests_on_own_node() {
+    let (_exclusive, (ns, _)) = (exclusive(), two_pods("crash"));
+    let pods = ns.pods("web");
+    let activator = replicas("activator").remove(0);
+    // The concurrency limit bounds what an app has. An activator may hold more.
+    for (path, pod, container, most) in [
+        ("activator", &activator, "activator", 50),
+        ("activator", &pods[0], "app", 10),
+        ("direct", &pods[1], "app", 10),
+    ] {
+        switch(&ns, path);
+        let report = ns.under_load(|| crash(pod, container));
+        println!("figure: killed {container}, {path} path: {report}");
+        let failures = report["failures"].as_object().unwrap();
+        let was_sent = |error: &String| {
+            ["SendRequest", "Canceled", "reading a body", "reset_before_answer"].iter().any(|kind| error.contains(kind))
+        };
+        assert!(failures.keys().all(was_sent), "{report}");
+        assert!(failures.values().filter_map(Value::as_u64).sum::<u64>() <= most, "{report}");
+    }
+}
+
+#[test]
+fn control_plane_outages_lose_nothing_on_own_node() {
+    let (_exclusive, (ns, _)) = (exclusive(), two_pods("outage"));
+    ["first", "second"].iter().for_each(|app| ns.deploy(&App::new(app)));
+    let report = ns.under_load(|| {
+        let old = leader().unwrap();
+        // Deleted as well, or the restarted container would keep the Lease.
+        request("DELETE", &path(SYSTEM, &format!("pods/{}", name(&old))), "").unwrap();
+        kill(&old, "autoscaler");
+        let wake = parse(&ns.exec("fixture once http://first"));
+        println!(
+            "figure: wake-up during failover: {:.1} s",
+            wake["received"].as_f64().unwrap() - wake["sent"].as_f64().unwrap()
+        );
+        assert_ne!(name(&leader().unwrap()), name(&old));
+        until_settled();
+    });
+    assert_none_lost("a killed leader", &report);
+
+    let (node, seconds) = (format!("tests/cluster/node {}", own_node()), count(10, 60));
+    let [web, second] =
+        ["web", "second"].map(|app| text(&ns.get(&format!("services/{app}"))["spec"]["clusterIP"]).to_owned());
+    let report = ns.under_load(|| {
+        sh(&format!("{node} stop-api"));
+        // A request at zero is held until replicas can be written again.
+        let held = std::thread::spawn(move || sh(&format!("curl -sS --fail-with-body -m 280 {second}")));
+        let long = try_sh(&format!("curl -sSf {web}/{seconds}000"), b"");
+        sh(&format!("{node} start-api"));
+        assert_eq!(parse(&long.unwrap())["port"], 8080);
+        assert_contains(&held.join().unwrap(), "second-");
+    });
+    assert_none_lost(&format!("{seconds} s without the API server"), &report);
+}

@@ -1,0 +1,80 @@
+//! Many services, with five pod objects each on a node without a kubelet.
+
+use crate::support::*;
+use std::ops::Range;
+
+fn in_parallel(all: Range<usize>, work: impl Fn(usize) + Sync) {
+    std::thread::scope(|scope| {
+        for lane in 0..4 {
+            let (all, work) = (all.clone(), &work);
+            scope.spawn(move || all.skip(lane).step_by(4).for_each(work));
+        }
+    });
+}
+
+fn add_services(ns: &Namespace, indexes: Range<usize>) {
+    let app = |index| {
+        App::new(&format!("app{index}"))
+            .workload(
+                json!({"replicas": 5, "template": {"spec": {"nodeName": ns.0, "terminationGracePeriodSeconds": 0}}}),
+            )
+            .scaled(json!({"scaling": {"minScale": 5, "maxScale": 5}}))
+    };
+    in_parallel(indexes.clone(), |index| _ = ns.create("deployments", &app(index).workload).unwrap());
+    let pending = || ns.get("pods?fieldSelector=status.phase=Pending")["items"].take();
+    until("the last pods", || ns.pods(&format!("app{}", indexes.end - 1)).len() == 5);
+    until("all pods", || items(&pending()).len() == 5 * indexes.len());
+    let pods = pending();
+    in_parallel(0..5 * indexes.len(), |index| {
+        let number = 5 * indexes.start + index;
+        let ip = format!("10.244.{}.{}", 128 + number / 250, 1 + number % 250);
+        let status = json!({"phase": "Running", "podIP": ip, "podIPs": [{"ip": ip}], "conditions": [{"type": "Ready", "status": "True"}]});
+        ns.patch(&format!("pods/{}/status", name(&pods[index])), json!({"status": status}));
+    });
+    in_parallel(indexes, |index| {
+        // kube-proxy skips these Services; nothing is sent to them.
+        let unproxied = json!({"metadata": {"labels": {"service.kubernetes.io/service-proxy-name": "none"}}});
+        ns.create("services", &merged(app(index).service, unproxied)).unwrap();
+        ns.create("scaledservices", &app(index).scaled).unwrap();
+    });
+    let is_settled = |scaled: &Value| is_ready(scaled) && scaled["status"]["lastDecision"]["desiredReplicas"] == 5;
+    until("all ScaledServices", || list(&ns.0, "scaledservices", "").iter().all(is_settled));
+}
+
+/// Restarts the programs. Returns MiB and sync seconds of an activator and the leader.
+fn measure(services: usize) -> [(f64, f64); 2] {
+    sh(&format!("kubectl -n {SYSTEM} delete pods --all"));
+    until_settled();
+    let pods = [replicas("activator").remove(0), leader().unwrap()];
+    // The Lease is renewed every two seconds, so a run of renewals is a time at rest.
+    let renewals = count(4, 20);
+    until("no writes but the Lease's", || {
+        let last = sh(&format!("tail -n {renewals} {}/audit.jsonl", own_node()));
+        last.lines().all(|write| write.contains(r#""resource":"leases""#))
+    });
+    let figures = pods.map(|pod| {
+        assert_eq!(metric(&pod, "zeroscale_kubernetes_services"), services as f64);
+        (resident_mib(&pod), metric(&pod, "zeroscale_kubernetes_sync_seconds"))
+    });
+    println!("figure: {services} services, (MiB, sync seconds) of activator and autoscaler: {figures:.2?}");
+    figures
+}
+
+#[test]
+fn cost_grows_at_most_linearly_and_nothing_is_written_at_rest_on_own_node() {
+    let (_exclusive, ns) = (exclusive(), Namespace::with("size", json!({})));
+    ns.apply(&object("v1", "Node", &ns.0, json!({"unschedulable": true})).to_string());
+    until_quiet();
+    let sizes: &[usize] = if is_full() { &[0, 10, 200, 2000] } else { &[0, 10, 100] };
+    let grow = |step: &[usize]| {
+        add_services(&ns, step[0]..step[1]);
+        measure(step[1])
+    };
+    let figures: Vec<_> = sizes.windows(2).map(grow).collect();
+    assert!(figures[0][0].0 + figures[0][1].0 <= 40.0);
+    let [small, tenfold] = figures.last_chunk().unwrap();
+    for (small, tenfold) in small.iter().zip(tenfold) {
+        assert!(tenfold.0 <= 10.0 * small.0);
+        assert!(!is_full() || tenfold.1 <= 10.0 * small.1);
+    }
+}
