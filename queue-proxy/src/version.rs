@@ -42,6 +42,12 @@ struct Evidence {
     next_probe: Option<Instant>,
 }
 
+impl Evidence {
+    fn http2_only() -> Evidence {
+        Evidence { http1: Some(false), http2: Some(true), ..Evidence::default() }
+    }
+}
+
 /// Sends the request to the app.
 pub(crate) async fn send(
     sidecar: &Sidecar,
@@ -70,10 +76,21 @@ pub(crate) async fn send(
     if http2 != came_by_http2 {
         target::in_version(&mut parts, if http2 { Version::HTTP_2 } else { Version::HTTP_11 });
     }
-    let is_guess = !http2 && !upgrades && known.http1.is_none() && sidecar.config.app_protocol == AppProtocol::Auto;
+    let may_switch = !http2 && !upgrades && sidecar.config.app_protocol == AppProtocol::Auto;
+    let is_guess = may_switch && known.http1.is_none();
     let sent = match is_guess {
         true => Box::pin(try_http1(sidecar, pool, parts, body, trip)).await,
         false => pool.send_to_app(sidecar.config.app, Request::from_parts(parts, body), trip).await,
+    };
+    let sent = match sent {
+        // An HTTP/2 app has replaced one that spoke HTTP/1.
+        Err(SendError::OtherVersion { mut head }) if may_switch => {
+            *evidence.lock() = Evidence::http2_only();
+            target::in_version(&mut head, Version::HTTP_2);
+            Box::pin(pool.send_to_app(sidecar.config.app, Request::from_parts(*head, Body::empty()), Trip::default()))
+                .await
+        }
+        sent => sent,
     };
     // The app is gone or has been replaced, and the next may speak another version.
     if matches!(sent, Err(SendError::NotSent { .. })) || (!is_guess && !upgrades && is_wrong_version(&sent)) {
@@ -138,7 +155,7 @@ async fn try_http1(
     if sent.is_ok() {
         evidence.lock().http1 = Some(true);
     } else if is_wrong_version(&sent) || (was_cut_off && rejects_http1(sidecar, pool, began.elapsed()).await) {
-        *evidence.lock() = Evidence { http1: Some(false), http2: Some(true), ..Evidence::default() };
+        *evidence.lock() = Evidence::http2_only();
         if !body.as_ref().is_none_or(Kept::can_be_sent_again) {
             return Err(SendError::unprocessed());
         }

@@ -1,6 +1,6 @@
 //! The choice of HTTP version towards the app.
 
-use crate::support::{Client, Proxies, payload};
+use crate::support::{Client, Peer, Proxies, payload};
 use plumbing::forward::AppProtocol;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -116,4 +116,23 @@ async fn a_post_dropped_by_an_app_that_speaks_both_is_not_repeated() {
     let proxies = Proxies::start(app.await).await;
     assert_eq!(Client::Http1.post(proxies.sidecar.address, 3).await.unwrap().0, 502);
     assert_eq!(POSTS.load(Ordering::SeqCst), 1);
+}
+
+#[tokio::test]
+async fn an_app_that_is_replaced_may_change_its_version() {
+    static CONNECTIONS: AtomicUsize = AtomicUsize::new(0);
+    let app = rig::app(|mut socket| async move {
+        if CONNECTIONS.fetch_add(1, Ordering::SeqCst) == 0 {
+            rig::read_head(&mut socket).await;
+            return socket.write_all(b"HTTP/1.0 200 OK\r\n\r\nok").await.unwrap();
+        }
+        let mut peer = Peer::server(socket, &[]).await;
+        while let Some(end) = peer.next_end().await {
+            peer.respond(end.stream).await;
+        }
+    });
+    let proxies = Proxies::start(app.await).await;
+    for length in [0, 0, 3] {
+        Client::Http1.expect_all(proxies.sidecar.address, 1, length, "ok").await;
+    }
 }

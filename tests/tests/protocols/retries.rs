@@ -128,3 +128,24 @@ async fn an_idempotency_key_allows_a_retry_after_a_stale_connection() {
         assert_eq!(client.answer().await.unwrap().status, 200, "{header}");
     }
 }
+
+#[tokio::test]
+async fn a_long_http2_upload_survives_a_handback() {
+    static OFFERS: AtomicUsize = AtomicUsize::new(0);
+    const LENGTH: usize = 200_000;
+    let app = dual::app(|call| async move { Reply::ok((call.body == payload(LENGTH)).to_string()) }).await;
+    let unreachable = tokio::net::TcpSocket::new_v4().unwrap();
+    unreachable.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let broken = rig::sidecar(rig::sidecar_config(unreachable.local_addr().unwrap(), 0)).await;
+    let tap = rig::app(move |mut socket| async move {
+        OFFERS.fetch_add(1, SeqCst);
+        let mut sidecar = tokio::net::TcpStream::connect(broken.address).await.unwrap();
+        let _ = tokio::io::copy_bidirectional(&mut socket, &mut sidecar).await;
+    });
+    let Proxies { sidecar, activator } = Proxies::start(app).await;
+    activator.ready(&[("broken", tap.await)]).await;
+    let upload = tokio::spawn(Client::Http2.expect_all(activator.address, 1, LENGTH, "true"));
+    rig::until("the request is handed back", || OFFERS.load(SeqCst) > 0 && activator.held() == 1).await;
+    activator.ready(&[("pod", sidecar.address)]).await;
+    upload.await.unwrap();
+}

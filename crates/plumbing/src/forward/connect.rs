@@ -76,6 +76,9 @@ impl Connector {
         let since = last_success.map_or(began, |at| at.max(began));
         let stream = self.dial_until(address, since + CONNECT_TIMEOUT).await?;
         *last_success = Some(Instant::now());
+        drop(last_success);
+        // Lets the event loop run, so that a client that has left is noticed first.
+        stream.writable().await?;
         Ok(stream)
     }
 
