@@ -740,7 +740,7 @@ spec:
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
             - {name: SYSTEM_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
             - {name: "PROBE_TIMEOUT", value: "10s"}
-            - {name: "ZEROSCALE_DRAIN_SETTLE", value: "10s"}
+            - {name: "ZEROSCALE_DRAIN_SETTLE", value: "15s"}
             - {name: "ZEROSCALE_DRAIN_WAIT", value: "300s"}
             - {name: "ZEROSCALE_MESH", value: "disabled"}
             - {name: "ZEROSCALE_TOKEN_FILE", value: "/var/run/secrets/zeroscale.dev/token"}

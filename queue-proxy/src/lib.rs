@@ -42,7 +42,9 @@ use tokio::net::TcpListener;
 
 /// Longest quiet time of an injected sidecar. Its clients keep their connections
 /// until they are asked to close them, so their requests would never let it end.
-const INJECTED_QUIET_MAX: Duration = Duration::from_secs(8);
+const INJECTED_QUIET_MAX: Duration = Duration::from_secs(12);
+/// On a busy node TERM can reach the sidecar seconds after the app's hook.
+const INJECTED_HOOK_WATCH: Duration = Duration::from_secs(5);
 /// How long such a client's idle connection may send a last request.
 const INJECTED_LINGER: Duration = Duration::from_secs(2);
 
@@ -89,11 +91,12 @@ pub async fn run(config: Config, sockets: Sockets, links: Links, shutdown: Shutd
 /// Like [`run`], with options.
 pub async fn run_with(mut config: Config, options: Options, sockets: Sockets, links: Links, shutdown: Shutdown) {
     let mut plain = Port::from(sockets.serving);
-    if options.token_file.is_some() {
+    if options.is_injected() {
+        config.drain.hook_watch = INJECTED_HOOK_WATCH;
         config.drain.longest = Some(config.drain.quiet.max(INJECTED_QUIET_MAX));
         plain = plain.lingering(INJECTED_LINGER);
     }
-    let sidecar = Arc::new(Sidecar::new(config, links.observer));
+    let sidecar = Arc::new(Sidecar::new(config, options.clone(), links.observer));
     let latest = Arc::new(Latest::new(&sidecar.config.pod));
     let pushing = sidecar.config.stats_push.clone().map(|receiver| {
         let push = Push {
@@ -130,6 +133,7 @@ pub async fn run_with(mut config: Config, options: Options, sockets: Sockets, li
     let serving = async {
         serve_main(&sidecar, plain, sockets.serving_tls, links.worker, &shutdown).await;
         end::finish(&sidecar).await;
+        let _ = sidecar.finished.set(());
         end::close(&side_ports).await;
     };
     tokio::select! {

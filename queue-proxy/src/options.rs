@@ -18,6 +18,10 @@ pub struct Options {
 }
 
 impl Options {
+    pub(crate) fn is_injected(&self) -> bool {
+        self.token_file.is_some()
+    }
+
     /// From the environment; errors are collected in `env`.
     pub fn read(env: &mut Env) -> Options {
         Options {

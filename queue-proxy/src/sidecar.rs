@@ -1,6 +1,7 @@
 //! The state of one sidecar.
 
 use crate::config::Config;
+use crate::options::Options;
 use crate::readiness::Prober;
 use crate::version::AppVersion;
 use observe::Observer;
@@ -17,9 +18,11 @@ use policy::pick::Rule;
 use policy::timeline::{Kind, Report, Timeline};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tokio::sync::SetOnce;
 
 pub(crate) struct Sidecar {
     pub(crate) config: Config,
+    pub(crate) options: Options,
     /// `None` = no limit.
     pub(crate) limiter: Option<Limiter>,
     pub(crate) drain: Drain,
@@ -31,13 +34,15 @@ pub(crate) struct Sidecar {
     pub(crate) closing: Shutdown,
     /// Ends upgraded connections: asked politely first, then dropped.
     pub(crate) tunnels: Shutdown,
+    /// Set when the last request and tunnel of a drain have ended.
+    pub(crate) finished: SetOnce<()>,
     timeline: Mutex<Timeline>,
     /// Set once a lease of the app made no sense.
     pub(crate) lease_fault: OnceLock<()>,
 }
 
 impl Sidecar {
-    pub(crate) fn new(mut config: Config, observer: Observer) -> Sidecar {
+    pub(crate) fn new(mut config: Config, options: Options, observer: Observer) -> Sidecar {
         config.readiness.detect_http2 |= config.app_protocol == AppProtocol::H2c;
         let limiter = (config.container_concurrency > 0).then(|| {
             let limit = config.container_concurrency;
@@ -54,6 +59,7 @@ impl Sidecar {
         let drain = Drain::new(config.drain);
         Sidecar {
             config,
+            options,
             limiter,
             drain,
             prober,
@@ -61,6 +67,7 @@ impl Sidecar {
             observer,
             closing: Shutdown::new(),
             tunnels: Shutdown::new(),
+            finished: SetOnce::new(),
             timeline,
             lease_fault: OnceLock::new(),
         }

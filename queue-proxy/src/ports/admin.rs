@@ -8,6 +8,7 @@ use plumbing::body::Body;
 use plumbing::shutdown::Shutdown;
 use plumbing::side;
 use plumbing::trust::UNKNOWN_PEER;
+use policy::drain::Phase;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::net::TcpListener;
@@ -34,5 +35,10 @@ async fn answer(sidecar: Arc<Sidecar>, request: Request<Incoming>) -> Response<B
     }
     tracing::info!(method = %request.method(), %peer, "Attached drain handler from user-container");
     sidecar.drain.hook().await;
+    // Knative expects an app to finish its requests after TERM. An arbitrary
+    // workload may not, so its hook returns only after the last one.
+    if sidecar.options.is_injected() && sidecar.drain.phase() == Phase::Closing {
+        sidecar.finished.wait().await;
+    }
     Response::new(Body::empty())
 }

@@ -26,7 +26,7 @@ const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
 /// Kubernetes' default, which the API server fills in before a webhook sees the pod.
 const DEFAULT_GRACE_SECONDS: i64 = 30;
 /// Covers the sidecar's wait for proxies to drop the pod.
-const GRACE_SECONDS_MIN: i64 = 15;
+const GRACE_SECONDS_MIN: i64 = 20;
 
 /// The installation's settings for sidecars. The defaults are the chart's.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
@@ -169,7 +169,7 @@ impl Injector {
             // and waits out a restart of the app.
             ("ZEROSCALE_QUEUE_DEPTH", 10_000.to_string()),
             ("ZEROSCALE_CONNECT_RETRY", "30s".to_owned()),
-            ("ZEROSCALE_DRAIN_SETTLE", "3s".to_owned()),
+            ("ZEROSCALE_DRAIN_SETTLE", "5s".to_owned()),
             ("ZEROSCALE_TRUSTED_PEERS", trusted.clone()),
             ("ZEROSCALE_TRUSTED_PROXIES", trusted),
             ("ZEROSCALE_TOKEN_FILE", format!("{TOKEN_FOLDER}/token")),

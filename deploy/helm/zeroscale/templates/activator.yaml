@@ -2,7 +2,7 @@
 {{- $env := dict
   "ZEROSCALE_TOKEN_FILE" "/var/run/secrets/zeroscale.dev/token"
   "ZEROSCALE_TRUSTED_PROXIES" (join "," .Values.trustedRanges)
-  "ZEROSCALE_DRAIN_SETTLE" "10s"
+  "ZEROSCALE_DRAIN_SETTLE" "15s"
   "ZEROSCALE_DRAIN_WAIT" "300s"
   "ZEROSCALE_MESH" "disabled"
   "PROBE_TIMEOUT" "10s" -}}

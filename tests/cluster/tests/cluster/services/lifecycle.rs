@@ -39,6 +39,19 @@ fn adoption_and_deletion_under_load_lose_nothing() {
 }
 
 #[test]
+fn a_deleted_pod_finishes_a_request_that_outlasts_its_quiet_time() {
+    let (_shared, ns) = (shared(), Namespace::new("long"));
+    ns.deploy(&App::new("web").scaled(json!({"scaling": {"minScale": 1, "maxScale": 1}})));
+    let pod = ns.until_pods("web", 1).remove(0);
+    std::thread::scope(|scope| {
+        let caller = scope.spawn(|| ns.curl("web/25000"));
+        until("the request to reach the app", || ns.curl("web")["concurrency"] == 2);
+        ns.kubectl(&format!("delete pod {}", name(&pod)));
+        assert_eq!(caller.join().unwrap()["pod"], name(&pod));
+    });
+}
+
+#[test]
 fn an_invalid_object_names_its_field_and_harms_no_other() {
     let (_shared, ns) = (shared(), Namespace::new("invalid"));
     ns.deploy(&App::new("web"));
