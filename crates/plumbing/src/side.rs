@@ -68,7 +68,11 @@ where
     let service = service_fn(|mut request: Request<Incoming>| {
         request.extensions_mut().insert(peer);
         let answer = handler(request);
-        async move { Ok::<_, Infallible>(answer.await) }
+        async move {
+            // Pipelined scrapes must not monopolise a thread that also serves requests and timers.
+            tokio::task::yield_now().await;
+            Ok::<_, Infallible>(answer.await)
+        }
     });
     let mut builder = http1::Builder::new();
     builder.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT).max_buf_size(HEAD_BYTES_MAX).half_close(false);
