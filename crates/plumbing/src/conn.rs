@@ -57,11 +57,7 @@ impl Caller {
     /// Has the client gone? Of one on this machine the kernel knows; one
     /// elsewhere has to be asked.
     pub(crate) fn guess(&self, _: Doubt) -> Guess {
-        if !self.ip().is_loopback() {
-            return Guess::Unknown;
-        }
-        let gone = self.local.is_some_and(|local| self.worker.sockets().peer_is_gone(self.peer, local));
-        if gone { Guess::Gone } else { Guess::Here }
+        self.local.map_or(Guess::Unknown, |local| self.worker.sockets().guess(self.peer, local))
     }
 }
 

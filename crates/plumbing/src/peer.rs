@@ -7,6 +7,7 @@
 //! one exact look-up, open to every user. From another machine such a client
 //! is noticed when its kernel gives up on it.)
 
+use crate::h1::Guess;
 use parking_lot::Mutex;
 use rustix::fd::OwnedFd;
 use rustix::net::{self, AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, netlink};
@@ -15,13 +16,11 @@ use std::net::{IpAddr, SocketAddr};
 const HEADER_BYTES: usize = 16;
 const REQUEST_BYTES: usize = HEADER_BYTES + 56;
 const SOCK_DIAG_BY_FAMILY: u16 = 20;
-const NLMSG_ERROR: u16 = 2;
 const NLM_F_REQUEST: u16 = 1;
 const IPPROTO_TCP: u8 = 6;
 /// Where the inode stands in an answer: after the header, four bytes, the
 /// socket's identity (48) and four numbers.
 const INODE_AT: usize = HEADER_BYTES + 4 + 48 + 16;
-const ENOENT: i32 = 2;
 
 /// Asks the kernel about sockets; made on first use.
 #[derive(Default)]
@@ -30,31 +29,30 @@ pub(crate) struct Sockets {
 }
 
 impl Sockets {
-    /// True when the peer's end of a loopback connection belongs to nobody
-    /// any more. False for all others, and when the kernel does not say.
-    pub(crate) fn peer_is_gone(&self, peer: SocketAddr, local: SocketAddr) -> bool {
+    /// Whether a process still holds the peer's end of a loopback connection.
+    pub(crate) fn guess(&self, peer: SocketAddr, local: SocketAddr) -> Guess {
         let (peer, local) = (canonical(peer), canonical(local));
         if !peer.ip().is_loopback() {
-            return false;
+            return Guess::Unknown;
         }
         let mut netlink = self.netlink.lock();
         let socket = match &mut *netlink {
             Some(socket) => socket,
             none => match open() {
                 Ok(socket) => none.insert(socket),
-                Err(_) => return false,
+                Err(_) => return Guess::Unknown,
             },
         };
         let mut answer = [0u8; 512];
         if net::send(&*socket, &request(peer, local), SendFlags::empty()).is_err() {
-            return false;
+            return Guess::Unknown;
         }
         // The kernel answers such a request before `send` returns.
         match net::recv(&*socket, &mut answer, RecvFlags::DONTWAIT) {
-            Ok((length, _)) => says_gone(&answer[..length.min(answer.len())]),
+            Ok((length, _)) => parse(&answer[..length.min(answer.len())]),
             Err(_) => {
                 *netlink = None;
-                false
+                Guess::Unknown
             }
         }
     }
@@ -103,13 +101,14 @@ fn octets(address: IpAddr) -> [u8; 16] {
     }
 }
 
-fn says_gone(answer: &[u8]) -> bool {
+fn parse(answer: &[u8]) -> Guess {
     let kind = answer.get(4..6).and_then(|bytes| bytes.try_into().ok()).map(u16::from_ne_bytes);
-    match kind {
-        Some(SOCK_DIAG_BY_FAMILY) => word(answer, INODE_AT) == Some(0),
-        // No such socket at all.
-        Some(NLMSG_ERROR) => word(answer, HEADER_BYTES).map(|code| code as i32) == Some(-ENOENT),
-        _ => false,
+    match (kind, word(answer, INODE_AT)) {
+        (Some(SOCK_DIAG_BY_FAMILY), Some(0)) => Guess::Gone,
+        (Some(SOCK_DIAG_BY_FAMILY), Some(_)) => Guess::Here,
+        // ENOENT proves nothing: NAT may have changed the address pair, or the
+        // kernel may lack the diag module.
+        _ => Guess::Unknown,
     }
 }
 
@@ -137,11 +136,11 @@ mod tests {
             let (peer, local) = (server.peer_addr().unwrap(), server.local_addr().unwrap());
             client.set_nonblocking(true).unwrap();
             while client.write(&[0; 65536]).is_ok() {}
-            assert!(!sockets.peer_is_gone(peer, local), "{host}: it waits for room");
+            assert_eq!(sockets.guess(peer, local), Guess::Here, "{host}: it waits for room");
             client.shutdown(std::net::Shutdown::Write).unwrap();
-            assert!(!sockets.peer_is_gone(peer, local), "{host}: it still reads");
+            assert_eq!(sockets.guess(peer, local), Guess::Here, "{host}: it still reads");
             drop(client);
-            assert!(sockets.peer_is_gone(peer, local), "{host}: it closed");
+            assert_eq!(sockets.guess(peer, local), Guess::Gone, "{host}: it closed");
         }
     }
 
@@ -149,6 +148,13 @@ mod tests {
     fn of_other_machines_nothing_is_said() {
         let (_client, server) = pair("127.0.0.1:0");
         let far = "192.0.2.1:80".parse().unwrap();
-        assert!(!Sockets::default().peer_is_gone(far, server.local_addr().unwrap()));
+        assert_eq!(Sockets::default().guess(far, server.local_addr().unwrap()), Guess::Unknown);
+    }
+
+    #[test]
+    fn a_client_whose_destination_nat_has_changed_is_not_gone() {
+        let (_client, server) = pair("127.0.0.1:0");
+        let redirected = "127.0.0.1:1".parse().unwrap();
+        assert_eq!(Sockets::default().guess(server.peer_addr().unwrap(), redirected), Guess::Unknown);
     }
 }
