@@ -179,4 +179,11 @@ mod tests {
         }
         assert!(parse("{}").is_err());
     }
+
+    #[test]
+    fn the_floor_follows_a_clock_that_steps_back() {
+        let mut schedule = Schedule::new(RevisionId::new("a", "b"), "0 8 * * *", "0 18 * * *", "UTC", 3).unwrap();
+        let floors = [9, 7, 19, 17].map(|hour| schedule.floor(Moment::from_unix_millis(hour * 3_600_000)));
+        assert_eq!(floors, [Some(3), None, None, Some(3)]);
+    }
 }

@@ -61,7 +61,14 @@ mod tests {
         let at = |second: i64| Moment::from_unix_millis(second * 1000 + 300);
         let mut early = EarlyReports::default();
         for (second, average_concurrency) in [(10, 1.0), (10, 19.0), (12, 25.0), (14, 30.0)] {
-            early.add(at(second), &Stat { average_concurrency, ..Stat::default() }, Metric::Concurrency);
+            let stat = Stat {
+                pod_name: "activator".into(),
+                average_concurrency,
+                average_proxied_concurrency: 0.0,
+                request_count: 0.0,
+                proxied_request_count: 0.0,
+            };
+            early.add(at(second), &stat, Metric::Concurrency);
         }
         let stored = [20.0, 0.0, 45.0, 0.0, 55.0].map(Some);
         let shown = [0.0, 20.0, 20.0, 25.0, 55.0].map(Some);

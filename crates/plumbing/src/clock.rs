@@ -60,14 +60,17 @@ pub fn wall_offset_nanos() -> i64 {
     let anchor = anchor();
     let steady = || anchor.wall + anchor.monotonic.elapsed();
     let known = OFFSET.load(Ordering::Relaxed);
-    // Two readings around the system clock's keep preemption from looking like a step.
-    let (before, wall, after) = (steady(), system_time().unix_nanos(), steady());
-    if (before - STEP_MIN..=after + STEP_MIN).contains(&Moment::from_unix_nanos(wall.saturating_sub(known))) {
-        return known;
-    }
-    let offset = wall.saturating_sub(after.unix_nanos());
+    let Some(offset) = offset_after_step(known, steady(), system_time(), steady()) else { return known };
     OFFSET.store(offset, Ordering::Relaxed);
     offset
+}
+
+/// The new offset, if `known` no longer explains `wall`. Steady readings from
+/// `before` and `after` it keep preemption from looking like a step.
+fn offset_after_step(known: i64, before: Moment, wall: Moment, after: Moment) -> Option<i64> {
+    let implied = Moment::from_unix_nanos(wall.unix_nanos().saturating_sub(known));
+    let stepped = !(before - STEP_MIN..=after + STEP_MIN).contains(&implied);
+    stepped.then(|| wall.unix_nanos().saturating_sub(after.unix_nanos()))
 }
 
 /// Ticks each `period`, always `after` the beginning of a second of [`now`].
@@ -83,4 +86,19 @@ pub fn ticks(period: Duration, after: Duration) -> Interval {
     let mut ticks = tokio::time::interval_at(Instant::now() + first, period);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
     ticks
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_offset_follows_steps_both_ways_and_ignores_preemption() {
+        const HOUR: i64 = 3_600_000_000_000;
+        let at = |hours| Moment::from_unix_nanos(hours * HOUR);
+        assert_eq!(offset_after_step(0, at(5), at(6), at(5)), Some(HOUR));
+        assert_eq!(offset_after_step(HOUR, at(6), at(7), at(6)), None);
+        assert_eq!(offset_after_step(HOUR, at(7), at(5), at(7)), Some(-2 * HOUR));
+        assert_eq!(offset_after_step(0, at(5), at(6), at(7)), None);
+    }
 }
