@@ -7,9 +7,12 @@ SECTIONS
   {
     /* A start, up to the first answer. */
     *(
+      .text*._RINvNtCs*_3std2io19default_read_to_endNtNtB4_2fs4FileEB4_
       .text*._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_3std2io5error5ErrorEBM_
+      .text*._RINvNtCs*_4core3ptr13drop_in_placeSINtNtCs*_5alloc5boxed3BoxDINtNtNtB4_3ops8function6FnOnceuEp6OutputuNtNtB4_6marker4SendEL_EECs*_3std
       .text*._RINvNvMs2_NtCs*_5alloc7raw_vecINtB8_11RawVecInnerpE7reserve21do_reserve_and_handleNtNtBa_5alloc6GlobalEBa_
       .text*._RINvNvMs2_NtCs*_5alloc7raw_vecINtB8_11RawVecInnerpE7reserve21do_reserve_and_handleNtNtBa_5alloc6GlobalECs*_3std
+      .text*._RINvNvNtCs*_3std2io19default_read_to_end16small_probe_readNtNtB6_2fs4FileEB6_
       .text*._RNCNvNtNtNtCs*_3std3sys3env4unix6getenv0B9_
       .text*._RNvCs*_7___rustc11___rdl_alloc
       .text*._RNvCs*_7___rustc12___rust_alloc
@@ -24,12 +27,17 @@ SECTIONS
       .text*._RNvMNtCs*_3std4timeNtB2_7Instant22checked_duration_since
       .text*._RNvMNtCs*_3std4timeNtB2_7Instant3now
       .text*._RNvMNtCs*_3std4timeNtB2_7Instant7elapsed
+      .text*._RNvMNtCs*_5alloc6stringNtB2_6String17try_reserve_exact
       .text*._RNvMNtNtCs*_3std3net3tcpNtB2_9TcpStream10local_addr
       .text*._RNvMNtNtCs*_3std3net3tcpNtB2_9TcpStream10take_error
       .text*._RNvMNtNtCs*_3std3net3tcpNtB2_9TcpStream11set_nodelay
+      .text*._RNvMNtNtCs*_3std3net3tcpNtB2_9TcpStream9peer_addr
+      .text*._RNvMNtNtCs*_3std6thread2idNtB2_8ThreadId3new
+      .text*._RNvMNtNtCs*_3std6thread7builderNtB2_7Builder4name
       .text*._RNvMNtNtCs*_4core3net6parserNtB2_6Parser14read_ipv4_addr
       .text*._RNvMNtNtNtNtCs*_3std3sys3pal4unix4timeNtB2_8Timespec12sub_timespec
       .text*._RNvMNtNtNtNtCs*_3std3sys3pal4unix4timeNtB2_8Timespec3now
+      .text*._RNvMs0_NtNtNtCs*_3std3sys6thread4unixNtB5_6Thread3new
       .text*._RNvMs0_NtNtNtNtCs*_3std3sys4sync4once5futexNtB5_4Once4call
       .text*._RNvMs16_NtCs*_3std4pathNtB6_4Path5__join
       .text*._RNvMs16_NtCs*_3std4pathNtB6_4Path7is_file
@@ -39,6 +47,7 @@ SECTIONS
       .text*._RNvMs3_NtCs*_5alloc7raw_vecINtB5_6RawVecTNtNtNtCs*_3std3ffi6os_str8OsStringBN_EE8grow_oneBT_
       .text*._RNvMs3_NtNtCs*_4core3ffi5c_strNtB5_4CStr19from_bytes_with_nul
       .text*._RNvMs3_NtNtNtNtCs*_3std3sys3net10connection6socketNtB5_9TcpStream11socket_addr
+      .text*._RNvMs3_NtNtNtNtCs*_3std3sys3net10connection6socketNtB5_9TcpStream9peer_addr
       .text*._RNvMs4_NtCs*_5alloc7raw_vecNtB5_11RawVecInner11finish_growB7_
       .text*._RNvMs4_NtCs*_5alloc7raw_vecNtB5_11RawVecInner11finish_growCs*_3std
       .text*._RNvMs5_NtCs*_3std4timeNtB5_10SystemTime14duration_since
@@ -46,13 +55,18 @@ SECTIONS
       .text*._RNvMs5_NtCs*_3std4timeNtB5_10SystemTime7elapsed
       .text*._RNvMs5_NtNtCs*_3std2io5errorNtB5_5Error4kind
       .text*._RNvMs_NtNtCs*_3std6thread6threadNtB4_6Thread3new
+      .text*._RNvMs_NtNtCs*_3std6thread9spawnhookNtB4_15ChildSpawnHooks3run
+      .text*._RNvMs_NtNtCs*_5alloc3ffi5c_strNtB4_7CString19__from_vec_unchecked
       .text*._RNvMs_NtNtNtCs*_3std2os2fd5ownedNtB4_7OwnedFd9try_clone
       .text*._RNvMsa_NtCs*_4core3fmtNtB5_9Formatter12pad_integral
       .text*._RNvMsa_NtCs*_4core3fmtNtB5_9Formatter3pad
       .text*._RNvMsa_NtNtCs*_3std2io5stdioNtB5_6Stdout4lock
+      .text*._RNvMsi_NtNtNtCs*_3std3sys2fs4unixNtB5_4File6open_c
       .text*._RNvNtCs*_3std2rt19lang_start_internal
       .text*._RNvNtCs*_3std3env7__var_os
+      .text*._RNvNtCs*_3std3env7args_os
       .text*._RNvNtCs*_3std3env7vars_os
+      .text*._RNvNtCs*_3std9panicking8set_hook
       .text*._RNvNtCs*_4core3fmt5write
       .text*._RNvNtCs*_5alloc4sync32arcinner_layout_for_value_layout
       .text*._RNvNtCs*_5alloc5boxed14box_new_uninit
@@ -60,6 +74,7 @@ SECTIONS
       .text*._RNvNtNtCs*_3std3sys2fs8metadata
       .text*._RNvNtNtCs*_3std6thread7current12init_current
       .text*._RNvNtNtCs*_3std6thread7current7current
+      .text*._RNvNtNtCs*_3std6thread9spawnhook15run_spawn_hooks
       .text*._RNvNtNtCs*_4core3str8converts9from_utf8
       .text*._RNvNtNtCs*_4core5slice6memchr14memchr_aligned
       .text*._RNvNtNtCs*_4core5slice6memchr7memrchr
@@ -70,9 +85,13 @@ SECTIONS
       .text*._RNvNtNtNtNtCs*_3std3sys12thread_local5guard3key6enable
       .text*._RNvNtNtNtNtNtCs*_3std3sys3pal4unix14stack_overflow11thread_info16set_current_info
       .text*._RNvNtNtNtNtNtCs*_3std3sys3pal4unix14stack_overflow3imp12make_handler
+      .text*._RNvNvMs0_NtNtNtCs*_3std3sys6thread4unixNtB7_6Thread3new12thread_start
       .text*._RNvNvMsa_NtCs*_4core3fmtNtB7_9Formatter12pad_integral12write_prefix
+      .text*._RNvNvNtCs*_3std2fs14read_to_string5inner
       .text*._RNvNvNtCs*_5alloc3fmt6format12format_inner
       .text*._RNvNvNtNtNtNtCs*_3std3sys4args4unix3imp15ARGV_INIT_ARRAY12init_wrapper
+      .text*._RNvXNtNtCs*_3std6thread9spawnhookNtB2_10SpawnHooksNtNtNtCs*_4core3ops4drop4Drop4drop
+      .text*._RNvXNtNtNtCs*_3std6thread6thread18thread_name_stringNtB2_16ThreadNameStringINtNtCs*_4core7convert4FromNtNtCs*_5alloc6string6StringE4from
       .text*._RNvXNtNtNtCs*_4core3fmt3num3imphNtB6_7Display3fmt
       .text*._RNvXs0_NtCs*_3std3envNtB5_6VarsOsNtNtNtNtCs*_4core4iter6traits8iterator8Iterator4next
       .text*._RNvXs0_NtCs*_3std3envNtB5_6VarsOsNtNtNtNtCs*_4core4iter6traits8iterator8Iterator9size_hint
@@ -80,7 +99,9 @@ SECTIONS
       .text*._RNvXs0_NtNtCs*_4core3net6parserNtNtB7_7ip_addr6IpAddrNtNtNtB9_3str6traits7FromStr8from_str
       .text*._RNvXs0_NtNtCs*_4core3str7patternNtB5_12CharSearcherNtB5_15ReverseSearcher15next_match_back
       .text*._RNvXs1_NtNtCs*_3std3net3tcpRNtB5_9TcpStreamNtNtB9_2io4Read4read
+      .text*._RNvXs1_NtNtNtCs*_3std3sys6thread4unixNtB5_6ThreadNtNtNtCs*_4core3ops4drop4Drop4drop
       .text*._RNvXs2_NtNtCs*_3std3net3tcpRNtB5_9TcpStreamNtNtB9_2io5Write5write
+      .text*._RNvXs2_NtNtCs*_3std4hash6randomNtB5_13DefaultHasherNtNtCs*_4core4hash6Hasher5write
       .text*._RNvXs2_NtNtCs*_3std4hash6randomNtB5_13DefaultHasherNtNtCs*_4core4hash6Hasher5write*
       .text*._RNvXs2_NtNtCs*_4core3net7ip_addrNtB5_6IpAddrNtNtB9_3fmt7Display3fmt
       .text*._RNvXs3_NtNtNtCs*_4core3fmt3num3imptNtB9_7Display3fmt
@@ -96,6 +117,7 @@ SECTIONS
       .text*._RNvXsZ_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt5Write9write_str
       .text*._RNvXsZ_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt5Write9write_str*
       .text*._RNvXs_NtCs*_3std4timeNtB4_7InstantINtNtNtCs*_4core3ops5arith3AddNtNtBN_4time8DurationE3add
+      .text*._RNvXs_NtNtCs*_4core3str7patternNtB4_12CharSearcherNtB4_8Searcher10next_match
       .text*._RNvXse_NtNtNtCs*_4core3fmt3num3impxNtB9_7Display3fmt
       .text*._RNvXsi_NtCs*_4core3fmteNtB5_7Display3fmt
       .text*._RNvXsq_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt7Display3fmt
@@ -104,6 +126,7 @@ SECTIONS
       .text*._ZN102_$LT$core..iter..adapters..map..Map$LT$I$C$F$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$8try_fold17h*
       .text*._ZN103_$LT$alloc..vec..into_iter..IntoIter$LT$T$C$A$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$8try_fold17h*
       .text*._ZN106_$LT$core..iter..adapters..GenericShunt$LT$I$C$R$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
+      .text*._ZN106_$LT$core..iter..adapters..chain..Chain$LT$A$C$B$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4fold17h*
       .text*._ZN109_$LT$socket2..sockaddr..SockAddr$u20$as$u20$core..convert..From$LT$core..net..socket_addr..SocketAddr$GT$$GT$4from17h*
       .text*._ZN10serde_core2de5impls79_$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$alloc..string..String$GT$11deserialize17h*
       .text*._ZN10serde_core2de9MapAccess10next_entry17h*
@@ -125,8 +148,10 @@ SECTIONS
       .text*._ZN10tokio_util4sync18cancellation_token9tree_node12is_cancelled17h*
       .text*._ZN10tokio_util4sync18cancellation_token9tree_node24increase_handle_refcount17h*
       .text*._ZN10tokio_util4task12task_tracker11TaskTracker3new17h*
+      .text*._ZN111_$LT$alloc..vec..Vec$LT$T$GT$$u20$as$u20$alloc..vec..spec_from_iter_nested..SpecFromIterNested$LT$T$C$I$GT$$GT$9from_iter17h*
       .text*._ZN112_$LT$tokio_util..sync..cancellation_token..WaitForCancellationFuture$u20$as$u20$core..future..future..Future$GT$4poll17h*
       .text*._ZN118_$LT$queue_proxy..readiness..spec..Target$u20$as$u20$core..convert..From$LT$core..net..socket_addr..SocketAddr$GT$$GT$4from17h*
+      .text*._ZN11parking_lot7condvar7Condvar19wait_until_internal17h*
       .text*._ZN11queue_proxy10serve_main28_$u7b$$u7b$closure$u7d$$u7d$28_$u7b$$u7b$closure$u7d$$u7d$17h*
       .text*._ZN11queue_proxy11process_log10ProcessLog3new17h*
       .text*._ZN11queue_proxy11process_log10ProcessLog5write17h*
@@ -145,11 +170,13 @@ SECTIONS
       .text*._ZN11queue_proxy3env13observability28_$u7b$$u7b$closure$u7d$$u7d$17h*
       .text*._ZN11queue_proxy3env3app17h*
       .text*._ZN11queue_proxy3env4name17h*
+      .text*._ZN11queue_proxy3env5ports24disable_clashing_metrics17h*
       .text*._ZN11queue_proxy3env5ports5Ports4read17h*
       .text*._ZN11queue_proxy3env5ports6differ17h*
       .text*._ZN11queue_proxy3env5ports8required17h*
       .text*._ZN11queue_proxy3env6compat17h*
       .text*._ZN11queue_proxy3env6config17h*
+      .text*._ZN11queue_proxy3env6legacy13is_controller17h*
       .text*._ZN11queue_proxy3run28_$u7b$$u7b$closure$u7d$$u7d$17h*
       .text*._ZN11queue_proxy3run28_$u7b$$u7b$closure$u7d$$u7d$28_$u7b$$u7b$closure$u7d$$u7d$17h*
       .text*._ZN11queue_proxy4bind17h*
@@ -167,13 +194,16 @@ SECTIONS
       .text*._ZN11queue_proxy6report6Latest3new17h*
       .text*._ZN11queue_proxy7sidecar7Sidecar3new17h*
       .text*._ZN11queue_proxy7sidecar7Sidecar5enter17h*
+      .text*._ZN11queue_proxy7version12keep_upgrade17h*
       .text*._ZN11queue_proxy7version6choose28_$u7b$$u7b$closure$u7d$$u7d$17h*
       .text*._ZN11queue_proxy9readiness4spec4Form4read17h*
       .text*._ZN11queue_proxy9readiness4spec4Form5probe17h*
       .text*._ZN11queue_proxy9readiness4spec6target17h*
       .text*._ZN11queue_proxy9readiness4spec9Readiness5parse17h*
+      .text*._ZN11queue_proxy9readiness6Prober3new17h*
       .text*._ZN12tracing_core10dispatcher11get_default17h*
       .text*._ZN12tracing_core10dispatcher18set_global_default17h*
+      .text*._ZN12tracing_core10dispatcher8Dispatch3new17h*
       .text*._ZN12tracing_core10subscriber10Subscriber13event_enabled17h*
       .text*._ZN12tracing_core10subscriber10Subscriber17register_callsite17h*
       .text*._ZN12tracing_core10subscriber10Subscriber20on_register_dispatch17h*
@@ -184,6 +214,9 @@ SECTIONS
       .text*._ZN12tracing_core8callsite17register_dispatch17h*
       .text*._ZN12tracing_core8callsite9Callsites16rebuild_interest17h*
       .text*._ZN136_$LT$alloc..collections..btree..map..BTreeMap$LT$K$C$V$GT$$u20$as$u20$core..iter..traits..collect..FromIterator$LT$$LP$K$C$V$RP$$GT$$GT$9from_iter17h*
+      .text*._ZN16parking_lot_core11parking_lot10ThreadData3new17h*
+      .text*._ZN16parking_lot_core11parking_lot16create_hashtable17h*
+      .text*._ZN16parking_lot_core11parking_lot9HashTable3new17h*
       .text*._ZN175_$LT$serde_json..value..de..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$serde_json..value..Value$GT$..deserialize..ValueVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_map17h*
       .text*._ZN197_$LT$queue_proxy..readiness..spec.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$queue_proxy..readiness..spec..Form$GT$..deserialize..__FieldVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
       .text*._ZN20signal_hook_registry23register_sigaction_impl17h*
@@ -193,6 +226,7 @@ SECTIONS
       .text*._ZN3mio3net3tcp6stream9TcpStream10take_error17h*
       .text*._ZN3mio3net3tcp6stream9TcpStream11set_nodelay17h*
       .text*._ZN3mio3net3tcp6stream9TcpStream7connect17h*
+      .text*._ZN3mio3net3tcp6stream9TcpStream9peer_addr17h*
       .text*._ZN3mio3net3tcp8listener11TcpListener10local_addr17h*
       .text*._ZN3mio3net3uds6stream10UnixStream4pair17h*
       .text*._ZN3mio3sys4unix5waker5Waker4wake17h*
@@ -209,8 +243,10 @@ SECTIONS
       .text*._ZN3std4sync4once4Once9call_once28_$u7b$$u7b$closure$u7d$$u7d$17h*
       .text*._ZN3std4sync9once_lock17OnceLock$LT$T$GT$10initialize17h*
       .text*._ZN3std6thread5local17LocalKey$LT$T$GT$4with17h*
+      .text*._ZN3std6thread9lifecycle15spawn_unchecked17h*
       .text*._ZN42_$LT$$RF$T$u20$as$u20$core..fmt..Debug$GT$3fmt17h*
       .text*._ZN44_$LT$$RF$T$u20$as$u20$core..fmt..Display$GT$3fmt17h*
+      .text*._ZN4core3ops8function6FnOnce40call_once$u7b$$u7b$vtable.shim$u7d$$u7d$17h*
       .text*._ZN4core3ops8function6FnOnce9call_once17h*
       .text*._ZN4core3ptr101drop_in_place$LT$tokio..io..poll_evented..PollEvented$LT$mio..net..tcp..listener..TcpListener$GT$$GT$17h*
       .text*._ZN4core3ptr113drop_in_place$LT$alloc..vec..Vec$LT$http..header..map..ExtraValue$LT$http..header..value..HeaderValue$GT$$GT$$GT$17h*
@@ -218,6 +254,8 @@ SECTIONS
       .text*._ZN4core3ptr117drop_in_place$LT$alloc..collections..btree..map..BTreeMap$LT$alloc..string..String$C$serde_json..value..Value$GT$$GT$17h*
       .text*._ZN4core3ptr117drop_in_place$LT$alloc..collections..btree..map..IntoIter$LT$alloc..string..String$C$serde_json..value..Value$GT$$GT$17h*
       .text*._ZN4core3ptr121drop_in_place$LT$core..option..Option$LT$$LP$tokio..net..tcp..listener..TcpListener$C$plumbing..tls..Acceptor$RP$$GT$$GT$17h*
+      .text*._ZN4core3ptr124drop_in_place$LT$core..option..Option$LT$$LP$plumbing..h1..upgrade..OnUpgrade$C$http..header..value..HeaderValue$RP$$GT$$GT$17h*
+      .text*._ZN4core3ptr125drop_in_place$LT$core..result..Result$LT$std..thread..join_handle..JoinHandle$LT$$LP$$RP$$GT$$C$std..io..error..Error$GT$$GT$17h*
       .text*._ZN4core3ptr127drop_in_place$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$queue_proxy..chain..send_plain..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$17h*
       .text*._ZN4core3ptr129drop_in_place$LT$alloc..vec..into_iter..IntoIter$LT$alloc..sync..Arc$LT$tokio..runtime..io..scheduled_io..ScheduledIo$GT$$GT$$GT$17h*
       .text*._ZN4core3ptr135drop_in_place$LT$tokio..net..tcp..stream..TcpStream..connect$LT$core..net..socket_addr..SocketAddr$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
@@ -225,6 +263,7 @@ SECTIONS
       .text*._ZN4core3ptr141drop_in_place$LT$$LP$core..option..Option$LT$queue_proxy..sidecar..Inside$GT$$C$core..option..Option$LT$plumbing..limiter..Permit$GT$$RP$$GT$17h*
       .text*._ZN4core3ptr148drop_in_place$LT$observe..bodies..Written$LT$observe..bodies..$LT$impl$u20$observe..watch..Watch$GT$..passes_on..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
       .text*._ZN4core3ptr151drop_in_place$LT$$LP$plumbing..serve..accept..$u7b$$u7b$closure$u7d$$u7d$$C$plumbing..shutdown..Shutdown..draining..$u7b$$u7b$closure$u7d$$u7d$$RP$$GT$17h*
+      .text*._ZN4core3ptr162drop_in_place$LT$$LP$core..pin..Pin$LT$alloc..boxed..Box$LT$plumbing..forward..connect..dial..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$C$plumbing..wheel..Sleep$RP$$GT$17h*
       .text*._ZN4core3ptr163drop_in_place$LT$tokio_util..task..task_tracker..TrackedFuture$LT$plumbing..serve..connection$LT$queue_proxy..chain..Chain$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
       .text*._ZN4core3ptr168drop_in_place$LT$$LP$tokio..net..tcp..stream..TcpStream..connect$LT$core..net..socket_addr..SocketAddr$GT$..$u7b$$u7b$closure$u7d$$u7d$$C$plumbing..wheel..Sleep$RP$$GT$17h*
       .text*._ZN4core3ptr184drop_in_place$LT$plumbing..h1..client..Connection$LT$plumbing..body..Body$GT$..send$LT$plumbing..h1..outgoing..Outgoing$LT$plumbing..body..Body$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
@@ -235,8 +274,10 @@ SECTIONS
       .text*._ZN4core3ptr230drop_in_place$LT$alloc..collections..btree..dedup_sorted_iter..DedupSortedIter$LT$alloc..string..String$C$alloc..string..String$C$alloc..vec..into_iter..IntoIter$LT$$LP$alloc..string..String$C$alloc..string..String$RP$$GT$$GT$$GT$17h*
       .text*._ZN4core3ptr279drop_in_place$LT$tokio..runtime..task..core..Cell$LT$tokio_util..task..task_tracker..TrackedFuture$LT$plumbing..serve..connection$LT$queue_proxy..chain..Chain$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$alloc..sync..Arc$LT$tokio..runtime..scheduler..current_thread..Handle$GT$$GT$$GT$17h*
       .text*._ZN4core3ptr304drop_in_place$LT$alloc..boxed..Box$LT$tokio..runtime..task..core..Cell$LT$tokio_util..task..task_tracker..TrackedFuture$LT$plumbing..serve..connection$LT$queue_proxy..chain..Chain$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$alloc..sync..Arc$LT$tokio..runtime..scheduler..current_thread..Handle$GT$$GT$$GT$$GT$17h*
+      .text*._ZN4core3ptr306drop_in_place$LT$$LP$tokio..io..async_fd..AsyncFd$LT$std..net..tcp..TcpListener$GT$..async_io$LT$$LP$std..os..fd..owned..OwnedFd$C$core..net..socket_addr..SocketAddr$RP$$C$plumbing..serve..accept$GT$..$u7b$$u7b$closure$u7d$$u7d$$C$plumbing..shutdown..Shutdown..draining..$u7b$$u7b$closure$u7d$$u7d$$RP$$GT$17h*
       .text*._ZN4core3ptr310drop_in_place$LT$core..option..Option$LT$alloc..boxed..Box$LT$std..collections..hash..map..HashMap$LT$core..any..TypeId$C$alloc..boxed..Box$LT$dyn$u20$http..extensions..AnyClone$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$C$core..hash..BuildHasherDefault$LT$http..extensions..IdHasher$GT$$GT$$GT$$GT$$GT$17h*
       .text*._ZN4core3ptr316drop_in_place$LT$alloc..vec..Vec$LT$$LP$signal_hook_registry..ActionId$C$alloc..sync..Arc$LT$dyn$u20$core..ops..function..Fn$LT$$LP$$RF$libc..new..glibc..sysdeps..unix..linux..bits..types..siginfo_t..siginfo_t$C$$RP$$GT$$u2b$Output$u20$$u3d$$u20$$LP$$RP$$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$RP$$GT$$GT$17h*
+      .text*._ZN4core3ptr329drop_in_place$LT$plumbing..forward..backlog..$LT$impl$u20$plumbing..forward..Pool$GT$..unblocking$LT$bool$C$queue_proxy..readiness..Prober..ask..$u7b$$u7b$closure$u7d$$u7d$$C$queue_proxy..probes..readiness..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
       .text*._ZN4core3ptr332drop_in_place$LT$core..iter..adapters..GenericShunt$LT$core..iter..adapters..map..Map$LT$alloc..vec..into_iter..IntoIter$LT$queue_proxy..readiness..spec..Form$GT$$C$queue_proxy..readiness..spec..Readiness..parse..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$core..result..Result$LT$core..convert..Infallible$C$alloc..string..String$GT$$GT$$GT$17h*
       .text*._ZN4core3ptr345drop_in_place$LT$plumbing..h1..exchange..respond$LT$plumbing..body..Body$C$plumbing..serve..Requests$LT$queue_proxy..chain..Chain$GT$..conditions..$u7b$$u7b$closure$u7d$$u7d$$C$core..future..poll_fn..PollFn$LT$plumbing..serve..Requests$LT$queue_proxy..chain..Chain$GT$..drain..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
       .text*._ZN4core3ptr35drop_in_place$LT$http..uri..Uri$GT$17h*
@@ -247,6 +288,7 @@ SECTIONS
       .text*._ZN4core3ptr41drop_in_place$LT$plumbing..body..Kind$GT$17h*
       .text*._ZN4core3ptr42drop_in_place$LT$plumbing..body..State$GT$17h*
       .text*._ZN4core3ptr42drop_in_place$LT$std..io..error..Error$GT$17h*
+      .text*._ZN4core3ptr445drop_in_place$LT$plumbing..forward..backlog..$LT$impl$u20$plumbing..forward..Pool$GT$..unblocking$LT$core..result..Result$LT$plumbing..forward..connect..Made$C$alloc..string..String$GT$$C$core..pin..Pin$LT$alloc..boxed..Box$LT$plumbing..forward..connect..Connector..connect..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$C$plumbing..forward..http1..Http1..send..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
       .text*._ZN4core3ptr44drop_in_place$LT$plumbing..forward..Trip$GT$17h*
       .text*._ZN4core3ptr44drop_in_place$LT$plumbing..tls..Settings$GT$17h*
       .text*._ZN4core3ptr45drop_in_place$LT$observe..config..Metrics$GT$17h*
@@ -270,16 +312,23 @@ SECTIONS
       .text*._ZN4core3ptr67drop_in_place$LT$tokio..runtime..io..registration..Registration$GT$17h*
       .text*._ZN4core3ptr68drop_in_place$LT$alloc..boxed..Box$LT$plumbing..wheel..Sleep$GT$$GT$17h*
       .text*._ZN4core3ptr70drop_in_place$LT$core..option..Option$LT$tokio..runtime..Timer$GT$$GT$17h*
+      .text*._ZN4core3ptr729drop_in_place$LT$plumbing..forward..backlog..$LT$impl$u20$plumbing..forward..Pool$GT$..unblocking$LT$core..result..Result$LT$http..response..Response$LT$plumbing..h1..received..Received$LT$plumbing..body..Body$GT$$GT$$C$plumbing..h1..outgoing..SendError$LT$plumbing..body..Body$GT$$GT$$C$core..pin..Pin$LT$alloc..boxed..Box$LT$plumbing..h1..client..Connection$LT$plumbing..body..Body$GT$..send$LT$plumbing..h1..outgoing..Outgoing$LT$plumbing..body..Body$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$C$core..result..Result$LT$http..response..Response$LT$plumbing..h1..received..Received$LT$plumbing..body..Body$GT$$GT$$C$plumbing..h1..outgoing..SendError$LT$plumbing..body..Body$GT$$GT$..is_ok$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
       .text*._ZN4core3ptr74drop_in_place$LT$queue_proxy..chain..send..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
+      .text*._ZN4core3ptr76drop_in_place$LT$queue_proxy..version..send..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
+      .text*._ZN4core3ptr76drop_in_place$LT$tokio..signal..make_future..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
       .text*._ZN4core3ptr77drop_in_place$LT$core..option..Option$LT$observe..config..ListenerTls$GT$$GT$17h*
       .text*._ZN4core3ptr79drop_in_place$LT$plumbing..forward..Pool..send..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
       .text*._ZN4core3ptr80drop_in_place$LT$plumbing..h1..exchange..Sending$LT$plumbing..body..Body$GT$$GT$17h*
       .text*._ZN4core3ptr80drop_in_place$LT$queue_proxy..chain..pass_plain..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
       .text*._ZN4core3ptr80drop_in_place$LT$queue_proxy..chain..send_plain..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
+      .text*._ZN4core3ptr81drop_in_place$LT$queue_proxy..version..try_http1..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
+      .text*._ZN4core3ptr82drop_in_place$LT$plumbing..forward..connect..dial..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
+      .text*._ZN4core3ptr83drop_in_place$LT$plumbing..forward..Pool..dispatch..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
       .text*._ZN4core3ptr86drop_in_place$LT$$LP$tokio..time..sleep..Sleep$C$tokio..sync..notify..Notified$RP$$GT$17h*
       .text*._ZN4core3ptr87drop_in_place$LT$alloc..collections..vec_deque..VecDeque$LT$bytes..bytes..Bytes$GT$$GT$17h*
       .text*._ZN4core3ptr87drop_in_place$LT$plumbing..forward..http1..Http1..call..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
       .text*._ZN4core3ptr87drop_in_place$LT$plumbing..forward..http1..Http1..send..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
+      .text*._ZN4core3ptr93drop_in_place$LT$plumbing..forward..connect..Connector..once..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
       .text*._ZN4core3ptr946drop_in_place$LT$plumbing..h1..plain..exchange..exchange$LT$$LT$$RF$plumbing..serve..Requests$LT$queue_proxy..chain..Chain$GT$$u20$as$u20$plumbing..h1..server..Handler$LT$plumbing..body..Body$GT$$GT$..plain..$u7b$$u7b$closure$u7d$$u7d$$C$plumbing..body..Body$C$plumbing..serve..Requests$LT$queue_proxy..chain..Chain$GT$..conditions..$u7b$$u7b$closure$u7d$$u7d$$C$core..future..poll_fn..PollFn$LT$plumbing..serve..Requests$LT$queue_proxy..chain..Chain$GT$..drain..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$plumbing..h1..server..run$LT$$RF$plumbing..serve..Requests$LT$queue_proxy..chain..Chain$GT$$C$plumbing..body..Body$C$plumbing..serve..Requests$LT$queue_proxy..chain..Chain$GT$..conditions..$u7b$$u7b$closure$u7d$$u7d$$C$core..future..poll_fn..PollFn$LT$plumbing..serve..Requests$LT$queue_proxy..chain..Chain$GT$..drain..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
       .text*._ZN4core3ptr95drop_in_place$LT$core..option..Option$LT$alloc..boxed..Box$LT$plumbing..serve..Late$GT$$GT$$GT$17h*
       .text*._ZN4core3ptr96drop_in_place$LT$$u5b$http..header..map..Bucket$LT$http..header..value..HeaderValue$GT$$u5d$$GT$17h*
@@ -289,6 +338,7 @@ SECTIONS
       .text*._ZN4core3str21_$LT$impl$u20$str$GT$12trim_matches17h*
       .text*._ZN4core4hash11BuildHasher8hash_one17h*
       .text*._ZN4core4iter8adapters11try_process17h*
+      .text*._ZN4core4iter8adapters3map8map_fold28_$u7b$$u7b$closure$u7d$$u7d$17h*
       .text*._ZN4core5slice4sort6shared9smallsort11insert_tail17h*
       .text*._ZN4core5slice4sort6shared9smallsort12sort4_stable17h*
       .text*._ZN4core5slice4sort6shared9smallsort25insertion_sort_shift_left17h*
@@ -340,6 +390,7 @@ SECTIONS
       .text*._ZN5bytes5bytes11shared_drop17h*
       .text*._ZN5bytes5bytes11static_drop17h*
       .text*._ZN5bytes5bytes12shared_clone17h*
+      .text*._ZN5bytes5bytes12static_clone17h*
       .text*._ZN5bytes5bytes17shallow_clone_vec17h*
       .text*._ZN5bytes5bytes20promotable_even_drop17h*
       .text*._ZN5bytes5bytes21promotable_even_clone17h*
@@ -358,12 +409,18 @@ SECTIONS
       .text*._ZN5tokio3net3tcp6stream9TcpStream3new17h*
       .text*._ZN5tokio3net3tcp6stream9TcpStream7connect28_$u7b$$u7b$closure$u7d$$u7d$17h*
       .text*._ZN5tokio3net3tcp6stream9TcpStream8from_std17h*
+      .text*._ZN5tokio3net3tcp6stream9TcpStream9peer_addr17h*
       .text*._ZN5tokio3net3tcp6stream9TcpStream9try_write17h*
       .text*._ZN5tokio3net3tcp8listener11TcpListener10local_addr17h*
       .text*._ZN5tokio3net3tcp8listener11TcpListener3new17h*
       .text*._ZN5tokio3net3tcp8listener11TcpListener6accept28_$u7b$$u7b$closure$u7d$$u7d$17h*
       .text*._ZN5tokio3net3tcp8listener11TcpListener8into_std17h*
+      .text*._ZN5tokio4sync15batch_semaphore9Semaphore18add_permits_locked17h*
+      .text*._ZN5tokio4sync15batch_semaphore9Semaphore3new17h*
+      .text*._ZN5tokio4sync15batch_semaphore9Semaphore7acquire17h*
+      .text*._ZN5tokio4sync15batch_semaphore9Semaphore7release17h*
       .text*._ZN5tokio4sync4task12atomic_waker11AtomicWaker15register_by_ref17h*
+      .text*._ZN5tokio4sync5mutex14Mutex$LT$T$GT$4lock28_$u7b$$u7b$closure$u7d$$u7d$17h*
       .text*._ZN5tokio4sync5watch10big_notify9BigNotify3new17h*
       .text*._ZN5tokio4sync5watch10big_notify9BigNotify8notified17h*
       .text*._ZN5tokio4sync5watch12changed_impl28_$u7b$$u7b$closure$u7d$$u7d$17h*
@@ -526,11 +583,14 @@ SECTIONS
       .text*._ZN74_$LT$tokio..time..sleep..Sleep$u20$as$u20$core..future..future..Future$GT$4poll17h*
       .text*._ZN75_$LT$mio..sys..unix..pipe..Sender$u20$as$u20$mio..event..source..Source$GT$10deregister17h*
       .text*._ZN75_$LT$mio..sys..unix..pipe..Sender$u20$as$u20$mio..event..source..Source$GT$8register17h*
+      .text*._ZN75_$LT$tokio..net..unix..pipe..Sender$u20$as$u20$std..os..fd..owned..AsFd$GT$5as_fd17h*
       .text*._ZN76_$LT$observe..bodies..Written$LT$L$GT$$u20$as$u20$plumbing..meter..Meter$GT$5ended17h*
       .text*._ZN77_$LT$plumbing..h1..plain..request..Found$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
       .text*._ZN77_$LT$tokio..task..coop..RestoreOnPending$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
       .text*._ZN78_$LT$tokio..sync..notify..Notified$u20$as$u20$core..future..future..Future$GT$4poll17h*
       .text*._ZN79_$LT$plumbing..socket..Socket$u20$as$u20$tokio..io..async_write..AsyncWrite$GT$10poll_write17h*
+      .text*._ZN79_$LT$tokio..net..tcp..socket..TcpSocket$u20$as$u20$std..os..fd..owned..AsFd$GT$5as_fd17h*
+      .text*._ZN79_$LT$tokio..sync..batch_semaphore..Acquire$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
       .text*._ZN7observe5watch4Live10call_ended17h*
       .text*._ZN7observe5watch4Live6finish17h*
       .text*._ZN7observe5watch5Watch11answered_at17h*
@@ -551,6 +611,8 @@ SECTIONS
       .text*._ZN7observe6config4json6Fields7boolean17h*
       .text*._ZN7observe6config4json6Fields7integer17h*
       .text*._ZN7observe6config6Config5parse17h*
+      .text*._ZN7observe6config6Config8from_env17h*
+      .text*._ZN7observe6config6Config8from_env28_$u7b$$u7b$closure$u7d$$u7d$17h*
       .text*._ZN7observe6config8Listener7address17h*
       .text*._ZN7observe6config8endpoint8listener17h*
       .text*._ZN7observe6config9variables9Variables3new17h*
@@ -600,6 +662,7 @@ SECTIONS
       .text*._ZN85_$LT$tokio..runtime..io..scheduled_io..Readiness$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
       .text*._ZN86_$LT$alloc..vec..into_iter..IntoIter$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
       .text*._ZN86_$LT$core..marker..PhantomData$LT$T$GT$$u20$as$u20$serde_core..de..DeserializeSeed$GT$11deserialize17h*
+      .text*._ZN86_$LT$tokio..sync..batch_semaphore..Acquire$u20$as$u20$core..future..future..Future$GT$4poll17h*
       .text*._ZN87_$LT$core..future..poll_fn..PollFn$LT$F$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
       .text*._ZN87_$LT$queue_proxy..process_log..events..Fields$u20$as$u20$tracing_core..field..Visit$GT$12record_debug17h*
       .text*._ZN88_$LT$bytes..bytes..Bytes$u20$as$u20$core..convert..From$LT$alloc..string..String$GT$$GT$4from17h*
@@ -619,6 +682,11 @@ SECTIONS
       .text*._ZN8httparse25parse_headers_iter_uninit17h*
       .text*._ZN8httparse7Request36parse_with_config_and_uninit_headers17h*
       .text*._ZN8httparse8Response36parse_with_config_and_uninit_headers17h*
+      .text*._ZN8plumbing10log_writer10FlushGuard7install17h*
+      .text*._ZN8plumbing10log_writer6Shared3run17h*
+      .text*._ZN8plumbing10log_writer6stderr17h*
+      .text*._ZN8plumbing10log_writer9LogWriter4push17h*
+      .text*._ZN8plumbing11grpc_status4code17h*
       .text*._ZN8plumbing11grpc_status7is_call17h*
       .text*._ZN8plumbing2h14date3now17h*
       .text*._ZN8plumbing2h14date6render17h*
@@ -633,6 +701,7 @@ SECTIONS
       .text*._ZN8plumbing2h14link4Link5state17h*
       .text*._ZN8plumbing2h14link5State11begin_plain17h*
       .text*._ZN8plumbing2h14link5State14poll_flush_all17h*
+      .text*._ZN8plumbing2h14link5State18has_long_remainder17h*
       .text*._ZN8plumbing2h14link5State9poll_fill17h*
       .text*._ZN8plumbing2h15inbox5Inbox4rest17h*
       .text*._ZN8plumbing2h15inbox5Inbox9poll_fill17h*
@@ -650,6 +719,7 @@ SECTIONS
       .text*._ZN8plumbing2h15plain7request5Plain10body_bytes17h*
       .text*._ZN8plumbing2h15plain7request5Plain10host_bytes17h*
       .text*._ZN8plumbing2h15plain7request5Plain10into_whole17h*
+      .text*._ZN8plumbing2h15plain7request5Plain12is_retryable17h*
       .text*._ZN8plumbing2h15plain7request5Plain6limits17h*
       .text*._ZN8plumbing2h15plain7request5Rules2of17h*
       .text*._ZN8plumbing2h15plain7request5Rules2to17h*
@@ -664,6 +734,7 @@ SECTIONS
       .text*._ZN8plumbing2h16client13Wire$LT$B$GT$5start17h*
       .text*._ZN8plumbing2h16client19Connection$LT$B$GT$3new17h*
       .text*._ZN8plumbing2h16client19Connection$LT$B$GT$4rest17h*
+      .text*._ZN8plumbing2h16client19Connection$LT$B$GT$4send28_$u7b$$u7b$closure$u7d$$u7d$17h*
       .text*._ZN8plumbing2h16client19Connection$LT$B$GT$5watch17h*
       .text*._ZN8plumbing2h16client19Connection$LT$B$GT$7respond17h*
       .text*._ZN8plumbing2h16client9Answering4poll17h*
@@ -691,7 +762,9 @@ SECTIONS
       .text*._ZN8plumbing2h18exchange7respond28_$u7b$$u7b$closure$u7d$$u7d$17h*
       .text*._ZN8plumbing2h18outgoing10write_head17h*
       .text*._ZN8plumbing2h18outgoing4Hold11for_request17h*
+      .text*._ZN8plumbing2h18outgoing4Hold7is_held17h*
       .text*._ZN8plumbing2h18presence6Doubts9poll_gone17h*
+      .text*._ZN8plumbing3env15help_or_version17h*
       .text*._ZN8plumbing3env3Env12required_int17h*
       .text*._ZN8plumbing3env3Env3int17h*
       .text*._ZN8plumbing3env3Env3new28_$u7b$$u7b$closure$u7d$$u7d$17h*
@@ -706,14 +779,17 @@ SECTIONS
       .text*._ZN8plumbing3tls8Settings2of17h*
       .text*._ZN8plumbing4body4Body7carried17h*
       .text*._ZN8plumbing4body4Body7metered17h*
+      .text*._ZN8plumbing4body4Body7rewound17h*
       .text*._ZN8plumbing4body4Load8complete17h*
       .text*._ZN8plumbing4body7Carried3arm17h*
       .text*._ZN8plumbing4body7Carried7abandon17h*
       .text*._ZN8plumbing4conn6Caller2ip17h*
       .text*._ZN8plumbing5alarm3set17h*
       .text*._ZN8plumbing5alarm5Alarm3new17h*
+      .text*._ZN8plumbing5clock17wall_offset_nanos17h*
       .text*._ZN8plumbing5clock2at17h*
       .text*._ZN8plumbing5clock3now17h*
+      .text*._ZN8plumbing5clock7to_wall17h*
       .text*._ZN8plumbing5drain5Drain12seen_request17h*
       .text*._ZN8plumbing5drain5Drain3new17h*
       .text*._ZN8plumbing5http15Http14read17h*
@@ -724,6 +800,7 @@ SECTIONS
       .text*._ZN8plumbing5serve17Requests$LT$S$GT$5http128_$u7b$$u7b$closure$u7d$$u7d$17h*
       .text*._ZN8plumbing5serve5serve28_$u7b$$u7b$closure$u7d$$u7d$17h*
       .text*._ZN8plumbing5serve6Ending11poll_stages17h*
+      .text*._ZN8plumbing5serve6accept17h*
       .text*._ZN8plumbing5serve7keeping17h*
       .text*._ZN8plumbing5serve7watched17h*
       .text*._ZN8plumbing5serve9hand_over17h*
@@ -731,10 +808,13 @@ SECTIONS
       .text*._ZN8plumbing5wheel5Sleep6cancel17h*
       .text*._ZN8plumbing5wheel5Wheel3new17h*
       .text*._ZN8plumbing5wheel5Wheel5sleep17h*
+      .text*._ZN8plumbing5wheel5Wheel5sweep17h*
       .text*._ZN8plumbing6listen14listen_exactly17h*
       .text*._ZN8plumbing6listen6listen17h*
+      .text*._ZN8plumbing6replay4Kept9for_retry17h*
       .text*._ZN8plumbing6socket6Socket8try_read17h*
       .text*._ZN8plumbing6socket6Socket9has_input17h*
+      .text*._ZN8plumbing6socket9keepalive6enable17h*
       .text*._ZN8plumbing6target14path_and_query17h*
       .text*._ZN8plumbing6target8AsItCame2of17h*
       .text*._ZN8plumbing6worker6Worker4with17h*
@@ -742,6 +822,7 @@ SECTIONS
       .text*._ZN8plumbing6worker7Workers4only17h*
       .text*._ZN8plumbing7forward4Pool3new17h*
       .text*._ZN8plumbing7forward4Pool4send28_$u7b$$u7b$closure$u7d$$u7d$17h*
+      .text*._ZN8plumbing7forward4Pool8dispatch28_$u7b$$u7b$closure$u7d$$u7d$17h*
       .text*._ZN8plumbing7forward4Trip14note_connected17h*
       .text*._ZN8plumbing7forward5http14Home8put_back17h*
       .text*._ZN8plumbing7forward5http15Http110sweep_once17h*
@@ -752,6 +833,8 @@ SECTIONS
       .text*._ZN8plumbing7forward5http15Http15learn17h*
       .text*._ZN8plumbing7forward5http15Http17learned17h*
       .text*._ZN8plumbing7forward5http25Http23new17h*
+      .text*._ZN8plumbing7forward7backlog8Backlogs3get17h*
+      .text*._ZN8plumbing7forward7connect9Connector10dial_until28_$u7b$$u7b$closure$u7d$$u7d$17h*
       .text*._ZN8plumbing7forward7connect9Connector4once28_$u7b$$u7b$closure$u7d$$u7d$17h*
       .text*._ZN8plumbing7forward7connect9Connector7connect28_$u7b$$u7b$closure$u7d$$u7d$17h*
       .text*._ZN8plumbing7forward8received8Received8put_back17h*
@@ -761,6 +844,7 @@ SECTIONS
       .text*._ZN8plumbing7headers9peer_line17h*
       .text*._ZN8plumbing7limiter7Limiter3new17h*
       .text*._ZN8plumbing7limiter7Limiter6ask_at17h*
+      .text*._ZN8plumbing7limiter7Limiter6update17h*
       .text*._ZN8plumbing7signals7Signals3new17h*
       .text*._ZN8plumbing7signals7Signals4next28_$u7b$$u7b$closure$u7d$$u7d$17h*
       .text*._ZN8plumbing8deadline6Limits11poll_passed17h*
@@ -786,6 +870,8 @@ SECTIONS
       .text*._ZN99_$LT$alloc..collections..btree..map..IntoIter$LT$K$C$V$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
       .text*._ZN99_$LT$tokio..time..instant..Instant$u20$as$u20$core..ops..arith..Add$LT$core..time..Duration$GT$$GT$3add17h*
       .text*._ZN9hashbrown11rustc_entry62_$LT$impl$u20$hashbrown..map..HashMap$LT$K$C$V$C$S$C$A$GT$$GT$11rustc_entry17h*
+      .text*._ZN9hashbrown3map28HashMap$LT$K$C$V$C$S$C$A$GT$6insert17h*
+      .text*._ZN9hashbrown3map28HashMap$LT$K$C$V$C$S$C$A$GT$6retain17h*
       .text*._ZN9hashbrown3raw13RawTableInner22fallible_with_capacity17h*
       .text*._ZN9hashbrown3raw21RawTable$LT$T$C$A$GT$14reserve_rehash17h*
       .text*._ZN9once_cell3imp17OnceCell$LT$T$GT$10initialize17h*
@@ -795,18 +881,23 @@ SECTIONS
     /* HTTP/1. */
     *(
       .text*._RNvMNtNtCs*_3std3net3tcpNtB2_9TcpStream8shutdown
+      .text*._RNvMs5_NtNtCs*_3std2io5errorNtB5_5Error4kind*
       .text*._RNvMsa_NtCs*_4core3fmtNtB5_9Formatter9write_str
       .text*._RNvXs6_NtCs*_3std4timeNtB5_10SystemTimeINtNtNtCs*_4core3ops5arith3AddNtNtBS_4time8DurationE3add
       .text*._RNvXs8_NtCs*_3std2fsRNtB5_4FileNtNtB7_2io5Write14write_vectored
       .text*._RNvXs8_NtCs*_3std4timeNtB5_10SystemTimeINtNtNtCs*_4core3ops5arith3SubNtNtBS_4time8DurationE3sub
-      .text*._RNvXs_NtNtCs*_4core3str7patternNtB4_12CharSearcherNtB4_8Searcher10next_match
+      .text*._RNvXs_NtNtCs*_4core3str7patternNtB4_12CharSearcherNtB4_8Searcher10next_match*
       .text*._ZN108_$LT$core..iter..adapters..filter..Filter$LT$I$C$P$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
       .text*._ZN109_$LT$alloc..collections..vec_deque..iter..Iter$LT$T$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4fold17h*
       .text*._ZN10tokio_util4sync18cancellation_token9tree_node24decrease_handle_refcount17h*
+      .text*._ZN11parking_lot7condvar7Condvar15notify_one_slow17h*
       .text*._ZN11queue_proxy5ports10autometric6answer17h*
+      .text*._ZN11queue_proxy6report6Latest3set17h*
       .text*._ZN11queue_proxy6report6Latest4stat17h*
       .text*._ZN11queue_proxy7sidecar6Inside5leave17h*
+      .text*._ZN11queue_proxy7sidecar7Sidecar6report17h*
       .text*._ZN134_$LT$hyper..proto..h1..dispatch..Server$LT$S$C$hyper..body..incoming..Incoming$GT$$u20$as$u20$hyper..proto..h1..dispatch..Dispatch$GT$8recv_msg17h*
+      .text*._ZN16parking_lot_core11parking_lot16lock_bucket_pair17h*
       .text*._ZN38_$LT$u64$u20$as$u20$itoa..Unsigned$GT$3fmt17h*
       .text*._ZN3mio3net3tcp6stream9TcpStream8shutdown17h*
       .text*._ZN3mio3net3tcp8listener11TcpListener6accept17h*
@@ -833,12 +924,14 @@ SECTIONS
       .text*._ZN4core3ptr68drop_in_place$LT$core..option..Option$LT$hyper..error..Error$GT$$GT$17h*
       .text*._ZN4core3ptr69drop_in_place$LT$core..option..Option$LT$http..method..Method$GT$$GT$17h*
       .text*._ZN4core3ptr69drop_in_place$LT$core..option..Option$LT$plumbing..body..Load$GT$$GT$17h*
+      .text*._ZN4core3ptr79drop_in_place$LT$plumbing..alarm..Alarm..after..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
       .text*._ZN4core3ptr81drop_in_place$LT$alloc..boxed..Box$LT$plumbing..h1..plain..request..Found$GT$$GT$17h*
       .text*._ZN4core3ptr81drop_in_place$LT$core..option..Option$LT$plumbing..h1..plain..relay..From$GT$$GT$17h*
       .text*._ZN4core3ptr82drop_in_place$LT$http..request..Request$LT$hyper..body..incoming..Incoming$GT$$GT$17h*
       .text*._ZN4core3ptr85drop_in_place$LT$http..header..map..Drain$LT$http..header..value..HeaderValue$GT$$GT$17h*
       .text*._ZN4core3ptr94drop_in_place$LT$core..option..Option$LT$alloc..boxed..Box$LT$observe..watch..Live$GT$$GT$$GT$17h*
       .text*._ZN4core3str4iter22SplitInternal$LT$P$GT$4next17h*
+      .text*._ZN4http10extensions10Extensions6insert17h*
       .text*._ZN4http10extensions10Extensions6remove17h*
       .text*._ZN4http3uri3Uri11from_shared17h*
       .text*._ZN4http6header3map18HeaderMap$LT$T$GT$11try_insert217h*
@@ -884,14 +977,21 @@ SECTIONS
       .text*._ZN5hyper7headers14te_is_trailers17h*
       .text*._ZN5prost7message7Message13encode_to_vec17h*
       .text*._ZN5prost8encoding6varint13encode_varint17h*
+      .text*._ZN5proto5stats4Stat2of17h*
       .text*._ZN5tokio2io12poll_evented20PollEvented$LT$E$GT$9poll_read17h*
+      .text*._ZN5tokio2io8async_fd30AsyncFdReadyGuard$LT$Inner$GT$6try_io17h*
       .text*._ZN5tokio3net3tcp6stream9TcpStream12new_accepted17h*
       .text*._ZN5tokio3net3tcp6stream9TcpStream18try_write_vectored17h*
+      .text*._ZN5tokio4sync5watch10big_notify9BigNotify14notify_waiters17h*
+      .text*._ZN5tokio4sync5watch15Sender$LT$T$GT$12send_replace17h*
+      .text*._ZN5tokio4time7instant7Instant7elapsed17h*
       .text*._ZN5tokio7runtime2io12registration12Registration7poll_io17h*
       .text*._ZN62_$LT$proto..stats..Stat$u20$as$u20$prost..message..Message$GT$10encode_raw17h*
       .text*._ZN63_$LT$httpdate..date..HttpDate$u20$as$u20$core..fmt..Display$GT$3fmt17h*
       .text*._ZN68_$LT$hyper..common..date..CachedDate$u20$as$u20$core..fmt..Write$GT$9write_str17h*
       .text*._ZN6policy5admit9Admission8try_take17h*
+      .text*._ZN6policy8timeline8Timeline15report_measured17h*
+      .text*._ZN6policy8timeline8Timeline6report17h*
       .text*._ZN71_$LT$$RF$mio..net..tcp..stream..TcpStream$u20$as$u20$std..io..Write$GT$14write_vectored17h*
       .text*._ZN73_$LT$plumbing..forward..received..Received$u20$as$u20$http_body..Body$GT$10poll_frame17h*
       .text*._ZN75_$LT$http..header..map..Drain$LT$T$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
@@ -899,6 +999,8 @@ SECTIONS
       .text*._ZN77_$LT$hyper_util..rt..tokio..TokioTimer$u20$as$u20$hyper..rt..timer..Timer$GT$11sleep_until17h*
       .text*._ZN77_$LT$hyper_util..rt..tokio..TokioTimer$u20$as$u20$hyper..rt..timer..Timer$GT$3now17h*
       .text*._ZN77_$LT$plumbing..h1..received..Received$LT$B$GT$$u20$as$u20$http_body..Body$GT$10poll_frame17h*
+      .text*._ZN79_$LT$alloc..vec..drain..Drain$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
+      .text*._ZN79_$LT$hashbrown..raw..RawTable$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
       .text*._ZN79_$LT$plumbing..socket..Socket$u20$as$u20$tokio..io..async_write..AsyncWrite$GT$19poll_write_vectored17h*
       .text*._ZN84_$LT$plumbing..h1..plain..relay..Relay$LT$M$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
       .text*._ZN85_$LT$hyper..proto..h1..dispatch..SenderDropGuard$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
@@ -926,6 +1028,11 @@ SECTIONS
       .text*._ZN8plumbing2h16fields6length17h*
       .text*._ZN8plumbing2h16outbox6Outbox4data17h*
       .text*._ZN8plumbing4idle9IdleLimit9reuse_max17h*
+      .text*._ZN8plumbing6replay12PrefixBudget4take17h*
+      .text*._ZN8plumbing6replay4Kept6commit17h*
+      .text*._ZN8plumbing6replay4View10poll_frame17h*
+      .text*._ZN8plumbing6replay5State11poll_source17h*
+      .text*._ZN8plumbing6replay5State6record17h*
       .text*._ZN8plumbing7headers18trailers_to_client17h*
       .text*._ZN8plumbing7limiter7Limiter8try_take17h*
       .text*._ZN8plumbing9forwarded10write_node17h*
@@ -939,15 +1046,16 @@ SECTIONS
     )
     /* HTTP/2. */
     *(
-      .text*._ZN111_$LT$alloc..vec..Vec$LT$T$GT$$u20$as$u20$alloc..vec..spec_from_iter_nested..SpecFromIterNested$LT$T$C$I$GT$$GT$9from_iter17h*
       .text*._ZN113_$LT$core..ops..try_trait..Wrapped$LT$T$C$A$C$F$GT$$u20$as$u20$core..ops..function..FnMut$LT$$LP$A$C$$RP$$GT$$GT$8call_mut17h*
       .text*._ZN11queue_proxy5chain4pass28_$u7b$$u7b$closure$u7d$$u7d$17h*
       .text*._ZN11queue_proxy5chain4trip17h*
       .text*._ZN11queue_proxy5chain5serve28_$u7b$$u7b$closure$u7d$$u7d$17h*
       .text*._ZN11queue_proxy5chain7Arrival2of17h*
+      .text*._ZN11queue_proxy7version4send28_$u7b$$u7b$closure$u7d$$u7d$17h*
       .text*._ZN36_$LT$T$u20$as$u20$core..any..Any$GT$7type_id17h*
       .text*._ZN3std11collections4hash3map18Entry$LT$K$C$V$GT$10or_default17h*
       .text*._ZN3std11collections4hash3map28HashMap$LT$K$C$V$C$S$C$A$GT$5entry17h*
+      .text*._ZN4core3ptr100drop_in_place$LT$core..option..Option$LT$alloc..boxed..Box$LT$plumbing..target..AsItCame$GT$$GT$$GT$17h*
       .text*._ZN4core3ptr103drop_in_place$LT$alloc..collections..vec_deque..VecDeque$LT$$LP$usize$C$bytes..bytes..Bytes$RP$$GT$$GT$17h*
       .text*._ZN4core3ptr114drop_in_place$LT$plumbing..http2..streams..Place$LT$queue_proxy..chain..serve..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
       .text*._ZN4core3ptr115drop_in_place$LT$plumbing..http2..streams..Stream$LT$queue_proxy..chain..serve..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
@@ -955,17 +1063,27 @@ SECTIONS
       .text*._ZN4core3ptr116drop_in_place$LT$plumbing..http2..streams..Streams$LT$queue_proxy..chain..serve..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
       .text*._ZN4core3ptr119drop_in_place$LT$alloc..collections..vec_deque..VecDeque$LT$$LP$u32$C$plumbing..http2..message..RequestHead$RP$$GT$$GT$17h*
       .text*._ZN4core3ptr121drop_in_place$LT$plumbing..forward..http2..Http2..is_spoken..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
+      .text*._ZN4core3ptr133drop_in_place$LT$core..option..Option$LT$alloc..boxed..Box$LT$alloc..vec..Vec$LT$plumbing..http2..message..AnswerHead$GT$$GT$$GT$$GT$17h*
       .text*._ZN4core3ptr137drop_in_place$LT$alloc..vec..Vec$LT$plumbing..http2..streams..Place$LT$queue_proxy..chain..serve..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$17h*
+      .text*._ZN4core3ptr138drop_in_place$LT$plumbing..forward..http2_request..$LT$impl$u20$plumbing..forward..http2..Http2$GT$..send..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
+      .text*._ZN4core3ptr146drop_in_place$LT$core..option..Option$LT$alloc..boxed..Box$LT$alloc..collections..vec_deque..VecDeque$LT$alloc..vec..Vec$LT$u8$GT$$GT$$GT$$GT$$GT$17h*
       .text*._ZN4core3ptr154drop_in_place$LT$$LP$plumbing..forward..http2..Http2..is_spoken..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$C$plumbing..wheel..Sleep$RP$$GT$17h*
+      .text*._ZN4core3ptr157drop_in_place$LT$core..iter..adapters..flatten..Flatten$LT$core..option..IntoIter$LT$alloc..vec..Vec$LT$plumbing..forward..http2..Multiplexed$GT$$GT$$GT$$GT$17h*
+      .text*._ZN4core3ptr164drop_in_place$LT$plumbing..forward..protocol..$LT$impl$u20$plumbing..forward..Pool$GT$..probe_protocol..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
       .text*._ZN4core3ptr189drop_in_place$LT$$LT$alloc..collections..vec_deque..drain..Drain$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$..drop..DropGuard$LT$core..task..wake..Waker$C$alloc..alloc..Global$GT$$GT$17h*
       .text*._ZN4core3ptr338drop_in_place$LT$plumbing..http2..server..serve$LT$plumbing..serve..Requests$LT$queue_proxy..chain..Chain$GT$..http2..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$C$queue_proxy..chain..serve..$u7b$$u7b$closure$u7d$$u7d$$C$plumbing..shutdown..Shutdown..draining..$u7b$$u7b$closure$u7d$$u7d$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
       .text*._ZN4core3ptr42drop_in_place$LT$observe..bodies..Read$GT$17h*
+      .text*._ZN4core3ptr467drop_in_place$LT$plumbing..forward..backlog..$LT$impl$u20$plumbing..forward..Pool$GT$..unblocking$LT$plumbing..forward..protocol..Greeting$C$plumbing..forward..protocol..$LT$impl$u20$plumbing..forward..Pool$GT$..probe_protocol..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$C$plumbing..forward..protocol..$LT$impl$u20$plumbing..forward..Pool$GT$..probe_protocol..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
       .text*._ZN4core3ptr48drop_in_place$LT$plumbing..http2..pipe..Pipe$GT$17h*
+      .text*._ZN4core3ptr496drop_in_place$LT$plumbing..forward..backlog..$LT$impl$u20$plumbing..forward..Pool$GT$..unblocking$LT$plumbing..forward..protocol..Greeting$C$plumbing..forward..protocol..$LT$impl$u20$plumbing..forward..Pool$GT$..probe_protocol..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$C$plumbing..forward..protocol..$LT$impl$u20$plumbing..forward..Pool$GT$..probe_protocol..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
       .text*._ZN4core3ptr49drop_in_place$LT$plumbing..incoming..Incoming$GT$17h*
+      .text*._ZN4core3ptr500drop_in_place$LT$$LP$plumbing..forward..backlog..$LT$impl$u20$plumbing..forward..Pool$GT$..unblocking$LT$plumbing..forward..protocol..Greeting$C$plumbing..forward..protocol..$LT$impl$u20$plumbing..forward..Pool$GT$..probe_protocol..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$C$plumbing..forward..protocol..$LT$impl$u20$plumbing..forward..Pool$GT$..probe_protocol..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$..$u7b$$u7b$closure$u7d$$u7d$$C$plumbing..wheel..Sleep$RP$$GT$17h*
       .text*._ZN4core3ptr51drop_in_place$LT$plumbing..http2..drive..Driver$GT$17h*
       .text*._ZN4core3ptr52drop_in_place$LT$plumbing..http2..outbox..Outbox$GT$17h*
+      .text*._ZN4core3ptr53drop_in_place$LT$plumbing..forward..connect..Made$GT$17h*
       .text*._ZN4core3ptr55drop_in_place$LT$plumbing..http2..hpack..line..Line$GT$17h*
       .text*._ZN4core3ptr56drop_in_place$LT$plumbing..forward..received..Source$GT$17h*
+      .text*._ZN4core3ptr56drop_in_place$LT$plumbing..http2..incoming..Incoming$GT$17h*
       .text*._ZN4core3ptr57drop_in_place$LT$plumbing..http2..hpack..known..Lines$GT$17h*
       .text*._ZN4core3ptr58drop_in_place$LT$plumbing..http2..hpack..decode..Entry$GT$17h*
       .text*._ZN4core3ptr60drop_in_place$LT$plumbing..http2..connection..Connection$GT$17h*
@@ -977,10 +1095,12 @@ SECTIONS
       .text*._ZN4core3ptr76drop_in_place$LT$alloc..vec..drain..Drain$LT$core..task..wake..Waker$GT$$GT$17h*
       .text*._ZN4core3ptr82drop_in_place$LT$$u5b$$LP$u32$C$plumbing..http2..message..RequestHead$RP$$u5d$$GT$17h*
       .text*._ZN4core3ptr82drop_in_place$LT$plumbing..forward..http2..answer..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
+      .text*._ZN4core3ptr83drop_in_place$LT$queue_proxy..version..probe_http2..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
       .text*._ZN4core3ptr87drop_in_place$LT$plumbing..forward..http2..Http2..link..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
       .text*._ZN4core3ptr87drop_in_place$LT$plumbing..forward..http2..Http2..send..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
       .text*._ZN4core3ptr87drop_in_place$LT$plumbing..forward..http2..first_bytes..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
       .text*._ZN4core3ptr91drop_in_place$LT$alloc..collections..vec_deque..VecDeque$LT$core..task..wake..Waker$GT$$GT$17h*
+      .text*._ZN4core3ptr92drop_in_place$LT$plumbing..forward..http2_request..response..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
       .text*._ZN4core3ptr95drop_in_place$LT$alloc..collections..vec_deque..drain..Drain$LT$core..task..wake..Waker$GT$$GT$17h*
       .text*._ZN4core6option15Option$LT$T$GT$3zip17h*
       .text*._ZN4http3uri3Uri10from_parts17h*
@@ -993,10 +1113,6 @@ SECTIONS
       .text*._ZN5alloc3vec9from_elem17h*
       .text*._ZN5alloc4task9raw_waker4wake17h*
       .text*._ZN5tokio2io12poll_evented20PollEvented$LT$E$GT$10poll_write17h*
-      .text*._ZN5tokio4sync15batch_semaphore9Semaphore18add_permits_locked17h*
-      .text*._ZN5tokio4sync15batch_semaphore9Semaphore3new17h*
-      .text*._ZN5tokio4sync15batch_semaphore9Semaphore7acquire17h*
-      .text*._ZN5tokio4sync15batch_semaphore9Semaphore7release17h*
       .text*._ZN61_$LT$$u5b$V$u5d$$u20$as$u20$alloc..slice..Concat$LT$T$GT$$GT$6concat17h*
       .text*._ZN64_$LT$observe..bodies..Read$u20$as$u20$plumbing..meter..Meter$GT$5ended17h*
       .text*._ZN64_$LT$observe..bodies..Read$u20$as$u20$plumbing..meter..Meter$GT$6passed17h*
@@ -1012,22 +1128,22 @@ SECTIONS
       .text*._ZN74_$LT$plumbing..http2..link..Receiving$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
       .text*._ZN76_$LT$plumbing..http2..pipe..Pipe$u20$as$u20$core..future..future..Future$GT$4poll17h*
       .text*._ZN77_$LT$plumbing..socket..Socket$u20$as$u20$tokio..io..async_read..AsyncRead$GT$9poll_read17h*
-      .text*._ZN79_$LT$alloc..vec..drain..Drain$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
       .text*._ZN79_$LT$plumbing..socket..Socket$u20$as$u20$tokio..io..async_write..AsyncWrite$GT$13poll_shutdown17h*
-      .text*._ZN79_$LT$tokio..sync..batch_semaphore..Acquire$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
       .text*._ZN7observe5facts12RequestFacts12is_any_probe17h*
       .text*._ZN7observe5facts12RequestFacts9route_tag17h*
+      .text*._ZN7observe5watch5Watch5begin17h*
       .text*._ZN7observe5watch5Watch6at_app17h*
       .text*._ZN7observe6bodies39_$LT$impl$u20$observe..watch..Watch$GT$5reads17h*
       .text*._ZN7observe7metrics4book4Book6labels17h*
       .text*._ZN7observe8observer8Observer8begin_at17h*
-      .text*._ZN86_$LT$tokio..sync..batch_semaphore..Acquire$u20$as$u20$core..future..future..Future$GT$4poll17h*
       .text*._ZN87_$LT$tokio..io..poll_evented..PollEvented$LT$E$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
       .text*._ZN89_$LT$tokio..net..tcp..stream..TcpStream$u20$as$u20$tokio..io..async_write..AsyncWrite$GT$10poll_write17h*
       .text*._ZN8plumbing2h16server7preface17h*
       .text*._ZN8plumbing4body4Body8incoming17h*
+      .text*._ZN8plumbing4head13is_idempotent17h*
       .text*._ZN8plumbing4head4Head10at_sidecar17h*
       .text*._ZN8plumbing4head4Head6marked17h*
+      .text*._ZN8plumbing5http210connection10Connection13close_if_done17h*
       .text*._ZN8plumbing5http210connection10Connection3add17h*
       .text*._ZN8plumbing5http210connection10Connection3new17h*
       .text*._ZN8plumbing5http210connection10Connection4free17h*
@@ -1038,6 +1154,8 @@ SECTIONS
       .text*._ZN8plumbing5http210connection10Connection6let_go17h*
       .text*._ZN8plumbing5http210connection10Connection9tell_room17h*
       .text*._ZN8plumbing5http210connection4send57_$LT$impl$u20$plumbing..http2..connection..Connection$GT$11send_answer17h*
+      .text*._ZN8plumbing5http210connection4send57_$LT$impl$u20$plumbing..http2..connection..Connection$GT$13poll_settings17h*
+      .text*._ZN8plumbing5http210connection4send57_$LT$impl$u20$plumbing..http2..connection..Connection$GT$19exceeded_head_limit17h*
       .text*._ZN8plumbing5http210connection4send57_$LT$impl$u20$plumbing..http2..connection..Connection$GT$4pump17h*
       .text*._ZN8plumbing5http210connection4send57_$LT$impl$u20$plumbing..http2..connection..Connection$GT$9poll_open17h*
       .text*._ZN8plumbing5http210connection4send57_$LT$impl$u20$plumbing..http2..connection..Connection$GT$9send_data17h*
@@ -1047,6 +1165,7 @@ SECTIONS
       .text*._ZN8plumbing5http210connection4send7request17h*
       .text*._ZN8plumbing5http210connection5heads57_$LT$impl$u20$plumbing..http2..connection..Connection$GT$4head17h*
       .text*._ZN8plumbing5http210connection5heads57_$LT$impl$u20$plumbing..http2..connection..Connection$GT$4head28_$u7b$$u7b$closure$u7d$$u7d$17h*
+      .text*._ZN8plumbing5http210connection5heads57_$LT$impl$u20$plumbing..http2..connection..Connection$GT$8dispatch17h*
       .text*._ZN8plumbing5http210connection6stream6Stream13put_elsewhere17h*
       .text*._ZN8plumbing5http210connection6stream6Stream3put17h*
       .text*._ZN8plumbing5http210connection6stream6Stream7discard17h*
@@ -1058,15 +1177,20 @@ SECTIONS
       .text*._ZN8plumbing5http210connection7receive57_$LT$impl$u20$plumbing..http2..connection..Connection$GT$5frame17h*
       .text*._ZN8plumbing5http210connection7receive57_$LT$impl$u20$plumbing..http2..connection..Connection$GT$5go_on17h*
       .text*._ZN8plumbing5http210connection7receive57_$LT$impl$u20$plumbing..http2..connection..Connection$GT$7receive17h*
+      .text*._ZN8plumbing5http24link4Link13poll_settings17h*
+      .text*._ZN8plumbing5http24link4Link19exceeded_head_limit17h*
       .text*._ZN8plumbing5http24link4Link3new17h*
+      .text*._ZN8plumbing5http24link4Link4lock17h*
       .text*._ZN8plumbing5http24link4Link6accept17h*
       .text*._ZN8plumbing5http24link4Link9poll_open17h*
       .text*._ZN8plumbing5http24link7Sending10poll_reset17h*
       .text*._ZN8plumbing5http24link7Sending11send_answer17h*
+      .text*._ZN8plumbing5http24link7Sending7interim17h*
       .text*._ZN8plumbing5http24link7Sending9poll_sent17h*
       .text*._ZN8plumbing5http24link7Sending9send_data17h*
       .text*._ZN8plumbing5http24link9Receiving10poll_piece17h*
       .text*._ZN8plumbing5http24link9Receiving11poll_answer17h*
+      .text*._ZN8plumbing5http24link9Receiving12take_interim17h*
       .text*._ZN8plumbing5http24link9Receiving7is_read17h*
       .text*._ZN8plumbing5http25drive6Driver4poll17h*
       .text*._ZN8plumbing5http25drive6Driver4read17h*
@@ -1085,7 +1209,9 @@ SECTIONS
       .text*._ZN8plumbing5http25hpack5known4with17h*
       .text*._ZN8plumbing5http25hpack5known5Lines4keep17h*
       .text*._ZN8plumbing5http25hpack6decode4Text5plain17h*
+      .text*._ZN8plumbing5http25hpack6decode7Decoder3add17h*
       .text*._ZN8plumbing5http25hpack6decode7Decoder4read17h*
+      .text*._ZN8plumbing5http25hpack6decode7Decoder7literal17h*
       .text*._ZN8plumbing5http25hpack6decode7Decoder8read_all17h*
       .text*._ZN8plumbing5http25hpack6encode7Encoder4line17h*
       .text*._ZN8plumbing5http25hpack6encode7Encoder5field17h*
@@ -1115,15 +1241,19 @@ SECTIONS
       .text*._ZN8plumbing5trust6Ranges8contains17h*
       .text*._ZN8plumbing6target6to_app17h*
       .text*._ZN8plumbing6target8AsItCame5alone17h*
+      .text*._ZN8plumbing7forward5http15Http110close_idle17h*
+      .text*._ZN8plumbing7forward5http15Http110close_next17h*
+      .text*._ZN8plumbing7forward5http25Http210close_idle17h*
       .text*._ZN8plumbing7forward5http26Server13forget_closed17h*
       .text*._ZN8plumbing7forward5http26Server4room17h*
+      .text*._ZN8plumbing7forward8protocol41_$LT$impl$u20$plumbing..forward..Pool$GT$14probe_protocol28_$u7b$$u7b$closure$u7d$$u7d$17h*
       .text*._ZN8plumbing7headers6to_app17h*
       .text*._ZN8plumbing7headers7receive17h*
       .text*._ZN8plumbing8deadline6Limits5since17h*
+      .text*._ZN8plumbing8incoming8Incoming7interim17h*
       .text*._ZN94_$LT$tokio..io..util..write_all..WriteAll$LT$W$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
       .text*._ZN96_$LT$http..header..map..ValueIter$LT$T$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
       .text*._ZN98_$LT$alloc..collections..vec_deque..drain..Drain$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
-      .text*._ZN9hashbrown3map28HashMap$LT$K$C$V$C$S$C$A$GT$6insert17h*
     )
   }
 }
