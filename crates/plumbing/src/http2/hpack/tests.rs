@@ -28,6 +28,7 @@ fn text(line: &Line) -> (String, String) {
         Line::Scheme(scheme) => (":scheme", scheme.to_string()),
         Line::Authority(authority) => (":authority", authority.as_ref().map(ToString::to_string).unwrap_or_default()),
         Line::Path(path) => (":path", path.to_string()),
+        Line::RawPath(both) => (":path", both.0.to_string()),
         Line::Status(status) => (":status", status.as_str().to_owned()),
         Line::Field(name, value) => (name.as_str(), value.as_bytes().iter().map(|byte| char::from(*byte)).collect()),
         Line::Wrong(_) => ("wrong", String::new()),
