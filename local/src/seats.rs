@@ -11,7 +11,7 @@ use plumbing::trust::Trust;
 use plumbing::worker::{Worker, Workers};
 use policy::probe::Manner;
 use policy::revision::RevisionId;
-use queue_proxy::{Config, Links, Readiness, Sockets};
+use queue_proxy::{Config, Links, Options, Readiness, Sockets};
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -47,10 +47,12 @@ impl Seats {
         let listener = listen((Ipv4Addr::LOCALHOST, 0).into())?.into_std()?;
         let address = listener.local_addr()?;
         let config = self.config(request);
+        let mut options = Options::default();
+        (options.app_protocol, options.hold_slot) = (self.settings.app_protocol, self.settings.hold_slot);
         let drain = CancellationToken::new();
         let (closed, ended) = oneshot::channel();
         let worker = self.workers.least_busy().clone();
-        let served = serve_pod(config, listener, worker.clone(), self.stats.clone(), drain.clone());
+        let served = serve_pod(config, options, listener, worker.clone(), self.stats.clone(), drain.clone());
         worker.spawn(async move {
             served.await;
             let _ = closed.send(());
@@ -67,14 +69,13 @@ impl Seats {
             probe.manner = Manner::Once { limit: self.settings.readiness_timeout };
         }
         config.compat = self.settings.compat;
-        config.app_protocol = self.settings.app_protocol;
-        config.hold_slot = self.settings.hold_slot;
         config
     }
 }
 
 async fn serve_pod(
     config: Config,
+    options: Options,
     listener: std::net::TcpListener,
     worker: Worker,
     stats: StatSink,
@@ -87,8 +88,9 @@ async fn serve_pod(
             return;
         }
     };
-    queue_proxy::run(
+    queue_proxy::run_with(
         config,
+        options,
         Sockets::serving(serving),
         Links { stats: Some(stats), observer: Observer::off(), worker },
         Shutdown::with_drain(drain),

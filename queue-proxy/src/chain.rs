@@ -55,7 +55,7 @@ impl Service for Chain {
 
     /// Strict mode, held slots and telemetry that reads headers need the general path.
     fn rules(&self, caller: &Caller) -> Option<Rules> {
-        let short = !self.is_strict() && !self.0.config.hold_slot && !self.0.observer.wants_heads();
+        let short = !self.is_strict() && !self.0.options.hold_slot && !self.0.observer.wants_heads();
         short.then(|| Rules::of(caller.ip(), &self.0.config.trust))
     }
 
@@ -103,7 +103,7 @@ async fn pass(sidecar: Arc<Sidecar>, caller: Arc<Caller>, request: Request<Incom
     let is_head = arrival.parts.method == Method::HEAD;
     let asked = Asked { switch: arrival.switch, is_head, offer: arrival.head.offer };
     let forwarded = Request::from_parts(arrival.parts, watch.reads(Body::incoming(arrival.incoming)));
-    if sidecar.config.hold_slot {
+    if sidecar.options.hold_slot {
         let sending = send_detached(sidecar.clone(), &caller, (forwarded, trip), limits, (inside, permit));
         return match Box::pin(sending).await {
             Ok((sent, limits, held)) => conclude(sent, asked, watch, limits, &sidecar, &caller, held),

@@ -1,7 +1,6 @@
 //! What a sidecar is told at its start.
 
 use crate::readiness::{Readiness, Target};
-use plumbing::forward::AppProtocol;
 use plumbing::serve::Settings;
 use plumbing::trust::Trust;
 use policy::compat::Compat;
@@ -29,11 +28,6 @@ pub struct Config {
     pub revision: RevisionId,
     /// Where the app listens.
     pub app: SocketAddr,
-    /// The HTTP version used towards the app (`ZEROSCALE_APP_PROTOCOL`).
-    pub app_protocol: AppProtocol,
-    /// When a client disconnects, its request keeps its slot until the app has
-    /// responded, instead of being cancelled (`ZEROSCALE_HOLD_SLOT`).
-    pub hold_slot: bool,
     /// Requests at the app at a time (`CONTAINER_CONCURRENCY`); 0 = no limit.
     pub container_concurrency: u32,
     /// Requests that may wait for the app; without meaning when there is no limit.
@@ -74,8 +68,6 @@ impl Config {
             pod: pod.into(),
             revision,
             app,
-            app_protocol: AppProtocol::Auto,
-            hold_slot: false,
             container_concurrency: 0,
             queue_depth: 0,
             timeouts: Timeouts { total: TOTAL, response_start: None, idle: None, upgrade: Some(TOTAL) },

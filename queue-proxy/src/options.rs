@@ -3,12 +3,18 @@
 
 use crate::readiness::Target;
 use plumbing::env::Env;
+use plumbing::forward::AppProtocol;
 use std::path::PathBuf;
 
 /// Everything is off by default.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Options {
+    /// The HTTP version used towards the app (`ZEROSCALE_APP_PROTOCOL`).
+    pub app_protocol: AppProtocol,
+    /// When a client disconnects, its request keeps its slot until the app has
+    /// responded, instead of being cancelled (`ZEROSCALE_HOLD_SLOT`).
+    pub hold_slot: bool,
     /// The pod's service account token (`ZEROSCALE_TOKEN_FILE`). It marks an
     /// injected sidecar, which pushes stats to every address of its receiver
     /// and which clients reach without an ingress in between.
@@ -25,6 +31,8 @@ impl Options {
     /// From the environment; errors are collected in `env`.
     pub fn read(env: &mut Env) -> Options {
         Options {
+            app_protocol: env.own("ZEROSCALE_APP_PROTOCOL", str::parse).unwrap_or_default(),
+            hold_slot: !env.text("ZEROSCALE_HOLD_SLOT").is_empty() && env.flag("ZEROSCALE_HOLD_SLOT"),
             token_file: env.own_form("ZEROSCALE_TOKEN_FILE", "path"),
             announce_to: env.own("ZEROSCALE_ANNOUNCE_ADDR", crate::env::target),
         }

@@ -43,7 +43,7 @@ pub(crate) struct Sidecar {
 
 impl Sidecar {
     pub(crate) fn new(mut config: Config, options: Options, observer: Observer) -> Sidecar {
-        config.readiness.detect_http2 |= config.app_protocol == AppProtocol::H2c;
+        config.readiness.detect_http2 |= options.app_protocol == AppProtocol::H2c;
         let limiter = (config.container_concurrency > 0).then(|| {
             let limit = config.container_concurrency;
             let places = (limit as usize).saturating_add(config.queue_depth);

@@ -60,7 +60,7 @@ pub(crate) async fn send(
     let known = *evidence.lock();
     let upgrades = keep_upgrade(&mut parts, sidecar.config.compat);
     let came_by_http2 = parts.version == Version::HTTP_2;
-    let http2 = match (sidecar.config.app_protocol, known.http2) {
+    let http2 = match (sidecar.options.app_protocol, known.http2) {
         // HTTP/2 has no upgrades.
         _ if upgrades => false,
         (AppProtocol::Http1, _) => false,
@@ -76,7 +76,7 @@ pub(crate) async fn send(
     if http2 != came_by_http2 {
         target::in_version(&mut parts, if http2 { Version::HTTP_2 } else { Version::HTTP_11 });
     }
-    let may_switch = !http2 && !upgrades && sidecar.config.app_protocol == AppProtocol::Auto;
+    let may_switch = !http2 && !upgrades && sidecar.options.app_protocol == AppProtocol::Auto;
     let is_guess = may_switch && known.http1.is_none();
     let sent = match is_guess {
         true => Box::pin(try_http1(sidecar, pool, parts, body, trip)).await,

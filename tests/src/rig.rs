@@ -9,7 +9,7 @@ use plumbing::stats::{self, StatSource};
 use plumbing::trust::Trust;
 use plumbing::worker::Worker;
 use policy::revision::{RevisionId, Timeouts};
-use queue_proxy::{Config, Links, Sockets};
+use queue_proxy::{Config, Links, Options, Sockets};
 use std::future::Future;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -128,13 +128,19 @@ pub async fn sidecar(config: Config) -> Running {
 
 /// The same, with the HTTP/1 that it speaks.
 pub async fn sidecar_by(config: Config, http1: Http1) -> Running {
+    sidecar_with(config, Options::default(), http1).await
+}
+
+/// The same, with options.
+pub async fn sidecar_with(config: Config, options: Options, http1: Http1) -> Running {
     let serving = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = serving.local_addr().expect("an address");
     let shutdown = Shutdown::new();
     let (sink, stats) = stats::link();
     let worker = Worker::with(&shutdown, Budget::unlimited(), http1);
     let links = Links { stats: Some(sink), observer: Observer::off(), worker };
-    let ended = tokio::spawn(queue_proxy::run(config, Sockets::serving(serving), links, shutdown.clone()));
+    let ended =
+        tokio::spawn(queue_proxy::run_with(config, options, Sockets::serving(serving), links, shutdown.clone()));
     Running { address, shutdown, stats, ended }
 }
 

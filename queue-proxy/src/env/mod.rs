@@ -119,8 +119,6 @@ fn config(env: &mut Env, app: SocketAddr, compat: Compat) -> Config {
         (None, Compat::Strict) => Duration::ZERO,
     };
     config.readiness = readiness(env, app, compat);
-    config.app_protocol = env.own("ZEROSCALE_APP_PROTOCOL", str::parse).unwrap_or_default();
-    config.hold_slot = !env.text("ZEROSCALE_HOLD_SLOT").is_empty() && env.flag("ZEROSCALE_HOLD_SLOT");
     config.stats_push = env.own("ZEROSCALE_STATS_ADDR", target);
     config
 }

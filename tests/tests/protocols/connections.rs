@@ -50,7 +50,7 @@ async fn idle_connections_starve_neither_requests_nor_probes() {
     let app = serial_app(usize::MAX, rig::OK);
     let probe = format!(r#"{{"httpGet":{{"port":{}}},"periodSeconds":1,"timeoutSeconds":10}}"#, app.port());
     let readiness = Readiness::parse(&probe, false, app, Compat::Better).unwrap();
-    let proxies = Proxies::with(app, |config| config.readiness = readiness).await;
+    let proxies = Proxies::with(app, |config, _| config.readiness = readiness).await;
     for entry in proxies.entries() {
         Client::Http1.expect_all(entry, 10, 1, "ok").await;
         // The pooled connection becomes too old to be trusted with a POST.
@@ -106,7 +106,7 @@ async fn a_websocket_that_times_out_gets_a_close_frame() {
     .await;
     let limit = Some(Duration::from_secs(2));
     for limits in [(limit, None), (None, limit)] {
-        let proxies = Proxies::with(app, |config| (config.timeouts.upgrade, config.timeouts.idle) = limits).await;
+        let proxies = Proxies::with(app, |config, _| (config.timeouts.upgrade, config.timeouts.idle) = limits).await;
         let mut client = rig::send(proxies.activator.address, &format!("GET / HTTP/1.1\r\nhost: a\r\n{UPGRADE}")).await;
         assert!(rig::read_head(&mut client).await.starts_with("HTTP/1.1 101"));
         let mut frames = Vec::new();
@@ -119,9 +119,10 @@ async fn a_websocket_that_times_out_gets_a_close_frame() {
 async fn a_held_slot_outlasts_its_client() {
     for (hold_slot, wait_ms, free) in [(false, 10_000, "1"), (true, 300, "0")] {
         let gate = Gate::default();
-        let mut config = rig::sidecar_config(rig::gated_app(&gate).await, 1);
-        config.hold_slot = hold_slot;
-        let sidecar = rig::sidecar(config).await;
+        let config = rig::sidecar_config(rig::gated_app(&gate).await, 1);
+        let mut options = queue_proxy::Options::default();
+        options.hold_slot = hold_slot;
+        let sidecar = rig::sidecar_with(config, options, Default::default()).await;
         let free_slots = async |wait_ms| {
             let header = plumbing::headers::AWAIT_SLOT;
             let probe = format!(

@@ -1,7 +1,7 @@
 //! Proxies, clients and a frame-level app for these tests.
 
 use bytes::Bytes;
-use queue_proxy::Config;
+use queue_proxy::{Config, Options};
 use std::net::SocketAddr;
 use tests::bench::{Bench, bench};
 use tests::rig::{self, Running};
@@ -19,13 +19,15 @@ pub(crate) struct Proxies {
 
 impl Proxies {
     pub(crate) async fn start(app: SocketAddr) -> Proxies {
-        Proxies::with(app, |_| {}).await
+        Proxies::with(app, |_, _| {}).await
     }
 
-    pub(crate) async fn with(app: SocketAddr, change: impl FnOnce(&mut Config)) -> Proxies {
+    pub(crate) async fn with(app: SocketAddr, change: impl FnOnce(&mut Config, &mut Options)) -> Proxies {
         let mut config = rig::sidecar_config(app, 0);
-        change(&mut config);
-        let (sidecar, activator) = (rig::sidecar(config).await, bench(0, |_| {}).await);
+        let mut options = Options::default();
+        change(&mut config, &mut options);
+        let (sidecar, activator) =
+            (rig::sidecar_with(config, options, Default::default()).await, bench(0, |_| {}).await);
         activator.ready(&[("pod", sidecar.address)]).await;
         Proxies { sidecar, activator }
     }
