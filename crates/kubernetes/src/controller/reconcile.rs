@@ -23,9 +23,9 @@ const RESYNC: Duration = Duration::from_secs(600);
 /// Rechecks an invalid object, and pods that are not ready.
 const SLOW_POLL: Duration = Duration::from_secs(3);
 /// Rechecks a handover that is under way.
-const FAST_POLL: Duration = Duration::from_millis(500);
-/// The shortest grace period: kube-proxy applies changes once a second.
-const GRACE_MIN: Duration = Duration::from_secs(2);
+const FAST_POLL: Duration = Duration::from_secs(1);
+/// Until a change of EndpointSlices is in force: kube-proxy applies them once a second.
+const PROXY_DELAY: Duration = Duration::from_secs(2);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) async fn reconcile(object: Arc<ScaledService>, context: Arc<Context>) -> kube::Result<Action> {
@@ -135,7 +135,7 @@ impl Pass<'_> {
         let proxied_since = context.progress(&scaled.name, |progress| progress.proxied_since.take());
         let service = context.service(&scaled.name, &binding.service);
         let Some(service) = service.filter(|service| service.has_cluster_ip()) else { return Ok(None) };
-        if scaled.path.is_none() && !self.activators_listen(binding).await {
+        if scaled.path.is_none() && proxied_since.is_none() && !self.activators_listen(binding).await {
             return Ok(None);
         }
         let unchanged = if scaled.path == Some(RequestPath::Direct) { Path::Direct } else { Path::Activator };
@@ -145,10 +145,13 @@ impl Pass<'_> {
         if !adopt::take_over(context, &service).await? {
             return Ok(scaled.path.and(Some(path)));
         }
-        if path == RequestPath::Activator {
-            context.progress(&scaled.name, |progress| progress.proxied_since = proxied_since.or(Some(Instant::now())));
+        if path == RequestPath::Direct {
+            return Ok(Some(path));
         }
-        Ok(Some(path))
+        let since = proxied_since.unwrap_or_else(Instant::now);
+        context.progress(&scaled.name, |progress| progress.proxied_since = Some(since));
+        // Whoever has waited for `Ready` expects the Service to work at once.
+        Ok((scaled.path.is_some() || since.elapsed() >= PROXY_DELAY).then_some(path))
     }
 
     /// Writes the ordered replicas, and returns when to look again.
@@ -172,7 +175,7 @@ impl Pass<'_> {
             return Ok(RESYNC);
         }
         if wanted == 0 {
-            let grace = scaled.settings.revision.bounds.grace.max(GRACE_MIN);
+            let grace = scaled.settings.revision.bounds.grace.max(PROXY_DELAY);
             let left = progress.proxied_since.map_or(SLOW_POLL, |since| grace.saturating_sub(since.elapsed()));
             if !left.is_zero() {
                 return Ok(left);
