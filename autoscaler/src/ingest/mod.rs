@@ -118,6 +118,7 @@ pub async fn serve(listener: TcpListener, into: impl Into<Intake>, limits: Limit
 
 /// Like [`serve`], for the callers that `access` admits.
 pub async fn serve_with(listener: TcpListener, intake: Intake, limits: Limits, access: Access, shutdown: Shutdown) {
+    crate::metrics::register();
     let known_peers = Quota::new(CONNECTIONS_PER_POD);
     let gauges = Gauges {
         pushed: counter!(MESSAGES, "call" => "push"),

@@ -20,7 +20,7 @@ const HELP: &[(&str, &str)] = &[
     ("zeroscale_activator_in_flight_requests", "Requests in progress at pods."),
     ("zeroscale_activator_refusals_total", "Requests that the activator rejected, by reason."),
     ("zeroscale_activator_reports_dropped_total", "Reports dropped while the autoscaler was unreachable."),
-    ("zeroscale_activator_stats_connected", "1 while the stats stream to the autoscaler is connected."),
+    ("zeroscale_activator_stats_connected", "Autoscaler replicas with a connected stats stream."),
     ("zeroscale_activator_stats_failures_total", "Failed or lost connections to the autoscaler."),
     ("zeroscale_activator_stats_replaced_total", "Stat batches replaced by a newer one before being sent."),
     ("zeroscale_activator_wakes_total", "Cold starts begun."),
