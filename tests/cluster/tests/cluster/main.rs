@@ -1,7 +1,7 @@
 //! Tests against a real cluster with the chart installed. `tests/cluster/run` starts them.
 //!
-//! Those in `services` share the installation. Those in `system` disrupt or
-//! measure it and run alone. Lines that begin with `figure:` are measurements.
+//! Those in `services` run side by side. Those in `system` disrupt or
+//! measure the installation and run one at a time. Lines that begin with `figure:` are measurements.
 
 mod services {
     mod chart;

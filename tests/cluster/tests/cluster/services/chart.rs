@@ -15,7 +15,6 @@ fn the_chart_passes_lint_and_rejects_bad_values() {
 
 #[test]
 fn the_plain_manifests_are_the_chart_rendered() {
-    let _shared = shared();
     let render = format!("helm template zeroscale deploy/helm/zeroscale -n {SYSTEM}");
     let file = "deploy/kustomize/zeroscale.yaml";
     assert_eq!(try_sh(&format!("{render} | diff - {file}"), b""), Ok(String::new()), "run: {render} >{file}");
@@ -24,7 +23,7 @@ fn the_plain_manifests_are_the_chart_rendered() {
 
 #[test]
 fn alerts_and_dashboard_query_only_exported_metrics() {
-    let (_shared, ns) = (shared(), Namespace::new("metrics"));
+    let ns = Namespace::new("metrics");
     ns.deploy(&App::new("web"));
     ns.curl("web");
     let exported = metrics(&replicas("activator")[0]) + &metrics(&leader().unwrap());

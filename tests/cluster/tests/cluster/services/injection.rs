@@ -4,7 +4,7 @@ use crate::support::*;
 
 #[test]
 fn without_a_sidecar_the_activators_limit_and_count() {
-    let (_shared, ns) = (shared(), Namespace::new("bare"));
+    let ns = Namespace::new("bare");
     for (app, limit) in [("one", 1), ("three", 3)] {
         let spec = json!({"sidecar": false, "containerConcurrency": limit, "scaling": {"maxScale": 2, "targetBurstCapacity": 0}});
         let service = json!({"ports": [{"port": 80, "targetPort": 8080, "appProtocol": "http"}]});
@@ -23,7 +23,7 @@ fn without_a_sidecar_the_activators_limit_and_count() {
 
 #[test]
 fn the_command_and_the_webhook_inject_alike() {
-    let (_shared, online) = (shared(), Namespace::new("online"));
+    let online = Namespace::new("online");
     let offline = Namespace::with("offline", json!({}));
     let app = App::new("web")
         .container(json!({"readinessProbe": {"httpGet": {"port": "http"}, "periodSeconds": 1}}))
@@ -45,7 +45,7 @@ fn the_command_and_the_webhook_inject_alike() {
 
 #[test]
 fn a_probe_that_only_the_kubelet_can_run_is_waited_for() {
-    let (_shared, ns) = (shared(), Namespace::new("exec-probe"));
+    let ns = Namespace::new("exec-probe");
     let probe =
         json!({"exec": {"command": ["busybox", "test", "-e", "/tmp/ready"]}, "periodSeconds": 1, "timeoutSeconds": 10});
     let spec = json!({"scaling": {"minScale": 1}, "timeouts": {"wait": "2s"}});

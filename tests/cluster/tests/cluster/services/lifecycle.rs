@@ -4,7 +4,7 @@ use crate::support::*;
 
 #[test]
 fn deletion_at_zero_restores_the_service_and_the_replicas() {
-    let (_shared, ns) = (shared(), Namespace::new("delete"));
+    let ns = Namespace::new("delete");
     let app = App::new("web").workload(json!({"replicas": 2}));
     ns.apply(&app.service.to_string());
     let original = ns.get("services/web");
@@ -23,7 +23,7 @@ fn deletion_at_zero_restores_the_service_and_the_replicas() {
 
 #[test]
 fn adoption_and_deletion_under_load_lose_nothing() {
-    let (_shared, ns) = (shared(), Namespace::new("adopt"));
+    let ns = Namespace::new("adopt");
     let app = App::new("web").workload(json!({"replicas": 1})).scaled(json!({"scaling": {"maxScale": 1}}));
     ns.apply(&format!("{}\n{}", app.workload, app.service));
     until("the app", || ns.try_exec("curl -sf -m 1 web", b"").is_ok());
@@ -40,7 +40,7 @@ fn adoption_and_deletion_under_load_lose_nothing() {
 
 #[test]
 fn a_deleted_pod_finishes_a_request_that_outlasts_its_quiet_time() {
-    let (_shared, ns) = (shared(), Namespace::new("long"));
+    let ns = Namespace::new("long");
     ns.deploy(&App::new("web").scaled(json!({"scaling": {"minScale": 1, "maxScale": 1}})));
     let pod = ns.until_pods("web", 1).remove(0);
     std::thread::scope(|scope| {
@@ -53,7 +53,7 @@ fn a_deleted_pod_finishes_a_request_that_outlasts_its_quiet_time() {
 
 #[test]
 fn an_invalid_object_names_its_field_and_harms_no_other() {
-    let (_shared, ns) = (shared(), Namespace::new("invalid"));
+    let ns = Namespace::new("invalid");
     ns.deploy(&App::new("web"));
     let hpa =
         json!({"maxReplicas": 2, "scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "hpa"}});
@@ -99,7 +99,7 @@ fn an_invalid_object_names_its_field_and_harms_no_other() {
 
 #[test]
 fn the_schema_fills_in_defaults_and_rejects_contradictions() {
-    let (_shared, ns) = (shared(), Namespace::new("schema"));
+    let ns = Namespace::new("schema");
     let spec = &parse(&ns.kubectl("create -f deploy/examples/web.yaml --dry-run=server -o json"))["spec"];
     assert_eq!((text(&spec["scaleTargetRef"]["kind"]), text(&spec["timeouts"]["total"])), ("Deployment", "300s"));
     let create = |spec| ns.create("scaledservices?dryRun=All", &App::new("web").scaled(spec).scaled);

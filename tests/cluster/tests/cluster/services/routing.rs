@@ -8,7 +8,7 @@ fn awake(name: &str) -> App {
 
 #[test]
 fn the_address_decides_and_no_header_does() {
-    let (_shared, ns, other) = (shared(), Namespace::new("callers"), Namespace::new("twin"));
+    let (ns, other) = (Namespace::new("callers"), Namespace::new("twin"));
     other.deploy(&awake("short"));
     ["short", "full", "ip", "foreign"].iter().for_each(|name| ns.deploy(&awake(name)));
     let twin = format!("short.{}.svc.cluster.local", other.0);
@@ -31,7 +31,7 @@ fn the_address_decides_and_no_header_does() {
 
 #[test]
 fn a_second_port_of_a_service_without_a_selector_leads_to_the_pods() {
-    let (_shared, ns) = (shared(), Namespace::new("ports"));
+    let ns = Namespace::new("ports");
     let ports = json!([{"name": "metrics", "port": 9090}, {"name": "http", "port": 80, "targetPort": 8080}]);
     let app =
         awake("web").service(json!({"selector": null, "ports": ports})).scaled(json!({"service": {"port": "http"}}));
@@ -47,7 +47,7 @@ fn a_second_port_of_a_service_without_a_selector_leads_to_the_pods() {
 
 #[test]
 fn traefik_wakes_a_service_through_its_endpoint_slices() {
-    let (_shared, ns) = (shared(), Namespace::new("traefik"));
+    let ns = Namespace::new("traefik");
     ns.deploy(&awake("web"));
     ns.kubectl("create role traefik --verb list,watch --resource services,secrets,endpointslices,ingresses");
     ns.kubectl(&format!("create rolebinding traefik --role traefik --serviceaccount {}:default", ns.0));

@@ -24,7 +24,7 @@ fn wrk(ns: &Namespace) -> u64 {
 
 #[test]
 fn a_running_deployment_goes_to_zero_and_back_under_wrk() {
-    let (_shared, ns) = (shared(), Namespace::new("wrk"));
+    let ns = Namespace::new("wrk");
     let app = App::new("web").workload(json!({"replicas": 1}));
     ns.apply(&format!("{}\n{}", app.workload, app.service));
     ns.until_pods("web", 1);
@@ -39,7 +39,7 @@ fn a_running_deployment_goes_to_zero_and_back_under_wrk() {
 
 #[test]
 fn a_stateful_set_scales_too() {
-    let (_shared, ns) = (shared(), Namespace::new("stateful"));
+    let ns = Namespace::new("stateful");
     let mut app = App::new("web").scaled(json!({"scaleTargetRef": {"kind": "StatefulSet"}}));
     app.workload["kind"] = "StatefulSet".into();
     ns.deploy(&app);
@@ -50,7 +50,7 @@ fn a_stateful_set_scales_too() {
 
 #[test]
 fn etcd_scales_by_its_grpc_calls() {
-    let (_shared, ns) = (shared(), Namespace::new("grpc"));
+    let ns = Namespace::new("grpc");
     let urls = "--listen-client-urls=http://0.0.0.0:8080 --advertise-client-urls=http://web:80";
     let command = format!("etcd --data-dir=/tmp/data --unsafe-no-fsync {urls}");
     let app = App::new("web")
@@ -69,7 +69,7 @@ fn etcd_scales_by_its_grpc_calls() {
 
 #[test]
 fn websockets_count_as_load() {
-    let (_shared, ns) = (shared(), Namespace::new("websocket"));
+    let ns = Namespace::new("websocket");
     let app = App::new("web").container(json!({"command": ["websocketd", "--port=8080", "busybox", "cat"]}));
     ns.deploy(&app.scaled(json!({"containerConcurrency": 4})));
     cycle(&ns, || {
@@ -80,7 +80,7 @@ fn websockets_count_as_load() {
 
 #[test]
 fn on_the_direct_path_sidecars_report_and_the_busy_pod_stays() {
-    let (_shared, ns) = (shared(), Namespace::new("direct"));
+    let ns = Namespace::new("direct");
     ns.deploy(&App::new("web").scaled(json!({"scaling": {"minScale": 2, "targetBurstCapacity": 0}})));
     ns.until_pods("web", 2);
     let older = ns.pods("web");
@@ -88,7 +88,7 @@ fn on_the_direct_path_sidecars_report_and_the_busy_pod_stays() {
     // Left to itself, a ReplicaSet removes its newest pod first.
     let busy = ns.until_pods("web", 3).into_iter().find(|pod| older.iter().all(|old| name(old) != name(pod))).unwrap();
     until("the direct path", || ns.curl("web")["via"].is_null());
-    ns.exec(&format!("busybox sh -c 'curl {}:8012/200000 >/dev/null 2>&1 &'", text(&busy["status"]["podIP"])));
+    ns.exec(&format!("busybox sh -c 'curl {}:8012/140000 >/dev/null 2>&1 &'", text(&busy["status"]["podIP"])));
     let load =
         || parse(&sh(&format!("zeroscale status --kube -n {} --json", ns.0)))[0]["revisions"][0]["stable"].as_f64();
     until("the sidecar's stats", || load() > Some(0.5));

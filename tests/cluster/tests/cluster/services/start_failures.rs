@@ -4,7 +4,7 @@ use crate::support::*;
 
 #[test]
 fn held_callers_learn_the_cause_and_a_fix_recovers() {
-    let (_shared, ns) = (shared(), Namespace::new("broken"));
+    let ns = Namespace::new("broken");
     let cases = [
         ("pull", json!({"image": "127.0.0.1:1/missing:1", "imagePullPolicy": "Always"}), "ImagePullBackOff"),
         ("crash", json!({"command": ["busybox", "sh", "-c", "exit 3"]}), "CrashLoopBackOff (exit code 3)"),
@@ -22,7 +22,7 @@ fn held_callers_learn_the_cause_and_a_fix_recovers() {
 
 #[test]
 fn an_unschedulable_pod_keeps_callers_waiting_and_why_says_so() {
-    let (_shared, ns) = (shared(), Namespace::new("pending"));
+    let ns = Namespace::new("pending");
     let on_nodes = |selector| json!({"template": {"spec": {"nodeSelector": selector}}});
     ns.deploy(&App::new("web").workload(on_nodes(json!({"pool": "booting"}))));
     std::thread::scope(|scope| {

@@ -29,7 +29,7 @@ fn with_expiry(token: &str, expiry: u64, signed: bool) -> String {
 
 #[test]
 fn bad_tokens_are_rejected_and_counted_on_own_node() {
-    let (_shared, ns) = (shared(), Namespace::new("tokens"));
+    let ns = Namespace::new("tokens");
     let [own, other] = ["web", "other"].map(|app| {
         ns.deploy(&App::new(app).scaled(json!({"scaling": {"minScale": 1}})));
         name(&ns.until_pods(app, 1)[0]).to_owned()
@@ -80,7 +80,7 @@ fn bad_tokens_are_rejected_and_counted_on_own_node() {
 
 #[test]
 fn diagnostics_need_the_users_own_permission() {
-    let (_shared, ns) = (shared(), Namespace::new("diagnostics"));
+    let ns = Namespace::new("diagnostics");
     ns.deploy(&App::new("web"));
     for (component, targets) in [
         ("autoscaler", &["9090/status", "9090/why/web", "9090/record", "9091/status", "8080"][..]),

@@ -196,7 +196,9 @@ impl Drop for Namespace {
             eprintln!("{}", try_sh(&state, b"").unwrap_or_else(|error| error));
         }
         // Workloads first, or deleting the ScaledServices would wake them.
-        let _ = request("DELETE", &path(&self.0, "deployments"), "");
+        for kind in ["deployments", "statefulsets", "scaledservices"] {
+            let _ = request("DELETE", &path(&self.0, kind), "");
+        }
         let _ = request("DELETE", &format!("/api/v1/namespaces/{}", self.0), "");
     }
 }

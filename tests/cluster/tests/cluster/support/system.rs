@@ -1,21 +1,8 @@
 //! Zeroscale's own pods, and the node.
 
 use super::*;
-use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 pub(crate) const SYSTEM: &str = "zeroscale-system";
-
-static INSTALLATION: RwLock<()> = RwLock::new(());
-
-pub(crate) fn shared() -> RwLockReadGuard<'static, ()> {
-    INSTALLATION.read().unwrap_or_else(PoisonError::into_inner)
-}
-
-pub(crate) fn exclusive() -> RwLockWriteGuard<'static, ()> {
-    let guard = INSTALLATION.write().unwrap_or_else(PoisonError::into_inner);
-    until_settled();
-    guard
-}
 
 pub(crate) fn replicas(component: &str) -> Vec<Value> {
     list(SYSTEM, "pods", &format!("app.kubernetes.io/component={component}"))
@@ -33,10 +20,15 @@ pub(crate) fn until_settled() {
     });
 }
 
-/// Waits until what earlier tests left is gone, before a measurement.
+/// Waits until what earlier tests left is gone, before a measurement. Their
+/// empty namespaces can stay for half of a pod's grace period.
 pub(crate) fn until_quiet() {
     let terminating = "/api/v1/namespaces?labelSelector=zeroscale.dev/test&fieldSelector=status.phase=Terminating";
-    until("earlier namespaces to go", || items(&parse(&request("GET", terminating, "").unwrap())["items"]).is_empty());
+    for namespace in items(&parse(&request("GET", terminating, "").unwrap())["items"]) {
+        until("earlier tests' objects to go", || {
+            ["pods", "scaledservices"].iter().all(|kind| list(name(namespace), kind, "").is_empty())
+        });
+    }
 }
 
 pub(crate) fn helm_upgrade(arguments: &str) {
@@ -89,11 +81,13 @@ pub(crate) fn crash(pod: &Value, container: &str) {
     });
 }
 
-/// Resident memory of all containers of a pod.
+/// Resident memory of all containers of a pod. The socket keeper maps the
+/// activator's own files, so those pages are counted once.
 pub(crate) fn resident_mib(pod: &Value) -> f64 {
     let kib = |container: &Value| {
         let pid = task(pod, text(&container["name"]), "ps {} | awk 'NR == 2 { printf $1 }'");
-        sh(&format!("awk '/VmRSS/ {{ printf $2 }}' /proc/{pid}/status")).parse::<f64>().unwrap()
+        let field = if container["name"] == "socket-keeper" { "RssAnon" } else { "VmRSS" };
+        sh(&format!("awk '/{field}/ {{ printf $2 }}' /proc/{pid}/status")).parse::<f64>().unwrap()
     };
     items(&pod["spec"]["containers"]).iter().map(kib).sum::<f64>() / 1024.0
 }

@@ -23,7 +23,7 @@ fn medians(mut rounds: Vec<[f64; 3]>) -> [f64; 3] {
 
 #[test]
 fn announcements_shorten_a_cold_start_on_own_node() {
-    let _exclusive = exclusive();
+    until_settled();
     let announced =
         || replicas("activator").iter().map(|pod| metric(pod, "zeroscale_activator_announcements_total")).sum::<f64>();
     let (mut on, mut off, before) = (Vec::new(), Vec::new(), announced());

@@ -22,7 +22,8 @@ fn switch(ns: &Namespace, path: &str) {
 
 #[test]
 fn changes_to_the_workload_lose_nothing() {
-    let (_exclusive, (ns, app)) = (exclusive(), two_pods("workload"));
+    until_settled();
+    let (ns, app) = two_pods("workload");
     let switches = count(4, 50);
     let report =
         ns.under_load(|| ["direct", "activator"].iter().cycle().take(switches).for_each(|path| switch(&ns, path)));
@@ -48,7 +49,8 @@ fn changes_to_the_workload_lose_nothing() {
 
 #[test]
 fn an_upgrade_loses_nothing() {
-    let (_exclusive, (ns, _)) = (exclusive(), two_pods("upgrade"));
+    until_settled();
+    let (ns, _) = two_pods("upgrade");
     let before = list(SYSTEM, "pods", "");
     let report = ns.under_load(|| {
         helm_upgrade(&format!("--set activator.podAnnotations.test={0},autoscaler.podAnnotations.test={0}", ns.0))
@@ -59,7 +61,8 @@ fn an_upgrade_loses_nothing() {
 
 #[test]
 fn a_service_wakes_after_all_activators_were_replaced() {
-    let (_exclusive, ns) = (exclusive(), Namespace::new("replaced"));
+    until_settled();
+    let ns = Namespace::new("replaced");
     ns.deploy(&App::new("web"));
     sh(&format!("kubectl -n {SYSTEM} delete pods -l app.kubernetes.io/component=activator"));
     until_settled();
@@ -69,7 +72,8 @@ fn a_service_wakes_after_all_activators_were_replaced() {
 
 #[test]
 fn a_crash_fails_only_its_own_requests_on_own_node() {
-    let (_exclusive, (ns, _)) = (exclusive(), two_pods("crash"));
+    until_settled();
+    let (ns, _) = two_pods("crash");
     let pods = ns.pods("web");
     let activator = replicas("activator").remove(0);
     // The concurrency limit bounds what an app has. An activator may hold more.
@@ -92,7 +96,8 @@ fn a_crash_fails_only_its_own_requests_on_own_node() {
 
 #[test]
 fn control_plane_outages_lose_nothing_on_own_node() {
-    let (_exclusive, (ns, _)) = (exclusive(), two_pods("outage"));
+    until_settled();
+    let (ns, _) = two_pods("outage");
     ["first", "second"].iter().for_each(|app| ns.deploy(&App::new(app)));
     let report = ns.under_load(|| {
         let old = leader().unwrap();

@@ -6,7 +6,8 @@ use base64::engine::general_purpose::STANDARD;
 
 #[test]
 fn the_webhook_certificate_rotates_without_a_gap() {
-    let (_exclusive, ns) = (exclusive(), Namespace::new("rotation"));
+    until_settled();
+    let ns = Namespace::new("rotation");
     ns.deploy(&App::new("web"));
     let decode = |encoded: &str| String::from_utf8(STANDARD.decode(encoded).unwrap()).unwrap();
     let stored = || parse(&decode(text(&get(SYSTEM, "secrets/zeroscale-webhook")["data"]["certificates.json"])));
@@ -49,7 +50,8 @@ fn the_webhook_certificate_rotates_without_a_gap() {
 
 #[test]
 fn the_documented_uninstall_leaves_every_workload_running() {
-    let (_exclusive, ns) = (exclusive(), Namespace::new("uninstall"));
+    until_settled();
+    let ns = Namespace::new("uninstall");
     ns.deploy(&App::new("asleep"));
     ns.deploy(&App::new("gitops").service(json!({"selector": null})));
     ns.deploy(&App::new("web").scaled(json!({"scaling": {"minScale": 1, "maxScale": 1}})));

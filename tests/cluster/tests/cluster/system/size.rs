@@ -62,7 +62,8 @@ fn measure(services: usize) -> [(f64, f64); 2] {
 
 #[test]
 fn cost_grows_at_most_linearly_and_nothing_is_written_at_rest_on_own_node() {
-    let (_exclusive, ns) = (exclusive(), Namespace::with("size", json!({})));
+    until_settled();
+    let ns = Namespace::with("size", json!({}));
     ns.apply(&object("v1", "Node", &ns.0, json!({"unschedulable": true})).to_string());
     until_quiet();
     let sizes: &[usize] = if is_full() { &[0, 10, 200, 2000] } else { &[0, 10, 100] };
