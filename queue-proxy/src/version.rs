@@ -22,7 +22,7 @@ const UNPROVEN_BYTES_MAX: usize = 6 << 20;
 /// Pause after an inconclusive probe. Doubles each time, up to 64 s.
 const REPROBE: Duration = Duration::from_secs(1);
 const REPROBE_DOUBLINGS_MAX: u32 = 6;
-/// How much longer than a request the app may take to reject an HTTP/1 probe.
+/// How much longer than a request the app may take to send SETTINGS unprompted.
 const REJECTION_MARGIN: Duration = Duration::from_millis(200);
 
 /// What has been learned about one app.
@@ -166,19 +166,12 @@ async fn try_http1(
     sent
 }
 
-/// Some HTTP/2 servers close an HTTP/1 connection without sending SETTINGS. Both
-/// versions are probed, because an app that speaks both may have processed the
-/// request before it closed. `took` is how long that close took.
+/// An HTTP/2 server may close an HTTP/1 connection before its SETTINGS arrive. If
+/// it sends them unprompted, it speaks nothing else and has not processed the
+/// request. `took` is how long the close took.
 async fn rejects_http1(sidecar: &Sidecar, pool: &Pool, took: Duration) -> bool {
-    let app = sidecar.config.app;
-    let is_rejected = || async move {
-        let greeting = timeout(took + REJECTION_MARGIN, pool.probe_protocol(app, Version::HTTP_11)).await;
-        matches!(greeting, Ok(Greeting::Http2 | Greeting::Rejected))
-    };
-    // Twice, because an app that is restarting rejects everything for a moment.
+    let listen = pool.probe_protocol(sidecar.config.app, Version::HTTP_11);
     sidecar.config.compat == Compat::Better
-        && is_rejected().await
-        && pool.speaks_http2(app).await
-        && is_rejected().await
+        && timeout(took + REJECTION_MARGIN, listen).await == Ok(Greeting::Http2)
         && sidecar.app_version.evidence.lock().http1 != Some(true)
 }

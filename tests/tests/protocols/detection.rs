@@ -26,7 +26,6 @@ enum App {
     Http1WithoutStatusLine,
     Http1Silent,
     Http2,
-    Http2WithoutSettings,
 }
 
 async fn has_preface(socket: &TcpStream) -> bool {
@@ -48,7 +47,6 @@ impl App {
                     (App::Http1WithoutStatusLine, true) => socket.write(b"<!DOCTYPE HTML>").await,
                     (App::Http1Silent, true) => socket.read_to_end(&mut Vec::new()).await,
                     (App::Http2, false) => socket.write(&frame(kind::SETTINGS, 0, 0, &[])).await,
-                    (App::Http2WithoutSettings, false) => return,
                     _ => return dual::serve(socket, move |call| async move { Reply::ok(body(&call)) }).await,
                 };
             }
@@ -60,7 +58,7 @@ impl App {
 #[tokio::test]
 async fn the_first_requests_of_every_client_reach_every_app() {
     use App::*;
-    for app in [Both, Http1, Http1WithoutStatusLine, Http1Silent, Http2, Http2WithoutSettings] {
+    for app in [Both, Http1, Http1WithoutStatusLine, Http1Silent, Http2] {
         for (entry, concurrent) in [(0, 1), (1, 3)] {
             let mut cases = JoinSet::new();
             for client in CLIENTS {
@@ -116,6 +114,21 @@ async fn a_post_dropped_by_an_app_that_speaks_both_is_not_repeated() {
     let proxies = Proxies::start(app.await).await;
     assert_eq!(Client::Http1.post(proxies.sidecar.address, 3).await.unwrap().0, 502);
     assert_eq!(POSTS.load(Ordering::SeqCst), 1);
+}
+
+#[tokio::test]
+async fn an_http2_app_whose_first_settings_were_lost_is_recognised() {
+    static CONNECTIONS: AtomicUsize = AtomicUsize::new(0);
+    let app = rig::app(|mut socket| async move {
+        match CONNECTIONS.fetch_add(1, Ordering::SeqCst) {
+            0 => drop(socket.read(&mut [0; 4096]).await),
+            _ => match tokio::time::timeout(Duration::from_millis(50), has_preface(&socket)).await {
+                Ok(true) => dual::serve(socket, |_| async { Reply::ok("ok") }).await,
+                _ => drop(socket.write(&frame(kind::SETTINGS, 0, 0, &[])).await),
+            },
+        }
+    });
+    Client::Http1.expect_all(Proxies::start(app.await).await.sidecar.address, 1, 3, "ok").await;
 }
 
 #[tokio::test]

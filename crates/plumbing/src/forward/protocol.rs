@@ -12,9 +12,6 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The client preface, with empty SETTINGS.
 const HTTP2_PROBE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
-/// An unfinished head. An HTTP/1 server waits for the rest, so no handler runs;
-/// a server that speaks only HTTP/2 rejects it.
-const HTTP1_PROBE: &[u8] = b"OPTIONS * HTTP/1.1\r\nHost: localhost\r\n";
 
 /// The HTTP version used towards an app.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -56,12 +53,13 @@ pub enum Greeting {
 
 impl Pool {
     /// Greets the server in `version` on a new connection, which is then closed.
+    /// HTTP/1 has no greeting, so nothing is sent that an app could take for a request.
     pub async fn probe_protocol(&self, address: SocketAddr, version: Version) -> Greeting {
         let connector = &self.shared.connector;
         let exchange = async {
             let Ok(mut made) = connector.connect(address, Duration::ZERO).await else { return Greeting::Silent };
             // A failed write may still leave a reply to read.
-            let _ = made.stream.write_all(if version == Version::HTTP_2 { HTTP2_PROBE } else { HTTP1_PROBE }).await;
+            let _ = made.stream.write_all(if version == Version::HTTP_2 { HTTP2_PROBE } else { b"" }).await;
             let mut reply = [0; FRAME_HEAD_BYTES];
             match made.stream.read_exact(&mut reply).await {
                 Ok(_) if begins_with_settings(&reply) => Greeting::Http2,
