@@ -181,9 +181,6 @@ impl Running {
 fn start(settings: &Settings, token_file: Option<&Path>) -> Result<Running, String> {
     // First: a handle that is made before it counts nothing.
     let recorder = metrics::install()?;
-    let page = page_address(settings)
-        .and_then(|address| address.map(|address| open("metrics", "METRICS_PROMETHEUS_PORT", address)).transpose());
-    let page = page.inspect_err(|error| tracing::error!(error, "the metrics port stays closed")).unwrap_or_default();
     let (requests, link, side_ports, workers) = (Shutdown::new(), Shutdown::new(), Shutdown::new(), Shutdown::new());
     let budget = fds::raise().map_or_else(|_| Budget::unlimited(), |(_, budget)| budget);
     let threads =
@@ -199,6 +196,9 @@ fn start(settings: &Settings, token_file: Option<&Path>) -> Result<Running, Stri
         _ => join_files(settings, (source, reach), &link, &side_ports, &workers)?,
     };
     tokio::spawn(metrics::upkeep(recorder.clone(), workers.clone()));
+    let page = page_address(settings)
+        .and_then(|address| address.map(|address| open("metrics", "METRICS_PROMETHEUS_PORT", address)).transpose());
+    let page = page.inspect_err(|error| tracing::error!(error, "the metrics port stays closed")).unwrap_or_default();
     if let Some(listener) = page {
         let activator = activator.clone();
         critical::spawn(

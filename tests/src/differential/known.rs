@@ -95,6 +95,13 @@ pub(super) const LAXER: &[Laxer] = &[
         of: |us, _| us.target.bytes().any(|byte| byte >= 0x80 || b"\"<>\\^`{|}".contains(&byte)),
     },
     Laxer {
+        what: "a target that is not UTF-8: Go passes it on, and it shows here escaped",
+        of: |us, input| {
+            let mut invalid = input.utf8_chunks().flat_map(|chunk| chunk.invalid());
+            invalid.any(|byte| us.target.contains(&format!("%{byte:02X}")))
+        },
+    },
+    Laxer {
         what: "a coding in HTTP/1.0, which has none: the field goes, what follows is not read",
         of: |us, input| us.version == http::Version::HTTP_10 && says(input, b"transfer-encoding"),
     },

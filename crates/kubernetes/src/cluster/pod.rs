@@ -135,19 +135,20 @@ fn workload(meta: &ObjectMeta) -> Option<(String, String)> {
 /// back-off; both give the same text.
 fn failure(container: &ContainerStatus) -> Option<String> {
     let state = container.state.as_ref()?;
-    let crash_loop = || match state.terminated.as_ref().or(container.last_state.as_ref()?.terminated.as_ref()) {
-        Some(exit) => Some(format!("CrashLoopBackOff (exit code {})", exit.exit_code)),
-        None => Some("CrashLoopBackOff".to_owned()),
+    let exit = [state].into_iter().chain(&container.last_state).find_map(|state| state.terminated.as_ref());
+    let crash_loop = || match exit {
+        Some(exit) => format!("CrashLoopBackOff (exit code {})", exit.exit_code),
+        None => "CrashLoopBackOff".to_owned(),
     };
     let crashed_again =
         container.restart_count > 0 && state.terminated.as_ref().is_some_and(|exit| exit.exit_code != 0);
     let cause = match state.waiting.as_ref().and_then(|waiting| waiting.reason.as_deref()) {
         Some("ErrImagePull" | "ImagePullBackOff") => "ImagePullBackOff".to_owned(),
-        Some("CrashLoopBackOff") => crash_loop()?,
+        Some("CrashLoopBackOff") => crash_loop(),
         Some(
             reason @ ("InvalidImageName" | "ErrImageNeverPull" | "CreateContainerConfigError" | "RunContainerError"),
         ) => reason.to_owned(),
-        None if crashed_again => crash_loop()?,
+        None if crashed_again => crash_loop(),
         _ => return None,
     };
     Some(format!("container {} cannot start: {cause}", container.name))

@@ -20,7 +20,11 @@ const NOT_JUDGED_AT_MOST: usize = 10;
 const NAMED_AT_MOST: usize = 12;
 
 fn cases() -> Vec<Case> {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("vectors/queue-proxy/cases.jsonl");
+    cases_in("vectors")
+}
+
+fn cases_in(folder: &str) -> Vec<Case> {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(folder).join("queue-proxy/cases.jsonl");
     let text = std::fs::read_to_string(path).unwrap();
     text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
@@ -138,7 +142,7 @@ fn every_check_is_for_a_row_that_is_not_to_be_matched() {
 
 #[test]
 fn differences_of_the_default_mode_are_few_and_of_rows_to_be_matched() {
-    let cases = cases();
+    let cases: Vec<Case> = ["vectors", "edge-cases"].into_iter().flat_map(cases_in).collect();
     assert!(DIFFERENT_BY_DEFAULT.len() <= NAMED_AT_MOST);
     for named in DIFFERENT_BY_DEFAULT {
         let case = cases.iter().find(|case| case.name == named.row);
