@@ -127,7 +127,15 @@ fn build(place: &Place, package: &str, name: &str) -> anyhow::Result<()> {
     eprintln!("building {name} in {}, if it is not fresh (or set ZEROSCALE_BIN_DIR)", folder.display());
     // Cargo itself lets one build at a time into a target folder.
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let built = Command::new(cargo)
+    let mut command = Command::new(cargo);
+    // ring's build script watches the variables that cargo has set for this
+    // program. Passing them on would rebuild it and all that depends on it.
+    for (name, _) in std::env::vars_os() {
+        if ["CARGO_PKG_", "CARGO_MANIFEST_"].iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
+            command.env_remove(name);
+        }
+    }
+    let built = command
         .args(["build", "--quiet", "--locked", "--bin", name])
         .args((package == "queue-proxy").then_some("--package=queue-proxy"))
         .args(["--profile", profile, "--target-dir"])
