@@ -4,7 +4,7 @@
 //! | job | module |
 //! | --- | --- |
 //! | where sockets are, and that nobody else wrote there | [`folder`] |
-//! | what is told | [`report`] |
+//! | what is told | [`mod@report`] |
 //! | gauges that are set when they are asked for | [`gauges`] |
 //!
 //! GET `/status` (JSON), `/why/NAME` (JSON or text), `/metrics` (Prometheus
