@@ -18,6 +18,7 @@ fn add_services(ns: &Namespace, indexes: Range<usize>) {
             .workload(
                 json!({"replicas": 5, "template": {"spec": {"nodeName": ns.0, "terminationGracePeriodSeconds": 0}}}),
             )
+            .service(json!({"selector": null}))
             .scaled(json!({"scaling": {"minScale": 5, "maxScale": 5}}))
     };
     in_parallel(indexes.clone(), |index| _ = ns.create("deployments", &app(index).workload).unwrap());
@@ -41,23 +42,31 @@ fn add_services(ns: &Namespace, indexes: Range<usize>) {
     until("all ScaledServices", || list(&ns.0, "scaledservices", "").iter().all(is_settled));
 }
 
-/// Restarts the programs. Returns MiB and sync seconds of an activator and the leader.
+/// Restarts an activator and the standby autoscaler in turn, so that each lists
+/// from a quiet API server. Returns their MiB and sync seconds.
 fn measure(services: usize) -> [(f64, f64); 2] {
-    sh(&format!("kubectl -n {SYSTEM} delete pods --all"));
-    until_settled();
-    let pods = [replicas("activator").remove(0), leader().unwrap()];
-    // The Lease is renewed every two seconds, so a run of renewals is a time at rest.
-    let renewals = count(4, 20);
-    until("no writes but the Lease's", || {
-        let last = sh(&format!("tail -n {renewals} {}/audit.jsonl", own_node()));
-        last.lines().all(|write| write.contains(r#""resource":"leases""#))
+    let leader = leader().unwrap();
+    let pods = ["activator", "autoscaler"].map(|component| {
+        until_at_rest();
+        let pod = replicas(component).into_iter().find(|pod| name(pod) != name(&leader)).unwrap();
+        crash(&pod, component);
+        get(SYSTEM, &format!("pods/{}", name(&pod)))
     });
+    until_at_rest();
     let figures = pods.map(|pod| {
         assert_eq!(metric(&pod, "zeroscale_kubernetes_services"), services as f64);
         (resident_mib(&pod), metric(&pod, "zeroscale_kubernetes_sync_seconds"))
     });
     println!("figure: {services} services, (MiB, sync seconds) of activator and autoscaler: {figures:.2?}");
     figures
+}
+
+/// The Lease is renewed every two seconds, so a run of renewals is a time at rest.
+fn until_at_rest() {
+    until("no writes but the Lease's", || {
+        let last = sh(&format!("tail -n {} {}/audit.jsonl", count(3, 10), own_node()));
+        last.lines().all(|write| write.contains(r#""resource":"leases""#))
+    });
 }
 
 #[test]
