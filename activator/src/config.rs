@@ -1,14 +1,14 @@
-//! What an activator is told at its start.
+//! The activator's settings.
 
 use observe::Observer;
-use plumbing::serve::Settings;
-use plumbing::trust::Trust;
+use plumbing::message::trust::Trust;
+use plumbing::server::serve::Settings;
 use policy::compat::Compat;
 use policy::probing;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// An activator's settings. The defaults are those of the local floor.
+/// An activator's settings. The defaults are those of `zeroscale run`.
 #[derive(Clone)]
 pub struct Config {
     /// Its own name, sent in every stat.
@@ -17,50 +17,45 @@ pub struct Config {
     pub held_per_revision_max: usize,
     /// Requests held in all.
     pub held_max: usize,
-    /// Bytes of bodies kept of held requests, for one revision.
+    /// Buffered body bytes for one revision.
     pub held_bytes_per_revision_max: usize,
-    /// Bytes of bodies kept of held requests, in all.
+    /// Buffered body bytes for all revisions.
     pub held_bytes_max: usize,
     /// Longest wait for a slot; not charged to the app's limits.
     pub wait_max: Duration,
-    /// How long requests may go on waiting once the end has begun; then they
-    /// are told so. `None` = as long as their own limits let them.
+    /// How long requests may stay queued during a drain; `None`: until their own timeouts.
     pub drain_wait: Option<Duration>,
     /// How long upgraded connections may last once the requests have ended.
     pub tunnel_timeout: Duration,
-    /// The wait counts toward the app's limits, as in the reference; in strict
-    /// mode always.
+    /// Queueing counts towards the app's timeouts, as in Knative. Strict mode implies it.
     pub charge_wait: bool,
     /// Wake-ups that one caller may cause per second; `None` = no bound.
     pub wakes_per_caller_max: Option<u32>,
-    /// Whose internal headers are believed.
+    /// Which peers may set internal and forwarding headers.
     pub trust: Trust,
     /// Limits of client connections.
     pub serve: Settings,
-    /// Strict: no marks to the sidecar, and the reference's statuses.
+    /// Strict mode behaves as Knative's activator does.
     pub compat: Compat,
-    /// Set where it stands behind an ingress; `None` where it is the ingress.
+    /// Set for the standalone program; `None` inside `zeroscale run`.
     pub cluster: Option<Cluster>,
-    /// What is told of its requests.
+    /// Request metrics, traces and logs.
     pub observer: Observer,
 }
 
-/// What an activator behind the ingress of a cluster knows of its place.
+/// The settings of an activator that runs apart from its pods.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cluster {
     /// The end of all service names, such as `cluster.local`.
     pub domain: Arc<str>,
-    /// Its own address (`POD_IP`): as which it is listed among the activators
-    /// of a revision.
+    /// Its own address (`POD_IP`), by which it finds itself among a revision's activators.
     pub address: Arc<str>,
-    /// How it asks pods whether they are ready. Of a mesh that routes to single
-    /// pods (`passthrough`) they are asked for by the name of their private
-    /// service. Whether a probe is trusted is the revision's to say.
+    /// How it probes pods for readiness.
     pub probing: probing::Settings,
 }
 
 impl Cluster {
-    /// With the reference's defaults, at this address.
+    /// With Knative's defaults.
     pub fn new(domain: impl Into<Arc<str>>, address: impl Into<Arc<str>>) -> Cluster {
         let (domain, address) = (domain.into(), address.into());
         Cluster { domain, address, probing: probing::Settings::default() }
@@ -88,9 +83,46 @@ impl Config {
             observer: Observer::off(),
         }
     }
+}
 
-    /// Does the wait count toward the app's limits?
-    pub(crate) fn charges_wait(&self) -> bool {
-        self.charge_wait || self.compat == Compat::Strict
+/// What the compatibility mode means for the request path, resolved at startup.
+pub(crate) struct Behavior {
+    /// Simple HTTP/1 requests are forwarded as bytes.
+    pub(crate) fast_path: bool,
+    /// A request that names no known revision is routed by its host.
+    pub(crate) route_by_host: bool,
+    /// Requests are offered to our sidecars and retried where that is safe; failing pods are ejected.
+    pub(crate) retry: bool,
+    /// Pokes for revisions that have pods are sent in batches.
+    pub(crate) batch_pokes: bool,
+    /// A poke at zero is repeated until a pod appears.
+    pub(crate) repeat_pokes: bool,
+    /// Bursts are reported between ticks.
+    pub(crate) report_bursts: bool,
+    /// Time in the queue counts towards the app's timeouts.
+    pub(crate) charge_wait: bool,
+    /// A client's `Expect` header goes upstream.
+    pub(crate) forward_expect: bool,
+    /// Even a request that cannot be retried uses a connection that may be about to close.
+    pub(crate) reuse_idle_connections: bool,
+    /// Knative's statuses, error texts and response buffering.
+    pub(crate) knative_responses: bool,
+}
+
+impl Behavior {
+    pub(crate) fn new(config: &Config) -> Behavior {
+        let strict = config.compat == Compat::Strict;
+        Behavior {
+            fast_path: !strict && config.observer.supports_fast_path(),
+            route_by_host: !strict,
+            retry: !strict,
+            batch_pokes: !strict,
+            repeat_pokes: !strict,
+            report_bursts: !strict,
+            charge_wait: strict || config.charge_wait,
+            forward_expect: strict,
+            reuse_idle_connections: strict,
+            knative_responses: strict,
+        }
     }
 }

@@ -1,5 +1,5 @@
-//! Metrics by revision under the reference's names, written from what is: a
-//! revision that is gone leaves no series behind.
+//! Per-revision metrics under Knative's names. They are read from live state, so a deleted revision
+//! leaves no series.
 
 use crate::Shared;
 use crate::metrics::losses;

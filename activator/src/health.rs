@@ -1,13 +1,12 @@
-//! What the kubelet is told. It asks the same for readiness and for liveness,
-//! so a no that lasts restarts the process and loses what it holds.
+//! The response to the kubelet's probes. Knative uses one probe for readiness and liveness, so a lasting
+//! failure restarts the process and loses its queue.
 
-use crate::link::Reach;
+use crate::stats::websocket::Reach;
 use policy::compat::Compat;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::watch;
 
-/// How the process is.
 pub(crate) struct Health {
     compat: Compat,
     terminating: AtomicBool,
@@ -19,12 +18,12 @@ impl Health {
         Health { compat, terminating: AtomicBool::new(false), reach: OnceLock::new() }
     }
 
-    /// From now on it is on its way out.
+    /// Fails all further probes.
     pub(crate) fn terminate(&self) {
         self.terminating.store(true, Ordering::Relaxed);
     }
 
-    /// Whether the autoscaler is reached counts from now on.
+    /// Makes the link to the autoscaler part of the health.
     pub(crate) fn follow(&self, reach: watch::Receiver<Reach>) {
         let _ = self.reach.set(reach);
     }
@@ -35,15 +34,14 @@ impl Health {
     }
 
     /// Why it should get no requests, if it should not.
-    pub(crate) fn fault(&self) -> Option<&'static str> {
+    pub(crate) fn problem(&self) -> Option<&'static str> {
         if self.terminating.load(Ordering::Relaxed) {
             return Some("received SIGTERM from kubelet");
         }
         let reach = *self.reach.get()?.borrow();
         let bad = match (reach, self.compat) {
             (Reach::NeverYet, _) => true,
-            // An autoscaler that is away for two minutes would have all
-            // activators restarted, with the requests that they hold.
+            // Otherwise a two-minute autoscaler outage would restart every activator.
             (Reach::Lost, compat) => compat == Compat::Strict,
             (Reach::Up, _) => false,
         };
@@ -58,7 +56,7 @@ mod tests {
     fn seen(compat: Compat, reach: Reach) -> bool {
         let health = Health::new(compat);
         health.follow(watch::channel(reach).1);
-        health.fault().is_none()
+        health.problem().is_none()
     }
 
     #[test]
@@ -71,8 +69,8 @@ mod tests {
     #[test]
     fn its_end_counts_more_than_all_else() {
         let health = Health::new(Compat::Better);
-        assert_eq!(health.fault(), None);
+        assert_eq!(health.problem(), None);
         health.terminate();
-        assert_eq!(health.fault(), Some("received SIGTERM from kubelet"));
+        assert_eq!(health.problem(), Some("received SIGTERM from kubelet"));
     }
 }

@@ -6,7 +6,7 @@
 //! until the activator has restarted and asks for them again.
 
 use parking_lot::Mutex;
-use plumbing::listen::listen;
+use plumbing::net::listen::listen;
 use rustix::net::{self, RecvAncillaryBuffer, RecvAncillaryMessage, SendAncillaryBuffer, SendAncillaryMessage};
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet};
@@ -16,6 +16,7 @@ use std::net::SocketAddr;
 use std::os::fd::AsFd;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr as UnixAddr, UnixListener, UnixStream};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::net::TcpListener;
@@ -70,11 +71,16 @@ async fn respond(
 pub(crate) struct Client {
     /// The keeper would hand out a socket twice, and mix two services' requests.
     in_use: Mutex<HashSet<SocketAddr>>,
+    /// Only a pod has a keeper; on a shared host anybody could pose as one.
+    pub(crate) enabled: AtomicBool,
 }
 
 impl Client {
     /// The keeper's socket for the address, or without a keeper one of our own.
     pub(crate) fn listen(&self, address: SocketAddr) -> io::Result<TcpListener> {
+        if !self.enabled.load(Ordering::Relaxed) {
+            return listen(address);
+        }
         let mut in_use = self.in_use.lock();
         if in_use.contains(&address) {
             return Err(io::ErrorKind::AddrInUse.into());
@@ -88,9 +94,11 @@ impl Client {
     }
 
     pub(crate) fn release(&self, address: SocketAddr) {
-        // A keeper that is gone holds nothing.
-        let _ = request("close", address);
-        self.in_use.lock().remove(&address);
+        let mut in_use = self.in_use.lock();
+        if in_use.remove(&address) {
+            // A keeper that is gone holds nothing.
+            let _ = request("close", address);
+        }
     }
 }
 

@@ -1,66 +1,46 @@
-//! Holds requests for pods that are not there yet, wakes them, and hands each
-//! waiting request to the first slot that frees on any pod.
+//! Queues requests for revisions without a free pod, wakes them, and sends each request to the first
+//! slot that frees.
 //!
-//! It is also the ingress where there is none: then it leaves its own queue
-//! and counts out when the path says that requests go straight to the pods.
-//! The request path is `chain::serve`; what comes from the platform arrives as
-//! snapshots (`table`).
+//! `proxy` is the request path. It finds a `revision` through `routing`, which follows the platform's
+//! snapshots. `probing` learns which pods are ready, and [`stats`] reports the load to the autoscaler.
 
-mod burst;
-mod callers;
-mod chain;
-mod condition;
 mod config;
-mod crowd;
-mod end;
+mod drain;
 pub mod env;
 mod exposition;
-mod full;
 mod health;
 pub mod keeper;
-pub mod link;
 mod metrics;
-mod no_sidecar;
-mod offer;
-mod parked;
-mod passthrough;
-mod plain;
-mod pods;
 mod ports;
-mod prober;
-mod probes;
-mod question;
-mod repeat;
-mod report;
-mod retire;
+mod probing;
+mod proxy;
 mod revision;
-mod route;
-mod share;
-mod strict;
-mod suspect;
-mod table;
-mod tracked;
-mod trouble;
-pub mod uplink;
-mod wait;
-mod wake;
+mod routing;
+pub mod stats;
+mod sync;
 
 pub use config::{Cluster, Config};
+pub use env::ingress::IngressSettings;
+/// The paths of release 0.1.
+#[doc(hidden)]
+pub use stats::{grpc as uplink, websocket as link};
 
-use plumbing::critical;
-use plumbing::head::Head;
-use plumbing::replay::PrefixBudget;
-use plumbing::serve;
-use plumbing::serve::Port;
-use plumbing::shutdown::Shutdown;
-use plumbing::stats::StatSink;
-use plumbing::worker::Workers;
-use policy::compat::Compat;
+use plumbing::body::replay::PrefixBudget;
+use plumbing::message::head::Head;
+use plumbing::message::trust::Trust;
+use plumbing::runtime::critical;
+use plumbing::runtime::shutdown::Shutdown;
+use plumbing::server::downstream::Downstream;
+use plumbing::server::serve;
+use plumbing::server::serve::Port;
+use plumbing::server::worker::Workers;
+use plumbing::telemetry::stats::StatSink;
 use policy::moment::Moment;
 use policy::revision::RevisionId;
 use policy::world::{Frontends, Holding, Snapshot};
+use routes::RouteConfig;
 use std::net::IpAddr;
-use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use tokio::sync::{Notify, watch};
 
@@ -70,11 +50,11 @@ pub struct Sockets {
     pub serving: Vec<Port>,
 }
 
-/// What an activator is joined to.
+/// An activator's inputs.
 pub struct Links {
-    /// What the platform knows.
+    /// The platform's snapshots.
     pub world: watch::Receiver<Arc<Snapshot>>,
-    /// Who serves its connections.
+    /// The threads that serve its connections.
     pub workers: Workers,
 }
 
@@ -88,8 +68,37 @@ pub struct Activator {
 /// because every held request has an [`Activator`].
 struct Scope {
     all: Arc<Shared>,
-    /// Set where every request of the listener is for this revision.
-    revision: Option<Arc<revision::Revision>>,
+    listener: Listener,
+}
+
+/// How a listener's requests are routed.
+enum Listener {
+    /// By Knative's revision headers or by host.
+    Shared,
+    /// All to this revision, whatever their headers say.
+    Revision(Arc<revision::Revision>),
+    /// By the rules of this ingress port.
+    Ingress { port: u16, tls: bool },
+}
+
+impl Scope {
+    fn is_ingress(&self) -> bool {
+        matches!(self.listener, Listener::Ingress { .. })
+    }
+
+    fn ingress(&self) -> &IngressSettings {
+        self.ingress.get_or_init(IngressSettings::default)
+    }
+
+    /// Which peers may set internal and forwarding headers on this listener.
+    fn trust(&self) -> &Trust {
+        if self.is_ingress() { &self.ingress().trust } else { &self.config.trust }
+    }
+
+    /// Whether a kubelet's probe from this peer is for us rather than for an app.
+    fn may_be_kubelet(&self, downstream: &Downstream) -> bool {
+        self.config.cluster.is_some() && self.trust().peers.contains(downstream.ip())
+    }
 }
 
 impl std::ops::Deref for Scope {
@@ -102,31 +111,38 @@ impl std::ops::Deref for Scope {
 
 struct Shared {
     config: Config,
-    table: table::Table,
+    behavior: config::Behavior,
+    table: routing::table::Table,
     stats: StatSink,
     budget: PrefixBudget,
     held: AtomicUsize,
-    callers: callers::Callers,
+    wake_limit: proxy::wake_limit::WakeLimit,
     metrics: Arc<metrics::Metrics>,
-    crowd: Arc<crowd::Crowd>,
+    probe_budget: Arc<revision::probe_budget::ProbeBudget>,
     health: health::Health,
-    /// Ends upgraded connections: asked politely first, then dropped.
+    /// Ends upgraded connections: first with a close frame, then by dropping them.
     tunnels: Shutdown,
-    /// Somebody waits at zero.
+    /// Notified when a request is queued at zero.
     waits: Notify,
-    tracked: tracked::Tracked,
-    firsts: report::Firsts,
-    ports: OnceLock<Arc<ports::Ports>>,
+    tracked: stats::tracked::Tracked,
+    pending_pokes: stats::report::PendingPokes,
+    retirement: Arc<revision::retirement::Retirement>,
+    synced: AtomicBool,
+    /// The platform's optional inputs, each with the address on which its ports listen.
+    frontends: OnceLock<(watch::Receiver<Arc<Frontends>>, IpAddr)>,
+    routes: OnceLock<(watch::Receiver<Arc<RouteConfig>>, IpAddr)>,
+    ingress: OnceLock<IngressSettings>,
+    sockets: keeper::Client,
 }
 
-/// What an activator does for one revision now.
+/// One revision's current load at an activator.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RevisionLoad {
     /// The revision.
     pub revision: RevisionId,
     /// Requests that wait.
     pub held: usize,
-    /// When the oldest of them came.
+    /// When the oldest of them arrived.
     pub oldest_held_since: Option<Moment>,
     /// Requests that are at pods.
     pub in_flight: usize,
@@ -135,63 +151,69 @@ pub struct RevisionLoad {
 }
 
 impl Activator {
-    /// Without revisions; [`run`] feeds it. Its stats go to `stats`, once a
-    /// second and on the first request at zero; by `holding` it says which
-    /// terminating pods still have requests of its.
+    /// Creates an activator without revisions; [`run`] adds them. It reports to `stats` every second and
+    /// on a first request, and lists in `holding` the terminating pods that still serve its requests.
     pub fn new(config: Config, stats: StatSink, holding: watch::Sender<Arc<Holding>>) -> Activator {
-        let budget = PrefixBudget::new(config.held_bytes_max);
-        let table = table::Table::new(retire::Retirement::new(holding));
-        let (metrics, crowd) = (Arc::new(metrics::Metrics::new()), crowd::Crowd::new());
-        let health = health::Health::new(config.compat);
-        let callers = callers::Callers::new(config.wakes_per_caller_max);
-        let (held, waits, tunnels) = (AtomicUsize::new(0), Notify::new(), Shutdown::new());
-        let (tracked, firsts) = (tracked::Tracked::default(), report::Firsts::default());
-        let shared = Shared {
-            config,
-            table,
+        let shared = Arc::new(Shared {
+            behavior: config::Behavior::new(&config),
+            table: routing::table::Table::default(),
             stats,
-            budget,
-            held,
-            callers,
-            metrics,
-            crowd,
-            health,
-            tunnels,
-            waits,
-            tracked,
-            firsts,
-            ports: OnceLock::new(),
-        };
-        let shared = Arc::new(shared);
+            budget: PrefixBudget::new(config.held_bytes_max),
+            held: AtomicUsize::new(0),
+            wake_limit: proxy::wake_limit::WakeLimit::new(config.wakes_per_caller_max),
+            metrics: Arc::new(metrics::Metrics::new()),
+            probe_budget: revision::probe_budget::ProbeBudget::new(),
+            health: health::Health::new(config.compat),
+            tunnels: Shutdown::new(),
+            waits: Notify::new(),
+            tracked: stats::tracked::Tracked::default(),
+            pending_pokes: stats::report::PendingPokes::default(),
+            retirement: revision::retirement::Retirement::new(holding),
+            synced: AtomicBool::new(false),
+            frontends: OnceLock::new(),
+            routes: OnceLock::new(),
+            ingress: OnceLock::new(),
+            sockets: keeper::Client::default(),
+            config,
+        });
         let seen = Arc::downgrade(&shared);
-        // The counters are the activator's own: they must not keep it.
+        // Weak, because the activator owns the observer.
         shared.config.observer.read_more(move || seen.upgrade().map(|all| exposition::all(&all)).unwrap_or_default());
-        Activator { shared: Arc::new(Scope { all: shared, revision: None }) }
+        Activator { shared: Arc::new(Scope { all: shared, listener: Listener::Shared }) }
     }
 
     /// Makes [`run`] listen on `bind` at the port of each revision's frontend.
     pub fn listen_per_revision(&self, frontends: watch::Receiver<Arc<Frontends>>, bind: IpAddr) {
-        let _ = self.shared.ports.set(Arc::new(ports::Ports { frontends, bind, sockets: keeper::Client::default() }));
+        self.shared.sockets.enabled.store(true, Ordering::Relaxed);
+        let _ = self.shared.frontends.set((frontends, bind));
     }
 
-    /// True once it serves the platform's first complete snapshot.
+    /// Makes [`run`] follow these routes and listen on `bind` at their ports. Call it before [`run`].
+    pub fn serve_routes(&self, routes: watch::Receiver<Arc<RouteConfig>>, bind: IpAddr) {
+        let _ = self.shared.routes.set((routes, bind));
+    }
+
+    /// Replaces the default settings of the ingress ports. Call it before [`run`].
+    pub fn configure_ingress(&self, settings: IngressSettings) {
+        let _ = self.shared.ingress.set(settings);
+    }
+
+    /// True once it serves the platform's first complete snapshot and routes.
     pub fn is_synced(&self) -> bool {
-        self.shared.table.version() > 0
+        self.shared.synced.load(Ordering::Relaxed)
     }
 
-    /// Its kubelet is told from now on that it is on its way out; everybody
-    /// else is served as before.
+    /// Fails the kubelet's probes from now on, while requests are still served.
     pub fn terminate(&self) {
         self.shared.health.terminate();
     }
 
-    /// Whether it reaches its autoscaler is part of its health from now on.
-    pub fn reaches(&self, reach: watch::Receiver<link::Reach>) {
+    /// Makes the link to the autoscaler part of its health.
+    pub fn reaches(&self, reach: watch::Receiver<stats::websocket::Reach>) {
         self.shared.health.follow(reach);
     }
 
-    /// Its metrics by revision, and those of its requests where they are asked
-    /// for, in the text form of Prometheus.
+    /// Its per-revision and request metrics, in the Prometheus text format.
     pub fn exposition(&self) -> String {
         match self.shared.config.observer.metrics() {
             Some(metrics) => observe::metrics::page(&metrics),
@@ -201,32 +223,31 @@ impl Activator {
 
     /// The revision that a request is for, if it is there.
     pub fn revision_of(&self, head: &Head) -> Option<RevisionId> {
-        self.shared.table.lookup(&head.host).map(|revision| revision.id.clone())
+        self.shared.table.load().revisions.for_host(&head.host).map(|revision| revision.id.clone())
     }
 
-    /// What it does now, one entry a revision.
+    /// The current load of each revision.
     pub fn load(&self) -> Vec<RevisionLoad> {
         self.shared.table.all().iter().map(|revision| revision.load()).collect()
     }
 }
 
-/// Serves until `shutdown` drains and the last request has ended; returns
-/// then, at the latest at the second stage.
+/// Serves until `shutdown` drains and the last request has ended, or until it stops.
 pub async fn run(activator: Activator, sockets: Sockets, links: Links, shutdown: Shutdown) {
-    // The reference tells once.
-    let repeating = (activator.shared.config.compat == Compat::Better)
-        .then(|| critical::spawn("wake-up retry", repeat::run(activator.clone(), links.world.clone())));
-    let following = critical::spawn(
-        "snapshot",
-        table::follow(activator.clone(), links.world, links.workers.clone(), shutdown.clone()),
-    );
-    let reporting = critical::spawn("report", report::run(activator.clone()));
-    let telling = critical::spawn("first request", report::tell_firsts(activator.clone()));
+    let repeating = activator
+        .shared
+        .behavior
+        .repeat_pokes
+        .then(|| critical::spawn("wake-up retry", stats::repeat::run(activator.clone(), links.world.clone())));
+    let following =
+        critical::spawn("snapshot", sync::run(activator.clone(), links.world, links.workers.clone(), shutdown.clone()));
+    let reporting = critical::spawn("report", stats::report::run(activator.clone()));
+    let poking = critical::spawn("first request", stats::report::send_pending_pokes(activator.clone()));
     let settings = activator.shared.config.serve.clone();
     let mut serving = Vec::new();
     for listener in sockets.serving {
-        let chain = chain::Chain(activator.clone());
-        let served = serve::serve(listener, links.workers.clone(), settings.clone(), shutdown.clone(), chain);
+        let service = proxy::service::Proxy(activator.clone());
+        let served = serve::serve(listener, links.workers.clone(), settings.clone(), shutdown.clone(), service);
         serving.push(critical::spawn("listener", served));
     }
     shutdown.draining().await;
@@ -234,7 +255,7 @@ pub async fn run(activator: Activator, sockets: Sockets, links: Links, shutdown:
         let _ = listener.await;
     }
     tokio::select! {
-        () = end::finish(&activator, &shutdown) => {}
+        () = drain::finish(&activator, &shutdown) => {}
         () = shutdown.stopping() => {}
     }
     activator.shared.tunnels.stop();
@@ -243,6 +264,6 @@ pub async fn run(activator: Activator, sockets: Sockets, links: Links, shutdown:
     }
     following.abort();
     reporting.abort();
-    telling.abort();
-    activator.shared.table.all().iter().for_each(|revision| revision.stop_asking());
+    poking.abort();
+    activator.shared.table.all().iter().for_each(|revision| revision.stop_probing());
 }

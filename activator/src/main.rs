@@ -4,8 +4,9 @@
 mod on_kubernetes;
 
 use activator::env::{self, Autoscaler, Platform, Settings};
-use activator::link::{self, Reach};
-use activator::{Activator, Links, Sockets, uplink};
+use activator::stats::grpc;
+use activator::stats::websocket::{self, Reach};
+use activator::{Activator, IngressSettings, Links, Sockets};
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderValue};
 use http::{Method, Response, StatusCode};
@@ -14,23 +15,25 @@ use observe::config::Metrics;
 use observe::{Component, Sending, Setup};
 use platform::file;
 use plumbing::body::Body;
-use plumbing::env::{Env, help_or_version};
-use plumbing::fault::Faults;
-use plumbing::fds::{self, Budget};
-use plumbing::listen::listen;
-use plumbing::log_writer::{self, FlushGuard};
-use plumbing::serve::Port;
-use plumbing::shutdown::Shutdown;
-use plumbing::signals::Signals;
-use plumbing::stats::{self, StatSource};
-use plumbing::tls::Acceptor;
-use plumbing::trust::Ranges;
-use plumbing::worker::Workers;
-use plumbing::{clock, critical, duration, metrics, side, telemetry};
+use plumbing::config::env::{Env, help_or_version};
+use plumbing::config::errors::ConfigErrors;
+use plumbing::message::trust::Ranges;
+use plumbing::net::fds::{self, Budget};
+use plumbing::net::listen::listen;
+use plumbing::net::tls::Acceptor;
+use plumbing::runtime::shutdown::Shutdown;
+use plumbing::runtime::signals::Signals;
+use plumbing::runtime::{clock, critical};
+use plumbing::server::serve::Port;
+use plumbing::server::side;
+use plumbing::server::worker::Workers;
+use plumbing::telemetry::log_writer::{self, FlushGuard};
+use plumbing::telemetry::metrics;
+use plumbing::telemetry::stats::{self, StatSource};
+use plumbing::{duration, telemetry};
 use policy::world::{Holding, Snapshot};
 use std::io::Write;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -38,11 +41,10 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
-use tokio_util::sync::CancellationToken;
 
-/// How long the last report may take on its way.
+/// How long the last report may delay the exit.
 const LAST_REPORT: Duration = Duration::from_secs(1);
-/// How long a caller of a side port may hold its end.
+/// How long a client of a side port may delay it.
 const SIDE_PORT_MAX: Duration = Duration::from_millis(200);
 
 fn main() -> ExitCode {
@@ -51,40 +53,51 @@ fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     }
     let _flush = FlushGuard::install();
-    // The clock's anchor: before anything is measured.
+    // Anchors the clock before anything is measured.
     let _ = clock::now();
     if std::env::args_os().nth(1).is_some_and(|argument| argument == "--keep-sockets") {
         telemetry::install(telemetry::Format::Json, tracing::Level::INFO);
         return block_on(async {
-            keep_sockets().await.map_or_else(|error| not_brought_up(&error.to_string()), |()| ExitCode::SUCCESS)
+            keep_sockets().await.map_or_else(|error| failed_to_start(&error.to_string()), |()| ExitCode::SUCCESS)
         });
     }
-    let (settings, token_file) = match read_settings() {
+    let (settings, ingress, mode) = match read_settings() {
         Ok(settings) => settings,
-        Err(faults) => {
-            let _ = write!(std::io::stderr(), "{faults}");
+        Err(errors) => {
+            let _ = write!(std::io::stderr(), "{errors}");
             return ExitCode::FAILURE;
         }
     };
     let (format, level) = settings.log;
     telemetry::install(format, level);
-    block_on(serve(settings, token_file))
+    block_on(serve(settings, ingress, mode))
 }
 
-/// The settings and, on Kubernetes alone, the file with the pod's token.
-fn read_settings() -> Result<(Settings, Option<PathBuf>), Faults> {
+/// The platform, with the settings that only it has.
+enum Mode {
+    Files,
+    #[cfg(feature = "kube")]
+    Kubernetes(on_kubernetes::Options),
+}
+
+fn read_settings() -> Result<(Settings, IngressSettings, Mode), ConfigErrors> {
     const PLATFORM: &str = "ZEROSCALE_PLATFORM";
     let on_kubernetes = cfg!(feature = "kube") && std::env::var_os(PLATFORM).is_some_and(|name| name == "kubernetes");
     // A new variant of the public `Platform` would break its users' matches.
     let placeholder = on_kubernetes.then(|| (PLATFORM.into(), "file:unused".into()));
     let mut env = Env::new(std::env::vars_os().chain(placeholder));
     let mut settings = env::read(&mut env, &std::fs::read_to_string("/etc/resolv.conf").unwrap_or_default());
-    let token_file = on_kubernetes.then(|| env.required("ZEROSCALE_TOKEN_FILE").into());
+    let mode = match on_kubernetes {
+        #[cfg(feature = "kube")]
+        true => Mode::Kubernetes(on_kubernetes::Options::read(&mut env)),
+        _ => Mode::Files,
+    };
     if on_kubernetes {
         // Callers are the users' own clients, never an ingress that sets internal headers.
         settings.config.trust.peers = Ranges::nobody();
     }
-    env.finish((settings, token_file))
+    let ingress = IngressSettings::read(&mut env);
+    env.finish((settings, ingress, mode))
 }
 
 async fn keep_sockets() -> std::io::Result<()> {
@@ -100,29 +113,29 @@ fn block_on(program: impl Future<Output = ExitCode>) -> ExitCode {
     match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => {
             let code = runtime.block_on(program);
-            // A name that is being looked up would hold the end otherwise.
+            // A pending DNS lookup would otherwise delay the exit.
             runtime.shutdown_background();
             code
         }
-        Err(error) => not_brought_up(&error.to_string()),
+        Err(error) => failed_to_start(&error.to_string()),
     }
 }
 
 /// Serves until a signal, drains, and is done; a second signal ends at once.
-async fn serve(mut settings: Settings, token_file: Option<PathBuf>) -> ExitCode {
+async fn serve(mut settings: Settings, ingress: IngressSettings, mode: Mode) -> ExitCode {
     tracing::info!(version = env!("CARGO_PKG_VERSION"), "starting the activator");
-    // Before anybody can know that it runs, and end it.
+    // Installed before a port opens, so that an early signal drains too.
     let mut signals = match Signals::new() {
         Ok(signals) => signals,
-        Err(error) => return not_brought_up(&error.to_string()),
+        Err(error) => return failed_to_start(&error.to_string()),
     };
     let (who, compat) = (settings.identity.clone(), settings.config.compat);
     let setup = Setup { component: Component::Activator, who, compat, app: None };
     let telemetry = Sending::start(settings.observe.clone(), setup);
     settings.config.observer = telemetry.observer.clone();
-    let running = match start(&settings, token_file.as_deref()) {
+    let running = match start(&settings, ingress, mode) {
         Ok(running) => running,
-        Err(error) => return not_brought_up(&error),
+        Err(error) => return failed_to_start(&error),
     };
     tokio::select! {
         _ = signals.next() => {}
@@ -131,9 +144,9 @@ async fn serve(mut settings: Settings, token_file: Option<PathBuf>) -> ExitCode 
             return ExitCode::FAILURE;
         }
     }
-    tracing::info!(settle = duration::text(settings.settle), "asked to end: going on until nobody sends requests here");
+    tracing::info!(settle = duration::text(settings.settle), "terminating: serving until traffic has moved away");
     running.activator.terminate();
-    // The last message has what it counted: it must be there until then.
+    // The last export reads its counters, so it must live until then.
     let counted = running.activator.clone();
     let ended = async {
         sleep(settings.settle).await;
@@ -152,7 +165,7 @@ struct Running {
     activator: Activator,
     serving: tokio::task::JoinHandle<()>,
     linked: tokio::task::JoinHandle<()>,
-    /// Stages of the end, in their order.
+    /// The stages of the shutdown, in order.
     requests: Shutdown,
     link: Shutdown,
     side_ports: Shutdown,
@@ -160,8 +173,7 @@ struct Running {
 }
 
 impl Running {
-    /// Listeners close and what runs finishes; then what is left goes to the
-    /// autoscaler; the side ports answer until the last.
+    /// Requests finish, then the last stats are sent. The side ports close last.
     async fn end(self) {
         tracing::info!("draining");
         self.requests.drain();
@@ -176,10 +188,10 @@ impl Running {
     }
 }
 
-/// Starts everything, or says what could not be had. Listeners open before the
-/// autoscaler is reached: only the health answer waits for that.
-fn start(settings: &Settings, token_file: Option<&Path>) -> Result<Running, String> {
-    // First: a handle that is made before it counts nothing.
+/// Starts everything. Listeners open before the autoscaler is connected; only the health probe waits for
+/// that.
+fn start(settings: &Settings, ingress: IngressSettings, mode: Mode) -> Result<Running, String> {
+    // First, because a metric handle created earlier would record nothing.
     let recorder = metrics::install()?;
     let (requests, link, side_ports, workers) = (Shutdown::new(), Shutdown::new(), Shutdown::new(), Shutdown::new());
     let budget = fds::raise().map_or_else(|_| Budget::unlimited(), |(_, budget)| budget);
@@ -190,10 +202,11 @@ fn start(settings: &Settings, token_file: Option<&Path>) -> Result<Running, Stri
     let activator = Activator::new(settings.config.clone(), sink, holding);
     let (reach, reached) = watch::channel(Reach::NeverYet);
     activator.reaches(reached);
-    let Joined { world, serving, linked } = match token_file {
+    activator.configure_ingress(ingress);
+    let Joined { world, serving, linked } = match mode {
         #[cfg(feature = "kube")]
-        Some(token_file) => on_kubernetes::join(settings, token_file, &activator, (source, reach), &link)?,
-        _ => join_files(settings, (source, reach), &link, &side_ports, &workers)?,
+        Mode::Kubernetes(options) => on_kubernetes::join(settings, options, &activator, (source, reach), &link)?,
+        Mode::Files => join_files(settings, &activator, (source, reach), &link, &side_ports, &workers)?,
     };
     tokio::spawn(metrics::upkeep(recorder.clone(), workers.clone()));
     let page = page_address(settings)
@@ -204,8 +217,8 @@ fn start(settings: &Settings, token_file: Option<&Path>) -> Result<Running, Stri
         critical::spawn(
             "metrics port",
             side::serve(listener, side_ports.clone(), move |request| {
-                let answer = exposition(request.method(), request.uri().path(), &recorder, &activator);
-                async move { answer }
+                let response = exposition(request.method(), request.uri().path(), &recorder, &activator);
+                async move { response }
             }),
         );
     }
@@ -226,6 +239,7 @@ struct Joined {
 
 fn join_files(
     settings: &Settings,
+    activator: &Activator,
     (source, reach): (StatSource, watch::Sender<Reach>),
     link: &Shutdown,
     side_ports: &Shutdown,
@@ -246,11 +260,18 @@ fn join_files(
     tokio::spawn(side::serve(profiling, side_ports.clone(), |_| async { side::not_found() }));
     let linked = match settings.autoscaler.clone() {
         Autoscaler::Websocket(settings) => {
-            critical::spawn("stats link", link::run(settings, source, reach, link.clone()))
+            critical::spawn("stats link", websocket::run(settings, source, reach, link.clone()))
         }
         Autoscaler::Stream(address) => critical::spawn("stats link", stream(address, source, reach, link.clone())),
     };
-    Ok(Joined { world: world(&settings.platform, workers), serving, linked })
+    let (Platform::File(path), stop) = (&settings.platform, workers.clone());
+    let (snapshots, routes) =
+        file::snapshots_and_routes(file::Source { path: path.clone(), now: clock::now }, async move {
+            stop.stopping().await
+        });
+    critical::spawn("snapshot file", snapshots.ended);
+    activator.serve_routes(routes, ports.bind);
+    Ok(Joined { world: snapshots.world, serving, linked })
 }
 
 /// Where the page of metrics is served.
@@ -268,10 +289,10 @@ fn page_address(settings: &Settings) -> Result<Option<SocketAddr>, String> {
     }
 }
 
-/// Stats by the stream that our autoscaler gives receipts for.
+/// Sends stats over our gRPC stream.
 async fn stream(autoscaler: String, source: StatSource, reach: watch::Sender<Reach>, link: Shutdown) {
-    let (tell, mut connected) = watch::channel(false);
-    let mut sending = pin!(uplink::run(autoscaler, source, tell, async move { link.draining().await }));
+    let (sender, mut connected) = watch::channel(false);
+    let mut sending = pin!(grpc::run(autoscaler, source, sender, async move { link.draining().await }));
     loop {
         tokio::select! {
             () = &mut sending => return,
@@ -279,23 +300,6 @@ async fn stream(autoscaler: String, source: StatSource, reach: watch::Sender<Rea
                 let up = *connected.borrow_and_update();
                 reach.send_replace(if up { Reach::Up } else { Reach::Lost });
             }
-        }
-    }
-}
-
-/// Where snapshots come from; followed until `stop` stops.
-fn world(platform: &Platform, stop: &Shutdown) -> watch::Receiver<Arc<Snapshot>> {
-    match platform {
-        Platform::File(path) => {
-            let (over, stop) = (CancellationToken::new(), stop.clone());
-            let ended = over.clone();
-            tokio::spawn(async move {
-                stop.stopping().await;
-                ended.cancel();
-            });
-            let snapshots = file::snapshots(file::Source { path: path.clone(), now: clock::now }, over);
-            critical::spawn("snapshot file", snapshots.ended);
-            snapshots.world
         }
     }
 }
@@ -321,14 +325,14 @@ fn exposition(method: &Method, path: &str, recorder: &PrometheusHandle, activato
 }
 
 fn open(name: &str, variable: &str, address: SocketAddr) -> Result<TcpListener, String> {
-    let fault = |error: std::io::Error| format!("{name}: cannot listen on {address}: {error}; set {variable}");
-    let listener = listen(address).map_err(fault)?;
-    let address = listener.local_addr().map_err(fault)?;
+    let failed = |error: std::io::Error| format!("{name}: cannot listen on {address}: {error}; set {variable}");
+    let listener = listen(address).map_err(failed)?;
+    let address = listener.local_addr().map_err(failed)?;
     tracing::info!(name, %address, "listening");
     Ok(listener)
 }
 
-fn not_brought_up(error: &str) -> ExitCode {
-    tracing::error!(error, "the activator cannot be brought up");
+fn failed_to_start(error: &str) -> ExitCode {
+    tracing::error!(error, "the activator cannot start");
     ExitCode::FAILURE
 }

@@ -1,9 +1,7 @@
 //! The activator's metric names, and their handles made once.
 
-use crate::offer::Handback;
-use crate::wake::{PHASES, Wake};
 use metrics::{Counter, Gauge, Histogram, counter, gauge, histogram};
-use plumbing::reason::Reason;
+use plumbing::message::reason::{LocalReason, Reason};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -13,15 +11,19 @@ pub(crate) const HELD: &str = "zeroscale_activator_held_requests";
 pub(crate) const IN_FLIGHT: &str = "zeroscale_activator_in_flight_requests";
 /// Wake-ups from zero that were begun.
 pub(crate) const WAKES: &str = "zeroscale_activator_wakes_total";
-/// From the first request at zero to the first ready pod (phase `total`), the
-/// part of it that is the app's own start (`app_start`), and the phases up to
-/// the first byte of the first answer ([`PHASES`]).
+/// Cold-start time: to the first ready pod (`total`), the app's share of that (`app_start`), and each of
+/// [`PHASES`].
 pub(crate) const COLD_START: &str = "zeroscale_activator_cold_start_seconds";
-/// Answers of ours instead of the app's, by reason.
+/// Error responses that we generated, by reason.
 pub(crate) const REFUSALS: &str = "zeroscale_activator_refusals_total";
 
-/// Offers that came back unharmed, by what the sidecar said.
+/// Redirects, static responses and waiting pages, by reason.
+const LOCAL_RESPONSES: &str = "zeroscale_activator_local_responses_total";
+/// Offers that a sidecar handed back, by cause.
 pub(crate) const HANDBACKS: &str = "zeroscale_activator_handbacks_total";
+
+/// The phases of a cold start in order, as metrics, logs and headers name them.
+pub(crate) const PHASES: [&str; 6] = ["signal", "order", "start", "ready", "connect", "first_byte"];
 
 pub(crate) struct Metrics {
     held: Gauge,
@@ -31,8 +33,9 @@ pub(crate) struct Metrics {
     app_start: Histogram,
     phases: [Histogram; PHASES.len()],
     refusals: Vec<Counter>,
-    full: Counter,
-    not_sent: Counter,
+    local_responses: Vec<Counter>,
+    pub(crate) full: Counter,
+    pub(crate) not_sent: Counter,
 }
 
 impl Metrics {
@@ -46,6 +49,10 @@ impl Metrics {
             full: counter!(HANDBACKS, "why" => "full"),
             not_sent: counter!(HANDBACKS, "why" => "not-sent"),
             phases: PHASES.map(|phase| histogram!(COLD_START, "phase" => phase)),
+            local_responses: LocalReason::ALL
+                .iter()
+                .map(|reason| counter!(LOCAL_RESPONSES, "reason" => reason.code()))
+                .collect(),
             refusals: Reason::ALL.iter().map(|reason| counter!(REFUSALS, "reason" => reason.code())).collect(),
         }
     }
@@ -59,17 +66,10 @@ impl Metrics {
         self.wakes.increment(1);
     }
 
-    pub(crate) fn woken(&self, wake: &Wake) {
-        self.cold_start.record(wake.took().as_secs_f64());
-        if let Some(span) = wake.app_start() {
+    pub(crate) fn woken(&self, took: Duration, app_start: Option<Duration>) {
+        self.cold_start.record(took.as_secs_f64());
+        if let Some(span) = app_start {
             self.app_start.record(span.as_secs_f64());
-        }
-    }
-
-    pub(crate) fn handed_back(&self, why: Handback) {
-        match why {
-            Handback::Full => self.full.increment(1),
-            Handback::NotSent => self.not_sent.increment(1),
         }
     }
 
@@ -79,23 +79,26 @@ impl Metrics {
         }
     }
 
+    pub(crate) fn responded_locally(&self, reason: LocalReason) {
+        self.local_responses[reason as usize].increment(1);
+    }
+
     pub(crate) fn refused(&self, reason: Reason) {
         self.refusals[reason as usize].increment(1);
     }
 }
 
-/// Reports that had no place while the autoscaler was not reached.
+/// Reports dropped because the autoscaler was unreachable.
 const REPORTS_DROPPED: &str = "zeroscale_activator_reports_dropped_total";
 
 /// Connections to the autoscaler that were lost: a process has one link.
 static LOSSES: AtomicU64 = AtomicU64::new(0);
 
-/// How many there were.
 pub(crate) fn losses() -> u64 {
     LOSSES.load(Ordering::Relaxed)
 }
 
-/// What is counted of the link to the autoscaler.
+/// Metrics of the link to the autoscaler.
 pub(crate) struct LinkMetrics {
     dropped: Counter,
 }

@@ -1,17 +1,19 @@
 //! The program's wiring for `ZEROSCALE_PLATFORM=kubernetes`.
 
 use crate::Joined;
+use activator::Activator;
 use activator::env::Settings;
-use activator::link::Reach;
-use activator::{Activator, uplink};
+use activator::stats::grpc;
+use activator::stats::websocket::Reach;
 use kubernetes::announce::{self, Announcements};
 use kubernetes::auth::Authenticator;
 use kubernetes::cluster::Cluster;
-use kubernetes::names::{ANNOUNCE_PORT, STATS_PORT};
+use kubernetes::names::{ANNOUNCE_PORT, INGRESS_VARIABLE, STATS_PORT};
 use kubernetes::snapshots::{self, Reader};
-use plumbing::critical;
-use plumbing::shutdown::Shutdown;
-use plumbing::stats::{self, StatSink, StatSource};
+use plumbing::config::env::Env;
+use plumbing::runtime::critical;
+use plumbing::runtime::shutdown::Shutdown;
+use plumbing::telemetry::stats::{self, StatSink, StatSource};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -23,10 +25,23 @@ use tokio::task::JoinSet;
 /// How often the state of the links is published.
 const REACH_EVERY: Duration = Duration::from_secs(1);
 
+/// The settings that only this platform has.
+pub(crate) struct Options {
+    token_file: PathBuf,
+    /// Whether Ingresses and the Gateway API are served.
+    ingress: bool,
+}
+
+impl Options {
+    pub(crate) fn read(env: &mut Env) -> Options {
+        Options { token_file: env.required("ZEROSCALE_TOKEN_FILE").into(), ingress: env.flag(INGRESS_VARIABLE) }
+    }
+}
+
 /// Opens no shared request port: through it any caller could name any service.
 pub(crate) fn join(
     settings: &Settings,
-    token_file: &Path,
+    Options { token_file, ingress }: Options,
     activator: &Activator,
     (source, reach): (StatSource, watch::Sender<Reach>),
     link: &Shutdown,
@@ -38,9 +53,11 @@ pub(crate) fn join(
     let snapshots = snapshots::start(cluster.clone(), Reader::Activator(announcements.clone()), &mut tasks);
     let authenticator = Authenticator::start(cluster.clone(), &mut tasks);
     tasks.spawn(announce::serve(listener, authenticator, announcements));
+    let routes = kubernetes::ingress::start(cluster.clone(), snapshots.world.clone(), ingress, &mut tasks);
     critical::spawn("Kubernetes", async move { tasks.join_next().await });
     activator.listen_per_revision(snapshots.frontends, settings.ports.bind);
-    let reporting = report(cluster.autoscalers(), source, token_file.to_owned(), reach, link.clone());
+    activator.serve_routes(routes, settings.ports.bind);
+    let reporting = report(cluster.autoscalers(), source, token_file, reach, link.clone());
     Ok(Joined { world: snapshots.world, serving: Vec::new(), linked: critical::spawn("stats link", reporting) })
 }
 
@@ -82,6 +99,6 @@ fn connect(replica: IpAddr, token_file: &Path, link: &Shutdown) -> (StatSink, wa
     let ((sink, source), (connected, state)) = (stats::link(), watch::channel(false));
     let (address, dropped) = (SocketAddr::new(replica, STATS_PORT).to_string(), connected.clone());
     let end = async move { dropped.closed().await };
-    link.spawn(uplink::run_with_token(address, Some(token_file.to_owned()), source, connected, end));
+    link.spawn(grpc::run_with_token(address, Some(token_file.to_owned()), source, connected, end));
     (sink, state)
 }

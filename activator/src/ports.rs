@@ -1,19 +1,21 @@
-//! A listener per revision, where the platform gives each its own port. The
-//! port identifies the revision, so neither `Host` nor any other header does.
+//! The listeners that come and go with the platform's objects: one for each
+//! revision that has a port of its own, and the ingress ports.
 
-use crate::chain::Chain;
+use crate::proxy::service::Proxy;
 use crate::revision::Revision;
-use crate::{Activator, Scope, keeper};
-use plumbing::serve::{self, Port};
-use plumbing::shutdown::Shutdown;
-use plumbing::worker::Workers;
-use policy::world::Frontends;
-use std::net::{IpAddr, SocketAddr};
+use crate::{Activator, Listener, Scope};
+use plumbing::net::tls::Acceptor;
+use plumbing::runtime::shutdown::Shutdown;
+use plumbing::server::serve::{self, Port};
+use plumbing::server::worker::Workers;
+use routes::RouteConfig;
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpListener;
-use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
 
 /// How long a removed revision's port stays open, until proxies have caught up.
 const REMOVED_SETTLE: Duration = Duration::from_secs(5);
@@ -23,71 +25,119 @@ const REMOVED_DRAIN: Duration = Duration::from_secs(10);
 const LINGER: Duration = Duration::from_secs(2);
 const BIND_RETRY: Duration = Duration::from_secs(1);
 
-/// Where the ports come from.
 pub(crate) struct Ports {
-    pub(crate) frontends: watch::Receiver<Arc<Frontends>>,
-    pub(crate) bind: IpAddr,
-    pub(crate) sockets: keeper::Client,
-}
-
-/// Serves the revision's port until the revision is removed or `shutdown` drains.
-pub(crate) fn open(activator: &Activator, revision: &Arc<Revision>, workers: &Workers, shutdown: &Shutdown) {
-    let Some((ports, port)) = activator.shared.ports.get().cloned().zip(revision.frontend(|frontend| frontend.port))
-    else {
-        return;
-    };
-    let address = SocketAddr::new(ports.bind, port);
-    // Bound here, so that the port is open when the activator reports ready.
-    let mut bound = ports.sockets.listen(address);
-    let activator =
-        Activator { shared: Arc::new(Scope { all: activator.shared.all.clone(), revision: Some(revision.clone()) }) };
-    let (revision, workers, process) = (revision.clone(), workers.clone(), shutdown.clone());
-    shutdown.spawn(async move {
-        while let Err(error) = &bound {
-            tracing::error!(revision = %revision.id, %address, %error, "cannot listen; retrying");
-            tokio::select! {
-                () = sleep(BIND_RETRY) => bound = ports.sockets.listen(address),
-                () = revision.removed.cancelled() => break,
-                () = process.draining() => break,
-            }
-        }
-        let connections = Shutdown::new();
-        if let Ok(listener) = bound {
-            accept(listener, activator, &revision, workers, &connections, &process).await;
-            ports.sockets.release(address);
-        }
-        let retired = async {
-            revision.removed.cancelled().await;
-            if !revision.is_at_zero() {
-                let _ = timeout(REMOVED_DRAIN, connections.finished()).await;
-            }
-            revision.retire();
-            connections.finished().await;
-        };
-        tokio::select! {
-            biased;
-            () = retired => {}
-            () = connections.finished() => {}
-            () = process.stopping() => connections.stop(),
-        }
-    });
-}
-
-async fn accept(
-    listener: TcpListener,
     activator: Activator,
-    revision: &Revision,
     workers: Workers,
-    connections: &Shutdown,
-    process: &Shutdown,
-) {
-    let closing = async {
-        tokio::select! {
-            () = revision.removed.cancelled() => sleep(REMOVED_SETTLE).await,
-            () = process.draining() => {}
+    process: Shutdown,
+    /// Closes an ingress port; by number and whether it speaks TLS.
+    ingress: BTreeMap<(u16, bool), CancellationToken>,
+}
+
+impl Ports {
+    pub(crate) fn new(activator: Activator, workers: Workers, process: Shutdown) -> Ports {
+        Ports { activator, workers, process, ingress: BTreeMap::new() }
+    }
+
+    /// Serves the revision's port, if it has one, and retires the revision after its removal.
+    pub(crate) fn open_revision(&self, revision: &Arc<Revision>) {
+        let port = revision.frontend(|frontend| frontend.port);
+        let Some(((_, bind), port)) = self.activator.shared.frontends.get().zip(port) else { return };
+        let serving = self.serve((*bind, port).into(), Listener::Revision(revision.clone()), revision.removed.clone());
+        let (revision, process) = (revision.clone(), self.process.clone());
+        self.process.spawn(async move {
+            let connections = serving.await;
+            let retired = async {
+                revision.removed.cancelled().await;
+                if !revision.is_at_zero() {
+                    let _ = timeout(REMOVED_DRAIN, connections.finished()).await;
+                }
+                revision.retire();
+                connections.finished().await;
+            };
+            tokio::select! {
+                biased;
+                () = retired => {}
+                () = finish(&connections, &process) => {}
+            }
+        });
+    }
+
+    /// Opens and closes ingress ports to match `config`.
+    pub(crate) fn set_ingress(&mut self, config: &RouteConfig) {
+        let Some(&(_, bind)) = self.activator.shared.routes.get() else { return };
+        let mut old = std::mem::take(&mut self.ingress);
+        for (&port, &routes::Port { tls, .. }) in config.ports.iter().map(|(port, spec)| (port, &**spec)) {
+            let removed = old.remove(&(port, tls)).unwrap_or_else(|| {
+                let (removed, process) = (CancellationToken::new(), self.process.clone());
+                let serving = self.serve((bind, port).into(), Listener::Ingress { port, tls }, removed.clone());
+                self.process.spawn(async move { finish(&serving.await, &process).await });
+                tracing::info!(port, tls, "opening an ingress port");
+                removed
+            });
+            self.ingress.insert((port, tls), removed);
         }
-        connections.drain();
+        old.values().for_each(CancellationToken::cancel);
+    }
+
+    /// Accepts until the port is `removed` or the process drains, and returns its draining connections.
+    fn serve(
+        &self,
+        address: SocketAddr,
+        listener: Listener,
+        removed: CancellationToken,
+    ) -> impl Future<Output = Shutdown> + use<> {
+        let shared = Arc::new(Scope { all: self.activator.shared.all.clone(), listener });
+        let (mut settings, mut settle) = (shared.config.serve.clone(), REMOVED_SETTLE);
+        if shared.is_ingress() {
+            (settings.head_timeout, settle) = (shared.ingress().header_timeout, Duration::ZERO);
+        }
+        // Bound here, so that the port is open when the activator reports ready.
+        let mut bound = bind(&shared, address);
+        let (workers, process, connections) = (self.workers.clone(), self.process.clone(), Shutdown::new());
+        async move {
+            let port = loop {
+                match bound {
+                    Ok(port) => break port.lingering(LINGER),
+                    Err(error) => tracing::error!(%address, %error, "cannot listen; retrying"),
+                }
+                tokio::select! {
+                    () = sleep(BIND_RETRY) => bound = bind(&shared, address),
+                    () = removed.cancelled() => return connections,
+                    () = process.draining() => return connections,
+                }
+            };
+            let closing = async {
+                tokio::select! {
+                    () = removed.cancelled() => sleep(settle).await,
+                    () = process.draining() => {}
+                }
+                connections.drain();
+            };
+            let service = Proxy(Activator { shared: shared.clone() });
+            tokio::join!(closing, serve::serve(port, workers, settings, connections.clone(), service));
+            shared.sockets.release(address);
+            connections
+        }
+    }
+}
+
+fn bind(shared: &Arc<Scope>, address: SocketAddr) -> io::Result<Port> {
+    let Listener::Ingress { port, tls } = shared.listener else { return Ok(shared.sockets.listen(address)?.into()) };
+    let listener = if tls {
+        let all = shared.all.clone();
+        let acceptor = Acceptor::by_name(move |name| all.table.load().ports.get(&port)?.certificate(name));
+        let acceptor = acceptor.map_err(io::Error::other)?;
+        Port::with_tls(shared.sockets.listen(address)?, acceptor)
+    } else {
+        shared.sockets.listen(address)?.into()
     };
-    let (port, settings) = (Port::from(listener).lingering(LINGER), activator.shared.config.serve.clone());
-    tokio::join!(closing, serve::serve(port, workers, settings, connections.clone(), Chain(activator)));
+    let settings = shared.ingress();
+    Ok(listener.with_idle_timeout(settings.idle_timeout).behind(settings.proxy_protocol_from.clone()))
+}
+
+async fn finish(connections: &Shutdown, process: &Shutdown) {
+    tokio::select! {
+        () = connections.finished() => {}
+        () = process.stopping() => connections.stop(),
+    }
 }

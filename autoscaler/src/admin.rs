@@ -1,11 +1,10 @@
-//! Health, status and metrics of the program: GET `/livez`, `/healthz`,
-//! `/status` (JSON), `/metrics` (Prometheus text), `/why/NAME` (JSON or text),
-//! `/record` (a recording).
+//! The admin port: `/livez`, `/healthz`, `/status` (JSON), `/metrics` (Prometheus text),
+//! `/why/NAME` (JSON or text) and `/record` (JSON lines).
 
 use autoscaler::Autoscaler;
-use autoscaler::record::answer::{self, Body};
-use autoscaler::status::RevisionStatus;
-use autoscaler::why::api;
+use autoscaler::diagnostics::record::answer::{self, Body};
+use autoscaler::diagnostics::status::RevisionStatus;
+use autoscaler::diagnostics::why::api;
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderValue};
 use http::{Method, Request, Response, StatusCode, Uri};
@@ -13,8 +12,10 @@ use http_body_util::{Either, Full};
 use hyper::body::Incoming;
 use metrics_exporter_prometheus::PrometheusHandle;
 use platform::file::Health;
-use plumbing::shutdown::Shutdown;
-use plumbing::{clock, critical, log_writer, side};
+use plumbing::runtime::shutdown::Shutdown;
+use plumbing::runtime::{clock, critical};
+use plumbing::server::side;
+use plumbing::telemetry::log_writer;
 use policy::world::Snapshot;
 use serde::Serialize;
 use std::sync::Arc;

@@ -1,11 +1,9 @@
-//! The autoscaler as a program of its own: settings, ports, signals, exit
-//! code.
+//! The `autoscaler` program: settings, listeners, signals and exit code.
 //!
 //! | job | module |
 //! | --- | --- |
-//! | environment and flags | [`settings`] |
-//! | how stats come, beside our own stream | [`transports`] |
-//! | the wiring of each platform | [`on_files`], `on_kubernetes` |
+//! | environment and flags | [`settings`], [`transports`] |
+//! | connecting to a platform | [`on_files`], `on_kubernetes` |
 //! | health, status, metrics | [`admin`] |
 
 mod admin;
@@ -15,13 +13,17 @@ mod on_kubernetes;
 mod settings;
 mod transports;
 
-use autoscaler::{Autoscaler, state};
-use plumbing::fds::Budget;
-use plumbing::log_writer::FlushGuard;
-use plumbing::shutdown::Shutdown;
-use plumbing::signals::Signals;
-use plumbing::{clock, critical, fds, listen, metrics, telemetry};
-use settings::{Asked, Platform, Settings};
+use autoscaler::Autoscaler;
+use autoscaler::scaler::state;
+use plumbing::net::fds::Budget;
+use plumbing::net::{fds, listen};
+use plumbing::runtime::shutdown::Shutdown;
+use plumbing::runtime::signals::Signals;
+use plumbing::runtime::{clock, critical};
+use plumbing::telemetry;
+use plumbing::telemetry::log_writer::FlushGuard;
+use plumbing::telemetry::metrics;
+use settings::{Action, Platform, Settings};
 use std::io::Write;
 use std::net::SocketAddr;
 use std::process::ExitCode;
@@ -30,37 +32,37 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-/// How long connections and the last orders may take at the end.
-const END_MAX: Duration = Duration::from_secs(5);
+/// Timeout for each step of the shutdown.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
 fn main() -> ExitCode {
     let _flush = FlushGuard::install();
-    // The clock's anchor: before anything is measured.
+    // Initialize the clock before anything is timed.
     let _ = clock::now();
     let settings = match settings::read(std::env::args_os().skip(1), std::env::vars_os()) {
-        Ok(Asked::Run(settings)) => settings,
-        Ok(Asked::Help(text)) => {
+        Ok(Action::Run(settings)) => settings,
+        Ok(Action::Help(text)) => {
             let _ = write!(std::io::stdout(), "{text}");
             return ExitCode::SUCCESS;
         }
-        Err(faults) => {
-            let _ = write!(std::io::stderr(), "{faults}");
+        Err(errors) => {
+            let _ = write!(std::io::stderr(), "{errors}");
             return ExitCode::FAILURE;
         }
     };
     telemetry::install(settings.log.0, settings.log.1);
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
-        Err(error) => return not_brought_up(&error.to_string()),
+        Err(error) => return startup_failed(&error.to_string()),
     };
-    let code = runtime.block_on(serve(*settings)).unwrap_or_else(|error| not_brought_up(&error));
-    // A disc that hangs would hold the end otherwise.
+    let code = runtime.block_on(serve(*settings)).unwrap_or_else(|error| startup_failed(&error));
+    // Do not wait for a blocked file write.
     runtime.shutdown_background();
     code
 }
 
-fn not_brought_up(error: &str) -> ExitCode {
-    tracing::error!(error, "the autoscaler cannot be brought up");
+fn startup_failed(error: &str) -> ExitCode {
+    tracing::error!(error, "cannot start the autoscaler");
     ExitCode::FAILURE
 }
 
@@ -73,7 +75,7 @@ struct Running {
 
 async fn serve(settings: Settings) -> Result<ExitCode, String> {
     let mut signals = Signals::new().map_err(|error| error.to_string())?;
-    // First: a handle that is made before it counts nothing.
+    // Install the recorder first: metric handles created before it are no-ops.
     let recorder = metrics::install()?;
     let budget = fds::raise().map_or_else(|_| Budget::unlimited(), |(_, budget)| budget);
 
@@ -100,17 +102,17 @@ async fn serve(settings: Settings) -> Result<ExitCode, String> {
             return Ok(ExitCode::FAILURE);
         }
     }
-    tracing::info!("ending");
+    tracing::info!("shutting down");
     let ended = async {
-        // Whoever records gets what there is, and the end.
+        // Flush and close recordings, or their connections would delay the drain.
         autoscaler.end_recordings();
         shutdown.drain();
-        let _ = tokio::time::timeout(END_MAX, shutdown.finished()).await;
+        let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, shutdown.finished()).await;
         shutdown.stop();
         platform_stop.cancel();
-        let _ = tokio::time::timeout(END_MAX, written).await;
+        let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, written).await;
         if let Some(keeping) = keeping {
-            let _ = tokio::time::timeout(END_MAX, keeping).await;
+            let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, keeping).await;
         }
     };
     tokio::select! {

@@ -1,6 +1,4 @@
-//! Counts of what concerns no revision alone. What is said of each comes from
-//! its state when it is asked for ([`crate::exposition`]): so it costs decisions
-//! nothing, and one that is gone leaves no series.
+//! Process-wide counters. Per-revision series are rendered in `diagnostics::exposition`.
 
 use metrics::counter;
 use policy::collect::Dropped;
@@ -15,7 +13,7 @@ pub(crate) fn register() {
         counter!(DROPPED, "why" => why.as_str()).increment(0);
     }
     for bound in ["bytes", "connections", "malformed", "queue", "rate", "silence", "streams", "text"] {
-        counter!(crate::ingest::REFUSED, "bound" => bound).increment(0);
+        counter!(crate::stats::grpc::REFUSED, "bound" => bound).increment(0);
     }
 }
 

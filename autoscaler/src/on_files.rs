@@ -3,14 +3,17 @@
 use crate::admin;
 use crate::settings::{self, Settings};
 use crate::{Running, open, transports};
-use autoscaler::stat_server::Sinks;
-use autoscaler::{Autoscaler, Links, collect, forward, ingest, stat_server};
+use autoscaler::stats::websocket::Sinks;
+use autoscaler::stats::{forward, grpc, scrape, websocket};
+use autoscaler::{Autoscaler, Links};
 use metrics_exporter_prometheus::PrometheusHandle;
 use platform::file;
-use plumbing::fds::Budget;
-use plumbing::shutdown::Shutdown;
-use plumbing::stats::{StatSink, StatSource};
-use plumbing::{clock, critical, side, stats};
+use plumbing::net::fds::Budget;
+use plumbing::runtime::shutdown::Shutdown;
+use plumbing::runtime::{clock, critical};
+use plumbing::server::side;
+use plumbing::telemetry::stats;
+use plumbing::telemetry::stats::{StatSink, StatSource};
 use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -51,18 +54,18 @@ pub(crate) fn start(
     let (sinks, stats) = to_decisions(alone, &owned, shutdown);
     let autoscaler = Autoscaler::new(settings.config.clone()).among(owned.clone());
     let intake = match alone {
-        true => ingest::Intake::Decisions(autoscaler.clone(), orders.clone()),
+        true => grpc::Intake::Decisions(autoscaler.clone(), orders.clone()),
         false => sinks.direct.clone().into(),
     };
     let links = Links { world: snapshots.world.clone(), orders, stats };
     critical::spawn("decision", autoscaler::run(autoscaler.clone(), links, shutdown.clone()));
     if let Some(scrape) = settings.transports.scrape {
-        critical::spawn("scrape", collect::run(autoscaler.clone(), scrape, budget, shutdown.clone()));
+        critical::spawn("scrape", scrape::run(autoscaler.clone(), scrape, budget, shutdown.clone()));
     }
-    critical::spawn("stats port", ingest::serve(reports, intake, settings.limits, shutdown.clone()));
+    critical::spawn("stats port", grpc::serve(reports, intake, settings.limits, shutdown.clone()));
     let served =
-        stat_server::Settings { limits: settings.transports.limits, compat: settings.config.compat, owners: owned };
-    critical::spawn("websocket port", stat_server::serve(websockets, sinks, served, shutdown.clone()));
+        websocket::Settings { limits: settings.transports.limits, compat: settings.config.compat, owners: owned };
+    critical::spawn("websocket port", websocket::serve(websockets, sinks, served, shutdown.clone()));
     tokio::spawn(side::serve(profiling, shutdown.clone(), |_| async { side::not_found() }));
     critical::spawn("snapshot file", snapshots.ended);
     let source = admin::Source {

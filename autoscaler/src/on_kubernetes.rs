@@ -6,17 +6,18 @@
 use crate::admin;
 use crate::settings::{self, Settings};
 use crate::{Running, open};
-use autoscaler::ingest::{self, Access, Intake};
+use autoscaler::stats::grpc::{self, Access, Intake};
 use autoscaler::{AFTER_ANSWERS, Autoscaler, Config, Links};
 use kubernetes::auth::Authenticator;
 use kubernetes::cluster::Cluster;
 use kubernetes::controller;
 use kubernetes::inject::Injector;
-use kubernetes::names::{DIAGNOSTICS_PORT, WEBHOOK_PORT};
+use kubernetes::names::{DIAGNOSTICS_PORT, INGRESS_VARIABLE, WEBHOOK_PORT};
 use metrics_exporter_prometheus::PrometheusHandle;
-use plumbing::env::Env;
-use plumbing::shutdown::Shutdown;
-use plumbing::{critical, stats};
+use plumbing::config::env::Env;
+use plumbing::runtime::critical;
+use plumbing::runtime::shutdown::Shutdown;
+use plumbing::telemetry::stats;
 use policy::collect::Silence;
 use std::net::{Ipv4Addr, SocketAddr};
 use tokio::task::JoinSet;
@@ -27,13 +28,18 @@ use tokio_util::sync::CancellationToken;
 pub(crate) struct Options {
     pod: String,
     injector: Injector,
+    ingress: bool,
 }
 
 impl Options {
     pub(crate) fn read(env: &mut Env) -> Options {
         let injector =
             env.own("ZEROSCALE_INJECTOR", |json| serde_json::from_str(json).map_err(|error| error.to_string()));
-        Options { pod: env.required("POD_NAME"), injector: injector.unwrap_or_default() }
+        Options {
+            pod: env.required("POD_NAME"),
+            injector: injector.unwrap_or_default(),
+            ingress: env.flag(INGRESS_VARIABLE),
+        }
     }
 }
 
@@ -56,6 +62,7 @@ pub(crate) fn start(
     let config = controller::Config {
         pod: options.pod.clone(),
         injector: options.injector.clone(),
+        ingress: options.ingress,
         webhook,
         ready: ready.clone(),
     };
@@ -73,7 +80,7 @@ pub(crate) fn start(
     };
     source.serve(public, Some(private), shutdown);
     let intake = Intake::Decisions(autoscaler.clone(), platform.orders.clone());
-    critical::spawn("stats port", ingest::serve_with(reports, intake, settings.limits, access, shutdown.clone()));
+    critical::spawn("stats port", grpc::serve_with(reports, intake, settings.limits, access, shutdown.clone()));
     let (unused, stats) = stats::link();
     let links = Links { world: platform.world, orders: platform.orders, stats };
     let deciding = autoscaler::run(autoscaler.clone(), links, shutdown.clone());

@@ -1,10 +1,11 @@
-//! Environment and flags; a flag stands for its variable, and wins.
+//! Reads settings from flags and environment variables. A flag overrides its variable.
 
 use crate::transports::{self, Transports};
-use autoscaler::ingest::Limits;
-use autoscaler::{AFTER_ANSWERS, Config, schedule};
-use plumbing::env::Env;
-use plumbing::fault::Faults;
+use autoscaler::scaler::schedule;
+use autoscaler::stats::grpc::Limits;
+use autoscaler::{AFTER_ANSWERS, Config};
+use plumbing::config::env::Env;
+use plumbing::config::errors::ConfigErrors;
 use plumbing::telemetry::Format;
 use policy::compat::Compat;
 use std::ffi::OsString;
@@ -31,37 +32,47 @@ const COMPAT: &str = "ZEROSCALE_COMPAT";
 const LOG_FORMAT: &str = "ZEROSCALE_LOG_FORMAT";
 const LOG_LEVEL: &str = "ZEROSCALE_LOG_LEVEL";
 
-/// Flag, variable, what it is for.
-const FLAGS: [(&str, &str, &str); 24] = [
-    ("--platform", PLATFORM, "file or kubernetes (file)"),
-    ("--snapshots", SNAPSHOTS, "the snapshot file"),
-    ("--orders", ORDERS, "the order file"),
-    ("--stats-listen", STATS, "stats of activators and sidecars ([::]:8081)"),
-    ("--websocket-listen", transports::WEBSOCKET, "the same from the reference's, and the kubelet ([::]:8080)"),
-    ("--admin-listen", ADMIN, "health, status, why, metrics ([::]:9090)"),
-    ("--diagnostics-listen", DIAGNOSTICS, "moves status, why and record off the admin port (none)"),
-    ("--tick", TICK, "how often each revision is decided on (2s)"),
-    ("--stats-connections-max", CONNECTIONS, "connections of reporters (1000)"),
-    ("--stats-streams-max", STREAMS, "streams of reporters (200)"),
-    ("--stats-message-bytes-max", MESSAGE_BYTES, "bytes of one message (1048576)"),
-    ("--stats-rate-max", RATE, "messages a second on one connection (5000)"),
-    ("--websocket-message-bytes-max", transports::MESSAGE_BYTES, "bytes of one message there (16777216)"),
-    ("--websocket-silence-max", transports::SILENCE, "how long one may say nothing (60s)"),
-    ("--scrape-port", transports::SCRAPE, "where pods are asked for their stats; 0 = not (9090)"),
-    ("--scrape-max", transports::SCRAPE_MAX, "pods asked at a time (512)"),
-    ("--mesh-mode", transports::MESH, "auto, enabled or disabled (auto)"),
-    ("--buckets", transports::BUCKETS, "replicas that share the revisions (1)"),
-    ("--state", STATE, "a file for what is to be known after a restart (none)"),
-    ("--history-mib-max", HISTORY, "MiB of decisions kept of all revisions together (64)"),
-    ("--schedules", SCHEDULES, "a file of schedules for a warm floor (none)"),
-    ("--compat", COMPAT, "better or strict (better)"),
-    ("--log-format", LOG_FORMAT, "text or json (text)"),
-    ("--log-level", LOG_LEVEL, "error, warn, info, debug or trace (info)"),
+/// Each flag with its value's name, its variable and its help text.
+const FLAGS: &[(&str, &str, &str, &str)] = &[
+    ("--platform", "NAME", PLATFORM, "Source of revisions and pods: file or kubernetes [default: file]"),
+    ("--snapshots", "FILE", SNAPSHOTS, "File platform: read revisions and pods from this file (required)"),
+    ("--orders", "FILE", ORDERS, "File platform: write the wanted scale to this file (required)"),
+    ("--stats-listen", "ADDR", STATS, "Address for stats over gRPC [default: [::]:8081]"),
+    (
+        "--websocket-listen",
+        "ADDR",
+        transports::WEBSOCKET,
+        "Address for WebSocket stats and kubelet probes [default: [::]:8080]",
+    ),
+    ("--admin-listen", "ADDR", ADMIN, "Address for health, metrics, status, why and record [default: [::]:9090]"),
+    ("--diagnostics-listen", "ADDR", DIAGNOSTICS, "Serve status, why and record here instead of on the admin address"),
+    ("--tick", "DURATION", TICK, "Interval between decisions for each revision [default: 2s]"),
+    ("--stats-connections-max", "N", CONNECTIONS, "Maximum stats connections [default: 1000]"),
+    ("--stats-streams-max", "N", STREAMS, "Maximum gRPC stats streams [default: 200]"),
+    ("--stats-message-bytes-max", "N", MESSAGE_BYTES, "Maximum size of a gRPC message [default: 1048576]"),
+    ("--stats-rate-max", "N", RATE, "Maximum messages per second on one connection [default: 5000]"),
+    (
+        "--websocket-message-bytes-max",
+        "N",
+        transports::MESSAGE_BYTES,
+        "Maximum size of a WebSocket message [default: 16777216]",
+    ),
+    ("--websocket-silence-max", "DURATION", transports::SILENCE, "WebSocket idle timeout [default: 60s]"),
+    ("--scrape-port", "PORT", transports::SCRAPE, "Pod port to scrape; 0 disables scraping [default: 9090]"),
+    ("--scrape-max", "N", transports::SCRAPE_MAX, "Maximum concurrent scrapes [default: 512]"),
+    ("--mesh-mode", "MODE", transports::MESH, "Service mesh mode: auto, enabled or disabled [default: auto]"),
+    ("--buckets", "N", transports::BUCKETS, "Number of replicas that share the revisions [default: 1]"),
+    ("--state", "FILE", STATE, "Keep windows and decision history across restarts"),
+    ("--history-mib-max", "MIB", HISTORY, "Size limit of the history of all revisions [default: 64]"),
+    ("--schedules", "FILE", SCHEDULES, "Schedules that raise the minimum scale at set times"),
+    ("--compat", "MODE", COMPAT, "Knative compatibility mode: better or strict [default: better]"),
+    ("--log-format", "FORMAT", LOG_FORMAT, "Log format: text or json [default: text]"),
+    ("--log-level", "LEVEL", LOG_LEVEL, "Log level: error, warn, info, debug or trace [default: info]"),
 ];
 
 /// What the command line asks for.
 #[derive(Debug)]
-pub(crate) enum Asked {
+pub(crate) enum Action {
     Run(Box<Settings>),
     Help(String),
 }
@@ -86,41 +97,41 @@ pub(crate) struct Settings {
     pub(crate) log: (Format, tracing::Level),
 }
 
-/// Reads both.
+/// Parses the arguments and variables.
 ///
 /// # Errors
-/// Every fault, each naming its setting.
+/// Every error, each naming its setting.
 pub(crate) fn read(
     arguments: impl Iterator<Item = OsString>,
     variables: impl Iterator<Item = (OsString, OsString)>,
-) -> Result<Asked, Faults> {
+) -> Result<Action, ConfigErrors> {
     let mut given: Vec<(OsString, OsString)> = variables.collect();
-    let mut odd = Vec::new();
+    let mut flag_errors = Vec::new();
     let mut arguments = arguments.map(|argument| argument.to_string_lossy().into_owned());
     while let Some(argument) = arguments.next() {
         if argument == "--help" || argument == "-h" {
-            return Ok(Asked::Help(help()));
+            return Ok(Action::Help(help()));
         }
         if argument == "--version" || argument == "-V" {
-            return Ok(Asked::Help(format!("autoscaler {}\n", env!("CARGO_PKG_VERSION"))));
+            return Ok(Action::Help(format!("autoscaler {}\n", env!("CARGO_PKG_VERSION"))));
         }
         let (name, value) = match argument.split_once('=') {
             Some((name, value)) => (name.to_owned(), Some(value.to_owned())),
             None => (argument, None),
         };
         match FLAGS.iter().find(|(flag, ..)| *flag == name) {
-            None => odd.push(format!("{name}: there is no such flag; see --help")),
-            Some((_, variable, _)) => match value.or_else(|| arguments.next()) {
+            None => flag_errors.push(format!("{name}: unknown flag; see --help")),
+            Some((_, _, variable, _)) => match value.or_else(|| arguments.next()) {
                 // The last one wins.
                 Some(value) => given.push((variable.into(), value.into())),
-                None => odd.push(format!("{name}: its value is missing")),
+                None => flag_errors.push(format!("{name}: a value is required")),
             },
         }
     }
     let mut env = Env::new(given);
-    odd.into_iter().for_each(|fault| env.fault(fault));
+    flag_errors.into_iter().for_each(|fault| env.fault(fault));
     let settings = settings(&mut env);
-    env.finish(settings).map(|settings| Asked::Run(Box::new(settings))).map_err(with_flags)
+    env.finish(settings).map(|settings| Action::Run(Box::new(settings))).map_err(with_flags)
 }
 
 fn settings(env: &mut Env) -> Settings {
@@ -178,22 +189,19 @@ fn platform(env: &mut Env) -> Platform {
 fn file(env: &mut Env, name: &str) -> PathBuf {
     let path = env.text(name);
     if path.is_empty() {
-        env.fault(format!("{name}: the path of a file must be given"));
+        env.fault(format!("{name}: a file path is required"));
     }
     path.into()
 }
 
 fn positive(env: &mut Env, name: &str) -> Option<usize> {
-    env.own(name, |text| match text.parse() {
-        Ok(count) if count > 0 => Ok(count),
-        _ => Err(format!("`{text}` is no number above 0")),
-    })
+    env.own(name, transports::positive)
 }
 
 fn tick(text: &str) -> Result<Duration, String> {
     let tick = plumbing::duration::parse(text)?;
     let fits = (Duration::from_millis(100)..=Duration::from_secs(60)).contains(&tick);
-    if fits { Ok(tick) } else { Err(format!("`{text}` does not lie between 100ms and 60s")) }
+    if fits { Ok(tick) } else { Err(format!("`{text}` is not between 100ms and 60s")) }
 }
 
 fn compat(text: &str) -> Result<Compat, String> {
@@ -206,17 +214,17 @@ fn compat(text: &str) -> Result<Compat, String> {
 
 /// A variable's name, after its flag if it has one.
 pub(crate) fn spellings(variable: &str) -> String {
-    match FLAGS.iter().find(|(_, name, _)| *name == variable) {
+    match FLAGS.iter().find(|(_, _, name, _)| *name == variable) {
         Some((flag, ..)) => format!("{flag} or {variable}"),
         None => variable.to_owned(),
     }
 }
 
 /// Adds the flag to each error that starts with a variable's name.
-fn with_flags(faults: Faults) -> Faults {
-    let mut named = Faults::new();
-    for line in faults.lines() {
-        match FLAGS.iter().find(|(_, variable, _)| line.split(':').next() == Some(variable)) {
+fn with_flags(errors: ConfigErrors) -> ConfigErrors {
+    let mut named = ConfigErrors::new();
+    for line in errors.lines() {
+        match FLAGS.iter().find(|(_, _, variable, _)| line.split(':').next() == Some(variable)) {
             Some((flag, ..)) => named.add(format!("{line} ({flag})")),
             None => named.add(line),
         }
@@ -225,18 +233,22 @@ fn with_flags(faults: Faults) -> Faults {
 }
 
 fn help() -> String {
-    let mut text = String::from("autoscaler: says how many pods each revision of a snapshot file should have\n\n");
-    for (flag, variable, what) in FLAGS {
-        let _ = writeln!(text, "  {flag:<31} {what}\n  {:<31} or {variable}", "");
+    let mut text = String::from(
+        "autoscaler: decides how many pods each revision should have\n\n\
+         Usage: autoscaler [OPTIONS]\n       autoscaler [--help | --version]\n\n\
+         Options override the environment variables beside them:\n\n",
+    );
+    for (flag, value, variable, description) in FLAGS {
+        let _ = writeln!(text, "  {:<36}{variable}\n      {description}", format!("{flag} {value}"));
     }
-    text
+    text + "\nSee docs/reference/autoscaler.md for all settings.\n"
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn read(flags: &[&str], variables: &[(&str, &str)]) -> Result<Asked, Faults> {
+    fn read(flags: &[&str], variables: &[(&str, &str)]) -> Result<Action, ConfigErrors> {
         let variables = variables.iter().map(|(name, value)| (name.into(), value.into()));
         super::read(flags.iter().map(OsString::from), variables)
     }
@@ -251,7 +263,7 @@ mod tests {
             ("POD_NAME", "autoscaler-1"),
             ("POD_IP", "10.0.0.1"),
         ];
-        let Ok(Asked::Run(settings)) = read(&["--snapshots", "c", "--tick=500ms"], &variables) else {
+        let Ok(Action::Run(settings)) = read(&["--snapshots", "c", "--tick=500ms"], &variables) else {
             panic!("no fault")
         };
         assert!(
@@ -264,9 +276,9 @@ mod tests {
     #[test]
     fn all_faults_are_told_by_name_together() {
         let variables = [(RATE, "0"), (STATS, "nowhere"), (COMPAT, "x"), (TICK, "1h"), (LOG_LEVEL, "loud")];
-        let faults = read(&["--colour", "red", "--orders"], &variables).unwrap_err().to_string();
+        let errors = read(&["--colour", "red", "--orders"], &variables).unwrap_err().to_string();
         for name in [RATE, STATS, COMPAT, TICK, LOG_LEVEL, SNAPSHOTS, ORDERS, "--colour", "--orders"] {
-            assert!(faults.contains(&format!("{name}: ")), "{name}: {faults}");
+            assert!(errors.contains(&format!("{name}: ")), "{name}: {errors}");
         }
     }
 }

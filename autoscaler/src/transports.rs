@@ -1,10 +1,10 @@
-//! How stats come, beside our own stream: the reference's ports, its
-//! variables, and ours for what it has none.
+//! Settings for Knative's stats transports: the WebSocket server, scraping, and forwarding
+//! between replicas.
 
-use autoscaler::collect;
-use autoscaler::forward::{Owner, Owners};
-use autoscaler::stat_server::Limits;
-use plumbing::env::Env;
+use autoscaler::stats::forward::{Owner, Owners};
+use autoscaler::stats::scrape;
+use autoscaler::stats::websocket::Limits;
+use plumbing::config::env::Env;
 use policy::compat::Compat;
 use policy::mesh::MeshMode;
 use std::net::{Ipv6Addr, SocketAddr};
@@ -20,24 +20,24 @@ const ADDRESSABLE: &str = "ZEROSCALE_POD_ADDRESSABILITY";
 pub(crate) const BUCKETS: &str = "ZEROSCALE_BUCKETS";
 const PROFILING: &str = "PROFILING_PORT";
 
-/// The reference's.
+/// Knative's values.
 const WEBSOCKET_PORT: u16 = 8080;
 const PROFILING_PORT: u16 = 8008;
 const BUCKETS_MAX: usize = 10;
 
 #[derive(Debug)]
 pub(crate) struct Transports {
-    /// Websockets, and what the kubelet asks.
+    /// Serves WebSocket stats and kubelet probes.
     pub(crate) websocket: SocketAddr,
     pub(crate) limits: Limits,
-    /// Where the reference answers 404.
+    /// Returns 404, as Knative does with profiling off.
     pub(crate) profiling: SocketAddr,
-    /// `None`: no pod is asked.
-    pub(crate) scrape: Option<collect::Settings>,
+    /// `None` disables scraping.
+    pub(crate) scrape: Option<scrape::Settings>,
     pub(crate) owners: Owners,
 }
 
-/// Reads them. `connections` and `rate` are those of the stream too.
+/// `connections` and `rate` are the limits shared with the gRPC server.
 pub(crate) fn read(env: &mut Env, compat: Compat, (connections, rate): (usize, u32)) -> Transports {
     let everywhere = SocketAddr::from((Ipv6Addr::UNSPECIFIED, WEBSOCKET_PORT));
     let websocket = env.listen_address(WEBSOCKET).unwrap_or(everywhere);
@@ -58,8 +58,8 @@ pub(crate) fn read(env: &mut Env, compat: Compat, (connections, rate): (usize, u
     }
 }
 
-fn scrape(env: &mut Env, compat: Compat) -> Option<collect::Settings> {
-    let mut settings = collect::Settings::new(compat);
+fn scrape(env: &mut Env, compat: Compat) -> Option<scrape::Settings> {
+    let mut settings = scrape::Settings::new(compat);
     settings.passthrough = env.flag(ADDRESSABLE);
     if let Some(mesh) =
         env.own(MESH, |text| text.parse::<MeshMode>().map_err(|modes| format!("`{text}` is not {modes}")))
@@ -75,10 +75,9 @@ fn scrape(env: &mut Env, compat: Compat) -> Option<collect::Settings> {
     (settings.port > 0).then_some(settings)
 }
 
-/// Among the replicas of a StatefulSet each owns the bucket of its ordinal;
-/// alone this one owns all.
+/// Each replica of a StatefulSet owns the bucket of its ordinal. A single replica owns all buckets.
 fn owners(env: &mut Env, compat: Compat) -> Owners {
-    // The reference ends without them; here they say nothing to a single one.
+    // Knative requires these variables even for a single replica, so strict mode does too.
     let strict = compat == Compat::Strict;
     let mut name = |name: &str| if strict { env.required(name) } else { env.text(name) };
     let (pod, _, namespace) = (name("POD_NAME"), name("POD_IP"), env.text("SYSTEM_NAMESPACE"));
@@ -90,7 +89,7 @@ fn owners(env: &mut Env, compat: Compat) -> Owners {
     let buckets = env
         .own(BUCKETS, |text| match text.parse() {
             Ok(count @ 1..=BUCKETS_MAX) => Ok(count),
-            _ => Err(format!("`{text}` is no number from 1 to {BUCKETS_MAX}")),
+            _ => Err(format!("`{text}` is not a number from 1 to {BUCKETS_MAX}")),
         })
         .unwrap_or(1);
     if ordinal >= buckets {
@@ -104,7 +103,7 @@ fn owners(env: &mut Env, compat: Compat) -> Owners {
     let protocol = text(env.text("STATEFUL_SERVICE_PROTOCOL"), "http");
     let port = env.own_form::<u16>("STATEFUL_SERVICE_PORT", "port").unwrap_or(80);
     let domain = text(domain, "cluster.local");
-    // The defaults, which are part of the buckets' names, lead nowhere.
+    // The default protocol and port are part of the bucket names, but nothing listens there.
     let reached = if protocol == "http" && !strict { WEBSOCKET_PORT } else { port };
     Owners::new((0..buckets).map(|bucket| {
         let host = format!("{set}-{bucket}.{service}.{namespace}.svc.{domain}");
@@ -113,10 +112,10 @@ fn owners(env: &mut Env, compat: Compat) -> Owners {
     }))
 }
 
-fn positive(text: &str) -> Result<usize, String> {
+pub(crate) fn positive(text: &str) -> Result<usize, String> {
     match text.parse() {
         Ok(count @ 1..) => Ok(count),
-        _ => Err(format!("`{text}` is no number above 0")),
+        _ => Err(format!("`{text}` is not a positive integer")),
     }
 }
 
@@ -144,7 +143,7 @@ mod tests {
     fn the_defaults_are_the_references_ports() {
         let transports = given(Compat::Better, &[]).unwrap();
         assert_eq!((transports.websocket.port(), transports.profiling.port()), (8080, 8008));
-        assert_eq!(transports.scrape, Some(collect::Settings::new(Compat::Better)));
+        assert_eq!(transports.scrape, Some(scrape::Settings::new(Compat::Better)));
         assert_eq!((transports.limits.connections, transports.limits.rate), (10, 20));
         assert_eq!(given(Compat::Better, &[(SCRAPE, "0")]).unwrap().scrape, None);
         assert_eq!(transports.owners, Owners::default());

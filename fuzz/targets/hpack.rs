@@ -3,5 +3,5 @@
 
 libfuzzer_sys::fuzz_target!(|input: (u8, Vec<&[u8]>)| {
     let (step, blocks) = input;
-    plumbing::http2::bare::check_hpack(&blocks, usize::from(step) + 1);
+    plumbing::protocol::http2::fuzzing::check_hpack(&blocks, usize::from(step) + 1);
 });

@@ -1,15 +1,13 @@
-//! The admin socket: what this instance does, for `status`, for Prometheus and
-//! for whoever watches over it. A Unix socket that only its owner can open.
+//! The admin socket: HTTP on a Unix socket that only its owner can open.
 //!
 //! | job | module |
 //! | --- | --- |
-//! | where sockets are, and that nobody else wrote there | [`folder`] |
-//! | what is told | [`mod@report`] |
-//! | gauges that are set when they are asked for | [`gauges`] |
+//! | the socket directory and its permissions | [`folder`] |
+//! | status, metrics and health | [`mod@report`] |
+//! | gauges computed at scrape time | [`gauges`] |
 //!
-//! GET `/status` (JSON), `/why/NAME` (JSON or text), `/metrics` (Prometheus
-//! text), `/healthz`, `/record` (a recording of the autoscaler, which lasts until
-//! its reader leaves).
+//! It serves `/status` (JSON), `/why/NAME` (JSON or text), `/metrics` (Prometheus text),
+//! `/healthz` and `/record`, which streams until the client disconnects.
 
 pub(crate) mod folder;
 mod gauges;
@@ -17,8 +15,8 @@ pub(crate) mod report;
 
 use anyhow::Context;
 use autoscaler::Autoscaler;
-use autoscaler::record::answer::{self as recording, Body};
-use autoscaler::why::api;
+use autoscaler::diagnostics::record::answer::{self as recording, Body};
+use autoscaler::diagnostics::why::api;
 use bytes::Bytes;
 use http::header::{ALLOW, CONTENT_TYPE, HeaderValue};
 use http::{Method, Request, Response, StatusCode, Uri};
@@ -27,8 +25,8 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use plumbing::clock;
-use plumbing::shutdown::Shutdown;
+use plumbing::runtime::clock;
+use plumbing::runtime::shutdown::Shutdown;
 pub(crate) use report::Source;
 use std::convert::Infallible;
 use std::os::unix::fs::PermissionsExt;
@@ -42,20 +40,19 @@ use tokio::sync::Semaphore;
 
 /// Connections at a time; further ones wait in the socket's backlog.
 const CONNECTIONS_MAX: usize = 64;
-/// From accept to close: one request, whose body nobody reads. A recording
-/// lasts longer.
+/// Maximum lifetime of a connection, unless it streams a recording.
 const CONNECTION_LIFE: Duration = Duration::from_secs(10);
 /// For the head of the request.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(2);
 /// Largest head, in bytes.
 const HEAD_BYTES_MAX: usize = 16 * 1024;
-/// How long the last of a recording may take at the end.
-const LAST_LINES: Duration = Duration::from_secs(1);
-/// When accepting fails, which is for want of descriptors.
+/// Time to flush recordings at shutdown.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
+/// Backoff after a failed accept, which usually means that file descriptors ran out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// A socket that is there, and not served yet.
-pub(crate) struct Door {
+/// A socket that is bound but not yet served.
+pub(crate) struct Listener {
     listener: UnixListener,
     file: SocketFile,
 }
@@ -64,7 +61,6 @@ pub(crate) struct Door {
 pub(crate) struct Admin {
     shutdown: Shutdown,
     autoscaler: Autoscaler,
-    // Dropped with this: the file goes.
     _file: SocketFile,
 }
 
@@ -81,17 +77,18 @@ impl Drop for SocketFile {
 ///
 /// # Errors
 /// When the folder is not safe, or the socket cannot be made.
-pub(crate) fn open() -> anyhow::Result<Door> {
+pub(crate) fn open() -> anyhow::Result<Listener> {
     let path = folder::own()?.join(folder::file_name(std::process::id()));
     clear(&path)?;
-    let listener = UnixListener::bind(&path).with_context(|| format!("making the admin socket {}", path.display()))?;
+    let listener =
+        UnixListener::bind(&path).with_context(|| format!("cannot create the admin socket {}", path.display()))?;
     let file = SocketFile(path);
-    // The folder is ours alone already; this is for whoever moves it.
+    // The directory is already private; this protects the socket if it is moved.
     std::fs::set_permissions(&file.0, std::fs::Permissions::from_mode(0o600))?;
-    Ok(Door { listener, file })
+    Ok(Listener { listener, file })
 }
 
-/// Removes what a process with our number left behind.
+/// Removes a stale socket left by an earlier process with the same ID.
 fn clear(path: &Path) -> anyhow::Result<()> {
     if path.symlink_metadata().is_err() {
         return Ok(());
@@ -99,11 +96,11 @@ fn clear(path: &Path) -> anyhow::Result<()> {
     if std::os::unix::net::UnixStream::connect(path).is_ok() {
         anyhow::bail!("the admin socket {} is in use", path.display());
     }
-    std::fs::remove_file(path).with_context(|| format!("removing the stale admin socket {}", path.display()))
+    std::fs::remove_file(path).with_context(|| format!("cannot remove the stale admin socket {}", path.display()))
 }
 
-impl Door {
-    /// Answers on it until the result is closed or dropped.
+impl Listener {
+    /// Serves requests until the returned handle is closed or dropped.
     pub(crate) fn serve(self, source: Source) -> Admin {
         let shutdown = Shutdown::new();
         let autoscaler = source.autoscaler().clone();
@@ -114,12 +111,11 @@ impl Door {
 }
 
 impl Admin {
-    /// Ends all connections and removes the file. Whoever records gets what
-    /// there is before.
+    /// Flushes recordings, closes all connections and removes the socket.
     pub(crate) async fn close(self) {
         self.autoscaler.end_recordings();
         self.shutdown.drain();
-        let _ = tokio::time::timeout(LAST_LINES, self.shutdown.finished()).await;
+        let _ = tokio::time::timeout(FLUSH_TIMEOUT, self.shutdown.finished()).await;
     }
 }
 
@@ -132,7 +128,7 @@ impl Drop for Admin {
 async fn accept(listener: UnixListener, source: Arc<Source>, shutdown: Shutdown) {
     let free = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
-        let Ok(place) = free.clone().acquire_owned().await else { return };
+        let Ok(permit) = free.clone().acquire_owned().await else { return };
         let accepted = tokio::select! {
             accepted = listener.accept() => accepted,
             () = shutdown.draining() => return,
@@ -147,7 +143,7 @@ async fn accept(listener: UnixListener, source: Arc<Source>, shutdown: Shutdown)
                 () = connection(stream, source, &ending) => {}
                 () = ending.stopping() => {}
             }
-            drop(place);
+            drop(permit);
         });
     }
 }
@@ -182,7 +178,7 @@ async fn connection(stream: UnixStream, source: Arc<Source>, shutdown: &Shutdown
         tokio::select! {
             ended = &mut served => {
                 if let Err(error) = ended {
-                    tracing::debug!(%error, "an admin connection ended with an error");
+                    tracing::debug!(%error, "admin connection failed");
                 }
                 return;
             }
@@ -204,7 +200,7 @@ async fn answer(source: &Source, method: &Method, uri: &Uri) -> Response<Full<By
     let path = uri.path();
     let known = matches!(path, "/status" | "/metrics" | "/healthz" | recording::PATH) || path.starts_with(api::PREFIX);
     if !known {
-        return plain(StatusCode::NOT_FOUND, "there are /status, /why/NAME, /metrics, /healthz and /record\n");
+        return plain(StatusCode::NOT_FOUND, "not found; try /status, /why/NAME, /metrics, /healthz or /record\n");
     }
     if method != Method::GET {
         let mut refusal = plain(StatusCode::METHOD_NOT_ALLOWED, "GET only\n");
@@ -226,7 +222,7 @@ async fn answer(source: &Source, method: &Method, uri: &Uri) -> Response<Full<By
     }
 }
 
-/// On a thread of its own: it may take a while, and decisions are made on this one.
+/// Runs on the blocking pool, because the forecast is slow and this thread makes scaling decisions.
 async fn why(source: &Source, uri: &Uri) -> Response<Full<Bytes>> {
     let (autoscaler, uri, now) = (source.autoscaler().clone(), uri.clone(), clock::now());
     let asked = move || api::answer(&autoscaler, uri.path(), uri.query(), now);
@@ -235,7 +231,7 @@ async fn why(source: &Source, uri: &Uri) -> Response<Full<Bytes>> {
             let kind = if answer.json { "application/json" } else { "text/plain; charset=utf-8" };
             text(StatusCode::from_u16(answer.code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR), kind, answer.body)
         }
-        Ok(None) => plain(StatusCode::NOT_FOUND, "there is no such path\n"),
+        Ok(None) => plain(StatusCode::NOT_FOUND, "not found\n"),
         Err(error) => plain(StatusCode::INTERNAL_SERVER_ERROR, &format!("{error}\n")),
     }
 }

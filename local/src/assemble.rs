@@ -1,18 +1,19 @@
-//! The wiring of one machine: platform, sidecars, activator, autoscaler.
+//! Starts and connects the process platform, sidecars, activator and autoscaler.
 
-use crate::seats::Seats;
 use crate::settings::Settings;
+use crate::sidecars::Sidecars;
 use activator::Activator;
 use anyhow::Context;
 use autoscaler::Autoscaler;
 use metrics_exporter_prometheus::PrometheusHandle;
 use platform::Platform;
 use platform::process::{self, GuardCommand};
-use plumbing::fds::Budget;
-use plumbing::http1::Http1;
-use plumbing::shutdown::Shutdown;
-use plumbing::worker::Workers;
-use plumbing::{clock, critical, metrics, stats};
+use plumbing::config::http1::Http1;
+use plumbing::net::fds::Budget;
+use plumbing::runtime::shutdown::Shutdown;
+use plumbing::runtime::{clock, critical};
+use plumbing::server::worker::Workers;
+use plumbing::telemetry::{metrics, stats};
 use policy::collect::Silence;
 use policy::world::{Holding, Snapshot};
 use std::net::SocketAddr;
@@ -23,14 +24,13 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::AbortHandle;
 use tokio_util::sync::CancellationToken;
 
-/// Sidecars that may be asked for at a time; beyond, starts wait their turn.
-const SEATS_ASKED_MAX: usize = 64;
-/// How long the platform may take to stop all processes, beside the grace
-/// that each of them has.
+/// Pending sidecar requests; further pod starts wait.
+const SIDECAR_REQUESTS_MAX: usize = 64;
+/// Time for the platform to stop all pods, in addition to their stop timeout.
 const PLATFORM_MARGIN: Duration = Duration::from_secs(5);
 
-/// Everything that runs.
-pub(crate) struct Floor {
+/// The running components of an instance.
+pub(crate) struct Components {
     pub(crate) address: SocketAddr,
     pub(crate) activator: Activator,
     pub(crate) autoscaler: Autoscaler,
@@ -42,11 +42,11 @@ pub(crate) struct Floor {
     control: Shutdown,
     settings: Settings,
     pub(crate) recorder: PrometheusHandle,
-    deciding: AbortHandle,
-    seating: AbortHandle,
+    autoscaler_task: AbortHandle,
+    sidecar_task: AbortHandle,
 }
 
-/// A part of the floor that runs until the floor ends.
+/// A task that must run until shutdown.
 #[derive(Clone, Debug)]
 pub(crate) struct Part {
     pub(crate) name: &'static str,
@@ -62,20 +62,20 @@ pub(crate) fn start(
     listener: TcpListener,
     guard: GuardCommand,
     fds: Budget,
-) -> anyhow::Result<Floor> {
+) -> anyhow::Result<Components> {
     let address = listener.local_addr()?;
-    // First: a handle that is made before it counts nothing.
+    // Install the recorder first: metric handles created before it are no-ops.
     let recorder = metrics::install().map_err(anyhow::Error::msg)?;
     let control = Shutdown::new();
     tokio::spawn(metrics::upkeep(recorder.clone(), control.clone()));
     let workers =
-        Workers::start(settings.workers, &control, &fds, Http1::Own).context("starting the worker threads")?;
+        Workers::start(settings.workers, &control, &fds, Http1::Own).context("cannot start the worker threads")?;
     let (sink, source) = stats::link();
     let (holding, held) = watch::channel(Arc::new(Holding::default()));
 
-    let (seats, asked) = mpsc::channel(SEATS_ASKED_MAX);
-    let makers = Seats::new(workers.clone(), sink.clone(), &settings);
-    let seating = critical::spawn("sidecar", makers.run(asked)).abort_handle();
+    let (seats, requests) = mpsc::channel(SIDECAR_REQUESTS_MAX);
+    let sidecars = Sidecars::new(workers.clone(), sink.clone(), &settings);
+    let sidecar_task = critical::spawn("sidecar", sidecars.run(requests)).abort_handle();
 
     let platform_stop = CancellationToken::new();
     let links = process::Links { seats, holding: held, now: clock::now };
@@ -84,7 +84,7 @@ pub(crate) fn start(
     config.probing.attempt = settings.readiness_timeout;
     let Platform { world, orders, ended } =
         process::start_with(config, settings.processes.clone(), links, platform_stop.clone())
-            .context("starting the process platform")?;
+            .context("cannot start the process platform")?;
 
     let autoscaler = Autoscaler::new(autoscaler::Config {
         compat: settings.compat,
@@ -92,7 +92,7 @@ pub(crate) fn start(
         ..autoscaler::Config::default()
     });
     let links = autoscaler::Links { world: world.clone(), orders, stats: source };
-    let deciding =
+    let autoscaler_task =
         critical::spawn("autoscaler", autoscaler::run(autoscaler.clone(), links, control.clone())).abort_handle();
 
     let front = Shutdown::new();
@@ -101,7 +101,7 @@ pub(crate) fn start(
     let sockets = activator::Sockets { serving: vec![listener.into()] };
     let served = critical::spawn("activator", activator::run(activator.clone(), sockets, links, front.clone()));
 
-    Ok(Floor {
+    Ok(Components {
         address,
         activator,
         autoscaler,
@@ -113,8 +113,8 @@ pub(crate) fn start(
         control,
         settings,
         recorder,
-        deciding,
-        seating,
+        autoscaler_task,
+        sidecar_task,
     })
 }
 
@@ -128,41 +128,40 @@ fn activator_config(settings: &Settings) -> activator::Config {
     config.wakes_per_caller_max = settings.wakes_per_caller;
     config.wait_max = settings.wait_limit;
     config.compat = settings.compat;
-    // What waits or is upgraded when the time is over is told so.
+    // At the shutdown timeout, held requests are rejected and upgraded connections are closed.
     (config.drain_wait, config.tunnel_timeout) = (Some(settings.shutdown_timeout), settings.shutdown_timeout);
     config
 }
 
-/// For answers and close frames that are given when the time is over.
-const LAST_WORDS: Duration = Duration::from_millis(600);
+/// Time to send those rejections and close frames.
+const FLUSH_TIMEOUT: Duration = Duration::from_millis(600);
 
-impl Floor {
+impl Components {
     /// What must run for requests to be served.
     pub(crate) fn parts(&self) -> Vec<Part> {
         let part = |name, task: &AbortHandle| Part { name, task: task.clone() };
         vec![
             part("activator", &self.served.abort_handle()),
             part("platform", &self.platform_ended.abort_handle()),
-            part("autoscaler", &self.deciding),
-            part("maker of sidecars", &self.seating),
+            part("autoscaler", &self.autoscaler_task),
+            part("sidecar launcher", &self.sidecar_task),
         ]
     }
 
-    /// Ends in order: the front, with its requests; the sidecars and the
-    /// processes; the autoscaler and the threads.
+    /// Drains the activator, stops the sidecars and pods, then stops the autoscaler and workers.
     pub(crate) async fn stop(self) {
         self.front.drain();
         let mut served = self.served;
-        if tokio::time::timeout(self.settings.shutdown_timeout + LAST_WORDS, &mut served).await.is_err() {
+        if tokio::time::timeout(self.settings.shutdown_timeout + FLUSH_TIMEOUT, &mut served).await.is_err() {
             let left = self.front.unfinished();
-            tracing::warn!(connections = left, "requests did not end within the shutdown timeout");
+            tracing::warn!(connections = left, "requests did not finish within the shutdown timeout");
             self.front.stop();
             let _ = served.await;
         }
         self.platform_stop.cancel();
         let longest = self.settings.services.iter().map(|service| service.stop_timeout).max().unwrap_or_default();
         if tokio::time::timeout(longest + PLATFORM_MARGIN, self.platform_ended).await.is_err() {
-            tracing::warn!("processes did not end in time; the guard kills them");
+            tracing::warn!("pods did not exit in time; the guard will kill them");
         }
         self.control.stop();
     }

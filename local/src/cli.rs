@@ -1,15 +1,22 @@
-//! The command line: every flag, its default, and what it means.
+//! The command line. The doc comments here become `--help`, the man pages and the completions.
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
-use plumbing::forward::AppProtocol;
+use plumbing::client::AppProtocol;
 use std::ffi::OsString;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Runs services that sleep at zero processes and wake on the first request.
+const RUN_NOTES: &str = "\
+Durations are written as 300ms, 60s, 1m30s or 1.5h.
+
+Exit codes: 0 after SIGTERM or SIGHUP, 1 on failure, 64 for invalid usage, 130 after Ctrl-C.
+
+Example: zeroscale run --container-concurrency 10 -- ./server --port {port}";
+
+/// Scale HTTP services to zero when idle, and start them on the first request.
 #[derive(Debug, Parser)]
-#[command(name = "zeroscale", version, arg_required_else_help = true)]
+#[command(name = "zeroscale", version, arg_required_else_help = true, max_term_width = 80)]
 pub(crate) struct Cli {
     #[command(subcommand)]
     pub(crate) command: Command,
@@ -17,50 +24,62 @@ pub(crate) struct Cli {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Serve one command: started on the first request, scaled with the load, gone when idle.
+    /// Run a command as a service that scales with load, down to zero.
+    #[command(after_help = RUN_NOTES)]
     Run(Box<RunFlags>),
-    /// Show the whole loop with a built-in app and load, from zero up and back to zero.
+    /// Watch a built-in app scale up from zero and back down.
     Demo(DemoFlags),
-    /// Show what running instances do, and why.
+    /// Show the pods, load and requests of running services.
     Status(StatusFlags),
-    /// Show why a service has the pods that it has, or had, and what would change it.
+    /// Explain a scaling decision and what would change it.
     Why(WhyFlags),
-    /// Write down what a running autoscaler takes in and decides.
+    /// Record a running autoscaler's inputs and decisions.
     Record(RecordFlags),
-    /// Decide on a recording once more: what was decided, why, and what differs now.
+    /// Replay a recording, optionally with different settings.
+    #[command(after_help = "Exit codes: 0 if every decision matches the recording, 1 if any differs, \
+        2 for an invalid recording, 64 for invalid usage.")]
     Explain(ExplainFlags),
     /// Add the sidecar to Kubernetes manifests, as the webhook would.
     #[cfg(feature = "kube")]
     Inject(crate::inject::InjectFlags),
-    /// The app that `demo` serves.
-    #[command(name = "__sample-app", hide = true)]
-    SampleApp,
+    /// Print a shell completion script.
+    Completions {
+        /// Shell to generate the script for
+        #[arg(ignore_case = true)]
+        shell: clap_complete::Shell,
+    },
+    /// Write the man pages to a directory.
+    Man {
+        /// Output directory, created if missing
+        #[arg(value_name = "DIR")]
+        directory: PathBuf,
+    },
 }
 
-/// What load is measured in.
+/// Metric to scale on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum MetricFlag {
-    /// Requests in progress.
+    /// Concurrent requests.
     Concurrency,
     /// Requests per second.
     Rps,
 }
 
-/// How log lines are written.
+/// Log format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum LogFormat {
-    /// For people.
+    /// Human-readable lines.
     Text,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
 }
 
-/// Whose rules apply where the reference's have known flaws.
+/// Knative compatibility mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum CompatFlag {
-    /// The better outcome (docs/compatibility.md).
+    /// Fix Knative's known flaws (see docs/compatibility.md).
     Better,
-    /// Exactly as Knative decides.
+    /// Match Knative exactly.
     Strict,
 }
 
@@ -69,7 +88,7 @@ fn duration(text: &str) -> Result<Duration, String> {
 }
 
 fn listen_address(text: &str) -> Result<SocketAddr, String> {
-    plumbing::listen::parse_address(text, Ipv4Addr::LOCALHOST.into())
+    plumbing::net::listen::parse_address(text, Ipv4Addr::LOCALHOST.into())
 }
 
 #[derive(Debug, Args)]
@@ -77,147 +96,147 @@ pub(crate) struct RunFlags {
     /// Name of the service [default: the command's base name]
     #[arg(long, value_name = "NAME")]
     pub(crate) name: Option<String>,
-    /// Address to listen on: 8080 (loopback), :8080 (all interfaces) or IP:PORT; port 0 takes a free one
+    /// Address to listen on: 8080 (loopback), :8080 (all interfaces) or IP:PORT; port 0 picks a free port
     #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:8080", value_parser = listen_address)]
     pub(crate) listen: SocketAddr,
 
-    /// Requests at one instance at a time; 0 = no limit
+    /// Maximum concurrent requests per pod; 0 = no limit
     #[arg(long, value_name = "N", default_value_t = 0, help_heading = "Scaling")]
     pub(crate) container_concurrency: u32,
-    /// Load that one instance can carry [default: the container concurrency, else 100; 200 for rps]
+    /// Load that one pod can handle [default: the container concurrency, else 100; 200 for rps]
     #[arg(long, value_name = "N", help_heading = "Scaling")]
     pub(crate) target: Option<f64>,
-    /// Percentage of that load to aim for
+    /// Percentage of --target to aim for
     #[arg(long, value_name = "PERCENT", value_parser = policy::percent::parse, default_value_t = 70.0, help_heading = "Scaling")]
     pub(crate) target_utilization_percentage: f64,
-    /// What load is measured in
+    /// Metric to scale on
     #[arg(long, value_enum, ignore_case = true, default_value_t = MetricFlag::Concurrency, help_heading = "Scaling")]
     pub(crate) metric: MetricFlag,
-    /// Instances that always run
+    /// Minimum number of pods
     #[arg(long, value_name = "N", default_value_t = 0, help_heading = "Scaling")]
     pub(crate) min_scale: u32,
-    /// Instances at most, including those still stopping; 0 = no bound of its own [default: 10; 1 with --app-port]
+    /// Maximum number of pods, including terminating ones; 0 = no limit [default: 10; 1 with --app-port]
     #[arg(long, value_name = "N", default_value_t = 10, hide_default_value = true, help_heading = "Scaling")]
     #[arg(default_value_if("app_port", clap::builder::ArgPredicate::IsPresent, "1"))]
     pub(crate) max_scale: u32,
-    /// Instances to start when the first is needed
+    /// Minimum number of pods while the service has load
     #[arg(long, value_name = "N", default_value_t = 1, help_heading = "Scaling")]
     pub(crate) activation_scale: u32,
-    /// Time over which load is averaged (6s to 1h)
-    #[arg(long, value_name = "D", default_value = "60s", value_parser = duration, help_heading = "Scaling")]
+    /// Stable window: the period over which load is averaged (6s to 1h)
+    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration, help_heading = "Scaling")]
     pub(crate) window: Duration,
-    /// Length of the panic window, as a percentage of the window
+    /// Length of the panic window, as a percentage of the stable window
     #[arg(long, value_name = "PERCENT", value_parser = policy::percent::parse, default_value_t = 10.0, help_heading = "Scaling")]
     pub(crate) panic_window_percentage: f64,
-    /// Load over the panic window that starts a panic, as a percentage of what is ready
+    /// Enter panic mode when the panic window needs this percentage of the ready pods
     #[arg(long, value_name = "PERCENT", value_parser = policy::percent::parse, default_value_t = 200.0, help_heading = "Scaling")]
     pub(crate) panic_threshold_percentage: f64,
-    /// How long a lower load must last before instances go
-    #[arg(long, value_name = "D", default_value = "0s", value_parser = duration, help_heading = "Scaling")]
+    /// How long load must stay lower before scaling down
+    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = duration, help_heading = "Scaling")]
     pub(crate) scale_down_delay: Duration,
-    /// Spare load to keep before requests bypass the queue; 0 = bypass always, -1 = never
+    /// Spare capacity required before requests bypass the activator's queue; 0 = always bypass, -1 = never
     #[arg(long, value_name = "N", default_value_t = 211.0, allow_negative_numbers = true, help_heading = "Scaling")]
     pub(crate) target_burst_capacity: f64,
-    /// Wait between turning idle and stopping the last instance
-    #[arg(long, value_name = "D", default_value = "0s", value_parser = duration, help_heading = "Scaling")]
+    /// Delay between becoming idle and stopping the last pod
+    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = duration, help_heading = "Scaling")]
     pub(crate) grace: Duration,
-    /// How long the last instance stays after the load ended, at least
-    #[arg(long, value_name = "D", default_value = "0s", value_parser = duration, help_heading = "Scaling")]
+    /// Minimum time to keep the last pod after the load stops
+    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = duration, help_heading = "Scaling")]
     pub(crate) retention: Duration,
-    /// Instances of all services together; 0 = no bound
+    /// Maximum number of pods across all services; 0 = no limit
     #[arg(long, value_name = "N", default_value_t = 64, help_heading = "Scaling")]
     pub(crate) max_pods: u32,
-    /// Whose rules apply where Knative's have known flaws
+    /// Knative compatibility mode
     #[arg(long, value_enum, ignore_case = true, default_value_t = CompatFlag::Better, env = "ZEROSCALE_COMPAT", help_heading = "Scaling")]
     pub(crate) compat: CompatFlag,
 
-    /// The port of an app that ignores $PORT; only one instance can run [default: a free port]
-    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..), help_heading = "Processes")]
+    /// Port of an app that ignores $PORT; limits the service to one pod [default: a free port]
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..), help_heading = "Pods")]
     pub(crate) app_port: Option<u16>,
-    /// The protocol that the app speaks: auto, http1 or h2c
+    /// Protocol that the app speaks: auto, http1 or h2c
     #[arg(
         long,
         value_name = "PROTOCOL",
         default_value = "auto",
         env = "ZEROSCALE_APP_PROTOCOL",
-        help_heading = "Processes"
+        help_heading = "Pods"
     )]
     pub(crate) app_protocol: AppProtocol,
-    /// Ready when a GET of this path answers 200 to 399 [default: when the port accepts]
-    #[arg(long, value_name = "PATH", help_heading = "Processes")]
+    /// A pod is ready when a GET of this path returns 200 to 399 [default: when its port accepts connections]
+    #[arg(long, value_name = "PATH", help_heading = "Pods")]
     pub(crate) readiness_path: Option<String>,
     /// Timeout of one readiness probe
-    #[arg(long, alias = "probe-timeout", value_name = "D", default_value = "10s", value_parser = duration, help_heading = "Processes")]
+    #[arg(long, alias = "probe-timeout", value_name = "DURATION", default_value = "10s", value_parser = duration, help_heading = "Pods")]
     pub(crate) readiness_timeout: Duration,
-    /// An instance that takes longer to start, or stays unready for as long, is replaced
-    #[arg(long, value_name = "D", default_value = "60s", value_parser = duration, help_heading = "Processes")]
+    /// Replace a pod that takes longer than this to start, or stays unready for this long
+    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration, help_heading = "Pods")]
     pub(crate) start_timeout: Duration,
-    /// From TERM to KILL
-    #[arg(long, value_name = "D", default_value = "10s", value_parser = duration, help_heading = "Processes")]
+    /// Time between SIGTERM and SIGKILL when stopping a pod
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = duration, help_heading = "Pods")]
     pub(crate) stop_timeout: Duration,
-    /// When zeroscale itself ends: how long requests may take to finish
-    #[arg(long, value_name = "D", default_value = "10s", value_parser = duration, help_heading = "Processes")]
+    /// Time for requests to finish when zeroscale shuts down
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = duration, help_heading = "Pods")]
     pub(crate) shutdown_timeout: Duration,
 
-    /// Longest time for one request, once an instance has it
-    #[arg(long, value_name = "D", default_value = "300s", value_parser = duration, help_heading = "Requests")]
+    /// Request timeout, counted from when the request reaches a pod
+    #[arg(long, value_name = "DURATION", default_value = "300s", value_parser = duration, help_heading = "Requests")]
     pub(crate) timeout: Duration,
-    /// Longest time to the first byte of an answer [default: off]
-    #[arg(long, value_name = "D", value_parser = duration, help_heading = "Requests")]
+    /// Timeout for the first byte of a response [default: off]
+    #[arg(long, value_name = "DURATION", value_parser = duration, help_heading = "Requests")]
     pub(crate) response_start_timeout: Option<Duration>,
-    /// Longest silence within an answer [default: off]
-    #[arg(long, value_name = "D", value_parser = duration, help_heading = "Requests")]
+    /// Timeout for a pause within a response [default: off]
+    #[arg(long, value_name = "DURATION", value_parser = duration, help_heading = "Requests")]
     pub(crate) idle_timeout: Option<Duration>,
-    /// Longest life of a websocket or other upgraded connection; 0 = no limit [default: the timeout]
-    #[arg(long, value_name = "D", value_parser = duration, help_heading = "Requests")]
+    /// Maximum lifetime of a WebSocket or other upgraded connection; 0 = no limit [default: --timeout]
+    #[arg(long, value_name = "DURATION", value_parser = duration, help_heading = "Requests")]
     pub(crate) upgrade_timeout: Option<Duration>,
-    /// Longest wait for an instance
-    #[arg(long, value_name = "D", default_value = "300s", value_parser = duration, help_heading = "Requests")]
+    /// Maximum time that a request is held waiting for a pod
+    #[arg(long, value_name = "DURATION", default_value = "300s", value_parser = duration, help_heading = "Requests")]
     pub(crate) wait_limit: Duration,
-    /// Requests held while there is no room, for this service
+    /// Maximum held requests for this service
     #[arg(long, value_name = "N", default_value_t = 10_000, help_heading = "Requests")]
     pub(crate) held_max: usize,
-    /// Requests held in all
+    /// Maximum held requests across all services
     #[arg(long, value_name = "N", default_value_t = 20_000, help_heading = "Requests")]
     pub(crate) held_all_max: usize,
-    /// MiB of bodies kept of requests held for this service
+    /// Buffer limit for the bodies of this service's held requests
     #[arg(long, value_name = "MIB", default_value_t = 32, help_heading = "Requests")]
     pub(crate) held_mib_max: usize,
-    /// MiB of bodies kept of held requests in all
+    /// Buffer limit for the bodies of all held requests
     #[arg(long, value_name = "MIB", default_value_t = 64, help_heading = "Requests")]
     pub(crate) held_mib_all_max: usize,
-    /// Count the wait for an instance toward the limits of a request, as Knative does
+    /// Count the time that a request is held toward its timeouts, as Knative does
     #[arg(long, help_heading = "Requests")]
     pub(crate) charge_wait: bool,
     /// When a client disconnects, keep its slot until the app has responded
     #[arg(long, env = "ZEROSCALE_HOLD_SLOT", value_parser = clap::builder::BoolishValueParser::new(), help_heading = "Requests")]
     pub(crate) hold_slot: bool,
-    /// Times per second that one caller may wake a service [default: no bound]
+    /// Maximum cold starts per second that one client can trigger [default: no limit]
     #[arg(long, value_name = "N", help_heading = "Requests")]
     pub(crate) wakes_per_caller: Option<u32>,
-    /// Address ranges whose X-Forwarded-* headers are believed (comma-separated) [default: none]
+    /// Address ranges whose X-Forwarded-* headers are trusted (comma-separated) [default: none]
     #[arg(long, value_name = "CIDRS", env = "ZEROSCALE_TRUSTED_PROXIES", help_heading = "Requests")]
     pub(crate) trusted_proxies: Option<String>,
 
-    /// Threads that serve requests [default: the cores, 4 at most]
-    #[arg(long, value_name = "N", help_heading = "Process")]
+    /// Threads that serve requests [default: one per core, up to 4]
+    #[arg(long, value_name = "N", help_heading = "Runtime")]
     pub(crate) workers: Option<usize>,
-    /// How log lines are written
-    #[arg(long, value_enum, ignore_case = true, default_value_t = LogFormat::Text, help_heading = "Process")]
+    /// Log format
+    #[arg(long, value_enum, ignore_case = true, default_value_t = LogFormat::Text, help_heading = "Runtime")]
     pub(crate) log_format: LogFormat,
-    /// error, warn, info, debug or trace
-    #[arg(long, value_name = "LEVEL", default_value = "info", help_heading = "Process")]
+    /// Log level: error, warn, info, debug or trace
+    #[arg(long, value_name = "LEVEL", default_value = "info", help_heading = "Runtime")]
     pub(crate) log_level: String,
 
-    /// The command that serves HTTP on the port in $PORT, or on {port} in its arguments
+    /// Command that serves HTTP on the port in $PORT, or on {port} in its arguments
     #[arg(last = true, required = true, value_name = "COMMAND")]
     pub(crate) command: Vec<OsString>,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct DemoFlags {
-    /// Seconds of load before the way back to zero
-    #[arg(long, value_name = "D", default_value = "30s", value_parser = duration)]
+    /// How long to send requests (1s to 1h)
+    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration)]
     pub(crate) load: Duration,
 }
 
@@ -225,10 +244,10 @@ pub(crate) struct DemoFlags {
 pub(crate) struct StatusFlags {
     #[command(flatten)]
     pub(crate) cluster: crate::cluster::KubeFlags,
-    /// Only this service
+    /// Show only this service or revision
     #[arg(value_name = "NAME")]
     pub(crate) name: Option<String>,
-    /// As JSON
+    /// Print JSON
     #[arg(long)]
     pub(crate) json: bool,
 }
@@ -237,17 +256,18 @@ pub(crate) struct StatusFlags {
 pub(crate) struct WhyFlags {
     #[command(flatten)]
     pub(crate) cluster: crate::cluster::KubeFlags,
-    /// A service, or one revision of it
+    /// Service or revision name
     #[arg(value_name = "SERVICE")]
     pub(crate) service: String,
-    /// At that time: 2026-05-04T09:30:00Z (RFC 3339), -5m (five minutes ago), or 9:30 (the last) [default: now]
+    /// Explain a past decision: -5m (five minutes ago), 9:30 (local time) or 2026-05-04T09:30:00Z [default:
+    /// now]
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     pub(crate) at: Option<String>,
-    /// As JSON
+    /// Print JSON
     #[arg(long)]
     pub(crate) json: bool,
-    /// Ask the `autoscaler` program with this admin port (host:port), not the running instances
-    #[arg(long, value_name = "ADDRESS", conflicts_with = "kube")]
+    /// Query this admin port (HOST:PORT) or admin socket [default: all local instances]
+    #[arg(long, value_name = "ADDR", conflicts_with = "kube")]
     pub(crate) admin: Option<String>,
 }
 
@@ -255,51 +275,50 @@ pub(crate) struct WhyFlags {
 pub(crate) struct RecordFlags {
     #[command(flatten)]
     pub(crate) cluster: crate::cluster::KubeFlags,
-    /// Folder for the files; made if need be [default: zeroscale-recording-TIME]
-    #[arg(long, value_name = "FOLDER")]
+    /// Output directory, created if missing [default: zeroscale-recording-TIME]
+    #[arg(long, value_name = "DIR")]
     pub(crate) out: Option<PathBuf>,
-    /// Only this service or revision; can be given several times [default: all]
+    /// Only this service or revision; repeatable [default: all]
     #[arg(long, value_name = "NAME")]
     pub(crate) service: Vec<String>,
-    /// How long [default: until Ctrl-C, or the end of the autoscaler]
-    #[arg(long = "for", value_name = "D", value_parser = duration)]
+    /// How long to record [default: until Ctrl-C, or until the autoscaler exits]
+    #[arg(long = "for", value_name = "DURATION", value_parser = duration)]
     pub(crate) length: Option<Duration>,
-    /// Where it is asked: HOST:PORT of the admin port of `autoscaler`, or the path of an admin socket
-    /// [default: the socket of the running zeroscale]
-    #[arg(long, value_name = "ADDRESS", conflicts_with = "kube")]
+    /// Record from this admin port (HOST:PORT) or admin socket [default: the local instance]
+    #[arg(long, value_name = "ADDR", conflicts_with = "kube")]
     pub(crate) admin: Option<String>,
-    /// MiB of a file; then the next one begins
+    /// Start a new file at this size
     #[arg(long, value_name = "MIB", default_value_t = 64, value_parser = clap::value_parser!(u64).range(1..=1 << 20))]
     pub(crate) file_mib: u64,
-    /// Files to keep; the oldest go
+    /// Number of files to keep; older ones are deleted
     #[arg(long, value_name = "N", default_value_t = 16, value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) files: u64,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct ExplainFlags {
-    /// Files of a recording in their order, or its folder
+    /// The recording's directory, or its files in order
     #[arg(required = true, value_name = "FILE")]
     pub(crate) files: Vec<PathBuf>,
-    /// Decide in this mode [default: as recorded]
+    /// Replay in this compatibility mode [default: as recorded]
     #[arg(long, value_enum, ignore_case = true)]
     pub(crate) mode: Option<ModeFlag>,
-    /// Only this service or revision; can be given several times [default: all]
+    /// Only this service or revision; repeatable [default: all]
     #[arg(long, value_name = "NAME")]
     pub(crate) service: Vec<String>,
-    /// Decide with another setting, as target=50 or stable-window=30s; can be given several times
+    /// Override a setting, such as target=50 or stable-window=30s; repeatable
     #[arg(long, value_name = "KEY=VALUE")]
     pub(crate) set: Vec<String>,
-    /// Each decision as a line of JSON
+    /// Print each decision as a line of JSON
     #[arg(long)]
     pub(crate) json: bool,
 }
 
-/// A mode of decisions.
+/// The compatibility mode, as recordings name it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum ModeFlag {
-    /// With the better rules.
+    /// Fix Knative's known flaws, like `run --compat better`.
     Default,
-    /// Exactly as Knative decides.
+    /// Match Knative exactly.
     Strict,
 }

@@ -1,4 +1,4 @@
-//! One GET of an admin port, with a limit on time and size.
+//! An HTTP client for admin endpoints, with a timeout and a response size limit.
 
 use anyhow::Context;
 use bytes::Bytes;
@@ -17,13 +17,13 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::task::JoinSet;
 
-/// Far more than the status of all pods there can be.
+/// Far larger than any real status.
 const BODY_BYTES_MAX: usize = 256 << 20;
 
-/// Whom to ask.
+/// An admin endpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Port {
-    /// An instance of ours, over its admin socket.
+    /// The admin socket of a local instance.
     Socket(PathBuf),
     /// A program with an admin port: host and port.
     Address(String),
@@ -53,42 +53,41 @@ impl fmt::Display for Port {
     }
 }
 
-/// What came of asking one.
+/// The result of querying one endpoint.
 #[derive(Debug)]
 pub(crate) enum Reply {
-    Answer(StatusCode, Bytes),
-    /// Nobody listens there any more.
+    Response(StatusCode, Bytes),
+    /// The socket is stale or missing.
     Gone,
-    Fault(String),
+    Error(String),
 }
 
-/// Asks all at once; in the order of the ports. One that takes longer than
-/// `limit` hangs.
-pub(crate) async fn ask_all(ports: Vec<Port>, path: &str, limit: Duration) -> Vec<Reply> {
-    let mut asking = JoinSet::new();
-    for (place, port) in ports.into_iter().enumerate() {
+/// Queries all endpoints concurrently. Replies are in the order of `ports`.
+pub(crate) async fn get_all(ports: Vec<Port>, path: &str, limit: Duration) -> Vec<Reply> {
+    let mut requests = JoinSet::new();
+    for (index, port) in ports.into_iter().enumerate() {
         let path = path.to_owned();
-        asking.spawn(async move { (place, ask(&port, &path, limit).await) });
+        requests.spawn(async move { (index, get(&port, &path, limit).await) });
     }
-    let mut replies = asking.join_all().await;
-    replies.sort_by_key(|(place, _)| *place);
+    let mut replies = requests.join_all().await;
+    replies.sort_by_key(|(index, _)| *index);
     replies.into_iter().map(|(_, reply)| reply).collect()
 }
 
-pub(crate) async fn ask(port: &Port, path: &str, limit: Duration) -> Reply {
-    match tokio::time::timeout(limit, get(port, path)).await {
-        Ok(Ok(Some((code, body)))) => Reply::Answer(code, body),
+pub(crate) async fn get(port: &Port, path: &str, limit: Duration) -> Reply {
+    match tokio::time::timeout(limit, connect_and_get(port, path)).await {
+        Ok(Ok(Some((code, body)))) => Reply::Response(code, body),
         Ok(Ok(None)) => Reply::Gone,
-        Ok(Err(error)) => Reply::Fault(format!("{port}: {error:#}")),
-        Err(_) => Reply::Fault(format!("{port}: no answer within {limit:?}")),
+        Ok(Err(error)) => Reply::Error(format!("{port}: {error:#}")),
+        Err(_) => Reply::Error(format!("{port}: no response within {limit:?}")),
     }
 }
 
-/// `None` when nobody listens on a socket; what is left of it goes.
-async fn get(port: &Port, path: &str) -> anyhow::Result<Option<(StatusCode, Bytes)>> {
+/// Returns `None` for a missing or stale socket, and removes a stale one.
+async fn connect_and_get(port: &Port, path: &str) -> anyhow::Result<Option<(StatusCode, Bytes)>> {
     let socket = match port {
         Port::Address(address) => {
-            let stream = TcpStream::connect(address).await.context("cannot be reached")?;
+            let stream = TcpStream::connect(address).await.context("cannot connect")?;
             return exchange(stream, address, path).await.map(Some);
         }
         Port::Cluster(namespace) => {
@@ -100,8 +99,7 @@ async fn get(port: &Port, path: &str) -> anyhow::Result<Option<(StatusCode, Byte
     let stream = match UnixStream::connect(socket).await {
         Ok(stream) => stream,
         Err(error) if error.kind() == ErrorKind::ConnectionRefused => {
-            // Whether that works is no matter: the next one tries again.
-            // A regular file refuses too, and `--admin` may name one by mistake.
+            // A regular file also refuses connections, and `--admin` may name one by mistake.
             if socket.metadata().is_ok_and(|file| file.file_type().is_socket()) {
                 let _ = std::fs::remove_file(socket);
             }
@@ -117,25 +115,24 @@ async fn exchange<S>(stream: S, host: &str, path: &str) -> anyhow::Result<(Statu
 where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
-    let answer = begin(stream, host, path).await?;
-    Ok((answer.status(), whole(answer, BODY_BYTES_MAX).await?))
+    let response = begin(stream, host, path).await?;
+    Ok((response.status(), read_body(response, BODY_BYTES_MAX).await?))
 }
 
-/// Asks over a connection of its own; the head of the answer.
+/// Sends a GET over `stream` and returns once the response head has arrived.
 pub(crate) async fn begin<S>(stream: S, host: &str, path: &str) -> anyhow::Result<Response<Incoming>>
 where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
     let (mut client, connection) = http1::handshake::<_, Empty<Bytes>>(TokioIo::new(stream)).await?;
-    // Its errors come to the request and the body.
+    // Connection errors surface through the request and the body.
     tokio::spawn(connection);
     let request = Request::get(path).header(HOST, host).body(Empty::new())?;
     Ok(client.send_request(request).await?)
 }
 
-/// The body of an answer, of so many bytes at most.
-pub(crate) async fn whole(answer: Response<Incoming>, bytes_max: usize) -> anyhow::Result<Bytes> {
-    let body = Limited::new(answer.into_body(), bytes_max).collect().await.map_err(anyhow::Error::from_boxed)?;
+pub(crate) async fn read_body(response: Response<Incoming>, bytes_max: usize) -> anyhow::Result<Bytes> {
+    let body = Limited::new(response.into_body(), bytes_max).collect().await.map_err(anyhow::Error::from_boxed)?;
     Ok(body.to_bytes())
 }
 
@@ -148,7 +145,7 @@ mod tests {
     const LIMIT: Duration = Duration::from_secs(2);
 
     fn ask_one(socket: &Path) -> Reply {
-        let asked = async { Ok(ask_all(vec![Port::Socket(socket.to_owned())], "/status", LIMIT).await) };
+        let asked = async { Ok(get_all(vec![Port::Socket(socket.to_owned())], "/status", LIMIT).await) };
         crate::run::on_runtime(asked).unwrap().remove(0)
     }
 
@@ -168,8 +165,8 @@ mod tests {
         let here = tempfile::tempdir().unwrap();
         let socket = here.path().join("1.sock");
         let _silent = UnixListener::bind(&socket).unwrap();
-        let Reply::Fault(words) = ask_one(&socket) else { panic!("no fault") };
-        assert!(words.contains("1.sock: no answer within 2s"), "{words}");
+        let Reply::Error(words) = ask_one(&socket) else { panic!("no fault") };
+        assert!(words.contains("1.sock: no response within 2s"), "{words}");
         assert!(socket.exists());
     }
 }

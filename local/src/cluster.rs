@@ -2,7 +2,7 @@
 
 use crate::client::{self, Port, Reply};
 use anyhow::{Context, bail};
-use autoscaler::status::RevisionStatus;
+use autoscaler::diagnostics::status::RevisionStatus;
 use clap::Args;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -12,13 +12,13 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Args)]
 pub(crate) struct KubeFlags {
-    /// Ask the cluster of the current kubeconfig context
+    /// Query the cluster of the current kubeconfig context
     #[arg(long)]
     kube: bool,
     /// Only the ScaledServices of this namespace [default: all]
     #[arg(short, long, requires = "kube")]
     namespace: Option<String>,
-    /// Where Zeroscale is installed [default: zeroscale-system, else searched for]
+    /// Namespace that Zeroscale is installed in [default: zeroscale-system, else discovered]
     #[arg(long, value_name = "NAMESPACE", requires = "kube")]
     system_namespace: Option<String>,
 }
@@ -52,9 +52,9 @@ impl KubeFlags {
 
     /// The status of the services with those names, or without names of all in scope.
     pub(crate) async fn status(&self, port: &Port, names: &[String]) -> anyhow::Result<Status> {
-        let mut status: Status = match client::ask(port, "/status", TIMEOUT).await {
-            Reply::Answer(_, body) => serde_json::from_slice(&body).context("cannot read the autoscaler's status")?,
-            Reply::Fault(error) => bail!(error),
+        let mut status: Status = match client::get(port, "/status", TIMEOUT).await {
+            Reply::Response(_, body) => serde_json::from_slice(&body).context("cannot read the autoscaler's status")?,
+            Reply::Error(error) => bail!(error),
             Reply::Gone => bail!("the autoscaler is not running"),
         };
         status.revisions.retain(|revision| {

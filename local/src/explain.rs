@@ -1,7 +1,4 @@
-//! `zeroscale explain`: decides on a recording once more.
-//!
-//! Exit 0 when nothing differs from what is recorded, 1 when something does, 2
-//! when a file makes no sense, 64 for a service that the recording does not have.
+//! `zeroscale explain`: replays a recording and compares the decisions.
 
 mod show;
 
@@ -9,18 +6,18 @@ use crate::EXIT_USAGE;
 use crate::cli::{ExplainFlags, ModeFlag};
 use crate::record::files;
 use anyhow::{Context, bail};
-use autoscaler::explain::changes::Changes;
-use autoscaler::explain::{Fault, LINE_MAX, Replay, Step, Told};
+use autoscaler::diagnostics::explain::changes::Changes;
+use autoscaler::diagnostics::explain::{Fault, LINE_MAX, Replay, Step, Told};
 use policy::compat::Compat;
-use show::Show;
+use show::Printer;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-/// Something differs.
+/// A replayed decision differs from the recorded one.
 const EXIT_DIFFERS: u8 = 1;
-/// A file makes no sense.
+/// A file is unreadable or invalid.
 const EXIT_BAD_FILE: u8 = 2;
 
 pub(crate) fn main(flags: &ExplainFlags) -> ExitCode {
@@ -35,7 +32,7 @@ pub(crate) fn main(flags: &ExplainFlags) -> ExitCode {
             return ExitCode::from(EXIT_USAGE);
         }
     }
-    let mut show = Show::new(flags.json, changes.is_none() && changes.compat.is_none());
+    let mut show = Printer::new(flags.json, changes.is_none() && changes.compat.is_none());
     match explain(flags, Replay::new(changes), &mut show) {
         Ok(unknown) if !unknown.is_empty() => {
             show.flush();
@@ -53,7 +50,7 @@ pub(crate) fn main(flags: &ExplainFlags) -> ExitCode {
 }
 
 /// Returns the names given with `--service` that no decision matched.
-fn explain(flags: &ExplainFlags, mut replay: Replay, show: &mut Show) -> anyhow::Result<Vec<String>> {
+fn explain(flags: &ExplainFlags, mut replay: Replay, show: &mut Printer) -> anyhow::Result<Vec<String>> {
     let mut unknown = flags.service.clone();
     for path in all(&flags.files)? {
         read(&path, |line| {
@@ -64,7 +61,7 @@ fn explain(flags: &ExplainFlags, mut replay: Replay, show: &mut Show) -> anyhow:
                     return Ok(());
                 }
             }
-            show.tell(&told);
+            show.print(&told);
             Ok(())
         })?;
     }
@@ -77,14 +74,14 @@ fn is_called(step: &Step, name: &str) -> bool {
         || step.revision.split_once('/').is_some_and(|(_, short)| short == name)
 }
 
-/// The files, those of folders in their order.
+/// Expands each directory into its recording files, in order.
 fn all(given: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
     let mut paths = Vec::new();
     for path in given {
         if path.is_dir() {
             let found = files::of(path)?;
             if found.is_empty() {
-                bail!("there is no recording in {}", path.display());
+                bail!("no recording found in {}", path.display());
             }
             paths.extend(found);
         } else {
@@ -94,29 +91,29 @@ fn all(given: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-/// Gives each whole line of a file; what a killed recorder has left of its last
-/// one is told of and passed over.
+/// Passes each line to `take`. A truncated last line, as left by a killed recorder, is skipped with a
+/// warning.
 fn read(path: &Path, mut take: impl FnMut(&[u8]) -> Result<(), Fault>) -> anyhow::Result<()> {
-    let file = File::open(path).with_context(|| format!("opening {}", path.display()))?;
+    let file = File::open(path).with_context(|| format!("cannot open {}", path.display()))?;
     let mut lines = BufReader::new(file);
     let mut line = Vec::new();
     let mut empty = true;
     for number in 1_u64.. {
         line.clear();
         let mut bounded = (&mut lines).take(LINE_MAX as u64);
-        let length = bounded.read_until(b'\n', &mut line).with_context(|| format!("reading {}", path.display()))?;
+        let length = bounded.read_until(b'\n', &mut line).with_context(|| format!("cannot read {}", path.display()))?;
         if length == 0 {
             if empty {
-                bail!("{}: it is empty", path.display());
+                bail!("{}: the file is empty", path.display());
             }
             break;
         }
         let terminated = line.ends_with(b"\n");
         if !terminated && length == LINE_MAX {
-            bail!("{}:{number}: longer than {LINE_MAX} bytes", path.display());
+            bail!("{}:{number}: the line is longer than {LINE_MAX} bytes", path.display());
         }
         if line.starts_with(b"\xff\xfe") || line.starts_with(b"\xfe\xff") {
-            bail!("{}: it is UTF-16; save it as UTF-8", path.display());
+            bail!("{}: the file is UTF-16; save it as UTF-8", path.display());
         }
         // Editors add a byte order mark and blank lines, and remove the last newline.
         let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&line).trim_ascii_end();
@@ -125,9 +122,9 @@ fn read(path: &Path, mut take: impl FnMut(&[u8]) -> Result<(), Fault>) -> anyhow
         }
         if !terminated && serde_json::from_slice::<serde::de::IgnoredAny>(line).is_err() {
             if empty {
-                bail!("{}: there is no whole line in it", path.display());
+                bail!("{}: the file has no complete line", path.display());
             }
-            report!("{}:{number}: the recording was cut off in this line", path.display());
+            report!("{}:{number}: skipping a truncated last line", path.display());
             break;
         }
         empty = false;

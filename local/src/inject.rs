@@ -5,7 +5,6 @@ use clap::Args;
 use kubernetes::inject::{Injector, manifests};
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 
 const FILE_MIB_MAX: u64 = 16;
 
@@ -17,36 +16,26 @@ pub(crate) struct InjectFlags {
     /// The sidecar's image
     #[arg(long, default_value_t = Injector::default().image)]
     image: String,
-    /// Where Zeroscale is installed
+    /// Namespace that Zeroscale is installed in
     #[arg(long, value_name = "NAMESPACE", default_value_t = Injector::default().namespace)]
     system_namespace: String,
     /// The cluster's DNS domain
     #[arg(long, value_name = "DOMAIN", default_value_t = Injector::default().cluster_domain)]
     cluster_domain: String,
-    /// The ranges of pods and nodes
+    /// Address ranges of the cluster's pods and nodes
     #[arg(long, value_name = "CIDRS", value_delimiter = ',', value_parser = range)]
     #[arg(default_values_t = Injector::default().trusted_ranges)]
     trusted_ranges: Vec<String>,
-    /// Leave it to the kubelet to report readiness
+    /// Let only the kubelet report readiness
     #[arg(long)]
     no_announce: bool,
 }
 
 fn range(text: &str) -> Result<String, String> {
-    text.parse::<plumbing::trust::Ranges>().map(|_| text.trim().to_owned())
+    text.parse::<plumbing::message::trust::Ranges>().map(|_| text.trim().to_owned())
 }
 
-pub(crate) fn main(flags: InjectFlags) -> ExitCode {
-    inject(flags).map_or_else(
-        |error| {
-            report!("{error:#}");
-            ExitCode::FAILURE
-        },
-        |()| ExitCode::SUCCESS,
-    )
-}
-
-fn inject(flags: InjectFlags) -> anyhow::Result<()> {
+pub(crate) fn inject(flags: InjectFlags) -> anyhow::Result<()> {
     let InjectFlags { files, image, system_namespace: namespace, cluster_domain, trusted_ranges, no_announce } = flags;
     let injector =
         Injector { image, namespace, cluster_domain, trusted_ranges, announce: !no_announce, ..Injector::default() };

@@ -4,18 +4,20 @@
 //! | --- | --- |
 //! | `run` | [`run`]: flags to settings ([`settings`]), then [`assemble`] |
 //! | `demo` | [`demo`] |
-//! | `status` | [`status`], over the admin socket ([`admin`], asked by [`client`]) |
-//! | `why` | [`why`], over the same or an admin port |
-//! | `record` | [`record`]: what an autoscaler takes in and decides, as files |
-//! | `explain` | [`explain`]: the same decisions once more |
-//! | `inject` | `inject`: the sidecar, into Kubernetes manifests |
-//! | `__guard` | the pods' parent process, started by ourselves |
+//! | `status` | [`status`], over the admin socket (server: [`admin`], client: [`client`]) |
+//! | `why` | [`why`], over the admin socket or an admin port |
+//! | `record` | [`record`]: saves an autoscaler's inputs and decisions |
+//! | `explain` | [`explain`]: replays a recording |
+//! | `inject` | `inject`: adds the sidecar to Kubernetes manifests |
+//! | `completions`, `man` | [`generate`] |
+//! | `__guard` | internal: the pods' parent process |
+//! | `__sample-app` | internal: the demo's app |
 
 /// Prints `zeroscale: MESSAGE` to stderr. Unlike `eprintln!`, it neither panics
 /// on a closed pipe nor blocks on a full one.
 macro_rules! report {
     ($($message:tt)*) => {
-        plumbing::log_writer::stderr().push(format!("zeroscale: {}\n", format_args!($($message)*)).as_bytes())
+        plumbing::telemetry::log_writer::stderr().push(format!("zeroscale: {}\n", format_args!($($message)*)).as_bytes())
     };
 }
 
@@ -26,12 +28,13 @@ mod client;
 mod cluster;
 mod demo;
 mod explain;
+mod generate;
 #[cfg(feature = "kube")]
 mod inject;
 mod record;
 mod run;
-mod seats;
 mod settings;
+mod sidecars;
 mod status;
 mod why;
 
@@ -43,11 +46,15 @@ use std::process::ExitCode;
 const EXIT_USAGE: u8 = 64;
 
 fn main() -> ExitCode {
-    // Before anything else: the guard is small, and has no runtime.
-    if std::env::args_os().nth(1).is_some_and(|argument| argument == run::GUARD_ARGUMENT) {
+    // Internal commands bypass clap, whose completion scripts would offer them even if hidden.
+    let command = std::env::args_os().nth(1).unwrap_or_default();
+    if command == run::GUARD_ARGUMENT {
         return platform::process::guard::serve();
     }
-    let _flush = plumbing::log_writer::FlushGuard::install();
+    let _flush = plumbing::telemetry::log_writer::FlushGuard::install();
+    if command == demo::sample_app::ARGUMENT {
+        return demo::sample_app::main();
+    }
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
         Err(error) => {
@@ -60,10 +67,15 @@ fn main() -> ExitCode {
         Command::Demo(flags) => demo::main(&flags),
         Command::Status(flags) => status::main(&flags),
         Command::Why(flags) => why::main(&flags),
-        Command::Record(flags) => record::main(&flags),
+        Command::Record(flags) => exit_code(run::on_runtime(record::record(&flags))),
         Command::Explain(flags) => explain::main(&flags),
         #[cfg(feature = "kube")]
-        Command::Inject(flags) => inject::main(flags),
-        Command::SampleApp => demo::sample_app::main(),
+        Command::Inject(flags) => exit_code(inject::inject(flags)),
+        Command::Completions { shell } => exit_code(generate::completions(shell)),
+        Command::Man { directory } => exit_code(generate::man_pages(&directory)),
     }
+}
+
+fn exit_code(result: anyhow::Result<()>) -> ExitCode {
+    result.inspect_err(|error| report!("{error:#}")).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
 }

@@ -1,14 +1,16 @@
-//! `zeroscale run`: one service until a signal.
+//! `zeroscale run`: serves one service until a signal arrives.
 
-use crate::assemble::{self, Floor};
+use crate::assemble::{self, Components};
 use crate::cli::{LogFormat, RunFlags};
 use crate::settings::{self, Settings};
 use crate::{EXIT_USAGE, admin};
 use platform::process::GuardCommand;
-use plumbing::fds::{self, Budget};
-use plumbing::signals::{Ending, Signals};
+use plumbing::net::fds::{self, Budget};
+use plumbing::net::listen;
+use plumbing::runtime::critical;
+use plumbing::runtime::signals::{Ending, Signals};
+use plumbing::telemetry::log_writer;
 use plumbing::telemetry::{self, Format};
-use plumbing::{critical, listen, log_writer};
 use std::process::ExitCode;
 
 /// Hidden first argument by which this program becomes the guard.
@@ -18,17 +20,18 @@ pub(crate) const GUARD_ARGUMENT: &str = "__guard";
 pub(crate) const EXIT_INTERRUPTED: u8 = 130;
 
 pub(crate) fn main(flags: &RunFlags) -> ExitCode {
-    let settings = match (settings::of_run(flags), flags.log_level.parse::<tracing::Level>()) {
+    let settings = match (settings::from_flags(flags), flags.log_level.parse::<tracing::Level>()) {
         (Ok(settings), Ok(level)) => {
             telemetry::install(format(flags.log_format), level);
             settings
         }
         (settings, level) => {
-            let mut faults = settings.err().unwrap_or_default();
+            let mut errors = settings.err().unwrap_or_default();
             if level.is_err() {
-                faults.push(format!("--log-level: `{}` is none of error, warn, info, debug, trace", flags.log_level));
+                errors
+                    .push(format!("--log-level: `{}` is not one of error, warn, info, debug, trace", flags.log_level));
             }
-            faults.iter().for_each(|fault| report!("{fault}"));
+            errors.iter().for_each(|error| report!("{error}"));
             return ExitCode::from(EXIT_USAGE);
         }
     };
@@ -51,21 +54,21 @@ async fn serve(flags: &RunFlags, settings: Settings) -> anyhow::Result<ExitCode>
     let listener = listen::listen(flags.listen)
         .map_err(|error| anyhow::anyhow!("cannot listen on {} (--listen): {error}", flags.listen))?;
     let (guard, budget) = prepare();
-    let door = admin::open().inspect_err(|error| {
+    let socket = admin::open().inspect_err(|error| {
         tracing::warn!(error = format!("{error:#}"), "no admin socket: `status` will not find this instance");
     });
-    let floor = assemble::start(settings, listener, guard, budget)?;
-    let admin = door.ok().map(|door| door.serve(admin::Source::of(&floor)));
-    log_writer::stdout().push(format!("zeroscale: listening on http://{}\n", floor.address).as_bytes());
+    let components = assemble::start(settings, listener, guard, budget)?;
+    let admin = socket.ok().map(|socket| socket.serve(admin::Source::new(&components)));
+    log_writer::stdout().push(format!("zeroscale: listening on http://{}\n", components.address).as_bytes());
     let code = tokio::select! {
         ending = signals.next() => {
-            tracing::info!(?ending, "ending");
-            end(floor, signals, ending).await
+            tracing::info!(?ending, "shutting down");
+            end(components, signals, ending).await
         }
         error = critical::ended() => {
             tracing::error!(error, "zeroscale cannot continue");
             // The apps still get TERM and time to save their state.
-            end(floor, signals, Ending::Terminated).await;
+            end(components, signals, Ending::Terminated).await;
             ExitCode::FAILURE
         }
     };
@@ -75,7 +78,7 @@ async fn serve(flags: &RunFlags, settings: Settings) -> anyhow::Result<ExitCode>
     Ok(code)
 }
 
-/// Raises the limit on descriptors; processes get the old one.
+/// Raises the file descriptor limit. Pods keep the original limit.
 pub(crate) fn prepare() -> (GuardCommand, Budget) {
     let mut guard = GuardCommand::own(GUARD_ARGUMENT);
     match fds::raise() {
@@ -84,17 +87,16 @@ pub(crate) fn prepare() -> (GuardCommand, Budget) {
             (guard, budget)
         }
         Err(error) => {
-            tracing::warn!(%error, "the limit on file descriptors could not be raised");
+            tracing::warn!(%error, "cannot raise the file descriptor limit");
             (guard, Budget::unlimited())
         }
     }
 }
 
-/// Stops in good order; a second signal ends at once, and the guard then
-/// takes the processes with it.
-pub(crate) async fn end(floor: Floor, mut signals: Signals, ending: Ending) -> ExitCode {
+/// Shuts down gracefully. A second signal exits immediately, and the guard then kills the pods.
+pub(crate) async fn end(components: Components, mut signals: Signals, ending: Ending) -> ExitCode {
     tokio::select! {
-        () = floor.stop() => match ending {
+        () = components.stop() => match ending {
             Ending::Terminated => ExitCode::SUCCESS,
             Ending::Interrupted => ExitCode::from(EXIT_INTERRUPTED),
         },

@@ -1,10 +1,11 @@
-//! From flags to the settings of all parts; all faults are reported together.
+//! Validates the flags of `run` and converts them to settings. All errors are reported
+//! together.
 
 use crate::cli::{CompatFlag, MetricFlag, RunFlags};
-use autoscaler::knative::config::{TARGET_LOWEST, WINDOW_LONGEST, WINDOW_SHORTEST};
+use ::knative::config::{TARGET_LOWEST, WINDOW_LONGEST, WINDOW_SHORTEST};
 use platform::process::{Options, Readiness, Service};
-use plumbing::forward::AppProtocol;
-use plumbing::trust::{Ranges, Trust};
+use plumbing::client::AppProtocol;
+use plumbing::message::trust::{Ranges, Trust};
 use policy::compat::Compat;
 use policy::revision::{Aggregation, Bounds, Metric, RevisionId, RevisionSpec, ScaleSpec, Timeouts, WindowSpec};
 use policy::world::Routes;
@@ -13,11 +14,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Knative's defaults that have no flag here.
-mod knative {
-    /// `requests-per-second-target-default`.
-    pub(super) const TOTAL_RPS: f64 = 200.0;
-}
+/// Knative's `requests-per-second-target-default`.
+const TOTAL_RPS: f64 = 200.0;
 
 /// Settings of one instance of `zeroscale`.
 #[derive(Clone, Debug)]
@@ -42,27 +40,24 @@ pub(crate) struct Settings {
     pub(crate) workers: usize,
 }
 
-/// A flag and what is wrong with it.
-pub(crate) type Fault = String;
-
 /// Resolves `run`'s flags.
 ///
 /// # Errors
-/// Every fault, each naming its flag.
-pub(crate) fn of_run(flags: &RunFlags) -> Result<Settings, Vec<Fault>> {
-    let mut faults = Vec::new();
-    check_scale(flags, &mut faults);
-    check_times(flags, &mut faults);
+/// Every error, each naming its flag.
+pub(crate) fn from_flags(flags: &RunFlags) -> Result<Settings, Vec<String>> {
+    let mut errors = Vec::new();
+    check_scale(flags, &mut errors);
+    check_times(flags, &mut errors);
     let proxies = match flags.trusted_proxies.as_deref().unwrap_or("").parse::<Ranges>() {
         Ok(ranges) => ranges,
-        Err(fault) => {
-            faults.push(format!("--trusted-proxies: {fault}"));
+        Err(error) => {
+            errors.push(format!("--trusted-proxies: {error}"));
             Ranges::nobody()
         }
     };
-    let name = service_name(flags, &mut faults);
-    if !faults.is_empty() {
-        return Err(faults);
+    let name = service_name(flags, &mut errors);
+    if !errors.is_empty() {
+        return Err(errors);
     }
     let service = service(flags, &name);
     let routes = Routes { hosts: BTreeMap::new(), fallback: Some(service.revision.clone()) };
@@ -141,11 +136,11 @@ fn scale(flags: &RunFlags) -> ScaleSpec {
     }
 }
 
-/// What one instance can carry.
+/// The load that one pod can handle.
 fn total(flags: &RunFlags) -> f64 {
     let limit = f64::from(flags.container_concurrency);
     match (flags.metric, flags.target) {
-        (MetricFlag::Rps, target) => target.unwrap_or(knative::TOTAL_RPS),
+        (MetricFlag::Rps, target) => target.unwrap_or(TOTAL_RPS),
         (MetricFlag::Concurrency, Some(target)) if flags.container_concurrency > 0 => target.min(limit),
         (MetricFlag::Concurrency, Some(target)) => target,
         (MetricFlag::Concurrency, None) if flags.container_concurrency > 0 => limit,
@@ -180,11 +175,11 @@ fn compat(flag: CompatFlag) -> Compat {
     }
 }
 
-fn check_scale(flags: &RunFlags, faults: &mut Vec<Fault>) {
+fn check_scale(flags: &RunFlags, errors: &mut Vec<String>) {
     let strict = flags.compat == CompatFlag::Strict;
     let mut range = |flag: &str, value: f64, low: f64, high: f64| {
         if !(low..=high).contains(&value) {
-            faults.push(format!("--{flag}: {value} is not between {low} and {high}"));
+            errors.push(format!("--{flag}: {value} is not between {low} and {high}"));
         }
     };
     range("target-utilization-percentage", flags.target_utilization_percentage, 1.0, 100.0);
@@ -193,35 +188,35 @@ fn check_scale(flags: &RunFlags, faults: &mut Vec<Fault>) {
     if let Some(target) = flags.target {
         range("target", target, TARGET_LOWEST, f64::from(i32::MAX));
         let limit = f64::from(flags.container_concurrency);
-        // The reference lowers it to the limit without a word.
+        // Knative silently lowers the target to the limit.
         if !strict && limit > 0.0 && target > limit && flags.metric == MetricFlag::Concurrency {
-            faults.push(format!("--target: {target} is above --container-concurrency {limit}"));
+            errors.push(format!("--target: {target} is above --container-concurrency {limit}"));
         }
     }
     let burst = flags.target_burst_capacity;
     if !(burst == -1.0 || (0.0..=f64::from(i32::MAX)).contains(&burst)) {
-        faults.push(format!("--target-burst-capacity: {burst} is neither -1 nor 0 or more"));
+        errors.push(format!("--target-burst-capacity: must be -1 or between 0 and 2147483647, not {burst}"));
     }
     if !strict && flags.max_scale > 0 && flags.min_scale > flags.max_scale {
-        faults.push(format!("--min-scale: {} is above --max-scale {}", flags.min_scale, flags.max_scale));
+        errors.push(format!("--min-scale: {} is above --max-scale {}", flags.min_scale, flags.max_scale));
     }
     if flags.max_scale > 0 && flags.activation_scale > flags.max_scale {
-        faults.push(format!("--activation-scale: {} is above --max-scale {}", flags.activation_scale, flags.max_scale));
+        errors.push(format!("--activation-scale: {} is above --max-scale {}", flags.activation_scale, flags.max_scale));
     }
     if flags.app_port.is_some() && flags.max_scale != 1 {
-        faults.push("--max-scale: must be 1 with --app-port, because only one process can have the port".to_owned());
+        errors.push("--max-scale: must be 1 with --app-port, because only one process can have the port".to_owned());
     }
     if flags.app_port == Some(flags.listen.port()) {
-        faults.push(format!("--app-port: zeroscale itself listens on {}; change --listen", flags.listen));
+        errors.push(format!("--app-port: zeroscale itself listens on {}; change --listen", flags.listen));
     }
     if flags.max_pods > 0 && flags.min_scale > flags.max_pods {
-        faults.push(format!("--min-scale: {} is above --max-pods {}", flags.min_scale, flags.max_pods));
+        errors.push(format!("--min-scale: {} is above --max-pods {}", flags.min_scale, flags.max_pods));
     }
 }
 
-fn check_times(flags: &RunFlags, faults: &mut Vec<Fault>) {
+fn check_times(flags: &RunFlags, errors: &mut Vec<String>) {
     if flags.window < WINDOW_SHORTEST || flags.window > WINDOW_LONGEST || flags.window.subsec_nanos() != 0 {
-        faults.push(format!("--window: {:?} is not a whole number of seconds from 6s to 1h", flags.window));
+        errors.push(format!("--window: {:?} is not a whole number of seconds from 6s to 1h", flags.window));
     }
     let positive = [
         ("timeout", flags.timeout),
@@ -231,30 +226,30 @@ fn check_times(flags: &RunFlags, faults: &mut Vec<Fault>) {
     ];
     for (flag, span) in positive {
         if span.is_zero() {
-            faults.push(format!("--{flag}: must be more than 0"));
+            errors.push(format!("--{flag}: must be more than 0"));
         }
     }
     for (flag, span) in [("response-start-timeout", flags.response_start_timeout), ("idle-timeout", flags.idle_timeout)]
     {
         if span.is_some_and(|span| span.is_zero()) {
-            faults.push(format!("--{flag}: must be more than 0; leave it out to turn it off"));
+            errors.push(format!("--{flag}: must be more than 0; leave it out to turn it off"));
         }
     }
     if flags.readiness_path.as_deref().is_some_and(|path| !path.starts_with('/')) {
-        faults.push("--readiness-path: must begin with /".to_owned());
+        errors.push("--readiness-path: must begin with /".to_owned());
     }
     if flags.readiness_path.as_deref().is_some_and(|path| !path.bytes().all(|byte| byte.is_ascii_graphic())) {
-        faults.push("--readiness-path: percent-encode spaces and non-ASCII characters, as in /a%20b".to_owned());
+        errors.push("--readiness-path: percent-encode spaces and non-ASCII characters, as in /a%20b".to_owned());
     }
     if flags.wakes_per_caller == Some(0) {
-        faults.push("--wakes-per-caller: must be at least 1; leave it out for no bound".to_owned());
+        errors.push("--wakes-per-caller: must be at least 1; leave it out for no limit".to_owned());
     }
     if flags.workers == Some(0) {
-        faults.push("--workers: must be at least 1".to_owned());
+        errors.push("--workers: must be at least 1".to_owned());
     }
 }
 
-fn service_name(flags: &RunFlags, faults: &mut Vec<Fault>) -> String {
+fn service_name(flags: &RunFlags, errors: &mut Vec<String>) -> String {
     let given = flags.name.clone().unwrap_or_else(|| {
         let program = flags.command.first().map(Path::new).and_then(Path::file_name);
         let base = program.map(|name| name.to_string_lossy().to_lowercase()).unwrap_or_default();
@@ -264,7 +259,9 @@ fn service_name(flags: &RunFlags, faults: &mut Vec<Fault>) -> String {
     });
     let legal = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     if given.is_empty() || given.len() > NAME_MAX || !given.chars().all(legal) || given.starts_with('-') {
-        faults.push(format!("--name: `{given}` is no name of up to {NAME_MAX} small letters, digits and `-`"));
+        errors.push(format!(
+            "--name: `{given}` must be 1 to {NAME_MAX} lowercase letters, digits or `-`, and not start with `-`"
+        ));
     }
     given
 }

@@ -1,8 +1,7 @@
-//! `zeroscale status`: asks every running instance over its admin socket.
+//! `zeroscale status`: queries every running instance over its admin socket.
 //!
-//! Exit 0 when something is shown and everybody answered; 1 when nothing runs,
-//! the name is unknown, or an instance does not answer. With `--json` the
-//! output is an array in each case.
+//! Exits with 1 if no instance is running, the name is unknown or an instance does not respond.
+//! `--json` prints an array in every case.
 
 mod layout;
 
@@ -11,15 +10,14 @@ use crate::admin::report::Instance;
 use crate::cli::StatusFlags;
 use crate::client::{self, Port, Reply};
 use crate::run;
-use autoscaler::status::RevisionStatus;
+use autoscaler::diagnostics::status::RevisionStatus;
 use http::StatusCode;
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-/// An instance that takes longer hangs.
-const ANSWER_LIMIT: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) fn main(flags: &StatusFlags) -> ExitCode {
     if let Some(port) = flags.cluster.port() {
@@ -27,10 +25,10 @@ pub(crate) fn main(flags: &StatusFlags) -> ExitCode {
     }
     let asked = folder::sockets().and_then(|sockets| {
         let ports = sockets.into_iter().map(Port::Socket).collect();
-        run::on_runtime(async { Ok(client::ask_all(ports, "/status", ANSWER_LIMIT).await) })
+        run::on_runtime(async { Ok(client::get_all(ports, "/status", TIMEOUT).await) })
     });
-    let (running, mut faults) = match asked {
-        Ok(replies) => sort(replies),
+    let (running, mut errors) = match asked {
+        Ok(replies) => partition(replies),
         Err(error) => (Vec::new(), vec![format!("{error:#}")]),
     };
     let anything = !running.is_empty();
@@ -38,15 +36,15 @@ pub(crate) fn main(flags: &StatusFlags) -> ExitCode {
         Some(name) => named(running, name),
         None => running,
     };
-    if shown.is_empty() && faults.is_empty() {
-        faults.push(match &flags.name {
+    if shown.is_empty() && errors.is_empty() {
+        errors.push(match &flags.name {
             Some(name) if anything => format!("no running instance has a service or revision `{name}`"),
             _ => "no instance is running".to_owned(),
         });
     }
     print(flags.json, &shown, layout::text);
-    faults.iter().for_each(|fault| report!("{fault}"));
-    if faults.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    errors.iter().for_each(|error| report!("{error}"));
+    if errors.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 fn of_cluster(flags: &StatusFlags, port: &Port) -> ExitCode {
@@ -56,14 +54,13 @@ fn of_cluster(flags: &StatusFlags, port: &Port) -> ExitCode {
     if status.is_some() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// The instances that run, each with its socket; those that do not answer are
-/// passed over.
+/// The instances that respond, each with its socket.
 pub(crate) async fn running(sockets: Vec<PathBuf>) -> Vec<(PathBuf, Instance)> {
     let ports = sockets.iter().cloned().map(Port::Socket).collect();
-    let replies = client::ask_all(ports, "/status", ANSWER_LIMIT).await;
+    let replies = client::get_all(ports, "/status", TIMEOUT).await;
     let answered = sockets.into_iter().zip(replies).filter_map(|(socket, reply)| match reply {
-        Reply::Answer(StatusCode::OK, body) => Some((socket, serde_json::from_slice(&body).ok()?)),
-        Reply::Answer(..) | Reply::Gone | Reply::Fault(_) => None,
+        Reply::Response(StatusCode::OK, body) => Some((socket, serde_json::from_slice(&body).ok()?)),
+        Reply::Response(..) | Reply::Gone | Reply::Error(_) => None,
     });
     answered.collect()
 }
@@ -73,26 +70,24 @@ pub(crate) fn has(instance: &Instance, name: &str) -> bool {
     !named(vec![instance.clone()], name).is_empty()
 }
 
-/// The instances, and what went wrong with others. Those that are gone are
-/// neither.
-fn sort(replies: Vec<Reply>) -> (Vec<Instance>, Vec<String>) {
-    let (mut running, mut faults) = (Vec::new(), Vec::new());
+/// Splits replies into instances and errors, ignoring stale sockets.
+fn partition(replies: Vec<Reply>) -> (Vec<Instance>, Vec<String>) {
+    let (mut running, mut errors) = (Vec::new(), Vec::new());
     for reply in replies {
         match reply {
-            Reply::Answer(StatusCode::OK, body) => match serde_json::from_slice(&body) {
+            Reply::Response(StatusCode::OK, body) => match serde_json::from_slice(&body) {
                 Ok(instance) => running.push(instance),
-                Err(error) => faults.push(format!("an answer that is no status of ours: {error}")),
+                Err(error) => errors.push(format!("invalid response from the admin socket: {error}")),
             },
-            Reply::Answer(code, _) => faults.push(format!("an instance answers {code}")),
+            Reply::Response(code, _) => errors.push(format!("the admin socket returned {code}")),
             Reply::Gone => {}
-            Reply::Fault(words) => faults.push(words),
+            Reply::Error(error) => errors.push(error),
         }
     }
-    (running, faults)
+    (running, errors)
 }
 
-/// What is left of them by that name: a service, `namespace/revision` or
-/// `revision`.
+/// Keeps the revisions that match `name`: a service, `namespace/revision` or `revision`.
 fn named(running: Vec<Instance>, name: &str) -> Vec<Instance> {
     let keep = |instance: Instance| {
         let mut instance = instance;
@@ -112,7 +107,7 @@ fn print<T: serde::Serialize>(json: bool, shown: &[T], layout: fn(&[T]) -> Strin
         true => serde_json::to_string_pretty(shown).map(|text| text + "\n").unwrap_or_default(),
         false => layout(shown),
     };
-    // Whoever reads may have seen enough: `status | head`.
+    // Ignore a closed pipe, as in `status | head`.
     let _ = std::io::stdout().write_all(text.as_bytes());
 }
 
@@ -134,8 +129,8 @@ mod tests {
     #[test]
     fn instances_that_are_gone_are_no_fault() {
         let good = serde_json::to_vec(&layout::sample()).unwrap().into();
-        let replies = [Reply::Gone, Reply::Answer(StatusCode::OK, good), Reply::Fault("hangs".to_owned())];
-        let (running, faults) = sort(replies.into());
-        assert_eq!((running.len(), faults), (1, vec!["hangs".to_owned()]));
+        let replies = [Reply::Gone, Reply::Response(StatusCode::OK, good), Reply::Error("hangs".to_owned())];
+        let (running, errors) = partition(replies.into());
+        assert_eq!((running.len(), errors), (1, vec!["hangs".to_owned()]));
     }
 }

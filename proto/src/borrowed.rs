@@ -1,8 +1,8 @@
-//! Stats read where they lie: for whoever takes in a hundred thousand a
-//! second, and knows most of their names already.
+//! Zero-copy decoding of stats, for a receiver that handles 100,000 a second and already knows most
+//! names.
 //!
-//! The outcome is that of the messages in [`crate::stats`] and
-//! [`crate::report`], unknown and repeated fields included; tests compare them.
+//! Tests check that it agrees with the generated decoders, including on unknown and repeated
+//! fields.
 
 use crate::Malformed;
 use crate::stats::Stat;

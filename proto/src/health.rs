@@ -1,48 +1,16 @@
-//! `grpc.health.v1`: is a gRPC server, or one of its services, serving?
+//! The gRPC health check: `grpc/health/v1/health.proto`.
+
+pub use health_check_response::ServingStatus;
 
 /// Path of the one call.
 pub const CHECK: &str = "/grpc.health.v1.Health/Check";
 
-/// What is asked.
-#[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct HealthCheckRequest {
-    /// The service; empty = the server as a whole.
-    #[prost(string, tag = "1")]
-    pub service: String,
-}
-
-/// The answer.
-#[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct HealthCheckResponse {
-    /// A [`ServingStatus`]; values that are not known are kept.
-    #[prost(enumeration = "ServingStatus", tag = "1")]
-    pub status: i32,
-}
-
-/// How a service is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
-#[repr(i32)]
-pub enum ServingStatus {
-    /// It has not been said.
-    Unknown = 0,
-    /// It serves.
-    Serving = 1,
-    /// It does not.
-    NotServing = 2,
-    /// There is no such service.
-    ServiceUnknown = 3,
-}
+include!("generated/health.rs");
 
 impl ServingStatus {
     /// The name that the protocol gives a status; its number where it has none.
     pub fn name(status: i32) -> String {
-        match ServingStatus::try_from(status) {
-            Ok(ServingStatus::Unknown) => "UNKNOWN".to_owned(),
-            Ok(ServingStatus::Serving) => "SERVING".to_owned(),
-            Ok(ServingStatus::NotServing) => "NOT_SERVING".to_owned(),
-            Ok(ServingStatus::ServiceUnknown) => "SERVICE_UNKNOWN".to_owned(),
-            Err(_) => status.to_string(),
-        }
+        ServingStatus::try_from(status).map_or_else(|_| status.to_string(), |known| known.as_str_name().to_owned())
     }
 }
 

@@ -1,17 +1,9 @@
-//! Messages on the wire.
+//! Protobuf messages for [`stats`], their gRPC calls ([`push`], [`report`]), [`readiness`]
+//! announcements and [`health`] checks.
 //!
-//! | job | module |
-//! | --- | --- |
-//! | stats, from sidecars and activators to the autoscaler | [`stats`] |
-//! | the call by which sidecars push stats | [`push`] |
-//! | the stream by which activators report them | [`report`] |
-//! | stats, read without copies | [`borrowed`] |
-//! | readiness, announced by sidecars to activators | [`readiness`] |
-//! | the health check of gRPC servers | [`health`] |
-//!
-//! [`readiness`] is generated from its `.proto` file (see `tests/generated.rs`);
-//! the other structs are written by hand. Field numbers are the wire contract:
-//! never change one, never use one again.
+//! They are generated from this crate's `.proto` files and committed, so a build needs no `protoc`.
+//! After editing one, run `UPDATE_GENERATED=1 cargo test --test generated`. Never change or reuse a
+//! field number.
 
 pub mod borrowed;
 pub mod health;
@@ -26,7 +18,7 @@ use prost::Message;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Malformed {
     /// More than the reader takes.
-    #[error("a message of {bytes} bytes; at most {most} are taken")]
+    #[error("message of {bytes} bytes exceeds the limit of {most}")]
     TooLong {
         /// Its length.
         bytes: usize,
@@ -34,7 +26,7 @@ pub enum Malformed {
         most: usize,
     },
     /// Shorter than it says of itself.
-    #[error("it ends in the middle of a field")]
+    #[error("the message ends in the middle of a field")]
     CutOff,
     /// Not in the format.
     #[error("{0}")]

@@ -1,61 +1,11 @@
-//! Stats as the reference's package `metrics` puts them on the wire.
-//!
-//! Strings are read as bytes: the reference's decoder does not check UTF-8,
-//! and a batch must not be lost for one odd name. They become text with
-//! [`String::from_utf8_lossy`].
+//! Knative's stat messages (`metrics/stat.proto`), and conversions to and from `policy`'s types.
 
 use policy::moment::Moment;
 use policy::revision::RevisionId;
 use policy::stat::{Stat as Observed, StatBatch};
 use std::time::Duration;
 
-/// What one pod saw in its last second: the body of `:9090/metrics`.
-#[derive(Clone, PartialEq, prost::Message)]
-pub struct Stat {
-    /// Who reports.
-    #[prost(bytes = "vec", tag = "1")]
-    pub pod_name: Vec<u8>,
-    /// Requests in progress, on average.
-    #[prost(double, tag = "2")]
-    pub average_concurrent_requests: f64,
-    /// The part of them that came through an activator.
-    #[prost(double, tag = "3")]
-    pub average_proxied_concurrent_requests: f64,
-    /// Requests that arrived, per second.
-    #[prost(double, tag = "4")]
-    pub request_count: f64,
-    /// The part of them that came through an activator.
-    #[prost(double, tag = "5")]
-    pub proxied_request_count: f64,
-    /// Seconds since the reporter began.
-    #[prost(double, tag = "6")]
-    pub process_uptime: f64,
-    /// Unix seconds; 0 = not said, the receiver takes its own.
-    #[prost(int64, tag = "7")]
-    pub timestamp: i64,
-}
-
-/// A stat with the revision that it is of.
-#[derive(Clone, PartialEq, prost::Message)]
-pub struct WireStatMessage {
-    /// Namespace of the revision.
-    #[prost(bytes = "vec", tag = "1")]
-    pub namespace: Vec<u8>,
-    /// Its name.
-    #[prost(bytes = "vec", tag = "2")]
-    pub name: Vec<u8>,
-    /// The stat; an entry without one says nothing.
-    #[prost(message, optional, tag = "3")]
-    pub stat: Option<Stat>,
-}
-
-/// Stats that travel together.
-#[derive(Clone, PartialEq, prost::Message)]
-pub struct WireStatMessages {
-    /// The entries.
-    #[prost(message, repeated, tag = "1")]
-    pub messages: Vec<WireStatMessage>,
-}
+include!("generated/stats.rs");
 
 impl Stat {
     /// Before anything was measured: only the name.
@@ -104,7 +54,7 @@ impl WireStatMessage {
 }
 
 impl From<&StatBatch> for WireStatMessages {
-    /// Neither uptimes nor times travel: the reference's senders leave them out.
+    /// Neither uptimes nor times travel: Knative's senders leave them out.
     fn from(batch: &StatBatch) -> WireStatMessages {
         let message = |(revision, stat): &(RevisionId, Observed)| WireStatMessage {
             namespace: revision.namespace.as_bytes().to_vec(),

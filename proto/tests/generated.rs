@@ -3,11 +3,19 @@
 use std::fs;
 use tonic_prost_build::{Builder, configure};
 
-fn check(builder: Builder, committed: &str) {
+const READINESS: &str = "zeroscale/v1/readiness.proto";
+const STATS: &str = "zeroscale/v1/stats.proto";
+
+fn messages() -> Builder {
+    configure().build_client(false).build_server(false).build_transport(false)
+}
+
+fn check(builder: Builder, source: &str, committed: &str) {
     let out = tempfile::tempdir().unwrap();
-    let descriptors = protox::compile(["zeroscale/v1/readiness.proto"], ["."]).unwrap();
-    builder.build_client(false).out_dir(out.path()).compile_fds(descriptors).unwrap();
-    let generated = fs::read_to_string(out.path().join("zeroscale.v1.rs")).unwrap();
+    let descriptors = protox::compile([source], ["."]).unwrap();
+    let file = format!("{}.rs", descriptors.file.last().unwrap().package());
+    builder.out_dir(out.path()).compile_fds(descriptors).unwrap();
+    let generated = fs::read_to_string(out.path().join(file)).unwrap();
     if std::env::var_os("UPDATE_GENERATED").is_some() {
         fs::write(committed, &generated).unwrap();
     }
@@ -16,12 +24,24 @@ fn check(builder: Builder, committed: &str) {
 
 #[test]
 fn messages_are_current() {
-    check(configure().build_server(false), "src/generated/readiness.rs");
+    check(messages(), READINESS, "src/generated/readiness.rs");
+    check(messages().extern_path(".metrics", "crate::stats"), STATS, "src/generated/report.rs");
+    check(messages(), "metrics/stat.proto", "src/generated/stats.rs");
+    check(messages(), "grpc/health/v1/health.proto", "src/generated/health.rs");
 }
 
-/// The server lives in another crate, because the sidecar must not link tonic.
+/// Servers and clients live in other crates, because the sidecar must not link tonic.
 #[test]
 fn server_is_current() {
-    let builder = configure().extern_path(".zeroscale.v1", "::proto::readiness");
-    check(builder, "../crates/kubernetes/src/generated/readiness.rs");
+    let builder = messages().build_server(true).extern_path(".zeroscale.v1", "::proto::readiness");
+    check(builder, READINESS, "../crates/kubernetes/src/generated/readiness.rs");
+}
+
+#[test]
+fn client_is_current() {
+    let builder = messages()
+        .build_client(true)
+        .extern_path(".zeroscale.v1", "::proto::report")
+        .extern_path(".metrics", "::proto::stats");
+    check(builder, STATS, "../activator/src/stats/grpc/generated.rs");
 }

@@ -5,9 +5,9 @@
 use crate::push::{self, AGENT};
 use crate::readiness::Target;
 use crate::sidecar::Sidecar;
-use plumbing::grpc::{self, Call};
-use plumbing::token;
-use plumbing::worker::Worker;
+use plumbing::config::token;
+use plumbing::protocol::grpc::{self, Call};
+use plumbing::server::worker::Worker;
 use proto::readiness::{ANNOUNCE, Announcement};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

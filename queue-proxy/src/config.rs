@@ -1,8 +1,8 @@
-//! What a sidecar is told at its start.
+//! The sidecar's configuration.
 
 use crate::readiness::{Readiness, Target};
-use plumbing::serve::Settings;
-use plumbing::trust::Trust;
+use plumbing::message::trust::Trust;
+use plumbing::server::serve::Settings;
 use policy::compat::Compat;
 use policy::drain::Rules;
 use policy::revision::{RevisionId, Timeouts};
@@ -10,11 +10,11 @@ use policy::world::PodName;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// Queue depth as a multiple of the limit, the reference's.
+/// Queue depth as a multiple of the limit, Knative's.
 pub const QUEUE_DEPTH_PER_SLOT: usize = 10;
 /// Longest time for a request, Knative's default.
 const TOTAL: Duration = Duration::from_secs(300);
-/// How long tunnels may hold the end of a drain, the reference's.
+/// How long tunnels may hold the end of a drain, Knative's.
 const TUNNEL_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long an app that cannot be reached is tried again.
 const CONNECT_RETRY: Duration = Duration::from_secs(3);
@@ -32,25 +32,23 @@ pub struct Config {
     pub container_concurrency: u32,
     /// Requests that may wait for the app; without meaning when there is no limit.
     pub queue_depth: usize,
-    /// The limits of one request; waiting here counts in them.
+    /// Request timeouts, which include time in the queue.
     pub timeouts: Timeouts,
-    /// How the app is asked whether it is ready.
+    /// The app's readiness probe.
     pub readiness: Readiness,
-    /// Whose internal headers are believed.
+    /// The peers trusted with internal and forwarding headers.
     pub trust: Trust,
     /// Limits of client connections.
     pub serve: Settings,
-    /// Strict: as the reference does, flaws included; marks of an activator
-    /// are not read.
+    /// Strict mode reproduces Knative's behaviour and ignores offers.
     pub compat: Compat,
-    /// True in a pod of its own: kubelet asks us, so health probes are known
-    /// by their user agent alone, and failed ones are logged. False behind a
-    /// front that passes on what clients say.
+    /// True in a pod, where kubelet's probes are recognized by user agent and failures are logged.
+    /// False behind an in-process activator.
     pub in_pod: bool,
-    /// Answers may begin before the request's body has been read
-    /// (`ENABLE_HTTP_FULL_DUPLEX`); only strict mode waits otherwise.
+    /// A response may start before the request body is read (`ENABLE_HTTP_FULL_DUPLEX`). Only
+    /// strict mode waits otherwise.
     pub full_duplex: bool,
-    /// How the drain goes.
+    /// The drain's timing.
     pub drain: Rules,
     /// How long tunnels may hold the end, from the end of the quiet time on.
     pub tunnel_timeout: Duration,
@@ -85,7 +83,7 @@ impl Config {
     }
 
     /// Lets `limit` requests at the app at a time (0 = no limit), and as many
-    /// wait as the reference does.
+    /// wait as Knative does.
     pub fn limit_to(&mut self, limit: u32) {
         self.container_concurrency = limit;
         self.queue_depth = (limit as usize).saturating_mul(QUEUE_DEPTH_PER_SLOT);

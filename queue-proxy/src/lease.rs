@@ -1,24 +1,22 @@
-//! The busy lease: the app says that it works in the background.
+//! The busy lease, by which an app reports background work.
 //!
-//! Without it an app that answers first and works afterwards looks idle, and
-//! is scaled down in the middle of its work. A lease is counted as one request
-//! in progress and holds the end of a drain. There is one per pod, with an
-//! end; each call sets that end anew. It takes no slot. Strict mode has none.
+//! Without it, an app that responds first and works afterwards looks idle and is scaled down. The
+//! pod's one lease counts as a request in progress and delays a drain, but takes no slot. Each
+//! renewal replaces its expiry. Strict mode has no leases.
 
 use crate::sidecar::Sidecar;
 use http::HeaderMap;
 use plumbing::duration;
-use plumbing::headers::LEASE;
-use policy::compat::Compat;
+use plumbing::message::headers::LEASE;
 use std::time::Duration;
 
-/// Longest time at once: an app that has died is forgotten after that.
+/// The longest lease, so that a dead app's lease expires.
 pub(crate) const LEASE_MAX: Duration = Duration::from_secs(3600);
 
 /// Reads the length of a lease; zero ends it.
 ///
 /// # Errors
-/// What is wrong with it, in words.
+/// What is wrong with it.
 pub(crate) fn span(text: &str) -> Result<Duration, String> {
     let span = duration::parse(text)?;
     if span > LEASE_MAX {
@@ -28,17 +26,14 @@ pub(crate) fn span(text: &str) -> Result<Duration, String> {
     Ok(span)
 }
 
-/// Takes a lease out of the head of an app's answer: the client need not know.
-pub(crate) fn heard(sidecar: &Sidecar, fields: &mut HeaderMap) {
-    if sidecar.config.compat == Compat::Strict {
-        return;
-    }
+/// Applies and removes the lease header of an app's response.
+pub(crate) fn take_from_response(sidecar: &Sidecar, fields: &mut HeaderMap) {
     let Some(value) = fields.remove(LEASE) else { return };
     match span(&String::from_utf8_lossy(value.as_bytes())) {
         Ok(span) => sidecar.lease(span),
-        // Once: an app that says it wrong does so in each answer.
+        // Log once, since every response is likely to repeat it.
         Err(fault) if sidecar.lease_fault.set(()).is_ok() => {
-            tracing::warn!(fault, "a lease of the app makes no sense; later ones like it are not told ({LEASE})");
+            tracing::warn!(fault, "the app sent an invalid lease; further ones are not logged ({LEASE})");
         }
         Err(_) => {}
     }

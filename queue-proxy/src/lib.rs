@@ -1,37 +1,34 @@
 //! The sidecar in front of one app.
 //!
-//! It takes every request of its pod, keeps the app's concurrency limit,
-//! counts until the last byte, enforces the request's time limits, answers
-//! probes, and drains. The request path is `chain`.
+//! It enforces the concurrency limit and timeouts, counts requests for the autoscaler, responds to
+//! probes, and drains. The request path starts in `proxy/mod.rs`.
 
 mod announce;
-mod chain;
 mod config;
-mod end;
+mod drain;
 pub mod env;
 mod lease;
 mod options;
 mod ports;
-mod probes;
 pub mod process_log;
+mod proxy;
 mod push;
 pub mod readiness;
 mod report;
 mod sidecar;
-mod version;
 
-use crate::chain::Chain;
+use crate::proxy::ProxyService;
 pub use config::{Config, QUEUE_DEPTH_PER_SLOT};
 pub use options::Options;
 pub use readiness::Readiness;
 
 use observe::Observer;
-use plumbing::critical;
-use plumbing::serve::{self, Port};
-use plumbing::shutdown::Shutdown;
-use plumbing::stats::StatSink;
-use plumbing::tls::Acceptor;
-use plumbing::worker::{Worker, Workers};
+use plumbing::net::tls::Acceptor;
+use plumbing::runtime::critical;
+use plumbing::runtime::shutdown::Shutdown;
+use plumbing::server::serve::{self, Port};
+use plumbing::server::worker::{Worker, Workers};
+use plumbing::telemetry::stats::StatSink;
 use ports::{admin, autometric, usermetric};
 use push::Push;
 use report::Latest;
@@ -48,7 +45,7 @@ const INJECTED_HOOK_WATCH: Duration = Duration::from_secs(5);
 /// How long such a client's idle connection may send a last request.
 const INJECTED_LINGER: Duration = Duration::from_secs(2);
 
-/// What a sidecar listens on; the side ports only where they are there.
+/// A sidecar's listeners. All but the first are optional.
 pub struct Sockets {
     /// Requests and probes.
     pub serving: TcpListener,
@@ -71,11 +68,11 @@ impl Sockets {
     }
 }
 
-/// What a sidecar is joined to.
+/// The services that a sidecar uses.
 pub struct Links {
     /// Where its stats go, once a second.
     pub stats: Option<StatSink>,
-    /// What is told of its requests.
+    /// Metrics, traces and the request log.
     pub observer: Observer,
     /// The worker that serves it.
     pub worker: Worker,
@@ -132,9 +129,9 @@ pub async fn run_with(mut config: Config, options: Options, sockets: Sockets, li
     }
     let serving = async {
         serve_main(&sidecar, plain, sockets.serving_tls, links.worker, &shutdown).await;
-        end::finish(&sidecar).await;
+        drain::finish(&sidecar).await;
         let _ = sidecar.finished.set(());
-        end::close(&side_ports).await;
+        drain::close(&side_ports).await;
     };
     tokio::select! {
         () = serving => {}
@@ -160,8 +157,8 @@ async fn serve_main(
     settings.reuse_after_early_answer &= !sidecar.config.full_duplex;
     let workers = Workers::only(worker);
     let serve_port = |port: Port| {
-        let chain = Chain(sidecar.clone());
-        serve::serve(port, workers.clone(), settings.clone(), sidecar.closing.clone(), chain)
+        let service = ProxyService(sidecar.clone());
+        serve::serve(port, workers.clone(), settings.clone(), sidecar.closing.clone(), service)
     };
     let plain = serve_port(plain);
     let tls = tls.map(|(listener, acceptor)| serve_port(Port::with_tls(listener, acceptor)));
@@ -171,7 +168,7 @@ async fn serve_main(
         }
     };
     let quiet = async {
-        end::quiet(sidecar, shutdown).await;
+        drain::quiet(sidecar, shutdown).await;
         sidecar.closing.drain();
     };
     tokio::join!(plain, tls, quiet);

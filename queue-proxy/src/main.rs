@@ -1,18 +1,19 @@
-//! The sidecar as a program: environment, listeners, signals, exit code.
+//! The `queue-proxy` program: settings, listeners, signals and exit code.
 //!
-//! One worker on the main thread: the app beside it wants the cores.
+//! It runs one worker on the main thread, leaving the other cores to the app.
 
 use observe::config::Metrics;
 use observe::{Component, Sending, Setup};
-use plumbing::env::{Env, help_or_version};
-use plumbing::fds::{self, Budget};
-use plumbing::listen::listen;
-use plumbing::log_writer::FlushGuard;
-use plumbing::shutdown::Shutdown;
-use plumbing::signals::Signals;
-use plumbing::tls::Acceptor;
-use plumbing::worker::Worker;
-use plumbing::{clock, critical, duration};
+use plumbing::config::env::{Env, help_or_version};
+use plumbing::duration;
+use plumbing::net::fds::{self, Budget};
+use plumbing::net::listen::listen;
+use plumbing::net::tls::Acceptor;
+use plumbing::runtime::shutdown::Shutdown;
+use plumbing::runtime::signals::Signals;
+use plumbing::runtime::{clock, critical};
+use plumbing::server::worker::Worker;
+use plumbing::telemetry::log_writer::FlushGuard;
 use queue_proxy::env::{self, Ports, Settings};
 use queue_proxy::process_log::ProcessLog;
 use queue_proxy::{Links, Options, Sockets};
@@ -21,7 +22,7 @@ use std::net::SocketAddr;
 use std::process::ExitCode;
 use tokio::net::TcpListener;
 
-/// What the log calls the build.
+/// The `commit` field of log lines.
 const COMMIT: &str = env!("CARGO_PKG_VERSION");
 
 fn main() -> ExitCode {
@@ -30,15 +31,15 @@ fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     }
     let _flush = FlushGuard::install();
-    // The clock's anchor: before anything is measured.
+    // Initialize the clock before anything is timed.
     let _ = clock::now();
     let mut env = Env::new(std::env::vars_os());
     let settings = env::read(&mut env, |file| file.is_file());
     let options = Options::read(&mut env);
     let settings = match env.finish(settings) {
         Ok(settings) => settings,
-        Err(faults) => {
-            let _ = write!(std::io::stderr(), "{faults}");
+        Err(errors) => {
+            let _ = write!(std::io::stderr(), "{errors}");
             return ExitCode::FAILURE;
         }
     };
@@ -50,21 +51,21 @@ fn main() -> ExitCode {
     match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => {
             let code = runtime.block_on(serve(settings, options));
-            // A name that is being looked up would hold the end otherwise.
+            // Do not wait for a blocked DNS lookup.
             runtime.shutdown_background();
             code
         }
-        Err(error) => not_brought_up(&error.to_string()),
+        Err(error) => startup_failed(&error.to_string()),
     }
 }
 
-/// Serves until a signal, drains, and is done; a second signal ends at once.
+/// Serves until a signal arrives, then drains. A second signal exits immediately.
 async fn serve(settings: Settings, options: Options) -> ExitCode {
     tracing::info!("Starting queue-proxy");
     let (mut signals, sockets) = match (Signals::new(), bind(&settings)) {
         (Ok(signals), Ok(sockets)) => (signals, sockets),
-        (Err(error), _) => return not_brought_up(&error.to_string()),
-        (_, Err(error)) => return not_brought_up(&error),
+        (Err(error), _) => return startup_failed(&error.to_string()),
+        (_, Err(error)) => return startup_failed(&error),
     };
     let app = settings.config.app;
     let setup = Setup {
@@ -81,8 +82,8 @@ async fn serve(settings: Settings, options: Options) -> ExitCode {
     let quiet = settings.config.drain.quiet;
     let mut running = std::pin::pin!(queue_proxy::run_with(settings.config, options, sockets, links, shutdown.clone()));
     tokio::select! {
-        () = &mut running => return not_brought_up("the sidecar ended by itself"),
-        error = critical::ended() => return not_brought_up(&error),
+        () = &mut running => return startup_failed("the sidecar stopped unexpectedly"),
+        error = critical::ended() => return startup_failed(&error),
         _ = signals.next() => {}
     }
     tracing::info!("Received TERM signal, attempting to gracefully shutdown servers.");
@@ -99,13 +100,12 @@ async fn serve(settings: Settings, options: Options) -> ExitCode {
     }
 }
 
-/// The port of the user metrics. That it cannot be had is no reason not to
-/// serve requests, as in the reference.
+/// Binds the user metrics port. As in Knative, a failure does not stop the sidecar.
 fn user_metrics(ports: &Ports, metrics: &Metrics) -> Option<TcpListener> {
     let Metrics::Prometheus(wanted) = metrics else { return None };
     if wanted.tls.is_some() {
         tracing::error!(
-            "METRICS_PROMETHEUS_TLS_CERT: this build serves no TLS here; the user metrics port stays closed"
+            "METRICS_PROMETHEUS_TLS_CERT: metrics over TLS are not supported; the user metrics port stays closed"
         );
         return None;
     }
@@ -114,13 +114,12 @@ fn user_metrics(ports: &Ports, metrics: &Metrics) -> Option<TcpListener> {
     listener.inspect_err(|error| tracing::error!(error, "the user metrics port stays closed")).ok()
 }
 
-fn not_brought_up(error: &str) -> ExitCode {
+fn startup_failed(error: &str) -> ExitCode {
     tracing::error!(error, "Failed to bring up queue-proxy, shutting down.");
     ExitCode::FAILURE
 }
 
-/// All listeners, or the first that cannot be had, in words. The main one comes
-/// last: whoever finds it open finds all of them.
+/// Binds all listeners. The main port is last, so once it is open, all are.
 fn bind(settings: &Settings) -> Result<Sockets, String> {
     let ports = &settings.ports;
     let admin = open("admin", "ZEROSCALE_ADMIN_PORT", ports.address(ports.admin))?;

@@ -2,8 +2,8 @@
 //! build field by field, this can grow without breaking them.
 
 use crate::readiness::Target;
-use plumbing::env::Env;
-use plumbing::forward::AppProtocol;
+use plumbing::client::AppProtocol;
+use plumbing::config::env::Env;
 use std::path::PathBuf;
 
 /// Everything is off by default.

@@ -1,12 +1,11 @@
-//! Stats pushed to a receiver (`ZEROSCALE_STATS_ADDR`), beside the scrape.
+//! Pushes stats to `ZEROSCALE_STATS_ADDR`, in addition to being scraped.
 //!
-//! One task, one connection, one call at a time, and the newest report is all
-//! that waits: a receiver that is slow or gone misses reports and costs
-//! nothing else. Whoever ends the sidecar drops the task.
+//! One call runs at a time and only the newest report waits, so a slow receiver just misses
+//! reports.
 
 use crate::readiness::{Target, connect};
 use plumbing::duration;
-use plumbing::grpc::{Call, Link};
+use plumbing::protocol::grpc::{Call, Link};
 use policy::revision::RevisionId;
 use proto::push::PUSH;
 use proto::stats::{Stat, WireStatMessage, WireStatMessages};
@@ -24,7 +23,7 @@ pub(crate) const AGENT: &str = concat!("zeroscale-queue-proxy/", env!("CARGO_PKG
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long it may take to answer: longer, and what it has is stale.
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
-/// The answer is empty.
+/// The response is empty.
 const ANSWER_BYTES_MAX: usize = 1024;
 /// The pause after the first failure; it doubles with each.
 const PAUSE_FIRST: Duration = Duration::from_millis(500);
@@ -102,7 +101,7 @@ impl Push {
     async fn connection(&mut self, receiver: &str, failures: Option<u32>) -> (String, bool) {
         let opened = timeout(CONNECT_TIMEOUT, async {
             let stream = connect(&self.receiver).await?;
-            plumbing::socket::keepalive::on_upstream(&stream);
+            plumbing::net::socket::keepalive::on_upstream(&stream);
             Link::open(stream).await.map_err(|error| error.to_string())
         });
         let mut link = match opened.await {
@@ -118,7 +117,7 @@ impl Push {
                 _ = self.reports.changed() => {}
             }
             let message = self.message();
-            let headers = match plumbing::token::headers(self.token_file.as_deref()) {
+            let headers = match plumbing::config::token::headers(self.token_file.as_deref()) {
                 Ok(headers) => headers,
                 Err(error) => return (error, taken),
             };
@@ -139,7 +138,7 @@ impl Push {
                     tracing::info!(receiver, again, "stats are pushed");
                 }
                 Ok(Err(error)) => return (error.to_string(), taken),
-                Err(_) => return (format!("no answer within {}", duration::text(CALL_TIMEOUT)), taken),
+                Err(_) => return (format!("no response within {}", duration::text(CALL_TIMEOUT)), taken),
             }
         }
     }
@@ -155,7 +154,7 @@ impl Push {
     }
 }
 
-/// The pause after so many failures in a row before this one.
+/// The pause after this many failures in a row before this one.
 fn pause(row: u32) -> Duration {
     PAUSE_FIRST.saturating_mul(2_u32.saturating_pow(row)).min(PAUSE_MAX)
 }

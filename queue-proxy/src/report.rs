@@ -1,10 +1,10 @@
-//! Each second: what the app had to carry.
+//! Reports the app's load once a second.
 
 use crate::config::Config;
 use crate::sidecar::Sidecar;
-use plumbing::alarm::Alarm;
-use plumbing::clock;
-use plumbing::stats::StatSink;
+use plumbing::runtime::alarm::Alarm;
+use plumbing::runtime::clock;
+use plumbing::telemetry::stats::StatSink;
 use policy::compat::Compat;
 use policy::moment::Moment;
 use policy::stat::{Stat, StatBatch};

@@ -2,15 +2,15 @@
 
 use crate::config::Config;
 use crate::options::Options;
+use crate::proxy::{AppVersion, ProxySettings};
 use crate::readiness::Prober;
-use crate::version::AppVersion;
 use observe::Observer;
 use parking_lot::Mutex;
-use plumbing::clock;
-use plumbing::drain::Drain;
-use plumbing::forward::AppProtocol;
-use plumbing::limiter::Limiter;
-use plumbing::shutdown::Shutdown;
+use plumbing::admission::drain::Drain;
+use plumbing::admission::limiter::Limiter;
+use plumbing::client::AppProtocol;
+use plumbing::runtime::clock;
+use plumbing::runtime::shutdown::Shutdown;
 use policy::admit::Bounds;
 use policy::compat::Compat;
 use policy::moment::Moment;
@@ -23,6 +23,7 @@ use tokio::sync::SetOnce;
 pub(crate) struct Sidecar {
     pub(crate) config: Config,
     pub(crate) options: Options,
+    pub(crate) settings: ProxySettings,
     /// `None` = no limit.
     pub(crate) limiter: Option<Limiter>,
     pub(crate) drain: Drain,
@@ -32,12 +33,12 @@ pub(crate) struct Sidecar {
     pub(crate) observer: Observer,
     /// Ends the connections of the main port.
     pub(crate) closing: Shutdown,
-    /// Ends upgraded connections: asked politely first, then dropped.
+    /// Ends upgraded connections: gracefully first, then by force.
     pub(crate) tunnels: Shutdown,
     /// Set when the last request and tunnel of a drain have ended.
     pub(crate) finished: SetOnce<()>,
     timeline: Mutex<Timeline>,
-    /// Set once a lease of the app made no sense.
+    /// Set once an invalid lease has been logged.
     pub(crate) lease_fault: OnceLock<()>,
 }
 
@@ -58,6 +59,7 @@ impl Sidecar {
         let prober = Prober::new(&config.readiness, config.compat, config.in_pod);
         let drain = Drain::new(config.drain);
         Sidecar {
+            settings: ProxySettings::new(config.compat, &options, &observer),
             config,
             options,
             limiter,
@@ -74,14 +76,13 @@ impl Sidecar {
     }
 
     /// Counts a request until the guard is dropped.
-    pub(crate) fn enter(self: &Arc<Self>, proxied: bool, at: Moment) -> Inside {
+    pub(crate) fn enter(self: &Arc<Self>, proxied: bool, at: Moment) -> InFlightGuard {
         let kind = if proxied { Kind::Proxied } else { Kind::Direct };
         self.timeline.lock().enter(at, kind);
-        Inside { sidecar: self.clone(), kind, left: false }
+        InFlightGuard { sidecar: self.clone(), kind, left: false }
     }
 
-    /// The app says that it works in the background for that long from now on;
-    /// zero = not any more.
+    /// Sets the busy lease to end after `span`. Zero ends it now.
     pub(crate) fn lease(&self, span: Duration) {
         let now = clock::now();
         let until = (!span.is_zero()).then(|| now + span);
@@ -89,12 +90,12 @@ impl Sidecar {
         self.drain.hold(until);
     }
 
-    /// How much longer that is.
+    /// The lease's remaining time.
     pub(crate) fn leased(&self) -> Duration {
         self.drain.held().map_or(Duration::ZERO, |until| until.since(clock::now()))
     }
 
-    /// Slots that are free now; told with a handback.
+    /// The number of free slots, reported in handbacks.
     pub(crate) fn free_slots(&self) -> u64 {
         let Some(limiter) = &self.limiter else { return u64::from(u32::MAX) };
         limiter.read(|admission| admission.free().unwrap_or(u64::from(u32::MAX)))
@@ -109,22 +110,22 @@ impl Sidecar {
     }
 }
 
-/// A request that is counted.
-pub(crate) struct Inside {
+/// Counts a request for the autoscaler until dropped.
+pub(crate) struct InFlightGuard {
     sidecar: Arc<Sidecar>,
     kind: Kind,
     left: bool,
 }
 
-impl Inside {
-    /// It ended then.
+impl InFlightGuard {
+    /// Like dropping the guard, but without reading the clock.
     pub(crate) fn leave(mut self, at: Moment) {
         self.left = true;
         self.sidecar.timeline.lock().leave(at, self.kind);
     }
 }
 
-impl Drop for Inside {
+impl Drop for InFlightGuard {
     fn drop(&mut self) {
         if !self.left {
             self.sidecar.timeline.lock().leave(clock::now(), self.kind);

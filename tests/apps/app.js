@@ -1,5 +1,5 @@
 // The app of the tests on Node: express if it is there (or plain http), and ws.
-// Paths: see tests/src/apps.rs.
+// Paths: see tests/src/support/apps.rs.
 'use strict'
 
 const http = require('http')

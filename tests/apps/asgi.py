@@ -1,4 +1,4 @@
-"""The app of the tests on ASGI, for uvicorn. Paths: see tests/src/apps.rs."""
+"""The app of the tests on ASGI, for uvicorn. Paths: see tests/src/support/apps.rs."""
 
 import asyncio
 import json

@@ -1,34 +1,14 @@
-//! Shared pieces of the tests.
+//! The library behind the integration tests and the `campaign`, `counts` and `replay` tools.
 
-pub mod apps;
-pub mod bench;
 pub mod campaign;
-pub mod cluster;
-pub mod cost;
 pub mod counts;
-pub mod differential;
-pub mod filehost;
-pub mod floor;
-pub mod front;
 pub mod fuzz;
-pub mod held;
-pub mod lags;
-pub mod leaving;
-pub mod loads;
-pub mod otlp;
-pub mod pod_end;
-pub mod program;
+mod released;
 pub mod replay;
-pub mod rig;
-pub mod scraped;
-pub mod sidecar;
+pub mod scenarios;
 pub mod simulation;
-mod skip;
-pub mod soak;
-pub mod stat_load;
-pub mod stock;
-pub mod testapp;
-pub mod wake_signal;
-pub mod websocket;
+pub mod support;
 
-pub use skip::skip;
+#[doc(hidden)]
+pub use released::*;
+pub use support::skip::skip;

@@ -1,8 +1,8 @@
-//! The autoscaler under many stats, at a tenth of the campaign's size: memory
-//! as it should be, times with room for a machine that is busy.
+//! The `autoscaler-load` campaign at a tenth of its size. A separate binary, because it measures its own
+//! memory.
 
 use std::time::Duration;
-use tests::stat_load::{Settings, run};
+use tests::scenarios::stat_load::{Settings, run};
 
 #[test]
 fn many_revisions_are_decided_on_in_time_and_idle_ones_cost_little() {

@@ -1,10 +1,10 @@
-//! Stats between replicas.
+//! Forwarding stats between autoscaler replicas. A separate binary, because it reads process-wide metrics.
 
-use autoscaler::forward::{self, Links, Owner, Owners};
-use autoscaler::stat_server::{self, Limits, Settings, Sinks};
-use plumbing::clock;
-use plumbing::shutdown::Shutdown;
-use plumbing::stats::{self, StatSink, StatSource};
+use autoscaler::stats::forward::{self, Links, Owner, Owners};
+use autoscaler::stats::websocket::{self, Limits, Settings, Sinks};
+use plumbing::runtime::clock;
+use plumbing::runtime::shutdown::Shutdown;
+use plumbing::telemetry::stats::{self, StatSink, StatSource};
 use policy::compat::Compat;
 use policy::revision::RevisionId;
 use policy::stat::{Stat, StatBatch};
@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tests::rig::PATIENCE;
+use tests::support::rig::PATIENCE;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -30,7 +30,7 @@ struct Replica {
 
 impl Replica {
     fn start(address: &str) -> Replica {
-        let listener = plumbing::listen::listen(address.parse().unwrap()).unwrap();
+        let listener = plumbing::net::listen::listen(address.parse().unwrap()).unwrap();
         let address = listener.local_addr().unwrap();
         let ((into, direct), (forwarded, of_replicas)) = (stats::link(), stats::link());
         let (local, decided) = stats::link();
@@ -38,7 +38,7 @@ impl Replica {
         let shutdown = Shutdown::new();
         let settings = Settings { limits: Limits::default(), compat: Compat::Better, owners: owned.clone() };
         let sinks = Sinks { direct: into.clone(), forwarded };
-        tokio::spawn(stat_server::serve(listener, sinks, settings, shutdown.clone()));
+        tokio::spawn(websocket::serve(listener, sinks, settings, shutdown.clone()));
         let links = Links { direct, forwarded: of_replicas, local };
         tokio::spawn(forward::run(links, owned, shutdown.clone()));
         Replica { address, into, decided, owners, shutdown }
@@ -151,7 +151,7 @@ async fn replicas_that_disagree_do_not_pass_stats_in_circles() {
     let (mut there, back) = (at(other.address), at(one.address));
     one.told(&[there.clone(), there.clone(), there.take()]);
     other.told(&[back.clone(), back.clone(), back]);
-    let recorder = plumbing::metrics::install().unwrap();
+    let recorder = plumbing::telemetry::metrics::install().unwrap();
     let before = forwarded(&recorder.render());
     one.into.send(batch());
     sleep(Duration::from_secs(3)).await;

@@ -1,10 +1,9 @@
-//! Several activators that use the same pods with limits: a request that meets
-//! a full pod goes to one that has room, or waits and gets the first slot that
-//! frees anywhere, whoever frees it.
+//! Activators that share pods: a request for a full pod takes the next free slot on any pod. A separate
+//! binary, because it reads process-wide metrics.
 
 use std::time::Duration;
-use tests::bench::{Bench, bench};
-use tests::rig::{GET, Gate, PATIENCE, gated_app, read_until, send, sidecar, sidecar_config, until};
+use tests::support::bench::{Bench, bench};
+use tests::support::rig::{GET, Gate, PATIENCE, gated_app, read_until, send, sidecar, sidecar_config, until};
 use tokio::net::TcpStream;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
@@ -16,7 +15,7 @@ struct Site {
     benches: Vec<Bench>,
     gates: Vec<Gate>,
     /// Kept: sidecars end with them.
-    _sidecars: Vec<tests::rig::Running>,
+    _sidecars: Vec<tests::support::rig::Running>,
 }
 
 impl Site {
@@ -80,7 +79,7 @@ fn told(what: &str, mut times: Vec<Duration>) {
 static ALONE: Mutex<()> = Mutex::const_new(());
 
 fn handbacks() -> u64 {
-    let text = plumbing::metrics::install().unwrap().render();
+    let text = plumbing::telemetry::metrics::install().unwrap().render();
     let of_line =
         |line: &str| line.strip_prefix("zeroscale_activator_handbacks_total{")?.rsplit_once(' ')?.1.parse::<u64>().ok();
     text.lines().filter_map(of_line).sum()
@@ -108,7 +107,7 @@ async fn two_activators_and_two_pods_of_one_slot_the_second_request_is_at_the_fr
 #[tokio::test]
 async fn three_activators_and_five_pods_each_request_finds_a_pod_and_each_waiter_the_slot_that_frees() {
     let _alone = ALONE.lock().await;
-    plumbing::metrics::install().unwrap();
+    plumbing::telemetry::metrics::install().unwrap();
     let site = Site::new(3, 5, 1).await;
     let (mut starts, mut follows) = (Vec::new(), Vec::new());
     for round in 0..100 {

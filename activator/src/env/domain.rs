@@ -1,9 +1,8 @@
-//! The cluster's domain, as the resolver knows it.
+//! Derives the cluster's DNS domain from `resolv.conf`.
 
 const UNKNOWN: &str = "cluster.local";
 
-/// From the text of `resolv.conf`: the first domain to search that begins with
-/// `svc.` is that of the services.
+/// Uses the first search domain that starts with `svc.`.
 pub(super) fn of_resolver(text: &str) -> String {
     let lines = text.lines().filter_map(|line| line.trim_start().strip_prefix("search"));
     let mut domains = lines.flat_map(str::split_whitespace);

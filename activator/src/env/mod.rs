@@ -1,22 +1,22 @@
-//! From the environment to settings: each variable once, by its name.
+//! Reads the activator's settings from environment variables, and reports all errors together.
 //!
-//! Names and forms are the reference's, ours begin with `ZEROSCALE_`. All
-//! faults are collected and told together.
+//! Names and formats are Knative's; our additions start with `ZEROSCALE_`.
 
 mod domain;
+pub(crate) mod ingress;
 #[cfg(test)]
 mod tests;
 
 use crate::config::{Cluster, Config};
-use crate::link;
+use crate::stats::websocket;
 use observe::config::{Metrics, Tracing};
 use observe::{Component, Identity};
+use plumbing::config::env::Env;
+use plumbing::config::http1::Http1;
 use plumbing::duration;
-use plumbing::env::Env;
-use plumbing::http1::Http1;
+use plumbing::message::trust::{Ranges, Trust};
+use plumbing::net::tls;
 use plumbing::telemetry::Format;
-use plumbing::tls;
-use plumbing::trust::{Ranges, Trust};
 use policy::compat::Compat;
 use policy::mesh::MeshMode;
 use policy::probing;
@@ -24,7 +24,7 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// The reference's constants.
+/// Knative's fixed values.
 const HTTP: u16 = 8012;
 const HTTP2: u16 = 8013;
 const HTTPS: u16 = 8112;
@@ -32,43 +32,43 @@ const PROFILING: u16 = 8008;
 const METRICS: u16 = 9090;
 const AUTOSCALER: u16 = 8080;
 const SETTLE: Duration = Duration::from_secs(45);
-/// Those who wait still are told so this long after the listeners have closed:
-/// early enough for the 600 s that a pod has to end.
+/// Requests still held this long after the listeners close are rejected, well within the pod's 600 s
+/// termination grace period.
 const DRAIN_WAIT: Duration = Duration::from_secs(120);
-/// Threads that serve requests, where nothing is said: the cores, at most.
+/// The default is one worker per core, up to this many.
 const WORKERS_MAX: usize = 4;
 
-/// Whom stats and pokes go to.
+/// The destination of stats and pokes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Autoscaler {
-    /// The reference's, or one like it: `HOST:PORT`, also after `ws://`.
-    Websocket(link::Settings),
-    /// One of ours at this address, which gives receipts: `grpc://HOST:PORT`.
+    /// Knative's WebSocket protocol: `HOST:PORT`, also after `ws://`.
+    Websocket(websocket::Settings),
+    /// Our gRPC stream, which has acknowledgements: `grpc://HOST:PORT`.
     Stream(String),
 }
 
-/// What the binary is told.
+/// All settings of the program.
 #[derive(Clone)]
 pub struct Settings {
-    /// Of the activator itself.
+    /// Proxy settings.
     pub config: Config,
-    /// Its own namespace, name and address, as what it is observed is told.
+    /// The namespace, name and address used in telemetry.
     pub identity: Identity,
-    /// What is told of its requests.
+    /// Request metrics, traces and logs.
     pub observe: observe::Config,
     /// What it listens on.
     pub ports: Ports,
-    /// TLS of the port for that; `None` when there are no certificates.
+    /// Settings of the HTTPS port; `None` when there are no certificates.
     pub tls: Option<tls::Settings>,
-    /// Whom it reports to.
+    /// Where stats are sent.
     pub autoscaler: Autoscaler,
     /// Where its snapshots come from.
     pub platform: Platform,
-    /// Whose HTTP/1 it speaks (`ZEROSCALE_HTTP1`).
+    /// The HTTP/1 implementation (`ZEROSCALE_HTTP1`).
     pub http1: Http1,
     /// Threads that serve requests.
     pub workers: usize,
-    /// How long it goes on as before when it has been asked to end.
+    /// How long it keeps accepting requests after SIGTERM.
     pub settle: Duration,
     /// How its log is written.
     pub log: (Format, tracing::Level),
@@ -92,7 +92,7 @@ pub struct Ports {
     pub http2: u16,
     /// The same under TLS (8112; `ZEROSCALE_HTTPS_PORT`).
     pub https: u16,
-    /// `PROFILING_PORT`: where the reference answers 404.
+    /// `PROFILING_PORT`: returns 404, as Knative does with profiling off.
     pub profiling: u16,
     /// `METRICS_PROMETHEUS_PORT`; `None` = nowhere.
     pub metrics: Option<u16>,
@@ -105,9 +105,8 @@ impl Ports {
     }
 }
 
-/// Reads all settings. Whatever stands in faulty variables is replaced, so
-/// that one run finds all faults: use the result only if `env` has none.
-/// `resolver` is what stands in `/etc/resolv.conf`.
+/// Reads all settings. Invalid values are replaced so that one pass finds every error; use the result only if
+/// `env` has none. `resolver` is the content of `/etc/resolv.conf`.
 pub fn read(env: &mut Env, resolver: &str) -> Settings {
     let compat = compat(env);
     let pod = required_name(env, "POD_NAME", compat);
@@ -123,7 +122,7 @@ pub fn read(env: &mut Env, resolver: &str) -> Settings {
     config.cluster =
         Some(Cluster { domain: domain.as_str().into(), address: address(&pod_ip).into(), probing: probing(env) });
     bounds(env, &mut config);
-    let websocket = |autoscaler| Autoscaler::Websocket(link::Settings { autoscaler, compat });
+    let websocket = |autoscaler| Autoscaler::Websocket(websocket::Settings { autoscaler, compat });
     let autoscaler = env
         .own("ZEROSCALE_AUTOSCALER", |text| match text.strip_prefix("grpc://") {
             Some(rest) => authority(rest).map(Autoscaler::Stream),
@@ -162,7 +161,7 @@ fn compat(env: &mut Env) -> Compat {
     env.own("ZEROSCALE_COMPAT", read).unwrap_or_default()
 }
 
-/// What identifies something: the reference takes an empty one.
+/// A required name. Like Knative, strict mode accepts an empty one.
 fn required_name(env: &mut Env, name: &str, compat: Compat) -> String {
     let text = env.required(name);
     if text.is_empty() && env.raw(name).is_some() && compat == Compat::Better {
@@ -171,9 +170,8 @@ fn required_name(env: &mut Env, name: &str, compat: Compat) -> String {
     text
 }
 
-/// Who is believed. A stock deployment sets neither list, so unset means all:
-/// whoever reaches an activator of a cluster is an ingress, a kubelet or a
-/// controller.
+/// Knative sets neither list, so an unset list trusts every peer: the activator's peers are then ingresses,
+/// kubelets and controllers.
 fn trust(env: &mut Env, compat: Compat) -> Trust {
     let mut list = |name| env.own(name, str::parse::<Ranges>).unwrap_or_else(Ranges::everybody);
     let trust = Trust { peers: list("ZEROSCALE_TRUSTED_PEERS"), proxies: list("ZEROSCALE_TRUSTED_PROXIES") };
@@ -185,8 +183,8 @@ fn probing(env: &mut Env) -> probing::Settings {
     probing::Settings {
         mesh: env.own("ZEROSCALE_MESH", mesh).unwrap_or_default(),
         passthrough: env.flag("ZEROSCALE_POD_ADDRESSABILITY"),
-        every: reference_duration(env, "PROBE_FREQUENCY").unwrap_or(usual.every),
-        answer_max: reference_duration(env, "PROBE_TIMEOUT").unwrap_or(usual.answer_max),
+        every: knative_duration(env, "PROBE_FREQUENCY").unwrap_or(usual.every),
+        answer_max: knative_duration(env, "PROBE_TIMEOUT").unwrap_or(usual.answer_max),
         ..usual
     }
 }
@@ -194,11 +192,11 @@ fn probing(env: &mut Env) -> probing::Settings {
 fn mesh(text: &str) -> Result<MeshMode, String> {
     match text {
         "auto" | "enabled" | "disabled" => Ok(MeshMode::from_setting(text)),
-        _ => Err(format!("`{text}` is neither `auto` nor `enabled` nor `disabled`")),
+        _ => Err(format!("`{text}` is not one of `auto`, `enabled` or `disabled`")),
     }
 }
 
-/// In the form in which addresses are listed, if it is one.
+/// Normalizes an IP address, so that it compares equal to the one in endpoint lists.
 fn address(text: &str) -> String {
     text.parse::<IpAddr>().map_or_else(|_| text.to_owned(), |address| address.to_string())
 }
@@ -227,8 +225,7 @@ fn bounds(env: &mut Env, config: &mut Config) {
     }
 }
 
-/// What is told of requests. A trace goes on where that is asked for, also if
-/// nothing of it is recorded here.
+/// Telemetry settings. `ZEROSCALE_TRACE_CONTEXT=continue` continues traces even when no spans are exported.
 fn observability(env: &mut Env, compat: Compat) -> observe::Config {
     let goes_on = env.own("ZEROSCALE_TRACE_CONTEXT", |text| match text {
         "pass" => Ok(false),
@@ -255,7 +252,7 @@ fn ports(env: &mut Env, compat: Compat, observe: &mut observe::Config) -> Ports 
             port
         }
     };
-    // The reference has that port only where a config map says so.
+    // Knative opens the metrics port only if a ConfigMap enables it.
     let unset = if compat == Compat::Strict { None } else { Some(METRICS) };
     let mut ports = Ports {
         bind: env.own_form("ZEROSCALE_BIND", "IP address").unwrap_or(IpAddr::V6(Ipv6Addr::UNSPECIFIED)),
@@ -310,13 +307,13 @@ fn platform(env: &mut Env) -> Platform {
 fn authority(text: &str) -> Result<String, String> {
     let port =
         text.rsplit_once(':').filter(|(host, _)| !host.is_empty()).and_then(|(_, port)| port.parse::<u16>().ok());
-    port.map(|_| text.to_owned()).ok_or_else(|| format!("`{text}` is no HOST:PORT"))
+    port.map(|_| text.to_owned()).ok_or_else(|| format!("`{text}` is not HOST:PORT"))
 }
 
 fn workers(text: &str) -> Result<usize, String> {
     match text.parse() {
         Ok(count @ 1..) => Ok(count),
-        _ => Err(format!("`{text}` is no number of threads")),
+        _ => Err(format!("`{text}` is not a positive integer")),
     }
 }
 
@@ -324,8 +321,8 @@ fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from).min(WORKERS_MAX)
 }
 
-/// A duration in a variable of the reference, which may not be empty.
-fn reference_duration(env: &mut Env, name: &str) -> Option<Duration> {
+/// A duration in one of Knative's variables, where an empty value is an error.
+fn knative_duration(env: &mut Env, name: &str) -> Option<Duration> {
     match env.raw(name).map(duration::parse)? {
         Ok(span) => Some(span),
         Err(fault) => {
@@ -335,8 +332,7 @@ fn reference_duration(env: &mut Env, name: &str) -> Option<Duration> {
     }
 }
 
-/// They are read so that a fault in them is told; how many connections are
-/// kept is ours to say.
+/// Validated for compatibility with Knative, but unused.
 fn idle_connections(env: &mut Env) {
     for name in ["MAX_IDLE_PROXY_CONNS", "MAX_IDLE_PROXY_CONNS_PER_HOST"] {
         let _ = env.int(name);

@@ -24,7 +24,7 @@ fn what_a_stock_deployment_sets_is_enough_beside_the_platform() {
     assert_eq!((&*settings.config.pod_name, &*settings.identity.pod_ip), ("activator-1", "10.0.0.7"));
     assert_eq!(settings.platform, Platform::File("/world.yaml".into()));
     let autoscaler = "autoscaler.knative-serving.svc.prod:8080".to_owned();
-    let reference = link::Settings { autoscaler, compat: Compat::Better };
+    let reference = websocket::Settings { autoscaler, compat: Compat::Better };
     assert_eq!(settings.autoscaler, Autoscaler::Websocket(reference));
     let Ports { bind, http, http2, https, profiling, metrics } = settings.ports;
     assert_eq!(
@@ -108,7 +108,7 @@ fn our_own_settings_are_read() {
     ]);
     assert_eq!(
         settings.autoscaler,
-        Autoscaler::Websocket(link::Settings { autoscaler: "[::1]:81".into(), compat: Compat::Strict })
+        Autoscaler::Websocket(websocket::Settings { autoscaler: "[::1]:81".into(), compat: Compat::Strict })
     );
     assert!(settings.config.trust == Trust::everybody(), "strict mode believes everybody");
     let mut cluster = Cluster::new("c.example", "10.0.0.7");

@@ -5,6 +5,7 @@
 //! | the `ScaledService` resource | [`api`] | |
 //! | watched objects | [`cluster`] | both |
 //! | snapshots of them | [`snapshots`] | both |
+//! | routes from Ingress and the Gateway API | [`ingress`] | both |
 //! | service account tokens | [`auth`] | both |
 //! | readiness announced by sidecars | [`announce`] | activator |
 //! | replicas, EndpointSlices and status from orders | [`controller`] | autoscaler |
@@ -17,6 +18,7 @@ pub mod auth;
 pub mod cluster;
 pub mod controller;
 pub mod forward;
+pub mod ingress;
 pub mod inject;
 pub mod names;
 mod server;

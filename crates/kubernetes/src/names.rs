@@ -10,6 +10,14 @@ pub const ACTIVATOR: &str = "zeroscale-activator";
 pub const AUTOSCALER: &str = "zeroscale-autoscaler";
 /// The webhook's Service, Secret and MutatingWebhookConfiguration.
 pub const WEBHOOK: &str = "zeroscale-webhook";
+/// The Service that all Ingresses share.
+pub const INGRESS: &str = "zeroscale-ingress";
+/// The class of our Ingresses.
+pub const INGRESS_CLASS: &str = "zeroscale";
+/// The `controllerName` of our GatewayClasses.
+pub const GATEWAY_CONTROLLER: &str = "zeroscale.dev/gateway";
+/// The variable that makes both programs watch Ingresses and the Gateway API.
+pub const INGRESS_VARIABLE: &str = "ZEROSCALE_KUBERNETES_INGRESS";
 /// The injected container.
 pub const SIDECAR: &str = "queue-proxy";
 /// The audience of the tokens that pods present.
@@ -25,6 +33,8 @@ pub const ADOPTED_LABEL: &str = "zeroscale.dev/adopted";
 pub const SELECTOR_ANNOTATION: &str = "zeroscale.dev/selector";
 /// Annotation of an injected pod: the settings that its sidecar was given.
 pub const SIDECAR_ANNOTATION: &str = "zeroscale.dev/sidecar";
+/// Annotation of a Gateway's Service: the Gateway's namespace and name.
+pub const GATEWAY_ANNOTATION: &str = "zeroscale.dev/gateway";
 
 /// Where a sidecar takes requests.
 pub const SIDECAR_PORT: u16 = 8012;
@@ -36,5 +46,11 @@ pub const STATS_PORT: u16 = 8081;
 pub const WEBHOOK_PORT: u16 = 8443;
 /// Where an autoscaler serves status, why and record, on loopback only.
 pub const DIAGNOSTICS_PORT: u16 = 9091;
+/// Where an activator serves Ingresses in clear text.
+pub const INGRESS_HTTP_PORT: u16 = 8080;
+/// Where an activator serves Ingresses over TLS.
+pub const INGRESS_HTTPS_PORT: u16 = 8443;
+/// Activator ports, one per port of a Gateway.
+pub const GATEWAY_PORTS: RangeInclusive<u16> = 10_000..=19_999;
 /// Activator ports, one per service. Linux's ephemeral ports begin above them.
 pub const SERVICE_PORTS: RangeInclusive<u16> = 20_000..=32_767;

@@ -1,6 +1,6 @@
 //! The accept loop of the announcement and webhook ports.
 
-use plumbing::quota::Quota;
+use plumbing::admission::quota::Quota;
 use std::net::IpAddr;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};

@@ -5,7 +5,7 @@ use crate::announce::Announcements;
 use crate::cluster::{Cluster, Name};
 use crate::view::{self, Inputs, Stall};
 use k8s_openapi::jiff::Timestamp;
-use plumbing::clock;
+use plumbing::runtime::clock;
 use policy::world::{Frontends, Snapshot, TroubleKind};
 use std::collections::HashSet;
 use std::sync::Arc;

@@ -1,17 +1,17 @@
-//! A watch goes with the bodies of its request, and ends with the answer's.
+//! Ties a request's telemetry to its bodies, so that it ends with the response.
 
-use super::watch::{End, Outcome, Watch};
+use super::request::{End, Outcome, RequestTelemetry};
 use http::{HeaderMap, Response};
 use hyper::body::Body as _;
 use plumbing::body::Body;
-use plumbing::clock;
-use plumbing::meter::{Ended, Meter};
+use plumbing::body::meter::{Ended, Meter};
+use plumbing::runtime::clock;
 use policy::moment::Moment;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::time::Instant;
 
-impl Watch {
+impl RequestTelemetry {
     /// Counts the request's body as it is read.
     pub fn reads(&mut self, body: Body) -> Body {
         if self.is_off() || body.is_end_stream() {
@@ -23,7 +23,7 @@ impl Watch {
         }
     }
 
-    /// An answer of ours, which is known in full: it ends here.
+    /// Finishes with a response that we generated.
     pub fn answers(self, response: Response<Body>, end: End) -> Response<Body> {
         if !self.is_off() {
             let response_bytes = response.body().size_hint().exact().unwrap_or_default();
@@ -32,7 +32,7 @@ impl Watch {
         response
     }
 
-    /// An answer of the app's: it ends with its body.
+    /// Finishes when the upstream's response body ends.
     pub fn passes_on(mut self, response: Response<Body>) -> Response<Body> {
         if self.is_off() {
             return response;
@@ -43,13 +43,13 @@ impl Watch {
         response.map(|body| body.metered(Box::new(meter)))
     }
 
-    /// Of an answer's body, with which the watch ends. `leave` is told when, and
-    /// lets go of what the request holds, before anything is written down.
+    /// A meter that finishes with the response body. It calls `leave` first, so that the slot is
+    /// released before anything is recorded.
     pub fn meter(self, status: u16, leave: impl FnOnce(Moment) + Send + 'static) -> impl Meter + 'static {
-        Written { watch: self, status, bytes: 0, leave: Some(leave) }
+        Written { telemetry: self, status, bytes: 0, leave: Some(leave) }
     }
 
-    /// To be kept for as long as an upgraded connection lasts.
+    /// Returns a guard to keep for the life of an upgraded connection.
     pub fn tunnels(self) -> Tunnel {
         Tunnel(Some(self))
     }
@@ -77,7 +77,7 @@ impl Meter for Read {
 }
 
 struct Written<L> {
-    watch: Watch,
+    telemetry: RequestTelemetry,
     status: u16,
     bytes: u64,
     leave: Option<L>,
@@ -89,7 +89,7 @@ impl<L: FnOnce(Moment) + Send> Meter for Written<L> {
     }
 
     fn trailers(&mut self, fields: &HeaderMap) {
-        self.watch.record_grpc_status(fields);
+        self.telemetry.record_grpc_status(fields);
     }
 
     fn ended(&mut self, how: Ended, at: Instant) {
@@ -98,17 +98,17 @@ impl<L: FnOnce(Moment) + Send> Meter for Written<L> {
             leave(at);
         }
         let outcome = Outcome { status: self.status, end: how.into(), response_bytes: self.bytes };
-        self.watch.take().finish_at(outcome, at);
+        self.telemetry.take().finish_at(outcome, at);
     }
 }
 
-/// The watch of an upgraded connection.
-pub struct Tunnel(Option<Watch>);
+/// Finishes an upgraded connection's telemetry when dropped.
+pub struct Tunnel(Option<RequestTelemetry>);
 
 impl Drop for Tunnel {
     fn drop(&mut self) {
-        if let Some(watch) = self.0.take() {
-            watch.finish(Outcome { status: 101, end: End::Tunnel, response_bytes: 0 });
+        if let Some(telemetry) = self.0.take() {
+            telemetry.finish(Outcome { status: 101, end: End::Tunnel, response_bytes: 0 });
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Which component tells: the names that differ between them.
+//! The telemetry names that differ between the sidecar and the activator.
 
 use crate::metrics::Scope;
 

@@ -1,9 +1,9 @@
-//! What telemetry looks at in a request, before the chain changes its head.
+//! The view of a request that telemetry takes before its head is rewritten.
 
 use http::header::{self, AsHeaderName, HeaderMap, HeaderName, HeaderValue};
 use http::request;
-use plumbing::headers::{KUBELET_PROBE, NETWORK_PROBE};
-use plumbing::marks::Marks;
+use plumbing::message::flags::HeaderFlags;
+use plumbing::message::headers::{KUBELET_PROBE, NETWORK_PROBE};
 use policy::compat::Compat;
 use std::borrow::Cow;
 use std::net::SocketAddr;
@@ -14,7 +14,7 @@ const TAG: &str = "knative-serving-tag";
 pub(super) const NO_ROUTE: &str = "kn:disabled";
 const DEFAULT_ROUTE: &str = "knative-serving-default-route";
 
-/// A request as it came in; borrowed, and only while it begins.
+/// A request as received.
 #[derive(Clone, Copy)]
 pub struct RequestFacts<'a> {
     /// Its head, before targets and headers are rewritten for the app.
@@ -22,9 +22,9 @@ pub struct RequestFacts<'a> {
     /// The target as it stood in the request line, where the parts' URI could
     /// not hold it; else `None`.
     pub target: Option<&'a str>,
-    /// Who is at the other end of the connection.
+    /// The client's address.
     pub peer: SocketAddr,
-    /// True when its user agent can make it a probe: whoever sent it is believed.
+    /// The peer is trusted, so its user agent can mark a probe.
     pub by_agent: bool,
     /// True over TLS.
     pub tls: bool,
@@ -33,21 +33,17 @@ pub struct RequestFacts<'a> {
 }
 
 impl<'a> RequestFacts<'a> {
-    /// True for whatever any of the probers may have sent: left out of
-    /// metrics, traces and (unless asked for) the request log.
+    /// True for probes, which metrics, traces and by default the request log leave out.
     ///
-    /// Wider than the test for probes that the sidecar answers: a request with
-    /// `K-Network-Probe: queue` from an ordinary client is served like others
-    /// and yet is in no telemetry, as in the reference.
-    /// Not so `K-Kubelet-Probe`, which hides from counts whoever sends it, and
-    /// does so in strict mode alone.
-    pub(super) fn is_any_probe(&self, marks: Marks, compat: Compat) -> bool {
+    /// As in Knative, any `K-Network-Probe` counts, even if the request is forwarded.
+    /// `K-Kubelet-Probe` counts only in strict mode.
+    pub(super) fn is_any_probe(&self, marks: HeaderFlags, compat: Compat) -> bool {
         let fields = &self.parts.headers;
-        let may_be = marks.have(Marks::PROBE) || (self.by_agent && marks.have(Marks::AGENT));
+        let may_be = marks.have(HeaderFlags::PROBE) || (self.by_agent && marks.have(HeaderFlags::AGENT));
         if !may_be {
             return false;
         }
-        let marked = marks.have(Marks::PROBE);
+        let marked = marks.have(HeaderFlags::PROBE);
         let filled = |name: HeaderName| marked && fields.get(name).is_some_and(|value| !value.is_empty());
         let agent = fields.get(header::USER_AGENT).map_or(&b""[..], HeaderValue::as_bytes);
         let hidden = compat == Compat::Strict && filled(KUBELET_PROBE);
@@ -62,9 +58,9 @@ impl<'a> RequestFacts<'a> {
     }
 
     /// The label by which traffic to tagged routes is told apart.
-    pub(super) fn route_tag(&self, marks: Marks) -> &'a str {
+    pub(super) fn route_tag(&self, marks: HeaderFlags) -> &'a str {
         let fields = &self.parts.headers;
-        if !marks.have(Marks::ROUTE) {
+        if !marks.have(HeaderFlags::ROUTE) {
             return NO_ROUTE;
         }
         let default = fields.get(DEFAULT_ROUTE).map_or(&b""[..], HeaderValue::as_bytes);
@@ -153,7 +149,7 @@ mod tests {
     fn route_tags_follow_the_two_headers() {
         let tag = |lines: &[(&str, &str)]| {
             let parts = parts(lines);
-            facts(&parts).route_tag(Marks::of(&parts.headers)).to_owned()
+            facts(&parts).route_tag(HeaderFlags::of(&parts.headers)).to_owned()
         };
         assert_eq!(tag(&[]), "kn:disabled");
         assert_eq!(tag(&[("knative-serving-default-route", "true")]), "kn:default");
@@ -166,7 +162,8 @@ mod tests {
 
     #[test]
     fn any_of_three_headers_makes_a_probe() {
-        let is_probe = |facts: &RequestFacts<'_>, compat| facts.is_any_probe(Marks::of(&facts.parts.headers), compat);
+        let is_probe =
+            |facts: &RequestFacts<'_>, compat| facts.is_any_probe(HeaderFlags::of(&facts.parts.headers), compat);
         let probe = |name: &str, value: &str| is_probe(&facts(&parts(&[(name, value)])), Compat::Strict);
         assert!(probe("user-agent", "kube-probe/1.30"));
         assert!(probe("k-network-probe", "queue"));

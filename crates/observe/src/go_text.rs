@@ -3,10 +3,6 @@
 
 use std::fmt::Write;
 
-/// The precision that Go takes for the shortest form when it decides about
-/// the exponent (`strconv`: `if shortest { eprec = 6 }`).
-const SHORTEST_PRECISION: i32 = 6;
-
 /// A float as `%v`, and `strconv` with `'g', -1`, write it: the shortest
 /// digits that read back, with an exponent below 1e-4 and from 1e+06 on.
 pub fn float(out: &mut String, value: f64) {
@@ -18,14 +14,15 @@ pub fn float(out: &mut String, value: f64) {
         out.push_str(if value > 0.0 { "+Inf" } else { "-Inf" });
         return;
     }
+    if value == 0.0 || (1e-4..1e6).contains(&value.abs()) {
+        let mut buffer = zmij::Buffer::new();
+        let text = buffer.format_finite(value);
+        return out.push_str(text.strip_suffix(".0").unwrap_or(text));
+    }
     // Rust's exponent form has the same shortest digits.
     let form = format!("{value:e}");
     let (digits, exponent) = form.split_once('e').unwrap_or((&form, "0"));
     let exponent: i32 = exponent.parse().unwrap_or(0);
-    if (-4..SHORTEST_PRECISION).contains(&exponent) {
-        let _ = write!(out, "{value}");
-        return;
-    }
     let sign = if exponent < 0 { '-' } else { '+' };
     let _ = write!(out, "{digits}e{sign}{:02}", exponent.abs());
 }

@@ -1,4 +1,4 @@
-//! Who a component is, and whom its requests are for, as telemetry says it.
+//! The pod and revision names that label telemetry.
 
 use crate::component::Component;
 use crate::metrics::Attribute;
@@ -53,7 +53,7 @@ impl Resource {
     pub fn resolve(&self, component: Component, who: &Identity, compat: Compat) -> Vec<(String, String)> {
         let pod = match (&self.pod_name, compat) {
             (Some(pod), _) => pod.as_str(),
-            // Neither variable is set by the controller, so the reference
+            // Neither variable is set by the controller, so Knative
             // leaves it empty although it knows the pod's name.
             (None, Compat::Strict) => "",
             (None, Compat::Better) => &who.pod,

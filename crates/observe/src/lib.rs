@@ -1,39 +1,21 @@
-//! What a component tells of its requests and of itself: metrics, traces, the
-//! log of requests. Off, it costs a branch.
+//! Metrics, traces and the request log of both proxies. When off, they cost one branch.
 //!
-//! | job | module |
-//! | --- | --- |
-//! | what is asked for, and by whom | [`config`], [`identity`], [`component`] |
-//! | the request path's view | [`observer`], [`watch`], [`facts`] |
-//! | counts | [`metrics`] |
-//! | traces | [`trace`] |
-//! | lines for each request | [`request_log`] |
-//! | collectors | `otlp` |
-//!
-//! # From the chain
+//! `main` calls [`Config::parse`], [`Sending::start`] and finally [`Sending::end`]. The request
+//! path calls:
 //!
 //! ```text
-//! let mut watch = observer.begin(&facts);      // first of all, before the head is changed
-//! watch.proxied();                             // it is counted for the autoscaler
-//! watch.queued();                              // it asks for a place (only with a limit)
-//! watch.at_app(&mut parts.headers);            // it has one; headers as they go to the app
-//! let body = watch.reads(body);                // counts what is read of the request
-//! watch.answered(response.status().as_u16());  // the head of the app's answer
-//! watch.passes_on(response)                    // ends with the last byte
+//! let mut telemetry = observer.begin(&facts); // before the head is rewritten
+//! telemetry.proxied();                        // admitted
+//! telemetry.queued();                         // only with a concurrency limit
+//! telemetry.at_app(&mut parts.headers, now);  // sent upstream
+//! let body = telemetry.reads(body);           // counts request bytes
+//! telemetry.answered(status);                 // response head received
+//! telemetry.passes_on(response)               // finishes with the last byte
 //! ```
 //!
-//! At an activator a request is for one of many revisions (`is_for`), may wait
-//! and be tried more than once (`waited`, `at_pod`, `tried`), and may have
-//! waited for a wake-up (`stages`).
-//!
-//! An answer of ours ends at once ([`Watch`]'s `answers`), an upgraded
-//! connection with its tunnel (`tunnels`). A watch that is dropped counts as
-//! left by its client. Refused requests never see `at_app`, and so are in
-//! `http.server.*` alone. Probes go through the same calls.
-//!
-//! # From `main`
-//!
-//! [`Config::parse`] → [`Sending::start`] → [`Sending::end`] last.
+//! An activator also records the revision (`is_for`), each attempt (`at_pod`, `tried`) and cold
+//! starts (`stages`). Refused requests finish with `answers`, and appear only in `http.server.*`.
+//! Dropping a [`RequestTelemetry`] records a client disconnect.
 
 mod bodies;
 pub mod component;
@@ -45,10 +27,10 @@ pub mod identity;
 pub mod metrics;
 pub mod observer;
 mod otlp;
+pub mod request;
 pub mod request_log;
 mod sending;
 pub mod trace;
-pub mod watch;
 
 #[cfg(test)]
 mod tests;
@@ -58,5 +40,14 @@ pub use config::Config;
 pub use facts::RequestFacts;
 pub use identity::Identity;
 pub use observer::{Observer, Setup, Unmet};
+pub use request::{End, Outcome, RequestTelemetry};
 pub use sending::Sending;
-pub use watch::{End, Outcome, Watch};
+
+#[doc(hidden)]
+pub use watch::Watch;
+
+/// The names in release 0.1.
+#[doc(hidden)]
+pub mod watch {
+    pub use crate::request::{RequestTelemetry as Watch, *};
+}

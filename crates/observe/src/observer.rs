@@ -1,4 +1,4 @@
-//! What the request path and `main` see of all this.
+//! The entry point to telemetry, for the request path and `main`.
 
 use super::component::Component;
 use super::config::{Config, Metrics as MetricsConfig, Tracing};
@@ -6,12 +6,14 @@ use super::facts::RequestFacts;
 use super::identity::Identity;
 use super::metrics::{Dropped, Metrics, More, Setup as MetricsSetup};
 use super::otlp::{Signal, Uplink};
+use super::request::RequestTelemetry;
 use super::request_log::{RequestLog, Template};
 use super::trace::{self, RequestTrace, Sampler, SpanQueue};
-use super::watch::Watch;
-use plumbing::clock;
-use plumbing::log_writer::{self, LogWriter};
-use plumbing::marks::Marks;
+use plumbing::message::flags::HeaderFlags;
+use plumbing::protocol::h1::FastRequest;
+use plumbing::runtime::clock;
+use plumbing::server::downstream::Downstream;
+use plumbing::telemetry::log_writer::{self, LogWriter};
 use policy::compat::Compat;
 use policy::moment::Moment;
 use std::future::Future;
@@ -21,23 +23,23 @@ use std::time::{Duration, Instant};
 /// Knative's message for a template that cannot be used.
 pub(crate) const NO_REQUEST_LOG: &str = "Error setting up request logger. Request logs will be unavailable.";
 
-/// Who is observed, and how.
+/// Describes the component being observed.
 pub struct Setup {
     /// Which component.
     pub component: Component,
     /// Names of the pod and of what it serves.
     pub who: Identity,
-    /// Strict: flaws included.
+    /// Strict mode reproduces Knative's telemetry exactly.
     pub compat: Compat,
     /// Host and port of the app, as labels show them; `None` at an activator,
     /// which has many pods.
     pub app: Option<(String, u16)>,
 }
 
-/// What was asked for and is not done, in words for the log.
+/// Log messages about settings that could not be applied.
 #[derive(Debug, Default)]
 pub struct Unmet {
-    /// The log of requests stays off for these.
+    /// Errors that disable the request log.
     pub errors: Vec<String>,
     /// Settings without effect.
     pub notices: Vec<String>,
@@ -144,19 +146,19 @@ impl Observer {
         self.inner.is_none()
     }
 
-    /// True when something is sent by itself, instead of being asked for.
+    /// True if an export task is needed.
     pub(crate) fn sends(&self) -> bool {
         self.inner.as_ref().is_some_and(|inner| inner.metrics_to.is_some() || inner.tracer.is_some())
     }
 
-    /// A request begins: before its head is changed, and before anything can refuse it.
-    pub fn begin(&self, facts: &RequestFacts<'_>) -> Watch {
-        self.begin_at(facts, Marks::of(&facts.parts.headers), clock::now())
+    /// Starts a request's telemetry. Call it before the head is rewritten or the request refused.
+    pub fn begin(&self, facts: &RequestFacts<'_>) -> RequestTelemetry {
+        self.begin_at(facts, HeaderFlags::of(&facts.parts.headers), clock::now())
     }
 
-    /// A request began then, with these marks in its head; there may be fewer.
-    pub fn begin_at(&self, facts: &RequestFacts<'_>, marks: Marks, at: Moment) -> Watch {
-        let Some(inner) = &self.inner else { return Watch::off() };
+    /// [`Observer::begin`] with a known time, and a superset of the head's flags.
+    pub fn begin_at(&self, facts: &RequestFacts<'_>, marks: HeaderFlags, at: Moment) -> RequestTelemetry {
+        let Some(inner) = &self.inner else { return RequestTelemetry::off() };
         let probe = facts.is_any_probe(marks, inner.compat);
         let labels = inner.metrics.as_ref().filter(|_| !probe).map(|metrics| metrics.labels(facts, marks));
         let begin = |tracer: &Tracer| RequestTrace::begin(facts, inner.component, tracer.sampler);
@@ -164,34 +166,53 @@ impl Observer {
         let capture = |log: &RequestLog| log.capture(facts, trace.as_ref());
         let logged = inner.log.as_ref().filter(|log| !probe || log.probes).map(capture);
         if labels.is_none() && trace.is_none() && logged.is_none() {
-            return Watch::off();
+            return RequestTelemetry::off();
         }
-        Watch::begin((inner.clone(), at), facts, labels, trace, logged)
+        RequestTelemetry::begin((inner.clone(), at), facts, labels, trace, logged)
     }
 
-    /// True when more than counts is wanted of a request: its head, for traces
-    /// or the log.
+    /// True if tracing or the request log is on.
     pub fn wants_heads(&self) -> bool {
         self.inner.as_ref().is_some_and(|inner| inner.tracer.is_some() || inner.log.is_some())
     }
 
-    /// A request over HTTP/1.1 begins that is no probe and names no route, and
-    /// of which only counts are wanted ([`Observer::wants_heads`]). An activator
-    /// tells its host later, by [`Watch::asks_for`].
-    pub fn begin_plain(&self, method: &http::Method, host: &[u8], tls: bool, at: Moment) -> Watch {
-        let Some(inner) = &self.inner else { return Watch::off() };
-        let Some(metrics) = &inner.metrics else { return Watch::off() };
-        Watch::counting(inner.clone(), metrics.plain_labels(method, host, tls), at)
+    /// Like [`Observer::begin_fast`], but for metrics only.
+    pub fn begin_plain(&self, method: &http::Method, host: &[u8], tls: bool, at: Moment) -> RequestTelemetry {
+        let Some(inner) = &self.inner else { return RequestTelemetry::off() };
+        let Some(metrics) = &inner.metrics else { return RequestTelemetry::off() };
+        RequestTelemetry::new(inner.clone(), Some(metrics.plain_labels(method, host, tls)), at, None, None)
     }
 
-    /// The app has a limit: reads how many places are taken, running and waiting.
+    /// False if the log template reads headers that [`Observer::begin_fast`] cannot see.
+    pub fn supports_fast_path(&self) -> bool {
+        self.inner.as_ref().and_then(|inner| inner.log.as_ref()).is_none_or(RequestLog::supports_fast_path)
+    }
+
+    /// Starts metrics, trace and log entry of a request on the fast path. An
+    /// activator labels the host later, with [`RequestTelemetry::asks_for`].
+    pub fn begin_fast(&self, request: &FastRequest, downstream: &Downstream, at: Moment) -> RequestTelemetry {
+        let Some(inner) = &self.inner else { return RequestTelemetry::off() };
+        let labels = inner
+            .metrics
+            .as_ref()
+            .map(|metrics| metrics.plain_labels(request.method(), request.host_bytes(), downstream.tls));
+        let trace = inner
+            .tracer
+            .as_ref()
+            .map(|tracer| Box::new(RequestTrace::begin_fast(request, downstream, inner.component, tracer.sampler)));
+        let logged =
+            inner.log.as_ref().map(|log| Box::new(log.capture_fast(request, downstream.peer, trace.as_deref())));
+        RequestTelemetry::new(inner.clone(), labels, at, trace, logged)
+    }
+
+    /// Registers a reader of the number of running and queued requests.
     pub fn read_depth(&self, depth: impl Fn() -> u64 + Send + Sync + 'static) {
         if let Some(metrics) = self.inner.as_ref().and_then(|inner| inner.metrics.as_ref()) {
             metrics.read_depth(Box::new(depth));
         }
     }
 
-    /// There are many revisions: reads what there is of them.
+    /// Registers a reader of per-revision metrics.
     pub fn read_more(&self, more: impl Fn() -> More + Send + Sync + 'static) {
         if let Some(metrics) = self.inner.as_ref().and_then(|inner| inner.metrics.as_ref()) {
             metrics.read_more(Box::new(more));
@@ -203,13 +224,12 @@ impl Observer {
         self.inner.as_ref()?.metrics.clone()
     }
 
-    /// What had to be let go of so far.
+    /// Counters of dropped telemetry.
     pub fn dropped(&self) -> Option<Arc<Dropped>> {
         self.inner.as_ref().map(|inner| inner.dropped.clone())
     }
 
-    /// Sends what is to be sent, until `stop` is ready; then what is left,
-    /// within `longest`. A collector that hangs is left at once.
+    /// Exports until `stop` is ready, then flushes for up to `longest`.
     pub async fn run(&self, stop: impl Future<Output = ()>, longest: Duration) {
         let Some(inner) = &self.inner else { return stop.await };
         tokio::select! {
@@ -221,8 +241,7 @@ impl Observer {
         let _ = tokio::time::timeout(longest, last).await;
     }
 
-    /// Waits until lines for standard output are written, at most so long.
-    /// The last thing before the process ends; blocks the thread.
+    /// Blocks for up to `longest` until standard output is flushed. Call it just before exit.
     pub fn close(&self, longest: Duration) {
         if let Some(lines) = self.inner.as_ref().and_then(|inner| inner.lines.as_ref()) {
             lines.wait_until_written(Instant::now() + longest);

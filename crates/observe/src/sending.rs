@@ -1,16 +1,14 @@
-//! The task that sends what an observer gathers, from the start of a process
-//! to its end.
+//! Runs the telemetry export task.
 
 use crate::config::Config;
 use crate::observer::{NO_REQUEST_LOG, Observer, Setup};
-use plumbing::shutdown::Shutdown;
+use plumbing::runtime::shutdown::Shutdown;
 use policy::compat::Compat;
 use std::time::Duration;
 
-/// How long the last metrics and spans may take: a collector that hangs must
-/// not hold the end.
+/// How long the final export may delay the exit.
 const LAST_MESSAGES: Duration = Duration::from_millis(500);
-/// The same as the reference has it.
+/// Knative's value.
 const LAST_MESSAGES_STRICT: Duration = Duration::from_secs(10);
 /// How long the last lines of standard output may take, when nobody reads.
 const LAST_LINES: Duration = Duration::from_millis(200);
@@ -23,7 +21,7 @@ pub struct Sending {
 }
 
 impl Sending {
-    /// Starts what is asked for; tells the log what of it is not done.
+    /// Starts telemetry, and logs the settings that cannot be applied.
     pub fn start(config: Config, setup: Setup) -> Sending {
         let compat = setup.compat;
         let (observer, unmet) = Observer::start(config, setup);

@@ -1,6 +1,6 @@
-//! A request's way through all of it.
+//! Tests of a request's complete telemetry.
 
-use super::watch::{End, Outcome, Watch};
+use super::request::{End, Outcome, RequestTelemetry};
 use super::{Component, Config, Identity, Observer, RequestFacts, Setup, Unmet, metrics};
 use http::{HeaderMap, Method, Request, request};
 use policy::compat::Compat;
@@ -27,7 +27,7 @@ fn parts(lines: &[(&str, &str)]) -> request::Parts {
     request.body(()).unwrap().into_parts().0
 }
 
-fn begin(observer: &Observer, parts: &request::Parts) -> Watch {
+fn begin(observer: &Observer, parts: &request::Parts) -> RequestTelemetry {
     let peer = "127.0.0.1:1".parse().unwrap();
     observer.begin(&RequestFacts { parts, target: None, peer, by_agent: true, tls: false, body_length: Some(0) })
 }
@@ -51,7 +51,7 @@ fn statuses(observer: &Observer) -> (Vec<String>, Vec<String>) {
 fn seen(compat: Compat, end: Option<Outcome>) -> (String, String) {
     let observer = counting(compat);
     let mut watch = begin(&observer, &parts(&[]));
-    watch.at_app(&mut HeaderMap::new(), plumbing::clock::now());
+    watch.at_app(&mut HeaderMap::new(), plumbing::runtime::clock::now());
     match end {
         Some(outcome) => watch.finish(outcome),
         None => drop(watch),
@@ -97,7 +97,7 @@ fn trace_headers_pass_untouched_when_traces_are_off() {
     let observer = counting(Compat::Better);
     let mut parts = parts(&[("traceparent", PARENT)]);
     let mut watch = begin(&observer, &parts);
-    watch.at_app(&mut parts.headers, plumbing::clock::now());
+    watch.at_app(&mut parts.headers, plumbing::runtime::clock::now());
     assert_eq!(parts.headers["traceparent"], PARENT);
     watch.finish(outcome(200, End::Whole));
 }
@@ -107,7 +107,7 @@ fn passed_on(rate: &str, parent: &[(&str, &str)]) -> String {
     let text = format!(r#"{{"tracing":{{"protocol":"http/protobuf","samplingRate":{rate}}}}}"#);
     let mut parts = parts(parent);
     let mut watch = begin(&start(&text, Compat::Better).0, &parts);
-    watch.at_app(&mut parts.headers, plumbing::clock::now());
+    watch.at_app(&mut parts.headers, plumbing::runtime::clock::now());
     watch.finish(outcome(200, End::Whole));
     parts.headers["traceparent"].to_str().unwrap().to_owned()
 }
@@ -135,5 +135,5 @@ fn a_template_that_is_not_supported_is_told_and_the_log_stays_off() {
 
 #[test]
 fn what_is_not_watched_takes_a_pointers_room() {
-    assert_eq!(size_of::<Watch>(), size_of::<usize>(), "each request that waits has one");
+    assert_eq!(size_of::<RequestTelemetry>(), size_of::<usize>(), "each request that waits has one");
 }

@@ -1,5 +1,5 @@
-//! Whether a revision counts as starting, active or idle (the reference's
-//! `Active` condition), and whether it has ever been started.
+//! Tracks whether a revision is starting, active or idle (Knative's `Active` condition), and
+//! whether it has ever started.
 
 use crate::compat::Compat;
 use crate::moment::Moment;
@@ -132,8 +132,7 @@ impl Activity {
         seen.min_scale.max(floor)
     }
 
-    /// Takes the next state (`autoscaler.md`, section 14); returns whether it
-    /// differs from the one before.
+    /// Moves to the next state, and returns whether the state changed.
     pub fn settle(&mut self, seen: &Standing, now: Moment, compat: Compat) -> bool {
         let enough = self.enough(seen);
         let ready = i64::from(seen.ready) >= i64::from(enough);
@@ -164,8 +163,8 @@ fn next(active: Active, want: i32, ready: bool, enough: i32, compat: Compat) -> 
     }
 }
 
-/// Idle for want of traffic. The reference forgets within a second that a
-/// start had failed; the better way keeps saying so until the next start.
+/// Idle for want of traffic. Knative forgets within a second that a
+/// start had failed; the default mode keeps saying so until the next start.
 fn idle(active: Active, compat: Compat) -> Active {
     match (active, compat) {
         (Active::No(Idle::TimedOut), Compat::Better) => active,

@@ -16,7 +16,7 @@
 #[cfg(test)]
 mod tests;
 
-use crate::eject::{Sign, may_eject};
+use crate::eject::{FailureKind, may_eject};
 use crate::list::{Arena, Key, List};
 use crate::moment::Moment;
 use crate::pick::{Candidate, Rule, pick};
@@ -232,7 +232,7 @@ impl Admission {
 
     /// Does [`Admission::suspend_pod`] where so many of the pods may be out on
     /// that sign. False where not; also for a pod that is out already.
-    pub fn eject_pod(&mut self, pod: PodKey, sign: Sign) -> bool {
+    pub fn eject_pod(&mut self, pod: PodKey, sign: FailureKind) -> bool {
         let out = self.order.iter().filter_map(|key| self.pods.get(key.0)).filter(|pod| pod.suspended).count();
         let may = may_eject(sign, self.order.len(), out);
         match self.pods.get_mut(pod.0) {
@@ -330,6 +330,11 @@ impl Admission {
         let seq = self.next_seq;
         self.next_seq += 1;
         Some(self.take(self.order[at], seq, now))
+    }
+
+    /// A second slot, at `pod`, for the request that has `slot`; `None` unless that pod has a free one.
+    pub fn take_at(&mut self, pod: PodKey, slot: Slot) -> Option<Slot> {
+        self.pods.get(pod.0)?.candidate().free.then(|| self.take(pod, slot.seq, slot.since))
     }
 
     /// What has become of a ticket. Anything but `Pending` spends it.

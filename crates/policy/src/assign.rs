@@ -1,15 +1,12 @@
-//! Which pods an activator sends requests to, and how many at a time.
+//! Divides a revision's pods and their capacity among activators.
 //!
-//! Several activators may be in the path of one revision. Where a pod's
-//! sidecar can only queue what it gets, they share the pods out among each
-//! other, without talking: each reckons from the same list of pods and the
-//! same order of activators (activator reference, sections 5.2 and 5.3; both
-//! modes agree to the letter, since a fleet may be mixed). A pod whose sidecar
-//! hands back what it has no room for is everybody's.
+//! Activators do not coordinate: each derives its share from the same pod list and activator order.
+//! Both modes use Knative's algorithm exactly, because a fleet may be mixed. A pod whose sidecar
+//! supports handback is shared by all activators.
 //!
-//! With more activators than pods several have the same pod, each with its
-//! whole limit, in both modes: divided, a limit of 1 would leave slots unused
-//! while requests wait, and the pod's sidecar keeps the limit anyway.
+//! With more activators than pods, several use one pod, each with its full concurrency limit.
+//! Dividing a limit of 1 would leave slots idle while requests wait, and the sidecar enforces the
+//! limit anyway.
 
 use crate::backends::{Backends, Destination};
 use crate::endpoints::Place;

@@ -1,4 +1,4 @@
-//! Where the requests of a revision can go.
+//! The upstream addresses of a revision.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use std::sync::Arc;
 ///
 /// The order of pods among activators is that of this text, so that
 /// `10.0.0.10:8012` comes before `10.0.0.2:8012`: all activators of a fleet,
-/// the reference's among them, have to see the same order.
+/// Knative's among them, have to see the same order.
 pub type Destination = Arc<str>;
 
 /// What is known to answer now.

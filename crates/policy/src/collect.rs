@@ -1,5 +1,5 @@
-//! The load of one revision over time: four windows, fed by what pods and
-//! activators report, read by the scale decision.
+//! A revision's load over time: stable and panic windows for concurrency and for request rate.
+//! Stats fill them and the scale decision reads them.
 
 use crate::compat::Compat;
 use crate::moment::Moment;
@@ -11,7 +11,7 @@ use crate::window::{SavedWindow, Window};
 /// is taken for a fault of the reporter.
 const ABSURD: f64 = 1e9;
 
-/// Lowest count per second that a sound reporter sends: the reference's
+/// Lowest count per second that a sound reporter sends: Knative's
 /// activator subtracts the request it has announced at once, and may do so
 /// before it has counted it.
 const LOWEST_COUNT: f64 = -1.0;
@@ -44,7 +44,7 @@ pub enum Load {
 pub enum Silence {
     /// The pods should have answered, so nothing is known.
     Unknown,
-    /// Nobody is asked (the reference's empty scrape target, with
+    /// Nobody is asked (Knative's empty scrape target, with
     /// `target-burst-capacity` -1), so nothing reported is no load.
     Idle,
 }

@@ -1,5 +1,5 @@
-//! What the last decision of a revision was, who is told of the next one, and
-//! which reports cause one at once.
+//! A revision's last decision, and the rules for when to publish a new one and which stats trigger
+//! one immediately.
 
 use crate::compat::Compat;
 use crate::revision::ScaleSpec;
@@ -37,8 +37,8 @@ impl Status {
 
     /// True when a report of that many requests in progress, on average,
     /// should cause a decision at once: there are no pods, and now there is
-    /// load. The reference does not do so before its first decision, when
-    /// `desired` is -1; the better way does.
+    /// load. Knative does not do so before its first decision, when
+    /// `desired` is -1; the default mode does.
     pub fn poke(&self, average_concurrency: f64, compat: Compat) -> bool {
         match compat {
             Compat::Strict => self.desired == 0 && average_concurrency != 0.0,

@@ -1,4 +1,4 @@
-//! The end of a sidecar: first quiet, then closed.
+//! The sidecar's drain state machine: wait for a quiet period, then close.
 //!
 //! ```text
 //! serving --hook--> asked --TERM--> quiet --no request for a while--> closing --> closed
@@ -6,18 +6,17 @@
 //!    +--no TERM-------+   (the app's container is restarted, not the pod)
 //! ```
 //!
-//! From the hook or TERM on, health probes fail, so that others stop sending
-//! requests here; what comes all the same is served. A request during the quiet
-//! time starts it anew, since some peer has not heard yet. While the app has
-//! said that it works by itself (a lease), the quiet time goes on.
+//! After the preStop hook or SIGTERM, health probes fail so that peers stop routing here. Requests
+//! that still arrive are served and restart the quiet period, because some peer has stale
+//! endpoints. The quiet period also lasts while the app holds a lease for background work.
 
 use crate::compat::Compat;
 use crate::moment::Moment;
 use std::time::Duration;
 
-/// Longest quiet time that is taken unless one is set; the reference's.
+/// Longest quiet time that is taken unless one is set; Knative's.
 pub const QUIET_MAX: Duration = Duration::from_secs(30);
-/// How long a call of the hook may precede TERM; the reference's.
+/// How long a call of the hook may precede TERM; Knative's.
 pub const HOOK_WATCH: Duration = Duration::from_secs(1);
 
 /// How a drain goes.
@@ -40,7 +39,7 @@ impl Rules {
     /// time that was set, if one was.
     ///
     /// A pod's grace period is its request limit. A third of it for the quiet
-    /// time, two thirds at most, leaves time for what still runs; the reference
+    /// time, two thirds at most, leaves time for what still runs; Knative
     /// takes 30 s always, and short-lived pods are killed in the middle of it.
     pub fn new(compat: Compat, settle: Option<Duration>, limit: Option<Duration>) -> Rules {
         let third = limit.map_or(QUIET_MAX, |limit| limit / 3);

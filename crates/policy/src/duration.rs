@@ -11,9 +11,9 @@ const SECONDS_MAX: f64 = 100.0 * 365.25 * 86400.0;
 /// Reads a duration that is not negative; a bare `0` needs no unit.
 ///
 /// # Errors
-/// What is wrong, in words that name the text.
+/// A message that quotes the invalid text.
 pub fn parse(text: &str) -> Result<Duration, String> {
-    let fault = || format!("`{text}` is no duration such as 500ms, 60s, 1m30s or 1.5h");
+    let invalid = || format!("`{text}` is not a duration such as 500ms, 60s, 1m30s or 1.5h");
     if text == "0" {
         return Ok(Duration::ZERO);
     }
@@ -21,10 +21,10 @@ pub fn parse(text: &str) -> Result<Duration, String> {
     let mut seconds = 0.0;
     while !rest.is_empty() || rest.len() == text.len() {
         let digits = rest.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(rest.len());
-        let number: f64 = rest[..digits].parse().map_err(|_| fault())?;
+        let number: f64 = rest[..digits].parse().map_err(|_| invalid())?;
         rest = &rest[digits..];
         let letters = rest.find(|c: char| c.is_ascii_digit() || c == '.').unwrap_or(rest.len());
-        let unit = UNITS.iter().find(|(name, _)| *name == &rest[..letters]).ok_or_else(fault)?;
+        let unit = UNITS.iter().find(|(name, _)| *name == &rest[..letters]).ok_or_else(invalid)?;
         seconds += number * unit.1;
         rest = &rest[letters..];
     }

@@ -1,5 +1,5 @@
-//! What the Endpoints objects of a revision say: the private one which pods
-//! there are, the public one which activators are in its path.
+//! Interprets a revision's Endpoints: the private object lists its pods, and the public one the
+//! activators in its path.
 
 use crate::backends::Destination;
 use crate::compat::Compat;
@@ -46,7 +46,7 @@ pub struct Listed {
 }
 
 impl Listed {
-    /// From the subsets of the private Endpoints (activator reference, section 6.1).
+    /// From the subsets of the private Endpoints.
     pub fn new(subsets: &[Subset], protocol: &str) -> Listed {
         let mut listed = Listed::default();
         for subset in subsets {
@@ -90,10 +90,9 @@ pub struct Place {
 /// was under way to this one has arrived.
 pub const LEFT_AFTER: Duration = Duration::from_secs(10);
 
-/// The own place in the path of one revision, from its public Endpoints
-/// (activator reference, section 5.4).
+/// The own place in the path of one revision, from its public Endpoints.
 ///
-/// The reference keeps the last place when its own address has gone from the
+/// Knative keeps the last place when its own address has gone from the
 /// list, and goes on with only its old share of the pods for what still comes
 /// to it. The better mode takes all pods then, a little of each, after
 /// [`LEFT_AFTER`].

@@ -1,22 +1,12 @@
-//! What would change a decision: constant loads, held for some time, under
-//! which another number of pods would be ordered.
+//! Finds the constant load, and its duration, that would change a revision's pod count.
 //!
-//! Nothing is estimated. The evaluation itself ([`crate::judge`]) runs ahead on
-//! a copy of the windows and memories, fed with a load that does not change,
-//! and the load at the edge is searched for. So whatever it says is what the
-//! decisions do, provided that:
+//! The real evaluation ([`crate::evaluate`]) runs ahead on a copy of the scaler's state while a
+//! search varies the load. The result is exact provided that:
 //!
-//! - each second is reported as it begins, as by an activator or a sidecar;
-//! - requests take as long as they did of late;
-//! - pods stay as they are until the change: those that start do not become
-//!   ready, and on the way to zero those that are not wanted are gone by the
-//!   next decision.
-//!
-//! | job | module |
-//! | --- | --- |
-//! | a revision that is some time ahead | `ahead` |
-//! | which load, and how long | `search` |
-//! | loads that are told apart | `steps` |
+//! - stats arrive at the start of each second, as activators and sidecars send them;
+//! - request latency stays at its recent value;
+//! - starting pods do not become ready, and during scale-to-zero surplus pods are gone by the next
+//!   decision.
 
 mod ahead;
 mod search;

@@ -1,5 +1,4 @@
-//! Stats for another replica: when each is tried again, and when it is given
-//! up (autoscaler reference, section 11).
+//! Retry schedule and limits for stats that are forwarded to another replica.
 
 use crate::moment::Moment;
 use std::collections::VecDeque;
@@ -7,7 +6,7 @@ use std::time::Duration;
 
 /// Between two attempts.
 pub const PAUSE: Duration = Duration::from_millis(500);
-/// Attempts at most: the first, and 30 more. The reference names this bound
+/// Attempts at most: the first, and 30 more. Knative names this bound
 /// and goes on beyond it; here it holds.
 pub const ATTEMPTS_MAX: u32 = 31;
 /// Older than this, a stat is not sent on any more: it may go in circles

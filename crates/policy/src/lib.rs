@@ -1,32 +1,21 @@
-//! Decisions without a world.
+//! Zeroscale's decisions as pure functions and state machines.
 //!
-//! Nothing here has a clock, a lock, a thread, a log, a metric or randomness:
-//! time is an argument ([`moment::Moment`]), draws are arguments, and every
-//! result is a value. The shells around it (activator, autoscaler,
-//! queue-proxy, platform) do the waiting and the sockets.
+//! This crate has no I/O, clock, lock, log or randomness. Callers pass in the time
+//! ([`moment::Moment`]) and random draws, so every decision can be replayed.
 //!
-//! | words | module |
+//! | job | modules |
 //! | --- | --- |
-//! | a revision, its limits | [`revision`] |
-//! | what is, what is wanted | [`world`] |
-//! | one second of load | [`stat`], [`timeline`] |
-//! | who may go to which pod | [`admit`], [`pick`], [`eject`], over [`list`] |
-//! | which pods are an activator's | [`endpoints`], [`backends`], [`assign`] |
-//! | which pods of a revision answer | [`probing`], by [`mesh`] |
-//! | which activators serve a revision | [`subset`], [`names`] |
-//! | how long a wake-up takes | [`wake`] |
-//! | which autoscaler works for a revision | [`own`] |
-//! | averages of load | [`window`], [`collect`] |
-//! | asking pods for their load | [`scrape`] |
-//! | stats for another replica | [`forward`] |
-//! | reports that do not come, pods that push, pods without work | [`reporters`] |
-//! | is an app ready, how a sidecar ends | [`probe`], [`drain`] |
-//! | how many pods | [`scale`], [`decider`], [`zero`], [`active`], all of it: [`judge`] |
-//! | load, queues and noise told apart | [`overload`], [`steady`] |
-//! | what is kept over a restart | [`saved`] |
-//! | what acted on that number, for people | [`limit`] |
-//! | the reference's answer or the better one | [`compat`] |
-//! | durations as text | [`duration`] |
+//! | shared types | [`revision`], [`world`], [`stat`], [`moment`], [`compat`], [`duration`], [`percent`] |
+//! | measuring load | [`timeline`], [`scrape`], [`reporters`], [`collect`], [`window`] |
+//! | one scaling evaluation | [`evaluate`], [`decider`], [`saved`] |
+//! | desired pods and panic mode | [`scale`], [`overload`], [`steady`] |
+//! | bounds and scale-to-zero | [`zero`], [`active`] |
+//! | explaining a decision | [`limit`], [`forecast`] |
+//! | sharding autoscalers | [`own`], [`forward`] |
+//! | queueing and load balancing | [`admit`], [`pick`], [`eject`], [`wake`], [`list`] |
+//! | discovering pods | [`endpoints`], [`backends`], [`probing`], [`mesh`], [`names`] |
+//! | dividing work among activators | [`assign`], [`subset`] |
+//! | the sidecar's lifecycle | [`probe`], [`drain`] |
 
 pub mod active;
 pub mod admit;
@@ -39,12 +28,11 @@ pub mod drain;
 pub mod duration;
 pub mod eject;
 pub mod endpoints;
+pub mod evaluate;
 pub mod forecast;
 pub mod forward;
-pub mod judge;
 pub mod limit;
 pub mod list;
-mod md5;
 pub mod mesh;
 pub mod moment;
 pub mod names;
@@ -54,6 +42,7 @@ pub mod percent;
 pub mod pick;
 pub mod probe;
 pub mod probing;
+mod released;
 pub mod reporters;
 pub mod revision;
 pub mod saved;
@@ -67,3 +56,6 @@ pub mod wake;
 pub mod window;
 pub mod world;
 pub mod zero;
+
+#[doc(hidden)]
+pub use released::*;

@@ -1,23 +1,21 @@
-//! Which limits acted on a number of pods, in order: what `status` and `why`
-//! tell people. Also [`Overrides`], a limit of our own.
+//! The limits that changed a decision, in order, as `status` and `why` show them.
 
 /// Everything that can change, or hold back, a number of pods.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LimitKind {
-    /// `max-scale-up-rate`: at most so many times the ready pods.
+    /// `max-scale-up-rate`: at most this multiple of the ready pods.
     RateUp,
     /// `max-scale-down-rate`: at least a share of the ready pods.
     RateDown,
-    /// `activation-scale`: so many pods when any is wanted.
+    /// `activation-scale`: the minimum while there is any load.
     ActivationScale,
-    /// What waits only because pods are still starting is left out.
+    /// Ignores the backlog caused by pods that are still starting.
     StartingPods,
-    /// While in panic the number never falls.
+    /// Panic mode never scales down.
     PanicFloor,
-    /// Panic is over, and the panic window still asks for more than the stable
-    /// one has seen.
+    /// Panic mode has ended, but the panic window still needs more pods than the stable window.
     AfterPanic,
-    /// The load lies at the edge of one pod less.
+    /// The load is too close to the threshold to scale down.
     Steady,
     /// `scale-down-delay`: a lower number must have held for that long.
     DelayWindow,
@@ -72,12 +70,12 @@ impl LimitKind {
         LimitKind::Grace,
     ];
 
-    /// From its word.
+    /// The inverse of [`LimitKind::as_str`].
     pub fn parse(word: &str) -> Option<LimitKind> {
         LimitKind::ALL.into_iter().find(|kind| kind.as_str() == word)
     }
 
-    /// The word for it in `why`, in logs and in metrics.
+    /// The name used in `why`, logs, metrics and stored files. It must not change.
     pub const fn as_str(self) -> &'static str {
         match self {
             LimitKind::RateUp => "rate-up",
@@ -104,7 +102,7 @@ impl LimitKind {
     }
 }
 
-/// One limit that acted. `from == to` when it left the number alone and only
+/// One limit that applied. `from == to` when it left the number alone and only
 /// held back its execution (grace, retention).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Step {
@@ -116,7 +114,7 @@ pub struct Step {
     pub to: i32,
 }
 
-/// The limits that acted, in order. Fixed in size, so that a decision
+/// The limits that applied, in order. Fixed in size, so that a decision
 /// allocates nothing.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Steps {
@@ -151,12 +149,12 @@ impl Steps {
         to
     }
 
-    /// In the order in which they acted.
+    /// In the order in which they applied.
     pub fn as_slice(&self) -> &[Step] {
         &self.list[..self.len]
     }
 
-    /// In the order in which they acted.
+    /// In the order in which they applied.
     pub fn iter(&self) -> impl Iterator<Item = &Step> {
         self.as_slice().iter()
     }
@@ -179,15 +177,13 @@ impl std::fmt::Debug for Steps {
     }
 }
 
-/// Bounds from outside the reference's rules (a person, a schedule, a
-/// forecast). They act last, and leave no trace in the memory of panic and of
-/// the delay window. When they contradict each other the floor wins, as
-/// `min-scale` wins over `max-scale`.
+/// External bounds, such as a schedule. They apply last and affect neither panic mode nor the scale-down
+/// delay. If they conflict, the floor wins, as `min-scale` wins over `max-scale`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Overrides {
-    /// At least so many pods; `None` = no bound.
+    /// At least this many pods; `None` = no bound.
     pub floor: Option<i32>,
-    /// At most so many pods; `None` = no bound.
+    /// At most this many pods; `None` = no bound.
     pub ceiling: Option<i32>,
 }
 

@@ -1,8 +1,8 @@
-//! Linked lists whose nodes live in one table: push, pop and removal from the
-//! middle in constant time, no allocation once the table has grown.
+//! Arena-backed linked lists with constant-time push, pop and removal, and no allocation once the
+//! arena has grown.
 //!
-//! A waiter that leaves the queue, or a deadline that is called off, must go
-//! at once and at no cost; a `VecDeque` would keep its tombstone.
+//! Cancelled requests and timers must leave the middle of a queue immediately; a `VecDeque` would
+//! keep tombstones.
 
 /// Names an entry of an [`Arena`]; stale once the entry is removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -1,5 +1,4 @@
-//! Whether a mesh stands between us and pods (`mesh-compatibility-mode` of
-//! config-network).
+//! Whether pods are behind a service mesh (`mesh-compatibility-mode` in config-network).
 
 /// How pods are reached.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

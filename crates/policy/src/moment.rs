@@ -1,4 +1,4 @@
-//! Time as the decisions see it: a point, given by the caller.
+//! A point in time that the caller supplies, so that decisions need no clock.
 
 use std::ops::{Add, Sub};
 use std::time::Duration;

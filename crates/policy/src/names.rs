@@ -1,6 +1,6 @@
-//! Names that Knative gives to what belongs to a revision.
+//! The names that Knative derives from a revision's name.
 
-use crate::md5;
+use md5::{Digest, Md5};
 
 /// Longest name of a service: a label of DNS.
 const LONGEST: usize = 63;
@@ -8,9 +8,8 @@ const LONGEST: usize = 63;
 /// How the private service's name ends.
 const PRIVATE: &str = "-private";
 
-/// The private service of a revision: the one whose Endpoints are its pods. A
-/// name that would get too long is cut, with a digest of the whole in its
-/// place (`sks.jsonl`; activator reference, section 6.3).
+/// Name of the Service that selects a revision's pods. As in Knative, a name that would be too long
+/// is truncated and made unique with its MD5 digest.
 pub fn private_service(revision: &str) -> String {
     const DIGEST: usize = 32;
     if revision.len() + PRIVATE.len() <= LONGEST {
@@ -20,7 +19,8 @@ pub fn private_service(revision: &str) -> String {
     while !revision.is_char_boundary(kept) {
         kept -= 1;
     }
-    format!("{}{}{PRIVATE}", &revision[..kept], md5::hex(revision))
+    let digest = u128::from_be_bytes(Md5::digest(revision).into());
+    format!("{}{digest:032x}{PRIVATE}", &revision[..kept])
 }
 
 /// The host under which a pod is asked where a mesh routes to single pods

@@ -1,16 +1,11 @@
-//! Telling load from the queue that pods leave behind while they start.
+//! Caps scale-up while requests queue for pods that are already starting.
 //!
-//! While too few pods are there, requests wait, and count as requests in
-//! progress; so the longer pods take to start, the more of them seem to be
-//! needed, many times what the arrivals need. But pods that are starting are
-//! capacity on its way. So after a jump of the arrivals that stays where it
-//! is, no more is asked for than those arrivals need, with a margin that also
-//! drains the queue: arrivals a second, times the seconds that a request takes
-//! at a pod (Little's law).
+//! Queued requests count as concurrency, so a slow start inflates the desired pod count far beyond
+//! what the traffic needs. After a step in the arrival rate, the count is capped at arrival rate
+//! times service time (Little's law), plus a margin that drains the queue.
 //!
-//! It says something only after a jump, while requests wait, and where pods
-//! have a limit; otherwise, and while arrivals go on rising, every request
-//! counts as it always did. It only ever lowers a wish.
+//! The cap applies only with a concurrency limit, while requests are queued, and once arrivals have
+//! stopped rising. It never raises the count.
 
 use crate::moment::Moment;
 use crate::window::DelayWindow;

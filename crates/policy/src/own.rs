@@ -1,8 +1,6 @@
-//! Which autoscaler replica works for a revision.
+//! Shards revisions among autoscaler replicas.
 //!
-//! Revisions are divided over buckets by a hash of their `namespace/name`;
-//! each bucket has one owner at a time, named in the lease of that bucket
-//! (autoscaler reference, section 11).
+//! A hash of `namespace/name` selects a bucket, and the bucket's lease names its owner.
 
 use crate::revision::RevisionId;
 use crate::subset;

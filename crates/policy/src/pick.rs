@@ -1,6 +1,6 @@
-//! Which pod a request goes to, among those that may take one.
+//! Load balancing: picks one of the pods that have free capacity.
 
-/// The rule by which a pod is chosen (activator reference, section 5.8).
+/// The rule by which a pod is chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {
     /// The less loaded of two drawn pods: where there is no limit.

@@ -1,14 +1,13 @@
-//! When an app counts as ready: how often it is asked, and what its answers
-//! add up to.
+//! Readiness probing of an app: the probe schedule and the thresholds for its results.
 
 use crate::moment::Moment;
 use std::time::Duration;
 
-/// Time from one eager attempt to the next; the reference's.
+/// Time from one eager attempt to the next; Knative's.
 pub const EAGER_EVERY: Duration = Duration::from_millis(50);
-/// Longest eager attempt; the reference's.
+/// Longest eager attempt; Knative's.
 pub const EAGER_ATTEMPT_MAX: Duration = Duration::from_millis(100);
-/// How long an eager check goes on before it fails; the reference's.
+/// How long an eager check goes on before it fails; Knative's.
 pub const EAGER_MAX: Duration = Duration::from_secs(10);
 /// Longest attempt where the probe does not say; Kubernetes' default.
 pub const ATTEMPT_MAX: Duration = Duration::from_secs(1);
@@ -23,7 +22,7 @@ pub fn backoff(unready_for: Duration) -> Duration {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Manner {
     /// Attempts in quick succession until enough have passed in a row: for
-    /// probes without a period (the reference's mode "aggressive").
+    /// probes without a period (Knative's mode "aggressive").
     Eager {
         /// Successes in a row that are needed (`successThreshold`).
         threshold: u32,

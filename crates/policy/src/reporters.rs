@@ -1,10 +1,8 @@
-//! Who reports of a revision, what each said last, and what to count for those
-//! that should have reported and did not.
+//! Tracks the pods and activators that report a revision's load, and fills in missing reports.
 //!
-//! A report that does not come is no report of nothing: the link may hang, or
-//! the reporter stands still with requests inside. So what it said last counts
-//! on for each second that is missing, for a bounded time. When the report
-//! comes after all, it takes the place of what was counted for it.
+//! A missing report does not mean zero load: the link or the reporter may be stalled with requests
+//! in flight. The last value is therefore carried forward for a bounded time, and a late report
+//! replaces that estimate.
 
 use crate::collect::{Collection, Dropped};
 use crate::moment::Moment;
@@ -15,7 +13,7 @@ use std::time::Duration;
 
 /// A reporter is late from here on; each reports once a second.
 const LATE: Duration = Duration::from_millis(1500);
-/// How long what was said last counts on: as long as the reference's default
+/// How long what was said last counts on: as long as Knative's default
 /// window, in which it would count as well.
 pub const COUNTS_ON: Duration = Duration::from_secs(60);
 /// A pod that said within this time that it has nothing to do has nothing.

@@ -1,4 +1,4 @@
-//! A revision: its name, its limits, and how it wants to be scaled.
+//! A revision's identity, limits and scaling settings.
 
 use std::fmt;
 use std::sync::Arc;
@@ -74,7 +74,7 @@ pub enum Metric {
 }
 
 /// Input of the scale decision, resolved from settings and annotations
-/// (the reference's decider spec).
+/// (Knative's decider spec).
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct ScaleSpec {
     /// What load is measured in.

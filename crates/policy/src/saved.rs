@@ -1,11 +1,9 @@
-//! What one revision's decisions have to remember over a restart, as plain
-//! values: bounded in size by the windows' length, and used only while it is
-//! young.
+//! The scaler state that survives a restart. The window length bounds its size, and stale state is
+//! ignored.
 //!
-//! Without it a new autoscaler knows nothing: it holds what is there for a
-//! stable window, as if in panic, and its averages are those of the first few
-//! seconds. With it, the time away is as if it had not been: the seconds that
-//! were seen move up to the present, since a gap would count as no load.
+//! Without it, a new autoscaler holds the current pods for a stable window and averages over only a
+//! few seconds. Restored samples are shifted up to the present, because the downtime would
+//! otherwise count as zero load.
 
 use crate::active::Activity;
 use crate::collect::Collection;

@@ -1,10 +1,8 @@
-//! How many pods a revision should have: the reference's decision, one call a
-//! tick. Bounds, initial scale and the way to zero are not part of it; they
-//! come after, in [`crate::zero`], so that the memories of panic and of the
-//! delay window hold unbounded numbers.
+//! Computes a revision's desired pod count with Knative's algorithm, including panic mode.
 //!
-//! The shell keeps one [`Memory`] for each revision and gives it to every
-//! [`decide`]; nothing else is remembered between ticks.
+//! [`crate::zero`] applies bounds, initial scale and scale-to-zero afterwards, so the panic and
+//! delay state holds unbounded counts. The caller keeps one [`Memory`] per revision and passes it
+//! to [`decide`] on every tick.
 
 use crate::collect::Load;
 use crate::compat::Compat;
@@ -16,16 +14,16 @@ use crate::steady::Steady;
 use crate::window::DelayWindow;
 use std::time::Duration;
 
-/// Width of one bucket of the delay window: the reference's tick.
+/// Width of one bucket of the delay window: Knative's tick.
 const TICK: Duration = Duration::from_secs(2);
 
-/// The stable window is far behind the panic window from this ratio on.
+/// Load counts as still rising when the panic window exceeds the stable one by this factor.
 const BEHIND: f64 = 1.25;
 
-/// Ready pods of a revision, as far as they could be counted.
+/// The result of counting a revision's ready pods.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ready {
-    /// So many.
+    /// The count.
     Pods(u32),
     /// The revision has no list of pods yet: counts as none.
     NotFound,
@@ -33,49 +31,47 @@ pub enum Ready {
     Unknown,
 }
 
-/// What was seen of a revision just now.
+/// The current observations of a revision.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Observed {
     /// Averages over the two windows, in the unit of [`ScaleSpec::metric`].
     pub load: Load,
     /// Pods that take new requests.
     pub ready: Ready,
-    /// Pods that start ([`Compat::Better`] only).
+    /// Pods that are starting ([`Compat::Better`] only).
     pub starting: u32,
-    /// The most pods to wish for, where requests wait for pods that start
-    /// ([`Compat::Better`] only).
+    /// Cap on the desired pods while requests queue for starting pods ([`Compat::Better`] only).
     pub bounds: Option<WishBounds>,
 }
 
 impl Observed {
-    /// Where nothing else is known.
+    /// An observation with no starting pods and no cap.
     pub fn new(load: Load, ready: Ready) -> Observed {
         Observed { load, ready, starting: 0, bounds: None }
     }
 }
 
-/// Why no decision could be made. The earlier one stands, and nothing is
-/// remembered of the attempt.
+/// Why no decision was made. The previous one remains in force.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Undecided {
     /// The windows are empty.
     NoData,
-    /// Nobody collects load for this revision.
+    /// Load is not being collected for this revision.
     NotCollecting,
     /// The pods could not be counted.
     PodsUnknown,
-    /// An average is infinite or no number ([`Compat::Better`] only).
+    /// An average is infinite or NaN ([`Compat::Better`] only).
     NotFinite,
 }
 
 impl Undecided {
-    /// From its word.
+    /// The inverse of [`Undecided::as_str`].
     pub fn parse(word: &str) -> Option<Undecided> {
         let all = [Undecided::NoData, Undecided::NotCollecting, Undecided::PodsUnknown, Undecided::NotFinite];
         all.into_iter().find(|kind| kind.as_str() == word)
     }
 
-    /// The word for it in `why`, in logs and in metrics.
+    /// The name used in `why`, logs and metrics.
     pub const fn as_str(self) -> &'static str {
         match self {
             Undecided::NoData => "no-data",
@@ -86,13 +82,12 @@ impl Undecided {
     }
 }
 
-/// All that is remembered from one decision to the next.
+/// The state kept between decisions.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Memory {
     panic_since: Option<Moment>,
     max_panic_pods: i32,
-    /// What panic held when it ended, while the stable window has not caught
-    /// up with the panic window.
+    /// Pods retained after a panic until the stable window catches up with the panic window.
     after_panic: Option<i32>,
     steady: Steady,
     delay: Option<DelayWindow>,
@@ -103,13 +98,13 @@ pub struct Memory {
 /// A [`Memory`] as plain values.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SavedMemory {
-    /// The last moment of excess; `None` = calm.
+    /// When the panic threshold was last reached; `None` outside panic mode.
     pub panic_since: Option<Moment>,
-    /// The most pods wished for since panic began.
+    /// The highest desired count since panic began.
     pub max_panic_pods: i32,
-    /// What stays of a panic that is over.
+    /// Pods retained after a panic.
     pub after_panic: Option<i32>,
-    /// What holds the number against noise.
+    /// Hysteresis state.
     pub steady: Steady,
     /// Bucket and value of each candidate of the delay window, oldest first.
     pub delay: Vec<(i64, i32)>,
@@ -118,16 +113,16 @@ pub struct SavedMemory {
 /// How many pods, and why.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Decision {
-    /// Pods wished for, before bounds.
+    /// Desired pods, before bounds.
     pub desired: i32,
     /// Spare load beyond `target-burst-capacity`; the activator may leave the
     /// path only when it is not negative.
     pub excess_burst_capacity: i32,
     /// True while in panic.
     pub panic: bool,
-    /// The most pods wished for since panic began; after it, what is left.
+    /// The highest desired count since panic began.
     pub max_panic_pods: i32,
-    /// What led to it.
+    /// The inputs and limits behind the decision.
     pub why: Why,
 }
 
@@ -146,19 +141,18 @@ pub struct Why {
     pub wish_stable: f64,
     /// Pods that `panic` asks for, before any limit.
     pub wish_panic: f64,
-    /// `wish_panic` over the ready pods (at least 1): panic from
-    /// `panic-threshold-percentage` on.
+    /// `wish_panic` divided by the ready pods (at least 1), compared with the panic threshold.
     pub ratio: f64,
-    /// Pods that start.
+    /// Pods that are starting.
     pub starting: u32,
-    /// True when the wish of the panic window was the one taken.
+    /// Whether the panic window determined the count.
     pub by_panic_window: bool,
-    /// The limits that acted on the wish, in order.
+    /// The limits that changed the count, in order.
     pub steps: Steps,
 }
 
 impl Memory {
-    /// Bytes held beside its own size.
+    /// Heap memory in use.
     pub fn heap_bytes(&self) -> usize {
         self.delay.as_ref().map_or(0, DelayWindow::heap_bytes)
     }
@@ -178,7 +172,7 @@ impl Memory {
         }
     }
 
-    /// All of it, to go on with after a restart.
+    /// Exports the state for a restart.
     pub fn save(&self) -> SavedMemory {
         SavedMemory {
             panic_since: self.panic_since,
@@ -189,7 +183,7 @@ impl Memory {
         }
     }
 
-    /// Goes on with what was saved; `delay`: the `scale-down-delay`.
+    /// Restores saved state; `delay` is the `scale-down-delay`.
     pub fn restore(delay: Duration, saved: &SavedMemory, compat: Compat) -> Memory {
         Memory {
             panic_since: saved.panic_since,
@@ -208,18 +202,18 @@ impl Memory {
         self.delay_length
     }
 
-    /// Since when it is in panic: the last moment of excess; `None` = calm.
+    /// When the panic threshold was last reached; `None` outside panic mode.
     pub fn panic_since(&self) -> Option<Moment> {
         self.panic_since
     }
 
-    /// The most pods wished for since panic began.
+    /// The highest desired count since panic began.
     pub fn max_panic_pods(&self) -> i32 {
         self.max_panic_pods
     }
 
-    /// The reference makes the delay window once and ignores later changes of
-    /// the setting; the better way follows them and keeps what it has seen.
+    /// Resizes the delay window and keeps its samples. Strict mode, like Knative, ignores changes
+    /// of the setting.
     fn follow_delay(&mut self, wanted: Duration) {
         if self.compat == Compat::Strict || wanted == self.delay_length {
             return;
@@ -236,7 +230,7 @@ fn delay_window(delay: Duration) -> Option<DelayWindow> {
     (!delay.is_zero()).then(|| DelayWindow::new(delay, TICK))
 }
 
-/// One decision (`autoscaler.md`, section 7).
+/// Computes the desired pod count for one tick.
 ///
 /// # Errors
 /// [`Undecided`] when there is nothing to decide on; `memory` is then as before.
@@ -255,11 +249,11 @@ pub fn decide(
     let bounds = seen.bounds.filter(|_| better);
     let wish_stable = (stable / spec.target).ceil();
     let wish_panic = (panic / spec.target).ceil();
-    // What waits for pods that start is no reason for a panic either.
+    // Requests queued for starting pods must not trigger a panic either.
     let ratio = bounds.map_or(wish_panic, |bounds| lower(wish_panic, f64::from(bounds.panic))) / pods;
     panic_mode(spec, ratio, memory, now);
 
-    let rates = Rates::of(spec, pods, if better { ready.saturating_add(seen.starting) } else { ready });
+    let rates = Rates::new(spec, pods, if better { ready.saturating_add(seen.starting) } else { ready });
     let by_stable = rates.limit(wish_stable, bounds.map(|bounds| bounds.stable), spec, memory.compat);
     let by_panic = rates.limit(wish_panic, bounds.map(|bounds| bounds.panic), spec, memory.compat);
     let in_panic = memory.panic_since.is_some();
@@ -310,8 +304,7 @@ pub fn decide(
     })
 }
 
-/// The observation as numbers, or why it is none. Pods are judged first, as
-/// the reference does.
+/// Validates the observation. Pods are checked before load, in Knative's order.
 fn usable(seen: &Observed, compat: Compat) -> Result<(f64, f64, u32), Undecided> {
     let ready = match seen.ready {
         Ready::Pods(pods) => pods,
@@ -331,7 +324,7 @@ fn usable(seen: &Observed, compat: Compat) -> Result<(f64, f64, u32), Undecided>
     }
 }
 
-/// Enters, extends or leaves panic.
+/// Enters or extends panic at the threshold, and leaves it after a stable window below it.
 fn panic_mode(spec: &ScaleSpec, ratio: f64, memory: &mut Memory, now: Moment) {
     if ratio >= spec.panic_threshold {
         memory.panic_since = Some(now);
@@ -344,35 +337,33 @@ fn panic_mode(spec: &ScaleSpec, ratio: f64, memory: &mut Memory, now: Moment) {
     }
 }
 
-/// What stays of a panic that is over, until the stable window has caught up:
-/// as many pods as the panic window asks for, of those that are there; and more
-/// only while the stable window is far behind, since then the load still rises.
+/// The pods to retain after a panic, until the stable window catches up. The count follows the
+/// panic window, but exceeds `held` only while load is still rising.
 fn after_panic(held: i32, by_stable: &Limited, by_panic: &Limited) -> Option<i32> {
     let asked = by_panic.pods;
     let rises = f64::from(asked) > f64::from(by_stable.pods) * BEHIND;
     (asked > by_stable.pods).then(|| if rises { asked } else { held.min(asked) }).filter(|&held| held > by_stable.pods)
 }
 
-/// How far one decision may go from the ready pods.
+/// The range of pod counts that the scale-up and scale-down rates allow.
 struct Rates {
     up: f64,
     down: f64,
 }
 
-/// A wish within the rates, and which of them acted.
+/// A rate-limited pod count, and the limits that changed it.
 struct Limited {
     pods: i32,
     steps: Steps,
 }
 
 impl Rates {
-    /// `pods` are those that serve, `there` those that can be taken away. The
-    /// reference limits by the former alone, so that pods that are starting
-    /// all go at once.
-    fn of(spec: &ScaleSpec, pods: f64, there: u32) -> Rates {
+    /// `pods` are ready, and `existing` may include starting ones. Knative limits scale-down by
+    /// ready pods only, so it removes all starting pods at once.
+    fn new(spec: &ScaleSpec, pods: f64, existing: u32) -> Rates {
         let up = (spec.max_scale_up_rate * pods).ceil();
-        // Nobody is led to an unreachable revision: it may go at once.
-        let down = (f64::from(there.max(1)) / spec.max_scale_down_rate).floor();
+        // An unreachable revision gets no traffic, so it may scale down at once.
+        let down = (f64::from(existing.max(1)) / spec.max_scale_down_rate).floor();
         Rates { up, down: if spec.reachable { lower(down, up) } else { 0.0 } }
     }
 
@@ -398,18 +389,18 @@ impl Rates {
     }
 }
 
-/// The larger of two, no number if either is none (unlike [`f64::max`]).
+/// Like [`f64::max`], but propagates NaN as Go does.
 fn higher(a: f64, b: f64) -> f64 {
     if a.is_nan() || b.is_nan() { f64::NAN } else { a.max(b) }
 }
 
-/// The smaller of two, no number if either is none (unlike [`f64::min`]).
+/// Like [`f64::min`], but propagates NaN as Go does.
 fn lower(a: f64, b: f64) -> f64 {
     if a.is_nan() || b.is_nan() { f64::NAN } else { a.min(b) }
 }
 
-/// Spare load beyond the wished burst capacity; only its sign decides. What
-/// is no number counts as negative: the activator stays in the path.
+/// Spare capacity beyond the target burst capacity. Only the sign matters; NaN counts as negative,
+/// which keeps the activator in the path.
 fn excess_burst_capacity(spec: &ScaleSpec, ready: u32, panic: f64, compat: Compat) -> i32 {
     let burst = spec.target_burst_capacity;
     if burst == 0.0 {
@@ -421,10 +412,8 @@ fn excess_burst_capacity(spec: &ScaleSpec, ready: u32, panic: f64, compat: Compa
     }
 }
 
-/// To a whole number, rounding toward zero. What does not fit, or is no
-/// number, becomes `i32::MIN` in the reference as recorded (its platform's
-/// conversion); the better way takes the nearest that fits, and `i32::MIN`
-/// only for no number, which later reads as "unknown".
+/// Truncates to `i32`. NaN becomes `i32::MIN`, which later means "unknown". Overflow saturates,
+/// except in strict mode, where it gives `i32::MIN` as recorded from Knative.
 pub(crate) fn whole(number: f64, compat: Compat) -> i32 {
     // One below i32::MIN, and one above i32::MAX: both exact as f64.
     let fits = number > -2_147_483_649.0 && number < 2_147_483_648.0;

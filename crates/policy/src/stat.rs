@@ -1,4 +1,4 @@
-//! One pod's second of load, before any encoding.
+//! One reporter's load during one second, independent of the wire format.
 
 use crate::moment::Moment;
 use crate::revision::RevisionId;

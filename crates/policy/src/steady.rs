@@ -1,11 +1,8 @@
-//! Holding the number of pods under a load that lies at the edge of one pod
-//! more: noise alone would take that pod away and bring it back for ever.
+//! Hysteresis: stops the pod count from flapping when load sits at the boundary between two counts.
 //!
-//! A fall of the wish is not followed while the load is within a band of what
-//! the present number is for, and that number has been there for a while: on
-//! its way down it is not held anywhere. What that costs is bounded: it is paid from a
-//! share of all pod-seconds, so that a load that really lies lower is followed
-//! as soon as the share is used up.
+//! A scale-down is deferred while the load stays within a band of a count that has been stable for
+//! a while. Holding spends a budget proportional to total pod-seconds, so a real drop in load is
+//! followed once that budget runs out.
 
 use crate::moment::Moment;
 use std::time::Duration;

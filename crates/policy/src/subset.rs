@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const UNIVERSE: u64 = 2048;
 
 /// `count` of the activators with these addresses, for a revision of that
-/// name; all of them with a `count` of 0 (activator reference, section 11.3).
+/// name; all of them with a `count` of 0.
 ///
 /// Whoever reckons comes to the same ones: each activator has a place on a
 /// circle, by a hash of its address and the revision's name, and they are

@@ -5,7 +5,7 @@ use crate::moment::Moment;
 use std::time::Duration;
 
 /// The nominal time between two reports. Counts are divided by it, not by the
-/// time that really passed, as the reference does.
+/// time that really passed, as Knative does.
 pub const REPORT_PERIOD: Duration = Duration::from_secs(1);
 
 /// How far one report may be moved towards the beginning of a second; small

@@ -1,5 +1,4 @@
-//! How long a revision took to wake the last times, and from that, when a
-//! client that is refused should come back.
+//! Estimates a revision's cold-start time from recent starts, for `Retry-After`.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -1,11 +1,10 @@
 //! Averages and maxima over a sliding window of time buckets.
 //!
-//! [`Window`] is a ring of buckets into which everything recorded in the same
-//! second is added, whatever its source; it answers with a flat or a weighted
-//! average. [`DelayWindow`] answers with the largest of the last values.
+//! [`Window`] sums all values of the same second and returns a flat or weighted average.
+//! [`DelayWindow`] returns the largest recent value.
 //!
-//! Buckets are aligned to the Unix epoch, not to the first write, as in the
-//! reference; so two windows of one revision always agree on what a second is.
+//! As in Knative, buckets are aligned to the Unix epoch, so a revision's windows share their bucket
+//! boundaries.
 
 use crate::compat::Compat;
 use crate::moment::Moment;
@@ -21,8 +20,8 @@ const MOST_BUCKETS: i64 = 86_400;
 
 /// A ring of time buckets with their running total.
 ///
-/// The total is kept by adding and subtracting, never summed anew: the
-/// reference does so, and the order of operations shows in the last digits.
+/// The total is kept by adding and subtracting, never summed anew:
+/// Knative does so, and the order of operations shows in the last digits.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Window {
     /// None of them while there is nothing in the window.
@@ -174,7 +173,7 @@ impl Window {
     /// Changes the length and keeps the latest buckets, if there was a write
     /// within the old length before `now`.
     ///
-    /// The reference then claims a whole old window of history, even if there
+    /// Knative then claims a whole old window of history, even if there
     /// was less, so the average of a young window drops. [`Compat::Better`]
     /// claims just the history that is there.
     pub fn resize(&mut self, span: Duration, now: Moment, compat: Compat) {

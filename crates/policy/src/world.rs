@@ -1,5 +1,5 @@
-//! The words of the platform seam: what is (`Snapshot`), and what is wanted
-//! (`Order`). Both are whole and level-triggered: a lost one heals by the next.
+//! The platform interface: observed state ([`Snapshot`]) and desired state ([`Order`]). Both are
+//! complete and level-triggered, so the next one repairs a lost one.
 
 use crate::moment::Moment;
 use crate::revision::{RevisionId, RevisionSpec};

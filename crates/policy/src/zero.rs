@@ -1,9 +1,8 @@
-//! From a wished number of pods to an order: bounds, and the way to zero.
+//! Turns a desired pod count into an order by applying scale bounds and scale-to-zero.
 //!
-//! Zero is reached in two steps. A revision that nobody asks for is first
-//! marked idle, which puts the activator in its path; only when the activator
-//! is known to be there do the pods go. [`verdict`] is the reference's rule
-//! for one moment; [`ZeroState::step`] drives it, tick by tick.
+//! A revision without traffic is first marked idle, which puts the activator in its path. Its last
+//! pods are removed only once the activator is known to be there. [`verdict`] is Knative's rule for
+//! one instant, and [`ZeroState::step`] applies it on each tick.
 
 use crate::active::{Active, Activity, Standing};
 use crate::compat::Compat;
@@ -13,33 +12,31 @@ use crate::revision::{Bounds, ScaleSpec};
 use crate::world::Path;
 use std::time::Duration;
 
-/// How much longer than `progress-deadline` a start may take before it is
-/// given up: the deadline is the platform's, which should speak first.
+/// Added to `progress-deadline`, so that the platform reports a failed start before we abandon it.
 const START_SLACK: Duration = Duration::from_secs(30);
 
-/// When to look again after a revision was marked idle with the activator
-/// already wanted in its path.
+/// Recheck delay for a revision that goes idle with the activator already ordered into its path.
 const IDLE_RECHECK: Duration = Duration::from_secs(3);
 
 /// Whether a verdict used the probe of the activator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Probe {
-    /// It played no part.
+    /// The probe was not needed.
     Unused,
-    /// It was asked for, and passed.
+    /// The probe passed.
     Passed,
-    /// It was asked for, and failed: probe again, and look again after that.
+    /// The probe failed; the caller should probe again and re-evaluate.
     Failed,
 }
 
 /// What to do with the pods at one moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Verdict {
-    /// Pods wanted; -1 = unknown. It can be 0 while the pods still stay.
+    /// Desired pods, or -1 if unknown. It can be 0 while the last pods are retained.
     pub want: i32,
-    /// Tell the platform this many pods; `None` = leave the last order.
+    /// The pod count to order; `None` keeps the previous order.
     pub order: Option<u32>,
-    /// Look again after that long, if nothing else happens before.
+    /// Re-evaluate after this delay at the latest.
     pub recheck_after: Option<Duration>,
     /// Whether the probe was used.
     pub probe: Probe,
@@ -47,18 +44,18 @@ pub struct Verdict {
     pub steps: Steps,
 }
 
-/// What one step of [`ZeroState`] results in.
+/// The result of [`ZeroState::step`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ZeroVerdict {
-    /// Pods wanted; -1 = unknown. It can be 0 while the pods still stay.
+    /// Desired pods, or -1 if unknown. It can be 0 while the last pods are retained.
     pub want: i32,
-    /// Tell the platform this many pods; `None` = leave the last order.
+    /// The pod count to order; `None` keeps the previous order.
     pub order: Option<u32>,
     /// How requests should reach the revision from now on.
     pub path: Path,
-    /// Activators that should serve the revision (0 is never answered).
+    /// Activators that should serve the revision; never 0.
     pub activators: u32,
-    /// Look again after that long, if nothing else happens before; zero = at once.
+    /// Re-evaluate after this delay at the latest.
     pub recheck_after: Option<Duration>,
     /// Whether the probe was used.
     pub probe: Probe,
@@ -71,24 +68,23 @@ pub struct ZeroVerdict {
 /// Input of one step.
 #[derive(Clone, Copy, Debug)]
 pub struct ZeroInput<'a> {
-    /// Pods wished for by the decision; -1 = none was made yet.
+    /// Desired pods before bounds, or -1 before the first decision.
     pub desired: i32,
     /// Spare load of the decision ([`crate::scale::Decision::excess_burst_capacity`]).
     pub excess_burst_capacity: i32,
     /// Ready pods.
     pub ready: u32,
-    /// Bounds and rules of the way to zero.
+    /// Scale bounds and scale-to-zero settings.
     pub bounds: &'a Bounds,
     /// Input of the decision.
     pub spec: &'a ScaleSpec,
-    /// Since how long requests go through the activator; `None` = they don't,
-    /// or it is not known.
+    /// How long the activator has been in the request path; `None` if it is not known to be.
     pub path_through_activator_for: Option<Duration>,
-    /// True when a probe through the front is answered by the activator.
+    /// Whether a probe through the ingress reached the activator.
     pub probe_ok: bool,
 }
 
-/// A revision on its way to zero and back.
+/// A revision's scale-to-zero state machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ZeroState {
     activity: Activity,
@@ -98,12 +94,12 @@ pub struct ZeroState {
 }
 
 impl ZeroState {
-    /// Of a revision just made: starting, never started, behind the activator.
+    /// The state of a new revision: starting, and behind the activator.
     pub fn new(now: Moment, compat: Compat) -> ZeroState {
         ZeroState::restore(Activity::new(now), Path::Activator, compat)
     }
 
-    /// Of a revision that was there before us.
+    /// The state of an existing revision after a restart.
     pub fn restore(activity: Activity, path: Path, compat: Compat) -> ZeroState {
         ZeroState { activity, path, desired_scale: None, compat }
     }
@@ -118,7 +114,7 @@ impl ZeroState {
         self.desired_scale
     }
 
-    /// One step: what to order now, and how the state changes by it.
+    /// Computes the current order and advances the state.
     pub fn step(&mut self, input: &ZeroInput<'_>, now: Moment) -> ZeroVerdict {
         let verdict = verdict(input, &self.activity, self.path, now, self.compat);
         self.path = next_path(self.path, verdict.want, input.excess_burst_capacity, input.ready, self.compat);
@@ -132,7 +128,7 @@ impl ZeroState {
         self.desired_scale = Some(shown_scale(self.desired_scale, verdict.want));
         let turned_idle = changed && matches!(self.activity.active(), Active::No(_));
         let recheck_after = match self.compat {
-            // The rest of the way is open: go on at once, not at the next tick.
+            // Continue towards zero now instead of waiting for the next tick.
             Compat::Better if turned_idle => Some(Duration::ZERO),
             _ => verdict.recheck_after,
         };
@@ -149,12 +145,11 @@ impl ZeroState {
     }
 }
 
-/// How requests should reach a revision from now on, of which `want` pods are
-/// wanted and `ready` are there, when `path` was asked for last.
+/// Chooses the request path; `path` is the one last ordered.
 ///
-/// The reference puts every revision behind the activator while its number of
-/// pods is unknown, so each restart of the autoscaler moves them all; and it
-/// leaves to others that a path without pods leads nowhere.
+/// Knative routes through the activator whenever the desired count is unknown, so an autoscaler
+/// restart moves every revision. The default mode keeps the path in that case, and never routes
+/// directly to a revision without ready pods.
 pub fn next_path(path: Path, want: i32, excess_burst_capacity: i32, ready: u32, compat: Compat) -> Path {
     match compat {
         Compat::Strict => wanted_path(want, excess_burst_capacity),
@@ -164,8 +159,7 @@ pub fn next_path(path: Path, want: i32, excess_burst_capacity: i32, ready: u32, 
     }
 }
 
-/// How requests should reach a revision of `want` pods with that much excess
-/// burst capacity.
+/// Requests bypass the activator only if pods are desired and can absorb a burst.
 pub fn wanted_path(want: i32, excess_burst_capacity: i32) -> Path {
     if want > 0 && excess_burst_capacity >= 0 { Path::Direct } else { Path::Activator }
 }
@@ -179,12 +173,11 @@ pub fn num_activators(ready: u32, spec: &ScaleSpec) -> u32 {
         return FEWEST;
     }
     let load = f64::from(ready) * spec.total + burst.max(0.0);
-    // `as` takes the nearest that fits, and 0 for no number.
+    // The cast saturates, and maps NaN to 0.
     FEWEST.max((load / spec.activator_capacity).ceil() as u32)
 }
 
-/// The number of pods to show as wanted: an unknown one does not hide what
-/// was known before.
+/// The desired count to display; an unknown value does not replace a known one.
 pub fn shown_scale(before: Option<i32>, want: i32) -> i32 {
     match before {
         Some(known) if want < 0 && known >= 0 => known,
@@ -192,14 +185,14 @@ pub fn shown_scale(before: Option<i32>, want: i32) -> i32 {
     }
 }
 
-/// How many pods the object that is to be scaled asks for at present.
+/// The scale target's current replica count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Target {
     /// There is no such object.
     Missing,
-    /// It does not say, which means 1.
+    /// The field is absent, which means 1.
     Unset,
-    /// So many.
+    /// The count.
     Pods(i32),
 }
 
@@ -207,11 +200,10 @@ pub enum Target {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TargetMissing;
 
-/// What has to be written so that `target` asks for what was ordered; `None` =
-/// nothing.
+/// The replica count to write to `target`, or `None` if no write is needed.
 ///
 /// # Errors
-/// [`TargetMissing`] when something was ordered of what does not exist.
+/// [`TargetMissing`] if there is an order but no target.
 pub fn patch(order: Option<u32>, target: Target) -> Result<Option<u32>, TargetMissing> {
     let current = match (order, target) {
         (None, _) => return Ok(None),
@@ -222,8 +214,7 @@ pub fn patch(order: Option<u32>, target: Target) -> Result<Option<u32>, TargetMi
     Ok(order.filter(|&ordered| i64::from(ordered) != current))
 }
 
-/// The scaler's rule at one moment (`autoscaler.md`, section 13). `ordered` is
-/// the path that was last asked for.
+/// Applies the bounds and the scale-to-zero rules. `ordered` is the path last ordered.
 pub fn verdict(input: &ZeroInput<'_>, activity: &Activity, ordered: Path, now: Moment, compat: Compat) -> Verdict {
     let starting = matches!(activity.active(), Active::Starting(_));
     if input.desired < 0 && !starting {
@@ -246,13 +237,13 @@ pub fn verdict(input: &ZeroInput<'_>, activity: &Activity, ordered: Path, now: M
     }
 }
 
-/// Lower bound; nobody needs pods of a revision to which no route leads.
+/// `min-scale`, which does not apply to an unreachable revision.
 fn lower_bound(input: &ZeroInput<'_>) -> i32 {
     if input.spec.reachable { input.bounds.min_scale } else { 0 }
 }
 
-/// The wish within the bounds, never negative. Where they contradict each
-/// other the lower one wins; in the reference only over a wish below both.
+/// Clamps the desired count. If the bounds conflict the minimum wins; in Knative it wins only when
+/// the count is below it.
 fn within_bounds(input: &ZeroInput<'_>, activity: &Activity, compat: Compat, steps: &mut Steps) -> i32 {
     let (mut least, mut kind) = (lower_bound(input).max(0), LimitKind::MinScale);
     let initial = input.spec.initial_scale;
@@ -260,7 +251,7 @@ fn within_bounds(input: &ZeroInput<'_>, activity: &Activity, compat: Compat, ste
         (least, kind) = (initial, LimitKind::InitialScale);
     }
     if input.desired < least {
-        // An unknown wish that becomes none is no limit at work.
+        // Raising "unknown" to 0 is not reported as a limit.
         if least > 0 {
             steps.push(kind, input.desired, least);
         }
@@ -274,8 +265,7 @@ fn within_bounds(input: &ZeroInput<'_>, activity: &Activity, compat: Compat, ste
     steps.change(LimitKind::MaxScale, input.desired, input.desired.min(most))
 }
 
-/// Nothing is wanted, but a start is in progress: it gets its time, whatever
-/// load is seen meanwhile.
+/// Zero pods are desired during a start: wait for the progress deadline first.
 fn start_in_progress(input: &ZeroInput<'_>, lasts: Duration, compat: Compat, mut steps: Steps) -> Verdict {
     let limit = input.bounds.progress_deadline.saturating_add(START_SLACK);
     let over = match compat {
@@ -294,8 +284,7 @@ fn start_in_progress(input: &ZeroInput<'_>, lasts: Duration, compat: Compat, mut
     Verdict { recheck_after: Some(recheck), ..Verdict::hold(-1, steps) }
 }
 
-/// Nothing is wanted of an active revision: down to one pod at once, and idle
-/// when it was active for a stable window.
+/// Zero pods are desired while active: keep one, and go idle after a stable window of activity.
 fn still_active(input: &ZeroInput<'_>, lasts: Duration, ordered: Path, mut steps: Steps) -> Verdict {
     let window = input.spec.stable_window;
     if lasts < window {
@@ -307,10 +296,10 @@ fn still_active(input: &ZeroInput<'_>, lasts: Duration, ordered: Path, mut steps
     Verdict { recheck_after, ..Verdict::hold(0, steps) }
 }
 
-/// An idle revision: its last pods go when the activator is in the path, or
-/// had its time to get there, and the retention is over.
+/// Removes an idle revision's last pods once the activator is in the path and the grace and
+/// retention periods have passed.
 fn last_pods(input: &ZeroInput<'_>, lasts: Duration, mut steps: Steps) -> Verdict {
-    // The activator never leaves the path of such a revision.
+    // With unlimited burst capacity the activator is always in the path.
     let probe = match (input.spec.target_burst_capacity == -1.0, input.probe_ok) {
         (true, _) => Probe::Unused,
         (false, true) => Probe::Passed,

@@ -23,6 +23,27 @@ scaleTargets:
   - apiGroup: apps
     resources: [deployments, statefulsets, replicasets]
 
+# The activators serve Ingresses of class zeroscale and the Gateway API.
+ingress:
+  # Lets both programs read the Secrets of all namespaces.
+  enabled: false
+  # New Ingresses without a class get ours.
+  defaultClass: false
+  # The Service zeroscale-ingress. It also takes externalTrafficPolicy,
+  # ipFamilyPolicy, loadBalancerClass and loadBalancerSourceRanges. The Gateways'
+  # Services copy all but the annotations.
+  service:
+    type: ClusterIP
+    annotations: {}
+  accessLog: true
+  # Addresses whose X-Forwarded-* the activators believe. It replaces
+  # trustedRanges there, since outside clients can arrive from a node's address.
+  trustedProxies: []
+  # Load balancers that send the PROXY protocol.
+  proxyProtocolFrom: []
+  headerTimeout: 10s
+  idleTimeout: 75s
+
 activator:
   replicas: 2
   resources:
@@ -56,6 +77,8 @@ networkPolicy:
   enabled: true
   # NetworkPolicy peers that may send requests through the activators. Empty: all.
   callers: []
+  # Peers that may reach Ingresses and Gateways. Empty: all.
+  ingressClients: []
   # Peers that may read /metrics.
   monitoring:
     - namespaceSelector:

@@ -1,7 +1,7 @@
-//! The folder of the admin sockets: one file an instance, `<pid>.sock`.
+//! The directory of admin sockets, with one `<pid>.sock` per instance.
 //!
-//! Whoever can write here could pose as an instance, so a folder that is not
-//! ours alone is refused, never repaired.
+//! Anyone who can write here could impersonate an instance, so a directory that is not private
+//! is rejected rather than repaired.
 
 use anyhow::{Context, bail};
 use std::ffi::OsStr;
@@ -10,7 +10,7 @@ use std::io::ErrorKind;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
-/// The folder, made if need be.
+/// Returns the directory, creating it if needed.
 ///
 /// # Errors
 /// When it cannot be made, or somebody else could write in it.
@@ -19,14 +19,13 @@ pub(crate) fn own() -> anyhow::Result<PathBuf> {
     match DirBuilder::new().mode(0o700).create(&folder) {
         Ok(()) => {}
         Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
-        Err(error) => return Err(error).with_context(|| format!("making the folder {}", folder.display())),
+        Err(error) => return Err(error).with_context(|| format!("cannot create {}", folder.display())),
     }
     check(&folder)?;
     Ok(folder)
 }
 
-/// The sockets that are there, by age of their process numbers; none when
-/// there is no folder.
+/// The existing sockets, sorted by process ID.
 ///
 /// # Errors
 /// When somebody else could write in the folder, or it cannot be read.
@@ -35,7 +34,7 @@ pub(crate) fn sockets() -> anyhow::Result<Vec<PathBuf>> {
     let entries = match std::fs::read_dir(&folder) {
         Ok(entries) => entries,
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
-        Err(error) => return Err(error).with_context(|| format!("reading the folder {}", folder.display())),
+        Err(error) => return Err(error).with_context(|| format!("cannot read {}", folder.display())),
     };
     check(&folder)?;
     let mut found: Vec<(u32, PathBuf)> = entries
@@ -62,9 +61,8 @@ fn place() -> PathBuf {
     place_in(runtime.as_deref(), &std::env::temp_dir(), uid())
 }
 
-/// The runtime folder must be absolute (its specification says so) and there;
-/// the one of the temporary folder carries the user's number, since that
-/// folder is everybody's.
+/// The XDG specification requires an absolute path. The fallback includes the user ID because the temporary
+/// directory is shared.
 fn place_in(runtime: Option<&Path>, temporary: &Path, uid: u32) -> PathBuf {
     match runtime.filter(|folder| folder.is_absolute() && folder.is_dir()) {
         Some(folder) => folder.join("zeroscale"),
@@ -73,13 +71,13 @@ fn place_in(runtime: Option<&Path>, temporary: &Path, uid: u32) -> PathBuf {
 }
 
 fn check(folder: &Path) -> anyhow::Result<()> {
-    // Of the link itself: a link is somebody's way to lead us elsewhere.
-    let seen = folder.symlink_metadata().with_context(|| format!("looking at {}", folder.display()))?;
+    // Do not follow symlinks: another user could have planted one.
+    let seen = folder.symlink_metadata().with_context(|| format!("cannot access {}", folder.display()))?;
     if !seen.is_dir() {
-        bail!("{} is not a folder", folder.display());
+        bail!("{} is not a directory", folder.display());
     }
     if seen.uid() != uid() {
-        bail!("{} belongs to user {}, not to us", folder.display(), seen.uid());
+        bail!("{} is owned by another user (uid {})", folder.display(), seen.uid());
     }
     if seen.mode() & 0o077 != 0 {
         bail!("{} can be opened by others (mode {:o}, not 700)", folder.display(), seen.mode() & 0o777);
@@ -116,7 +114,7 @@ mod tests {
         assert!(check(&folder).unwrap_err().to_string().contains("mode 750"));
         let link = here.path().join("link");
         symlink(here.path(), &link).unwrap();
-        assert!(check(&link).unwrap_err().to_string().contains("not a folder"));
+        assert!(check(&link).unwrap_err().to_string().contains("not a directory"));
     }
 
     #[test]

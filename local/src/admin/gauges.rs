@@ -1,4 +1,4 @@
-//! Gauges that nobody keeps up to date, because they are only read here.
+//! Gauges that are computed when `/metrics` is scraped.
 
 use super::report::Instance;
 use metrics::gauge;
@@ -7,10 +7,10 @@ use metrics::gauge;
 const PODS: &str = "zeroscale_pods";
 /// Age of the request that has waited longest, in seconds; 0 = none waits.
 const OLDEST_HELD: &str = "zeroscale_oldest_held_age_seconds";
-/// Pods that are wanted and not made, because all the room is taken.
+/// Wanted pods that `--max-pods` keeps from starting.
 const NO_ROOM: &str = "zeroscale_no_room_pods";
 
-/// The phases, as `autoscaler::status` names them.
+/// The phases, as `autoscaler::diagnostics::status` names them.
 const PHASES: [&str; 3] = ["starting", "ready", "terminating"];
 
 pub(super) fn set(instance: &Instance) {

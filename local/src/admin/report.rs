@@ -1,11 +1,11 @@
-//! What an instance tells of itself, and where it knows it from.
+//! Collects an instance's status, metrics and health from its components.
 
-use crate::assemble::{Floor, Part};
+use crate::assemble::{Components, Part};
 use activator::{Activator, RevisionLoad};
 use autoscaler::Autoscaler;
-use autoscaler::status::RevisionStatus;
+use autoscaler::diagnostics::status::RevisionStatus;
 use metrics_exporter_prometheus::PrometheusHandle;
-use plumbing::clock;
+use plumbing::runtime::clock;
 use policy::moment::Moment;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -16,7 +16,7 @@ use std::net::SocketAddr;
 pub(crate) struct Instance {
     /// Version of the program.
     pub(crate) version: String,
-    /// Its process number.
+    /// Process ID.
     pub(crate) pid: u32,
     /// When it started, in seconds since the Unix epoch.
     pub(crate) started_unix_seconds: f64,
@@ -42,27 +42,32 @@ pub(crate) struct Revision {
 }
 
 impl Revision {
-    /// Pods wanted and there, by phase.
-    pub(crate) fn pods_in_words(&self) -> String {
+    /// Such as `2 wanted, 1 ready, 1 starting`.
+    pub(crate) fn pod_counts(&self) -> String {
         let count = |phase: &str| self.status.pods.iter().filter(|pod| pod.phase == phase).count();
         let wanted = self.status.wanted.map_or("?".to_owned(), |wanted| wanted.to_string());
-        let mut words = format!("{wanted} wanted, {} ready", self.status.ready);
+        let mut text = format!("{wanted} wanted, {} ready", self.status.ready);
         let others = [
             (count("starting"), "starting"),
-            (count("terminating"), "ending"),
-            (self.status.no_room as usize, "without room"),
+            (count("terminating"), "terminating"),
+            (self.status.no_room as usize, "blocked by --max-pods"),
         ];
         for (pods, phase) in others.into_iter().filter(|(pods, _)| *pods > 0) {
-            words.push_str(&format!(", {pods} {phase}"));
+            text.push_str(&format!(", {pods} {phase}"));
         }
-        words
+        text
     }
 
-    /// Load over both windows, and what a pod should carry.
-    pub(crate) fn load_in_words(&self) -> String {
+    pub(crate) fn path(&self) -> String {
+        let path = autoscaler::diagnostics::text::path(self.status.path == "direct");
+        format!("{path} (excess burst capacity {})", self.status.excess_burst_capacity)
+    }
+
+    /// The average load over both windows, and the target.
+    pub(crate) fn load_averages(&self) -> String {
         let status = &self.status;
         format!(
-            "{:.1} over {:.0} s, {:.1} over {:.0} s, target {} a pod",
+            "{:.1} stable ({:.0} s), {:.1} panic ({:.0} s), target {} per pod",
             status.stable,
             status.stable_window_seconds,
             status.panic,
@@ -80,7 +85,7 @@ pub(crate) struct Health {
     pub(crate) wrong: Vec<String>,
 }
 
-/// Where an instance knows it from. Clones share it.
+/// Shared handles to the components that are reported on.
 #[derive(Clone)]
 pub(crate) struct Source {
     address: SocketAddr,
@@ -92,28 +97,27 @@ pub(crate) struct Source {
 }
 
 impl Source {
-    /// The parts of a floor that know something.
-    pub(crate) fn of(floor: &Floor) -> Source {
+    pub(crate) fn new(components: &Components) -> Source {
         Source {
-            address: floor.address,
+            address: components.address,
             started: clock::now(),
-            activator: floor.activator.clone(),
-            autoscaler: floor.autoscaler.clone(),
-            recorder: floor.recorder.clone(),
-            parts: floor.parts(),
+            activator: components.activator.clone(),
+            autoscaler: components.autoscaler.clone(),
+            recorder: components.recorder.clone(),
+            parts: components.parts(),
         }
     }
 
-    /// Everything as text for Prometheus.
+    /// All metrics, in Prometheus text format.
     pub(super) fn metrics(&self) -> String {
-        self.recorder.render() + &plumbing::log_writer::exposition() + &self.autoscaler.own_exposition()
+        self.recorder.render() + &plumbing::telemetry::log_writer::exposition() + &self.autoscaler.own_exposition()
     }
 
     pub(super) fn autoscaler(&self) -> &Autoscaler {
         &self.autoscaler
     }
 
-    /// Everything, now.
+    /// The current status.
     pub(crate) fn instance(&self) -> Instance {
         let now = clock::now();
         let loads: BTreeMap<String, RevisionLoad> =
@@ -147,7 +151,7 @@ impl Source {
     /// Names the parts that have ended.
     pub(crate) fn health(&self) -> Health {
         let ended = self.parts.iter().filter(|part| part.task.is_finished());
-        let wrong: Vec<String> = ended.map(|part| format!("the {} has ended", part.name)).collect();
+        let wrong: Vec<String> = ended.map(|part| format!("the {} has stopped", part.name)).collect();
         Health { ok: wrong.is_empty(), wrong }
     }
 }

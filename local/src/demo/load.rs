@@ -1,5 +1,5 @@
-//! The demo's load: open loop, so a slow answer delays no other request and
-//! hides in no average. On a thread and a runtime of its own.
+//! The demo's load generator, on its own thread. It is open-loop: a slow response does not
+//! delay later requests.
 
 use super::schedule::Schedule;
 use super::tally::Tally;
@@ -9,7 +9,7 @@ use http::{HeaderMap, Request};
 use http_body_util::{BodyExt, Empty};
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
-use plumbing::headers::{COLD_START, REASON};
+use plumbing::message::headers::{COLD_START, REASON};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -19,15 +19,14 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-/// Connections at a time; requests beyond wait for one, and their latency
-/// says so.
+/// Requests beyond this limit wait for a connection, which counts toward their latency.
 const CONNECTIONS_MAX: usize = 256;
-/// A request without an answer for so long is lost.
-const ANSWER_LIMIT: Duration = Duration::from_secs(30);
+/// A request that takes longer counts as lost.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 type Client = SendRequest<Empty<Bytes>>;
 
-/// Starts to ask; the result resolves when the last request has ended.
+/// Starts sending. The receiver resolves when the last request has finished.
 ///
 /// # Errors
 /// When the thread or its runtime cannot be made.
@@ -53,48 +52,48 @@ pub(crate) fn start(
 async fn drive(address: SocketAddr, schedule: Schedule, tally: Arc<Tally>) {
     let clients = Arc::new(Clients::new(address));
     let begin = Instant::now();
-    let mut asking = JoinSet::new();
+    let mut requests = JoinSet::new();
     for after in schedule.arrivals() {
         let due = begin + after;
         tokio::time::sleep_until(due.into()).await;
-        tally.offer();
-        asking.spawn(one(clients.clone(), tally.clone(), due));
-        while asking.try_join_next().is_some() {}
+        tally.send();
+        requests.spawn(one(clients.clone(), tally.clone(), due));
+        while requests.try_join_next().is_some() {}
     }
-    while asking.join_next().await.is_some() {}
+    while requests.join_next().await.is_some() {}
 }
 
 /// One request, counted once.
 async fn one(clients: Arc<Clients>, tally: Arc<Tally>, due: Instant) {
-    match tokio::time::timeout(ANSWER_LIMIT, clients.ask()).await {
-        Ok(Ok(Answer { good: true, cold_start, .. })) => tally.answer(due, cold_start),
-        Ok(Ok(Answer { words, .. })) => tally.lose(words),
+    match tokio::time::timeout(TIMEOUT, clients.get()).await {
+        Ok(Ok(Outcome { good: true, cold_start, .. })) => tally.complete(due, cold_start),
+        Ok(Ok(Outcome { status, .. })) => tally.lose(status),
         Ok(Err(error)) => tally.lose(format!("{error:#}")),
-        Err(_) => tally.lose(format!("no answer within {ANSWER_LIMIT:?}")),
+        Err(_) => tally.lose(format!("no response within {TIMEOUT:?}")),
     }
 }
 
-struct Answer {
+struct Outcome {
     good: bool,
     /// The status, and our reason where there is one.
-    words: String,
+    status: String,
     cold_start: Option<Duration>,
 }
 
 /// Keep-alive connections.
 struct Clients {
     address: SocketAddr,
-    places: Semaphore,
+    permits: Semaphore,
     idle: Mutex<Vec<Client>>,
 }
 
 impl Clients {
     fn new(address: SocketAddr) -> Clients {
-        Clients { address, places: Semaphore::new(CONNECTIONS_MAX), idle: Mutex::default() }
+        Clients { address, permits: Semaphore::new(CONNECTIONS_MAX), idle: Mutex::default() }
     }
 
-    async fn ask(&self) -> anyhow::Result<Answer> {
-        let _place = self.places.acquire().await?;
+    async fn get(&self) -> anyhow::Result<Outcome> {
+        let _permit = self.permits.acquire().await?;
         let mut client = match self.take_idle() {
             Some(client) => client,
             None => self.connect().await?,
@@ -107,9 +106,9 @@ impl Clients {
         self.idle().push(client);
         let reason = text(&head.headers, &REASON).unwrap_or_default();
         let cold_start = text(&head.headers, &COLD_START).and_then(|millis| millis.parse().ok());
-        Ok(Answer {
+        Ok(Outcome {
             good: head.status.is_success(),
-            words: format!("{} {reason}", head.status).trim_end().to_owned(),
+            status: format!("{} {reason}", head.status).trim_end().to_owned(),
             cold_start: cold_start.map(Duration::from_millis),
         })
     }
@@ -118,12 +117,12 @@ impl Clients {
         let stream = TcpStream::connect(self.address).await?;
         stream.set_nodelay(true)?;
         let (client, connection) = http1::handshake(TokioIo::new(stream)).await?;
-        // Its errors come to the request that is on it.
+        // Connection errors surface through the request.
         tokio::spawn(connection);
         Ok(client)
     }
 
-    /// The one that was used last, so that those beyond the need stay idle.
+    /// Takes the most recently used connection, so that surplus ones stay idle.
     fn take_idle(&self) -> Option<Client> {
         let mut idle = self.idle();
         idle.retain(|client| !client.is_closed());

@@ -1,15 +1,15 @@
-//! `zeroscale demo`: the whole loop, from zero up and back to zero, with a
-//! built-in app and a built-in load. What runs is what `run` runs.
+//! `zeroscale demo`: scales a built-in app from zero and back under a built-in load, using the
+//! same components as `run`.
 //!
 //! | job | module |
 //! | --- | --- |
 //! | the app | [`sample_app`] |
-//! | when requests come, who sends them, what became of them | [`schedule`], [`load`], [`tally`] |
-//! | what the pods did | [`course`] |
-//! | what is shown, and where | [`view`], [`screen`], [`summary`] |
+//! | scheduling, sending and counting requests | [`schedule`], [`load`], [`tally`] |
+//! | tracking pods | [`pod_history`] |
+//! | output | [`view`], [`screen`], [`summary`] |
 
-mod course;
 mod load;
+mod pod_history;
 pub(crate) mod sample_app;
 mod schedule;
 mod screen;
@@ -17,14 +17,14 @@ mod summary;
 mod tally;
 mod view;
 
-use crate::assemble::{self, Floor};
+use crate::assemble::{self, Components};
 use crate::cli::{Cli, Command, DemoFlags};
-use crate::settings::{self, Fault, Settings};
+use crate::settings::{self, Settings};
 use crate::{EXIT_USAGE, admin, run};
 use anyhow::Context;
 use clap::Parser;
-use course::Course;
-use plumbing::signals::{Ending, Signals};
+use plumbing::runtime::signals::{Ending, Signals};
+use pod_history::PodHistory;
 use schedule::Schedule;
 use screen::Screen;
 use std::io::Write;
@@ -37,8 +37,8 @@ use tally::Tally;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use view::Stage;
 
-/// The very flags that anybody could give to `run`. Short windows, so that it
-/// takes a minute; little spare capacity, so that the path is seen to change.
+/// Ordinary `run` flags. The short window keeps the demo under a minute, and the small burst capacity lets
+/// the path switch to direct.
 const FLAGS: [&str; 18] = [
     "zeroscale",
     "run",
@@ -57,15 +57,14 @@ const FLAGS: [&str; 18] = [
     "--log-level=error",
     "--",
     "/proc/self/exe",
-    "__sample-app",
+    sample_app::ARGUMENT,
 ];
-/// Requests per second at the peak: 12 in work at 40 ms each, for pods that
-/// aim at 2.8.
+/// Peak requests per second. At 40 ms each, that is a concurrency of 12 against a target of 2.8 per pod.
 const PEAK_RATE: f64 = 300.0;
-/// How long nothing is shown to be nothing.
-const ASLEEP: Duration = Duration::from_secs(1);
-/// From the last answer; far more than the windows need.
-const ZERO_LIMIT: Duration = Duration::from_secs(60);
+/// How long the idle service is shown before the load starts.
+const IDLE_TIME: Duration = Duration::from_secs(1);
+/// Counted from the last response; far longer than the window.
+const SCALE_DOWN_TIMEOUT: Duration = Duration::from_secs(60);
 const LOAD_MIN: Duration = Duration::from_secs(1);
 const LOAD_MAX: Duration = Duration::from_secs(3600);
 
@@ -74,7 +73,7 @@ pub(crate) fn main(flags: &DemoFlags) -> ExitCode {
         report!("--load: {:?} is not between 1s and 1h", flags.load);
         return ExitCode::from(EXIT_USAGE);
     }
-    let settings = settings().map_err(|faults| anyhow::anyhow!(faults.join("; ")));
+    let settings = settings().map_err(|errors| anyhow::anyhow!(errors.join("; ")));
     match settings.and_then(|settings| run::on_runtime(play(flags.load, settings))) {
         Ok(code) => code,
         Err(error) => {
@@ -84,42 +83,41 @@ pub(crate) fn main(flags: &DemoFlags) -> ExitCode {
     }
 }
 
-/// What [`FLAGS`] come to.
-fn settings() -> Result<Settings, Vec<Fault>> {
+fn settings() -> Result<Settings, Vec<String>> {
     match Cli::try_parse_from(FLAGS).map_err(|error| vec![error.to_string()])?.command {
-        Command::Run(flags) => settings::of_run(&flags),
+        Command::Run(flags) => settings::from_flags(&flags),
         other => Err(vec![format!("the demo's flags are those of {other:?}")]),
     }
 }
 
-/// No log here: it would write into the view.
+/// Installs no logger, because log lines would overwrite the view.
 async fn play(load: Duration, settings: Settings) -> anyhow::Result<ExitCode> {
     let mut signals = Signals::new()?;
-    let listener =
-        plumbing::listen::listen(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).context("listening on 127.0.0.1")?;
+    let listener = plumbing::net::listen::listen(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)))
+        .context("cannot listen on 127.0.0.1")?;
     let (guard, budget) = run::prepare();
-    // So that `status` in another terminal shows the demo too; it can do without.
-    let door = admin::open().ok();
-    let floor = assemble::start(settings, listener, guard, budget)?;
-    let source = admin::Source::of(&floor);
-    let admin = door.map(|door| door.serve(source.clone()));
+    // Optional: lets `status` and `why` find the demo from another terminal.
+    let socket = admin::open().ok();
+    let components = assemble::start(settings, listener, guard, budget)?;
+    let source = admin::Source::new(&components);
+    let admin = socket.map(|socket| socket.serve(source.clone()));
     let schedule = Schedule::new(load, PEAK_RATE);
     let tally = Arc::new(Tally::new()?);
     let screen = Screen::start(source.clone(), tally.clone(), schedule.peak())?;
     let played = tokio::select! {
-        course = show(&floor, schedule, &tally, &screen) => Ok(course),
-        error = plumbing::critical::ended() => Ok(Err(anyhow::Error::msg(error))),
+        history = show(&components, schedule, &tally, &screen) => Ok(history),
+        error = plumbing::runtime::critical::ended() => Ok(Err(anyhow::Error::msg(error))),
         ending = signals.next() => Err(ending),
     };
-    let best = screen.close();
+    let peak_rates = screen.close();
     let code = match played {
-        Err(ending) => run::end(floor, signals, ending).await,
-        Ok(course) => {
+        Err(ending) => run::end(components, signals, ending).await,
+        Ok(history) => {
             let decisions = source.decisions();
-            let code = run::end(floor, signals, Ending::Terminated).await;
-            let summary = Summary { load, counts: tally.read(), best, course: course?, decisions };
+            let code = run::end(components, signals, Ending::Terminated).await;
+            let summary = Summary { load, counts: tally.read(), peak_rates, history: history?, decisions };
             let text: String = summary.lines().iter().map(|line| format!("{line}\n")).collect();
-            // Whoever reads may be gone; that is no fault of the demo's.
+            // A closed stdout does not fail the demo.
             let _ = std::io::stdout().write_all(format!("\n{text}").as_bytes());
             if summary.is_good() { code } else { ExitCode::FAILURE }
         }
@@ -130,30 +128,35 @@ async fn play(load: Duration, settings: Settings) -> anyhow::Result<ExitCode> {
     Ok(code)
 }
 
-/// From zero up and back to zero, or to the limit on that.
-async fn show(floor: &Floor, schedule: Schedule, tally: &Arc<Tally>, screen: &Screen) -> anyhow::Result<Course> {
-    let mut world = floor.world.clone();
-    tokio::time::sleep(ASLEEP).await;
+/// Runs the load, then waits for the last pod to exit.
+async fn show(
+    components: &Components,
+    schedule: Schedule,
+    tally: &Arc<Tally>,
+    screen: &Screen,
+) -> anyhow::Result<PodHistory> {
+    let mut world = components.world.clone();
+    tokio::time::sleep(IDLE_TIME).await;
     screen.enter(Stage::Load);
     let stop = CancellationToken::new();
-    // Dropped with this future: nobody asks any more.
+    // Stops the load if this future is cancelled.
     let _stopping: DropGuard = stop.clone().drop_guard();
-    let mut loading = load::start(floor.address, schedule, tally.clone(), stop)?;
-    let mut course = Course::default();
+    let mut loading = load::start(components.address, schedule, tally.clone(), stop)?;
+    let mut history = PodHistory::default();
     let mut limit = None::<Instant>;
     loop {
-        course.see(&world.borrow_and_update(), Instant::now());
-        if limit.is_some() && course.zero_since.is_some() {
-            return Ok(course);
+        history.observe(&world.borrow_and_update(), Instant::now());
+        if limit.is_some() && history.zero_since.is_some() {
+            return Ok(history);
         }
         tokio::select! {
-            changed = world.changed() => changed.context("the platform has ended")?,
+            changed = world.changed() => changed.context("the platform stopped unexpectedly")?,
             over = &mut loading, if limit.is_none() => {
-                over.context("the load has ended early")?;
-                screen.enter(Stage::Back);
-                limit = Some(Instant::now() + ZERO_LIMIT);
+                over.context("the load generator stopped unexpectedly")?;
+                screen.enter(Stage::ScaleDown);
+                limit = Some(Instant::now() + SCALE_DOWN_TIMEOUT);
             }
-            () = until(limit) => return Ok(course),
+            () = until(limit) => return Ok(history),
         }
     }
 }

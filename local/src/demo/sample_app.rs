@@ -1,5 +1,5 @@
-//! The app that the demo serves: slow to start, slow to answer, and nothing
-//! else. It knows nothing of Zeroscale but `PORT`.
+//! The demo's app: an ordinary HTTP server on `PORT`, with simulated startup and response
+//! times.
 
 use bytes::Bytes;
 use http::{Request, Response};
@@ -14,10 +14,11 @@ use std::process::ExitCode;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 
-/// What an app does before it opens its port.
-const START_WORK: Duration = Duration::from_millis(150);
-/// What a request costs.
-const ANSWER_WORK: Duration = Duration::from_millis(40);
+/// The internal command that runs this app.
+pub(crate) const ARGUMENT: &str = "__sample-app";
+
+const STARTUP_TIME: Duration = Duration::from_millis(150);
+const RESPONSE_TIME: Duration = Duration::from_millis(40);
 
 pub(crate) fn main() -> ExitCode {
     let port = std::env::var("PORT").ok().and_then(|port| port.parse().ok());
@@ -25,7 +26,7 @@ pub(crate) fn main() -> ExitCode {
         report!("the sample app needs a port in $PORT");
         return ExitCode::from(crate::EXIT_USAGE);
     };
-    std::thread::sleep(START_WORK);
+    std::thread::sleep(STARTUP_TIME);
     match crate::run::on_runtime(serve(port)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -35,7 +36,6 @@ pub(crate) fn main() -> ExitCode {
     }
 }
 
-/// Until somebody ends the process.
 async fn serve(port: u16) -> anyhow::Result<()> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await?;
     loop {
@@ -47,10 +47,10 @@ async fn serve(port: u16) -> anyhow::Result<()> {
 async fn connection(stream: TcpStream) {
     let _ = stream.set_nodelay(true);
     let service = service_fn(|_: Request<Incoming>| async {
-        tokio::time::sleep(ANSWER_WORK).await;
+        tokio::time::sleep(RESPONSE_TIME).await;
         let body = format!("served by process {}\n", std::process::id());
         Ok::<_, Infallible>(Response::new(Full::new(Bytes::from(body))))
     });
-    // A caller that goes away is its own affair.
+    // A client disconnecting is not an error.
     let _ = http1::Builder::new().serve_connection(TokioIo::new(stream), service).await;
 }

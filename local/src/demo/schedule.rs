@@ -1,4 +1,4 @@
-//! When requests arrive: fixed beforehand, whatever the answers do. Pure.
+//! The send time of each request, fixed in advance.
 
 use std::time::Duration;
 

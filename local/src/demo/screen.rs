@@ -1,218 +1,154 @@
-//! The live view: a thread that looks several times a second and draws. Not on
-//! the runtime of the control loop: a terminal that is stopped must not stop it.
+//! Samples the running demo and draws it.
+//!
+//! Drawing has its own thread, so a paused terminal cannot block the autoscaler.
 
 use super::tally::Tally;
-use super::view::{self, Frame, Rates, Stage, Step};
+use super::view::{self, Point, Rates, Stage, View};
 use crate::admin;
+use ratatui::Terminal;
+use ratatui::backend::{Backend, ClearType, TermionBackend};
+use ratatui::layout::Rect;
+use ratatui::style::Color;
 use std::collections::VecDeque;
-use std::io::{self, IsTerminal, Stdout, Write};
+use std::io::{self, Stdout, Write};
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
-use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// Between two looks.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// Between two points of the trail.
-const STEP_EVERY: Duration = Duration::from_millis(500);
-/// Points kept: more than a terminal has columns.
-const STEPS_MAX: usize = 500;
-/// Between two lines where there is no terminal.
-const LINE_EVERY: Duration = Duration::from_secs(1);
-/// Rates are over this time.
-const RATE_OVER: Duration = Duration::from_secs(1);
-/// A terminal that takes nothing is not waited for any longer.
-const CLOSE_LIMIT: Duration = Duration::from_secs(1);
+const FRAME_INTERVAL: Duration = Duration::from_millis(100);
+/// Time per chart column, chosen so that a default run fits 80 columns.
+const POINT_INTERVAL: Duration = Duration::from_millis(550);
+/// More points than a terminal has columns.
+const POINTS_MAX: usize = 500;
+const PLAIN_LINE_INTERVAL: Duration = Duration::from_secs(1);
+const RATE_WINDOW: Duration = Duration::from_secs(1);
+/// How long to wait for a paused terminal at exit.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The view while it is shown.
+/// A handle to the drawing thread.
 pub(crate) struct Screen {
     stage: Sender<Stage>,
-    ended: Receiver<()>,
-    thread: JoinHandle<Rates>,
+    peak_rates: Receiver<Rates>,
 }
 
 impl Screen {
-    /// Begins to show what `source` and `tally` know, with `peak` requests per
-    /// second at the top of the scale.
-    ///
-    /// # Errors
-    /// When the thread cannot be made.
-    pub(crate) fn start(source: admin::Source, tally: Arc<Tally>, peak: f64) -> io::Result<Screen> {
+    /// Starts drawing. `rate_max` is the top of the load chart, in requests per second.
+    pub(crate) fn start(source: admin::Source, tally: Arc<Tally>, rate_max: f64) -> io::Result<Screen> {
         let (stage, stages) = mpsc::channel();
-        let (over, ended) = mpsc::channel();
-        let watch = Watch::new(source, tally, peak);
-        let thread = std::thread::Builder::new().name("screen".to_owned()).spawn(move || {
-            let best = watch.run(&stages);
-            let _ = over.send(());
-            best
-        })?;
-        Ok(Screen { stage, ended, thread })
+        let (finished, peak_rates) = mpsc::channel();
+        let draw = move || finished.send(run(&source, &tally, rate_max, &stages));
+        std::thread::Builder::new().name("screen".to_owned()).spawn(draw)?;
+        Ok(Screen { stage, peak_rates })
     }
 
-    /// From now on it is another part of the demo.
     pub(crate) fn enter(&self, stage: Stage) {
-        // Without a screen the demo goes on.
         let _ = self.stage.send(stage);
     }
 
-    /// Leaves the last frame and gives the terminal back. The best rates seen.
+    /// Leaves the last frame on the terminal and returns the highest rates seen.
     pub(crate) fn close(self) -> Rates {
         drop(self.stage);
-        match self.ended.recv_timeout(CLOSE_LIMIT) {
-            Err(RecvTimeoutError::Timeout) => Rates::default(),
-            _ => self.thread.join().unwrap_or_default(),
-        }
+        self.peak_rates.recv_timeout(CLOSE_TIMEOUT).unwrap_or_default()
     }
 }
 
-/// What the thread has seen.
-struct Watch {
-    source: admin::Source,
-    tally: Arc<Tally>,
-    peak: f64,
-    stage: Stage,
-    begin: Instant,
-    looks: VecDeque<(Instant, u64, u64)>,
-    trail: Vec<Step>,
-    next_step: Instant,
-    best: Rates,
-}
-
-impl Watch {
-    fn new(source: admin::Source, tally: Arc<Tally>, peak: f64) -> Watch {
-        let begin = Instant::now();
-        Watch {
-            source,
-            tally,
-            peak,
-            stage: Stage::Asleep,
-            begin,
-            looks: VecDeque::new(),
-            trail: Vec::new(),
-            next_step: begin,
-            best: Rates::default(),
-        }
-    }
-
-    fn run(mut self, stages: &Receiver<Stage>) -> Rates {
-        let mut canvas = Canvas::open();
-        loop {
-            self.look(&mut canvas);
-            match stages.recv_timeout(LOOK_EVERY) {
-                Ok(stage) => self.stage = stage,
-                Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => break,
+fn run(source: &admin::Source, tally: &Tally, rate_max: f64, stages: &Receiver<Stage>) -> Rates {
+    let (mut output, mut meter, mut points) = (Output::open(), RateMeter::default(), Vec::new());
+    let (started, mut next_point) = (Instant::now(), Duration::ZERO);
+    let (mut stage, mut closed) = (Stage::Idle, false);
+    loop {
+        let (elapsed, counts) = (started.elapsed(), tally.read());
+        let rates = meter.update(elapsed, counts.sent, counts.completed);
+        if let Some(revision) = source.instance().revisions.first() {
+            if elapsed >= next_point {
+                next_point += POINT_INTERVAL;
+                points.push(Point { rate: rates.sent, ready: revision.status.ready });
+                points.drain(..points.len().saturating_sub(POINTS_MAX));
             }
+            // The demo runs to its end even if stdout is closed.
+            let _ = output.draw(&View { stage, elapsed, rates, points: &points, rate_max, counts: &counts, revision });
         }
-        self.look(&mut canvas);
-        self.best
-    }
-
-    fn look(&mut self, canvas: &mut Canvas) {
-        let now = Instant::now();
-        let counts = self.tally.read();
-        let instance = self.source.instance();
-        let revision = instance.revisions.first();
-        let rates = self.rates(now, counts.offered, counts.answered);
-        self.step(now, Step { offered: rates.offered, ready: revision.map_or(0, |revision| revision.status.ready) });
-        canvas.draw(&Frame {
-            stage: self.stage,
-            elapsed: now - self.begin,
-            rates,
-            trail: &self.trail,
-            peak: self.peak,
-            counts: &counts,
-            revision,
-        });
-    }
-
-    fn rates(&mut self, now: Instant, offered: u64, answered: u64) -> Rates {
-        self.looks.push_back((now, offered, answered));
-        // One look from before the span stays, or the span would be too short.
-        while self.looks.get(1).is_some_and(|(at, ..)| now - *at >= RATE_OVER) {
-            self.looks.pop_front();
+        if closed {
+            return meter.peak;
         }
-        let Some(&(since, offered_then, answered_then)) = self.looks.front() else { return Rates::default() };
-        let seconds = (now - since).as_secs_f64().max(RATE_OVER.as_secs_f64());
-        let rates = Rates {
-            offered: (offered - offered_then) as f64 / seconds,
-            answered: (answered - answered_then) as f64 / seconds,
-        };
-        self.best.offered = self.best.offered.max(rates.offered);
-        self.best.answered = self.best.answered.max(rates.answered);
+        match stages.recv_timeout(FRAME_INTERVAL) {
+            Ok(next) => stage = next,
+            Err(error) => closed = error == RecvTimeoutError::Disconnected,
+        }
+    }
+}
+
+/// Turns running totals into rates over [`RATE_WINDOW`].
+#[derive(Default)]
+struct RateMeter {
+    totals: VecDeque<(Duration, u64, u64)>,
+    peak: Rates,
+}
+
+impl RateMeter {
+    fn update(&mut self, now: Duration, sent: u64, completed: u64) -> Rates {
+        self.totals.push_back((now, sent, completed));
+        // Keep one sample from before the window, so that the whole window is covered.
+        while self.totals.get(1).is_some_and(|(at, ..)| now - *at >= RATE_WINDOW) {
+            self.totals.pop_front();
+        }
+        let (since, sent_then, completed_then) = self.totals[0];
+        let per_second = |count: u64| count as f64 / (now - since).max(RATE_WINDOW).as_secs_f64();
+        let rates = Rates { sent: per_second(sent - sent_then), completed: per_second(completed - completed_then) };
+        self.peak = Rates { sent: self.peak.sent.max(rates.sent), completed: self.peak.completed.max(rates.completed) };
         rates
     }
-
-    fn step(&mut self, now: Instant, step: Step) {
-        if now < self.next_step {
-            return;
-        }
-        self.next_step += STEP_EVERY;
-        if self.trail.len() == STEPS_MAX {
-            self.trail.remove(0);
-        }
-        self.trail.push(step);
-    }
 }
 
-/// Where it is drawn.
-enum Canvas {
-    /// In place, over the frame before.
-    Terminal { out: Stdout, drawn: usize },
-    /// A line now and then.
-    Lines { out: Stdout, next: Instant },
+enum Output {
+    Terminal(Box<Terminal<TermionBackend<Stdout>>>),
+    Plain { next_line: Duration },
 }
 
-impl Canvas {
-    fn open() -> Canvas {
-        let mut out = io::stdout();
-        if !out.is_terminal() {
-            return Canvas::Lines { out, next: Instant::now() };
-        }
-        // Hides the cursor; dropping shows it again.
-        let _ = out.write_all(b"\x1b[?25l");
-        Canvas::Terminal { out, drawn: 0 }
+impl Output {
+    fn open() -> Output {
+        Output::terminal().unwrap_or_else(|| {
+            let _ = writeln!(io::stdout(), "{}", view::PLAIN_HEADER);
+            Output::Plain { next_line: Duration::ZERO }
+        })
     }
 
-    /// Whoever reads it may be gone; the demo's end does not depend on it.
-    fn draw(&mut self, frame: &Frame) {
+    /// Uses neither raw mode nor the alternate screen: Ctrl-C stays a signal, and the charts
+    /// stay visible after exit.
+    fn terminal() -> Option<Output> {
+        let size = rustix::termios::tcgetwinsize(io::stdout()).ok()?;
+        if size.ws_row == 0 || std::env::var_os("TERM").is_some_and(|name| name == "dumb") {
+            return None;
+        }
+        let mut backend = TermionBackend::new(io::stdout());
+        // Move earlier output into the scrollback instead of drawing over it.
+        backend.append_lines(size.ws_row - 1).ok()?;
+        Some(Output::Terminal(Box::new(Terminal::new(backend).ok()?)))
+    }
+
+    fn draw(&mut self, view: &View) -> io::Result<()> {
         match self {
-            Canvas::Terminal { out, drawn } => {
-                let (columns, rows) = size(out);
-                let lines: Vec<String> = view::lines(frame, columns).into_iter().take(rows.saturating_sub(1)).collect();
-                let _ = out.write_all(over(*drawn, &lines).as_bytes()).and_then(|()| out.flush());
-                *drawn = lines.len();
+            Output::Terminal(terminal) => {
+                let mut height = 0;
+                terminal.draw(|frame| {
+                    // Two spare rows, so that an echoed Enter does not scroll the view.
+                    height = view::HEIGHT.min(frame.area().height.saturating_sub(2));
+                    let area = Rect { height, ..frame.area() };
+                    frame.render_widget(view, area);
+                    if std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty()) {
+                        frame.buffer_mut().set_style(area, Color::Reset);
+                    }
+                })?;
+                // Echoed keys and the summary appear below the view.
+                terminal.set_cursor_position((0, height))?;
+                terminal.backend_mut().clear_region(ClearType::AfterCursor)
             }
-            Canvas::Lines { out, next } => {
-                let now = Instant::now();
-                if now >= *next {
-                    *next = now + LINE_EVERY;
-                    let _ = writeln!(out, "{}", view::plain(frame));
-                }
+            Output::Plain { next_line } if view.elapsed >= *next_line => {
+                *next_line = Duration::from_secs(view.elapsed.as_secs()) + PLAIN_LINE_INTERVAL;
+                writeln!(io::stdout(), "{}", view.plain_line())
             }
+            Output::Plain { .. } => Ok(()),
         }
-    }
-}
-
-impl Drop for Canvas {
-    fn drop(&mut self) {
-        if let Canvas::Terminal { out, .. } = self {
-            let _ = out.write_all(b"\x1b[?25h").and_then(|()| out.flush());
-        }
-    }
-}
-
-/// Up to the first of `drawn` lines, and over them.
-fn over(drawn: usize, lines: &[String]) -> String {
-    let up = if drawn > 0 { format!("\x1b[{drawn}A") } else { String::new() };
-    let body: String = lines.iter().map(|line| format!("\r{line}\x1b[K\n")).collect();
-    format!("{up}{body}\x1b[J")
-}
-
-fn size(out: &Stdout) -> (usize, usize) {
-    match rustix::termios::tcgetwinsize(out) {
-        Ok(size) if size.ws_col > 0 && size.ws_row > 0 => (size.ws_col.into(), size.ws_row.into()),
-        _ => (80, 24),
     }
 }
 
@@ -221,9 +157,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_frame_is_drawn_over_the_one_before() {
-        let lines = ["one".to_owned(), "two".to_owned()];
-        assert_eq!(over(0, &lines), "\rone\x1b[K\n\rtwo\x1b[K\n\x1b[J");
-        assert_eq!(over(3, &lines), "\x1b[3A\rone\x1b[K\n\rtwo\x1b[K\n\x1b[J");
+    fn rates_cover_the_last_second_and_the_peak_is_kept() {
+        let mut meter = RateMeter::default();
+        let totals = [(0, 0), (500, 50), (1000, 200), (1500, 210), (3000, 210)];
+        let rates = totals.map(|(millis, sent)| meter.update(Duration::from_millis(millis), sent, sent / 2).sent);
+        assert_eq!(rates, [0.0, 50.0, 200.0, 160.0, 0.0]);
+        assert_eq!(meter.peak, Rates { sent: 200.0, completed: 100.0 });
     }
 }

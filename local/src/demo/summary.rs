@@ -1,24 +1,24 @@
-//! The demo's last words. Pure.
+//! The summary printed when the demo finishes.
 
-use super::course::Course;
+use super::pod_history::PodHistory;
 use super::tally::Counts;
-use super::view::{Rates, millis};
+use super::view::{Rates, latency, millis};
+use autoscaler::diagnostics::text::Rows;
 use std::time::Duration;
 
-/// What happened.
 pub(crate) struct Summary {
     pub(crate) load: Duration,
     pub(crate) counts: Counts,
-    pub(crate) best: Rates,
-    pub(crate) course: Course,
+    pub(crate) peak_rates: Rates,
+    pub(crate) history: PodHistory,
     pub(crate) decisions: u64,
 }
 
 impl Summary {
-    /// From the last answer to the end of the last process.
+    /// Time from the last response until the last pod exited.
     fn zero_after(&self) -> Option<Duration> {
-        let zero = self.course.zero_since?;
-        Some(self.counts.last_answer.map_or(Duration::ZERO, |answered| zero.saturating_duration_since(answered)))
+        let zero = self.history.zero_since?;
+        Some(self.counts.last_response.map_or(Duration::ZERO, |completed| zero.saturating_duration_since(completed)))
     }
 
     /// True when nothing was lost and no process is left.
@@ -26,38 +26,29 @@ impl Summary {
         self.counts.losses() == 0 && self.zero_after().is_some()
     }
 
-    /// The table; its last line has a fixed form.
+    /// Scripts parse the last line, so its format must not change.
     pub(crate) fn lines(&self) -> Vec<String> {
-        let Summary { load, counts, best, course, decisions } = self;
-        let latency = counts.latency();
-        let told = |span: Option<Duration>| span.map_or("?".to_owned(), millis);
-        let mut lines = vec![
-            format!(
-                "first wake   {} (x-zeroscale-cold-start), of which {} for the app to start",
-                told(counts.cold_start),
-                told(course.first_start)
-            ),
-            format!(
-                "latency      half within {}, 99 % within {}, worst {}; from when each request was due",
-                millis(latency.half),
-                millis(latency.most),
-                millis(latency.worst)
-            ),
-            format!(
-                "peak rate    {:.0} requests/s offered, {:.0} answered; {:.0} s of load",
-                best.offered,
-                best.answered,
-                load.as_secs_f64()
-            ),
-            format!("path         direct {} times, otherwise through the activator", course.turned_direct),
-            format!("decisions    {decisions}"),
-        ];
-        lines.extend(counts.lost.iter().map(|(why, times)| format!("lost         {times}: {why}")));
+        let Summary { load, counts, peak_rates, history, decisions } = self;
+        let time = |duration: Option<Duration>| duration.map_or("?".to_owned(), millis);
+        let Rates { sent, completed } = peak_rates;
+        let mut rows = Rows::new(0, 13);
+        rows.add(
+            "cold start",
+            &format!("{}, of which the app took {} to start", time(counts.cold_start), time(history.first_start)),
+        );
+        rows.add("latency", &latency(counts));
+        rows.add(
+            "load",
+            &format!("{:.0} s, peaking at {sent:.0} requests/s, {completed:.0} responses/s", load.as_secs_f64()),
+        );
+        rows.add("decisions", &format!("{decisions}, of which {} switched to the direct path", history.turned_direct));
+        counts.lost.iter().for_each(|(cause, count)| rows.add("lost", &format!("{count}: {cause}")));
+        let mut lines: Vec<String> = rows.finish().lines().map(str::to_owned).collect();
         let zero = match self.zero_after() {
             Some(span) => format!("zero again after {:.1} s", span.as_secs_f64()),
             None => "not at zero again".to_owned(),
         };
-        lines.push(format!("{} requests, {} lost, peak {} pods, {zero}", counts.offered, counts.losses(), course.peak));
+        lines.push(format!("{} requests, {} lost, peak {} pods, {zero}", counts.sent, counts.losses(), history.peak));
         lines
     }
 }
@@ -71,14 +62,14 @@ mod tests {
     fn summary(lost: &[&str], zero_since: Option<Instant>) -> Summary {
         let tally = Tally::new().unwrap();
         for why in lost {
-            tally.offer();
+            tally.send();
             tally.lose((*why).to_owned());
         }
-        tally.offer();
-        tally.answer(Instant::now(), Some(Duration::from_millis(171)));
-        let course = Course { peak: 6, zero_since, ..Course::default() };
-        let best = Rates { offered: 300.4, answered: 299.0 };
-        Summary { load: Duration::from_secs(30), counts: tally.read(), best, course, decisions: 23 }
+        tally.send();
+        tally.complete(Instant::now(), Some(Duration::from_millis(171)));
+        let history = PodHistory { peak: 6, zero_since, ..PodHistory::default() };
+        let peak_rates = Rates { sent: 300.4, completed: 299.0 };
+        Summary { load: Duration::from_secs(30), counts: tally.read(), peak_rates, history, decisions: 23 }
     }
 
     #[test]

@@ -1,11 +1,11 @@
-//! What became of the requests: each is counted once, as answered or as lost.
+//! Counts each request once, as completed or lost.
 
 use hdrhistogram::Histogram;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Shared by those who ask and those who show.
+/// Shared by the load generator and the screen.
 #[derive(Debug)]
 pub(crate) struct Tally {
     counts: Mutex<Counts>,
@@ -14,55 +14,51 @@ pub(crate) struct Tally {
 /// The counts at one moment.
 #[derive(Clone, Debug)]
 pub(crate) struct Counts {
-    /// Requests whose time has come.
-    pub(crate) offered: u64,
-    /// Those with an answer of 200 to 299, read to its end.
-    pub(crate) answered: u64,
-    /// Why the others have none, and how many.
+    pub(crate) sent: u64,
+    /// Requests with a complete 2xx response.
+    pub(crate) completed: u64,
+    /// Lost requests, by cause.
     pub(crate) lost: BTreeMap<String, u64>,
-    /// When the last answer ended.
-    pub(crate) last_answer: Option<Instant>,
-    /// The longest wait for a start that an answer tells of: that of the
-    /// request that woke the service.
+    pub(crate) last_response: Option<Instant>,
+    /// The highest `x-zeroscale-cold-start` of any response.
     pub(crate) cold_start: Option<Duration>,
     latency: Histogram<u64>,
 }
 
-/// From when a request was due to the end of its answer.
+/// Measured from the scheduled send time, to avoid coordinated omission.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Latency {
-    pub(crate) half: Duration,
-    pub(crate) most: Duration,
-    pub(crate) worst: Duration,
+    pub(crate) p50: Duration,
+    pub(crate) p99: Duration,
+    pub(crate) max: Duration,
 }
 
-/// Longest latency told apart, in microseconds: two minutes.
+/// The histogram's upper bound: two minutes.
 const LATENCY_MAX_MICROS: u64 = 120_000_000;
 
 impl Tally {
-    /// Nothing yet.
     pub(crate) fn new() -> anyhow::Result<Tally> {
         let counts = Counts {
-            offered: 0,
-            answered: 0,
+            sent: 0,
+            completed: 0,
             lost: BTreeMap::new(),
-            last_answer: None,
+            last_response: None,
             cold_start: None,
             latency: Histogram::new_with_bounds(1, LATENCY_MAX_MICROS, 3)?,
         };
         Ok(Tally { counts: Mutex::new(counts) })
     }
 
-    pub(crate) fn offer(&self) {
-        self.counts().offered += 1;
+    pub(crate) fn send(&self) {
+        self.counts().sent += 1;
     }
 
-    /// The answer to a request that was due at `due` has ended.
-    pub(crate) fn answer(&self, due: Instant, cold_start: Option<Duration>) {
+    /// Records the response to a request that was scheduled for `due`.
+    pub(crate) fn complete(&self, due: Instant, cold_start: Option<Duration>) {
         let now = Instant::now();
         let mut counts = self.counts();
-        counts.answered += 1;
-        counts.last_answer = Some(now);
+        counts.completed += 1;
+        counts.last_response = Some(now);
         counts.cold_start = counts.cold_start.max(cold_start);
         let micros = u64::try_from(now.saturating_duration_since(due).as_micros()).unwrap_or(u64::MAX);
         counts.latency.saturating_record(micros);
@@ -72,19 +68,17 @@ impl Tally {
         *self.counts().lost.entry(why).or_default() += 1;
     }
 
-    /// As it is now.
     pub(crate) fn read(&self) -> Counts {
         self.counts().clone()
     }
 
-    // Counts stay true whatever happened to a thread that held them.
+    // The counts stay valid even if a thread panicked while holding the lock.
     fn counts(&self) -> MutexGuard<'_, Counts> {
         self.counts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Counts {
-    /// Requests without a good answer.
     pub(crate) fn losses(&self) -> u64 {
         self.lost.values().sum()
     }
@@ -92,9 +86,9 @@ impl Counts {
     pub(crate) fn latency(&self) -> Latency {
         let of = |micros| Duration::from_micros(micros);
         Latency {
-            half: of(self.latency.value_at_quantile(0.5)),
-            most: of(self.latency.value_at_quantile(0.99)),
-            worst: of(self.latency.max()),
+            p50: of(self.latency.value_at_quantile(0.5)),
+            p99: of(self.latency.value_at_quantile(0.99)),
+            max: of(self.latency.max()),
         }
     }
 }
@@ -107,13 +101,13 @@ mod tests {
     fn latency_counts_from_when_the_request_was_due() {
         let tally = Tally::new().unwrap();
         let late = Instant::now().checked_sub(Duration::from_secs(2)).unwrap();
-        tally.offer();
-        tally.answer(late, Some(Duration::from_millis(170)));
-        tally.answer(Instant::now(), Some(Duration::from_millis(9)));
+        tally.send();
+        tally.complete(late, Some(Duration::from_millis(170)));
+        tally.complete(Instant::now(), Some(Duration::from_millis(9)));
         tally.lose("503".to_owned());
         let counts = tally.read();
-        assert!(counts.latency().worst >= Duration::from_secs(2));
-        assert_eq!((counts.answered, counts.losses()), (2, 1));
+        assert!(counts.latency().max >= Duration::from_secs(2));
+        assert_eq!((counts.completed, counts.losses()), (2, 1));
         assert_eq!(counts.cold_start, Some(Duration::from_millis(170)));
     }
 }

@@ -1,205 +1,161 @@
-//! What the demo shows of one moment, as lines of text. Pure.
+//! Lays out one moment of the demo, as a ratatui widget or as a plain line. Both fit 80 columns.
 
 use super::tally::Counts;
 use crate::admin::report::Revision;
-use autoscaler::status::DecisionStatus;
+use autoscaler::diagnostics::status::DecisionStatus;
+use autoscaler::diagnostics::text;
+use ratatui::buffer::Buffer;
+use ratatui::layout::Constraint::{Fill, Length};
+use ratatui::layout::{Layout, Rect};
+use ratatui::style::{Color, Stylize};
+use ratatui::text::{Line, Text};
+use ratatui::widgets::{Block, Row, Sparkline, Table, Widget};
 use std::time::Duration;
 
-/// Which part of the demo it is.
+/// Rows of the full view. On a shorter terminal the charts shrink, and then the decisions are left out.
+pub(crate) const HEIGHT: u16 = 22;
+/// Column names for [`View::plain_line`].
+pub(crate) const PLAIN_HEADER: &str = "  time  sent/s  completed/s  lost  held  wanted  ready  mode    path";
+/// Lowest top of the pod chart, so that one pod does not fill it.
+const POD_CHART_MIN: u32 = 4;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stage {
-    /// Nothing runs, nobody asks.
-    Asleep,
-    /// Requests come.
+    Idle,
     Load,
-    /// All have been answered; the pods go.
-    Back,
+    ScaleDown,
 }
 
-/// One moment.
-pub(crate) struct Frame<'a> {
+pub(crate) struct View<'a> {
     pub(crate) stage: Stage,
     pub(crate) elapsed: Duration,
     pub(crate) rates: Rates,
-    /// The way here, oldest first.
-    pub(crate) trail: &'a [Step],
-    /// The top of the trail's scale.
-    pub(crate) peak: f64,
+    /// Chart data, oldest first.
+    pub(crate) points: &'a [Point],
+    /// Top of the load chart.
+    pub(crate) rate_max: f64,
     pub(crate) counts: &'a Counts,
-    pub(crate) revision: Option<&'a Revision>,
+    pub(crate) revision: &'a Revision,
 }
 
-/// Requests per second over the last second.
+/// Requests per second.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Rates {
-    pub(crate) offered: f64,
-    pub(crate) answered: f64,
+    pub(crate) sent: f64,
+    pub(crate) completed: f64,
 }
 
-/// A point of the trail.
+/// One column of both charts.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) struct Step {
-    pub(crate) offered: f64,
+pub(crate) struct Point {
+    pub(crate) rate: f64,
     pub(crate) ready: u32,
 }
 
-/// Decisions that are shown.
-const DECISIONS_SHOWN: usize = 4;
-/// A single pod is no full bar.
-const PODS_SCALE_MIN: u32 = 4;
-const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
-/// Columns of the names at the left.
-const INDENT: usize = 11;
+impl Widget for &View<'_> {
+    fn render(self, area: Rect, buffer: &mut Buffer) {
+        let table_height = if area.height < HEIGHT - 4 { 0 } else { 4 };
+        let [title, load, pods, details, decisions] =
+            Layout::vertical([Length(1), Fill(1), Fill(1), Length(5), Length(table_height)]).areas(area);
+        let points = &self.points[self.points.len().saturating_sub(area.width.saturating_sub(2).into())..];
+        let rates = format!("{:.0} requests/s, {:.0} responses/s", self.rates.sent, self.rates.completed);
+        let pods_max = points.iter().map(|point| point.ready).fold(POD_CHART_MIN, u32::max);
 
-/// The whole view, each line within `columns`.
-pub(crate) fn lines(frame: &Frame, columns: usize) -> Vec<String> {
-    let mut lines = vec![title(frame), String::new()];
-    let trail = newest(frame.trail, columns.saturating_sub(INDENT));
-    let most = trail.iter().map(|step| step.ready).max().unwrap_or(0).max(PODS_SCALE_MIN);
-    lines.push(row("", &bars(trail.iter().map(|step| step.offered / frame.peak))));
-    lines.push(row("load", &load(frame)));
-    lines.push(row("", &bars(trail.iter().map(|step| f64::from(step.ready) / f64::from(most)))));
-    lines.push(row("pods", &pods(frame.revision)));
-    lines.push(row("", &pod_words(frame.revision)));
-    lines.push(row("requests", &requests(frame)));
-    lines.push(row("latency", &latency(frame.counts)));
-    lines.push(row("path", &path(frame.revision)));
-    lines.push(row("in work", &windows(frame.revision)));
-    lines.push(row("decisions", &trouble(frame.revision)));
-    let decided = frame.revision.map_or(&[][..], |revision| &revision.status.decisions);
-    let shown = decided.iter().map(decision).chain(std::iter::repeat(String::new())).take(DECISIONS_SHOWN);
-    // Always as many lines, or the view would jump.
-    lines.extend(shown);
-    lines.into_iter().map(|line| cut(&line, columns)).collect()
-}
-
-/// The same moment in one line.
-pub(crate) fn plain(frame: &Frame) -> String {
-    let counts = frame.counts;
-    let head = format!(
-        "{:5.1} s  {}: {:.0}/s offered, {:.0}/s answered, {} answered, {} lost",
-        frame.elapsed.as_secs_f64(),
-        stage(frame.stage),
-        frame.rates.offered,
-        frame.rates.answered,
-        counts.answered,
-        counts.losses(),
-    );
-    let Some(revision) = frame.revision else { return head };
-    let why = revision.status.decisions.first().map_or("nothing decided", |decision| &decision.why);
-    format!(
-        "{head}; {} held, {} in flight; {}; path {}; {}; {why}",
-        revision.held,
-        revision.in_flight,
-        pod_words(Some(revision)),
-        revision.status.path,
-        windows(Some(revision)),
-    )
-}
-
-fn title(frame: &Frame) -> String {
-    let told = match frame.stage {
-        Stage::Asleep => "no process runs, and nobody asks",
-        Stage::Load => "requests come, whether they are answered or not",
-        Stage::Back => "all is answered; the pods go when the window is empty",
-    };
-    format!("zeroscale demo {:5.1} s   {told}", frame.elapsed.as_secs_f64())
-}
-
-fn stage(stage: Stage) -> &'static str {
-    match stage {
-        Stage::Asleep => "asleep",
-        Stage::Load => "load",
-        Stage::Back => "back to zero",
+        self.title().render(title, buffer);
+        chart("Load", &rates, self.rate_max as u64, Color::Cyan)
+            .data(points.iter().map(|point| point.rate.round() as u64))
+            .render(load, buffer);
+        chart("Pods", &self.revision.pod_counts(), pods_max.into(), Color::Green)
+            .data(points.iter().map(|point| u64::from(point.ready)))
+            .render(pods, buffer);
+        self.details().render(details, buffer);
+        decision_table(&self.revision.status.decisions).render(decisions, buffer);
     }
 }
 
-fn load(frame: &Frame) -> String {
-    format!("{:.0} requests/s offered, {:.0} answered", frame.rates.offered, frame.rates.answered)
-}
-
-fn requests(frame: &Frame) -> String {
-    let (held, in_flight) = frame.revision.map_or((0, 0), |revision| (revision.held, revision.in_flight));
-    let counts = frame.counts;
-    format!("{held} held, {in_flight} in flight; {} answered, {} lost", counts.answered, counts.losses())
-}
-
-fn latency(counts: &Counts) -> String {
-    if counts.answered == 0 {
-        return "no answer yet".to_owned();
+impl View<'_> {
+    pub(crate) fn plain_line(&self) -> String {
+        let Revision { status, held, .. } = self.revision;
+        format!(
+            "{:4} s  {:6.0}  {:11.0}  {:4}  {held:4}  {:6}  {:5}  {:6}  {}",
+            self.elapsed.as_secs(),
+            self.rates.sent,
+            self.rates.completed,
+            self.counts.losses(),
+            status.wanted.unwrap_or(0),
+            status.ready,
+            status.mode,
+            status.path,
+        )
     }
-    let of = counts.latency();
-    let cold = counts.cold_start.map(|took| format!("; first wake {}", millis(took))).unwrap_or_default();
-    format!("half within {}, 99 % within {}, worst {}{cold}", millis(of.half), millis(of.most), millis(of.worst))
+
+    fn title(&self) -> Line<'static> {
+        let caption = match self.stage {
+            Stage::Idle => "Idle: no pods are running",
+            Stage::Load if self.revision.status.ready == 0 => "Cold start: requests are held until a pod is ready",
+            Stage::Load => "Under load: the number of pods follows the traffic",
+            Stage::ScaleDown if self.revision.status.pods.is_empty() => "Back at zero: no pods are running",
+            Stage::ScaleDown => "The load has stopped: scaling down to zero",
+        };
+        " zeroscale demo".bold() + format!(" {:5.1} s   {caption}", self.elapsed.as_secs_f64()).into()
+    }
+
+    fn details(&self) -> Text<'static> {
+        let (Revision { status, held, in_flight, .. }, counts) = (self.revision, self.counts);
+        let row = |label: &str, value: String| format!(" {label:13}").bold() + value.into();
+        let (completed, lost) = (counts.completed, counts.losses());
+        let latency = match counts.cold_start {
+            _ if completed == 0 => "no responses yet".to_owned(),
+            Some(cold_start) => format!("{}; cold start {}", latency(counts), millis(cold_start)),
+            None => latency(counts),
+        };
+        let mut rows = vec![
+            row("requests", format!("{held} held, {in_flight} in flight, {completed} completed, {lost} lost")),
+            row("latency", latency),
+            row(&status.metric, self.revision.load_averages()),
+            row("path", self.revision.path()),
+        ];
+        rows.extend(status.trouble.clone().map(|error| row("error", error).red()));
+        rows.into()
+    }
 }
 
-/// A block a pod: full = ready, light = starting, small = ending.
-fn pods(revision: Option<&Revision>) -> String {
-    let pods = revision.map_or(&[][..], |revision| &revision.status.pods);
-    let of = |phase: &str, block: char| {
-        let count = pods.iter().filter(|pod| pod.phase == phase).count();
-        std::iter::repeat_n(block, count).collect::<String>()
-    };
-    format!("{}{}{}", of("ready", '■'), of("starting", '□'), of("terminating", '·'))
+fn chart(name: &str, caption: &str, max: u64, color: Color) -> Sparkline<'static> {
+    let title = format!(" {name} ").bold().fg(color) + format!(" {caption} ").fg(Color::Reset);
+    let scale = Line::from(format!(" 0 to {max} ")).right_aligned();
+    let block = Block::bordered().border_style(Color::DarkGray).title(title).title_bottom(scale);
+    Sparkline::default().block(block).max(max).style(color)
 }
 
-fn pod_words(revision: Option<&Revision>) -> String {
-    revision.map_or("none".to_owned(), Revision::pods_in_words)
+fn decision_table(decisions: &[DecisionStatus]) -> Table<'static> {
+    let average = |load: Option<f64>| load.map_or("-".to_owned(), |load| format!("{load:.1}"));
+    let rows = decisions.iter().map(|decision| {
+        let limits = decision.limits.iter().map(|limit| text::limit(&limit.limit, limit.from, limit.to));
+        Row::new([
+            format!(" {:.0} s ago", decision.since_seconds),
+            decision.wanted.map_or("-".to_owned(), |wanted| text::pods(wanted.into())),
+            average(decision.stable),
+            average(decision.panic),
+            if decision.panic_mode { "panic" } else { "stable" }.to_owned(),
+            limits.collect::<Vec<_>>().join(", "),
+        ])
+    });
+    Table::new(rows, [Length(13), Length(8), Length(7), Length(6), Length(7), Fill(1)])
+        .header(Row::new([" decided", "wanted", "stable", "panic", "mode", "limits"]).bold())
 }
 
-fn path(revision: Option<&Revision>) -> String {
-    let Some(Revision { status, .. }) = revision else { return String::new() };
-    let told = match status.path.as_str() {
-        "direct" => "direct: straight to the pods",
-        _ => "activator: holds requests until a pod has a free slot",
-    };
-    format!("{told} (spare capacity {})", status.excess_burst_capacity)
+pub(crate) fn latency(counts: &Counts) -> String {
+    let latency = counts.latency();
+    format!("p50 {}, p99 {}, max {}", millis(latency.p50), millis(latency.p99), millis(latency.max))
 }
 
-fn windows(revision: Option<&Revision>) -> String {
-    revision.map(|of| format!("{}, mode {}", of.load_in_words(), of.status.mode)).unwrap_or_default()
-}
-
-fn trouble(revision: Option<&Revision>) -> String {
-    revision.and_then(|revision| revision.status.trouble.clone()).unwrap_or_default()
-}
-
-fn decision(made: &DecisionStatus) -> String {
-    let wanted = made.wanted.map_or("no order".to_owned(), |wanted| format!("{wanted} wanted"));
-    let age = format!("{:.1} s ago", made.since_seconds);
-    format!("{age:>12}  {wanted}: {}", made.why)
-}
-
-fn bars(shares: impl Iterator<Item = f64>) -> String {
-    let bar = |share: f64| {
-        let steps = (share * BARS.len() as f64).ceil().clamp(0.0, BARS.len() as f64) as usize;
-        steps.checked_sub(1).map_or(' ', |index| BARS[index])
-    };
-    shares.map(bar).collect()
-}
-
-fn newest(trail: &[Step], most: usize) -> &[Step] {
-    &trail[trail.len().saturating_sub(most)..]
-}
-
-fn row(name: &str, text: &str) -> String {
-    format!("{name:<INDENT$}{text}")
-}
-
-/// Every character of ours is one column wide.
-fn cut(line: &str, columns: usize) -> String {
-    line.trim_end().chars().take(columns).collect()
-}
-
-/// In the unit that people read.
-pub(crate) fn millis(span: Duration) -> String {
-    format!("{:.0} ms", span.as_secs_f64() * 1000.0)
+pub(crate) fn millis(duration: Duration) -> String {
+    format!("{:.0} ms", duration.as_secs_f64() * 1000.0)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::admin::report;
     use crate::demo::tally::Tally;
 
     const STATUS: &str = r#"{"revision":"default/sample-00001","service":"sample","wanted":4,"ready":2,
@@ -211,68 +167,63 @@ mod tests {
         "stable_window_seconds":6.0,"panic":8.1,"panic_window_seconds":1.0,"excess_burst_capacity":-12,
         "trouble":null,"dropped_stats":0,
         "decisions":[{"since_seconds":0.42,"last_seconds":0.42,"times":1,"wanted":4,"desired":4,"ready":2,
-            "stable":3.24,"panic":8.1,"panic_mode":true,"path":"activator","limits":[],"why":"because"}],
+            "stable":3.24,"panic":8.1,"panic_mode":true,"path":"activator","limits":[{"limit":"panic-floor","from":3,"to":4}],"why":"because"}],
         "held":5,"oldest_held_seconds":0.1,"in_flight":8,"no_room":1}"#;
 
-    fn check(with: impl Fn(&Frame)) {
-        let revision: report::Revision = serde_json::from_str(STATUS).unwrap();
+    fn with_view<T>(inspect: impl Fn(&View) -> T) -> T {
         let tally = Tally::new().unwrap();
-        tally.offer();
-        tally.answer(std::time::Instant::now(), Some(Duration::from_millis(171)));
-        let trail =
-            [Step { offered: 0.0, ready: 0 }, Step { offered: 150.0, ready: 1 }, Step { offered: 300.0, ready: 2 }];
-        with(&Frame {
+        tally.send();
+        tally.complete(std::time::Instant::now(), Some(Duration::from_millis(171)));
+        inspect(&View {
             stage: Stage::Load,
             elapsed: Duration::from_millis(4200),
-            rates: Rates { offered: 150.4, answered: 149.0 },
-            trail: &trail,
-            peak: 300.0,
+            rates: Rates { sent: 150.4, completed: 149.0 },
+            points: &[(0.0, 0), (150.0, 1), (300.0, 2)].map(|(rate, ready)| Point { rate, ready }),
+            rate_max: 300.0,
             counts: &tally.read(),
-            revision: Some(&revision),
-        });
+            revision: &serde_json::from_str(STATUS).unwrap(),
+        })
+    }
+
+    fn rendered(width: u16, height: u16) -> String {
+        with_view(|view| {
+            let mut buffer = Buffer::empty(Rect::new(0, 0, width, height));
+            view.render(buffer.area, &mut buffer);
+            (0..height).map(|y| (0..width).map(|x| buffer[(x, y)].symbol()).collect::<String>() + "\n").collect()
+        })
     }
 
     #[test]
-    fn the_view_shows_load_pods_path_and_why() {
-        check(|frame| {
-            let shown = lines(frame, 100);
-            let text = shown.join("\n");
-            for part in [
-                "zeroscale demo   4.2 s",
-                "            ▄█",
-                "load       150 requests/s offered, 149 answered",
-                "pods       ■■□·",
-                "4 wanted, 2 ready, 1 starting, 1 ending, 1 without room",
-                "requests   5 held, 8 in flight; 1 answered, 0 lost",
-                "first wake 171 ms",
-                "path       activator",
-                "3.2 over 6 s, 8.1 over 1 s, target 2.8 a pod, mode panic",
-                "   0.4 s ago  4 wanted: because",
-            ] {
-                assert!(text.contains(part), "{part:?} is not in\n{text}");
-            }
-        });
+    fn load_pods_path_and_decisions_fit_80_columns() {
+        let text = rendered(80, HEIGHT);
+        for part in [
+            "zeroscale demo   4.2 s   Under load: the number of pods follows the traffic",
+            "Load  150 requests/s, 149 responses/s",
+            "│  █ ",
+            "│ ██ ",
+            "Pods  4 wanted, 2 ready, 1 starting, 1 terminating, 1 blocked by --max-pods",
+            "5 held, 8 in flight, 1 completed, 0 lost",
+            "cold start 171 ms",
+            "through the activator (excess burst capacity -12)",
+            "3.2 stable (6 s), 8.1 panic (1 s), target 2.8 per pod",
+            "0 s ago      4 pods   3.2     8.1    panic   panic-floor 3 -> 4",
+        ] {
+            assert!(text.contains(part), "{part:?} is not in\n{text}");
+        }
     }
 
     #[test]
-    fn the_view_keeps_its_height_and_stays_within_the_width() {
-        check(|frame| {
-            let asleep = Frame { revision: None, trail: &[], ..*frame };
-            assert_eq!(lines(frame, 100).len(), lines(&asleep, 100).len());
-            for columns in [0, 1, 11, 40] {
-                assert!(lines(frame, columns).iter().all(|line| line.chars().count() <= columns), "{columns}");
-            }
-        });
+    fn any_terminal_size_renders_and_a_narrow_chart_shows_the_newest_points() {
+        for (width, height) in [(0, 0), (1, 1), (0, 22), (11, 5), (40, 12), (300, 22)] {
+            assert_eq!(rendered(width, height).lines().count(), usize::from(height));
+        }
+        assert_eq!(rendered(3, HEIGHT).lines().nth(2), Some("│█│"));
     }
 
     #[test]
-    fn one_line_says_the_same() {
-        check(|frame| {
-            let line = plain(frame);
-            assert!(!line.contains('\n'));
-            for part in ["4.2 s  load: 150/s offered", "5 held", "4 wanted, 2 ready", "path activator", "because"] {
-                assert!(line.contains(part), "{part:?} is not in {line}");
-            }
-        });
+    fn the_plain_line_matches_its_header() {
+        let expected = "   4 s     150          149     0     5       4      2  panic   activator";
+        assert_eq!(with_view(|view| view.plain_line()), expected);
+        assert_eq!(PLAIN_HEADER.find("path"), expected.find("activator"));
     }
 }

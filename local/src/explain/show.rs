@@ -1,24 +1,25 @@
-//! What is shown of a recording: changes, differences, and a sum.
+//! Prints a replay: each change of decision, each difference from the recording, and a summary.
 
-use autoscaler::explain::{Difference, Outcome, Step, Told};
+use autoscaler::diagnostics::explain::{Difference, Outcome, Step, Told};
+use autoscaler::diagnostics::text::Rows;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::io::{BufWriter, Stdout, Write};
 use std::time::Duration;
 
-/// The longest time between two decisions for which the first one counts.
-const APART_MAX: Duration = Duration::from_secs(60);
+/// A decision counts toward pod-seconds for at most this long.
+const INTERVAL_MAX: Duration = Duration::from_secs(60);
 
-pub(super) struct Show {
+pub(super) struct Printer {
     json: bool,
     /// The settings are those of the recording.
     as_recorded: bool,
     to: BufWriter<Stdout>,
     revisions: BTreeMap<String, Last>,
-    sum: Sum,
+    sum: Summary,
 }
 
-/// What was shown of a revision last.
+/// A revision's previous decision.
 #[derive(Default)]
 struct Last {
     shown: Option<(Option<Outcome>, Option<Outcome>, bool)>,
@@ -26,37 +27,39 @@ struct Last {
 }
 
 #[derive(Debug, Default, Serialize)]
-struct Sum {
+struct Summary {
     revisions: usize,
     decisions: u64,
     differ: u64,
     /// Inputs that are missing.
     lost: u64,
-    /// Pods ordered, times seconds.
+    /// Wanted pods, integrated over time.
     pod_seconds_recorded: f64,
     pod_seconds_now: f64,
 }
 
-impl Show {
-    pub(super) fn new(json: bool, as_recorded: bool) -> Show {
+impl Printer {
+    pub(super) fn new(json: bool, as_recorded: bool) -> Printer {
         let to = BufWriter::new(std::io::stdout());
-        Show { json, as_recorded, to, revisions: BTreeMap::new(), sum: Sum::default() }
+        Printer { json, as_recorded, to, revisions: BTreeMap::new(), sum: Summary::default() }
     }
 
-    pub(super) fn tell(&mut self, told: &Told) {
-        match told {
+    pub(super) fn print(&mut self, event: &Told) {
+        match event {
             Told::Nothing => return,
             Told::Decision(step) => self.count(step),
             Told::Gap { lost, .. } => self.sum.lost += lost,
             Told::Head { .. } => {}
         }
         if self.json {
-            let text = serde_json::to_string(told).unwrap_or_default();
+            let text = serde_json::to_string(event).unwrap_or_default();
             return self.put(&text);
         }
-        match told {
-            Told::Head { version, mode, at } => self.put(&format!("{at}  a file by zeroscale {version}, {mode} mode")),
-            Told::Gap { at, lost } => self.put(&format!("{at}  {lost} inputs are missing here")),
+        match event {
+            Told::Head { version, mode, at } => {
+                self.put(&format!("{at}  recorded by zeroscale {version}, {mode} mode"))
+            }
+            Told::Gap { at, lost } => self.put(&format!("{at}  gap in the recording; inputs missing: {lost}")),
             Told::Decision(step) => self.step(step),
             Told::Nothing => {}
         }
@@ -65,20 +68,21 @@ impl Show {
     fn count(&mut self, step: &Step) {
         self.sum.decisions += 1;
         self.sum.differ += u64::from(step.differs.is_some());
-        let pods = |decided: &Option<autoscaler::explain::Decided>, before: u32| {
+        let pods = |decided: &Option<autoscaler::diagnostics::explain::Decided>, before: u32| {
             decided.as_ref().map_or(before, |decided| decided.ordered().unwrap_or(0))
         };
         let last = self.revisions.entry(step.revision.clone()).or_default();
         let (at, recorded, now) = last.step.unwrap_or((step.moment, 0, 0));
-        let apart = step.moment.since(at).min(APART_MAX).as_secs_f64();
+        let apart = step.moment.since(at).min(INTERVAL_MAX).as_secs_f64();
         self.sum.pod_seconds_recorded += f64::from(recorded) * apart;
         self.sum.pod_seconds_now += f64::from(now) * apart;
         last.step = Some((step.moment, pods(&step.recorded, recorded), pods(&step.now, now)));
     }
 
-    /// What differs from what was shown last.
+    /// Prints a decision unless it repeats the previous one.
     fn step(&mut self, step: &Step) {
-        let outcome = |decided: &Option<autoscaler::explain::Decided>| decided.as_ref().map(|made| made.outcome());
+        let outcome =
+            |decided: &Option<autoscaler::diagnostics::explain::Decided>| decided.as_ref().map(|made| made.outcome());
         let shown = (outcome(&step.recorded), outcome(&step.now), step.differs.is_some());
         let last = self.revisions.entry(step.revision.clone()).or_default();
         if last.shown.as_ref() == Some(&shown) {
@@ -86,21 +90,28 @@ impl Show {
         }
         last.shown = Some(shown);
         let (recorded, now) = step.in_words();
-        let head = format!("{}  {}", step.at, step.revision);
-        match &step.differs {
-            None => self.put(&format!("{head}  {recorded}")),
-            Some(Difference { what, recorded: then, now: instead }) => {
-                self.put(&format!("{head}  differs in {what}: recorded {then}, now {instead}"));
-                self.put(&format!("    recorded  {recorded}"));
-                self.put(&format!("    now       {now}"));
+        // Each description has the form `OUTCOME: REASON`.
+        let mut rows = Rows::new(4, if step.differs.is_some() { 14 } else { 4 });
+        let headline = match &step.differs {
+            None => {
+                let (outcome, reason) = recorded.split_once(": ").unwrap_or((&recorded, ""));
+                rows.add("", reason);
+                outcome.to_owned()
             }
-        }
+            Some(Difference { what, recorded: old, now: new }) => {
+                rows.add("recorded", &recorded.replacen(": ", "\n", 1));
+                rows.add("now", &now.replacen(": ", "\n", 1));
+                let [old, new] = [old, new].map(|value| if value.is_empty() { "none" } else { value.as_str() });
+                format!("differs in {what}: recorded {old}, now {new}")
+            }
+        };
+        self.put(&format!("{}  {}  {headline}\n{}", step.at, step.revision, rows.finish().trim_end()));
     }
 
-    /// The sum; true when nothing differs.
+    /// Prints the summary, whose format scripts rely on. Returns true if no decision differs.
     pub(super) fn end(&mut self) -> bool {
         self.sum.revisions = self.revisions.len();
-        let Sum { revisions, decisions, differ, lost, pod_seconds_recorded, pod_seconds_now } = self.sum;
+        let Summary { revisions, decisions, differ, lost, pod_seconds_recorded, pod_seconds_now } = self.sum;
         if self.json {
             let text = serde_json::to_string(&BTreeMap::from([("sum", &self.sum)])).unwrap_or_default();
             self.put(&text);
@@ -123,7 +134,7 @@ impl Show {
     }
 
     fn put(&mut self, line: &str) {
-        // Whoever reads may have seen enough: `explain | head`.
+        // Ignore a closed pipe, as in `explain | head`.
         let _ = writeln!(self.to, "{line}");
     }
 

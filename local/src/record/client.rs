@@ -1,24 +1,22 @@
-//! The connection to the autoscaler that is recorded.
+//! Finds the autoscaler to record and opens its `/record` stream.
 
 use crate::admin::folder;
 use crate::client::{self, Port};
 use crate::status;
 use anyhow::{Context, bail};
-use autoscaler::record::Ask;
-use autoscaler::record::answer::PATH;
+use autoscaler::diagnostics::record::Ask;
+use autoscaler::diagnostics::record::answer::PATH;
 use hyper::body::Incoming;
 use std::path::Path;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 
-/// For the connection and the head of the answer.
-const ANSWER_LIMIT: Duration = Duration::from_secs(5);
-/// Bytes of a refusal.
-const REFUSAL_BYTES_MAX: usize = 4096;
+/// Covers connecting and receiving the response head.
+const TIMEOUT: Duration = Duration::from_secs(5);
+const ERROR_BODY_BYTES_MAX: usize = 4096;
 
-/// As given, or the one instance that runs here; of several the one that
-/// has a service of that name.
+/// The endpoint given with `--admin`, or else the only local instance that has one of `services`.
 pub(super) async fn find(given: Option<&str>, services: &[String]) -> anyhow::Result<Port> {
     if let Some(given) = given {
         return Ok(Port::parse(given));
@@ -37,12 +35,12 @@ pub(super) async fn find(given: Option<&str>, services: &[String]) -> anyhow::Re
         [(socket, _)] => Ok(Port::Socket(socket.clone())),
         several => {
             let sockets: Vec<_> = several.iter().map(|(socket, _)| socket.display().to_string()).collect();
-            bail!("several instances run; name one by --admin: {}", sockets.join(", "))
+            bail!("several instances are running; choose one with --admin: {}", sockets.join(", "))
         }
     }
 }
 
-/// Begins; what comes is the body.
+/// Starts the recording, which streams as the response body.
 pub(super) async fn begin(port: &Port, ask: &Ask) -> anyhow::Result<Incoming> {
     match port {
         Port::Socket(path) => within(path.display().to_string(), over_socket(path, ask)).await,
@@ -55,8 +53,8 @@ pub(super) async fn begin(port: &Port, ask: &Ask) -> anyhow::Result<Incoming> {
 }
 
 async fn within<T>(place: String, asked: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
-    let answered = tokio::time::timeout(ANSWER_LIMIT, asked).await;
-    answered.unwrap_or_else(|_| bail!("no answer within {ANSWER_LIMIT:?}")).context(place)
+    let answered = tokio::time::timeout(TIMEOUT, asked).await;
+    answered.unwrap_or_else(|_| bail!("no response within {TIMEOUT:?}")).context(place)
 }
 
 async fn over_socket(path: &Path, ask: &Ask) -> anyhow::Result<Incoming> {
@@ -71,13 +69,13 @@ async fn over<S>(stream: S, host: &str, ask: &Ask) -> anyhow::Result<Incoming>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let answer = client::begin(stream, host, &format!("{PATH}?{}", ask.query())).await?;
-    let status = answer.status();
+    let response = client::begin(stream, host, &format!("{PATH}?{}", ask.query())).await?;
+    let status = response.status();
     if status.is_success() {
-        return Ok(answer.into_body());
+        return Ok(response.into_body());
     }
-    let why = client::whole(answer, REFUSAL_BYTES_MAX).await?;
-    bail!("answers {status}: {}", String::from_utf8_lossy(&why).trim_end())
+    let why = client::read_body(response, ERROR_BODY_BYTES_MAX).await?;
+    bail!("returned {status}: {}", String::from_utf8_lossy(&why).trim_end())
 }
 
 #[cfg(test)]

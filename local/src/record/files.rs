@@ -1,4 +1,4 @@
-//! The files of a recording: each can be read by itself, and the oldest go.
+//! Writes a recording to rotating files, each of which can be replayed on its own.
 
 use anyhow::{Context, bail};
 use std::collections::VecDeque;
@@ -11,21 +11,19 @@ const HEAD: &[u8] = b"{\"head\":";
 /// How a gap is marked.
 const GAP: &[u8] = b"{\"gap\":";
 
-/// Bytes of a line that has no end yet.
-const LINE_MAX: usize = autoscaler::explain::LINE_MAX;
+/// Limit on a buffered partial line.
+const LINE_MAX: usize = autoscaler::diagnostics::explain::LINE_MAX;
 
 pub(super) struct Files {
     folder: PathBuf,
-    /// How many are kept.
-    most: usize,
+    files_max: usize,
     kept: VecDeque<PathBuf>,
     file: Option<File>,
-    /// The beginning of a line whose end has not come yet.
-    begun: Vec<u8>,
+    partial_line: Vec<u8>,
     pub(super) counts: Counts,
 }
 
-/// Of all files, those that went included.
+/// Totals, including files deleted by rotation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Counts {
     pub(super) files: u64,
@@ -35,45 +33,44 @@ pub(super) struct Counts {
 }
 
 impl Files {
-    /// In a folder that is made, or holds no recording yet.
-    pub(super) fn new(folder: &Path, most: usize) -> anyhow::Result<Files> {
-        std::fs::create_dir_all(folder).with_context(|| format!("making the folder {}", folder.display()))?;
+    /// Creates `folder` if needed. Fails if it already contains a recording.
+    pub(super) fn new(folder: &Path, files_max: usize) -> anyhow::Result<Files> {
+        std::fs::create_dir_all(folder).with_context(|| format!("cannot create {}", folder.display()))?;
         if !of(folder)?.is_empty() {
-            bail!("{} holds a recording already", folder.display());
+            bail!("{} already contains a recording; choose another --out", folder.display());
         }
         let (folder, kept) = (folder.to_owned(), VecDeque::new());
-        Ok(Files { folder, most, kept, file: None, begun: Vec::new(), counts: Counts::default() })
+        Ok(Files { folder, files_max, kept, file: None, partial_line: Vec::new(), counts: Counts::default() })
     }
 
-    /// Writes the whole lines of what came, at once: whenever this ends, the
-    /// files end with a whole line, or nearly so.
-    pub(super) fn write(&mut self, mut came: &[u8]) -> anyhow::Result<()> {
-        while let Some(end) = came.iter().position(|byte| *byte == b'\n') {
+    /// Writes complete lines unbuffered, so that a killed recorder truncates at most its last line.
+    pub(super) fn write(&mut self, mut chunk: &[u8]) -> anyhow::Result<()> {
+        while let Some(end) = chunk.iter().position(|byte| *byte == b'\n') {
             // All lines up to the next head go together.
             let mut end = end + 1;
-            if self.begun.is_empty() {
-                self.note(&came[..end])?;
-                while let Some(more) = came[end..].iter().position(|byte| *byte == b'\n') {
-                    let line = &came[end..=end + more];
+            if self.partial_line.is_empty() {
+                self.note(&chunk[..end])?;
+                while let Some(more) = chunk[end..].iter().position(|byte| *byte == b'\n') {
+                    let line = &chunk[end..=end + more];
                     if line.starts_with(HEAD) {
                         break;
                     }
                     self.note(line)?;
                     end += more + 1;
                 }
-                self.put(&came[..end])?;
+                self.put(&chunk[..end])?;
             } else {
-                let mut line = std::mem::take(&mut self.begun);
-                line.extend_from_slice(&came[..end]);
+                let mut line = std::mem::take(&mut self.partial_line);
+                line.extend_from_slice(&chunk[..end]);
                 self.note(&line)?;
                 self.put(&line)?;
             }
-            came = &came[end..];
+            chunk = &chunk[end..];
         }
-        if self.begun.len() + came.len() > LINE_MAX {
+        if self.partial_line.len() + chunk.len() > LINE_MAX {
             bail!("a line is longer than {LINE_MAX} bytes");
         }
-        self.begun.extend_from_slice(came);
+        self.partial_line.extend_from_slice(chunk);
         Ok(())
     }
 
@@ -91,11 +88,11 @@ impl Files {
         self.close()?;
         self.counts.files += 1;
         let path = self.folder.join(format!("{:06}.jsonl", self.counts.files));
-        self.file = Some(File::create_new(&path).with_context(|| format!("making {}", path.display()))?);
+        self.file = Some(File::create_new(&path).with_context(|| format!("cannot create {}", path.display()))?);
         self.kept.push_back(path);
-        while self.kept.len() > self.most {
+        while self.kept.len() > self.files_max {
             if let Some(oldest) = self.kept.pop_front() {
-                std::fs::remove_file(&oldest).with_context(|| format!("removing {}", oldest.display()))?;
+                std::fs::remove_file(&oldest).with_context(|| format!("cannot remove {}", oldest.display()))?;
             }
         }
         Ok(())
@@ -103,14 +100,14 @@ impl Files {
 
     fn put(&mut self, lines: &[u8]) -> anyhow::Result<()> {
         self.counts.bytes += lines.len() as u64;
-        let file = self.file.as_mut().context("a line before its file")?;
-        file.write_all(lines).with_context(|| format!("writing in {}", self.folder.display()))
+        let file = self.file.as_mut().context("no recording file is open")?;
+        file.write_all(lines).with_context(|| format!("cannot write to {}", self.folder.display()))
     }
 
-    /// Nothing more will come.
+    /// Syncs and closes the current file.
     pub(super) fn close(&mut self) -> anyhow::Result<()> {
         match self.file.take() {
-            Some(file) => file.sync_all().with_context(|| format!("writing in {}", self.folder.display())),
+            Some(file) => file.sync_all().with_context(|| format!("cannot write to {}", self.folder.display())),
             None => Ok(()),
         }
     }
@@ -121,9 +118,9 @@ impl Files {
 /// # Errors
 /// When the folder cannot be read.
 pub(crate) fn of(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
-    let entries = std::fs::read_dir(folder).with_context(|| format!("reading the folder {}", folder.display()))?;
+    let entries = std::fs::read_dir(folder).with_context(|| format!("cannot read {}", folder.display()))?;
     let paths = entries.map(|entry| entry.map(|entry| entry.path())).collect::<std::io::Result<Vec<_>>>();
-    let mut paths = paths.with_context(|| format!("reading the folder {}", folder.display()))?;
+    let mut paths = paths.with_context(|| format!("cannot read {}", folder.display()))?;
     paths.retain(|path| path.extension().is_some_and(|extension| extension == "jsonl"));
     paths.sort();
     Ok(paths)
@@ -150,7 +147,7 @@ mod tests {
             let left: Vec<String> =
                 of(&folder).unwrap().iter().map(|path| std::fs::read_to_string(path).unwrap()).collect();
             assert_eq!(left, ["{\"head\":2}\n{\"b\"}\n", "{\"head\":3}\n{\"c\"}\n"], "{size}");
-            assert!(Files::new(&folder, 2).err().unwrap().to_string().contains("a recording already"));
+            assert!(Files::new(&folder, 2).err().unwrap().to_string().contains("already contains a recording"));
             std::fs::remove_dir_all(&folder).unwrap();
         }
     }

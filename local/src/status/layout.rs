@@ -1,11 +1,9 @@
-//! Instances as text for people: a block a revision. Pure.
+//! Formats `status` as text, one block per revision.
 
 use crate::admin::report::{Instance, Revision};
-use autoscaler::status::{DecisionStatus, PodStatus};
+use autoscaler::diagnostics::status::{DecisionStatus, PodStatus};
+use autoscaler::diagnostics::text::Rows;
 use std::fmt::Write;
-
-/// Columns of the names at the left.
-const INDENT: usize = 15;
 
 pub(super) fn text(instances: &[Instance]) -> String {
     instances.iter().map(instance).collect::<Vec<_>>().join("\n")
@@ -21,8 +19,7 @@ pub(super) fn clusters(all: &[crate::cluster::Status]) -> String {
 
 fn instance(of: &Instance) -> String {
     let up = span(of.up_seconds);
-    let mut text =
-        format!("zeroscale {}, process {}, up {up}, listening on http://{}\n", of.version, of.pid, of.listen);
+    let mut text = format!("zeroscale {}, pid {}, up {up}, listening on http://{}\n", of.version, of.pid, of.listen);
     for revision in &of.revisions {
         let _ = write!(text, "\n{}", block(revision, Some(&requests(revision))));
     }
@@ -31,27 +28,27 @@ fn instance(of: &Instance) -> String {
 
 fn block(revision: &Revision, requests: Option<&str>) -> String {
     let status = &revision.status;
-    let mut text = format!("{} ({})\n", status.service, status.revision);
-    let mut row = |name: &str, value: &str| {
-        let _ = writeln!(text, "  {name:<width$}{value}", width = INDENT - 2);
-    };
-    row("pods", &revision.pods_in_words());
-    status.pods.iter().for_each(|of| row("", &pod(of)));
-    row("mode", &status.mode);
-    row("path", &format!("{} (spare capacity {})", status.path, status.excess_burst_capacity));
-    row(&status.metric, &revision.load_in_words());
-    requests.into_iter().for_each(|requests| row("requests", requests));
+    let mut rows = Rows::new(2, 15);
+    rows.add("pods", &revision.pod_counts());
+    status.pods.iter().for_each(|of| rows.add("", &pod(of)));
+    rows.add("mode", &status.mode);
+    rows.add("path", &revision.path());
+    rows.add(&status.metric, &revision.load_averages());
+    requests.into_iter().for_each(|requests| rows.add("requests", requests));
     match status.decisions.first() {
-        Some(made) => row("decided", &decision(made)),
-        None => row("decided", "nothing yet"),
+        Some(latest) => {
+            rows.add("decided", &decision(latest));
+            rows.add("reason", &latest.why);
+        }
+        None => rows.add("decided", "nothing yet"),
     }
-    if let Some(trouble) = &status.trouble {
-        row("trouble", trouble);
+    if let Some(error) = &status.trouble {
+        rows.add("error", error);
     }
     if status.dropped_stats > 0 {
-        row("stats", &format!("{} dropped, as they made no sense", status.dropped_stats));
+        rows.add("stats", &format!("{} dropped as invalid", status.dropped_stats));
     }
-    text
+    format!("{} ({})\n{}", status.service, status.revision, rows.finish())
 }
 
 fn pod(of: &PodStatus) -> String {
@@ -60,20 +57,19 @@ fn pod(of: &PodStatus) -> String {
 }
 
 fn requests(revision: &Revision) -> String {
-    let oldest = revision.oldest_held_seconds.map(|age| format!(" (the oldest for {})", span(age)));
+    let oldest = revision.oldest_held_seconds.map(|age| format!(" (oldest {})", span(age)));
     format!("{} held{}, {} in flight", revision.held, oldest.unwrap_or_default(), revision.in_flight)
 }
 
 fn decision(made: &DecisionStatus) -> String {
-    let wanted = made.wanted.map_or("no order".to_owned(), |wanted| format!("{wanted} wanted"));
-    let again = match made.times {
+    let repeated = match made.times {
         0 | 1 => String::new(),
-        times => format!(" (the same {times} times in {})", span(made.since_seconds)),
+        times => format!(" (same result {times} times in {})", span(made.since_seconds)),
     };
-    format!("{} ago{again}: {wanted}, {}", span(made.last_seconds), made.why)
+    format!("{} ago{repeated}", span(made.last_seconds))
 }
 
-/// In the unit that people read.
+/// Formats a duration in a unit that suits its size.
 fn span(seconds: f64) -> String {
     match seconds {
         s if s < 1.0 => format!("{:.0} ms", s * 1e3),
@@ -84,7 +80,7 @@ fn span(seconds: f64) -> String {
     }
 }
 
-/// An instance in the middle of things.
+/// An instance that is scaling up.
 #[cfg(test)]
 pub(super) fn sample() -> Instance {
     const JSON: &str = r#"{"version":"0.1.0","pid":17,"started_unix_seconds":1e9,"up_seconds":75.25,"listen":"127.0.0.1:8080",
@@ -107,17 +103,18 @@ mod tests {
     #[test]
     fn a_block_a_revision_says_what_and_why() {
         let expected = "\
-zeroscale 0.1.0, process 17, up 75.2 s, listening on http://127.0.0.1:8080
+zeroscale 0.1.0, pid 17, up 75.2 s, listening on http://127.0.0.1:8080
 
 shop (default/shop-00001)
   pods         2 wanted, 1 ready, 1 starting
                shop-00001-a ready for 12.0 s, started in 278 ms
                shop-00001-b starting for 100 ms
   mode         panic
-  path         activator (spare capacity -212)
-  concurrency  81.2 over 60 s, 150.0 over 6 s, target 70 a pod
-  requests     5 held (the oldest for 100 ms), 8 in flight
-  decided      400 ms ago (the same 4 times in 8.0 s): 2 wanted, because
+  path         through the activator (excess burst capacity -212)
+  concurrency  81.2 stable (60 s), 150.0 panic (6 s), target 70 per pod
+  requests     5 held (oldest 100 ms), 8 in flight
+  decided      400 ms ago (same result 4 times in 8.0 s)
+  reason       because
 ";
         assert_eq!(text(&[sample()]), expected);
     }
@@ -131,9 +128,12 @@ shop (default/shop-00001)
         revision.status.dropped_stats = 2;
         revision.status.decisions.clear();
         let text = text(&[instance]);
-        for part in
-            ["3 without room", "trouble      no such program", "stats        2 dropped", "decided      nothing yet"]
-        {
+        for part in [
+            "3 blocked by --max-pods",
+            "error        no such program",
+            "stats        2 dropped",
+            "decided      nothing yet",
+        ] {
             assert!(text.contains(part), "{part:?} is not in\n{text}");
         }
     }

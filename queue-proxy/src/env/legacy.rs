@@ -1,7 +1,7 @@
 //! Knative 1.15 to 1.18: separate telemetry variables, and a request timeout
 //! that ends when the response begins.
 
-use plumbing::env::Env;
+use plumbing::config::env::Env;
 use policy::revision::{NO_LIMIT, Timeouts};
 use serde_json::json;
 

@@ -1,8 +1,7 @@
-//! From the environment to settings: each variable once, by its name.
+//! Reads the sidecar's settings from environment variables, and reports all errors together.
 //!
-//! Names and forms are the reference's, ours begin with `ZEROSCALE_`. All
-//! faults are collected and told together. The default mode also refuses what
-//! the reference takes although it cannot work, such as an empty `USER_PORT`.
+//! Names and formats are Knative's; our additions start with `ZEROSCALE_`. The default mode
+//! also rejects values that Knative accepts but that cannot work, such as an empty `USER_PORT`.
 
 mod legacy;
 mod ports;
@@ -15,9 +14,9 @@ pub(crate) use ports::target;
 use crate::config::{Config, QUEUE_DEPTH_PER_SLOT};
 use crate::readiness::Readiness;
 use observe::{Component, Identity};
-use plumbing::env::Env;
-use plumbing::http1::Http1;
-use plumbing::trust::{Ranges, Trust};
+use plumbing::config::env::Env;
+use plumbing::config::http1::Http1;
+use plumbing::message::trust::{Ranges, Trust};
 use policy::compat::Compat;
 use policy::drain::Rules;
 use policy::revision::{NO_LIMIT, RevisionId, Timeouts};
@@ -28,20 +27,20 @@ use std::time::Duration;
 /// Where the controller mounts certificates.
 const CERT_DIR: &str = "/var/lib/knative/certs";
 
-/// What the binary is told.
+/// All settings of the program.
 #[derive(Clone)]
 pub struct Settings {
-    /// Of the sidecar itself.
+    /// Proxy settings.
     pub config: Config,
     /// What it listens on.
     pub ports: Ports,
     /// TLS of the main port; `None` when there are no certificates.
-    pub tls: Option<plumbing::tls::Settings>,
+    pub tls: Option<plumbing::net::tls::Settings>,
     /// Who the sidecar is, for telemetry.
     pub identity: Identity,
-    /// What is told of requests, and to whom.
+    /// Request metrics, traces and logs.
     pub observe: observe::Config,
-    /// Whose HTTP/1 it speaks (`ZEROSCALE_HTTP1`).
+    /// The HTTP/1 implementation (`ZEROSCALE_HTTP1`).
     pub http1: Http1,
     /// How the process's log is written.
     pub log: Log,
@@ -56,9 +55,8 @@ pub struct Log {
     pub level: String,
 }
 
-/// Reads all settings. Whatever stands in faulty variables is replaced, so
-/// that one run finds all faults: use the result only if `env` has none.
-/// `exists` tells whether a file is there.
+/// Reads all settings. Invalid values are replaced so that one pass finds every error; use the result only if
+/// `env` has none. `exists` checks for a file.
 pub fn read(env: &mut Env, exists: impl Fn(&Path) -> bool) -> Settings {
     let compat = compat(env);
     let ports = Ports::read(env, compat);
@@ -85,13 +83,12 @@ pub fn read(env: &mut Env, exists: impl Fn(&Path) -> bool) -> Settings {
     Settings { config, ports, tls, identity, observe, http1: Http1::read(env), log }
 }
 
-/// TLS is on when certificates are there, and only then its variables count,
-/// as in the reference.
-fn tls(env: &mut Env, compat: Compat, exists: impl Fn(&Path) -> bool) -> Option<plumbing::tls::Settings> {
+/// As in Knative, TLS is enabled, and its variables are read, only if certificates exist.
+fn tls(env: &mut Env, compat: Compat, exists: impl Fn(&Path) -> bool) -> Option<plumbing::net::tls::Settings> {
     let folder = env.raw("ZEROSCALE_CERT_DIR").filter(|text| !text.is_empty()).unwrap_or(CERT_DIR).to_owned();
-    let files = plumbing::tls::Settings::of(Path::new(&folder));
+    let files = plumbing::net::tls::Settings::of(Path::new(&folder));
     let there = exists(&files.certificate) && exists(&files.key);
-    there.then(|| plumbing::tls::variables::read(env, "QUEUE_PROXY", Path::new(&folder), compat))
+    there.then(|| plumbing::net::tls::variables::read(env, "QUEUE_PROXY", Path::new(&folder), compat))
 }
 
 fn config(env: &mut Env, app: SocketAddr, compat: Compat) -> Config {
@@ -132,14 +129,14 @@ fn compat(env: &mut Env) -> Compat {
     env.own("ZEROSCALE_COMPAT", read).unwrap_or_default()
 }
 
-/// Who is believed. The controller sets neither list, so unset means all.
+/// Knative's controller sets neither list, so an unset list trusts every peer.
 fn trust(env: &mut Env, compat: Compat) -> Trust {
     let mut list = |name| env.own(name, str::parse::<Ranges>).unwrap_or_else(Ranges::everybody);
     let trust = Trust { peers: list("ZEROSCALE_TRUSTED_PEERS"), proxies: list("ZEROSCALE_TRUSTED_PROXIES") };
     if compat == Compat::Strict { Trust::everybody() } else { trust }
 }
 
-/// A name that identifies something: the reference takes an empty one.
+/// A required name. Like Knative, strict mode accepts an empty one.
 fn name(env: &mut Env, name: &str, compat: Compat) -> String {
     let text = env.required(name);
     if text.is_empty() && compat == Compat::Better && env.raw(name).is_some() {
@@ -151,7 +148,7 @@ fn name(env: &mut Env, name: &str, compat: Compat) -> String {
 fn app(env: &mut Env, compat: Compat) -> SocketAddr {
     let ip = env.own_form("ZEROSCALE_APP_ADDR", "IP address").unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST));
     let port = match ports::required(env, "USER_PORT", compat) {
-        // An empty port is what the reference's dialer takes for HTTP's.
+        // Knative's dialer treats an empty port as 80.
         0 if compat == Compat::Strict => 80,
         0 => {
             if env.raw("USER_PORT") == Some("0") {
@@ -171,7 +168,7 @@ fn concurrency(env: &mut Env) -> u32 {
         .ok()
         .filter(|limit| (*limit as usize).checked_mul(QUEUE_DEPTH_PER_SLOT + 1).is_some())
         .unwrap_or_else(|| {
-            env.fault(format!("CONTAINER_CONCURRENCY: a limit of {limit} is none; 0 is"));
+            env.fault(format!("CONTAINER_CONCURRENCY: {limit} is too large; use 0 for no limit"));
             0
         })
 }
@@ -179,7 +176,7 @@ fn concurrency(env: &mut Env) -> u32 {
 fn timeouts(env: &mut Env, compat: Compat) -> Timeouts {
     let total = env.required_int("REVISION_TIMEOUT_SECONDS");
     let total = match (positive(env, "REVISION_TIMEOUT_SECONDS", total, compat), compat) {
-        // The reference lets no request live then.
+        // Knative then times out every request immediately.
         (None, Compat::Strict) => Duration::ZERO,
         (None, Compat::Better) => NO_LIMIT,
         (Some(total), _) => total,
@@ -198,10 +195,10 @@ fn timeouts(env: &mut Env, compat: Compat) -> Timeouts {
     Timeouts { total, response_start, idle, upgrade }
 }
 
-/// Seconds; `None` for 0, and for what the reference takes as such.
+/// A timeout in seconds. `None` for 0, and for negative values, which only strict mode accepts.
 fn positive(env: &mut Env, name: &str, seconds: i64, compat: Compat) -> Option<Duration> {
     if seconds < 0 && compat == Compat::Better {
-        env.fault(format!("{name}: {seconds} s is no time limit"));
+        env.fault(format!("{name}: must not be negative, but is {seconds}"));
     }
     let seconds = u64::try_from(seconds).ok().filter(|seconds| *seconds > 0)?;
     Some(Duration::from_secs(seconds).min(NO_LIMIT))

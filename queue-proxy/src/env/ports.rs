@@ -1,20 +1,19 @@
-//! What the sidecar listens on.
+//! The sidecar's listen addresses, and checks for conflicts between them.
 
 use crate::readiness::Target;
 use observe::config::Metrics;
-use plumbing::env::Env;
+use plumbing::config::env::Env;
 use policy::compat::Compat;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-/// The reference's constants.
+/// Knative's fixed ports.
 const ADMIN: u16 = 8022;
 const AUTOMETRIC: u16 = 9090;
 
 /// Addresses of the listeners. Port 0 lets the system choose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ports {
-    /// The address they are all on (`ZEROSCALE_BIND`); unset: every one, IPv6
-    /// and IPv4.
+    /// The IP address of all listeners (`ZEROSCALE_BIND`); by default every IPv6 and IPv4 address.
     pub bind: IpAddr,
     /// The main port (`QUEUE_SERVING_PORT`).
     pub serving: u16,
@@ -24,8 +23,7 @@ pub struct Ports {
     pub admin: u16,
     /// What the autoscaler scrapes (9090; `ZEROSCALE_METRICS_PORT`).
     pub autometric: u16,
-    /// Where the app says that it is busy (`ZEROSCALE_LEASE_PORT`); `None` =
-    /// nowhere, as always in strict mode.
+    /// The busy lease (`ZEROSCALE_LEASE_PORT`); `None` if disabled, as it always is in strict mode.
     pub lease: Option<u16>,
 }
 
@@ -41,8 +39,7 @@ impl Ports {
         }
     }
 
-    /// The address of the lease's port: for the app alone, so on loopback
-    /// whatever the others are on.
+    /// Always loopback, because only the app may take the lease.
     pub fn lease_ip(&self) -> IpAddr {
         if self.bind.is_loopback() { self.bind } else { IpAddr::V4(Ipv4Addr::LOCALHOST) }
     }
@@ -53,24 +50,23 @@ impl Ports {
     }
 }
 
-/// A port of a variable that must be there; 0 when it is empty.
+/// A required port; 0 if the variable is empty.
 pub(super) fn required(env: &mut Env, name: &str, compat: Compat) -> u16 {
     let text = env.required(name);
     if text.is_empty() {
-        // A variable that is not there has been told of.
+        // A missing variable has already been reported.
         if compat == Compat::Better && env.raw(name).is_some() {
             env.fault(format!("{name}: must not be empty"));
         }
         return 0;
     }
     text.parse().unwrap_or_else(|_| {
-        env.fault(format!("{name}: `{text}` is no port"));
+        env.fault(format!("{name}: `{text}` is not a valid port"));
         0
     })
 }
 
-/// Two listeners cannot share a port, and a sidecar that is its own app would
-/// send each request round for ever.
+/// Rejects listeners that share a port, or that use the app's port and would forward to themselves.
 pub(super) fn differ(env: &mut Env, ports: &Ports, tls: bool, app: SocketAddr, compat: Compat) {
     if compat == Compat::Strict {
         return;
@@ -126,5 +122,5 @@ pub(crate) fn target(text: &str) -> Result<Target, String> {
         let port = authority.port_u16().filter(|port| *port != 0)?;
         (!host.is_empty()).then_some(Target { host, port })
     });
-    found.ok_or_else(|| format!("`{text}` is no address such as autoscaler.knative-serving:8080"))
+    found.ok_or_else(|| format!("`{text}` is not an address such as autoscaler.knative-serving:8080"))
 }

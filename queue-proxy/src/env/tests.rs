@@ -1,10 +1,10 @@
-//! The stock environment, and what may be wrong in it.
+//! Knative's standard environment, and invalid variations of it.
 
 use super::*;
 use crate::readiness::{Check, Probe, Target};
-use plumbing::fault::Faults;
-use plumbing::http1::Http1;
-use plumbing::tls::{CHECK_EVERY, CHECK_EVERY_STRICT, Version};
+use plumbing::config::errors::ConfigErrors;
+use plumbing::config::http1::Http1;
+use plumbing::net::tls::{CHECK_EVERY, CHECK_EVERY_STRICT, Version};
 use policy::probe::Manner;
 
 /// What a stock controller passes.
@@ -29,7 +29,7 @@ const STOCK: [(&str, &str); 18] = [
     ("SERVING_READINESS_PROBE", r#"{"tcpSocket":{"port":8080,"host":"127.0.0.1"},"successThreshold":1}"#),
 ];
 
-fn with(changes: &[(&str, &str)], removed: &[&str], files: bool) -> Result<Settings, Faults> {
+fn with(changes: &[(&str, &str)], removed: &[&str], files: bool) -> Result<Settings, ConfigErrors> {
     let stock = STOCK.iter().filter(|(name, _)| !removed.contains(name));
     let all = stock.chain(changes).map(|(name, value)| (name.into(), value.into()));
     let mut env = Env::new(all);

@@ -5,9 +5,9 @@ use bytes::Bytes;
 use http::{Request, Response, StatusCode};
 use hyper::body::Incoming;
 use plumbing::body::Body;
-use plumbing::shutdown::Shutdown;
-use plumbing::side;
-use plumbing::trust::UNKNOWN_PEER;
+use plumbing::message::trust::UNKNOWN_PEER;
+use plumbing::runtime::shutdown::Shutdown;
+use plumbing::server::side;
 use policy::drain::Phase;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ pub(crate) async fn serve(sidecar: Arc<Sidecar>, listener: TcpListener, shutdown
     side::serve(listener, shutdown, move |request| answer(sidecar.clone(), request)).await;
 }
 
-/// Any method will do, as in the reference.
+/// Any method will do, as in Knative.
 async fn answer(sidecar: Arc<Sidecar>, request: Request<Incoming>) -> Response<Body> {
     if request.uri().path() != WAIT_FOR_DRAIN {
         return side::not_found();

@@ -6,8 +6,8 @@ use http::header::{CONTENT_TYPE, HeaderValue};
 use http::{Request, Response};
 use hyper::body::Incoming;
 use plumbing::body::Body;
-use plumbing::shutdown::Shutdown;
-use plumbing::side;
+use plumbing::runtime::shutdown::Shutdown;
+use plumbing::server::side;
 use std::sync::Arc;
 use tokio::net::TcpListener;
 
@@ -25,7 +25,7 @@ pub(crate) async fn serve(latest: Arc<Latest>, listener: TcpListener, shutdown: 
     .await;
 }
 
-/// Any method and any `Accept` will do, as in the reference.
+/// Any method and any `Accept` will do, as in Knative.
 fn answer(latest: &Latest, request: &Request<Incoming>) -> Response<Body> {
     if request.uri().path() != METRICS {
         return side::not_found();

@@ -8,8 +8,8 @@ use http::header::{ALLOW, CONTENT_TYPE, HeaderValue};
 use http::{Method, Request, Response, StatusCode};
 use hyper::body::Incoming;
 use plumbing::body::Body;
-use plumbing::shutdown::Shutdown;
-use plumbing::side;
+use plumbing::runtime::shutdown::Shutdown;
+use plumbing::server::side;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -83,7 +83,7 @@ mod tests {
         assert_eq!(asked("for=10m&"), Ok(Duration::from_secs(600)));
         for (query, told) in [
             ("", "for: is missing"),
-            ("for", "for: `` is no duration"),
+            ("for", "for: `` is not a duration"),
             ("for=2h", "for: `2h` is more than 1h0m0s"),
             ("for=1s&for=2s", "for: stands twice"),
             ("until=1s", "until: there is no such parameter"),

@@ -1,4 +1,4 @@
-//! The ports beside the main one.
+//! The admin, metrics and lease ports.
 
 pub(crate) mod admin;
 pub(crate) mod autometric;

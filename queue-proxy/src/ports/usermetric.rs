@@ -2,8 +2,8 @@
 
 use observe::metrics::{self, Metrics};
 use plumbing::body::Body;
-use plumbing::shutdown::Shutdown;
-use plumbing::side;
+use plumbing::runtime::shutdown::Shutdown;
+use plumbing::server::side;
 use std::sync::Arc;
 use tokio::net::TcpListener;
 

@@ -126,7 +126,7 @@ impl Config {
             Some(other) => return Err(format!("encoding: no encoder registered for name {other:?}")),
         }
         if let Some(outputs) = map.get("outputPaths").filter(|value| !value.is_null()) {
-            config.outputs = list(outputs).ok_or("outputPaths: is no list of strings")?;
+            config.outputs = list(outputs).ok_or("outputPaths: is not a list of strings")?;
         }
         config.caller = !map.get("disableCaller").and_then(Value::as_bool).unwrap_or_default();
         if let Some(Value::Object(initial)) = map.get("initialFields") {
@@ -184,7 +184,7 @@ fn text_of<'a>(map: &'a Map<String, Value>, name: &str) -> Result<Option<&'a str
     match map.get(name) {
         None | Some(Value::Null) => Ok(None),
         // Times may also be objects with a layout; nobody sets them so.
-        Some(value) => value.as_str().map(Some).ok_or_else(|| format!("{name}: {value} is no string")),
+        Some(value) => value.as_str().map(Some).ok_or_else(|| format!("{name}: {value} is not a string")),
     }
 }
 

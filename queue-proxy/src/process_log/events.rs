@@ -1,12 +1,10 @@
-//! Events as lines.
-//!
-//! A subscriber of our own: the usual registry keeps a table of spans, of which
-//! there are none here, and that table is 32 KiB of memory from the start on.
+//! A minimal `tracing` subscriber. The usual registry allocates 32 KiB for spans, which the sidecar
+//! does not use.
 
 use super::ProcessLog;
 use super::config::Level;
 use super::line::{Line, Place};
-use plumbing::clock;
+use plumbing::runtime::clock;
 use std::fmt::{Debug, Write};
 use tracing::field::{Field, Visit};
 use tracing::level_filters::LevelFilter;

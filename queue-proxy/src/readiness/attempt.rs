@@ -1,4 +1,4 @@
-//! One attempt: a connection of its own, which is closed after it.
+//! One probe attempt, on its own connection.
 
 use super::spec::{Check, Target};
 use super::{get, grpc};
@@ -14,7 +14,7 @@ pub(super) const DIAL_FAILED: &str = "dial tcp";
 
 /// What an attempt needs to know beside the probe itself.
 pub(crate) struct Terms<'a> {
-    /// Strict: HTTP probes have the reference's flaws.
+    /// Strict: HTTP probes have Knative's flaws.
     pub(crate) compat: Compat,
     /// HTTP probes try HTTP/2 first.
     pub(crate) detect_http2: bool,
@@ -44,7 +44,7 @@ pub(crate) async fn attempt(check: &Check, terms: &Terms<'_>) -> Result<(), Stri
 pub(crate) async fn connect(target: &Target) -> Result<TcpStream, String> {
     let authority = target.authority();
     let stream = match literal(&target.host) {
-        Some(ip) => plumbing::forward::dial(SocketAddr::new(ip, target.port)).await,
+        Some(ip) => plumbing::client::dial(SocketAddr::new(ip, target.port)).await,
         // Looking a name up costs a thread for a moment; probes name one only
         // by a redirect to another host.
         None => TcpStream::connect(authority.as_str()).await,

@@ -9,22 +9,22 @@ use http::header::{
     USER_AGENT as AGENT,
 };
 use http::{Method, Request, Version};
-use plumbing::tls::client::{Connector, Stream, Verify};
+use plumbing::net::tls::client::{Connector, Stream, Verify};
 use policy::compat::Compat;
 use std::sync::atomic::Ordering;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout_at;
 
-/// As the reference names itself; apps match on `kube-probe/`.
+/// As Knative names itself; apps match on `kube-probe/`.
 pub(super) const USER_AGENT: &str = "kube-probe//";
-/// Redirects that are followed; the reference's.
+/// Redirects that are followed; Knative's.
 const REDIRECTS_MAX: usize = 10;
-/// Largest head of an answer that is read.
+/// Largest head of a response that is read.
 const HEAD_BYTES_MAX: usize = 64 << 10;
-/// Header fields of an answer that are read.
+/// Header fields of a response that are read.
 const FIELDS_MAX: usize = 128;
 
-/// Asks once; passes on an answer from 200 to 399.
+/// Asks once; passes on a response from 200 to 399.
 pub(super) async fn ask(probe: &HttpGet, terms: &Terms<'_>) -> Result<(), String> {
     if probe.https || !terms.detect_http2 {
         return http1(probe, terms, true).await;
@@ -37,7 +37,7 @@ pub(super) async fn ask(probe: &HttpGet, terms: &Terms<'_>) -> Result<(), String
         terms.http1_only.store(passed.is_ok(), Ordering::Relaxed);
         return passed;
     }
-    // The reference finds out with one request and asks with another.
+    // Knative finds out with one request and asks with another.
     if http2(probe, terms, !strict).await.and_then(passes).is_ok() {
         return if strict { http2(probe, terms, true).await.and_then(passes) } else { Ok(()) };
     }
@@ -103,7 +103,7 @@ async fn exchange(probe: &HttpGet, terms: &Terms<'_>) -> Result<ResponseHead, St
     let mut seen = Vec::with_capacity(1024);
     loop {
         if seen.len() >= HEAD_BYTES_MAX {
-            return Err(format!("Get {}: the head of the answer is too long", url(probe)));
+            return Err(format!("Get {}: the response head is too long", url(probe)));
         }
         if stream.read_buf(&mut seen).await.map_err(told)? == 0 {
             return Err(format!("Get {}: EOF", url(probe)));
@@ -162,7 +162,7 @@ fn head(probe: &HttpGet, compat: Compat) -> Vec<u8> {
 }
 
 /// All headers but those of the connection. A configured one replaces ours;
-/// the reference ignores a configured `Host` and `User-Agent`.
+/// Knative ignores a configured `Host` and `User-Agent`.
 fn fields(probe: &HttpGet, compat: Compat) -> Vec<(HeaderName, HeaderValue)> {
     let ignored = |name: &HeaderName| {
         let strict = compat == Compat::Strict && (name == HOST || name == AGENT);

@@ -3,11 +3,11 @@
 use super::attempt::connect;
 use super::get::USER_AGENT;
 use super::spec::Target;
-use plumbing::grpc::{self, Call, CallError};
+use plumbing::protocol::grpc::{self, Call, CallError};
 use proto::health::{CHECK, HealthCheckRequest, HealthCheckResponse, ServingStatus};
 use std::time::Duration;
 
-/// An answer is two bytes; one that is much longer is none.
+/// A response is two bytes; one that is much longer is none.
 const ANSWER_BYTES_MAX: usize = 4096;
 /// The gRPC status of a server without a health service.
 const UNIMPLEMENTED: u32 = 12;

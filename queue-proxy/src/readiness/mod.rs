@@ -1,4 +1,4 @@
-//! Is the app ready? Asked by kubelet and activators, through us.
+//! Probes the app's readiness on behalf of kubelet and activators.
 
 mod attempt;
 mod body;
@@ -12,10 +12,10 @@ pub use spec::{Check, HttpGet, Probe, Readiness, Target};
 pub(crate) use attempt::connect;
 use attempt::{DIAL_FAILED, Terms, attempt};
 use parking_lot::Mutex;
-use plumbing::clock;
-use plumbing::shutdown::Shutdown;
-use plumbing::wheel::Wheel;
-use plumbing::worker::Worker;
+use plumbing::runtime::clock;
+use plumbing::runtime::shutdown::Shutdown;
+use plumbing::runtime::wheel::Wheel;
+use plumbing::server::worker::Worker;
 use policy::compat::Compat;
 use policy::moment::Moment;
 use policy::probe::{EAGER_ATTEMPT_MAX, Eager, Manner, Streak, backoff};
@@ -157,7 +157,7 @@ impl Prober {
         tokio::select! {
             biased;
             outcome = attempt(&probe.check, &terms) => outcome,
-            () = wheel.sleep(limit) => Err(format!("no answer within {}", plumbing::duration::text(limit))),
+            () = wheel.sleep(limit) => Err(format!("no response within {}", plumbing::duration::text(limit))),
         }
     }
 
@@ -165,8 +165,8 @@ impl Prober {
     fn failed(&self, container: &Container, reason: &str, told: &str) -> bool {
         let new = container.trouble.lock().replace(reason.to_owned()).is_none_or(|before| before != reason);
         match (self.in_pod, self.compat) {
-            // As the reference: a bare line each time, also where lines are JSON.
-            (true, Compat::Strict) => plumbing::log_writer::stderr().push(format!("{told}\n").as_bytes()),
+            // As Knative: a bare line each time, also where lines are JSON.
+            (true, Compat::Strict) => plumbing::telemetry::log_writer::stderr().push(format!("{told}\n").as_bytes()),
             (true, Compat::Better) if new => tracing::warn!(error = told, "the app is not ready"),
             (true, Compat::Better) => {}
             (false, _) => tracing::debug!(error = told, "the app is not ready"),
@@ -185,7 +185,7 @@ impl Prober {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use plumbing::fds::Budget;
+    use plumbing::net::fds::Budget;
     use tokio::net::TcpListener;
     use tokio::time::Instant;
 

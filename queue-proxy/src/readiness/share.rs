@@ -1,8 +1,8 @@
-//! One check at a time: whoever asks while one runs gets its result.
+//! Lets concurrent callers share one running probe.
 
 use parking_lot::Mutex;
-use plumbing::shutdown::Shutdown;
-use plumbing::worker::Worker;
+use plumbing::runtime::shutdown::Shutdown;
+use plumbing::server::worker::Worker;
 use std::future::Future;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -49,7 +49,7 @@ impl Share {
     }
 }
 
-/// Forgets the check however it ends, so that the next caller begins anew.
+/// Forgets the check however it ends, so that the next caller begins again.
 struct Done(Share);
 
 impl Drop for Done {
@@ -61,7 +61,7 @@ impl Drop for Done {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use plumbing::fds::Budget;
+    use plumbing::net::fds::Budget;
     use std::sync::atomic::{AtomicUsize, Ordering};
     use std::time::Duration;
 

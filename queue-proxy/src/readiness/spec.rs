@@ -1,5 +1,4 @@
-//! How the app is asked whether it is ready: `SERVING_READINESS_PROBE`, the
-//! JSON of a Kubernetes probe, or of several.
+//! Parses `SERVING_READINESS_PROBE`: one or more Kubernetes probes as JSON.
 
 use http::header::{HeaderName, HeaderValue};
 use policy::compat::Compat;
@@ -108,7 +107,7 @@ impl Readiness {
     /// always ready. Loopback and what is left out stand for `app`.
     ///
     /// # Errors
-    /// What is wrong, in words.
+    /// What is wrong.
     pub fn parse(json: &str, several: bool, app: SocketAddr, compat: Compat) -> Result<Readiness, String> {
         if json.trim().is_empty() {
             return Ok(Readiness::none());
@@ -118,7 +117,7 @@ impl Readiness {
             (Value::Null, true) => Vec::new(),
             (Value::Array(list), true) => list,
             (Value::Array(_), false) => return Err("is an array where one Kubernetes probe is expected".to_owned()),
-            (_, true) => return Err("is no array of Kubernetes probes (ENABLE_MULTI_CONTAINER_PROBES)".to_owned()),
+            (_, true) => return Err("is not an array of Kubernetes probes (ENABLE_MULTI_CONTAINER_PROBES)".to_owned()),
             (one, false) => vec![one],
         };
         let forms = forms.into_iter().map(Form::read).collect::<Result<Vec<Form>, _>>()?;
@@ -191,9 +190,9 @@ impl Form {
         match value {
             Value::Null => Ok(Form::default()),
             Value::Object(_) => {
-                serde_json::from_value(value).map_err(|error| format!("is no Kubernetes probe: {error}"))
+                serde_json::from_value(value).map_err(|error| format!("is not a Kubernetes probe: {error}"))
             }
-            other => Err(format!("is no Kubernetes probe: {other}")),
+            other => Err(format!("is not a Kubernetes probe: {other}")),
         }
     }
 
@@ -234,7 +233,7 @@ impl HttpGetForm {
 
 impl HeaderForm {
     fn read(self) -> Result<(HeaderName, HeaderValue), String> {
-        let fault = || format!("has the header `{}: {}`, which is none that HTTP allows", self.name, self.value);
+        let fault = || format!("has the header `{}: {}`, which is not valid HTTP", self.name, self.value);
         let name = self.name.parse().map_err(|_| fault())?;
         let value = HeaderValue::from_str(&self.value).map_err(|_| fault())?;
         Ok((name, value))
@@ -251,7 +250,7 @@ fn whole(name: &str, value: i32, compat: Compat) -> Result<u32, String> {
 }
 
 fn target(host: &str, port: &PortForm, app: SocketAddr) -> Result<Target, String> {
-    let fault = |port: &dyn std::fmt::Display| format!("has the port `{port}`, which is no number from 1 to 65535");
+    let fault = |port: &dyn std::fmt::Display| format!("has the port `{port}`, which is not a number from 1 to 65535");
     let port = match port {
         PortForm::Number(0) => app.port(),
         PortForm::Number(port) => u16::try_from(*port).map_err(|_| fault(port))?,
@@ -329,14 +328,14 @@ mod tests {
         let list = r#"[{"tcpSocket":{"port":8080}},{"httpGet":{"path":"/x","port":81}}]"#;
         assert_eq!(Readiness::parse(list, true, app(), Compat::Better).unwrap().probes.len(), 2);
         assert!(fault(list, false).contains("is an array"));
-        assert!(fault(r#"{"tcpSocket":{"port":8080}}"#, true).contains("no array"));
+        assert!(fault(r#"{"tcpSocket":{"port":8080}}"#, true).contains("not an array"));
     }
 
     #[test]
     fn faults_say_what_is_wrong() {
         for (json, named) in [
             ("nonsense", "is not JSON"),
-            ("7", "no Kubernetes probe: 7"),
+            ("7", "not a Kubernetes probe: 7"),
             (r#"{"tcpSocket":{"port":"http"}}"#, "port `http`"),
             (r#"{"tcpSocket":{"port":70000}}"#, "port `70000`"),
             (r#"{"httpGet":{"port":1,"scheme":"FTP"}}"#, "scheme `FTP`"),

@@ -1,4 +1,5 @@
 //! An app that describes itself and the request. `/MILLIS` takes that long.
+//! `STATUS` sets its status, by which load generators can tell two apps apart.
 //! It exits at once on TERM, so only Zeroscale's drain saves its requests.
 
 use bytes::Bytes;
@@ -6,7 +7,7 @@ use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use hyper::{Request, Response};
+use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use serde_json::json;
 use std::sync::Arc;
@@ -26,6 +27,7 @@ pub(crate) async fn serve() -> anyhow::Result<()> {
 async fn listen(port: u16) -> anyhow::Result<()> {
     let listener = TcpListener::bind(("0.0.0.0", port)).await?;
     let (listening, in_flight) = (crate::unix_seconds(), Arc::new(()));
+    let status = std::env::var("STATUS").map_or(Ok(StatusCode::OK), |status| status.parse())?;
     loop {
         let (stream, _) = listener.accept().await?;
         let in_flight = Arc::downgrade(&in_flight);
@@ -38,6 +40,7 @@ async fn listen(port: u16) -> anyhow::Result<()> {
                 "listening": listening,
                 "concurrency": in_flight.strong_count() - 1,
                 "host": header("host"),
+                "forwardedFor": header("x-forwarded-for"),
                 "via": header("k-proxy-request"),
             });
             async move {
@@ -45,7 +48,7 @@ async fn listen(port: u16) -> anyhow::Result<()> {
                 request.into_body().collect().await?;
                 tokio::time::sleep(Duration::from_millis(millis)).await;
                 drop(guard);
-                hyper::Result::Ok(Response::new(Full::<Bytes>::from(description.to_string())))
+                anyhow::Ok(Response::builder().status(status).body(Full::<Bytes>::from(description.to_string()))?)
             }
         });
         tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));

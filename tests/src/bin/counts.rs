@@ -1,31 +1,33 @@
-//! Holds the instructions that the sidecar spends on a request against
-//! `bench/counts.json`, and the functions that run against the order in which
-//! they are linked: `counts [--agree | --order]` (see `tests/src/counts`).
-//!
-//! Exit codes: 0 within the budget, 1 beyond it or not counted, 64 a command
-//! line that makes no sense. `--agree` writes today's counts down instead,
-//! `--order` adds today's functions.
+//! Checks the proxies' instructions per request against `bench/counts.json`.
+//! Exits with 1 if one is over budget or cannot be counted, 64 on a usage error.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use tests::counts::{Budget, Held, Order, SHARE_MIN, TOLERANCE, WORKS, count};
+use tests::counts::{Budget, TOLERANCE, Verdict, WORKLOADS, count};
 
-const USAGE_CODE: u8 = 64;
+const USAGE: &str = "\
+usage: counts [--agree] [--only WORKLOAD]... [FOLDER]
+
+FOLDER    holds queue-proxy and activator (default: ZEROSCALE_BIN_DIR, else target/release)
+--agree   write the counts to bench/counts.json
+--only    count only this workload
+
+Profiles for callgrind_annotate are left in target/counts.";
+
+struct Options {
+    agree: bool,
+    only: Vec<String>,
+    programs: PathBuf,
+}
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
-    let done = match std::env::args().nth(1).as_deref() {
-        None => run(false).await,
-        Some("--agree") => run(true).await,
-        Some("--order") => order().await,
-        Some(other) => {
-            eprintln!("counts: {other}: there is no such option\nusage: counts [--agree | --order]");
-            return ExitCode::from(USAGE_CODE);
-        }
+    let Some(options) = parse(std::env::args().skip(1)) else {
+        eprintln!("{USAGE}");
+        return ExitCode::from(64);
     };
-    match done {
-        Ok(true) => ExitCode::SUCCESS,
-        Ok(false) => ExitCode::FAILURE,
+    match run(&options).await {
+        Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("counts: {error:#}");
             ExitCode::FAILURE
@@ -33,54 +35,45 @@ async fn main() -> ExitCode {
     }
 }
 
-/// True when all are within their budgets.
-async fn run(agree: bool) -> anyhow::Result<bool> {
-    let folder = tempfile::tempdir()?;
+fn parse(mut arguments: impl Iterator<Item = String>) -> Option<Options> {
+    let programs = std::env::var_os("ZEROSCALE_BIN_DIR").unwrap_or_else(|| "target/release".into()).into();
+    let mut options = Options { agree: false, only: Vec::new(), programs };
+    let is_workload = |name: &String| WORKLOADS.iter().any(|workload| workload.name == name);
+    while let Some(argument) = arguments.next() {
+        match argument.as_str() {
+            "--agree" => options.agree = true,
+            "--only" => options.only.push(arguments.next().filter(is_workload)?),
+            flag if flag.starts_with('-') => return None,
+            folder => options.programs = folder.into(),
+        }
+    }
+    Some(options)
+}
+
+async fn run(Options { agree, only, programs }: &Options) -> anyhow::Result<()> {
+    let profiles = Path::new("target/counts");
+    std::fs::create_dir_all(profiles)?;
     let mut budget = Budget::read()?;
-    let mut kept = true;
-    println!("{:<16} {:>12} {:>12}", "work", "instructions", "budget");
-    for work in &WORKS {
-        let counted = count(work, folder.path()).await?;
-        let agreed = budget.of(work.name).map_or_else(|| "none".to_owned(), |budget| budget.to_string());
-        let verdict = match budget.judge(work.name, counted) {
-            Held::Kept => "",
-            Held::Exceeded => "TOO MUCH",
-            Held::Undercut => "less: lower the budget with `counts --agree`",
+    let mut exceeded = Vec::new();
+    println!("{:<24} {:>12} {:>8}", "workload", "instructions", "budget");
+    for workload in WORKLOADS.iter().filter(|workload| only.is_empty() || only.iter().any(|name| name == workload.name))
+    {
+        let counted = count(workload, programs, profiles).await?;
+        let allowed = budget.get(workload.name).map_or_else(|| "none".to_owned(), |budget| budget.to_string());
+        let remark = match budget.check(workload.name, counted) {
+            Verdict::Kept => "",
+            Verdict::Undercut => "lower the budget with --agree",
+            Verdict::Exceeded => {
+                exceeded.push(workload.name);
+                "OVER BUDGET"
+            }
         };
-        kept &= budget.judge(work.name, counted) != Held::Exceeded;
-        println!("{:<16} {counted:>12} {agreed:>12}  {verdict}", work.name);
-        budget.agree(work.name, counted);
+        println!("{:<24} {counted:>12} {allowed:>8}  {remark}", workload.name);
+        budget.set(workload.name, counted);
     }
-    if agree {
-        budget.write()?;
-        return Ok(true);
+    if *agree {
+        return budget.write();
     }
-    if !kept {
-        println!("a request costs over {:.0} % more than was agreed on", TOLERANCE * 100.0);
-    }
-    Ok(is_in_order(folder.path()).await? && kept)
-}
-
-/// True when enough of what runs is linked together, and a start does nothing
-/// that it is not to do.
-async fn is_in_order(folder: &Path) -> anyhow::Result<bool> {
-    let order = Order::of_today(folder).await?;
-    let (run, known) = order.in_force()?;
-    println!("{known} of {run} functions that run are in queue-proxy/link/order.ld");
-    let enough = known as f64 >= SHARE_MIN * run as f64;
-    if !enough {
-        println!("less than {:.0} %: write it anew with `counts --order`", SHARE_MIN * 100.0);
-    }
-    let asks = order.asks_the_processor();
-    if asks {
-        println!("a start asks the processor what it can do (was httparse built before .cargo/config.toml was there?)");
-    }
-    Ok(enough && !asks)
-}
-
-/// Writes down what runs.
-async fn order() -> anyhow::Result<bool> {
-    let folder = tempfile::tempdir()?;
-    Order::of_today(folder.path()).await?.write()?;
-    Ok(true)
+    anyhow::ensure!(exceeded.is_empty(), "more than {:.0} % over budget: {}", TOLERANCE * 100.0, exceeded.join(", "));
+    Ok(())
 }

@@ -4,7 +4,7 @@
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    match tests::filehost::activator::main(std::env::args().skip(1)) {
+    match tests::support::filehost::activator::main(std::env::args().skip(1)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("fileactivator: {error:#}");

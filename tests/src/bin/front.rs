@@ -1,7 +1,7 @@
-//! An activator in a process of its own, for tests (see `tests::front`).
+//! An activator in a process of its own, for tests (see `tests::support::front`).
 
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    tests::front::program::main(std::env::args().skip(1))
+    tests::support::front::program::main(std::env::args().skip(1))
 }

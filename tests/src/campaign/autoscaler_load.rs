@@ -2,7 +2,7 @@
 
 use super::report::{NO_SLACK, table};
 use super::{Arguments, Failure, Tally};
-use crate::stat_load::{self, Settings};
+use crate::scenarios::stat_load::{self, Settings};
 use std::io::Write;
 use std::time::Duration;
 

@@ -1,8 +1,8 @@
-//! Four hundred at once at zero.
+//! A burst of 400 requests at zero.
 
 use super::report::{NO_SLACK, table};
 use super::{Arguments, Failure, Tally};
-use crate::floor::trial::burst::{self, Size};
+use crate::scenarios::local::burst::{self, Size};
 use std::io::Write;
 use std::time::Duration;
 

@@ -1,8 +1,8 @@
-//! What a start from zero costs beside the app's own.
+//! Cold-start overhead.
 
 use super::report::{NO_SLACK, table};
 use super::{Arguments, Failure, Tally};
-use crate::floor::trial::cold_start::{self, Size};
+use crate::scenarios::local::cold_start::{self, Size};
 use std::io::Write;
 
 pub(super) const ABOUT: &str = "overhead and processor time of starts from zero

@@ -3,7 +3,7 @@
 
 use super::report::table;
 use super::{Arguments, Failure, Tally};
-use crate::cost::{self, SHIPPED};
+use crate::scenarios::cost::{self, SHIPPED};
 use std::io::Write;
 use std::time::Duration;
 

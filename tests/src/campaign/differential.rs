@@ -1,7 +1,7 @@
 //! Our server for HTTP/1 beside hyper's, on the same bytes.
 
 use super::{Arguments, Failure, Tally};
-use crate::differential::{survey, tally};
+use crate::fuzz::differential::{survey, tally};
 use crate::fuzz::{ALL, run as fuzz};
 use std::io::Write;
 use std::time::Duration;

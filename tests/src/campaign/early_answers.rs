@@ -1,9 +1,9 @@
-//! Apps that answer before they have read the body.
+//! Apps that respond before reading the request body.
 
 use super::report::table;
 use super::{Arguments, Failure, Tally};
-use crate::front::Through;
-use crate::sidecar::early_answer;
+use crate::scenarios::early_answer;
+use crate::support::front::Through;
 use std::io::Write;
 
 pub(super) const ABOUT: &str = "uploads of 2 MB at 1 MB/s through the sidecar, refused by the app after 100 ms

@@ -1,4 +1,4 @@
-//! Readers under inputs that nobody would write.
+//! Fuzzes the parsers.
 
 use super::{Arguments, Failure, Tally};
 use crate::fuzz::{ALL, run as fuzz};

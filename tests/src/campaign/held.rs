@@ -1,8 +1,8 @@
-//! Crowds that are held at zero.
+//! Memory and release rate of requests held at zero.
 
 use super::report::table;
 use super::{Arguments, Failure, Tally};
-use crate::held::{self, Size, Speaks};
+use crate::scenarios::held::{self, Size, Speaks};
 use std::io::Write;
 
 pub(super) const ABOUT: &str =

@@ -1,8 +1,8 @@
-//! What `kill -9` leaves behind: nothing.
+//! Cleanup after SIGKILL.
 
 use super::report::{NO_SLACK, table};
 use super::{Arguments, Failure, Tally};
-use crate::floor::trial::{crashes, kills, orphans};
+use crate::scenarios::local::{crashes, kills, orphans};
 use std::io::Write;
 use std::time::Duration;
 

@@ -1,8 +1,8 @@
-//! Crowds that give up before the app is there.
+//! Clients that disconnect before the app has started.
 
 use super::report::{NO_SLACK, table};
 use super::{Arguments, Failure, Tally};
-use crate::floor::trial::leavers::{self, Size};
+use crate::scenarios::local::leavers::{self, Size};
 use std::io::Write;
 use std::time::Duration;
 

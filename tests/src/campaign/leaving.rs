@@ -1,8 +1,8 @@
-//! Crowds that leave, one after the other, while one pod is busy.
+//! Waves of clients that disconnect while the only pod is busy.
 
 use super::report::{NO_SLACK, table};
 use super::{Arguments, Failure, Tally};
-use crate::leaving::{self, Size};
+use crate::scenarios::leaving::{self, Size};
 use std::io::Write;
 use std::time::Duration;
 

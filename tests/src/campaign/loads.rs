@@ -1,7 +1,7 @@
-//! Loads from files, or of our own, through the shipped decisions.
+//! Runs the autoscaler on built-in loads or load files.
 
 use super::{Arguments, Failure, Tally};
-use crate::loads::{Clients, Figures, Load, Pair, Setting, read, shapes};
+use crate::simulation::loads::{Clients, Figures, Load, Pair, Setting, read, shapes};
 use policy::revision::Metric;
 use std::io::Write;
 use std::path::Path;

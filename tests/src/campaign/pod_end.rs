@@ -1,7 +1,7 @@
-//! The end of a pod that much holds, at full size.
+//! Pod shutdown with long requests and an open WebSocket.
 
 use super::{Arguments, Failure, Tally};
-use crate::pod_end::live;
+use crate::scenarios::pod_end::live;
 use std::io::Write;
 use std::time::Duration;
 

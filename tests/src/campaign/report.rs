@@ -1,7 +1,7 @@
 //! From an experiment's report to a campaign's tally.
 
 use super::{Failure, Tally};
-use crate::floor::trial::Report;
+use crate::support::report::Report;
 use std::io::Write;
 
 /// The figures themselves are judged here, unlike in `cargo test`.

@@ -2,7 +2,7 @@
 
 use super::report::table;
 use super::{Arguments, Failure, Tally};
-use crate::sidecar::reuse::{self, Size};
+use crate::scenarios::reuse::{self, Size};
 use std::io::Write;
 
 pub(super) const ABOUT: &str = "requests through the sidecar to an app that closes idle connections after 200 ms

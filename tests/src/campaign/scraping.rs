@@ -1,8 +1,8 @@
-//! Pods that are asked for their load.
+//! Scraping many pods.
 
 use super::report::{NO_SLACK, table};
 use super::{Arguments, Failure, Tally};
-use crate::scraped::{Settings, run as ask};
+use crate::scenarios::scraped::{Settings, run as ask};
 use std::io::Write;
 use std::time::Duration;
 

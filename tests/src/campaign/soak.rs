@@ -1,8 +1,8 @@
-//! The sidecar for a long time.
+//! A soak test of the sidecar.
 
 use super::report::table;
 use super::{Arguments, Failure, Tally};
-use crate::soak::{self, Size};
+use crate::scenarios::soak::{self, Size};
 use std::io::Write;
 use std::time::Duration;
 

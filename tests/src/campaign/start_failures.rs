@@ -1,8 +1,8 @@
-//! Starts that cannot work.
+//! Apps that fail to start.
 
 use super::report::{NO_SLACK, table};
 use super::{Arguments, Failure, Tally};
-use crate::floor::trial::start_failures::{crashes, missing_command, never_opens};
+use crate::scenarios::local::start_failures::{crashes, missing_command, never_opens};
 use std::io::Write;
 use std::time::Duration;
 

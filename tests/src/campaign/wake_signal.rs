@@ -2,7 +2,7 @@
 
 use super::report::{NO_SLACK, table};
 use super::{Arguments, Failure, Tally};
-use crate::wake_signal;
+use crate::scenarios::wake_signal;
 use std::io::Write;
 
 pub(super) const ABOUT: &str =

@@ -1,8 +1,8 @@
-//! A command of everybody's, from zero and back, twice.
+//! Scales a common server from zero and back, twice.
 
 use super::report::{NO_SLACK, table};
 use super::{Arguments, Failure, Tally};
-use crate::floor::trial::zero_and_back;
+use crate::scenarios::local::zero_and_back;
 use std::ffi::OsString;
 use std::io::Write;
 

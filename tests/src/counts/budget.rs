@@ -1,4 +1,4 @@
-//! What a request may cost, as it was last agreed on.
+//! The instruction budgets in `bench/counts.json`.
 
 use anyhow::Context;
 use std::collections::BTreeMap;
@@ -8,20 +8,20 @@ use std::path::{Path, PathBuf};
 /// of wake-ups move it a little.
 pub const TOLERANCE: f64 = 0.03;
 
-/// Instructions per request by the name of the work.
+/// Instructions per request by workload.
 pub struct Budget {
     file: PathBuf,
     counts: BTreeMap<String, u64>,
 }
 
-/// How a count stands to its budget.
+/// How a count compares with its budget.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Held {
+pub enum Verdict {
     /// Within the tolerance.
     Kept,
-    /// There is more than was agreed on, or nothing was agreed on.
+    /// Above the budget, or there is none.
     Exceeded,
-    /// It could be lowered.
+    /// The budget could be lowered.
     Undercut,
 }
 
@@ -29,7 +29,7 @@ impl Budget {
     /// Reads `bench/counts.json`, which may not be there yet.
     ///
     /// # Errors
-    /// When it is there and makes no sense.
+    /// If the file is invalid.
     pub fn read() -> anyhow::Result<Budget> {
         let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../bench/counts.json");
         let counts = match std::fs::read_to_string(&file) {
@@ -39,24 +39,24 @@ impl Budget {
         Ok(Budget { file, counts })
     }
 
-    /// What was agreed on.
-    pub fn of(&self, work: &str) -> Option<u64> {
+    /// A workload's budget.
+    pub fn get(&self, work: &str) -> Option<u64> {
         self.counts.get(work).copied()
     }
 
-    /// Holds a count against it.
-    pub fn judge(&self, work: &str, count: u64) -> Held {
-        let Some(budget) = self.of(work) else { return Held::Exceeded };
+    /// Compares a count with its budget.
+    pub fn check(&self, work: &str, count: u64) -> Verdict {
+        let Some(budget) = self.get(work) else { return Verdict::Exceeded };
         let share = count as f64 / budget as f64;
         match share {
-            _ if share > 1.0 + TOLERANCE => Held::Exceeded,
-            _ if share < 1.0 - TOLERANCE => Held::Undercut,
-            _ => Held::Kept,
+            _ if share > 1.0 + TOLERANCE => Verdict::Exceeded,
+            _ if share < 1.0 - TOLERANCE => Verdict::Undercut,
+            _ => Verdict::Kept,
         }
     }
 
-    /// Takes a count for what is agreed on from now on.
-    pub fn agree(&mut self, work: &str, count: u64) {
+    /// Makes a count the new budget.
+    pub fn set(&mut self, work: &str, count: u64) {
         self.counts.insert(work.to_owned(), count);
     }
 
@@ -77,12 +77,12 @@ mod tests {
     #[test]
     fn a_count_is_held_against_what_was_agreed_on() {
         let mut budget = Budget { file: PathBuf::new(), counts: BTreeMap::new() };
-        assert_eq!(budget.judge("get", 1), Held::Exceeded);
-        budget.agree("get", 10_000);
-        for (count, held) in
-            [(10_000, Held::Kept), (10_290, Held::Kept), (10_310, Held::Exceeded), (9_690, Held::Undercut)]
+        assert_eq!(budget.check("get", 1), Verdict::Exceeded);
+        budget.set("get", 10_000);
+        for (count, verdict) in
+            [(10_000, Verdict::Kept), (10_290, Verdict::Kept), (10_310, Verdict::Exceeded), (9_690, Verdict::Undercut)]
         {
-            assert_eq!(budget.judge("get", count), held, "{count}");
+            assert_eq!(budget.check("get", count), verdict, "{count}");
         }
     }
 }

@@ -1,51 +1,38 @@
-//! Instructions that the sidecar spends on a request, counted by valgrind's
-//! callgrind: the same on a busy machine as on a quiet one, so CI can hold them
-//! against a budget (`bench/counts.json`).
-//!
-//! The shipped binary is counted, with a limit and with metrics on, from a
-//! request's first byte to the last of its answer, on one connection to it and
-//! one from it. What the kernel does is not in the figure.
+//! User-space instructions per request, counted by valgrind's callgrind. Unlike
+//! CPU time they barely change on a busy machine, so CI can check them against
+//! a budget.
 
 mod budget;
-mod callgrind;
-mod http2;
-mod order;
-mod work;
+mod proxy;
+mod traffic;
+mod workload;
 
-pub use budget::{Budget, Held, TOLERANCE};
-pub use order::{Order, SHARE_MIN};
-pub use work::{WORKS, Work};
+pub use budget::{Budget, TOLERANCE, Verdict};
+pub use workload::{WORKLOADS, Workload};
 
-use crate::program::Program;
-use callgrind::Callgrind;
+use anyhow::Context;
 use std::path::Path;
+use std::time::Duration;
+use traffic::Client;
 
-/// Requests that are not counted: connections and buffers come with them.
-const WARM: usize = 200;
-/// Requests that are.
-const COUNTED: usize = 1000;
+/// Uncounted requests, which open connections and fill the buffer pools.
+const WARM_UP: u64 = 200;
+const COUNTED: u64 = 1000;
+const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// What the sidecar is told beside the stock environment.
-const SETTINGS: [(&str, &str); 2] = [
-    ("CONTAINER_CONCURRENCY", "100"),
-    ("OBSERVABILITY_CONFIG", r#"{"requestMetrics":{"protocol":"prometheus","endpoint":"127.0.0.1:0"}}"#),
-];
-
-/// Instructions per request of this work. Writes into `folder`.
+/// Instructions per request of the proxy in the folder `programs`. Leaves
+/// callgrind's profile in `profiles`, as `NAME.1`.
 ///
 /// # Errors
-/// What failed, in words.
-///
-/// # Panics
-/// When the sidecar does not come up.
-pub async fn count(work: &Work, folder: &Path) -> anyhow::Result<u64> {
-    let app = work.app().await;
-    let callgrind = Callgrind::new(&folder.join(work.name));
-    let program = Program::start_under(&callgrind.wrapper(), app, &SETTINGS);
-    let mut client = work.client(program.main).await?;
-    client.send(WARM).await?;
-    callgrind.begin(program.pid()).await?;
-    client.send(COUNTED).await?;
-    callgrind.end(program.pid()).await?;
-    Ok(callgrind.instructions()? / COUNTED as u64)
+/// If the proxy does not start or a request fails.
+pub async fn count(workload: &Workload, programs: &Path, profiles: &Path) -> anyhow::Result<u64> {
+    let counting = async {
+        let app = traffic::start_app(workload).await;
+        let proxy = workload.proxy.start(programs, app, &profiles.join(workload.name)).await?;
+        let mut client = Client::connect(workload, proxy.address).await?;
+        client.send(WARM_UP).await?;
+        proxy.count(client.send(COUNTED)).await
+    };
+    let total = tokio::time::timeout(TIMEOUT, counting).await.context(workload.name)?.context(workload.name)?;
+    Ok(total / COUNTED)
 }

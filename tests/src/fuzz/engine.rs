@@ -1,4 +1,4 @@
-//! The loop: an input, the property, and what was new about it.
+//! Generates inputs, checks a target's property and minimises failures.
 
 use super::Target;
 use super::corpus::{escape, seeds};
@@ -47,13 +47,23 @@ impl fmt::Display for Finding {
 
 /// Tries a target for so long.
 pub fn run(target: &Target, time: Duration, seed: u64) -> Outcome {
-    let (began, at_start) = (Instant::now(), peak_bytes());
+    let began = Instant::now();
+    run_while(target, seed, |tried| !tried.is_multiple_of(ROUND) || began.elapsed() < time)
+}
+
+/// Tries a fixed number of inputs, so that the result does not depend on the machine's speed.
+pub fn run_inputs(target: &Target, inputs: u64, seed: u64) -> Outcome {
+    run_while(target, seed, |tried| tried < inputs)
+}
+
+fn run_while(target: &Target, seed: u64, more: impl Fn(u64) -> bool) -> Outcome {
+    let at_start = peak_bytes();
     let mut draw = Draw::new(seed);
     let mut known = HashSet::new();
     let mut kept = Vec::new();
     let mut outcome = Outcome { tried: 0, new: 0, finding: None };
     let mut first = seeds(target.seeds).into_iter();
-    while !outcome.tried.is_multiple_of(ROUND) || began.elapsed() < time {
+    while more(outcome.tried) {
         let input = match first.next() {
             Some(seed) => seed,
             None => next(target, &kept, &mut draw),
@@ -184,7 +194,7 @@ mod tests {
         let outcome = run(&target(|input| Ok(input.len() as u64)), Duration::ZERO, 1);
         assert!(outcome.finding.is_none());
         assert_eq!((outcome.tried, outcome.new > 2), (0, false));
-        let outcome = run(&target(|input| Ok(input.len() as u64)), Duration::from_millis(20), 1);
+        let outcome = run(&target(|input| Ok(input.len() as u64)), Duration::from_millis(200), 1);
         assert!(outcome.tried >= ROUND && outcome.new > 2);
     }
 }

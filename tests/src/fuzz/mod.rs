@@ -1,4 +1,4 @@
-//! Readers of what others write, given what nobody would write.
+//! A small deterministic fuzzer for the parsers.
 //!
 //! A target is a property of bytes. The engine makes bytes of three kinds:
 //! sentences of a small grammar, which get far into a reader; seeds from
@@ -9,12 +9,13 @@
 //! A finding stays: its input becomes a line of the seeds.
 
 mod corpus;
+pub mod differential;
 mod engine;
 mod mutate;
 mod targets;
 mod words;
 
-pub use engine::{Finding, Outcome, run};
+pub use engine::{Finding, Outcome, run, run_inputs};
 
 use crate::simulation::draw::Draw;
 

@@ -1,4 +1,4 @@
-//! Bytes, changed a little.
+//! Input mutations.
 
 use crate::simulation::draw::Draw;
 

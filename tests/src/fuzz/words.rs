@@ -1,4 +1,4 @@
-//! Help for sentences.
+//! Helpers for the input grammars.
 
 use crate::simulation::draw::Draw;
 use std::hash::{DefaultHasher, Hash, Hasher};

@@ -1,7 +1,7 @@
 //! Conditions, as rows write them.
 
 use super::row::{Verdict, at, differs, same};
-use autoscaler::knative::conditions::{Condition, Conditions};
+use knative::conditions::{Condition, Conditions};
 use serde_json::{Value, json};
 
 /// The two lists are equal, times included.

@@ -1,4 +1,4 @@
-//! The files that have a judge.
+//! Maps each vector file to its checker.
 
 use super::row::Verdict;
 use super::{

@@ -1,8 +1,8 @@
-//! `autoscaler/metric_status`: what is said of a collection.
+//! `autoscaler/metric_status`: the status conditions of a Metric.
 
 use super::row::{Verdict, at, differs, part, same};
-use autoscaler::knative::conditions::READY;
-use autoscaler::knative::metric::{Collected, MetricStatus};
+use knative::conditions::READY;
+use knative::metric::{Collected, MetricStatus};
 use policy::compat::Compat;
 use serde_json::Value;
 

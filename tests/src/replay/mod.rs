@@ -1,4 +1,4 @@
-//! Recorded vectors, judged against the functions that the product calls.
+//! Checks the product against vectors recorded from Knative.
 //!
 //! A file is known by its parent folder and its name ([`known`]); each kind of
 //! row has a small file of its own here. A judge builds inputs from a row,

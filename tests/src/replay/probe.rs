@@ -1,4 +1,4 @@
-//! `activator/probe`: which pods are asked, and what comes of their answers.
+//! `activator/probe`: which pods are probed, and the effect of each response.
 
 use super::capacity::destinations;
 use super::row::{Verdict, at, differs, list, located, part, parts, same};

@@ -4,7 +4,7 @@ use super::config::{config, texts, wish};
 use super::reconcile::condition;
 use super::row::{Verdict, at, int, part, same};
 use super::serverless_service::path;
-use autoscaler::knative::annotations::resolve;
+use knative::annotations::resolve;
 use policy::active::Activity;
 use policy::compat::Compat;
 use policy::zero::{self, Probe, Target, ZeroInput, patch};

@@ -1,10 +1,9 @@
-//! The scrape rows of `autoscaler/collection`: rounds of questions, single
-//! answers, and which errors are told.
+//! The scrape rows of `autoscaler/collection`: sampling rounds, single responses and errors.
 
 use super::row::{Miss, Verdict, at, differs, exact, float, list, located, part, parts, same, seconds};
 use super::stat_wire::{bytes, same_short_stat};
-use autoscaler::collect::answer::{Fault, check_head, read_body};
-use autoscaler::collect::question;
+use autoscaler::stats::scrape::answer::{Fault, check_head, read_body};
+use autoscaler::stats::scrape::question;
 use http::header::{ACCEPT, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue, StatusCode};
 use policy::compat::Compat;

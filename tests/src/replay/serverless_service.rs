@@ -2,8 +2,8 @@
 
 use super::conditions::same_conditions;
 use super::row::{Verdict, at, differs, list, located, part, parts, same};
-use autoscaler::knative::object::{Existing, Meta, ObjectRef};
-use autoscaler::knative::sks::{
+use knative::object::{Existing, Meta, ObjectRef};
+use knative::sks::{
     Fault, Outcome, Protocol, Seen, ServerlessService, ServiceSpec, SksSpec, SksStatus, Write, reconcile,
 };
 use policy::compat::Compat;

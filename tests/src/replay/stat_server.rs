@@ -3,12 +3,12 @@
 
 use super::row::{Miss, Verdict, differs, exact, int, list, part, parts, same};
 use super::stat_wire::bytes;
-use crate::websocket::{BINARY, CLOSE, PING, PONG, Socket, TEXT};
-use autoscaler::forward::{Owner, Owners};
-use autoscaler::stat_server::{self, Limits, Settings, Sinks};
-use plumbing::clock;
-use plumbing::shutdown::Shutdown;
-use plumbing::stats::{self, StatSource};
+use crate::support::websocket::{BINARY, CLOSE, PING, PONG, Socket, TEXT};
+use autoscaler::stats::forward::{Owner, Owners};
+use autoscaler::stats::websocket::{self, Limits, Settings, Sinks};
+use plumbing::runtime::clock;
+use plumbing::runtime::shutdown::Shutdown;
+use plumbing::telemetry::stats::{self, StatSource};
 use policy::compat::Compat;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -47,7 +47,7 @@ impl Stage {
         let settings = Settings { limits: Limits::default(), compat: mode, owners: owned };
         let shutdown = Shutdown::new();
         let sinks = Sinks { direct: sink.clone(), forwarded: sink };
-        tokio::spawn(stat_server::serve(listener, sinks, settings, shutdown.clone()));
+        tokio::spawn(websocket::serve(listener, sinks, settings, shutdown.clone()));
         Ok(Stage { address, stats, shutdown, _owners })
     }
 }

@@ -1,4 +1,4 @@
-//! Stats each second, a decision each two, and what follows from it.
+//! Reports stats every second, and makes and applies a decision every two.
 
 use super::invariant::{Invariant, Violation};
 use super::scaler::Sight;

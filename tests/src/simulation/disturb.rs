@@ -1,4 +1,4 @@
-//! What goes wrong, or changes, in a history.
+//! Random failures and configuration changes.
 
 use super::platform::Phase;
 use super::setup::{MILLI, SECOND, limit};

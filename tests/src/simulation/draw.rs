@@ -1,4 +1,4 @@
-//! Everything random in a history, from one number.
+//! The seeded random number generator.
 //!
 //! Written out here (splitmix64) rather than taken from a crate: a seed in a
 //! report has to mean the same history after the dependencies have changed.

@@ -1,4 +1,4 @@
-//! How a history ends: everybody leaves, and then every slot is there again.
+//! Ends a run: all clients leave, and every slot must be free.
 
 use super::invariant::{Invariant, Violation};
 use super::setup::{MILLI, SECOND};

@@ -1,4 +1,4 @@
-//! Where faults are planted: between the core and those who use it.
+//! Injects faults between the policy core and its callers.
 //!
 //! [`Seam`] passes every call on to the [`Admission`]. With a fault planted, it
 //! now and then does what a limiter with that fault would do; the checks have

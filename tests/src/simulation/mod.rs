@@ -10,8 +10,7 @@
 //! ([`Invariant`]). That it can notice anything is shown by planted faults
 //! ([`Fault`]), that histories get everywhere by what was [`Outcome::seen`].
 //!
-//! It is not a model of the network: there, whole components run
-//! (`tests/chain.rs`).
+//! It does not model the network, which the integration tests cover.
 
 mod clients;
 mod control;
@@ -20,6 +19,7 @@ pub(crate) mod draw;
 mod ending;
 mod fault;
 mod invariant;
+pub mod loads;
 mod platform;
 mod scaler;
 mod setup;

@@ -1,5 +1,4 @@
-//! What a history is like, before it begins: limits, bounds, load, and how
-//! much goes wrong in it.
+//! The parameters of a run: limits, load and failure rates.
 
 use super::draw::Draw;
 use policy::admit;

@@ -1,5 +1,4 @@
-//! What happened in a history: one line for each thing, all of them in one
-//! hash, the last of them kept for the report.
+//! The event log of a run: a hash of all events, and the last ones for the report.
 
 use std::collections::VecDeque;
 use std::fmt::{Arguments, Write};

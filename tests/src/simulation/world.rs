@@ -1,4 +1,4 @@
-//! One history: its clock, its events, and everybody in it.
+//! The clock, event queue and actors of one run.
 //!
 //! Events happen one after the other, each at its moment; whatever they cause
 //! later is a new event. The clients are in `clients`, the platform with its

@@ -2,17 +2,17 @@
 
 use crate::support::{Client, Proxies};
 use plumbing::body::Body;
-use plumbing::fds::Budget;
-use plumbing::serve::{Port, Settings, serve};
-use plumbing::shutdown::Shutdown;
-use plumbing::websocket::GOING_AWAY;
-use plumbing::worker::{Worker, Workers};
+use plumbing::net::fds::Budget;
+use plumbing::protocol::websocket::GOING_AWAY;
+use plumbing::runtime::shutdown::Shutdown;
+use plumbing::server::serve::{Port, Settings, serve};
+use plumbing::server::worker::{Worker, Workers};
 use policy::compat::Compat;
 use queue_proxy::Readiness;
 use std::net::SocketAddr;
 use std::time::Duration;
-use tests::rig::{self, Gate};
-use tests::sidecar::h1::{self, Conn};
+use tests::support::rig::{self, Gate};
+use tests::support::wire::h1::{self, Conn};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::time::{sleep, timeout};
@@ -124,11 +124,15 @@ async fn a_held_slot_outlasts_its_client() {
         options.hold_slot = hold_slot;
         let sidecar = rig::sidecar_with(config, options, Default::default()).await;
         let free_slots = async |wait_ms| {
-            let header = plumbing::headers::AWAIT_SLOT;
+            let header = plumbing::message::headers::AWAIT_SLOT;
             let probe = format!(
                 "GET / HTTP/1.1\r\nhost: a\r\nuser-agent: kube-probe/1\r\nk-network-probe: queue\r\n{header}: {wait_ms}\r\n\r\n"
             );
-            h1::ask(sidecar.address, probe.as_bytes()).await.unwrap().field(plumbing::headers::FREE.as_str()).to_owned()
+            h1::ask(sidecar.address, probe.as_bytes())
+                .await
+                .unwrap()
+                .field(plumbing::message::headers::FREE.as_str())
+                .to_owned()
         };
         let client = rig::send(sidecar.address, rig::GET).await;
         rig::until("the app has the request", || gate.inside() == 1).await;

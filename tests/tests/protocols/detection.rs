@@ -1,14 +1,14 @@
 //! The choice of HTTP version towards the app.
 
 use crate::support::{Client, Peer, Proxies, payload};
-use plumbing::forward::AppProtocol;
+use plumbing::client::AppProtocol;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
-use tests::rig;
-use tests::sidecar::dual::{self, Call, Reply};
-use tests::sidecar::frames::{frame, kind};
+use tests::support::rig;
+use tests::support::wire::dual::{self, Call, Reply};
+use tests::support::wire::frames::{frame, kind};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::OnceCell;

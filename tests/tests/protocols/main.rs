@@ -1,8 +1,9 @@
-//! Apps and clients that use HTTP in less common ways, through the sidecar alone
-//! and through an activator in front of it.
+//! HTTP/1, HTTP/2, WebSocket and gRPC through the sidecar, with and without an activator.
 
 mod connections;
 mod detection;
+mod http2;
 mod parity;
 mod retries;
+mod streaming;
 mod support;

@@ -1,10 +1,10 @@
 //! HTTP/2 carries what HTTP/1 carries.
 
 use crate::support::{Peer, Proxies};
-use tests::rig;
-use tests::sidecar::dual::{self, Reply};
-use tests::sidecar::frames::{END_HEADERS, END_STREAM, GET, fields, frame, kind};
-use tests::sidecar::{h1, h2c};
+use tests::support::rig;
+use tests::support::wire::dual::{self, Reply};
+use tests::support::wire::frames::{END_HEADERS, END_STREAM, GET, fields, frame, kind};
+use tests::support::wire::{h1, h2c};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 
 const POST: &[(&str, &str)] = &[(":method", "POST"), (":scheme", "http"), (":authority", "a"), (":path", "/")];

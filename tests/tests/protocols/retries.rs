@@ -2,10 +2,10 @@
 
 use crate::support::{Client, Peer, Proxies, payload};
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
-use tests::rig;
-use tests::sidecar::dual::{self, Reply};
-use tests::sidecar::frames::{END_STREAM, frame, kind};
-use tests::sidecar::h1::Conn;
+use tests::support::rig;
+use tests::support::wire::dual::{self, Reply};
+use tests::support::wire::frames::{END_STREAM, frame, kind};
+use tests::support::wire::h1::Conn;
 
 fn goaway(last: u32, code: u32) -> Vec<u8> {
     frame(kind::GOAWAY, 0, 0, &[last.to_be_bytes(), code.to_be_bytes()].concat())
@@ -16,7 +16,7 @@ fn refuse(stream: u32) -> Vec<u8> {
 }
 
 async fn proxies(app: impl Future<Output = std::net::SocketAddr>) -> Proxies {
-    Proxies::with(app.await, |_, options| options.app_protocol = plumbing::forward::AppProtocol::H2c).await
+    Proxies::with(app.await, |_, options| options.app_protocol = plumbing::client::AppProtocol::H2c).await
 }
 
 #[tokio::test]

@@ -3,10 +3,10 @@
 use bytes::Bytes;
 use queue_proxy::{Config, Options};
 use std::net::SocketAddr;
-use tests::bench::{Bench, bench};
-use tests::rig::{self, Running};
-use tests::sidecar::frames::{self, ACK, END_HEADERS, END_STREAM, Frame, PREFACE, fields, frame, kind};
-use tests::sidecar::{PATIENCE, h1, h2c};
+use tests::support::bench::{Bench, bench};
+use tests::support::rig::{self, Running};
+use tests::support::wire::frames::{self, ACK, END_HEADERS, END_STREAM, Frame, PREFACE, fields, frame, kind};
+use tests::support::wire::{PATIENCE, h1, h2c};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;

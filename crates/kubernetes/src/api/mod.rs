@@ -6,7 +6,7 @@ mod settings;
 mod spec;
 mod status;
 
-pub(crate) use port::{protocol, scaled_port};
+pub(crate) use port::{is_encrypted, protocol, protocol_named, scaled_port};
 pub(crate) use settings::Settings;
 pub use spec::*;
 pub use status::*;

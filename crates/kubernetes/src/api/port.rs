@@ -30,8 +30,8 @@ pub(crate) fn scaled_port(wanted: &ServiceRef, service: &ServiceSpec) -> Result<
             .find(|port| port.name.as_ref() == Some(&text) || port.port.to_string() == text)
             .ok_or_else(|| bad_port(format!("has no TCP port {text:.64}, only {}", numbers())))?,
     };
-    let declared = port.app_protocol.as_deref().unwrap_or_default().to_ascii_lowercase();
-    if matches!(declared.as_str(), "https" | "tls" | "grpcs" | "kubernetes.io/wss") {
+    let declared = port.app_protocol.as_deref().unwrap_or_default();
+    if is_encrypted(declared) {
         return Err(bad_port(format!("declares appProtocol {declared}; only clear-text HTTP can be counted")));
     }
     Ok(ScaledPort::from(*port))
@@ -58,7 +58,15 @@ impl From<&IntOrString> for PortRef {
 
 /// The protocol that `appProtocol` declares. `None` leaves it to detection.
 pub(crate) fn protocol(port: &ScaledPort) -> Option<Protocol> {
-    match port.app_protocol.as_ref()?.to_ascii_lowercase().as_str() {
+    protocol_named(port.app_protocol.as_ref()?)
+}
+
+pub(crate) fn is_encrypted(app_protocol: &str) -> bool {
+    matches!(app_protocol.to_ascii_lowercase().as_str(), "https" | "tls" | "grpcs" | "kubernetes.io/wss")
+}
+
+pub(crate) fn protocol_named(name: &str) -> Option<Protocol> {
+    match name.to_ascii_lowercase().as_str() {
         "kubernetes.io/h2c" | "h2c" | "http2" | "grpc" => Some(Protocol::H2c),
         "kubernetes.io/ws" | "http" => Some(Protocol::Http1),
         _ => None,

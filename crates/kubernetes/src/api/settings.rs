@@ -3,7 +3,9 @@
 use super::{GoDuration, Invalid, Metric, ScaledServiceSpec, Scaling};
 use policy::duration;
 use policy::revision::{self, Aggregation, Bounds, RevisionSpec, ScaleSpec, Timeouts, WindowSpec};
+use routes::ServiceRules;
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 use std::time::Duration;
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -20,6 +22,8 @@ pub(crate) struct Settings {
     pub(crate) revision: RevisionSpec,
     pub(crate) wait: Duration,
     pub(crate) stop: Duration,
+    /// `None` if there are none, or if they are invalid.
+    pub(crate) rules: Option<Arc<ServiceRules>>,
     /// The first value out of range. It was clamped, so that a bad edit does
     /// not take a running service down. The schema bounds all other fields.
     pub(crate) invalid: Option<Invalid>,
@@ -44,7 +48,7 @@ impl Settings {
         let window = Duration::from_secs(read("spec.scaling.window", &scaling.window, WINDOW).as_secs());
         let delay = read("spec.scaling.scaleDownDelay", &scaling.scale_down_delay, Duration::ZERO..=HOUR);
         let upgrade = timeouts.upgrade.as_ref().unwrap_or(&timeouts.total);
-        let revision = RevisionSpec {
+        let mut revision = RevisionSpec {
             service: spec.service.name.as_str().into(),
             configuration: spec.scale_target_ref.name.as_str().into(),
             container_concurrency: spec.container_concurrency.try_into().unwrap_or(0),
@@ -71,7 +75,21 @@ impl Settings {
         };
         let wait = read("spec.timeouts.wait", &timeouts.wait, POSITIVE);
         let stop = read("spec.timeouts.stop", &timeouts.stop, ANY);
-        Settings { revision, wait, stop, invalid }
+        let mut rules = ServiceRules {
+            static_responses: spec.static_responses.clone(),
+            waiting_page: spec.waiting_page.clone(),
+            affinity: spec.affinity.clone(),
+        };
+        if let Err(problem) = rules.validate() {
+            invalid.get_or_insert(Invalid::new("InvalidSpec", "spec", problem));
+            rules = ServiceRules::default();
+        }
+        // Only an activator applies these, so requests must not bypass it.
+        if !rules.static_responses.is_empty() || rules.affinity.is_some() {
+            revision.scale.target_burst_capacity = -1.0;
+        }
+        let rules = (rules != ServiceRules::default()).then(|| Arc::new(rules));
+        Settings { revision, wait, stop, rules, invalid }
     }
 }
 

@@ -4,6 +4,8 @@
 
 use super::ScaledServiceStatus;
 use kube::CustomResource;
+use routes::{Affinity, StaticResponse, WaitingPage};
+use schemars::transform::RecursiveTransform;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
@@ -31,6 +33,7 @@ const NAME: &str = "^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$";
              || self.scaling.target <= double(self.containerConcurrency)",
     "message": "scaling.target must not exceed containerConcurrency"
 }]))]
+#[schemars(transform = RecursiveTransform(structural))]
 #[serde(rename_all = "camelCase")]
 pub struct ScaledServiceSpec {
     /// The workload to scale. It must have a scale subresource with a selector.
@@ -50,6 +53,16 @@ pub struct ScaledServiceSpec {
     /// Timeouts of requests and pods.
     #[serde(default)]
     pub timeouts: Timeouts,
+    /// Responses to GET and HEAD that neither wake the service nor keep it awake.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64))]
+    pub static_responses: Vec<StaticResponse>,
+    /// A page that browsers get while the service starts. Other clients are held.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub waiting_page: Option<WaitingPage>,
+    /// Sends requests with the same header or cookie to the same pod while it has a free slot.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub affinity: Option<Affinity>,
 }
 
 /// A workload in the same namespace.
@@ -238,6 +251,14 @@ impl fmt::Display for PortRef {
 impl fmt::Display for TargetRef {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.kind, self.name)
+    }
+}
+
+/// Removes what the API server rejects or warns about in the schemas of the `routes` types.
+fn structural(schema: &mut Schema) {
+    schema.remove("additionalProperties");
+    if schema.get("format").is_some_and(|format| format == "uint16") {
+        schema.remove("format");
     }
 }
 

@@ -19,6 +19,8 @@ use tokio_util::sync::CancellationToken;
 /// Pause after a failed list or watch. It does not grow: cold starts depend on
 /// the watch, and there are only a few replicas to retry.
 pub(crate) const RETRY: Duration = Duration::from_secs(2);
+/// How often to look for a resource whose definition is not installed.
+const DISCOVER: Duration = Duration::from_secs(5);
 /// The API server ends a watch after this many seconds, so silence for much
 /// longer means a dead connection.
 pub(super) const WATCH_SECONDS: u32 = 60;
@@ -26,7 +28,7 @@ pub(super) const WATCH_SECONDS: u32 = 60;
 const PAGE: u32 = 200;
 
 /// An index key. The hash is keyed, so users cannot make two collide.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Key(u64);
 
 impl Key {
@@ -51,11 +53,22 @@ impl Key {
 
 /// The part of an object that is cached.
 pub(crate) trait Entry: PartialEq + Sized {
-    type Object: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + 'static;
+    type Object: Resource + Clone + DeserializeOwned + Debug + Send + 'static;
+    /// The resource's definition may be missing, which counts as an empty list.
+    const OPTIONAL: bool = false;
+    /// A field selector for the watch.
+    const FIELDS: Option<&'static str> = None;
 
     fn new(name: Name, object: Self::Object, previous: Option<&Self>) -> Self;
 
-    fn keys(&self) -> Vec<Key>;
+    /// The object under whose name the entry is indexed, such as a slice's Service.
+    fn part_of(&self) -> Option<&Name> {
+        None
+    }
+
+    fn keys(&self) -> Vec<Key> {
+        self.part_of().into_iter().map(Key::new).collect()
+    }
 }
 
 pub(crate) struct Cache<T> {
@@ -103,10 +116,18 @@ impl<T: Entry> Cache<T> {
 
     /// Follows the API server. `changed` gets both the old and the new entry of
     /// each change. While the server is unreachable the entries stay.
-    pub(crate) async fn watch(&self, client: Client, changed: impl Fn(&T)) {
-        let kind = T::Object::kind(&()).into_owned();
-        let errors = metrics::counter!(super::WATCH_ERRORS, "kind" => kind.clone());
-        let mut events = watcher::watcher(Api::<T::Object>::all(client), watcher_config()).boxed();
+    pub(crate) async fn watch(&self, client: Client, changed: impl Fn(&T))
+    where
+        T::Object: Resource<DynamicType = ()>,
+    {
+        self.follow(Api::all(client), &T::Object::kind(&()), |_, entry| changed(entry)).await;
+    }
+
+    /// Like [`Cache::watch`], also for a resource that is named at run time.
+    pub(crate) async fn follow(&self, api: Api<T::Object>, kind: &str, changed: impl Fn(&Name, &T)) {
+        let errors = metrics::counter!(super::WATCH_ERRORS, "kind" => kind.to_owned());
+        let config = watcher::Config { field_selector: T::FIELDS.map(str::to_owned), ..watcher_config() };
+        let mut events = watcher::watcher(api.clone(), config.clone()).boxed();
         let mut unlisted = HashSet::new();
         while let Some(event) = events.next().await {
             match event {
@@ -122,6 +143,13 @@ impl<T: Entry> Cache<T> {
                     std::mem::take(&mut unlisted).iter().for_each(|name| self.set(name, None, &changed));
                     self.synced.cancel();
                 }
+                Err(error) if T::OPTIONAL && code(&error) == Some(404) => {
+                    // After a failed watch this is empty, and the list that follows decides.
+                    std::mem::take(&mut unlisted).iter().for_each(|name| self.set(name, None, &changed));
+                    self.synced.cancel();
+                    tokio::time::sleep(DISCOVER).await;
+                    events = watcher::watcher(api.clone(), config.clone()).boxed();
+                }
                 Err(error) => {
                     errors.increment(1);
                     tracing::warn!(kind, %error, "watch failed; serving from the last known state");
@@ -131,7 +159,7 @@ impl<T: Entry> Cache<T> {
         }
     }
 
-    fn set(&self, name: &Name, entry: Option<T>, changed: impl Fn(&T)) {
+    pub(crate) fn set(&self, name: &Name, entry: Option<T>, changed: impl Fn(&Name, &T)) {
         let new = entry.map(Arc::new);
         let mut state = self.state.write();
         if state.entries.get(name) == new.as_ref() {
@@ -150,6 +178,15 @@ impl<T: Entry> Cache<T> {
             }
         }
         drop(state);
-        old.iter().chain(&new).for_each(|entry| changed(entry));
+        old.iter().chain(&new).for_each(|entry| changed(name, entry));
+    }
+}
+
+fn code(error: &watcher::Error) -> Option<u16> {
+    use watcher::Error::{InitialListFailed, WatchError, WatchFailed, WatchStartFailed};
+    match error {
+        InitialListFailed(error) | WatchStartFailed(error) | WatchFailed(error) => crate::controller::code(error),
+        WatchError(status) => Some(status.code),
+        watcher::Error::NoResourceVersion => None,
     }
 }

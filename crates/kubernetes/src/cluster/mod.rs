@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use pod::PodInfo;
 use scaled::Scaled;
 use std::collections::{BTreeSet, HashSet};
+use std::hash::Hash;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -146,15 +147,20 @@ impl Cluster {
     }
 }
 
-/// Services to look at again. Each is in it once, which coalesces events.
-#[derive(Default)]
-pub(crate) struct Changes {
-    names: Mutex<HashSet<Name>>,
+/// Objects to look at again. Each is in it once, which coalesces events.
+pub(crate) struct Changes<T = Name> {
+    names: Mutex<HashSet<T>>,
     added: Notify,
 }
 
-impl Changes {
-    pub(crate) fn add(&self, name: &Name) {
+impl<T> Default for Changes<T> {
+    fn default() -> Changes<T> {
+        Changes { names: Mutex::default(), added: Notify::new() }
+    }
+}
+
+impl<T: Clone + Eq + Hash> Changes<T> {
+    pub(crate) fn add(&self, name: &T) {
         self.names.lock().insert(name.clone());
         self.added.notify_one();
     }
@@ -163,7 +169,7 @@ impl Changes {
         self.added.notified().await;
     }
 
-    pub(crate) fn take(&self) -> HashSet<Name> {
+    pub(crate) fn take(&self) -> HashSet<T> {
         std::mem::take(&mut self.names.lock())
     }
 }

@@ -6,6 +6,7 @@
 
 pub(crate) mod adopt;
 mod bind;
+mod ingress;
 mod leader;
 pub(crate) mod objects;
 mod reconcile;
@@ -17,6 +18,7 @@ mod status;
 use crate::api::ScaledService;
 use crate::cluster::cache::{self, Cache, Key};
 use crate::cluster::{Changes, Cluster, Name, name_of};
+use crate::ingress::sources::Sources;
 use crate::inject::{self, Injector};
 use crate::names;
 use crate::snapshots::{self, Reader};
@@ -57,6 +59,8 @@ pub struct Config {
     pub pod: String,
     /// How sidecars are injected.
     pub injector: Injector,
+    /// Whether to manage Ingresses and the Gateway API.
+    pub ingress: bool,
     /// The webhook's port.
     pub webhook: TcpListener,
     /// Cancelled by the controller once the webhook can be called.
@@ -84,6 +88,8 @@ struct Progress {
     proxied_since: Option<Instant>,
     /// Since when the workload is being restored.
     releasing_since: Option<Instant>,
+    /// Since when the Service has led to the restored pods alone.
+    released_since: Option<Instant>,
 }
 
 /// Starts the platform. It ends, and gives up the Lease, when `stop` is
@@ -108,6 +114,10 @@ pub fn start(cluster: Arc<Cluster>, config: Config, mut tasks: JoinSet<()>, stop
     tasks.spawn(context.clone().watch());
     tasks.spawn(scale::take_orders(context.clone(), received));
     tasks.spawn(run(context.clone()));
+    if config.ingress {
+        let sources = Sources::watch(&context.cluster, &mut tasks);
+        tasks.spawn(ingress::run(context.clone(), sources));
+    }
     tasks.spawn(inject::webhook::serve(config.webhook, context.clone(), config.injector, config.ready));
     let ended = tokio::spawn(async move {
         tokio::select! {
@@ -217,7 +227,7 @@ pub(crate) fn post_params() -> PostParams {
     PostParams { field_manager: Some(names::MANAGER.to_owned()), ..PostParams::default() }
 }
 
-fn code(error: &kube::Error) -> Option<u16> {
+pub(crate) fn code(error: &kube::Error) -> Option<u16> {
     if let kube::Error::Api(status) = error { Some(status.code) } else { None }
 }
 

@@ -9,8 +9,8 @@ use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::ResourceExt;
 use std::collections::BTreeMap;
 
-pub(super) const SERVICE_LABEL: &str = "kubernetes.io/service-name";
-pub(super) const MANAGER_LABEL: &str = "endpointslice.kubernetes.io/managed-by";
+pub(crate) const SERVICE_LABEL: &str = "kubernetes.io/service-name";
+pub(crate) const MANAGER_LABEL: &str = "endpointslice.kubernetes.io/managed-by";
 
 pub(super) type Labels = BTreeMap<String, String>;
 
@@ -38,10 +38,6 @@ impl Entry for ServiceInfo {
             labels: service.metadata.labels.unwrap_or_default(),
             spec: service.spec.unwrap_or_default(),
         }
-    }
-
-    fn keys(&self) -> Vec<Key> {
-        Vec::new()
     }
 }
 

@@ -25,7 +25,7 @@ const SLOW_POLL: Duration = Duration::from_secs(3);
 /// Rechecks a handover that is under way.
 const FAST_POLL: Duration = Duration::from_secs(1);
 /// Until a change of EndpointSlices is in force: kube-proxy applies them once a second.
-const PROXY_DELAY: Duration = Duration::from_secs(2);
+pub(super) const PROXY_DELAY: Duration = Duration::from_secs(2);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) async fn reconcile(object: Arc<ScaledService>, context: Arc<Context>) -> kube::Result<Action> {

@@ -2,7 +2,7 @@
 //! first, then the selector, and our EndpointSlices last.
 
 use super::objects::Manager;
-use super::reconcile::Pass;
+use super::reconcile::{PROXY_DELAY, Pass};
 use super::{Progress, adopt, scale, slices, status};
 use crate::api::Binding;
 use kube::runtime::events::EventType;
@@ -33,6 +33,12 @@ pub(super) async fn step(pass: &Pass<'_>, binding: &Binding) -> kube::Result<boo
             return Ok(false);
         }
         slices::apply(context, &service, &[]).await?;
+        // The revision must outlast the routes and proxy rules that still lead to it.
+        let since =
+            context.progress(&scaled.name, |progress| *progress.released_since.get_or_insert_with(Instant::now));
+        if may_wait && since.elapsed() < PROXY_DELAY {
+            return Ok(false);
+        }
     }
     context.progress(&scaled.name, |progress| *progress = Progress::default());
     Ok(true)

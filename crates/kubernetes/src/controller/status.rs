@@ -1,16 +1,18 @@
 //! A ScaledService's status, and the Events that its changes cause.
 
 use super::reconcile::Pass;
-use super::{code, post_params};
+use super::{Context, code, post_params};
 use crate::api::{Condition, Decision, Invalid, RequestPath, ScaledService, ScaledServiceStatus};
 use crate::inject;
 use crate::view::{self, Stall};
+use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::jiff::Timestamp;
 use kube::Resource;
 use kube::runtime::events::{Event, EventType};
 use policy::world::{Order, TroubleKind};
 
-/// The API's limit for an Event's note.
+/// The API's limits for an Event.
+const ACTION_BYTES_MAX: usize = 128;
 const NOTE_BYTES_MAX: usize = 1024;
 
 /// What a pass found.
@@ -55,15 +57,23 @@ pub(super) async fn write(pass: &Pass<'_>, status: ScaledServiceStatus) -> kube:
 }
 
 pub(super) async fn publish(pass: &Pass<'_>, type_: EventType, reason: &str, note: &str) {
-    let note = &note[..note.floor_char_boundary(NOTE_BYTES_MAX)];
     // The recorder merges Events that differ only in their note.
-    let action = if reason == "Scaled" { note } else { "Reconcile" }.to_owned();
-    let event = Event { type_, reason: reason.to_owned(), note: Some(note.to_owned()), action, secondary: None };
+    let action = if reason == "Scaled" { note } else { "Reconcile" };
+    record(pass.context, &pass.object.object_ref(&()), &event(type_, reason, action, note)).await;
+}
+
+pub(super) fn event(type_: EventType, reason: &str, action: &str, note: &str) -> Event {
+    let cut = |text: &str, bytes| text[..text.floor_char_boundary(bytes)].to_owned();
+    let (action, note) = (cut(action, ACTION_BYTES_MAX), Some(cut(note, NOTE_BYTES_MAX)));
+    Event { type_, reason: reason.to_owned(), note, action, secondary: None }
+}
+
+pub(super) async fn record(context: &Context, object: &ObjectReference, event: &Event) {
     // A namespace that is being deleted forbids new Events.
-    if let Err(error) = pass.context.events.publish(&event, &pass.object.object_ref(&())).await
+    if let Err(error) = context.events.publish(event, object).await
         && code(&error) != Some(403)
     {
-        tracing::warn!(service = %pass.scaled.name, %error, "cannot publish an Event");
+        tracing::warn!(namespace = object.namespace, name = object.name, %error, "cannot publish an Event");
     }
 }
 

@@ -67,7 +67,7 @@ impl Webhook {
             Err(error) => Response::builder()
                 .status(StatusCode::BAD_REQUEST)
                 .header(CONTENT_TYPE, "text/plain")
-                .header(plumbing::headers::REASON, plumbing::reason::Reason::Malformed.code())
+                .header(plumbing::message::headers::REASON, plumbing::message::reason::Reason::Malformed.code())
                 .body(format!("invalid AdmissionReview: {error}\n").into()),
         }
     }

@@ -1,4 +1,4 @@
-//! Where a collector is.
+//! Parses a collector's endpoint.
 
 use http::Uri;
 

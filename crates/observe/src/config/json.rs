@@ -1,5 +1,5 @@
 //! Fields of a JSON object, read as Go's decoder reads them: unknown fields
-//! and nulls do not matter, a wrong type is a fault.
+//! and nulls do not matter, a wrong type is an error.
 
 use serde_json::{Map, Value};
 
@@ -18,7 +18,7 @@ impl Fields {
                 Ok(Value::Object(map)) => map,
                 Ok(Value::Null) => Map::new(),
                 Ok(_) => {
-                    faults.push("OBSERVABILITY_CONFIG: is no JSON object".to_owned());
+                    faults.push("OBSERVABILITY_CONFIG: is not a JSON object".to_owned());
                     Map::new()
                 }
                 Err(error) => {
@@ -30,7 +30,7 @@ impl Fields {
         Fields { path: String::new(), map }
     }
 
-    /// A fault of one of the fields.
+    /// An error of one of the fields.
     pub(super) fn fault(&self, name: &str, text: &str) -> String {
         format!("OBSERVABILITY_CONFIG: {}{name}: {text}", self.path)
     }
@@ -52,7 +52,7 @@ impl Fields {
         let value = self.get(name)?;
         let read = as_type(value);
         if read.is_none() {
-            faults.push(self.fault(name, &format!("{value} is no {what}")));
+            faults.push(self.fault(name, &format!("{value} is not a JSON {what}")));
         }
         read
     }

@@ -14,7 +14,7 @@ pub(crate) use variables::exporter_variable;
 use super::component::Component;
 use super::trace::Sampler;
 use json::Fields;
-use plumbing::env::Env;
+use plumbing::config::env::Env;
 use policy::compat::Compat;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::time::Duration;
@@ -88,7 +88,7 @@ impl Listener {
     /// Where to listen: on `bind` unless it names a host of its own.
     ///
     /// # Errors
-    /// When the host has no address, in words.
+    /// When the host has no address.
     pub fn address(&self, bind: IpAddr) -> Result<SocketAddr, String> {
         if self.host.is_empty() {
             return Ok(SocketAddr::new(bind, self.port));
@@ -149,7 +149,7 @@ impl Config {
     /// Reads `text` (`OBSERVABILITY_CONFIG`, may be empty) and the variables.
     ///
     /// # Errors
-    /// All faults, each with the name of its field or variable.
+    /// All errors, each with the name of its field or variable.
     pub fn parse(
         component: Component,
         text: &str,
@@ -220,7 +220,7 @@ fn read_metrics(component: Component, root: &Fields, env: &mut Variables, faults
         "prometheus" => match endpoint::listener(&endpoint, component.metrics_port()) {
             Some((host, port)) => Metrics::Prometheus(env.listener(host, port)),
             None => {
-                faults.push(given.fault("endpoint", &format!("\"{endpoint}\" is no host:port")));
+                faults.push(given.fault("endpoint", &format!("\"{endpoint}\" is not a host:port")));
                 Metrics::Off
             }
         },
@@ -229,7 +229,7 @@ fn read_metrics(component: Component, root: &Fields, env: &mut Variables, faults
             export.map_or(Metrics::Off, |export| Metrics::Otlp { export, every: env.interval().unwrap_or(every) })
         }
         other => {
-            let text = format!("\"{other}\" is none of none, prometheus, http/protobuf, grpc");
+            let text = format!("\"{other}\" is not one of: none, prometheus, http/protobuf, grpc");
             faults.push(given.fault("protocol", &text));
             Metrics::Off
         }
@@ -247,7 +247,7 @@ fn read_tracing(given: &Fields, env: &mut Variables, faults: &mut Vec<String>) -
             (export.map_or(Tracing::Off, Tracing::Otlp), env.sampler().unwrap_or(sampler))
         }
         other => {
-            let text = format!("\"{other}\" is none of none, http/protobuf, grpc, stdout");
+            let text = format!("\"{other}\" is not one of: none, http/protobuf, grpc, stdout");
             faults.push(given.fault("protocol", &text));
             (Tracing::Off, Sampler::Never)
         }

@@ -1,4 +1,4 @@
-//! All series, and for each thread a sheet that knows where they are.
+//! The registry of metric series, with a lookup cache per thread.
 
 use super::histogram::{Bytes, Seconds};
 use super::labels::{Labels, Method, Status};
@@ -6,7 +6,7 @@ use super::names::{Known, Names, shortened};
 use crate::component::Component;
 use crate::facts::RequestFacts;
 use parking_lot::Mutex;
-use plumbing::marks::Marks;
+use plumbing::message::flags::HeaderFlags;
 use policy::compat::Compat;
 use std::cell::Cell;
 use std::collections::HashMap;
@@ -15,10 +15,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-/// Distinct hosts that get a label of their own. The reference has no bound,
+/// Distinct hosts that get a label of their own. Knative has no bound,
 /// so a client that makes hosts up fills its memory.
 const HOSTS: u16 = 20;
-/// In strict mode: as good as none for honest clients.
+/// Strict mode's bound, which normal traffic never reaches.
 const HOSTS_STRICT: u16 = 1000;
 /// Distinct route tags; a revision rarely has more than a handful.
 const TAGS: u16 = 20;
@@ -26,13 +26,13 @@ const TAGS_STRICT: u16 = 1000;
 
 /// Label sets of one instrument, OpenTelemetry's own limit.
 const SETS: usize = 2000;
-/// The same of one of many revisions.
+/// The same for each revision at an activator.
 const SETS_EACH: usize = 200;
 /// In strict mode.
 const SETS_STRICT: usize = 20_000;
 
-/// Sheets; threads share one only beyond this number of them.
-const SHEETS: usize = 8;
+/// Threads share a cache only if there are more of them than this.
+const CACHES: usize = 8;
 
 /// What is counted of requests that came in.
 #[derive(Default)]
@@ -49,11 +49,10 @@ pub(super) struct ClientSeries {
     pub(super) request_size: Bytes,
 }
 
-/// All series, of a sidecar or of one revision.
+/// All series of a sidecar or a revision.
 ///
-/// Most requests are alike: what came first is compared, not looked up, and is
-/// no thread's own. It stands first here, since of ten thousand revisions each
-/// line of memory counts.
+/// Most requests have the same labels, so the first label set is compared directly. Its fields come
+/// first, for cache locality with thousands of revisions.
 #[repr(C)]
 pub(crate) struct Book {
     server: First<Labels, ServerSeries>,
@@ -61,15 +60,15 @@ pub(crate) struct Book {
     host: FirstName,
     tag: FirstName,
     invocation: First<Status, Seconds>,
-    /// Those of threads that have counted anything else.
-    sheets: [OnceLock<Box<Mutex<Sheet>>>; SHEETS],
+    /// Per-thread caches for all other label sets.
+    caches: [OnceLock<Box<Mutex<ThreadCache>>>; CACHES],
     master: Mutex<Master>,
     /// Label sets of one instrument, at most.
     sets: usize,
 }
 
 #[derive(Default)]
-struct Sheet {
+struct ThreadCache {
     hosts: Known,
     tags: Known,
     server: Index<Labels, ServerSeries>,
@@ -103,9 +102,9 @@ pub(super) struct Entry<S> {
 }
 
 thread_local! {
-    static SHEET: Cell<usize> = Cell::new({
+    static CACHE: Cell<usize> = Cell::new({
         static NEXT: AtomicUsize = AtomicUsize::new(0);
-        NEXT.fetch_add(1, Ordering::Relaxed) % SHEETS
+        NEXT.fetch_add(1, Ordering::Relaxed) % CACHES
     });
 }
 
@@ -133,23 +132,23 @@ impl Book {
             host: FirstName::new(),
             tag: FirstName::new(),
             invocation: First::new(),
-            sheets: std::array::from_fn(|_| OnceLock::new()),
+            caches: std::array::from_fn(|_| OnceLock::new()),
             master: Mutex::new(master),
             sets,
         }
     }
 
-    fn sheet(&self) -> &Mutex<Sheet> {
-        self.sheets[SHEET.get()].get_or_init(Box::default)
+    fn cache(&self) -> &Mutex<ThreadCache> {
+        self.caches[CACHE.get()].get_or_init(Box::default)
     }
 
-    pub(super) fn labels(&self, facts: &RequestFacts<'_>, marks: Marks) -> Labels {
+    pub(super) fn labels(&self, facts: &RequestFacts<'_>, marks: HeaderFlags) -> Labels {
         let parts = facts.parts;
         let host = self.host(facts.host());
         self.labels_of((&parts.method, parts.version, facts.tls), host, facts.route_tag(marks))
     }
 
-    /// Labels of a request to the host of this number, but for its status.
+    /// A request's labels, without the status.
     pub(super) fn labels_of(
         &self,
         (method, version, tls): (&http::Method, http::Version, bool),
@@ -159,7 +158,7 @@ impl Book {
         Labels::new(Method::of(method), version, tls, self.tag(tag), host)
     }
 
-    /// The number of a host as it came: bytes, of which few need to be a text.
+    /// Interns a host, usually without a UTF-8 check.
     pub(crate) fn host_by_bytes(&self, host: &[u8]) -> u16 {
         match self.host.get() {
             Some((first, number)) if first.as_bytes() == host => *number,
@@ -167,11 +166,11 @@ impl Book {
         }
     }
 
-    /// The number of a host, or of whatever else stands in its place.
+    /// Interns a host or pod address.
     fn host(&self, host: &str) -> u16 {
         let number = |host: &str| self.master.lock().hosts.number(host);
         first_number(&self.host, host, number).unwrap_or_else(|| {
-            let known = &mut self.sheet().lock().hosts;
+            let known = &mut self.cache().lock().hosts;
             known.number(host).unwrap_or_else(|| known.learn(&mut self.master.lock().hosts, host))
         })
     }
@@ -180,12 +179,12 @@ impl Book {
     fn tag(&self, tag: &str) -> u16 {
         let number = |tag: &str| self.master.lock().tags.number(tag);
         first_number(&self.tag, tag, number).unwrap_or_else(|| {
-            let known = &mut self.sheet().lock().tags;
+            let known = &mut self.cache().lock().tags;
             known.number(tag).unwrap_or_else(|| known.learn(&mut self.master.lock().tags, tag))
         })
     }
 
-    /// A request has ended.
+    /// Records a finished request.
     pub(crate) fn served(&self, labels: Labels, status: Status, took: Duration, request: u64, response: u64) {
         self.record_served(labels.with_status(status), |series| {
             series.duration.record(nanos(took));
@@ -194,7 +193,7 @@ impl Book {
         });
     }
 
-    /// The app, or the pod of this address, has answered, or has failed to (status 0).
+    /// Records an upstream call. Status 0 means that it failed.
     pub(crate) fn called(&self, labels: Labels, pod: Option<&str>, status: u16, took: Duration, request: u64) {
         let labels = labels.with_status(Status::new(status, None)).of_client();
         let labels = pod.map_or(labels, |pod| labels.with_host(self.host(pod)));
@@ -204,7 +203,7 @@ impl Book {
         });
     }
 
-    /// A request that had a place at the app has ended.
+    /// Records a request that held a slot.
     pub(crate) fn invoked(&self, status: Status, took: Duration) {
         self.record_invoked(status, |duration| duration.record(nanos(took)));
     }
@@ -213,7 +212,7 @@ impl Book {
         let fetch = || share(&mut self.master.lock().server, labels, Labels::OVERFLOW, self.sets);
         match first(&self.server, labels, fetch) {
             Some(series) => record(series),
-            None => with(&mut self.sheet().lock().server, labels, self.sets, fetch, record),
+            None => with(&mut self.cache().lock().server, labels, self.sets, fetch, record),
         }
     }
 
@@ -221,7 +220,7 @@ impl Book {
         let fetch = || share(&mut self.master.lock().client, labels, Labels::OVERFLOW, self.sets);
         match first(&self.client, labels, fetch) {
             Some(series) => record(series),
-            None => with(&mut self.sheet().lock().client, labels, self.sets, fetch, record),
+            None => with(&mut self.cache().lock().client, labels, self.sets, fetch, record),
         }
     }
 
@@ -229,7 +228,7 @@ impl Book {
         let fetch = || share(&mut self.master.lock().invocation, status, Status::new(0, None), self.sets);
         match first(&self.invocation, status, fetch) {
             Some(series) => record(series),
-            None => with(&mut self.sheet().lock().invocation, status, self.sets, fetch, record),
+            None => with(&mut self.cache().lock().invocation, status, self.sets, fetch, record),
         }
     }
 
@@ -286,7 +285,7 @@ fn with<K: Copy + Eq + Hash, S>(
     }
     let series = fetch();
     record(&series);
-    // Beyond the limit it is that of the overflow: not worth a place each.
+    // Label sets beyond the limit share the overflow series, and are not cached.
     if index.len() < limit {
         index.insert(key, series);
     }

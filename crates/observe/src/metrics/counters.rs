@@ -1,4 +1,4 @@
-//! What telemetry itself had to let go of.
+//! Counters of dropped telemetry.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -15,7 +15,7 @@ pub struct Dropped {
 impl Dropped {
     /// Lines of the request log and the process log.
     pub fn lines(&self) -> u64 {
-        plumbing::log_writer::dropped()
+        plumbing::telemetry::log_writer::dropped()
     }
 
     /// Spans.

@@ -1,9 +1,9 @@
-//! A histogram that is only ever added to.
+//! A cumulative histogram.
 
 use super::instruments::Unit;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Bounds in seconds, the reference's.
+/// Bounds in seconds, Knative's.
 const SECONDS: [f64; 14] = [0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1.0, 2.5, 5.0, 7.5, 10.0];
 
 /// The same in nanoseconds: what is recorded is whole.
@@ -24,7 +24,7 @@ const NANOS: [u64; 14] = [
     10_000_000_000,
 ];
 
-/// Bounds in bytes, the reference's.
+/// Bounds in bytes, Knative's.
 const BYTES: [f64; 15] =
     [0.0, 5.0, 10.0, 25.0, 50.0, 75.0, 100.0, 250.0, 500.0, 750.0, 1000.0, 2500.0, 5000.0, 7500.0, 10_000.0];
 

@@ -1,4 +1,4 @@
-//! The instruments, by all their names.
+//! The instruments' names in Prometheus and OTLP.
 
 /// Who measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -14,7 +14,7 @@ pub enum Scope {
 impl Scope {
     pub(crate) const ALL: [Scope; 3] = [Scope::Queue, Scope::Activator, Scope::Http];
 
-    /// The reference's names: dashboards select by them.
+    /// Knative's names: dashboards select by them.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Scope::Queue => "knative.dev/serving/pkg/queue",

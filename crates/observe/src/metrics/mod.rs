@@ -1,15 +1,8 @@
-//! Counts of requests: a fixed set of instruments, exact on the wire.
+//! Request metrics with Knative's names, labels and buckets, for Prometheus and OTLP.
 //!
-//! Names, labels and bounds are those of the reference, in the text form and
-//! in OTLP alike. A table of our own instead of the `metrics` facade: the
-//! series are known, each request touches up to six of them with the same
-//! labels, and the facade would look each of them up by strings, keep raw
-//! samples until somebody folds them, and could say neither scopes nor
-//! `target_info`.
-//!
-//! What a request costs: its host and route tag become small numbers when it
-//! begins, and at its end one look-up per label set finds the counters. Both
-//! look-ups are in a sheet of the thread's own, so that locks are not fought over.
+//! They bypass the `metrics` facade, which would look up six series by strings per request, keep
+//! raw samples, and lack scopes and `target_info`. Here host and route tag are interned on arrival,
+//! and each label set takes one lookup in a per-thread cache.
 
 mod book;
 mod counters;
@@ -33,8 +26,8 @@ pub(crate) use labels::{Labels, Method, Status, method_name};
 pub(crate) use reading::Reading;
 
 use super::component::Component;
-use plumbing::clock;
-use plumbing::marks::Marks;
+use plumbing::message::flags::HeaderFlags;
+use plumbing::runtime::clock;
 use policy::compat::Compat;
 use policy::moment::Moment;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -126,7 +119,7 @@ impl Metrics {
 
     /// The labels of a request, but for its status; at an activator also but
     /// for its host, since it is not known yet whose it is.
-    pub(crate) fn labels(&self, facts: &super::facts::RequestFacts<'_>, marks: Marks) -> Labels {
+    pub(crate) fn labels(&self, facts: &super::facts::RequestFacts<'_>, marks: HeaderFlags) -> Labels {
         match self.component {
             Component::Sidecar => self.own.labels(facts, marks),
             Component::Activator => Labels::nameless(facts),

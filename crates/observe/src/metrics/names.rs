@@ -1,4 +1,4 @@
-//! Names that clients choose, and that become labels: numbered, and bounded.
+//! Interns client-chosen label values, up to a bound.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What the user metrics port answers.
+//! The HTTP handler of the user metrics port.
 
 use super::{Metrics, text};
 use bytes::Bytes;

@@ -1,6 +1,6 @@
 //! Figures of the process under the names that Prometheus clients use.
 
-use std::fmt::Write;
+use plumbing::telemetry::prometheus;
 use std::fs;
 
 /// Ticks of a second in `/proc`: `USER_HZ`, 100 on each Linux.
@@ -74,7 +74,6 @@ fn write_one(out: &mut String, name: &str, kind: &str, value: f64) {
         "process_start_time_seconds" => "Start time of the process since unix epoch in seconds.",
         _ => "Virtual memory size in bytes.",
     };
-    let _ = write!(out, "# HELP {name} {help}\n# TYPE {name} {kind}\n{name} ");
-    crate::go_text::float(out, value);
-    out.push('\n');
+    prometheus::header(out, name, help, kind);
+    prometheus::sample(out, name, "", super::text::go_float(value));
 }

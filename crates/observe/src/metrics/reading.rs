@@ -1,4 +1,4 @@
-//! One look at all series, for whichever form they are shown in.
+//! A snapshot of all series, for either export format.
 
 use super::Metrics;
 use super::book::Entry;
@@ -10,7 +10,7 @@ use super::instruments::{
 use super::labels::Labels;
 use crate::component::Component;
 use crate::facts::split_host;
-use plumbing::clock;
+use plumbing::runtime::clock;
 use policy::compat::Compat;
 use policy::moment::Moment;
 

@@ -2,7 +2,7 @@ use super::*;
 use crate::facts::RequestFacts;
 use crate::identity::{Identity, Resource};
 use http::{Request, StatusCode};
-use plumbing::marks::Marks;
+use plumbing::message::flags::HeaderFlags;
 use std::time::Duration;
 
 fn metrics(compat: Compat, depth: Option<Depth>) -> Metrics {
@@ -22,7 +22,7 @@ fn metrics(compat: Compat, depth: Option<Depth>) -> Metrics {
     metrics
 }
 
-/// Serves one request, with 2 bytes of answer.
+/// Serves one request, with 2 bytes of response.
 fn serve(metrics: &Metrics, lines: &[(&str, &str)], status: u16) {
     let request = lines.iter().fold(Request::get("/"), |request, (name, value)| request.header(*name, *value));
     let parts = request.body(()).unwrap().into_parts().0;
@@ -34,7 +34,7 @@ fn serve(metrics: &Metrics, lines: &[(&str, &str)], status: u16) {
         by_agent: true,
         body_length: Some(0),
     };
-    let labels = metrics.labels(&facts, Marks::of(&parts.headers));
+    let labels = metrics.labels(&facts, HeaderFlags::of(&parts.headers));
     let span = Duration::from_millis(3);
     metrics.started();
     metrics.own.called(labels, None, status, span, 0);

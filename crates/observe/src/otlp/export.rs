@@ -1,4 +1,4 @@
-//! Sending, now and then, to a collector that may be slow, gone or hanging.
+//! Exports to a collector that may be slow or unreachable.
 
 use super::connection::Connection;
 use super::messages::{ExportResponse, PartialSuccess};

@@ -6,8 +6,8 @@ use super::http::fields;
 use super::messages::{RetryInfo, RpcStatus};
 use crate::config::Export;
 use bytes::Bytes;
-use plumbing::grpc::{Call, CallError, Link};
-use plumbing::tls::client::Stream;
+use plumbing::net::tls::client::Stream;
+use plumbing::protocol::grpc::{Call, CallError, Link};
 use prost::Message;
 use std::time::Duration;
 

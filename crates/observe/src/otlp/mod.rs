@@ -1,8 +1,5 @@
-//! Telemetry sent to a collector, in OpenTelemetry's protocol.
-//!
-//! The messages are prost structs for the part that is sent, posted over
-//! HTTP/1.1 or called over gRPC; no SDK. What cannot be sent is counted and
-//! told once; nothing waits for a collector but the task that sends.
+//! OTLP export over HTTP/1.1 or gRPC, without the SDK. Failures are counted and logged once, and
+//! never delay a request.
 
 mod connection;
 mod export;

@@ -1,4 +1,4 @@
-//! Spans as messages.
+//! Encodes spans as OTLP.
 
 use super::messages::{ExportTraceServiceRequest, ResourceSpans, STATUS_ERROR, ScopeSpans, Span, Status};
 use super::metrics::{nanos, pair, resource, scope};

@@ -4,7 +4,7 @@ use super::messages::{
     AnyKind, Data, ExportMetricsServiceRequest, ExportTraceServiceRequest, KeyValue, NumberDataPoint, ResourceMetrics,
 };
 use crate::facts::RequestFacts;
-use crate::watch::{End, Outcome};
+use crate::request::{End, Outcome};
 use crate::{Component, Config, Identity, Observer, Setup};
 use bytes::{Buf, Bytes};
 use http::{HeaderMap, Request, Response};
@@ -143,7 +143,7 @@ fn serve(observer: &Observer) {
     let facts = RequestFacts { parts: &parts, target: None, peer, by_agent: true, tls: false, body_length: Some(0) };
     let mut watch = observer.begin(&facts);
     watch.queued();
-    watch.at_app(&mut parts.headers, plumbing::clock::now());
+    watch.at_app(&mut parts.headers, plumbing::runtime::clock::now());
     watch.answered(200);
     watch.finish(Outcome { status: 200, end: End::Whole, response_bytes: 2 });
 }

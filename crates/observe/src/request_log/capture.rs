@@ -1,17 +1,18 @@
-//! What is kept of a request until its line is written.
+//! The request data kept for its log line.
 
 use crate::facts::RequestFacts;
 use crate::identity::Identity;
 use http::{HeaderName, HeaderValue, Method};
+use plumbing::message::view::RequestHead;
+use plumbing::protocol::h1::FastRequest;
 use std::borrow::Cow;
 use std::net::SocketAddr;
 
 /// Which headers a template reads.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Wanted {
-    /// These.
     Some(Vec<HeaderName>),
-    /// Names are worked out when it runs.
+    /// The template computes header names at run time.
     All,
 }
 
@@ -65,6 +66,34 @@ impl Captured {
         }
     }
 
+    pub(super) fn from_fast(request: &FastRequest, peer: SocketAddr, wanted: &[HeaderName]) -> Captured {
+        let kept = request.headers().filter_map(|(name, value)| {
+            let name = wanted.iter().find(|wanted| name.eq_ignore_ascii_case(wanted.as_ref()))?;
+            Some((name.clone(), HeaderValue::from_bytes(value).ok()?))
+        });
+        Captured {
+            method: request.method().clone(),
+            target: request.target().to_owned(),
+            host: request.host().to_owned(),
+            protocol: "HTTP/1.1",
+            peer: SocketAddr::new(peer.ip().to_canonical(), peer.port()),
+            content_length: request.body_bytes() as i64,
+            headers: kept.collect(),
+            trace: None,
+        }
+    }
+
+    /// The peer as `IP:PORT`. `Display` takes several times as long.
+    pub(super) fn remote_addr(&self) -> String {
+        let SocketAddr::V4(peer) = self.peer else { return self.peer.to_string() };
+        let (mut text, mut digits) = (String::with_capacity(21), itoa::Buffer::new());
+        for (octet, separator) in peer.ip().octets().into_iter().zip(['.', '.', '.', ':']) {
+            text.push_str(digits.format(octet));
+            text.push(separator);
+        }
+        text + digits.format(peer.port())
+    }
+
     /// Keeps a header beside those that came, if it is wanted.
     pub(super) fn add(&mut self, wanted: &Wanted, name: &HeaderName, value: &HeaderValue) {
         if wanted.has(name) {
@@ -96,7 +125,7 @@ impl Captured {
     }
 }
 
-/// Bytes outside of UTF-8 are shown as such.
+/// Replaces invalid UTF-8.
 fn text(value: &HeaderValue) -> Cow<'_, str> {
     String::from_utf8_lossy(value.as_bytes())
 }

@@ -1,5 +1,4 @@
-//! A template looked through before it ever runs: which headers it reads, and
-//! what of it is not supported.
+//! Checks a template at startup for unsupported features, and finds the headers that it reads.
 
 use super::capture::Wanted;
 use super::printf;
@@ -36,7 +35,7 @@ impl Check {
     fn nodes(&mut self, nodes: &[Node], dot: Type) {
         for node in nodes {
             match node {
-                Node::Text(_) => {}
+                Node::Text(_) | Node::Field(_) => {}
                 Node::Action(pipe) => {
                     let shown = self.pipe(pipe, dot);
                     if pipe.sets.is_empty() {
@@ -241,7 +240,7 @@ impl Check {
     fn format(&mut self, command: &Command, types: &[Type], piped: bool) {
         types.iter().for_each(|of| self.shown(*of));
         let Some(Operand::Text(format)) = command.args.first() else {
-            self.fault("printf with a format that is no literal");
+            self.fault("printf with a format that is not a literal");
             return;
         };
         let values = command.args.len() - 1 + usize::from(piped);

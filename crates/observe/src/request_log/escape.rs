@@ -1,27 +1,40 @@
-//! Text made harmless, as Go's template functions do it.
+//! The escaping functions of Go's templates.
 
 use policy::compat::Compat;
 use std::fmt::Write;
 
 /// `js`: for a string of JavaScript. Strict mode writes `\'`, and numbers of
-/// five digits, as the reference does; neither is JSON, so the default mode
+/// five digits, as Knative does; neither is JSON, so the default mode
 /// writes `\u0027` and pairs.
-pub(super) fn js(text: &str, compat: Compat) -> String {
-    let mut out = String::with_capacity(text.len());
-    for c in text.chars() {
-        match c {
-            '\\' => out.push_str("\\\\"),
-            '"' => out.push_str("\\\""),
-            '\'' if compat == Compat::Strict => out.push_str("\\'"),
-            '\'' | '<' | '>' | '&' | '=' => code(&mut out, u32::from(c)),
-            c if c < ' ' => code(&mut out, u32::from(c)),
-            c if c.is_ascii() || is_print(c) => out.push(c),
-            c if compat == Compat::Strict => code(&mut out, u32::from(c)),
-            c => c.encode_utf16(&mut [0; 2]).iter().for_each(|unit| code(&mut out, u32::from(*unit))),
+pub(super) fn js(out: &mut String, text: &str, compat: Compat) {
+    let mut rest = text;
+    loop {
+        let (safe, tail) =
+            rest.split_at(rest.bytes().position(|byte| !JS_SAFE[usize::from(byte)]).unwrap_or(rest.len()));
+        out.push_str(safe);
+        let mut chars = tail.chars();
+        match chars.next() {
+            None => return,
+            Some('\\') => out.push_str("\\\\"),
+            Some('"') => out.push_str("\\\""),
+            Some('\'') if compat == Compat::Strict => out.push_str("\\'"),
+            Some(c) if !c.is_ascii() && is_print(c) => out.push(c),
+            Some(c) if compat == Compat::Strict => code(out, u32::from(c)),
+            Some(c) => c.encode_utf16(&mut [0; 2]).iter().for_each(|unit| code(out, u32::from(*unit))),
         }
+        rest = chars.as_str();
     }
-    out
 }
+
+/// The ASCII bytes that `js` leaves alone.
+const JS_SAFE: [bool; 256] = {
+    let (mut safe, mut byte) = ([false; 256], b' ');
+    while byte.is_ascii() {
+        safe[byte as usize] = !matches!(byte, b'\\' | b'"' | b'\'' | b'<' | b'>' | b'&' | b'=');
+        byte += 1;
+    }
+    safe
+};
 
 fn code(out: &mut String, code: u32) {
     let _ = write!(out, "\\u{code:04X}");

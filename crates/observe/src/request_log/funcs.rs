@@ -35,7 +35,11 @@ pub(super) fn call<'a>(function: Function, args: &[Value<'a>], compat: Compat) -
         }
         Function::Printf => printf::format(args).map(|text| Value::Text(Cow::Owned(text))),
         Function::Html => text(escape::html(&joined(args)?)),
-        Function::Js => text(escape::js(&joined(args)?, compat)),
+        Function::Js => {
+            let mut escaped = String::new();
+            escape::js(&mut escaped, &joined(args)?, compat);
+            text(escaped)
+        }
         Function::Urlquery => text(escape::query(&joined(args)?)),
         Function::Eq => equal(args).map(Value::Bool),
         Function::Ne => match args {
@@ -97,9 +101,7 @@ pub(super) fn print(out: &mut String, value: &Value<'_>) -> Done<()> {
         Value::Bool(value) => {
             let _ = write!(out, "{value}");
         }
-        Value::Int(value) => {
-            let _ = write!(out, "{value}");
-        }
+        Value::Int(value) => out.push_str(itoa::Buffer::new().format(*value)),
         Value::Float(value) => go_text::float(out, *value),
         Value::Text(text) => out.push_str(text),
         Value::List(list) => {

@@ -1,4 +1,4 @@
-//! A template's text, cut into pieces as Go's lexer cuts it.
+//! The template lexer, after Go's.
 
 use super::number;
 

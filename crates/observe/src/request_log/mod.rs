@@ -1,13 +1,13 @@
-//! The log of requests: a line each, by a template of the operator's.
+//! The request log: one line per request, from the operator's template.
 //!
-//! Templates are Go's `text/template`, of which this is the part that such
-//! templates use (`docs/queue-proxy-telemetry.md` lists it). What lies outside
-//! of it is told by name at the start, and the log stays off, as the reference
-//! leaves it off for a template that does not parse. It is never half done.
+//! Templates use a subset of Go's `text/template`, listed in `docs/reference/telemetry.md`.
+//! Anything else is reported at startup and leaves the log off, as an invalid template does in
+//! Knative.
 
 mod capture;
 mod check;
 mod escape;
+mod field;
 mod funcs;
 mod json;
 mod lex;
@@ -32,13 +32,16 @@ use super::component::Component;
 use super::facts::RequestFacts;
 use super::identity::Identity;
 use super::trace::RequestTrace;
+use capture::Wanted;
 use http::{HeaderName, HeaderValue};
-use plumbing::log_writer::LogWriter;
+use plumbing::protocol::h1::FastRequest;
+use plumbing::telemetry::log_writer::LogWriter;
 use policy::compat::Compat;
 use std::cell::RefCell;
 use std::fmt::Write;
+use std::net::SocketAddr;
 
-/// The reference's template when none is configured.
+/// Knative's template when none is configured.
 pub const DEFAULT_TEMPLATE: &str = concat!(
     r#"{"httpRequest": {"requestMethod": "{{.Request.Method}}", "requestUrl": "{{js .Request.RequestURI}}", "#,
     r#""requestSize": "{{.Request.ContentLength}}", "status": {{.Response.Code}}, "#,
@@ -48,18 +51,18 @@ pub const DEFAULT_TEMPLATE: &str = concat!(
     r#""protocol": "{{.Request.Proto}}"}, "traceId": "{{.TraceID}}"}"#
 );
 
-/// A line longer than this does not keep its room.
+/// The most capacity that the line buffer keeps.
 const LINE_KEPT: usize = 16 << 10;
 
 thread_local! {
-    /// Where a line is put together; kept, so that lines allocate nothing.
+    /// Reused for every line.
     static LINE: RefCell<String> = const { RefCell::new(String::new()) };
 }
 
 /// The log, switched on.
 pub(crate) struct RequestLog {
     template: Template,
-    /// Of a sidecar; of an activator each request has its own.
+    /// The sidecar's identity. At an activator each request has its own.
     who: Identity,
     component: Component,
     compat: Compat,
@@ -80,16 +83,35 @@ impl RequestLog {
         RequestLog { template, who, component, compat, probes, lines }
     }
 
-    /// Keeps what the template will want of a request.
+    /// Copies what the template needs from a request.
     pub(crate) fn capture(&self, facts: &RequestFacts<'_>, trace: Option<&RequestTrace>) -> Captured {
-        let mut captured = Captured::of(facts, self.template.headers());
-        captured.trace = match (self.component, self.compat) {
+        Captured { trace: self.trace_id(trace), ..Captured::of(facts, self.template.headers()) }
+    }
+
+    /// True unless the template may read a header that the fast path rewrites.
+    pub(crate) fn supports_fast_path(&self) -> bool {
+        matches!(self.template.headers(), Wanted::Some(names) if names.iter().all(FastRequest::preserves))
+    }
+
+    /// [`RequestLog::capture`] for the fast path.
+    pub(crate) fn capture_fast(
+        &self,
+        request: &FastRequest,
+        peer: SocketAddr,
+        trace: Option<&RequestTrace>,
+    ) -> Captured {
+        let wanted = if let Wanted::Some(names) = self.template.headers() { &names[..] } else { &[] };
+        Captured { trace: self.trace_id(trace), ..Captured::from_fast(request, peer, wanted) }
+    }
+
+    /// `None` means that `.TraceID` comes from the request's headers.
+    fn trace_id(&self, trace: Option<&RequestTrace>) -> Option<String> {
+        match (self.component, self.compat) {
             (Component::Sidecar, _) => None,
-            // The reference's activator does not look.
+            // Knative's activator leaves it empty.
             (Component::Activator, Compat::Strict) => Some(String::new()),
             (Component::Activator, Compat::Better) => trace.map(RequestTrace::id),
-        };
-        captured
+        }
     }
 
     /// Keeps a header that was set on the way, if the template wants it.
@@ -131,12 +153,10 @@ impl Template {
         line
     }
 
-    /// A line, with its end: what the template makes of a request, or that it
-    /// cannot be run.
+    /// Renders one line, or Knative's error line if the template fails.
     pub(crate) fn line(&self, entry: &Entry<'_>, compat: Compat, line: &mut String) {
         if self.run(entry, compat, line).is_ok() {
-            // Trimmed off by the template's last action; two lines must not
-            // become one. No line at all may be what is wanted.
+            // Restore a newline that the last action trimmed. Empty output may be deliberate.
             if compat == Compat::Better && !line.is_empty() && !line.ends_with('\n') {
                 line.push('\n');
             }

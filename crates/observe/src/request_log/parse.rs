@@ -1,4 +1,4 @@
-//! Pieces of a template put together to a program.
+//! The template parser.
 
 use super::lex::{Piece, Token};
 use super::program::{Base, Branch, Command, Function, Node, Operand, Pipe};

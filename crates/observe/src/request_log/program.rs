@@ -1,6 +1,7 @@
-//! A template that was read and found good.
+//! A compiled template.
 
 use super::capture::{Entry, Wanted};
+use super::field::Field;
 use super::{check, lex, parse, run};
 use policy::compat::Compat;
 
@@ -14,6 +15,8 @@ pub struct Template {
 pub(super) enum Node {
     Text(String),
     Action(Pipe),
+    /// Replaces a simple action once the template has been checked.
+    Field(Field),
     If(Branch),
     With(Branch),
     Range(Branch),
@@ -114,8 +117,15 @@ impl Template {
     pub fn compile(text: &str) -> Result<Template, Vec<String>> {
         let text = if text.ends_with('\n') { text.to_owned() } else { format!("{text}\n") };
         let pieces = lex::pieces(&text).map_err(|fault| vec![fault])?;
-        let body = parse::body(pieces).map_err(|fault| vec![fault])?;
+        let mut body = parse::body(pieces).map_err(|fault| vec![fault])?;
         let wanted = check::check(&body)?;
+        for node in &mut body {
+            if let Node::Action(pipe) = node
+                && let Some(field) = Field::resolve(pipe)
+            {
+                *node = Node::Field(field);
+            }
+        }
         Ok(Template { body, wanted })
     }
 

@@ -1,11 +1,12 @@
-//! A template at work on one request.
+//! The template evaluator.
 
 use super::capture::Entry;
-use super::funcs;
+use super::field::Field;
 use super::json::{JsonGuard, is_json};
 use super::program::{Base, Branch, Command, Function, Node, Operand, Pipe};
 use super::url;
 use super::value::{Member, Object, Value, is_canonical, member};
+use super::{escape, funcs};
 use policy::compat::Compat;
 use std::borrow::Cow;
 
@@ -50,7 +51,7 @@ struct Run<'a> {
 }
 
 impl<'a> Run<'a> {
-    /// Pays for so many bytes.
+    /// Pays for this many bytes.
     fn pay(&mut self, bytes: usize) -> Done<()> {
         self.bytes = self.bytes.checked_sub(bytes).ok_or(Failed)?;
         Ok(())
@@ -74,12 +75,29 @@ impl<'a> Run<'a> {
                         }
                     }
                 }
+                Node::Field(field) => self.field(field)?,
                 Node::If(branch) => self.branch(branch, dot, false)?,
                 Node::With(branch) => self.branch(branch, dot, true)?,
                 Node::Range(branch) => self.range(branch, dot)?,
             }
         }
         Ok(())
+    }
+
+    fn field(&mut self, field: &'a Field) -> Done<()> {
+        let start = self.out.len();
+        match &self.get(field.object, &field.name, None)? {
+            // The default mode's `js` is valid inside a JSON string.
+            Value::Text(text) if field.js => escape::js(self.out, text, self.compat),
+            Value::Text(text) => {
+                self.out.push_str(text);
+                if self.compat == Compat::Better {
+                    self.json.escape_value(self.out, start);
+                }
+            }
+            number => funcs::print(self.out, number)?,
+        }
+        self.pay(self.out.len() - start)
     }
 
     fn print(&mut self, value: &Value<'a>) -> Done<()> {
@@ -182,7 +200,7 @@ impl<'a> Run<'a> {
     }
 
     fn args(&mut self, command: &'a Command, dot: &Value<'a>, piped: Option<Value<'a>>) -> Done<Vec<Value<'a>>> {
-        let mut args = Vec::with_capacity(command.args.len() + 1);
+        let mut args = Vec::with_capacity(command.args.len() + usize::from(piped.is_some()));
         for arg in &command.args {
             args.push(self.operand(arg, dot)?);
         }
@@ -303,7 +321,7 @@ impl<'a> Run<'a> {
             (Object::Request, "RequestURI") => text(&request.target),
             (Object::Request, "Host") => text(&request.host),
             (Object::Request, "Proto") => text(request.protocol),
-            (Object::Request, "RemoteAddr") => Value::Text(Cow::Owned(request.peer.to_string())),
+            (Object::Request, "RemoteAddr") => Value::Text(Cow::Owned(request.remote_addr())),
             (Object::Request, "UserAgent") => Value::Text(request.first("user-agent")),
             (Object::Request, "Referer") => Value::Text(request.first("referer")),
             (Object::Request, "ContentLength") => Value::Int(request.content_length),

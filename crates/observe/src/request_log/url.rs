@@ -79,7 +79,7 @@ pub(super) fn part<'a>(target: &'a str, name: &str) -> Option<Cow<'a, str>> {
     })
 }
 
-/// The path as it came, if it may stand in a URL; else written anew.
+/// The path as it came, if it may stand in a URL; else written again.
 fn escaped(path: &str) -> Cow<'_, str> {
     if path.bytes().all(may_stand) && escapes_are_whole(path) {
         return Cow::Borrowed(path);

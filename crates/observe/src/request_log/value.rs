@@ -1,4 +1,4 @@
-//! What templates work with, and what may be asked of it.
+//! Template values, their types and their members.
 
 use std::borrow::Cow;
 

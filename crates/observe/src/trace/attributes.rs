@@ -1,9 +1,9 @@
-//! What spans say of a request.
+//! A request's span attributes.
 
 use crate::component::Component;
 use crate::facts::{RequestFacts, split_host, text};
 use crate::metrics::{Attribute, Method, method_name};
-use plumbing::marks::Marks;
+use plumbing::message::flags::HeaderFlags;
 
 /// The method, and as it stood if it is no known one.
 pub(super) fn of_method(method: &str) -> Vec<(&'static str, Attribute)> {
@@ -39,7 +39,7 @@ pub(super) fn of_request(facts: &RequestFacts<'_>, component: Component) -> Vec<
     all.push(("url.path", text_of(facts.parts.uri.path())));
     all.push(("network.protocol.version", text_of(&facts.protocol()["HTTP/".len()..])));
     if component == Component::Sidecar {
-        all.push(("kn.route.tag", text_of(facts.route_tag(Marks::of(&facts.parts.headers)))));
+        all.push(("kn.route.tag", text_of(facts.route_tag(HeaderFlags::of(&facts.parts.headers)))));
     }
     all
 }

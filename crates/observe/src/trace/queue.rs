@@ -1,4 +1,4 @@
-//! Spans on their way to whoever takes them.
+//! The bounded queue of spans awaiting export.
 
 use super::span::Span;
 use crate::metrics::Dropped;
@@ -10,7 +10,7 @@ use tokio::sync::Notify;
 /// Spans that wait, at most: OpenTelemetry's own bound.
 const WAITING: usize = 2048;
 
-/// So many are sent at once, at most.
+/// This many are sent at once, at most.
 const BATCH: usize = 512;
 
 /// The first span of a batch waits no longer for others.
@@ -27,7 +27,7 @@ pub(crate) struct SpanQueue {
 }
 
 /// Spans that are being sent. Unless something was done with them they go
-/// back: the end of the process cuts a message short and sends it anew.
+/// back: the end of the process cuts a message short and sends it again.
 pub(crate) struct Batch<'a> {
     spans: Vec<Span>,
     queue: &'a SpanQueue,

@@ -1,4 +1,4 @@
-//! The spans of one request, while they go on and when they have ended.
+//! Builds the spans of a sampled request.
 
 use super::attributes::{of_method, of_request};
 use super::span::{Kind, Span};
@@ -6,15 +6,15 @@ use crate::component::Component;
 use crate::facts::{RequestFacts, text};
 use crate::identity::Identity;
 use crate::metrics::{Attribute, Scope};
-use plumbing::clock;
-use plumbing::trace_context::{Context, SpanId};
+use plumbing::runtime::clock;
+use plumbing::telemetry::trace_context::{Context, SpanId};
 use policy::moment::Moment;
 use std::borrow::Cow;
 use std::time::Duration;
 
-/// The first status that is a server's fault.
+/// The first status that is a server's error.
 const SERVER_FAULT: u16 = 500;
-/// The first status that is a fault to whoever asked.
+/// The first status that is an error to whoever asked.
 const CLIENT_FAULT: u16 = 400;
 /// Why a wait ended that nobody refused.
 const CLIENT_LEFT: &str = "context canceled";
@@ -112,7 +112,7 @@ impl Recorded {
         let (host, port) = whom();
         let name = match self.component {
             Component::Sidecar => format!("HTTP {}", self.method),
-            // The reference's: as many names as there are paths.
+            // Knative's: as many names as there are paths.
             Component::Activator if named_by_path => {
                 format!("{} {}", self.method, self.url.split('?').next().unwrap_or(""))
             }

@@ -1,21 +1,23 @@
-//! The trace of one request, as it goes through.
+//! The trace context and spans of one request.
 
 use super::queue::SpanQueue;
 use super::recorded::{Ended, Recorded};
 use super::sampler::Sampler;
 use crate::component::Component;
 use crate::facts::RequestFacts;
-use http::header::{HeaderMap, HeaderName, HeaderValue};
-use plumbing::trace_context::{Context, hex, new_span, new_trace};
+use http::header::HOST;
+use plumbing::message::view::{Headers, RequestHead};
+use plumbing::protocol::h1::FastRequest;
+use plumbing::server::downstream::Downstream;
+use plumbing::telemetry::trace_context::{Context, hex, new_span, new_trace};
 use policy::moment::Moment;
 use std::time::Duration;
 
-const TRACEPARENT: HeaderName = HeaderName::from_static("traceparent");
+const TRACEPARENT: &str = "traceparent";
 
 /// One request's trace. When it is not recorded, it still gives the app a
 /// span id of ours.
 pub(crate) struct RequestTrace {
-    /// The server span's place.
     server: Context,
     /// The client span's, which is what the app sees.
     client: Context,
@@ -24,13 +26,44 @@ pub(crate) struct RequestTrace {
 
 impl RequestTrace {
     pub(crate) fn begin(facts: &RequestFacts<'_>, component: Component, sampler: Sampler) -> RequestTrace {
-        let header = facts.parts.headers.get(TRACEPARENT).map_or(&b""[..], HeaderValue::as_bytes);
-        let parent = Context::parse(header);
+        let header = facts.parts.header(TRACEPARENT);
+        RequestTrace::new(header, sampler, |server, parent| Recorded::begin(facts, component, server, parent))
+    }
+
+    /// Only a sampled request pays for a header map.
+    pub(crate) fn begin_fast(
+        request: &FastRequest,
+        downstream: &Downstream,
+        component: Component,
+        sampler: Sampler,
+    ) -> RequestTrace {
+        RequestTrace::new(request.header(TRACEPARENT), sampler, |server, parent| {
+            let head =
+                http::Request::builder().method(request.method()).uri(request.target()).header(HOST, request.host());
+            let head = request.headers().fold(head, |head, (name, value)| head.header(name, value));
+            let facts = RequestFacts {
+                parts: &head.body(()).unwrap_or_default().into_parts().0,
+                target: None,
+                peer: downstream.peer,
+                by_agent: false,
+                tls: downstream.tls,
+                body_length: Some(request.body_bytes() as u64),
+            };
+            Recorded::begin(&facts, component, server, parent)
+        })
+    }
+
+    fn new(
+        traceparent: Option<&[u8]>,
+        sampler: Sampler,
+        record: impl FnOnce(Context, Option<&Context>) -> Recorded,
+    ) -> RequestTrace {
+        let parent = traceparent.and_then(Context::parse);
         let trace = parent.map_or_else(new_trace, |parent| parent.trace);
         let sampled = sampler.decides(parent.as_ref(), &trace);
         let flags = parent.map_or(0, |parent| parent.flags);
         let server = Context { trace, span: new_span(), flags }.decided(sampled);
-        let recorded = sampled.then(|| Box::new(Recorded::begin(facts, component, server, parent.as_ref())));
+        let recorded = sampled.then(|| Box::new(record(server, parent.as_ref())));
         RequestTrace { server, client: server.child(), recorded }
     }
 
@@ -45,48 +78,47 @@ impl RequestTrace {
         self.recorded.is_some()
     }
 
-    /// The request passes on towards the app.
     pub(crate) fn proxied(&mut self) {
         if let Some(recorded) = &mut self.recorded {
             recorded.proxied();
         }
     }
 
-    /// It begins to wait for a place.
     pub(crate) fn queued(&mut self) {
         if let Some(recorded) = &mut self.recorded {
             recorded.queued();
         }
     }
 
-    /// It has one, or this is why not.
     pub(crate) fn waited(&mut self, refused: Option<&str>) {
         if let Some(recorded) = &mut self.recorded {
             recorded.waited(refused);
         }
     }
 
-    /// It goes to `whom` (host and port) with these headers. A second try at
-    /// the same one is the same span.
-    pub(crate) fn called(&mut self, fields: &mut HeaderMap, whom: impl FnOnce() -> (String, u16), named_by_path: bool) {
+    /// Starts the client span and sets `traceparent`. `whom` gives the host and port. A repeated
+    /// call continues the same span.
+    pub(crate) fn called(
+        &mut self,
+        head: &mut impl Headers,
+        whom: impl FnOnce() -> (String, u16),
+        named_by_path: bool,
+    ) {
         if let Some(recorded) = &mut self.recorded {
             recorded.waited(None);
             recorded.proxied();
             recorded.called(self.client, whom, named_by_path);
         }
-        if let Ok(value) = HeaderValue::from_str(&self.client.header()) {
-            fields.insert(TRACEPARENT, value);
-        }
+        head.set_header(TRACEPARENT, &self.client.header_bytes());
     }
 
-    /// The app has answered.
     pub(crate) fn answered(&mut self, status: u16) {
         if let Some(recorded) = &mut self.recorded {
             recorded.answered(status);
         }
     }
 
-    /// The try is over without an answer that is passed on, and there may be another.
+    /// Ends a failed attempt, which may be retried.
     pub(crate) fn came_back(&mut self, why: Option<&str>) {
         self.client = self.server.child();
         if let Some(recorded) = &mut self.recorded {
@@ -95,14 +127,14 @@ impl RequestTrace {
         }
     }
 
-    /// A span that is over, of stages without a gap.
+    /// Records a finished span of consecutive stages.
     pub(crate) fn stages(&mut self, name: &'static str, began: Moment, stages: &[(&'static str, Duration)]) {
         if let Some(recorded) = &mut self.recorded {
             recorded.stages(name, began, stages);
         }
     }
 
-    /// It is over: its spans go to the queue, the innermost first.
+    /// Queues the spans for export, innermost first.
     pub(crate) fn finish(self, ended: &Ended<'_>, queue: &SpanQueue) {
         let Some(recorded) = self.recorded else { return };
         queue.push(recorded.spans(ended));

@@ -1,7 +1,7 @@
 //! A finished span.
 
 use crate::metrics::{Attribute, Scope};
-use plumbing::trace_context::{Context, SpanId};
+use plumbing::telemetry::trace_context::{Context, SpanId};
 use policy::moment::Moment;
 use std::borrow::Cow;
 

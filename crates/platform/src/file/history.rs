@@ -1,4 +1,4 @@
-//! What a file does not say: since when things are as they are.
+//! Adds to a snapshot the times that the file does not have, and reuses unchanged views.
 
 use crate::file::resolve::{self, World};
 use policy::moment::Moment;

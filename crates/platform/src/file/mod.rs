@@ -1,17 +1,9 @@
-//! Snapshots from one YAML file, orders into a second: the platform of
-//! activators and autoscalers that stand alone, for static ingress, for
-//! benches and for tests. Whoever starts and stops pods writes the first file
-//! and reads the second; docs/file-platform.md describes both.
-//!
-//! | job | module |
-//! | --- | --- |
-//! | noticing that a file has changed | `watch` |
-//! | reading it whole, or saying why not | `read` |
-//! | its form | `schema`, `resolve` (what it means) |
-//! | what changed since the last one | `history` |
-//! | orders, both ways | `orders` |
+//! The file platform: snapshots and routes come from one YAML file, and orders go into a second. A
+//! supervisor of the user's writes the first and reads the second; docs/reference/file-platform.md
+//! describes both.
 
 mod history;
+mod ingress;
 mod orders;
 mod read;
 mod resolve;
@@ -21,10 +13,12 @@ mod watch;
 pub use orders::{Ordered, orders, pruned_orders, read_orders};
 
 use crate::file::history::History;
+use crate::file::ingress::Ingress;
 use crate::file::read::Fault;
 use crate::file::watch::{Eye, Mark};
 use policy::moment::Moment;
 use policy::world::Snapshot;
+use routes::RouteConfig;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,6 +33,8 @@ pub const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// The same where it tells of them: of the folder, not of those above it.
 const LOOK_SELDOM: Duration = Duration::from_secs(10);
 
+/// How often certificate files are read again.
+const CERTIFICATES_EVERY: Duration = Duration::from_secs(1);
 /// How long a file without its last line may stay as it is before that is
 /// taken for a fault: it may be in the middle of being written.
 const UNFINISHED_MAX: Duration = Duration::from_millis(300);
@@ -81,21 +77,44 @@ pub struct Health {
 /// # Panics
 /// Outside a tokio runtime with I/O and time.
 pub fn snapshots(source: Source, shutdown: CancellationToken) -> Snapshots {
+    snapshots_and_routes(source, shutdown.cancelled_owned()).0
+}
+
+/// [`snapshots`], and the file's routes for an activator, until `shutdown` resolves.
+///
+/// # Panics
+/// Outside a tokio runtime with I/O and time.
+pub fn snapshots_and_routes(
+    source: Source,
+    shutdown: impl Future<Output = ()> + Send + 'static,
+) -> (Snapshots, channel::Receiver<Arc<RouteConfig>>) {
+    let (routes, config) = channel::channel(Arc::default());
     let (publish, world) = channel::channel(Arc::new(Snapshot::default()));
     let (tell, health) = channel::channel(Health::default());
-    let follower = Follower { source, history: History::default(), publish, tell, last: None, reported: None };
+    let follower = Follower {
+        source,
+        history: History::default(),
+        ingress: Ingress::default(),
+        routes,
+        publish,
+        tell,
+        last: None,
+        reported: None,
+    };
     let ended = tokio::spawn(async move {
         tokio::select! {
             () = follower.run() => {}
-            () = shutdown.cancelled() => {}
+            () = shutdown => {}
         }
     });
-    Snapshots { world, health, ended }
+    (Snapshots { world, health, ended }, config)
 }
 
 struct Follower {
     source: Source,
     history: History,
+    ingress: Ingress,
+    routes: channel::Sender<Arc<RouteConfig>>,
     publish: channel::Sender<Arc<Snapshot>>,
     tell: channel::Sender<Health>,
     /// What the file looked like when it was last read.
@@ -117,9 +136,14 @@ impl Follower {
         let mut eye = Eye::on(&self.source.path);
         loop {
             self.look().await;
+            let mut interval = LOOK_SELDOM;
+            if self.ingress.has_certificates() {
+                interval = CERTIFICATES_EVERY;
+                self.publish_routes().await;
+            }
             // What happened before a folder was watched was not told.
             let soon = eye.follow() || self.last.as_ref().is_none_or(|last| last.again);
-            eye.hint(if soon || !eye.sees() { LOOK_EVERY } else { LOOK_SELDOM }).await;
+            eye.hint(if soon || !eye.sees() { LOOK_EVERY } else { interval }).await;
         }
     }
 
@@ -138,14 +162,27 @@ impl Follower {
         let mut again = mark.as_ref().is_none_or(Mark::is_fresh) && mark.is_some();
         match read {
             _ if Mark::of(&self.source.path) != mark => again = true,
-            Ok(world) => self.take_in(world),
+            Ok(world) => self.take_in(world).await,
             Err(Fault::Unfinished(_)) if since.elapsed() < UNFINISHED_MAX => again = true,
             Err(fault) => self.refuse(&mark, fault),
         }
         self.last = Some(Look { mark, since, again });
     }
 
-    fn take_in(&mut self, world: resolve::World) {
+    async fn publish_routes(&mut self) {
+        let config = self.ingress.config(folder(&self.source.path)).await;
+        if *config != **self.routes.borrow() {
+            self.routes.send_replace(Arc::new(config.clone()));
+        }
+    }
+
+    async fn take_in(&mut self, mut world: resolve::World) {
+        // The autoscaler reads the same file, and has no use for routes or private keys.
+        if !self.routes.is_closed() {
+            self.ingress.update(std::mem::take(&mut world.ingress), &world.routes, std::mem::take(&mut world.rules));
+            // Nothing is awaited between the two sends, so a reader on this thread sees both or neither.
+            self.publish_routes().await;
+        }
         let recovered = self.tell.borrow().fault.is_some();
         self.reported = None;
         let snapshot = self.history.snapshot(world, (self.source.now)());
@@ -155,11 +192,11 @@ impl Follower {
         let file = self.source.path.display();
         if let Some(snapshot) = snapshot {
             let pods: usize = snapshot.revisions.values().map(|view| view.pods.len()).sum();
-            tracing::debug!(%file, version = snapshot.version, revisions = snapshot.revisions.len(), pods, "taken in");
+            tracing::debug!(%file, version = snapshot.version, revisions = snapshot.revisions.len(), pods, "applied the snapshot file");
             self.publish.send_replace(snapshot);
         }
         if recovered {
-            tracing::info!(%file, "the file is good again");
+            tracing::info!(%file, "the snapshot file is valid again");
         }
         self.tell.send_modify(|health| {
             health.fault = None;
@@ -175,7 +212,7 @@ impl Follower {
         let fault = fault.to_string();
         let file = self.source.path.display();
         let kept = self.history.version();
-        tracing::warn!(%file, fault, kept, "the file is of no use; the last good one stays");
+        tracing::warn!(%file, fault, kept, "invalid snapshot file; keeping the last good one");
         self.tell.send_modify(|health| {
             health.fault = Some(fault.into());
             health.bad += 1;

@@ -285,7 +285,7 @@ pub fn read_orders(path: &FilePath) -> Result<Vec<Ordered>, String> {
         .into_iter()
         .map(|order| {
             let (namespace, name) =
-                order.revision.split_once('/').ok_or_else(|| format!("`{}` is no revision", order.revision))?;
+                order.revision.split_once('/').ok_or_else(|| format!("`{}` is not namespace/name", order.revision))?;
             let path = match order.path {
                 Way::Activator => Path::Activator,
                 Way::Direct => Path::Direct,

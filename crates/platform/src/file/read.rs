@@ -1,4 +1,4 @@
-//! Reads a file whole, or says why it is of no use.
+//! Reads and parses a file, and detects one that is only half written.
 
 use crate::file::resolve::{self, World};
 use crate::file::schema;
@@ -33,7 +33,15 @@ impl fmt::Display for Fault {
 pub(super) fn world(path: &Path) -> Result<World, Fault> {
     let text = text(path)?;
     let file: schema::File = parse(&text)?;
-    resolve::world(file).map_err(Fault::Bad)
+    let has_ingress = file.ingress.is_some();
+    let mut world = resolve::world(file).map_err(Fault::Bad)?;
+    if has_ingress {
+        // Its entries are parsed without their types, where a header value `on` would become `true`.
+        let options = serde_saphyr::options! { strict_booleans: true };
+        world.ingress =
+            serde_saphyr::from_str_with_options::<schema::IngressFile>(&text, options).map_err(invalid)?.ingress;
+    }
+    Ok(world)
 }
 
 /// The text of a file that is there in full.
@@ -45,7 +53,7 @@ pub(super) fn text(path: &Path) -> Result<String, Fault> {
     if bytes.len() as u64 > BYTES_MAX {
         return Err(Fault::Bad(format!("it is longer than {BYTES_MAX} bytes")));
     }
-    let text = String::from_utf8(bytes).map_err(|_| Fault::Bad("it is no UTF-8 text".to_owned()))?;
+    let text = String::from_utf8(bytes).map_err(|_| Fault::Bad("it is not UTF-8 text".to_owned()))?;
     let text = text.trim_start_matches('\u{feff}').to_owned();
     if text.trim().is_empty() {
         return Err(Fault::Unfinished("it is empty".to_owned()));
@@ -67,11 +75,12 @@ fn is_complete(text: &str) -> bool {
 
 /// Parses YAML of a known form.
 pub(super) fn parse<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, Fault> {
-    serde_saphyr::from_str(text).map_err(|error| Fault::Bad(first_line(&error.to_string())))
+    serde_saphyr::from_str(text).map_err(invalid)
 }
 
 /// The parser shows the place in further lines; a log line has one.
-fn first_line(text: &str) -> String {
+fn invalid(error: serde_saphyr::Error) -> Fault {
+    let text = error.to_string();
     let line = text.lines().next().unwrap_or_default();
-    line.strip_prefix("error: ").unwrap_or(line).to_owned()
+    Fault::Bad(line.strip_prefix("error: ").unwrap_or(line).to_owned())
 }

@@ -1,10 +1,10 @@
-//! From the form of the snapshot file to the words of the platform seam. All
-//! faults are found together, each with its revision.
+//! Validates the snapshot file and applies defaults. Errors are collected, each with its revision.
 
-use crate::file::schema;
+use crate::file::{ingress, schema};
 use policy::duration;
 use policy::revision::{Aggregation, Bounds, Metric, RevisionId, RevisionSpec, ScaleSpec, Timeouts, WindowSpec};
 use policy::world::{Network, Path, PodPhase, Routes, TroubleKind};
+use routes::ServiceRules;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -20,10 +20,12 @@ const TARGET_MIN: f64 = 0.01;
 const FAULTS_MAX: usize = 5;
 
 /// What the file says: all but since when things are as they are.
-#[derive(Debug, PartialEq)]
+#[derive(Debug, Default, PartialEq)]
 pub(super) struct World {
     pub(super) revisions: BTreeMap<RevisionId, View>,
     pub(super) routes: Routes,
+    pub(super) rules: BTreeMap<RevisionId, ServiceRules>,
+    pub(super) ingress: ingress::Section,
 }
 
 #[derive(Debug, PartialEq)]
@@ -50,29 +52,37 @@ pub(super) struct Pod {
 /// What makes no sense in it.
 pub(super) fn world(file: schema::File) -> Result<World, String> {
     let mut faults = Faults::default();
-    let mut world = World { revisions: BTreeMap::new(), routes: Routes::default() };
+    let mut world = World::default();
     let mut pods = BTreeSet::new();
-    for revision in file.revisions {
+    let revisions = file.revisions.or(file.ingress.map(|_| Vec::new())).ok_or("missing field `revisions`")?;
+    for mut revision in revisions {
         faults.at(&revision.name);
         let Some(id) = id(&revision.name) else {
-            faults.add("the name is no `namespace/name`".to_owned());
+            faults.add("the name is not `namespace/name`".to_owned());
             continue;
         };
         route(&revision, &id, &mut world.routes, &mut faults);
         for pod in &revision.pods {
             if pod.name.is_empty() || !pods.insert(pod.name.clone()) {
-                faults.add(format!("pod `{}` is there twice, or has no name", pod.name));
+                faults.add(format!("pod `{}` is listed twice, or has no name", pod.name));
             }
         }
+        let rules = ServiceRules {
+            static_responses: std::mem::take(&mut revision.static_responses),
+            waiting_page: revision.waiting_page.take(),
+            affinity: revision.affinity.take(),
+        };
+        rules.validate().unwrap_or_else(|error| faults.add(error));
+        world.rules.insert(id.clone(), rules);
         let view = view(revision, &id, &mut faults);
         if world.revisions.insert(id, view).is_some() {
-            faults.add("it is there twice".to_owned());
+            faults.add("it is listed twice".to_owned());
         }
     }
     faults.unless(world)
 }
 
-fn id(name: &str) -> Option<RevisionId> {
+pub(super) fn id(name: &str) -> Option<RevisionId> {
     let (namespace, name) = name.split_once('/')?;
     let fits = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'/');
     (fits(namespace) && fits(name)).then(|| RevisionId::new(namespace, name))
@@ -81,9 +91,9 @@ fn id(name: &str) -> Option<RevisionId> {
 fn route(revision: &schema::Revision, id: &RevisionId, routes: &mut Routes, faults: &mut Faults) {
     for host in &revision.hosts {
         if host.is_empty() || host.contains(char::is_whitespace) {
-            faults.add(format!("`{host}` is no host"));
+            faults.add(format!("`{host}` is not a host"));
         } else if routes.hosts.insert(host.to_ascii_lowercase().into(), id.clone()).is_some() {
-            faults.add(format!("host `{host}` is there twice"));
+            faults.add(format!("host `{host}` is listed twice"));
         }
     }
     if revision.fallback && routes.fallback.replace(id.clone()).is_some() {
@@ -141,7 +151,7 @@ fn network(revision: &schema::Revision, faults: &mut Faults) -> Network {
     for address in &revision.activators {
         // Activators are told apart and put in order by the text.
         if !activators.insert(Arc::from(address.to_string())) {
-            faults.add(format!("activators: {address} is there twice"));
+            faults.add(format!("activators: {address} is listed twice"));
         }
     }
     let private_service = revision.private_service.map(|address| address.0);

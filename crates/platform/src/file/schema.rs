@@ -1,13 +1,23 @@
-//! The form of the snapshot file. What it means: `resolve`.
+//! The schema of the snapshot file.
 
+use routes::{Affinity, StaticResponse, WaitingPage};
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 use std::net::{IpAddr, SocketAddr};
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct File {
-    #[serde(deserialize_with = "or_default")]
-    pub(super) revisions: Vec<Revision>,
+    /// `None` if the key is missing, which only a file with `ingress` may do.
+    #[serde(default, deserialize_with = "present")]
+    pub(super) revisions: Option<Vec<Revision>>,
+    /// Parsed apart, as an [`IngressFile`].
+    pub(super) ingress: Option<IgnoredAny>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(super) struct IngressFile {
+    pub(super) ingress: super::ingress::Section,
 }
 
 #[derive(Debug, Deserialize)]
@@ -37,6 +47,10 @@ pub(super) struct Revision {
     pub(super) trust_probe: Option<bool>,
     #[serde(default, deserialize_with = "or_default")]
     pub(super) pods: Vec<Pod>,
+    #[serde(default, deserialize_with = "or_default")]
+    pub(super) static_responses: Vec<StaticResponse>,
+    pub(super) waiting_page: Option<WaitingPage>,
+    pub(super) affinity: Option<Affinity>,
 }
 
 #[derive(Clone, Copy, Debug, Default, Deserialize)]
@@ -127,8 +141,12 @@ pub(super) enum Phase {
 }
 
 /// A key without a value, as a script's loop over no pods leaves it, has its default.
-fn or_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(value: D) -> Result<T, D::Error> {
+pub(super) fn or_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(value: D) -> Result<T, D::Error> {
     Option::deserialize(value).map(Option::unwrap_or_default)
+}
+
+fn present<'de, D: Deserializer<'de>>(value: D) -> Result<Option<Vec<Revision>>, D::Error> {
+    or_default(value).map(Some)
 }
 
 /// `IP:PORT` or `localhost:PORT`. Other names are refused, because their addresses

@@ -100,7 +100,7 @@ async fn a_bad_file_leaves_the_last_good_one_and_is_told_once_a_change() {
         ("revisions:\n- name: a/x\n  pods:\n  - {name: p, address: 'nowhere:1'}\n...\n", "line 4"),
         (
             "revisions:\n- name: a/x\n  activators: [10.0.0.1, 10.0.0.1]\n...\n",
-            "a/x: activators: 10.0.0.1 is there twice",
+            "a/x: activators: 10.0.0.1 is listed twice",
         ),
         ("revisions:\n- name: a/x\n  activators: [somewhere]\n...\n", "line 3"),
         ("revisions:\n- name: a/x\n  privateService: 10.0.0.1:0\n...\n", "a/x: privateService"),

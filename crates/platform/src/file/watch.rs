@@ -1,24 +1,20 @@
-//! Notices that a file has changed: the kernel tells of its folder, and the
-//! file is looked at from time to time as well, since not every file system
-//! tells.
+//! Detects changes of a file by watching its directory. The caller also polls the file's
+//! metadata, because network file systems send no events for remote writes.
 
-use rustix::fs::inotify::{CreateFlags, WatchFlags, add_watch, init};
-use std::os::fd::OwnedFd;
+use notify::{Config, EventKindMask, RecommendedWatcher, RecursiveMode, Watcher};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
-use tokio::net::unix::pipe::Receiver;
+use tokio::sync::Notify;
 
-/// Between two hints of the kernel: a folder may be a busy one.
+/// Minimum interval between wake-ups, in case the directory is busy.
 const HINT_EVERY: Duration = Duration::from_millis(2);
 
-/// Reads of 4 KiB for one hint, at most.
-const READS_MAX: usize = 16;
-
-/// Younger than this, a file may change again without looking any different.
+/// Timestamps are coarse, so a file this young may change again with the same metadata.
 const FRESH: Duration = Duration::from_millis(100);
 
-/// What a file looks like from outside.
+/// The metadata that identifies one version of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Mark {
     file: (u64, u64),
@@ -47,13 +43,15 @@ impl Mark {
     }
 }
 
-/// Looks out for changes in a file's folder.
+/// Watches a file's folder.
 pub(super) struct Eye {
     path: PathBuf,
     /// The folders that are watched: the file's own, and the one that it lies
     /// in if it is a link. The same places may be other folders later.
     folders: [Option<Place>; 2],
-    events: Option<Receiver>,
+    watcher: Option<RecommendedWatcher>,
+    /// Coalesces any number of events into one wake-up.
+    changed: Arc<Notify>,
 }
 
 /// A folder, by what does not change when it is moved.
@@ -67,26 +65,30 @@ const LOCAL: [u64; 8] =
 impl Eye {
     /// On the folder rather than the file, which may be replaced.
     pub(super) fn on(path: &Path) -> Eye {
-        let mut eye = Eye { path: path.to_owned(), folders: [None, None], events: None };
+        let mut eye = Eye { path: path.to_owned(), folders: [None, None], watcher: None, changed: Arc::default() };
         eye.follow();
         eye
     }
 
-    /// Looks where the file is now, and watches that; true if it is elsewhere
-    /// than before.
+    /// Renews the watches if a directory was replaced or the symlink changed; returns whether it did.
     pub(super) fn follow(&mut self) -> bool {
         let folders = self.places();
         let now = folders.each_ref().map(|folder| place(folder.as_deref()?));
-        if self.events.is_some() && now == self.folders {
+        if self.watcher.is_some() && now == self.folders {
             return false;
         }
-        let watched = watch(folders.iter().flatten().map(|folder| &**folder));
-        if let Err(error) = &watched
-            && self.events.is_some()
-        {
-            tracing::debug!(%error, "the kernel does not tell of changes; only looking is left");
+        // A watcher starts a thread, so do not try on every poll while the directory is missing.
+        if now[0].is_none() {
+            self.watcher = None;
+            return true;
         }
-        (self.folders, self.events) = (now, watched.ok());
+        let watched = watch(folders.iter().flatten().map(|folder| &**folder), self.changed.clone());
+        if let Err(error) = &watched
+            && self.watcher.is_some()
+        {
+            tracing::debug!(%error, "cannot watch the directory; falling back to polling");
+        }
+        (self.folders, self.watcher) = (now, watched.ok());
         true
     }
 
@@ -96,26 +98,20 @@ impl Eye {
         [Some(folder), linked.and_then(|file| Some(file.parent()?.to_owned()))]
     }
 
-    /// True when the kernel tells of all that happens to the file.
+    /// Whether every change of the file produces an event.
     pub(super) fn sees(&self) -> bool {
         let local = |folder: &PathBuf| {
             let seen = rustix::fs::statfs(folder).ok().and_then(|seen| u64::try_from(seen.f_type).ok());
             seen.is_some_and(|kind| LOCAL.contains(&kind))
         };
-        self.events.is_some() && self.places().iter().flatten().all(local)
+        self.watcher.is_some() && self.places().iter().flatten().all(local)
     }
 
     /// Ready when something may have changed, at the latest after `longest`.
     pub(super) async fn hint(&mut self, longest: Duration) {
-        let told = async {
-            let Some(events) = &self.events else { return std::future::pending().await };
-            if events.readable().await.is_err() {
-                return std::future::pending().await;
-            }
-            drain(events);
+        if tokio::time::timeout(longest, self.changed.notified()).await.is_ok() {
             tokio::time::sleep(HINT_EVERY).await;
-        };
-        let _ = tokio::time::timeout(longest, told).await;
+        }
     }
 }
 
@@ -124,52 +120,26 @@ fn place(folder: &Path) -> Option<Place> {
     Some((seen.dev(), seen.ino()))
 }
 
-fn watch<'a>(folders: impl Iterator<Item = &'a Path>) -> std::io::Result<Receiver> {
-    let events: OwnedFd = init(CreateFlags::NONBLOCK | CreateFlags::CLOEXEC)?;
-    let what = WatchFlags::CLOSE_WRITE | WatchFlags::MODIFY | WatchFlags::MOVED_TO | WatchFlags::CREATE;
-    let gone = WatchFlags::DELETE | WatchFlags::MOVED_FROM | WatchFlags::DELETE_SELF | WatchFlags::MOVE_SELF;
+fn watch<'a>(folders: impl Iterator<Item = &'a Path>, changed: Arc<Notify>) -> notify::Result<RecommendedWatcher> {
+    // Read events are excluded, or each reload would trigger the next.
+    let config = Config::default().with_event_kinds(EventKindMask::CORE | EventKindMask::ACCESS_CLOSE);
+    let mut watcher = RecommendedWatcher::new(move |_| changed.notify_one(), config)?;
     for folder in folders {
-        add_watch(&events, folder, what | gone | WatchFlags::ONLYDIR)?;
+        watcher.watch(folder, RecursiveMode::NonRecursive)?;
     }
-    // To the runtime it is a pipe: bytes that come. Its type for any descriptor
-    // cannot be made in safe code.
-    Receiver::from_owned_fd_unchecked(events)
-}
-
-/// Reads what there is, but not for ever: a folder may be written to faster
-/// than that, and what is left is another hint.
-fn drain(events: &Receiver) {
-    let mut bytes = [0; 4096];
-    for _ in 0..READS_MAX {
-        if !events.try_read(&mut bytes).is_ok_and(|read| read > 0) {
-            return;
-        }
-    }
+    Ok(watcher)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rustix::pipe::{PipeFlags, fcntl_setpipe_size, pipe_with};
 
     #[tokio::test]
-    async fn a_flood_of_events_is_no_work_without_an_end() {
-        let (from, to) = pipe_with(PipeFlags::NONBLOCK | PipeFlags::CLOEXEC).unwrap();
-        fcntl_setpipe_size(&to, 1 << 20).unwrap();
-        let events = Receiver::from_owned_fd(from).unwrap();
-        let flood = vec![0; 1 << 18];
-        let mut written = 0;
-        while let Ok(more @ 1..) = rustix::io::write(&to, &flood) {
-            written += more;
-        }
-        let mut turns = 0;
-        let mut left = written;
-        while left > 0 {
-            events.readable().await.unwrap();
-            drain(&events);
-            left = usize::try_from(rustix::io::ioctl_fionread(&to).unwrap()).unwrap();
-            turns += 1;
-        }
-        assert!(turns > 1, "{written} bytes at once");
+    async fn a_write_wakes_the_watcher_without_polling() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("world.yaml");
+        let mut eye = Eye::on(&path);
+        std::fs::write(&path, "x").unwrap();
+        tokio::time::timeout(Duration::from_secs(30), eye.hint(Duration::MAX)).await.unwrap();
     }
 }

@@ -1,4 +1,4 @@
-//! How long to wait before a process that failed is started again.
+//! The backoff before a failed process is restarted.
 
 use std::time::Duration;
 

@@ -1,5 +1,4 @@
-//! What the process platform is told at start, and what it is linked to.
-//! No behaviour beyond defaults.
+//! The process platform's configuration, defaults and channels.
 
 use super::backoff::Backoff;
 use super::output::Output;
@@ -24,7 +23,7 @@ pub struct Config {
     /// Passed on in every snapshot.
     pub routes: Routes,
     /// Most pods of all services together, ending ones included; 0 = none
-    /// (then [`super::HARD_MAX_PODS`] holds). Default of the local floor: 64.
+    /// (then [`super::HARD_MAX_PODS`] holds). Default: 64.
     pub max_pods: u32,
     /// How the guard process is started.
     pub guard: GuardCommand,
@@ -39,7 +38,7 @@ pub struct Config {
 }
 
 impl Config {
-    /// The local floor's defaults for these services.
+    /// The defaults for these services.
     pub fn new(services: Vec<Service>, routes: Routes, guard: GuardCommand) -> Config {
         Config {
             services,
@@ -94,7 +93,7 @@ pub struct Service {
 }
 
 impl Service {
-    /// The local floor's defaults for this command.
+    /// The defaults for this command.
     pub fn new(revision: RevisionId, spec: Arc<RevisionSpec>, command: Vec<OsString>) -> Service {
         Service {
             revision,

@@ -1,5 +1,5 @@
-//! Stopping a pod: nobody sends to it any more, its requests end, its sidecar
-//! closes, then TERM and KILL.
+//! Stops a pod: waits for its requests to finish, closes its sidecar, then sends SIGTERM and
+//! SIGKILL.
 
 use super::config::Seat;
 use super::launch::Launched;
@@ -64,7 +64,7 @@ async fn let_go(pod: &mut PodTask) {
         // An error means that nobody sends requests any more.
         _ = holding.wait_for(has_let_go) => {}
         () = after(limit) => {
-            warn!(pod = %pod.name, "requests outlived their limits; the pod is stopped");
+            warn!(pod = %pod.name, "drain timed out; stopping the pod");
         }
         _ = wish.wait_for(|wish| *wish == Wish::EndNow) => {}
     }

@@ -40,7 +40,7 @@ pub(super) async fn watch(pod: &PodTask, app: SocketAddr, sidecar: SocketAddr, s
         let failed = closed || last_passed.elapsed() >= probing.period.saturating_mul(probing.failures);
         if failed && unready_since.is_none() {
             unready_since = Some(Instant::now());
-            warn!(pod = %pod.name, cause, "pod not ready any more");
+            warn!(pod = %pod.name, cause, "pod no longer ready");
             pod.note(Note::Unready).await;
         }
     }

@@ -1,4 +1,4 @@
-//! What /proc shows of an app's process and its descendants.
+//! Inspects an app's process tree and sockets through /proc.
 
 use std::collections::BTreeSet;
 use std::fs;

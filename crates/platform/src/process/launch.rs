@@ -1,4 +1,4 @@
-//! One start of a pod's process: its port, arguments, environment and output.
+//! Launches a pod's process with its port, arguments, environment and output pipes.
 
 use super::Shared;
 use super::config::Service;

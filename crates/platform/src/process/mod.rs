@@ -1,9 +1,8 @@
-//! Pods as child processes of this machine.
+//! The process platform: runs pods as local child processes.
 //!
-//! One task owns what is wanted and what is, and publishes snapshots; one task
-//! a pod lives the pod's life; a [`guard`] process is the pods' parent and sees
-//! to it that nothing outlives us. Not here: sidecars (asked for by
-//! [`SeatRequest`]), and how many pods there should be.
+//! One reconciler task owns the state and publishes snapshots, and each pod has a task for its
+//! lifecycle. A [`guard`] process is the pods' parent and kills them if `zeroscale` dies. The
+//! caller starts a sidecar for each [`SeatRequest`].
 
 mod backoff;
 mod config;
@@ -66,7 +65,7 @@ struct Shared {
 ///
 /// # Errors
 /// When the guard cannot be started, or the configuration is of no use: no
-/// command, a revision twice, or a readiness path that is none.
+/// command, a revision twice, or an invalid readiness path.
 ///
 /// # Panics
 /// Outside a tokio runtime with I/O and time.
@@ -103,11 +102,11 @@ fn check(config: &Config) -> io::Result<()> {
     for service in &config.services {
         let revision = &service.revision;
         let fault = if !seen.insert(revision) {
-            "is there twice"
+            "is listed twice"
         } else if service.command.first().is_none_or(|program| program.is_empty()) {
             "has no command"
         } else if !is_path(&service.readiness) {
-            "has a readiness path that is none"
+            "has an invalid readiness path"
         } else {
             continue;
         };

@@ -1,4 +1,4 @@
-//! Names of pods: the revision's name and a suffix, never the same twice.
+//! Unique pod names: the revision's name and a suffix.
 
 use policy::world::PodName;
 

@@ -1,6 +1,7 @@
-//! The apps' output: lines, cut and rationed, to a sink.
-//! An app that writes too much is slowed a little and its lines are counted
-//! as dropped; it is never blocked for good, and memory stays the same.
+//! Forwards the apps' output to a sink, line by line, with limits on length and rate.
+//!
+//! An app that exceeds the rate is slowed briefly, and its excess lines are dropped and
+//! counted. It is never blocked indefinitely, and memory is bounded.
 
 mod lines;
 
@@ -165,7 +166,10 @@ impl Pump {
         let dropped = ration.take_dropped();
         if dropped > 0 {
             let rate = self.output.rate;
-            self.emit(Stream::Note, &format!("{dropped} lines dropped: the app wrote more than {rate} bytes a second"));
+            self.emit(
+                Stream::Note,
+                &format!("{dropped} lines dropped: the app wrote more than {rate} bytes per second"),
+            );
         }
     }
 

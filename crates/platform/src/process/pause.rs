@@ -1,5 +1,5 @@
-//! Waits of less than a millisecond, which is the runtime's own tick: while an
-//! app starts, each part of one is a part of somebody's wait.
+//! Sleeps shorter than tokio's 1 ms timer resolution, because the probe interval adds to every
+//! cold start.
 
 use rustix::time::{
     Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create, timerfd_settime,

@@ -1,5 +1,5 @@
-//! One pod's life, as a task: started, ready, crashed and started again,
-//! stopped. It tells the reconciler what happens and is told when to stop.
+//! The task that starts a pod, restarts it after a crash, and stops it. It reports each change
+//! to the reconciler.
 
 use super::Shared;
 use super::config::{Seat, SeatRequest, Service};
@@ -90,7 +90,7 @@ impl PodTask {
                 () = sleep(wait) => {}
             }
         }
-        info!(pod = %self.name, "pod ended");
+        info!(pod = %self.name, "pod stopped");
     }
 
     /// From the start of a process to its end; true when the pod was stopped.
@@ -181,7 +181,7 @@ impl PodTask {
             spec: Arc::clone(&self.service.spec),
             reply,
         };
-        let gone = || io::Error::new(io::ErrorKind::BrokenPipe, "nobody makes sidecars any more");
+        let gone = || io::Error::new(io::ErrorKind::BrokenPipe, "the sidecar launcher has stopped");
         self.shared.links.seats.send(request).await.map_err(|_| gone())?;
         seat.await.unwrap_or_else(|_| Err(gone()))
     }
@@ -211,7 +211,7 @@ impl PodTask {
             () = drain::wished(&mut wish) => Cut::Stop,
             _ = &mut seat.ended => Cut::Useless(Failure {
                 kind: TroubleKind::StartFailed,
-                text: format!("the sidecar of pod {} ended by itself", self.name),
+                text: format!("the sidecar of pod {} stopped unexpectedly", self.name),
             }),
             never = asking => match never {},
         }
@@ -252,7 +252,7 @@ impl PodTask {
     }
 
     fn without_seat(&self, error: &io::Error) -> Failure {
-        let text = format!("pod {} got no sidecar: {error}", self.name);
+        let text = format!("cannot start the sidecar of pod {}: {error}", self.name);
         Failure { kind: TroubleKind::StartFailed, text }
     }
 
@@ -260,13 +260,13 @@ impl PodTask {
         let limit = self.service.start_timeout;
         let (command, port) = (&launched.command, launched.port.number());
         let text = match (progress.passed, &self.service.readiness, progress.miss) {
-            (true, ..) => format!("pod {} got no sidecar within {limit:?}", self.name),
-            (_, _, None) => format!("`{command}` did not answer at port {port} within {limit:?}"),
+            (true, ..) => format!("the sidecar of pod {} did not start within {limit:?}", self.name),
+            (_, _, None) => format!("`{command}` did not respond on port {port} within {limit:?}"),
             (_, super::Readiness::Tcp, Some(miss)) => {
                 format!("`{command}` did not open port {port} within {limit:?}: {miss}")
             }
             (_, super::Readiness::Http(path), Some(miss)) => {
-                format!("`{command}` did not pass GET {path} at port {port} within {limit:?}: {miss}")
+                format!("`{command}` did not pass GET {path} on port {port} within {limit:?}: {miss}")
             }
         };
         let refused = !progress.passed && progress.miss == Some(Miss::Refused);

@@ -1,6 +1,5 @@
-//! Free ports for apps, below the range from which the kernel takes ports for
-//! outgoing connections: there none is taken between our look and the app's
-//! bind, and no connect can meet itself.
+//! Picks free ports for apps below the kernel's ephemeral range, so that no outgoing connection
+//! takes a port before the app binds it, or connects to itself.
 
 use parking_lot::Mutex;
 use std::collections::BTreeSet;

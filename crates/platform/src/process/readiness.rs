@@ -1,4 +1,4 @@
-//! Asks an app whether it is ready: one attempt, and the steps between them.
+//! Readiness probes of an app, and the intervals between them.
 
 use super::config::Readiness;
 use super::inspect::Tree;
@@ -44,9 +44,9 @@ impl fmt::Display for Miss {
         match self {
             Miss::Refused => f.write_str("the connection was refused"),
             Miss::Closed => f.write_str("connections are closed at once, as by a forwarder with no app behind it"),
-            Miss::Silent => f.write_str("there was no answer in time (--readiness-timeout)"),
-            Miss::NotHttp => f.write_str("the answer was not HTTP"),
-            Miss::Status(status) => write!(f, "the answer had status {status}"),
+            Miss::Silent => f.write_str("the probe timed out (--readiness-timeout)"),
+            Miss::NotHttp => f.write_str("the response was not HTTP"),
+            Miss::Status(status) => write!(f, "the response had status {status}"),
         }
     }
 }

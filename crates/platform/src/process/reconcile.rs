@@ -1,5 +1,5 @@
-//! Makes what runs equal to what is wanted: one task that owns all state, takes
-//! orders and notes of pods in, and publishes snapshots.
+//! The reconciler: one task that receives orders and pod events, starts and stops pods, and
+//! publishes snapshots.
 
 use super::config::Config;
 use super::drain::Wish;
@@ -102,7 +102,7 @@ impl Reconciler {
             error!(%error, "the guard's task failed");
         }
         drop(world);
-        info!("all pods are gone");
+        info!("all pods stopped");
     }
 
     fn now(&self) -> policy::moment::Moment {
@@ -175,7 +175,7 @@ impl Reconciler {
         let waiting = self.revisions.values().map(Revision::missing).sum();
         if waiting != self.without_room {
             self.without_room = waiting;
-            info!(waiting, max_pods = self.max_pods, "pods that wait for room");
+            info!(waiting, max_pods = self.max_pods, "pods blocked by --max-pods");
         }
     }
 
@@ -194,7 +194,7 @@ impl Reconciler {
             failures: 0,
             failed_starts: 0,
         };
-        info!(pod = %name, "pod starts");
+        info!(pod = %name, "pod starting");
         let handle = self.tasks.spawn(task.run());
         self.owners.insert(handle.id(), (id.clone(), name));
     }

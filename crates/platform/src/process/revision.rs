@@ -1,5 +1,4 @@
-//! What the reconciler knows of one revision: what is wanted, which pods there
-//! are, and how it is shown. No tasks and no processes here.
+//! The reconciler's state for one revision, and its view in a snapshot.
 
 use super::config::Service;
 use super::drain::Wish;

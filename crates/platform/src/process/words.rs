@@ -1,4 +1,4 @@
-//! Texts for people: what was run, and how it ended.
+//! Parts of the error messages about an app: its command, exit status and ports.
 
 use super::guard::Exit;
 use std::collections::BTreeSet;
@@ -26,13 +26,13 @@ pub(super) fn command_line(program: &OsStr, args: &[OsString]) -> String {
     line.replace(char::is_control, " ")
 }
 
-/// How a process ended: "ended with code 1".
+/// How a process ended: "exited with code 1".
 pub(super) fn exit(exit: Exit) -> String {
     match exit {
-        Exit::Code(code) => format!("ended with code {code}"),
+        Exit::Code(code) => format!("exited with code {code}"),
         Exit::Signal(signal) => match signal_name(signal) {
-            Some(name) => format!("was ended by signal {signal} ({name})"),
-            None => format!("was ended by signal {signal}"),
+            Some(name) => format!("was killed by signal {signal} ({name})"),
+            None => format!("was killed by signal {signal}"),
         },
         Exit::Lost => "was killed because its guard process was lost".to_owned(),
     }
@@ -71,7 +71,7 @@ pub(super) fn port_hint(port: u16, listeners: &BTreeSet<SocketAddr>) -> String {
     }
 }
 
-/// The end of a sentence that quotes the app's last words; empty when it had none.
+/// A suffix that quotes the app's last line on stderr, if there is one.
 pub(super) fn last_words(words: &str) -> String {
     match words.trim() {
         "" => String::new(),
@@ -93,8 +93,8 @@ mod tests {
 
     #[test]
     fn ends_are_told_by_code_or_by_signal() {
-        assert_eq!(exit(Exit::Code(3)), "ended with code 3");
-        assert_eq!(exit(Exit::Signal(9)), "was ended by signal 9 (KILL)");
-        assert_eq!(exit(Exit::Signal(64)), "was ended by signal 64");
+        assert_eq!(exit(Exit::Code(3)), "exited with code 3");
+        assert_eq!(exit(Exit::Signal(9)), "was killed by signal 9 (KILL)");
+        assert_eq!(exit(Exit::Signal(64)), "was killed by signal 64");
     }
 }

@@ -12,8 +12,7 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
-#[path = "../support/spec.rs"]
-#[allow(unreachable_pub, reason = "shared with the tests")]
+#[path = "../process/support/spec.rs"]
 mod spec;
 
 fn main() -> ExitCode {

@@ -5,7 +5,7 @@ use crate::served::{Out, full, server, streamed, text_of, with_status};
 use http::header::{CONTENT_LENGTH, LINK};
 use http::{HeaderMap, HeaderValue, Request, Response, StatusCode};
 use http_body_util::BodyExt;
-use plumbing::h1::{Incoming, Interim, Withheld};
+use plumbing::protocol::h1::{Incoming, Interim, Withheld};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 

@@ -4,7 +4,7 @@ use crate::raw::{Ended, Raw, scripted};
 use crate::served::{Out, full, streamed, wheel};
 use http::{HeaderMap, Method, Request, StatusCode};
 use http_body_util::BodyExt;
-use plumbing::h1::{BodyError, Break, Connection, Hold, Options, Received, SendError};
+use plumbing::protocol::h1::{BodyError, Break, Connection, Hold, Options, Received, SendError};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 use tokio::net::TcpStream;

@@ -4,7 +4,7 @@ use crate::raw::{Ended, Raw, SOON};
 use crate::served::{full, server, server_with, streamed, text_of, with_status};
 use http::{Request, Response};
 use http_body_util::BodyExt;
-use plumbing::h1::{Incoming, Settings};
+use plumbing::protocol::h1::{Incoming, Settings};
 use std::time::{Duration, Instant};
 use tokio::io::AsyncWriteExt;
 

@@ -5,7 +5,7 @@ use crate::raw::Raw;
 use crate::served::{full, server_with, streamed};
 use http::{Request, Response};
 use http_body_util::BodyExt;
-use plumbing::h1::{Doubt, Incoming, Settings};
+use plumbing::protocol::h1::{Doubt, Incoming, Settings};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};

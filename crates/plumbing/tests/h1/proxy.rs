@@ -4,7 +4,7 @@ use crate::raw::{Ended, Raw, SOON, scripted};
 use crate::served::{Out, Server, full, server, wheel, with_status};
 use http::{HeaderMap, Request, Response, StatusCode};
 use http_body_util::BodyExt;
-use plumbing::h1::{Connection, Hold, Incoming, Options};
+use plumbing::protocol::h1::{Connection, Hold, Incoming, Options};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 use tokio::net::TcpStream;

@@ -3,7 +3,7 @@
 use crate::raw::{Ended, Raw};
 use crate::served::{full, server, server_with, text_of, with_status};
 use http::Request;
-use plumbing::h1::{Incoming, Settings};
+use plumbing::protocol::h1::{Incoming, Settings};
 use std::time::{Duration, Instant};
 
 /// Says what it saw.

@@ -4,7 +4,7 @@ use crate::raw::{Ended, Raw, scripted};
 use crate::served::{Out, full, server};
 use http::{Request, Response, StatusCode};
 use http_body_util::BodyExt;
-use plumbing::h1::{Connection, Incoming, Options};
+use plumbing::protocol::h1::{Connection, Incoming, Options};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 

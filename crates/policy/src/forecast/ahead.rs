@@ -1,8 +1,8 @@
-//! A revision some time ahead, under a load that stays.
+//! Simulates a revision's future under constant load.
 
 use super::Course;
 use super::search::Search;
-use crate::judge::{Judged, Mind, Sight, judge};
+use crate::evaluate::{Evaluation, ScaleInputs, ScalerState, evaluate};
 use crate::limit::{LimitKind, Steps};
 use crate::moment::Moment;
 use crate::world::Path;
@@ -42,26 +42,26 @@ impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Ahead<'a, F> {
             self.course.collection.add(begins, concurrency, rps);
             if self.course.status.poke(concurrency, self.course.compat) {
                 let ordered = self.course.ordered;
-                let held = self.judge(begins);
+                let held = self.evaluate(begins);
                 if self.course.ordered != ordered {
                     return held;
                 }
             }
         }
         self.next = at + self.every;
-        self.judge(at)
+        self.evaluate(at)
     }
 
-    pub(super) fn judge(&mut self, at: Moment) -> Option<LimitKind> {
+    pub(super) fn evaluate(&mut self, at: Moment) -> Option<LimitKind> {
         let course = &mut self.course;
-        let sight = Sight {
+        let inputs = ScaleInputs {
             ready: course.ready,
             starting: course.starting,
             pods: course.pods,
             floor: (self.floor)(at),
             in_path_for: course.in_path_since.map(|since| at.since(since)),
         };
-        let mind = Mind {
+        let state = ScalerState {
             collection: &mut course.collection,
             overload: &mut course.overload,
             slots: &mut course.slots,
@@ -69,7 +69,7 @@ impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Ahead<'a, F> {
             status: &mut course.status,
             zero: &mut course.zero,
         };
-        let Judged { decision, verdict } = judge(course.spec, &sight, mind, course.compat, at);
+        let Evaluation { decision, verdict } = evaluate(course.spec, &inputs, state, course.compat, at);
         if let Some(pods) = verdict.order {
             course.ordered = pods;
             course.follow(pods);

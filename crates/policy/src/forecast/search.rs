@@ -71,7 +71,7 @@ impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Search<'a, F> {
         }
         let mut ahead = Ahead::of(self);
         ahead.course.collection.add(self.now, 1.0, 1.0);
-        ahead.judge(self.now);
+        ahead.evaluate(self.now);
         (ahead.course.ordered > 0).then_some(Change {
             when: When::FirstRequest,
             seconds: 0,

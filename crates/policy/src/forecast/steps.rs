@@ -1,5 +1,4 @@
-//! Loads as a forecast tells them apart: none, and from a thousandth on all of
-//! four digits.
+//! The loads that a forecast searches: zero, and four significant digits from 0.001 up.
 
 const PER_DECADE: u32 = 9000;
 const LOWEST_EXPONENT: i32 = -6;

@@ -1,8 +1,8 @@
-//! What a forecast says against the evaluation itself, fed with just that.
+//! Checks forecasts by feeding the predicted load to the real evaluation.
 
 use super::*;
 use crate::collect::Silence;
-use crate::judge::{Judged, Mind, Sight, judge};
+use crate::evaluate::{Evaluation, ScaleInputs, ScalerState, evaluate};
 use crate::revision::{Aggregation, Bounds, RevisionSpec, ScaleSpec, Timeouts, WindowSpec};
 use crate::world::Path;
 
@@ -91,14 +91,14 @@ impl World<'_> {
 
     fn decide(&mut self, at: Moment, grows: bool) {
         let course = &mut self.course;
-        let sight = Sight {
+        let inputs = ScaleInputs {
             ready: course.ready,
             starting: course.starting,
             pods: course.ready + course.starting > 0,
             floor: None,
             in_path_for: course.in_path_since.map(|since| at.since(since)),
         };
-        let mind = Mind {
+        let state = ScalerState {
             collection: &mut course.collection,
             overload: &mut course.overload,
             slots: &mut course.slots,
@@ -106,7 +106,7 @@ impl World<'_> {
             status: &mut course.status,
             zero: &mut course.zero,
         };
-        let Judged { verdict, .. } = judge(course.spec, &sight, mind, course.compat, at);
+        let Evaluation { verdict, .. } = evaluate(course.spec, &inputs, state, course.compat, at);
         if let Some(pods) = verdict.order {
             course.ordered = pods;
             course.starting = course.starting.min(pods.saturating_sub(course.ready));

@@ -1,4 +1,4 @@
-//! Probes under way.
+//! Tracks probes in flight.
 
 use super::{Probe, ProbeId, Subject};
 use crate::backends::Destination;

@@ -1,19 +1,13 @@
-//! Which pods of a revision answer: who is asked next, and what an answer
-//! means.
+//! Decides which pods the activator probes, and which may receive requests.
 //!
-//! A [`Watch`] belongs to one revision. It is told what the private Endpoints
-//! list ([`Watch::endpoints`]) and what was answered ([`Watch::answered`]); it
-//! says what to ask ([`Watch::next_probe`]), when to come back
-//! ([`Watch::wake_at`]), and what may get requests ([`Watch::update`]). After
-//! every call whoever holds it sends the probes that there are and takes the
-//! update.
+//! Each revision has a [`Watch`]. Its inputs are the private Endpoints ([`Watch::endpoints`]) and
+//! probe results ([`Watch::answered`]). After each input, the caller sends the due probes
+//! ([`Watch::next_probe`]), applies [`Watch::update`] and sleeps until [`Watch::wake_at`].
 //!
-//! A pod is asked before Kubernetes holds it for ready, since it tells sooner.
-//! Where a mesh is between, pods may not be reached one by one; then all of
-//! them are used behind their cluster IP (activator reference, section 6).
+//! Pods are probed before Kubernetes marks them ready, which shortens cold starts. If a mesh
+//! prevents direct access to pods, requests use the cluster IP.
 //!
-//! Strict mode goes by rounds (`rounds`), as the reference does; the better
-//! mode asks each pod at its own pace (`singly`).
+//! Strict mode probes in `rounds`, as Knative does. The default mode probes pods `singly`.
 
 mod asking;
 mod pace;
@@ -50,7 +44,7 @@ pub struct Settings {
 }
 
 impl Default for Settings {
-    /// The reference's.
+    /// Knative's.
     fn default() -> Settings {
         Settings {
             mesh: MeshMode::Auto,
@@ -167,8 +161,8 @@ impl Watch {
         }
     }
 
-    /// The private Endpoints are gone; the watch is not needed any more. The
-    /// reference goes on with the pods that it knew.
+    /// The private Endpoints are gone; the watch is not needed any more.
+    /// Knative goes on with the pods that it knew.
     pub fn end(&mut self) {
         match &mut self.way {
             Way::Rounds(way) => way.end(),
@@ -244,7 +238,7 @@ impl Watch {
     }
 
     /// How many pods are asked by this process, those of other revisions
-    /// included: the more there are, the less often the better mode asks each.
+    /// included: the more there are, the less often the default mode asks each.
     pub fn set_crowd(&mut self, pods: usize) {
         if let Way::Singly(way) = &mut self.way {
             way.crowd = pods;

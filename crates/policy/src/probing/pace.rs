@@ -1,4 +1,4 @@
-//! How often a pod is asked that does not answer yet.
+//! Probe backoff for a pod that is not ready yet.
 
 use std::time::Duration;
 

@@ -1,8 +1,7 @@
-//! The reference's way: all pods that are missing are asked at the same time,
-//! and nothing comes of it before the last has answered (activator reference,
-//! section 6.3). Its flaws are kept: what happens meanwhile waits, the cluster
-//! IP once used is used for ever, and pods that went not ready are asked and
-//! told of again with each tick.
+//! Strict mode: probes all unconfirmed pods together and waits for the slowest, as Knative does.
+//!
+//! Knative's flaws are kept: updates wait for the round, the fallback to the cluster IP is
+//! permanent, and unready pods are probed and reported again on every tick.
 
 use super::asking::Asking;
 use super::{Answer, ProbeId, Settings, Subject};

@@ -1,18 +1,13 @@
-//! The better way: each pod is asked at its own pace, and what it answers
-//! counts at once.
+//! Default mode: probes each pod on its own schedule and applies each result immediately.
 //!
-//! What differs from the reference's rounds:
-//! - a pod that passes gets requests without waiting for the others, and one
-//!   that is listed no longer is gone at once;
-//! - questions begin in quick succession and slow down, each pod by itself,
-//!   and only so many are out at a time;
-//! - a change to not ready is looked at once; what is already known is not
-//!   told again;
-//! - the cluster IP is a way out only if a pod that Kubernetes holds for ready
-//!   cannot be reached, and none answers as only a pod of ours does; now and
-//!   then a pod is tried again, and the way back taken when it can be;
-//! - with a mesh that routes to single pods they are asked, also where the
-//!   mode says that there is a mesh: there would be no way to them otherwise.
+//! Differences from Knative's rounds:
+//! - a pod is added or removed without waiting for the others;
+//! - probes back off per pod, and the number in flight is bounded;
+//! - a pod that turns unready is checked once, and unchanged state is not reported again;
+//! - the cluster IP is used only if a ready pod is unreachable and no sidecar responds directly;
+//!   pods are retried periodically, so the fallback can end;
+//! - with mesh pod addressability, pods are probed even in mesh mode, because there is no other
+//!   route to them.
 
 use super::asking::Asking;
 use super::pace::step_in_crowd;
@@ -250,7 +245,7 @@ impl Singly {
             self.cluster_ip.ask = Some(now + self.pause(self.cluster_ip.asked_since, now));
             return;
         }
-        // A pod may have passed meanwhile: that is the better way.
+        // A pod may have passed meanwhile: that is the default mode.
         if !self.wants_cluster_ip() {
             return;
         }

@@ -1,19 +1,11 @@
-//! Asking pods what they carry, once a second: which of them, and what their
-//! answers say of all.
+//! Chooses the pods to scrape each second, and extrapolates a revision's load from the sample.
 //!
-//! A [`Scrape`] is one such round for one revision: the shell asks whom
-//! [`Scrape::ask`] names, tells it what came, and takes the
-//! [`Outcome`] in the end. Everything here is the reference's (autoscaler
-//! reference, section 9.3), but where [`Compat::Better`] is asked for: there a
-//! pod that does not answer no longer voids what the others said.
+//! A [`Scrape`] is one round: the caller fetches the targets that [`Scrape::ask`] names, passes in
+//! the results, and takes the [`Outcome`]. The algorithm is Knative's, except that with
+//! [`Compat::Better`] one failing pod does not void the round.
 //!
-//! | words | module |
-//! | --- | --- |
-//! | pod by pod | `pods` |
-//! | through the service, where a mesh hides the pods | `service` |
-//! | which of the two | [`way`] |
-//! | pods that push their stats themselves | [`crate::reporters`] |
-//! | whether an error is news | [`news`] |
+//! [`way`] selects direct scraping (`pods`) or scraping through a mesh (`service`). Pods that push
+//! their stats are tracked by [`crate::reporters`].
 
 pub mod news;
 mod pods;

@@ -1,9 +1,9 @@
-//! Whether an error of a scrape is news to whoever shows it.
+//! Suppresses repeated scrape errors.
 
 use super::ScrapeError;
 use crate::compat::Compat;
 
-/// An error as the reference has it: one of its few constants, or a new value
+/// An error as Knative has it: one of its few constants, or a new value
 /// that wraps one, made for this very round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Told {
@@ -20,8 +20,8 @@ pub struct News {
 }
 
 impl News {
-    /// Takes in what the last round came to; true when that is told. The
-    /// reference compares by identity, so it tells of an error that wraps
+    /// Takes in what the last round came to; true when that is told.
+    /// Knative compares by identity, so it tells of an error that wraps
     /// another one each time.
     pub fn note(&mut self, now: Option<Told>, compat: Compat) -> bool {
         let known = match (self.last, now) {

@@ -1,5 +1,4 @@
-//! Pods, asked one by one: so many at a time as are to answer, and another
-//! for each that does not.
+//! Scrapes a sample of pods directly, and substitutes another pod for each that fails.
 
 use super::{Candidate, Known, Missed, Outcome, Said, ScrapeError, Sum};
 use crate::collect::sample_size;

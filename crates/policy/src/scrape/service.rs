@@ -1,5 +1,4 @@
-//! Pods behind one address, where whoever is hit answers: asked again and
-//! again until enough different ones have.
+//! Scrapes through the Service address until enough distinct pods have responded.
 
 use super::{Missed, Outcome, Said, ScrapeError, Sum};
 use crate::collect::sample_size;

@@ -1,4 +1,4 @@
-//! Pod by pod, or through the service: `mesh-compatibility-mode`.
+//! Selects direct or Service scraping, following `mesh-compatibility-mode`.
 
 use super::ScrapeError;
 use crate::mesh::MeshMode;

@@ -6,6 +6,16 @@
   "ZEROSCALE_DRAIN_WAIT" "300s"
   "ZEROSCALE_MESH" "disabled"
   "PROBE_TIMEOUT" "10s" -}}
+{{- if .Values.ingress.enabled -}}
+{{- /* An empty list of proxies would mean all; no peer has the address 0.0.0.0. */ -}}
+{{- $env = mergeOverwrite $env (dict
+  "ZEROSCALE_KUBERNETES_INGRESS" "true"
+  "ZEROSCALE_ACCESS_LOG" (toString .Values.ingress.accessLog)
+  "ZEROSCALE_TRUSTED_PROXIES" (join "," .Values.ingress.trustedProxies | default "0.0.0.0/32")
+  "ZEROSCALE_PROXY_PROTOCOL_FROM" (join "," .Values.ingress.proxyProtocolFrom)
+  "ZEROSCALE_INGRESS_HEADER_TIMEOUT" .Values.ingress.headerTimeout
+  "ZEROSCALE_INGRESS_IDLE_TIMEOUT" .Values.ingress.idleTimeout) -}}
+{{- end -}}
 {{ include "zeroscale.deployment" $this }}
       # Covers the default wait and request timeouts.
       terminationGracePeriodSeconds: 620

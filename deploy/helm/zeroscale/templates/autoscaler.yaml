@@ -13,6 +13,9 @@
   "resources" .Values.sidecar.resources
   "env" $sidecarEnv -}}
 {{- $env := dict "ZEROSCALE_INJECTOR" (toJson $injector) "ZEROSCALE_LOG_FORMAT" "json" -}}
+{{- if .Values.ingress.enabled -}}
+{{- $_ := set $env "ZEROSCALE_KUBERNETES_INGRESS" "true" -}}
+{{- end -}}
 {{ include "zeroscale.deployment" $this }}
       containers:
         - name: autoscaler

@@ -47,6 +47,12 @@ spec:
     # No selector can name the API server.
     - ports: [{port: 8443}]
     {{- else }}
+    {{- if $.Values.ingress.enabled }}
+    - ports: [{port: 8080}, {port: 8443}, {port: 10000, endPort: 19999}]
+      {{- with $.Values.networkPolicy.ingressClients }}
+      from: {{ toJson . }}
+      {{- end }}
+    {{- end }}
     - ports: [{port: 20000, endPort: 32767}]
       {{- with $.Values.networkPolicy.callers }}
       from:

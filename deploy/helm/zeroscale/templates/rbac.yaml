@@ -8,7 +8,22 @@ rules:
   - {apiGroups: [zeroscale.dev], resources: [scaledservices], verbs: [list, watch]}
   - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
   - {apiGroups: [authentication.k8s.io], resources: [tokenreviews], verbs: [create]}
+  {{- if $.Values.ingress.enabled }}
+  # Only TLS Secrets are read, but RBAC cannot select by type.
+  - {apiGroups: [""], resources: [namespaces, secrets, services], verbs: [list, watch]}
+  - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}
+  - {apiGroups: [networking.k8s.io], resources: [ingresses], verbs: [get, list, watch]}
+  - apiGroups: [gateway.networking.k8s.io]
+    resources: [gatewayclasses, gateways, httproutes, grpcroutes, referencegrants]
+    verbs: [get, list, watch]
+  {{- end }}
   {{- if eq $component "autoscaler" }}
+  {{- if $.Values.ingress.enabled }}
+  - {apiGroups: [networking.k8s.io], resources: [ingresses/status], verbs: [patch]}
+  - apiGroups: [gateway.networking.k8s.io]
+    resources: [gatewayclasses/status, gateways/status, httproutes/status, grpcroutes/status]
+    verbs: [patch]
+  {{- end }}
   # The finalizer and the status.
   - {apiGroups: [zeroscale.dev], resources: [scaledservices], verbs: [patch]}
   - {apiGroups: [zeroscale.dev], resources: [scaledservices/status], verbs: [update]}
@@ -47,6 +62,10 @@ rules:
   - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}
   - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [zeroscale-autoscaler], verbs: [get, patch]}
   - {apiGroups: [""], resources: [secrets], resourceNames: [zeroscale-webhook], verbs: [get, update]}
+  {{- if .Values.ingress.enabled }}
+  # One for each Gateway.
+  - {apiGroups: [""], resources: [services], verbs: [create, delete]}
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -11,11 +11,13 @@ mod services {
     mod scaling;
     mod start_failures;
     mod trust;
+    mod wake_rules;
 }
 mod support;
 mod system {
     mod cold_start;
     mod disruption;
+    mod ingress;
     mod install;
     mod size;
 }

@@ -1,6 +1,5 @@
-//! Answers of apps: one answer, however it comes, and the same one when we
-//! have written it to the client. An input may begin with `HEAD ` or
-//! `CONNECT `: the method that it answers.
+//! A response parses the same however it is split, and after re-encoding. A leading `HEAD ` or `CONNECT `
+//! sets the request's method.
 
 use super::super::Target;
 use super::super::words::{about, must, one, seen};
@@ -8,7 +7,7 @@ use super::http1::{self, WORDS, passed_on, whole};
 use crate::simulation::draw::Draw;
 use http::header::{CONNECTION, CONTENT_LENGTH, DATE, TRANSFER_ENCODING};
 use http::{Method, StatusCode};
-use plumbing::h1::bare::{End, read_answer, write_answer};
+use plumbing::protocol::h1::fuzzing::{End, read_answer, write_answer};
 
 pub(in super::super) const TARGET: Target = Target {
     name: "answer",

@@ -4,7 +4,7 @@ use super::super::Target;
 use super::super::words::{one, seen};
 use super::http1::WORDS;
 use super::request;
-use crate::differential::compare;
+use crate::fuzz::differential::compare;
 use crate::simulation::draw::Draw;
 
 pub(in super::super) const TARGET: Target = Target {

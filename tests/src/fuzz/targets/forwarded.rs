@@ -6,7 +6,7 @@ use super::super::words::{about, must, one, seen};
 use crate::simulation::draw::Draw;
 use http::HeaderValue;
 use http::header::{FORWARDED, HeaderMap, HeaderName};
-use plumbing::forwarded;
+use plumbing::message::forwarded;
 use policy::compat::Compat;
 
 pub(in super::super) const TARGET: Target = Target {

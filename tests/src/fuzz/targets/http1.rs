@@ -1,9 +1,9 @@
-//! What both sides of HTTP/1 share: messages that come in pieces.
+//! Splitting of HTTP/1 messages, shared by the request and response targets.
 
 use super::super::words::{must, one};
 use crate::simulation::draw::Draw;
 use http::header::{HeaderMap, HeaderName};
-use plumbing::h1::bare::{End, Read};
+use plumbing::protocol::h1::fuzzing::{End, Read};
 
 /// Inputs up to this length are split at every place, others at some.
 const EVERY_PLACE: usize = 64;

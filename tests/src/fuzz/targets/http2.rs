@@ -1,12 +1,11 @@
-//! HTTP/2: whatever the other side says, and however it is cut, a connection
-//! says the same, in frames that are whole.
+//! An HTTP/2 connection writes the same complete frames however its input is split.
 
 use super::super::Target;
 use super::super::words::{about, must, seen};
-use crate::sidecar::frames::{ACK, END_HEADERS, END_STREAM, PREFACE, fields, frame, kind};
 use crate::simulation::draw::Draw;
+use crate::support::wire::frames::{ACK, END_HEADERS, END_STREAM, PREFACE, fields, frame, kind};
 use bytes::Bytes;
-use plumbing::http2::bare::Bare;
+use plumbing::protocol::http2::fuzzing::Bare;
 
 pub(in super::super) const TARGET: Target = Target {
     name: "http2",

@@ -1,12 +1,11 @@
-//! Requests: what is taken is one request, however it comes, and the same one
-//! when we have written it to the app.
+//! A request parses the same however it is split, and after re-encoding.
 
 use super::super::Target;
 use super::super::words::{about, must, one, seen};
 use super::http1::{self, WORDS, passed_on, whole};
 use crate::simulation::draw::Draw;
 use http::header::{CONTENT_LENGTH, HOST, HeaderValue, TRANSFER_ENCODING};
-use plumbing::h1::bare::{End, read_request, write_request};
+use plumbing::protocol::h1::fuzzing::{End, read_request, write_request};
 
 pub(in super::super) const TARGET: Target = Target {
     name: "request",

@@ -4,9 +4,9 @@
 use super::super::Target;
 use super::super::words::{about, must, one, seen};
 use crate::simulation::draw::Draw;
-use autoscaler::knative::annotations::{Annotations, Reachability, Refusal, Resolved, Wish, admit, resolve};
-use autoscaler::knative::config::{AutoscalerConfig, Data};
-use autoscaler::knative::text::{duration, float, show_duration, show_float};
+use knative::annotations::{Annotations, Reachability, Refusal, Resolved, Wish, admit, resolve};
+use knative::config::{AutoscalerConfig, Data};
+use knative::text::{duration, float, show_duration, show_float};
 use policy::compat::Compat;
 use std::collections::BTreeSet;
 use std::time::Duration;

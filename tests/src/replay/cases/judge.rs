@@ -1,4 +1,4 @@
-//! From what was seen to a verdict.
+//! Turns a case's observations into a verdict.
 
 use super::better;
 use super::case::{Case, Kind};

@@ -1,4 +1,4 @@
-//! What is printed of the cases.
+//! Prints the results.
 
 use super::Row;
 use super::better;

@@ -1,4 +1,4 @@
-//! Where the sidecar differs from the original on purpose.
+//! The sidecar's intended differences from Knative.
 //!
 //! Every row that is to be matched passes in the default mode too, but for
 //! these. A row that is named and does not differ is reported, so that the

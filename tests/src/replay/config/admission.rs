@@ -2,7 +2,7 @@
 
 use super::super::row::{Verdict, parts, same};
 use super::{config, texts};
-use autoscaler::knative::annotations::{Refusal, admit};
+use knative::annotations::{Refusal, admit};
 use policy::compat::Compat;
 use serde_json::Value;
 

@@ -2,9 +2,9 @@
 
 use super::super::row::{Verdict, part, same};
 use super::{config, texts, wish};
-use autoscaler::knative::annotations::resolve;
-use autoscaler::knative::hpa::{Goal, HpaSpec};
-use autoscaler::knative::object::ObjectRef;
+use knative::annotations::resolve;
+use knative::hpa::{Goal, HpaSpec};
+use knative::object::ObjectRef;
 use policy::compat::Compat;
 use serde_json::{Value, json};
 use std::time::Duration;

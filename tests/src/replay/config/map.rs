@@ -1,7 +1,7 @@
 //! A config map as a whole.
 
 use super::super::row::{Verdict, differs, exact, part, same};
-use autoscaler::knative::config::{AutoscalerConfig, ConfigFault, Data, NOT_CONCURRENCY_UTILIZATION};
+use knative::config::{AutoscalerConfig, ConfigFault, Data, NOT_CONCURRENCY_UTILIZATION};
 use policy::compat::Compat;
 use serde_json::Value;
 use std::time::Duration;

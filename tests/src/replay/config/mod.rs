@@ -7,8 +7,8 @@ mod map;
 mod resolve;
 
 use super::row::{Verdict, differs, part};
-use autoscaler::knative::annotations::{Reachability, Wish};
-use autoscaler::knative::config::{AutoscalerConfig, Data};
+use knative::annotations::{Reachability, Wish};
+use knative::config::{AutoscalerConfig, Data};
 use policy::compat::Compat;
 use serde_json::Value;
 use std::collections::BTreeMap;

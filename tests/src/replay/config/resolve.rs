@@ -1,8 +1,8 @@
-//! What a revision's settings come to.
+//! A revision's effective settings.
 
 use super::super::row::{Verdict, exact, part, same};
 use super::{config, texts, wish};
-use autoscaler::knative::annotations::{Resolved, resolve};
+use knative::annotations::{Resolved, resolve};
 use policy::compat::Compat;
 use serde_json::Value;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The shadow's books against the core's, after each call.
+//! Compares the model's state with the core's after each call.
 
 use super::{Shadow, Standing};
 use crate::simulation::invariant::{Invariant, Violation};

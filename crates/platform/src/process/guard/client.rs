@@ -1,5 +1,4 @@
-//! The guard as the rest of the platform sees it: ask for a process, hear how
-//! it ends, stop it.
+//! The platform's interface to the guard: start a process, wait for its exit, stop it.
 
 use super::keeper::Keeper;
 use super::protocol::{Exit, ProcessId, Spawn};
@@ -122,7 +121,7 @@ impl Process {
     pub(in crate::process) async fn ended(&mut self) -> End {
         let seen = self.life.wait_for(|life| life.end.is_some()).await;
         let end = seen.ok().and_then(|life| life.end.clone());
-        end.unwrap_or_else(|| End::Failed("nobody talks to the guard any more".into()))
+        end.unwrap_or_else(|| End::Failed("the connection to the guard is closed".into()))
     }
 
     /// TERM, then KILL after `grace`, and waits until nothing of it is left.

@@ -1,5 +1,5 @@
-//! Keeps a guard running and talks to it: requests out, events in. Should it
-//! be lost, kills what fell to this process and starts another.
+//! Supervises the guard and exchanges messages with it. If the guard dies, kills its orphans
+//! and starts another.
 
 use super::client::{Ask, End, Life};
 use super::protocol::{Event, Exit, MESSAGE_LIMIT, ProcessId, Request, receive, send};
@@ -66,7 +66,7 @@ impl Keeper {
     async fn start_again(&mut self, losses: u32) -> Option<Running> {
         // The first loss may be an accident: no waiting.
         let mut failures = losses.saturating_sub(1);
-        let mut text = "the guard process keeps ending".to_owned();
+        let mut text = "the guard process keeps exiting".to_owned();
         loop {
             let wait = BACKOFF.wait(failures);
             if !wait.is_zero() && !self.refuse_for(wait, &text).await {
@@ -158,7 +158,7 @@ impl Keeper {
                     over(&life);
                 }
             }
-            None => warn!("the guard sent what is no event"),
+            None => warn!("the guard sent an invalid message"),
         }
     }
 

@@ -1,19 +1,14 @@
-//! The guard: a small process between `zeroscale` and its pods, so that
-//! nothing outlives `zeroscale`, however it ends.
+//! The guard: a small process between `zeroscale` and its pods, which ensures that no pod
+//! outlives `zeroscale`.
 //!
-//! It is the pods' parent and a child subreaper: what calls setsid or forks
-//! twice falls to it. It holds one end of a socket; at end of file, which comes
-//! even when `zeroscale` is killed, it kills every group and every descendant,
-//! then exits. Should the guard itself be killed, the pods' death signal takes
-//! the direct children, and the rest falls to `zeroscale`, a subreaper too,
-//! which kills them and starts another guard.
+//! It is the pods' parent and a child subreaper, so it adopts processes that daemonize. When
+//! its socket to `zeroscale` closes, even through SIGKILL, it kills every process group and
+//! descendant, then exits. If the guard itself is killed, the parent-death signal kills its
+//! direct children. `zeroscale`, also a subreaper, kills the rest and starts another guard.
 //!
-//! Not here: when to start or stop a pod, and sidecars.
-//!
-//! What it cannot catch: a process that has both lost its parents and wiped
-//! its environment is not known to be of one pod; it ends with the guard's last
-//! pod. And nothing helps against the guard and `zeroscale` being killed in the
-//! same instant, for what had called setsid.
+//! Two limits: an orphan that has cleared its environment cannot be attributed to a pod, so it
+//! is killed with the last pod. A process that called `setsid` survives if the guard and
+//! `zeroscale` are killed at the same instant.
 
 mod client;
 mod keeper;

@@ -1,5 +1,5 @@
-//! What `zeroscale` and the guard say to each other: one message a datagram of
-//! a Unix socket pair, integers little-endian, texts with their length before.
+//! Messages between `zeroscale` and the guard: one per datagram on a Unix socket pair, with
+//! little-endian integers and length-prefixed strings.
 
 use rustix::io::{Result, retry_on_intr};
 use rustix::net::{

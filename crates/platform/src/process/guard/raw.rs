@@ -1,4 +1,4 @@
-//! The two calls of this crate that the compiler cannot check, and nothing else.
+//! The only two `unsafe` calls of this crate.
 #![allow(unsafe_code)]
 
 use rustix::process::{Pid, Resource, Rlimit, Signal, getppid, getrlimit, set_parent_process_death_signal, setrlimit};

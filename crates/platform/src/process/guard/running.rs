@@ -1,5 +1,4 @@
-//! A running guard process: its start, its end, and what falls to this
-//! process when it is lost.
+//! Starts a guard process, waits for it, and kills the orphans that it leaves.
 
 use super::client::SLACK;
 use super::{SWEEP_LIMIT, sweep};
@@ -70,7 +69,7 @@ impl Running {
             Ok((Ok(()), 0)) => {}
             Ok((Ok(()), left)) => warn!(left, "some processes could not be killed"),
             Ok((Err(error), _)) => error!(%error, "cannot wait for the guard"),
-            Err(error) => error!(%error, "the sweep after the guard failed"),
+            Err(error) => error!(%error, "cannot clean up the guard's orphans"),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The guard's process: one thread, one loop, no runtime.
+//! The guard's main loop: one thread and no async runtime.
 
 use super::protocol::{MESSAGE_LIMIT, Request, receive, send};
 use super::raw;

@@ -1,4 +1,4 @@
-//! Who descends from whom: one look at /proc, and whose an orphan is.
+//! Reads the process tree from /proc and attributes orphans to pods.
 
 use super::{MARK, SWEEP_LIMIT};
 use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, waitpid};
@@ -207,7 +207,7 @@ mod tests {
             "20 (other) S 1 20 20",
         ]);
         assert_eq!(pids(&census.descendants(Pid::from_raw(10).unwrap())), [11, 12, 13]);
-        assert_eq!(pids(&census.descendants(Pid::from_raw(20).unwrap())), []);
+        assert!(pids(&census.descendants(Pid::from_raw(20).unwrap())).is_empty());
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The guard's state: the pods' processes, their stopping, their orphans.
+//! The guard's state: each pod's processes, stop deadline and orphans.
 
 use super::protocol::{Event, Exit, ProcessId, Request, Spawn};
 use super::sweep::{Census, Entry, mark_of};

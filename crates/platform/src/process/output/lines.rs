@@ -1,4 +1,4 @@
-//! From bytes to lines, and how many of them may pass. Pure.
+//! Splits output into lines and rate-limits them.
 
 use tokio::time::Instant;
 

@@ -5,6 +5,7 @@ use crate::support::*;
 #[test]
 fn the_chart_passes_lint_and_rejects_bad_values() {
     sh("helm lint --strict deploy/helm/zeroscale");
+    sh("helm lint --strict deploy/helm/zeroscale --set ingress.enabled=true");
     for (setting, named) in [("activator.replicas=0", "replicas"), ("activator.replica=3", "replica")] {
         assert_contains(
             &try_sh(&format!("helm template deploy/helm/zeroscale --set {setting}"), b"").unwrap_err(),

@@ -8,6 +8,7 @@ pub(crate) use serde_json::{Value, json};
 pub(crate) use system::*;
 
 use std::io::Write;
+use std::ops::Range;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -29,6 +30,15 @@ pub(crate) fn until(what: &str, mut holds: impl FnMut() -> bool) {
         assert!(began.elapsed().as_secs() < count(150, 900) as u64, "timed out waiting for: {what}");
         std::thread::sleep((began.elapsed() / 20).clamp(Duration::from_millis(200), Duration::from_secs(3)));
     }
+}
+
+pub(crate) fn in_parallel(all: Range<usize>, work: impl Fn(usize) + Sync) {
+    std::thread::scope(|scope| {
+        for lane in 0..4 {
+            let (all, work) = (all.clone(), &work);
+            scope.spawn(move || all.skip(lane).step_by(4).for_each(work));
+        }
+    });
 }
 
 /// Runs a shell command in the repository. Returns its output, or on failure all that it printed.

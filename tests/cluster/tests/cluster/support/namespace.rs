@@ -174,11 +174,17 @@ impl Namespace {
 
     /// Sends 200 POSTs a second to the Service `web` during `event`, and returns the tally.
     pub(crate) fn under_load(&self, event: impl FnOnce()) -> Value {
+        self.under_load_at("web", event)
+    }
+
+    pub(crate) fn under_load_at(&self, host: &str, event: impl FnOnce()) -> Value {
         // Detached, because `kubectl exec` does not survive the API server.
-        self.exec("busybox sh -c 'busybox setsid fixture load http://web/10 >/tmp/report 2>&1 </dev/null &'");
-        self.curl("web/500");
+        self.exec(&format!(
+            "busybox sh -c 'busybox setsid fixture load http://{host}/10 >/tmp/report 2>&1 </dev/null &'"
+        ));
+        self.curl(&format!("{host}/500"));
         event();
-        self.curl("web/1500");
+        self.curl(&format!("{host}/1500"));
         self.exec("busybox touch /tmp/stop");
         until("the load's report", || self.try_exec("busybox test -s /tmp/report", b"").is_ok());
         parse(&self.exec("busybox cat /tmp/report"))
@@ -196,7 +202,7 @@ impl Drop for Namespace {
             eprintln!("{}", try_sh(&state, b"").unwrap_or_else(|error| error));
         }
         // Workloads first, or deleting the ScaledServices would wake them.
-        for kind in ["deployments", "statefulsets", "scaledservices"] {
+        for kind in ["deployments", "statefulsets", "scaledservices", "ingresses"] {
             let _ = request("DELETE", &path(&self.0, kind), "");
         }
         let _ = request("DELETE", &format!("/api/v1/namespaces/{}", self.0), "");

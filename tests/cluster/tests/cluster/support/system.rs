@@ -57,6 +57,14 @@ pub(crate) fn writes() -> Vec<Value> {
     log.split_inclusive('\n').filter(|line| line.ends_with('\n')).map(parse).collect()
 }
 
+/// The Lease is renewed every two seconds, so a run of renewals is a time at rest.
+pub(crate) fn until_at_rest() {
+    until("no writes but the Lease's", || {
+        let last = sh(&format!("tail -n {} {}/audit.jsonl", count(3, 10), own_node()));
+        last.lines().all(|write| write.contains(r#""resource":"leases""#))
+    });
+}
+
 pub(crate) fn container_status<'a>(pod: &'a Value, container: &str) -> &'a Value {
     items(&pod["status"]["containerStatuses"]).iter().find(|status| status["name"] == container).unwrap()
 }

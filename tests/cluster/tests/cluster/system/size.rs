@@ -3,15 +3,6 @@
 use crate::support::*;
 use std::ops::Range;
 
-fn in_parallel(all: Range<usize>, work: impl Fn(usize) + Sync) {
-    std::thread::scope(|scope| {
-        for lane in 0..4 {
-            let (all, work) = (all.clone(), &work);
-            scope.spawn(move || all.skip(lane).step_by(4).for_each(work));
-        }
-    });
-}
-
 fn add_services(ns: &Namespace, indexes: Range<usize>) {
     let app = |index| {
         App::new(&format!("app{index}"))
@@ -59,14 +50,6 @@ fn measure(services: usize) -> [(f64, f64); 2] {
     });
     println!("figure: {services} services, (MiB, sync seconds) of activator and autoscaler: {figures:.2?}");
     figures
-}
-
-/// The Lease is renewed every two seconds, so a run of renewals is a time at rest.
-fn until_at_rest() {
-    until("no writes but the Lease's", || {
-        let last = sh(&format!("tail -n {} {}/audit.jsonl", count(3, 10), own_node()));
-        last.lines().all(|write| write.contains(r#""resource":"leases""#))
-    });
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Apps that fail, and clients that leave half.
+//! Failing apps and half-closed clients.
 
 use super::super::observed::{Held, Observed, holds};
 use super::{Check, check};

@@ -1,4 +1,4 @@
-//! Headers, early answers, limits of time: what passes through, and when.
+//! Headers, early responses and timeouts.
 
 use super::super::observed::{Held, Observed, Part, holds};
 use super::{Check, as_recorded, check};

@@ -1,4 +1,4 @@
-//! Requests that are no HTTP, or not quite.
+//! Malformed requests.
 
 use super::super::observed::{Held, Observed, holds};
 use super::{Check, as_recorded, check};

@@ -1,4 +1,4 @@
-//! Starts that fail: the code, and the name of what is at fault.
+//! Failed starts: the exit code and the setting named.
 
 use super::super::observed::{Held, Observed, holds};
 use super::{Check, check};

@@ -1,4 +1,4 @@
-//! Answers that are cut, upgrades, and HTTP/2.
+//! Truncated responses, upgrades and HTTP/2.
 
 use super::super::observed::{Held, Observed, holds};
 use super::{Check, check};

@@ -1,4 +1,4 @@
-//! Requests that the app saw, answers over HTTP/2, figures.
+//! Upstream requests, HTTP/2 responses and metrics.
 
 use super::{Slack, is_yes, part, same_value, told, window};
 use crate::replay::row::{Miss, Verdict, differs, located};

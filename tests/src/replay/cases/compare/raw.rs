@@ -1,4 +1,4 @@
-//! Answers that were recorded byte for byte.
+//! Responses that were recorded byte for byte.
 
 use super::super::latin;
 use super::super::wire::Head;

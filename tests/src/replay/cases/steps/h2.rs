@@ -12,7 +12,7 @@ use bytes::Bytes;
 use h2::client::{ResponseFuture, SendRequest};
 use h2::{Reason, SendStream};
 use http::{HeaderMap, Request};
-use plumbing::tls::client::Stream;
+use plumbing::net::tls::client::Stream;
 use serde_json::{Map, Value, json};
 use std::future::poll_fn;
 use std::io;

@@ -1,5 +1,4 @@
-//! The steps of a case: each does something and tells what came of it, as
-//! rows write it.
+//! Runs the steps of a case, and returns each result in the recorded format.
 
 pub mod h2;
 mod http1;

@@ -1,0 +1,52 @@
+//! The settings of the ingress ports.
+
+use plumbing::config::env::Env;
+use plumbing::message::trust::{Ranges, Trust};
+use policy::revision::NO_LIMIT;
+use std::time::Duration;
+
+/// How the ingress ports treat their clients.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct IngressSettings {
+    /// Who may set internal and forwarding headers. Unlike on the other ports, nobody by default.
+    pub trust: Trust,
+    /// Load balancers whose connections start with a PROXY protocol header.
+    pub proxy_protocol_from: Ranges,
+    /// How long a client may take to send a request head.
+    pub header_timeout: Duration,
+    /// How long a connection stays open without a request.
+    pub idle_timeout: Duration,
+    /// Writes one JSON line per request to standard output.
+    pub access_log: bool,
+}
+
+impl Default for IngressSettings {
+    fn default() -> IngressSettings {
+        IngressSettings::read(&mut Env::default())
+    }
+}
+
+impl IngressSettings {
+    /// Reads the variables, and leaves any errors in `env`.
+    pub fn read(env: &mut Env) -> IngressSettings {
+        // `env::read` reports errors in the two trust lists.
+        let trusted = |name| env.text(name).parse().unwrap_or_else(|_| Ranges::nobody());
+        IngressSettings {
+            trust: Trust { peers: trusted("ZEROSCALE_TRUSTED_PEERS"), proxies: trusted("ZEROSCALE_TRUSTED_PROXIES") },
+            proxy_protocol_from: env.own("ZEROSCALE_PROXY_PROTOCOL_FROM", str::parse).unwrap_or_else(Ranges::nobody),
+            header_timeout: timeout(env, "ZEROSCALE_INGRESS_HEADER_TIMEOUT", 10),
+            // Longer than the 60 s of most cloud load balancers, so that they close first.
+            idle_timeout: timeout(env, "ZEROSCALE_INGRESS_IDLE_TIMEOUT", 75),
+            access_log: !env.text("ZEROSCALE_ACCESS_LOG").is_empty() && env.flag("ZEROSCALE_ACCESS_LOG"),
+        }
+    }
+}
+
+/// Zero turns a timeout off.
+fn timeout(env: &mut Env, name: &str, default_seconds: u64) -> Duration {
+    match env.duration(name) {
+        Some(Duration::ZERO) => NO_LIMIT,
+        set => set.unwrap_or(Duration::from_secs(default_seconds)),
+    }
+}

@@ -1,0 +1,89 @@
+//! Phase 3: count the request, wake its revision, and request a slot.
+
+use super::context::{Admission, Session, Slot};
+use super::reject;
+use crate::revision::wake::Wake;
+use crate::revision::{Entered, InFlightGuard, Revision};
+use crate::stats::report;
+use http::{Response, StatusCode};
+use plumbing::admission::limiter::Asked;
+use plumbing::body::Body;
+use plumbing::message::reason::Reason;
+use plumbing::message::view::RequestHead;
+use plumbing::runtime::clock;
+use plumbing::server::refuse::Refusal;
+use routes::Affinity;
+use std::sync::Arc;
+
+pub(super) fn admit(
+    session: &mut Session,
+    revision: &Arc<Revision>,
+    head: &impl RequestHead,
+) -> Result<Admission, Box<Response<Body>>> {
+    let mut admission = request_slot(session, revision)
+        .map_err(|refusal| Box::new(reject::response(&session.activator, Some(revision), refusal)))?;
+    // Affinity yields to the limit: a request never waits for its preferred pod.
+    if let Slot::Requested(Asked::Go(permit)) = &mut admission.slot
+        && let Some(rules) = &*revision.rules.load()
+        && let Some(key) = rules.affinity.as_ref().and_then(|affinity| affinity_key(affinity, head))
+        && let Some(pod) = revision.pods.for_key(key)
+    {
+        permit.prefer(pod);
+    }
+    Ok(admission)
+}
+
+fn affinity_key<'h>(affinity: &Affinity, head: &'h impl RequestHead) -> Option<&'h [u8]> {
+    let Some(name) = &affinity.cookie else { return head.header(affinity.header.as_ref()?) };
+    let mut cookies = head.header_values("cookie").flat_map(|line| line.split(|byte| *byte == b';'));
+    cookies.find_map(|cookie| cookie.trim_ascii().strip_prefix(name.as_bytes())?.strip_prefix(b"="))
+}
+
+fn request_slot(session: &mut Session, revision: &Arc<Revision>) -> Result<Admission, Refusal> {
+    let (shared, arrived) = (&session.activator.shared, clock::at(session.arrived));
+    if revision.plain.is_some() {
+        let slot = Slot::Requested(revision.limiter.ask_at(arrived));
+        if slot.must_wait() && revision.is_at_zero() {
+            let refusal = Refusal::because(Reason::ConnectFailed, "the backend has no ready endpoints");
+            return Err(refusal.with_status(StatusCode::SERVICE_UNAVAILABLE));
+        }
+        return Ok(Admission { slot, in_flight: None, wake: None });
+    }
+    shared.wake_limit.check(revision, session.downstream.ip())?;
+    // In a cluster the direct path bypasses the activator, so whatever arrives here is counted here.
+    if shared.config.cluster.is_none()
+        && let Some(permit) = revision.direct_slot()
+    {
+        return Ok(Admission { slot: Slot::Requested(Asked::Go(permit)), in_flight: None, wake: None });
+    }
+    let (in_flight, wake) = count(session, revision);
+    session.telemetry.queued();
+    let slot = Slot::Requested(revision.limiter.ask_at(arrived));
+    Ok(Admission { slot, in_flight: Some(in_flight), wake })
+}
+
+/// Counts the request. The first one after idleness, and a burst that the pods
+/// cannot take, are reported without waiting for the next tick.
+pub(super) fn count(session: &Session, revision: &Arc<Revision>) -> (InFlightGuard, Option<Arc<Wake>>) {
+    let (activator, shared) = (&session.activator, &session.activator.shared);
+    let Entered { in_flight, poke, starts_wake, wake, burst } = revision.enter();
+    if poke {
+        shared.tracked.add(revision);
+        if wake.is_none() && shared.behavior.batch_pokes {
+            report::poke_soon(activator, revision);
+        } else {
+            report::poke(activator, revision);
+        }
+    }
+    if (poke || starts_wake) && wake.is_some() {
+        shared.waits.notify_one();
+    }
+    if starts_wake {
+        shared.metrics.waking();
+        wake.iter().for_each(|wake| wake.signalled());
+    }
+    if burst && shared.behavior.report_bursts {
+        report::follow_burst(activator, revision, &session.downstream.worker);
+    }
+    (in_flight, wake)
+}

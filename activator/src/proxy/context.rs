@@ -1,0 +1,165 @@
+//! The state of one request, shared by its phases. Thousands may be queued, so it is kept small.
+
+use super::access_log::AccessLog;
+use crate::Activator;
+use crate::revision::start_failure::Trial;
+use crate::revision::wake::{ColdStart, Wake};
+use crate::revision::{InFlightGuard, Revision};
+use crate::routing::filters::Matched;
+use http::request::Parts;
+use observe::RequestTelemetry;
+use plumbing::admission::limiter::{Asked, Waiting};
+use plumbing::body::replay::ReplayBody;
+use plumbing::message::head;
+use plumbing::message::reason::Reason;
+use plumbing::protocol::h1::{FastRequest, Interim, OnUpgrade};
+use plumbing::runtime::wheel::Sleep;
+use plumbing::server::downstream::Downstream;
+use routes::Rule;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use tokio::time::Instant;
+
+/// What every request has, whether it reaches a revision or not.
+pub(super) struct Session {
+    pub(super) activator: Activator,
+    pub(super) downstream: Arc<Downstream>,
+    pub(super) telemetry: RequestTelemetry,
+    pub(super) arrived: Instant,
+    /// Our own responses become a gRPC status.
+    pub(super) is_grpc: bool,
+    /// Set on an ingress port.
+    pub(super) matched: Option<Matched>,
+    pub(super) log: Option<Box<AccessLog>>,
+    /// The path to show, if the request may get the waiting page.
+    pub(super) waiting_page: Option<Box<str>>,
+}
+
+impl Session {
+    pub(super) fn new(
+        activator: Activator,
+        downstream: Arc<Downstream>,
+        telemetry: RequestTelemetry,
+        arrived: Instant,
+    ) -> Session {
+        Session {
+            activator,
+            downstream,
+            telemetry,
+            arrived,
+            is_grpc: false,
+            matched: None,
+            log: None,
+            waiting_page: None,
+        }
+    }
+
+    /// The request's rule, if that sets timeouts of its own.
+    pub(super) fn rule_with_timeouts(&self) -> Option<&Rule> {
+        Some(self.matched.as_ref()?.rule.spec()).filter(|rule| rule.request_timeout.or(rule.backend_timeout).is_some())
+    }
+
+    /// When the rule's request timeout ends.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.arrived.checked_add(self.rule_with_timeouts()?.request_timeout.filter(|timeout| !timeout.is_zero())?)
+    }
+}
+
+/// A request that a revision has admitted.
+pub(super) struct RequestContext {
+    pub(super) session: Session,
+    pub(super) revision: Arc<Revision>,
+    pub(super) admission: Admission,
+    /// When it got its current slot.
+    pub(super) granted: Instant,
+    /// Set once a request that waited for a wake-up has a slot.
+    pub(super) cold_start: Option<Box<ColdStart>>,
+    /// It has had its one retry after a pod died with it.
+    pub(super) retried: bool,
+}
+
+impl RequestContext {
+    pub(super) fn new(session: Session, revision: Arc<Revision>, admission: Admission) -> Box<RequestContext> {
+        let granted = session.arrived;
+        Box::new(RequestContext { session, revision, admission, granted, cold_start: None, retried: false })
+    }
+}
+
+/// What a request holds of its revision.
+pub(super) struct Admission {
+    pub(super) slot: Slot,
+    /// `None` on the direct path, where the sidecar alone counts the request, and for a plain upstream.
+    pub(super) in_flight: Option<InFlightGuard>,
+    /// The wake-up that it waits for.
+    pub(super) wake: Option<Arc<Wake>>,
+}
+
+/// A request's progress towards a slot.
+pub(super) enum Slot {
+    /// The limiter's verdict, not yet acted on.
+    Requested(Asked),
+    Queued(Queued),
+    /// An attempt has the permit, or the request was rejected.
+    Taken,
+}
+
+impl Slot {
+    pub(super) fn must_wait(&self) -> bool {
+        matches!(self, Slot::Requested(Asked::Wait(_)))
+    }
+}
+
+/// A position in the queue. Dropping it, as a disconnect does, releases everything.
+pub(super) struct Queued {
+    pub(super) position: Waiting,
+    pub(super) timeout: Sleep,
+    /// Which timeout that is.
+    pub(super) reason: Reason,
+    /// The body, while more of it is to be buffered.
+    pub(super) body: Option<ReplayBody>,
+    pub(super) _held: HeldGuard,
+    pub(super) _trial: Option<Trial>,
+}
+
+/// Counts a queued request against the limit for all revisions together.
+pub(super) struct HeldGuard(Activator);
+
+impl HeldGuard {
+    pub(super) fn new(activator: &Activator) -> Option<HeldGuard> {
+        // Beyond the limit, dropping the guard undoes the increment.
+        let guard = HeldGuard(activator.clone());
+        (activator.shared.held.fetch_add(1, Ordering::Relaxed) < activator.shared.config.held_max).then_some(guard)
+    }
+}
+
+impl Drop for HeldGuard {
+    fn drop(&mut self) {
+        self.0.shared.held.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// A request on the general path.
+pub(super) struct InboundRequest {
+    pub(super) parts: Parts,
+    pub(super) idempotent: bool,
+    /// `None` if it is empty.
+    pub(super) body: Option<ReplayBody>,
+    /// Sends 1xx responses to the client.
+    pub(super) interim: Option<Interim>,
+    /// Set when the client asks for another protocol.
+    pub(super) upgrade: Option<OnUpgrade>,
+}
+
+impl InboundRequest {
+    pub(super) fn from_fast(request: FastRequest, revision: &Revision) -> Box<InboundRequest> {
+        let interim = Some(request.interim());
+        let (parts, body) = request.into_whole();
+        let body = (!body.is_empty()).then(|| ReplayBody::whole(body, &revision.budget));
+        Box::new(InboundRequest { idempotent: head::is_idempotent(&parts), parts, body, interim, upgrade: None })
+    }
+
+    /// Whether it may be sent again after an app has received it.
+    pub(super) fn is_retryable(&self) -> bool {
+        self.idempotent && self.body.is_none() && self.upgrade.is_none()
+    }
+}

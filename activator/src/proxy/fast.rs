@@ -1,0 +1,94 @@
+//! The fast path: the first attempt of a simple HTTP/1 request, sent as bytes on
+//! a pooled connection. Anything more continues in the general loop.
+
+use super::context::{InboundRequest, RequestContext, Slot};
+use super::upstream::{Attempt, AttemptOutcome};
+use super::{conclude, queue, respond};
+use crate::revision::pods::Pod;
+use plumbing::admission::limiter::{Asked, Permit};
+use plumbing::body::Body;
+use plumbing::client::Answer;
+use plumbing::protocol::h1::{Answered, Answering, FastRequest};
+use plumbing::runtime::clock;
+use policy::world::Protocol;
+use std::future::{poll_fn, ready};
+
+pub(super) async fn forward(ctx: Box<RequestContext>, mut request: FastRequest) -> Option<Answered<Body>> {
+    if !ctx.admission.slot.must_wait() {
+        return acquire(ctx, request).await.await;
+    }
+    // The general path charges a queued body to the buffer budget.
+    if request.body_bytes() > 0 {
+        return general(ctx, request).await;
+    }
+    request.shrink();
+    // `Held` lets the connection drop most of its own state while the request is queued.
+    Some(Answered::Held(Box::pin(acquire(ctx, request))))
+}
+
+/// Waits for a slot, and returns the rest of the request's work.
+#[expect(clippy::manual_async_fn, reason = "`async fn` stores its arguments twice, enlarging the future")]
+fn acquire(mut ctx: Box<RequestContext>, request: FastRequest) -> impl Future<Output = Answering<Body>> {
+    async move {
+        let rest: Answering<Body> = match poll_fn(|cx| queue::poll_acquire(&mut ctx, None, cx)).await {
+            Ok(permit) => Box::pin(attempt(ctx, request, permit)),
+            Err(refusal) => Box::pin(ready(Some(Answered::Whole(Box::new(queue::give_up(&mut ctx, refusal)))))),
+        };
+        rest
+    }
+}
+
+async fn attempt(mut ctx: Box<RequestContext>, mut request: FastRequest, permit: Permit) -> Option<Answered<Body>> {
+    let Some(attempt) = Attempt::new(&mut ctx, &permit).filter(|attempt| is_eligible(&ctx, &attempt.pod)) else {
+        return unsent(ctx, request, permit).await;
+    };
+    ctx.session.telemetry.at_pod_fast(&mut request, &attempt.pod.name, attempt.pod.address, clock::at(ctx.granted));
+    let counted = ctx.admission.in_flight.is_some();
+    match attempt.pod.condition.has_sidecar() {
+        true => request.to_pod(&attempt.pod.host, attempt.nonce.as_ref(), counted),
+        false => request.to_app(counted),
+    }
+    let (worker, retryable) = (&ctx.session.downstream.worker, request.is_retryable());
+    let mut deadlines = request.limits(worker.wheel(), &attempt.timeouts, attempt.since);
+    let result = tokio::select! {
+        biased;
+        result = worker.pool().call(attempt.pod.address, request, retryable, ctx.granted) => Ok(result),
+        reason = deadlines.passed() => Err(reason),
+    };
+    let (outcome, request) = match result {
+        Ok(Answer::Plain(response, home)) => {
+            attempt.pod.condition.succeeded();
+            return Some(Answered::Relay(respond::relay(&mut ctx, permit, response, home, deadlines)));
+        }
+        Ok(Answer::NotSent(request)) => return unsent(ctx, request, permit).await,
+        Ok(Answer::Whole(result, request)) => (attempt.outcome(&ctx, *result, deadlines, true), Some(request)),
+        // The request was dropped with the call. A timeout is never retried, so it is not missed.
+        Err(reason) => (AttemptOutcome::TimedOut(reason), None),
+    };
+    let response = Box::pin(conclude(&mut ctx, permit, outcome, retryable, &mut None)).await.map(Box::new);
+    match response {
+        Some(response) => Some(Answered::Whole(response)),
+        None => general(ctx, request?).await,
+    }
+}
+
+/// Cold starts add timing headers, mesh passthrough rewrites the request, and an
+/// HTTP/2 app without a sidecar needs it translated, so these use the general path.
+fn is_eligible(ctx: &RequestContext, pod: &Pod) -> bool {
+    ctx.cold_start.is_none()
+        && !ctx.revision.is_passed_through()
+        && (pod.condition.has_sidecar() || ctx.revision.protocol() != Some(Protocol::H2c))
+}
+
+/// Lets the general path make this attempt, in the same slot.
+fn unsent(mut ctx: Box<RequestContext>, request: FastRequest, permit: Permit) -> Answering<Body> {
+    ctx.session.telemetry.not_at_pod();
+    ctx.admission.slot = Slot::Requested(Asked::Go(permit));
+    general(ctx, request)
+}
+
+/// The one exit to the general loop. Boxed, so that it does not enlarge every fast request.
+fn general(ctx: Box<RequestContext>, request: FastRequest) -> Answering<Body> {
+    let request = InboundRequest::from_fast(request, &ctx.revision);
+    Box::pin(async move { Some(Answered::Whole(Box::new(super::forward(ctx, request).await))) })
+}

@@ -1,0 +1,79 @@
+//! The activator's request path, one file per phase.
+//!
+//! [`service`] takes a request from its connection. Most HTTP/1 requests stay
+//! bytes and go through [`fast`], which runs the same phases for one attempt.
+
+mod access_log;
+mod admit;
+mod context;
+mod edge;
+mod fast;
+mod offer;
+mod parked;
+mod probes;
+mod queue;
+mod receive;
+mod reject;
+mod respond;
+mod retry;
+mod route;
+pub(crate) mod service;
+mod upstream;
+pub(crate) mod wake_limit;
+mod wake_rules;
+
+use context::{InboundRequest, RequestContext, Session};
+use http::Response;
+use plumbing::admission::limiter::Permit;
+use plumbing::body::Body;
+use plumbing::message::view::RequestHead;
+use plumbing::protocol::h1::OnUpgrade;
+use retry::Verdict;
+use upstream::AttemptOutcome;
+
+/// Routes and admits a request that [`receive`] has sanitized, or responds to it.
+fn begin(mut session: Session, head: &mut impl RequestHead) -> Result<Box<RequestContext>, Box<Response<Body>>> {
+    let admitted = route::route(&mut session, head)
+        .and_then(|revision| Ok((admit::admit(&mut session, &revision, head)?, revision)));
+    match admitted {
+        Ok((admission, revision)) => Ok(RequestContext::new(session, revision, admission)),
+        Err(response) => Err(Box::new(respond::finish(&mut session, *response))),
+    }
+}
+
+/// Waits for a slot and sends the request, until an attempt is final.
+async fn forward(mut ctx: Box<RequestContext>, mut request: Box<InboundRequest>) -> Response<Body> {
+    loop {
+        let permit;
+        (request, permit) = queue::acquire(&mut ctx, request).await;
+        // Boxed, so that a queued request does not carry the state of an attempt.
+        let attempt = match permit {
+            Ok(permit) => Box::pin(async {
+                let outcome = upstream::send(&mut ctx, &request, &permit).await;
+                conclude(&mut ctx, permit, outcome, request.is_retryable(), &mut request.upgrade).await
+            }),
+            Err(refusal) => return queue::give_up(&mut ctx, refusal),
+        };
+        if let Some(response) = attempt.await {
+            return response;
+        }
+    }
+}
+
+/// Turns an attempt into the client's response, or requeues the request and returns `None`.
+async fn conclude(
+    ctx: &mut RequestContext,
+    permit: Permit,
+    outcome: AttemptOutcome,
+    retryable: bool,
+    upgrade: &mut Option<OnUpgrade>,
+) -> Option<Response<Body>> {
+    match retry::classify(ctx, permit.pod(), outcome, retryable).await {
+        Verdict::Respond(response) => Some(respond::respond(ctx, permit, *response, upgrade.take())),
+        Verdict::Fail(refusal) => Some(reject::reject(ctx, refusal)),
+        Verdict::Retry(why) => {
+            retry::requeue(ctx, permit, why);
+            None
+        }
+    }
+}

@@ -1,0 +1,144 @@
+//! Phase 4: wait for a slot, within the wait limit.
+
+use super::context::{HeldGuard, InboundRequest, Queued, RequestContext, Slot};
+use super::parked::Parked;
+use super::{reject, respond, wake_rules};
+use crate::probing::free_slots;
+use crate::revision::plain;
+use crate::revision::start_failure::TRIAL_MAX;
+use crate::revision::wake::ColdStart;
+use http::{Response, StatusCode};
+use plumbing::admission::limiter::{Asked, Permit, Waiting};
+use plumbing::body::Body;
+use plumbing::body::deadline::Deadlines;
+use plumbing::body::replay::{Filled, ReplayBody};
+use plumbing::message::reason::Reason;
+use plumbing::server::refuse::Refusal;
+use policy::admit::Refused;
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use tokio::time::Instant;
+
+/// [`poll_acquire`] for the general path, which packs the request while it waits.
+pub(super) async fn acquire(
+    ctx: &mut RequestContext,
+    request: Box<InboundRequest>,
+) -> (Box<InboundRequest>, Result<Permit, Refusal>) {
+    if !ctx.admission.slot.must_wait() {
+        return (request, poll_fn(|cx| poll_acquire(ctx, None, cx)).await);
+    }
+    let parked = Parked::new(request);
+    let permit = poll_fn(|cx| poll_acquire(ctx, parked.body.as_ref(), cx)).await;
+    (parked.resume(), permit)
+}
+
+/// Resolves to a slot or a refusal, and buffers the start of `body` meanwhile.
+pub(super) fn poll_acquire(
+    ctx: &mut RequestContext,
+    body: Option<&ReplayBody>,
+    cx: &mut Context<'_>,
+) -> Poll<Result<Permit, Refusal>> {
+    let result = match std::mem::replace(&mut ctx.admission.slot, Slot::Taken) {
+        Slot::Requested(Asked::Go(permit)) => Ok(permit),
+        Slot::Requested(Asked::Refuse(why)) => Err(refusal(ctx, why)),
+        Slot::Requested(Asked::Wait(position)) => match enqueue(ctx, position, body.cloned()) {
+            Ok(queued) => ready!(poll_queued(ctx, queued, cx)),
+            Err(refusal) => Err(refusal),
+        },
+        Slot::Queued(queued) => ready!(poll_queued(ctx, queued, cx)),
+        Slot::Taken => unreachable!("a request acquires a slot only after admission or requeueing"),
+    };
+    match (&result, ctx.admission.wake.take()) {
+        (Err(refusal), _) => ctx.session.telemetry.waited(Some(&refusal.text)),
+        (Ok(_), Some(wake)) => ctx.cold_start = Some(Box::new(ColdStart::granted(wake, ctx.session.arrived))),
+        (Ok(_), None) => {}
+    }
+    Poll::Ready(result)
+}
+
+/// The response to a request that got no slot.
+pub(super) fn give_up(ctx: &mut RequestContext, refusal: Refusal) -> Response<Body> {
+    let still_starting = matches!(refusal.reason, Reason::WaitTimeout | Reason::NoRoom);
+    let Some(path) = ctx.session.waiting_page.take().filter(|_| still_starting) else {
+        return reject::reject(ctx, refusal);
+    };
+    let page = wake_rules::waiting_page(&ctx.session, &ctx.revision, &path);
+    respond::finish(&mut ctx.session, page)
+}
+
+fn enqueue(ctx: &RequestContext, position: Waiting, body: Option<ReplayBody>) -> Result<Queued, Refusal> {
+    let (revision, downstream) = (&ctx.revision, &ctx.session.downstream);
+    let trial = revision.start_failure(downstream).map(|failure| revision.trial().ok_or(failure)).transpose()?;
+    let (mut deadline, reason) = deadline(ctx);
+    if trial.is_some() {
+        deadline = deadline.min(Instant::now() + TRIAL_MAX);
+    }
+    let held = HeldGuard::new(&ctx.session.activator).ok_or(Refusal::new(Reason::QueueFull))?;
+    free_slots::watch_full_pods(revision, &downstream.worker);
+    let timeout = downstream.worker.wheel().sleep_until(deadline);
+    Ok(Queued { position, timeout, reason, body, _held: held, _trial: trial })
+}
+
+fn poll_queued(ctx: &mut RequestContext, mut queued: Queued, cx: &mut Context<'_>) -> Poll<Result<Permit, Refusal>> {
+    if let Poll::Ready(result) = Pin::new(&mut queued.position).poll(cx) {
+        ctx.granted = Instant::now();
+        return Poll::Ready(result.map_err(|why| refusal(ctx, why)));
+    }
+    if let Some(Poll::Ready(filled)) = queued.body.as_ref().map(|body| body.poll_fill(cx)) {
+        match filled {
+            Ok(Filled::Whole | Filled::Prefix) => queued.body = None,
+            Ok(Filled::NoMemory) => return Poll::Ready(Err(Refusal::new(Reason::HeldBytesFull).closing())),
+            Err(_) => return Poll::Ready(Err(Refusal::new(Reason::ClientGone))),
+        }
+    }
+    if Pin::new(&mut queued.timeout).poll(cx).is_ready() {
+        return Poll::Ready(Err(timed_out(ctx, queued.reason)));
+    }
+    ctx.admission.slot = Slot::Queued(queued);
+    Poll::Pending
+}
+
+/// The wait limit, or an earlier timeout that queueing counts towards.
+fn deadline(RequestContext { session, revision, .. }: &RequestContext) -> (Instant, Reason) {
+    let shared = &session.activator.shared;
+    let wait_max = match (revision.plain, &session.waiting_page) {
+        (Some(_), _) => plain::WAIT_MAX,
+        (_, Some(_)) => wake_rules::PAGE_AFTER,
+        _ => revision.frontend(|frontend| frontend.wait_limit).unwrap_or(shared.config.wait_max),
+    };
+    let mut deadline = (session.arrived + wait_max, Reason::WaitTimeout);
+    if let Some(of_route) = session.deadline() {
+        deadline = deadline.min((of_route, Reason::TotalTimeout));
+    }
+    if shared.behavior.charge_wait {
+        let wheel = session.downstream.worker.wheel();
+        deadline = deadline.min(Deadlines::since(wheel, &revision.timeouts(), session.arrived).next());
+    }
+    deadline
+}
+
+fn timed_out(RequestContext { session, revision, .. }: &RequestContext, reason: Reason) -> Refusal {
+    if let Some(failure) = revision.start_failure(&session.downstream) {
+        return failure;
+    }
+    let refusal = match reason {
+        Reason::WaitTimeout if revision.plain.is_some() => return Refusal::new(Reason::ConnectFailed),
+        Reason::WaitTimeout if revision.is_at_pod_limit() => Refusal::new(Reason::NoRoom),
+        Reason::WaitTimeout if revision.is_at_zero() => {
+            Refusal::because(Reason::WaitTimeout, "no instance became ready within the wait limit")
+        }
+        Reason::WaitTimeout => Refusal::new(Reason::WaitTimeout),
+        reason => return reject::timed_out(reason),
+    };
+    let as_knative = session.activator.shared.behavior.knative_responses;
+    if as_knative { refusal.with_status(StatusCode::GATEWAY_TIMEOUT) } else { refusal }
+}
+
+fn refusal(ctx: &RequestContext, why: Refused) -> Refusal {
+    let failure = match why {
+        Refused::StartFailed | Refused::StartTimeout => ctx.revision.start_failure(&ctx.session.downstream),
+        _ => None,
+    };
+    failure.unwrap_or_else(|| why.into())
+}

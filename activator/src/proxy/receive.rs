@@ -1,0 +1,86 @@
+//! Phase 1: remove untrusted headers, respond to probes, and start telemetry.
+
+use super::context::{InboundRequest, Session};
+use super::probes::Probe;
+use super::{reject, respond};
+use crate::Activator;
+use http::header::EXPECT;
+use http::request::Parts;
+use http::{HeaderName, Request, Response};
+use hyper::body::Body as _;
+use observe::{RequestFacts, RequestTelemetry};
+use plumbing::body::Body;
+use plumbing::body::incoming::Incoming;
+use plumbing::body::replay::ReplayBody;
+use plumbing::message::reason::Reason;
+use plumbing::message::target::{self, AsItCame};
+use plumbing::message::{head, headers};
+use plumbing::protocol::h1::FastRequest;
+use plumbing::runtime::clock;
+use plumbing::server::downstream::Downstream;
+use plumbing::server::grpc_status;
+use plumbing::server::refuse::Refusal;
+use std::sync::Arc;
+use tokio::time::Instant;
+
+/// Headers that we add and that a request log template sees, as in Knative.
+static LOGGED: [HeaderName; 2] = [headers::ORIGINAL_HOST, headers::PROXY_REQUEST];
+
+/// The codec has sanitized a fast request already, and sends probes to the general path.
+pub(super) fn fast(activator: Activator, downstream: Arc<Downstream>, request: &FastRequest) -> Session {
+    let (arrived, observer) = (Instant::now(), &activator.shared.config.observer);
+    let telemetry = observer.begin_fast(request, &downstream, clock::at(arrived));
+    Session::new(activator, downstream, telemetry, arrived)
+}
+
+/// Prepares a request for the next hop, or responds to it.
+pub(super) fn general(
+    activator: Activator,
+    downstream: Arc<Downstream>,
+    request: Request<Incoming>,
+) -> Result<(Box<Session>, Box<InboundRequest>), Box<Response<Body>>> {
+    let (mut parts, incoming) = request.into_parts();
+    headers::receive(&mut parts.headers, downstream.ip(), activator.shared.trust());
+    if let Some(probe) = Probe::detect(&parts.headers, &activator, &downstream) {
+        return Err(Box::new(probe.response(&activator.shared.health)));
+    }
+    let is_grpc = !activator.shared.behavior.knative_responses && grpc_status::is_call(&parts.headers);
+    let telemetry = start_telemetry(&activator, &downstream, &parts, &incoming);
+    let mut session = Box::new(Session { is_grpc, ..Session::new(activator, downstream, telemetry, Instant::now()) });
+
+    let upgrade = headers::upgrade_protocol(&parts.headers).and_then(|_| incoming.on_upgrade());
+    let (interim, idempotent) = (incoming.interim(), head::is_idempotent(&parts));
+    rewrite_headers(&mut session, &mut parts);
+    if session.downstream.fds_scarce {
+        let response = reject::response(&session.activator, None, Refusal::new(Reason::FdLimit).closing());
+        return Err(Box::new(respond::finish(&mut session, response)));
+    }
+    let body = (!incoming.is_end_stream()).then(|| ReplayBody::new(incoming, &session.activator.shared.budget));
+    Ok((session, Box::new(InboundRequest { parts, idempotent, body, interim, upgrade })))
+}
+
+fn rewrite_headers(session: &mut Session, parts: &mut Parts) {
+    AsItCame::alone(parts);
+    let host = target::host_of(parts);
+    let expect = parts.headers.get(EXPECT).filter(|_| session.activator.shared.behavior.forward_expect).cloned();
+    headers::before_routing(&mut parts.headers, session.downstream.ip(), host);
+    if let Some(expect) = expect {
+        parts.headers.insert(EXPECT, expect);
+    }
+    session.telemetry.marked(LOGGED.iter().filter_map(|name| Some((name, parts.headers.get(name)?))));
+}
+
+fn start_telemetry(activator: &Activator, downstream: &Downstream, parts: &Parts, body: &Incoming) -> RequestTelemetry {
+    let config = &activator.shared.config;
+    if config.observer.is_off() {
+        return RequestTelemetry::off();
+    }
+    config.observer.begin(&RequestFacts {
+        parts,
+        target: AsItCame::of(parts),
+        peer: downstream.peer,
+        by_agent: activator.shared.may_be_kubelet(downstream),
+        tls: downstream.tls,
+        body_length: body.size_hint().exact(),
+    })
+}

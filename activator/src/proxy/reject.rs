@@ -1,0 +1,78 @@
+//! The error responses that we generate, at any phase.
+
+use super::context::RequestContext;
+use super::respond;
+use crate::Activator;
+use crate::revision::Revision;
+use http::{Response, StatusCode};
+use plumbing::body::Body;
+use plumbing::message::reason::Reason;
+use plumbing::server::refuse::Refusal;
+use std::borrow::Cow;
+
+/// Knative's text, used in both modes.
+const TIMEOUT_TEXT: &str = "activator request timeout";
+
+/// Ends an admitted request with an error.
+pub(super) fn reject(ctx: &mut RequestContext, refusal: Refusal) -> Response<Body> {
+    let response = response(&ctx.session.activator, Some(&ctx.revision), refusal);
+    respond::finish(&mut ctx.session, response)
+}
+
+/// Counts a refusal and builds its response. The revision's past wake-ups give `Retry-After`.
+pub(super) fn response(activator: &Activator, revision: Option<&Revision>, mut refusal: Refusal) -> Response<Body> {
+    if let Some((retry_after, revision)) = refusal.retry_after.as_mut().zip(revision) {
+        *retry_after = revision.retry_after();
+    }
+    activator.shared.metrics.refused(refusal.reason);
+    tracing::debug!(reason = %refusal.reason, "refused a request");
+    if activator.shared.behavior.knative_responses { as_knative(refusal) } else { refusal.response() }
+}
+
+pub(super) fn timed_out(reason: Reason) -> Refusal {
+    Refusal::because(reason, TIMEOUT_TEXT)
+}
+
+fn as_knative(refusal: Refusal) -> Response<Body> {
+    match refusal.reason {
+        Reason::RevisionRemoved => {
+            let mut response = Response::new(Body::empty());
+            *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
+            response
+        }
+        // Knative has no wait limit apart from the request timeout.
+        Reason::WaitTimeout | Reason::NoRoom => {
+            let reason = Reason::TotalTimeout;
+            Refusal { reason, text: Cow::Borrowed(TIMEOUT_TEXT), retry_after: None, ..refusal }.response()
+        }
+        _ => refusal.response(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use bytes::Bytes;
+
+    fn text(refusal: Refusal) -> (StatusCode, Bytes) {
+        use hyper::body::Body as _;
+        let response = as_knative(refusal);
+        let (status, mut body) = (response.status(), response.into_body());
+        let mut cx = std::task::Context::from_waker(std::task::Waker::noop());
+        let frame = std::pin::Pin::new(&mut body).poll_frame(&mut cx);
+        let std::task::Poll::Ready(frame) = frame else { return (status, Bytes::new()) };
+        (status, frame.and_then(|frame| frame.ok()?.into_data().ok()).unwrap_or_default())
+    }
+
+    #[test]
+    fn the_words_are_the_references() {
+        let late = Refusal::new(Reason::WaitTimeout).with_status(StatusCode::GATEWAY_TIMEOUT);
+        assert_eq!(text(late), (StatusCode::GATEWAY_TIMEOUT, Bytes::from(TIMEOUT_TEXT)));
+        let passed = timed_out(Reason::FirstByteTimeout);
+        assert_eq!(text(passed), (StatusCode::GATEWAY_TIMEOUT, Bytes::from(TIMEOUT_TEXT)));
+        let gone = Refusal::new(Reason::RevisionRemoved);
+        assert_eq!(text(gone), (StatusCode::INTERNAL_SERVER_ERROR, Bytes::new()));
+        let full = Refusal::new(Reason::QueueFull);
+        assert_eq!(text(full), (StatusCode::SERVICE_UNAVAILABLE, Bytes::from("pending request queue full\n")));
+    }
+}

@@ -1,0 +1,100 @@
+//! Phase 7: pass the response to the client. The request keeps its slot and
+//! stays counted until the last byte, or until an upgraded connection closes.
+
+use super::context::{RequestContext, Session};
+use super::upstream::{self, UpstreamResponse};
+use http::{HeaderName, HeaderValue, Response, StatusCode, Version};
+use plumbing::admission::limiter::Permit;
+use plumbing::body::deadline::Deadlines;
+use plumbing::body::{Body, Origin};
+use plumbing::client::Home;
+use plumbing::message::headers;
+use plumbing::message::reason::LocalReason;
+use plumbing::protocol::h1::{OnUpgrade, Relay, Source, Withheld};
+use plumbing::runtime::clock;
+use plumbing::server::{grpc_status, tunnel};
+
+pub(super) fn respond(
+    ctx: &mut RequestContext,
+    permit: Permit,
+    UpstreamResponse { response, mut deadlines }: UpstreamResponse,
+    upgrade: Option<OnUpgrade>,
+) -> Response<Body> {
+    let (mut parts, mut body) = response.into_parts();
+    let (shared, guard) = (&ctx.session.activator.shared, (permit, ctx.admission.in_flight.take()));
+    let switching = parts.status == StatusCode::SWITCHING_PROTOCOLS;
+    headers::to_client(&mut parts.headers, false, switching);
+    if let Some(cold_start) = &ctx.cold_start {
+        cold_start.responded(&mut parts.headers, &shared.metrics, &ctx.revision.id, &mut ctx.session.telemetry);
+    }
+    // The upstream's HTTP version must not leak into the client's connection.
+    parts.version = Version::HTTP_11;
+    if shared.behavior.knative_responses && Withheld::is_due(&parts.headers) {
+        parts.extensions.insert(Withheld);
+    }
+    let body =
+        if let Some(sides) = upgrade.filter(|_| switching).and_then(|client| Some((client, body.take_upgraded()?))) {
+            let protocol = headers::upgrade_protocol(&parts.headers);
+            let websocket = protocol.is_some_and(|name| name.as_bytes().eq_ignore_ascii_case(b"websocket"));
+            let timeouts = upstream::timeouts(ctx);
+            let limits = tunnel::Limits { life: timeouts.upgrade, idle: timeouts.idle };
+            let guard = Box::new((guard, ctx.session.telemetry.take().tunnels()));
+            tunnel::open(sides, websocket, limits, &ctx.session.downstream.worker, &shared.tunnels, guard);
+            Body::empty()
+        } else {
+            deadlines.answered();
+            Body::carried(body, Origin::Pod, deadlines, Box::new(guard))
+        };
+    finish(&mut ctx.session, Response::from_parts(parts, body))
+}
+
+/// [`respond`] for a response that the fast path relays as bytes.
+pub(super) fn relay(
+    ctx: &mut RequestContext,
+    permit: Permit,
+    mut response: Source,
+    home: Home,
+    mut deadlines: Deadlines,
+) -> Box<Relay> {
+    let (status, received) = (response.status().as_u16(), response.came_at());
+    let (session, guard) = (&mut ctx.session, (permit, ctx.admission.in_flight.take()));
+    session.telemetry.answered_plain(status, clock::at(received));
+    deadlines.answered_at(received);
+    let meter = session.telemetry.take().meter(status, |_| drop(guard));
+    session.matched.iter().for_each(|matched| matched.filter_response(&mut response));
+    session.log.iter_mut().for_each(|log| log.status = status);
+    Box::new(Relay::new(response, home, deadlines, (meter, session.log.take())))
+}
+
+/// A response that the configuration asks us to give in the app's place.
+pub(super) fn local(
+    session: &Session,
+    reason: LocalReason,
+    status: StatusCode,
+    fields: impl IntoIterator<Item = (HeaderName, HeaderValue)>,
+    body: String,
+) -> Response<Body> {
+    session.activator.shared.metrics.responded_locally(reason);
+    let mut response = Response::new(if body.is_empty() { Body::empty() } else { Body::full(body.into()) });
+    *response.status_mut() = status;
+    response.headers_mut().extend(fields);
+    response.headers_mut().insert(headers::REASON, HeaderValue::from_static(reason.code()));
+    response
+}
+
+/// The last step of every response that is not relayed, the upstream's or our own.
+pub(super) fn finish(session: &mut Session, response: Response<Body>) -> Response<Body> {
+    let mut response = session.telemetry.take().passes_on(response);
+    // A route's headers are meant for the app: a `Cache-Control` among them must not make an error cacheable.
+    if !(response.status().is_server_error() && response.headers().contains_key(headers::REASON)) {
+        session.matched.iter().for_each(|matched| matched.filter_response(response.headers_mut()));
+    }
+    if let Some(mut log) = session.log.take() {
+        log.status = response.status().as_u16();
+        if let Some(reason) = response.headers().get(headers::REASON) {
+            log.field("reason", reason.as_bytes());
+        }
+        response = response.map(|body| body.also_metered(*log));
+    }
+    if session.is_grpc { grpc_status::instead_of(response) } else { response }
+}

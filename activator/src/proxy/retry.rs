@@ -1,0 +1,93 @@
+//! Phase 6: the retry rules.
+//!
+//! - A request that no app has seen is retried, whatever its method, until its wait limit.
+//! - One that an app may have seen is retried once, if it is idempotent and has
+//!   no body, its connection was reset, and the pod then fails a probe.
+//! - An app's response is final, whatever its status. So is a timeout.
+
+use super::context::{RequestContext, Slot};
+use super::upstream::{AttemptOutcome, UpstreamResponse};
+use super::{admit, reject};
+use crate::probing::ejection;
+use plumbing::admission::limiter::{Asked, Back, Permit};
+use plumbing::server::refuse::Refusal;
+use policy::admit::PodKey;
+use policy::eject::FailureKind;
+
+/// What follows an attempt.
+pub(super) enum Verdict {
+    Respond(Box<UpstreamResponse>),
+    Retry(Retry),
+    Fail(Refusal),
+}
+
+/// Why a request goes back into the queue.
+pub(super) enum Retry {
+    NotServed(Back),
+    PodDied,
+}
+
+/// Applies the rules, and reports a pod that is at fault for ejection.
+pub(super) async fn classify(
+    ctx: &mut RequestContext,
+    pod: PodKey,
+    outcome: AttemptOutcome,
+    retryable: bool,
+) -> Verdict {
+    ctx.session.telemetry.tried(summary(&outcome));
+    let (verdict, failure) = match outcome {
+        AttemptOutcome::NotServed(why) => return Verdict::Retry(Retry::NotServed(why)),
+        AttemptOutcome::Response(response, failure) => (Verdict::Respond(response), failure),
+        AttemptOutcome::TimedOut(reason) => {
+            // One route's short timeout must not eject a pod that other routes use.
+            let failure = ctx.session.rule_with_timeouts().is_none().then_some(FailureKind::Late);
+            (Verdict::Fail(reject::timed_out(reason)), failure)
+        }
+        AttemptOutcome::Error(refusal, failure) => (Verdict::Fail(refusal), failure),
+    };
+    let Some(failure) = failure.filter(|_| ctx.session.activator.shared.behavior.retry) else { return verdict };
+    let worker = &ctx.session.downstream.worker;
+    ejection::record_failure(&ctx.revision, pod, failure, worker);
+    // A live app that closed the connection did so on purpose. The probe is rare, so it is boxed.
+    if failure == FailureKind::Reset
+        && retryable
+        && !ctx.retried
+        && !Box::pin(ejection::passes_probe(&ctx.revision, pod, worker)).await
+    {
+        ctx.retried = true;
+        return Verdict::Retry(Retry::PodDied);
+    }
+    verdict
+}
+
+/// Returns the slot, and puts the request back at its old position in the queue.
+pub(super) fn requeue(ctx: &mut RequestContext, permit: Permit, why: Retry) {
+    let RequestContext { session, revision, admission, .. } = ctx;
+    // A request from the direct path is in our queue now, so we must count it.
+    if revision.plain.is_none() {
+        admission.in_flight.get_or_insert_with(|| admit::count(session, revision).0);
+    }
+    let (pod, worker) = (permit.pod(), &session.downstream.worker);
+    let position = permit.hand_back(match why {
+        Retry::NotServed(why) => why,
+        Retry::PodDied => Back::Doubted,
+    });
+    match why {
+        Retry::NotServed(Back::Doubted) => ejection::record_failure(revision, pod, FailureKind::Unreachable, worker),
+        Retry::PodDied => ejection::confirm_dead(revision, pod, worker),
+        Retry::NotServed(Back::Gone | Back::Full) => {}
+    }
+    session.telemetry.queued();
+    admission.slot = Slot::Requested(Asked::Wait(position));
+}
+
+/// The response status, or why there is none, for metrics and traces.
+fn summary(outcome: &AttemptOutcome) -> Result<u16, &'static str> {
+    match outcome {
+        AttemptOutcome::Response(upstream, _) => Ok(upstream.response.status().as_u16()),
+        AttemptOutcome::NotServed(Back::Gone) => Err("the pod is gone"),
+        AttemptOutcome::NotServed(Back::Full) => Err("handed back: full"),
+        AttemptOutcome::NotServed(Back::Doubted) => Err("not sent"),
+        AttemptOutcome::TimedOut(reason) | AttemptOutcome::Error(Refusal { reason, .. }, _) => Err(reason.code()),
+    }
+}

@@ -1,0 +1,56 @@
+//! Phase 2: choose the revision. It is chosen once, so that retries keep it.
+
+use super::context::Session;
+use super::{edge, reject, respond, wake_rules};
+use crate::Listener;
+use crate::revision::Revision;
+use crate::routing::{self, Destination};
+use http::Response;
+use http::header::LOCATION;
+use plumbing::body::Body;
+use plumbing::message::reason::{LocalReason, Reason};
+use plumbing::message::view::RequestHead;
+use plumbing::server::refuse::Refusal;
+use std::sync::Arc;
+
+/// The request's revision, or the response to a request that needs none.
+pub(super) fn route(session: &mut Session, head: &mut impl RequestHead) -> Result<Arc<Revision>, Box<Response<Body>>> {
+    let destination = destination(session, head);
+    if let Ok(Destination::Revision(revision)) = &destination {
+        session.log.iter_mut().for_each(|log| log.backend(revision));
+        if revision.plain.is_none() {
+            session.telemetry.is_for(|| revision.identity(), &revision.series);
+        }
+    }
+    if !session.telemetry.is_off() {
+        session.telemetry.asks_for(head.host().as_bytes());
+    }
+    match destination {
+        Ok(Destination::Revision(revision)) => wake_rules::apply(session, &revision, head).map(|()| revision),
+        Ok(Destination::Redirect(status, location)) => {
+            Err(Box::new(respond::local(session, LocalReason::Redirect, status, [(LOCATION, location)], String::new())))
+        }
+        Err(refusal) => Err(Box::new(reject::response(&session.activator, None, *refusal))),
+    }
+}
+
+fn destination(session: &mut Session, head: &mut impl RequestHead) -> Result<Destination, Box<Refusal>> {
+    let shared = &session.activator.shared;
+    match &shared.listener {
+        Listener::Shared => routing::by_name_or_host(shared, head).map(Destination::Revision),
+        Listener::Revision(revision) if revision.is_retired() => Err(Box::new(Refusal::new(Reason::RevisionRemoved))),
+        Listener::Revision(revision) => Ok(Destination::Revision(revision.clone())),
+        Listener::Ingress { port, tls } => {
+            let table = shared.table.load();
+            // A connection may outlive its port's entry.
+            let port = table.ports.get(port).filter(|port| port.spec.tls == *tls);
+            let port = port.ok_or_else(|| Refusal::new(Reason::Draining).closing())?;
+            session.log =
+                edge::identify(head, &session.downstream, port.spec.public_port, shared.ingress(), session.arrived);
+            let (matched, destination) = routing::by_rules(&table, port, head, session.downstream.server_name())?;
+            session.log.iter_mut().for_each(|log| log.field("route", matched.rule.route.name.as_bytes()));
+            session.matched = Some(matched);
+            destination.ok_or_else(routing::no_backend)
+        }
+    }
+}

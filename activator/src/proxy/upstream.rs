@@ -1,0 +1,228 @@
+//! Phase 5: one attempt at one pod, up to the response head.
+
+use super::context::{InboundRequest, RequestContext};
+use super::offer::{self, Handback};
+use crate::revision::passthrough;
+use crate::revision::pods::Pod;
+use http::header::{CONNECTION, CONTENT_LENGTH, EXPECT, HeaderValue, UPGRADE};
+use http::request::Parts;
+use http::{Request, Response, Version};
+use plumbing::admission::limiter::{Back, Permit};
+use plumbing::body::Body;
+use plumbing::body::deadline::Deadlines;
+use plumbing::body::replay::ReplayBody;
+use plumbing::client::{Received, SendError, SendOptions};
+use plumbing::message::reason::Reason;
+use plumbing::message::{headers, target};
+use plumbing::protocol::h1::{Break, Hold};
+use plumbing::server::refuse::Refusal;
+use policy::eject::FailureKind;
+use policy::revision::Timeouts;
+use policy::world::Protocol;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+use tokio_util::either::Either;
+
+/// Added to our timeouts so that the sidecar's fire first: it knows more about the app.
+const SIDECAR_FIRST: Duration = Duration::from_secs(1);
+/// Wait for a sidecar's `100` over HTTP/2, which older sidecars never send.
+const HTTP2_CONTINUE_TIMEOUT: Duration = Duration::from_millis(250);
+/// Wait for the `100` to a client's forwarded `Expect`, as Go's transport does.
+const EXPECT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How an attempt ended. A [`FailureKind`] means that the pod is at fault.
+pub(super) enum AttemptOutcome {
+    /// From the app, or from its sidecar to report a failure.
+    Response(Box<UpstreamResponse>, Option<FailureKind>),
+    /// The app never saw the request, and we still have all of it.
+    NotServed(Back),
+    TimedOut(Reason),
+    Error(Refusal, Option<FailureKind>),
+}
+
+/// A response whose body is still to come.
+pub(super) struct UpstreamResponse {
+    pub(super) response: Response<Received>,
+    pub(super) deadlines: Deadlines,
+}
+
+/// Where an attempt goes and how long it may take.
+pub(super) struct Attempt {
+    pub(super) pod: Arc<Pod>,
+    /// Set if the request is an [`offer`].
+    pub(super) nonce: Option<HeaderValue>,
+    pub(super) timeouts: Timeouts,
+    /// When the timeouts start.
+    pub(super) since: Instant,
+}
+
+impl Attempt {
+    /// `None` if the pod was removed after the slot was granted.
+    pub(super) fn new(ctx: &mut RequestContext, permit: &Permit) -> Option<Attempt> {
+        let (pod, behavior) = (ctx.revision.pods.get(permit.pod())?, &ctx.session.activator.shared.behavior);
+        let nonce = (behavior.retry && pod.condition.is_ours()).then(offer::nonce);
+        let since = if behavior.charge_wait { ctx.session.arrived } else { ctx.granted };
+        ctx.session.log.iter_mut().for_each(|log| log.pod = Some(pod.clone()));
+        let mut timeouts = timeouts(ctx);
+        if let Some(rule) = ctx.session.rule_with_timeouts() {
+            let left = ctx.session.deadline().map(|deadline| deadline - since);
+            let of_attempt = rule.backend_timeout.filter(|timeout| !timeout.is_zero());
+            let of_attempt = of_attempt.map(|timeout| timeout.saturating_add(ctx.granted - since));
+            timeouts.total = left.into_iter().chain(of_attempt).fold(timeouts.total, Duration::min);
+        }
+        Some(Attempt { pod, nonce, timeouts, since })
+    }
+
+    /// Interprets the pool's result. `replayable`: the whole body is still buffered.
+    pub(super) fn outcome(
+        &self,
+        ctx: &RequestContext,
+        result: Result<Response<Received>, SendError>,
+        deadlines: Deadlines,
+        replayable: bool,
+    ) -> AttemptOutcome {
+        let response = match result {
+            Ok(response) => response,
+            Err(error) => return self.failed(ctx, error, replayable),
+        };
+        match self.nonce.as_ref().and_then(|nonce| offer::handback(response.headers(), nonce)) {
+            Some(_) if !replayable => AttemptOutcome::Error(Refusal::unprocessed(), None),
+            Some(why) => {
+                tracing::debug!(revision = %ctx.revision.id, pod = %self.pod.name, ?why, "a request was handed back");
+                let metrics = &ctx.session.activator.shared.metrics;
+                let (counter, why) = match why {
+                    Handback::Full => (&metrics.full, Back::Full),
+                    Handback::NotSent => (&metrics.not_sent, Back::Doubted),
+                };
+                counter.increment(1);
+                AttemptOutcome::NotServed(why)
+            }
+            None => {
+                let failure = self.pod.condition.failure_in(response.headers());
+                if failure.is_none() {
+                    self.pod.condition.succeeded();
+                }
+                AttemptOutcome::Response(Box::new(UpstreamResponse { response, deadlines }), failure)
+            }
+        }
+    }
+
+    fn failed(&self, ctx: &RequestContext, error: SendError, replayable: bool) -> AttemptOutcome {
+        let (revision, pod) = (&ctx.revision.id, &self.pod.name);
+        if let Some(refusal) = error.refusal() {
+            return AttemptOutcome::Error(refusal, None);
+        }
+        let failure = match &error {
+            SendError::NotSent { error } if replayable && ctx.session.activator.shared.behavior.retry => {
+                tracing::debug!(%revision, %pod, error, "a pod cannot be reached");
+                return AttemptOutcome::NotServed(Back::Doubted);
+            }
+            SendError::NotSent { .. } => Some(FailureKind::Unreachable),
+            SendError::Broken { at: Break::RequestBody, .. } => None,
+            _ => Some(FailureKind::Reset),
+        };
+        let (reason, error) = error.into_reason();
+        tracing::warn!(%revision, %pod, %reason, error, "a request failed at a pod");
+        AttemptOutcome::Error(Refusal::new(reason), failure)
+    }
+}
+
+/// The timeouts at a pod. If queueing counts towards them they need no margin,
+/// because they started before the sidecar's.
+pub(super) fn timeouts(ctx: &RequestContext) -> Timeouts {
+    let timeouts = ctx.revision.timeouts();
+    if ctx.revision.plain.is_some() {
+        return Timeouts { idle: timeouts.idle.filter(|_| ctx.session.rule_with_timeouts().is_none()), ..timeouts };
+    }
+    if ctx.session.activator.shared.behavior.charge_wait {
+        return timeouts;
+    }
+    Timeouts {
+        total: timeouts.total + SIDECAR_FIRST,
+        response_start: timeouts.response_start.map(|span| span + SIDECAR_FIRST),
+        idle: timeouts.idle.map(|span| span + SIDECAR_FIRST),
+        upgrade: timeouts.upgrade.map(|span| span + SIDECAR_FIRST),
+    }
+}
+
+/// Sends the request to the pod that `permit` belongs to.
+pub(super) async fn send(ctx: &mut RequestContext, request: &InboundRequest, permit: &Permit) -> AttemptOutcome {
+    let Some(attempt) = Attempt::new(ctx, permit) else { return AttemptOutcome::NotServed(Back::Gone) };
+    let (outgoing, options) = outgoing(ctx, request, &attempt);
+    let (worker, pod) = (&ctx.session.downstream.worker, &attempt.pod);
+    let mut deadlines = Deadlines::since(worker.wheel(), &attempt.timeouts, attempt.since);
+    let sending = match pod.condition.has_sidecar() {
+        true => Either::Left(worker.pool().send(pod.address, outgoing, options)),
+        false => Either::Right(worker.pool().send_to_app(pod.address, outgoing, options)),
+    };
+    let result = tokio::select! {
+        result = sending => result,
+        reason = deadlines.passed() => return AttemptOutcome::TimedOut(reason),
+    };
+    attempt.outcome(ctx, result, deadlines, request.body.as_ref().is_none_or(ReplayBody::can_be_sent_again))
+}
+
+fn outgoing(ctx: &mut RequestContext, request: &InboundRequest, attempt: &Attempt) -> (Request<Body>, SendOptions) {
+    let (mut parts, pod) = (request.parts.clone(), &attempt.pod);
+    target::to_pod(&mut parts, pod.address);
+    if let Some(nonce) = &attempt.nonce {
+        parts.headers.insert(headers::OFFER, nonce.clone());
+    }
+    if ctx.admission.in_flight.is_none() {
+        parts.headers.remove(headers::PROXY_REQUEST);
+    }
+    let hold = hold_body(ctx, &mut parts, request.body.as_ref().filter(|_| attempt.nonce.is_some()));
+    if ctx.revision.is_passed_through() {
+        passthrough::mark(&mut parts, &ctx.revision.id);
+    }
+    ctx.session.telemetry.at_pod(&mut parts.headers, &pod.name, pod.address);
+    if !pod.condition.has_sidecar() {
+        // A client that chose HTTP/2 by ALPN did so without knowing the app.
+        let default = (ctx.session.matched.is_some() && ctx.session.downstream.tls && !ctx.session.is_grpc)
+            .then_some(Protocol::Http1);
+        address_to_app(&mut parts, pod, ctx.revision.protocol().or(default));
+    }
+    let options = SendOptions {
+        repeatable: request.is_retryable(),
+        trusting: ctx.session.activator.shared.behavior.reuse_idle_connections,
+        // A refused connection is not retried: another pod, or our queue, is the better place.
+        patience: Duration::ZERO,
+        interim: request.interim.clone(),
+        hold,
+        connected: ctx.cold_start.as_mut().map(|cold_start| cold_start.connecting()),
+        head_bytes_max: None,
+    };
+    (Request::from_parts(parts, ctx.session.telemetry.reads(Body::rewound(request.body.as_ref()))), options)
+}
+
+/// Decides whether the body waits for a `100 Continue`. An `offered` body that is
+/// too long to replay does, so that a handback loses none of it.
+fn hold_body(ctx: &RequestContext, parts: &mut Parts, offered: Option<&ReplayBody>) -> Hold {
+    let at_most = |timeout| Hold::UntilContinueOr(ctx.session.downstream.worker.wheel().sleep(timeout));
+    if ctx.session.activator.shared.behavior.forward_expect && parts.headers.contains_key(EXPECT) {
+        return at_most(EXPECT_TIMEOUT);
+    }
+    // HTTP/2 bodies of unknown length are mostly short gRPC calls, not worth a round trip.
+    let http2 = parts.version == Version::HTTP_2;
+    if offered.is_none_or(ReplayBody::fits_prefix) || (http2 && !parts.headers.contains_key(CONTENT_LENGTH)) {
+        return Hold::No;
+    }
+    parts.headers.insert(EXPECT, HeaderValue::from_static("100-continue"));
+    if http2 { at_most(HTTP2_CONTINUE_TIMEOUT) } else { Hold::UntilContinue }
+}
+
+/// Does the sidecar's part for a pod that has none: the client's `Host`, in the app's protocol.
+fn address_to_app(parts: &mut Parts, pod: &Pod, protocol: Option<Protocol>) {
+    target::to_app(parts, pod.address);
+    // An h2c tunnel would carry any number of requests in one slot.
+    if parts.headers.get(UPGRADE).is_some_and(|protocol| protocol.as_bytes().eq_ignore_ascii_case(b"h2c")) {
+        parts.headers.remove(UPGRADE);
+        parts.headers.remove(CONNECTION);
+    }
+    match protocol {
+        Some(Protocol::H2c) if !parts.headers.contains_key(UPGRADE) => target::in_version(parts, Version::HTTP_2),
+        Some(Protocol::Http1) => target::in_version(parts, Version::HTTP_11),
+        _ => {}
+    }
+}

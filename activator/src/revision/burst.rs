@@ -1,0 +1,112 @@
+//! Detects load beyond the existing pods' capacity. Reporting it before the next tick lets a burst from
+//! zero start all the pods it needs at once.
+
+use parking_lot::Mutex;
+use policy::revision::{Metric, RevisionSpec};
+
+/// The burst reports of one revision.
+#[derive(Debug, Default)]
+pub(crate) struct Burst(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    /// Requests in flight at the last report.
+    level: u32,
+    /// A task is reporting the burst.
+    pending: bool,
+}
+
+impl Burst {
+    /// Whether the caller should report a burst now, and then call [`Burst::finish`].
+    pub(crate) fn begins(&self, in_flight: u32, capacity: Capacity) -> bool {
+        if f64::from(in_flight) <= capacity.0 {
+            return false;
+        }
+        let mut state = self.0.lock();
+        let begins = !state.pending && in_flight > state.level;
+        state.pending |= begins;
+        begins
+    }
+
+    pub(crate) fn announced(&self, in_flight: u32) {
+        self.0.lock().level = in_flight;
+    }
+
+    pub(crate) fn finish(&self) {
+        self.0.lock().pending = false;
+    }
+
+    /// A regular report has covered this many requests.
+    pub(crate) fn reported(&self, in_flight: u32) {
+        let mut state = self.0.lock();
+        state.level = state.level.min(in_flight);
+    }
+}
+
+/// The concurrency that the existing pods can take; infinite where no more pods would start.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Capacity(f64);
+
+impl Capacity {
+    /// `pods` counts the starting and the ready ones.
+    pub(crate) fn new(pods: u32, spec: &RevisionSpec) -> Capacity {
+        let bound = u32::try_from(spec.bounds.max_scale).unwrap_or(0);
+        let can_grow = bound == 0 || pods < bound;
+        if spec.scale.metric != Metric::Concurrency || !can_grow {
+            return Capacity(f64::INFINITY);
+        }
+        Capacity(f64::from(pods.max(1)) * spec.scale.target.max(1.0))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use policy::revision::{Bounds, ScaleSpec, Timeouts, WindowSpec};
+    use std::time::Duration;
+
+    fn spec(target: f64, max_scale: i32) -> RevisionSpec {
+        let span = Duration::from_secs(60);
+        RevisionSpec {
+            service: "svc".into(),
+            configuration: "svc".into(),
+            container_concurrency: 1,
+            timeouts: Timeouts { total: span, response_start: None, idle: None, upgrade: None },
+            scale: ScaleSpec { target, ..ScaleSpec::KNATIVE },
+            windows: WindowSpec { stable: span, panic: span, aggregation: policy::revision::Aggregation::Linear },
+            bounds: Bounds {
+                min_scale: 0,
+                max_scale,
+                scale_to_zero: true,
+                grace: span,
+                retention: span,
+                progress_deadline: span,
+            },
+        }
+    }
+
+    #[test]
+    fn a_crowd_is_told_when_it_grows_beyond_what_is_made_and_may_be_made() {
+        let one_each = spec(0.7, 3);
+        let begins_by =
+            |in_flight, pods, spec: &RevisionSpec| Burst::default().begins(in_flight, Capacity::new(pods, spec));
+        let begins = |in_flight, pods| begins_by(in_flight, pods, &one_each);
+        assert!(!begins(1, 0) && begins(2, 1) && begins(9, 2) && !begins(2, 2));
+        assert!(!begins(9, 3), "no more may be made");
+        assert!(begins_by(9, 3, &spec(1.0, 0)), "there is no bound");
+        let rps = RevisionSpec { scale: ScaleSpec { metric: Metric::Rps, ..one_each.scale }, ..one_each.clone() };
+        assert!(!begins_by(9, 1, &rps));
+    }
+
+    #[test]
+    fn it_is_told_once_for_each_height_it_reaches() {
+        let (burst, capacity) = (Burst::default(), Capacity::new(1, &spec(1.0, 0)));
+        assert!(burst.begins(5, capacity) && !burst.begins(6, capacity), "one task at a time");
+        burst.announced(6);
+        burst.finish();
+        assert!(!burst.begins(6, capacity) && burst.begins(7, capacity));
+        burst.finish();
+        burst.reported(2);
+        assert!(burst.begins(5, capacity), "it was lower in between");
+    }
+}

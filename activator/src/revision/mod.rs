@@ -1,0 +1,452 @@
+//! The state of one revision: its queue, its pods and its counts. Tasks that act on it are in
+//! [`crate::probing`] and [`crate::stats`].
+
+mod burst;
+pub(crate) mod condition;
+pub(crate) mod passthrough;
+pub(crate) mod plain;
+pub(crate) mod pods;
+pub(crate) mod probe_budget;
+pub(crate) mod readiness;
+pub(crate) mod retirement;
+pub(crate) mod share;
+pub(crate) mod start_failure;
+pub(crate) mod wake;
+
+use crate::RevisionLoad;
+use crate::metrics::Metrics;
+use crate::revision::burst::{Burst, Capacity};
+use crate::revision::condition::Condition;
+use crate::revision::pods::{Pod, Pods};
+use crate::revision::readiness::{Readiness, Select};
+use crate::revision::retirement::Retirement;
+use crate::revision::share::Share;
+use crate::revision::start_failure::{StartFailures, Trial};
+use crate::revision::wake::Wake;
+use arc_swap::ArcSwapOption;
+use observe::Identity;
+use observe::metrics::Series;
+use parking_lot::{Mutex, RwLock};
+use plumbing::admission::limiter::{Limiter, Permit};
+use plumbing::body::replay::PrefixBudget;
+use plumbing::runtime::clock;
+use plumbing::server::downstream::Downstream;
+use plumbing::server::refuse::Refusal;
+use policy::admit::{Admission, Bounds, PodKey, Refused};
+use policy::pick::Rule;
+use policy::revision::{RevisionId, RevisionSpec, Timeouts};
+use policy::timeline::{Meter, MeterReport};
+use policy::wake::{WakeHistory, retry_while_busy};
+use policy::world::{Frontend, Path, PodPhase, Protocol, RevisionView};
+use routes::ServiceRules;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
+
+/// Fields that every request touches come first: with 10,000 revisions, cache misses count.
+#[repr(C)]
+pub(crate) struct Revision {
+    pub(crate) limiter: Limiter,
+    /// Its request metrics.
+    pub(crate) series: Series,
+    /// See [`passthrough`].
+    passed_through: bool,
+    /// The protocol of a [`plain`] upstream; `None` for a revision that we scale.
+    pub(crate) plain: Option<Protocol>,
+    pub(crate) rules: ArcSwapOption<ServiceRules>,
+    state: RwLock<State>,
+    pub(crate) pods: Pods,
+    meter: Mutex<Meter>,
+    pub(crate) id: RevisionId,
+    /// `None` where the platform probes the pods itself.
+    pub(crate) readiness: Option<Box<Readiness>>,
+    metrics: Arc<Metrics>,
+    /// Bounds its buffered request bodies.
+    pub(crate) budget: PrefixBudget,
+    pub(crate) burst: Burst,
+    /// The average that was reported last, as bits.
+    reported: AtomicU64,
+    start_failures: Arc<StartFailures>,
+    wakes: Mutex<Wakes>,
+    /// It is in the list of revisions to report; changed under that list's lock.
+    listed: AtomicBool,
+    /// It has been retired.
+    gone: AtomicBool,
+    /// Starts the drain of its own port, which ends by retiring it.
+    pub(crate) removed: CancellationToken,
+}
+
+#[derive(Default)]
+struct Wakes {
+    /// Set from the first request at zero until a pod is there.
+    now: Option<Arc<Wake>>,
+    past: WakeHistory,
+}
+
+struct State {
+    /// Copied from `spec`, because every request reads them.
+    timeouts: Timeouts,
+    path: Path,
+    without_room: bool,
+    /// The platform lists a ready pod.
+    some_ready: bool,
+    capacity: Capacity,
+    spec: Arc<RevisionSpec>,
+    /// Derived from `spec`.
+    identity: Arc<Identity>,
+    frontend: Option<Arc<Frontend>>,
+}
+
+/// The result of counting a request.
+pub(crate) struct Entered {
+    pub(crate) in_flight: InFlightGuard,
+    /// It is the first after idleness, and is to be reported at once.
+    pub(crate) poke: bool,
+    /// It began this wake-up.
+    pub(crate) starts_wake: bool,
+    /// The wake-up that is under way.
+    pub(crate) wake: Option<Arc<Wake>>,
+    /// The load exceeds the existing pods' capacity, and is to be reported early.
+    pub(crate) burst: bool,
+}
+
+impl Revision {
+    /// `number` is unique in this process. `waiting_max` and `budget` bound its queue.
+    pub(crate) fn new(
+        id: RevisionId,
+        view: &RevisionView,
+        number: u64,
+        (waiting_max, budget): (usize, PrefixBudget),
+        retirement: &Arc<Retirement>,
+        readiness: Option<Box<Readiness>>,
+        metrics: Arc<Metrics>,
+    ) -> Revision {
+        let bounds = Bounds { waiting_max, places_max: usize::MAX };
+        let rule = Rule::for_limit(view.spec.container_concurrency);
+        let retiring = retirement.clone();
+        let limiter = Limiter::new(bounds, rule, Some(Box::new(move |pod| retiring.end(number, pod))));
+        let (spec, identity) = (view.spec.clone(), identity(&id, &view.spec));
+        let state = State {
+            timeouts: spec.timeouts,
+            path: view.path,
+            without_room: false,
+            some_ready: false,
+            capacity: Capacity::new(0, &spec),
+            spec,
+            identity,
+            frontend: None,
+        };
+        Revision {
+            id,
+            pods: Pods::new(limiter.clone(), number, retirement.clone()),
+            limiter,
+            passed_through: readiness.as_ref().is_some_and(|readiness| readiness.settings.passthrough),
+            metrics,
+            readiness,
+            plain: None,
+            rules: ArcSwapOption::empty(),
+            state: RwLock::new(state),
+            meter: Mutex::new(Meter::new()),
+            reported: AtomicU64::new(0),
+            budget,
+            series: Series::default(),
+            burst: Burst::default(),
+            start_failures: Arc::default(),
+            wakes: Mutex::default(),
+            listed: AtomicBool::new(false),
+            gone: AtomicBool::new(false),
+            removed: CancellationToken::new(),
+        }
+    }
+
+    /// Applies the platform's latest view.
+    pub(crate) fn apply(&self, view: &Arc<RevisionView>, frontend: Option<&Arc<Frontend>>) {
+        {
+            let mut state = self.state.write();
+            if !Arc::ptr_eq(&state.spec, &view.spec) {
+                state.spec = view.spec.clone();
+                state.timeouts = view.spec.timeouts;
+                state.identity = identity(&self.id, &view.spec);
+            }
+            state.frontend = frontend.cloned();
+            state.path = view.path;
+            state.without_room = view.without_room > 0;
+            let made = view.pods.iter().filter(|pod| pod.phase != PodPhase::Terminating).count();
+            state.capacity = Capacity::new(u32::try_from(made).unwrap_or(u32::MAX), &view.spec);
+            state.some_ready = view.ready_pods().next().is_some();
+        }
+        if let Some(readiness) = &self.readiness {
+            return readiness.listed(view, frontend.map(Arc::as_ref), self.selector());
+        }
+        // The platform has probed these pods, and all their sidecars are ours.
+        let ready = view.ready_pods().map(|pod| Pod::new(pod.name.clone(), pod.address, Condition::new(true)));
+        let limit = Some(view.spec.container_concurrency).filter(|limit| *limit > 0);
+        self.selector()(Share { pods: ready.collect(), limit }, view);
+    }
+
+    /// Sets the pods that get requests, which may end a wake-up or fail the queue.
+    pub(crate) fn selector(&self) -> impl Select {
+        |Share { pods, limit }, view: &RevisionView| {
+            self.pods.choose(pods, limit);
+            self.fail_queue_if_unstartable(view);
+            if let Some(wake) = self.follow_wake(view) {
+                wake.record(&self.metrics, &self.id);
+            }
+        }
+    }
+
+    /// Takes a pod out of the ready set until it passes a probe again.
+    pub(crate) fn eject_unreachable(&self, key: PodKey) {
+        if let Some((readiness, pod)) = self.readiness.as_ref().zip(self.pods.get(key)) {
+            readiness.eject(&pod, self.selector());
+        }
+    }
+
+    /// The protocol that the app is declared to speak.
+    pub(crate) fn protocol(&self) -> Option<Protocol> {
+        self.plain.or_else(|| self.frontend(|frontend| frontend.protocol)?)
+    }
+
+    /// Advances the current wake-up, and returns it if it has ended.
+    fn follow_wake(&self, view: &RevisionView) -> Option<Arc<Wake>> {
+        let mut wakes = self.wakes.lock();
+        let wake = wakes.now.as_ref()?;
+        if self.pods.is_empty() {
+            if view.pods.iter().any(|pod| pod.phase == PodPhase::Starting) {
+                wake.ordered();
+            }
+            return None;
+        }
+        wake.ready(view.ready_pods().next().and_then(|first| first.start_took));
+        let wake = wakes.now.take()?;
+        wakes.past.note(wake.took());
+        Some(wake)
+    }
+
+    /// Reads its frontend, if it has a port of its own.
+    pub(crate) fn frontend<T>(&self, read: impl FnOnce(&Arc<Frontend>) -> T) -> Option<T> {
+        self.state.read().frontend.as_ref().map(read)
+    }
+
+    /// False for the frontend of a recreated revision, or one on another port.
+    pub(crate) fn is_behind(&self, frontend: Option<&Arc<Frontend>>) -> bool {
+        let identity = |frontend: &Arc<Frontend>| (frontend.uid.clone(), frontend.port);
+        self.frontend(identity) == frontend.map(identity)
+    }
+
+    /// The platform no longer has it.
+    pub(crate) fn remove(&self) {
+        if self.drains_on_removal() { self.removed.cancel() } else { self.retire() }
+    }
+
+    /// Whether it has a port of its own that is still being served.
+    pub(crate) fn drains_on_removal(&self) -> bool {
+        self.frontend(|_| ()).is_some() && !self.is_retired()
+    }
+
+    pub(crate) fn is_retired(&self) -> bool {
+        self.gone.load(Ordering::Relaxed)
+    }
+
+    /// Drops its pods and rejects its queue.
+    pub(crate) fn retire(&self) {
+        self.gone.store(true, Ordering::Relaxed);
+        self.stop_probing();
+        self.pods.retire();
+        self.limiter.update(|admission, woken| admission.refuse_all(Refused::RevisionRemoved, woken));
+    }
+
+    pub(crate) fn stop_probing(&self) {
+        if let Some(readiness) = &self.readiness {
+            readiness.end();
+        }
+    }
+
+    /// See [`passthrough`].
+    pub(crate) fn is_passed_through(&self) -> bool {
+        self.passed_through
+    }
+
+    /// Rejects the queue because the process is draining.
+    pub(crate) fn reject_queue(&self) {
+        self.limiter.update(|admission, woken| admission.refuse_all(Refused::Draining, woken));
+    }
+
+    fn fail_queue_if_unstartable(&self, view: &RevisionView) {
+        let without_pods = self.pods.is_empty();
+        if let Some(kind) = self.start_failures.update(view.trouble.as_ref().filter(|_| without_pods)) {
+            self.limiter.update(|admission, woken| admission.refuse_all(start_failure::refused(kind), woken));
+        }
+    }
+
+    /// The refusal to give while pods cannot be started.
+    pub(crate) fn start_failure(&self, downstream: &Downstream) -> Option<Refusal> {
+        // A local cause names the command and its output; a cluster's is written for callers.
+        self.start_failures.refusal(|| downstream.ip().is_loopback() || self.frontend(|_| ()).is_some())
+    }
+
+    /// Lets one request at a time queue despite a start failure, to trigger another start.
+    pub(crate) fn trial(&self) -> Option<Trial> {
+        self.start_failures.trial()
+    }
+
+    /// When a client that is refused now should come back.
+    pub(crate) fn retry_after(&self) -> Duration {
+        let wakes = self.wakes.lock();
+        if let Some(wake) = &wakes.now {
+            return wakes.past.retry_while_waking(wake.elapsed());
+        }
+        let oldest = self.limiter.read(|admission| admission.oldest_since());
+        retry_while_busy(oldest.map_or(Duration::ZERO, |since| clock::now().since(since)))
+    }
+
+    /// True while no pod may be chosen.
+    pub(crate) fn is_at_zero(&self) -> bool {
+        self.pods.is_empty()
+    }
+
+    /// True while `--max-pods` keeps desired pods from starting.
+    pub(crate) fn is_at_pod_limit(&self) -> bool {
+        self.state.read().without_room
+    }
+
+    /// Its names, as telemetry has them.
+    pub(crate) fn identity(&self) -> Arc<Identity> {
+        self.state.read().identity.clone()
+    }
+
+    pub(crate) fn timeouts(&self) -> Timeouts {
+        self.state.read().timeouts
+    }
+
+    /// A slot on the direct path, when that is the path.
+    pub(crate) fn direct_slot(&self) -> Option<Permit> {
+        let direct = self.state.read().path == Path::Direct;
+        if direct { self.limiter.take_beyond_limit() } else { None }
+    }
+
+    /// Counts a request until the guard is dropped.
+    pub(crate) fn enter(self: &Arc<Self>) -> Entered {
+        let (poke, in_flight) = {
+            let mut meter = self.meter.lock();
+            (meter.enter(clock::now()), meter.in_progress())
+        };
+        let burst = self.burst.begins(in_flight, self.state.read().capacity);
+        let (starts_wake, wake) = if self.is_without_pods() { self.begin_wake() } else { (false, None) };
+        Entered { in_flight: InFlightGuard { revision: self.clone() }, poke, starts_wake, wake, burst }
+    }
+
+    /// No pod is usable, and none is merely waiting for our probe.
+    fn is_without_pods(&self) -> bool {
+        self.pods.is_empty() && !self.state.read().some_ready
+    }
+
+    /// Would the next request begin a wake-up?
+    pub(crate) fn is_asleep(&self) -> bool {
+        self.is_without_pods() && self.wakes.lock().now.is_none()
+    }
+
+    /// The wake-up that is under way, and whether it begins here.
+    fn begin_wake(&self) -> (bool, Option<Arc<Wake>>) {
+        let mut wakes = self.wakes.lock();
+        // A pod may have become ready since the check, and nothing would end this wake-up.
+        if !self.is_without_pods() {
+            return (false, None);
+        }
+        let begins = wakes.now.is_none();
+        let wake = wakes.now.get_or_insert_with(|| Arc::new(Wake::begin()));
+        (begins, Some(wake.clone()))
+    }
+
+    /// Whether a burst has grown since its last report.
+    pub(crate) fn burst_begins(&self) -> bool {
+        let in_flight = self.meter.lock().in_progress();
+        self.burst.begins(in_flight, self.state.read().capacity)
+    }
+
+    /// The requests not yet reported, and the total in flight.
+    pub(crate) fn announce(&self) -> Option<(MeterReport, u32)> {
+        let mut meter = self.meter.lock();
+        let report = meter.announce(clock::now())?;
+        Some((report, meter.in_progress()))
+    }
+
+    /// The report for the past second, if there was activity.
+    pub(crate) fn tick(&self) -> Option<MeterReport> {
+        if self.gone.load(Ordering::Relaxed) {
+            return None;
+        }
+        let mut meter = self.meter.lock();
+        let report = meter.tick(clock::now())?;
+        self.burst.reported(meter.in_progress());
+        self.reported.store(report.average_concurrency.to_bits(), Ordering::Relaxed);
+        Some(report)
+    }
+
+    /// Whether the next tick may have a report.
+    pub(crate) fn is_reported(&self) -> bool {
+        !self.gone.load(Ordering::Relaxed) && self.meter.lock().is_tracked()
+    }
+
+    /// Marks it as tracked; false if it already was.
+    pub(crate) fn list(&self) -> bool {
+        !self.listed.swap(true, Ordering::Relaxed)
+    }
+
+    /// Ends [`Revision::list`].
+    pub(crate) fn unlist(&self) -> bool {
+        self.listed.swap(false, Ordering::Relaxed)
+    }
+
+    /// The average concurrency that was reported last.
+    pub(crate) fn reported(&self) -> f64 {
+        f64::from_bits(self.reported.load(Ordering::Relaxed))
+    }
+
+    /// Requests that are at pods.
+    pub(crate) fn in_flight(&self) -> usize {
+        self.limiter.read(Admission::running)
+    }
+
+    /// Requests at pods, and requests in the queue.
+    pub(crate) fn level(&self) -> (usize, usize) {
+        self.limiter.read(|admission| (admission.running(), admission.waiting()))
+    }
+
+    /// Whether a request is queued.
+    pub(crate) fn is_waited_for(&self) -> bool {
+        self.level().1 > 0
+    }
+
+    pub(crate) fn load(&self) -> RevisionLoad {
+        self.limiter.read(|admission| RevisionLoad {
+            revision: self.id.clone(),
+            held: admission.waiting(),
+            oldest_held_since: admission.oldest_since(),
+            in_flight: admission.running(),
+            pods: admission.pod_count(),
+        })
+    }
+}
+
+fn identity(id: &RevisionId, spec: &RevisionSpec) -> Arc<Identity> {
+    Arc::new(Identity {
+        namespace: id.namespace.clone(),
+        service: spec.service.clone(),
+        configuration: spec.configuration.clone(),
+        revision: id.name.clone(),
+        ..Identity::default()
+    })
+}
+
+/// Counts a request until it is dropped.
+pub(crate) struct InFlightGuard {
+    revision: Arc<Revision>,
+}
+
+impl Drop for InFlightGuard {
+    fn drop(&mut self) {
+        self.revision.meter.lock().leave(clock::now());
+    }
+}

@@ -1,0 +1,129 @@
+//! Bounds the probes in flight across all revisions, and counts the pods being probed.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// Probes in flight that any revision may use.
+const PROBES_MAX: usize = 192;
+/// More for revisions with under [`FEW`] in flight, so that unresponsive pods cannot starve them.
+const RESERVED: usize = 64;
+const FEW: usize = 8;
+
+#[derive(Debug)]
+pub(crate) struct ProbeBudget {
+    pods: AtomicUsize,
+    permits: Arc<Semaphore>,
+    reserved: Arc<Semaphore>,
+}
+
+impl ProbeBudget {
+    pub(crate) fn new() -> Arc<ProbeBudget> {
+        let permits = |count| Arc::new(Semaphore::new(count));
+        Arc::new(ProbeBudget { pods: AtomicUsize::new(0), permits: permits(PROBES_MAX), reserved: permits(RESERVED) })
+    }
+
+    pub(crate) fn member(self: &Arc<ProbeBudget>) -> Member {
+        Member { budget: self.clone(), pods: AtomicUsize::new(0), in_flight: Arc::default() }
+    }
+}
+
+/// Permits one probe.
+#[derive(Debug)]
+pub(crate) struct ProbePermit {
+    _permit: OwnedSemaphorePermit,
+    in_flight: Arc<AtomicUsize>,
+}
+
+impl Drop for ProbePermit {
+    fn drop(&mut self) {
+        self.in_flight.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// One revision's use of the budget.
+#[derive(Debug)]
+pub(crate) struct Member {
+    budget: Arc<ProbeBudget>,
+    pods: AtomicUsize,
+    in_flight: Arc<AtomicUsize>,
+}
+
+impl Member {
+    /// Sets how many pods it probes, and returns the total of all revisions.
+    pub(crate) fn set_pods(&self, pods: usize) -> usize {
+        let before = self.pods.swap(pods, Ordering::Relaxed);
+        // A decrease wraps around, and the addition wraps back.
+        let change = pods.wrapping_sub(before);
+        self.budget.pods.fetch_add(change, Ordering::Relaxed).wrapping_add(change)
+    }
+
+    /// `None` while the budget is used up.
+    pub(crate) fn try_acquire(&self) -> Option<ProbePermit> {
+        let reserved = if self.has_few() { self.budget.reserved.clone().try_acquire_owned().ok() } else { None };
+        let permit = reserved.or_else(|| self.budget.permits.clone().try_acquire_owned().ok())?;
+        Some(self.track(permit))
+    }
+
+    /// Waits for a permit, first come first served.
+    pub(crate) async fn acquire(&self) -> Option<ProbePermit> {
+        let permit = if self.has_few() {
+            tokio::select! {
+                permit = self.budget.reserved.clone().acquire_owned() => permit,
+                permit = self.budget.permits.clone().acquire_owned() => permit,
+            }
+        } else {
+            self.budget.permits.clone().acquire_owned().await
+        };
+        permit.ok().map(|permit| self.track(permit))
+    }
+
+    fn has_few(&self) -> bool {
+        self.in_flight.load(Ordering::Relaxed) < FEW
+    }
+
+    fn track(&self, permit: OwnedSemaphorePermit) -> ProbePermit {
+        self.in_flight.fetch_add(1, Ordering::Relaxed);
+        ProbePermit { _permit: permit, in_flight: self.in_flight.clone() }
+    }
+}
+
+impl Drop for Member {
+    fn drop(&mut self) {
+        self.set_pods(0);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::pin::pin;
+    use std::task::Poll;
+
+    #[test]
+    fn the_pods_of_all_revisions_are_counted_together() {
+        let budget = ProbeBudget::new();
+        let (one, two) = (budget.member(), budget.member());
+        assert_eq!((one.set_pods(3), two.set_pods(4), one.set_pods(1)), (3, 7, 5));
+        drop(two);
+        assert_eq!(one.set_pods(1), 1);
+    }
+
+    #[tokio::test]
+    async fn only_so_many_questions_are_out_and_whoever_has_a_few_finds_some_left() {
+        let budget = ProbeBudget::new();
+        let (many, few, late) = (budget.member(), budget.member(), budget.member());
+        let mut permits: Vec<ProbePermit> = std::iter::from_fn(|| many.try_acquire()).collect();
+        assert_eq!(permits.len(), PROBES_MAX + FEW);
+        let of_few: Vec<ProbePermit> = std::iter::from_fn(|| few.try_acquire()).collect();
+        assert_eq!(of_few.len(), FEW);
+        let mut first = pin!(many.acquire());
+        let pending = std::future::poll_fn(|cx| Poll::Ready(first.as_mut().poll(cx).is_pending())).await;
+        assert!(pending && late.try_acquire().is_some());
+        permits.pop();
+        assert!(few.try_acquire().is_none(), "it is the one's that waits");
+        let permit = first.await.unwrap();
+        drop(permit);
+        assert!(few.acquire().await.is_some());
+    }
+}

@@ -1,0 +1,72 @@
+//! What a matched rule does to a request and its response.
+
+use super::path;
+use super::rules::LiveRule;
+use http::HeaderValue;
+use http::uri::Scheme;
+use plumbing::message::head::bare_host;
+use plumbing::message::view::{Headers, RequestHead};
+use routes::{Backend, Filters, HeaderChanges, Port, Redirect};
+use std::sync::Arc;
+
+/// The rule that matched a request, and the backend whose turn it was.
+pub(crate) struct Matched {
+    pub(crate) rule: Arc<LiveRule>,
+    backend: Option<u32>,
+}
+
+impl Matched {
+    pub(super) fn new(rule: &Arc<LiveRule>) -> Matched {
+        Matched { rule: rule.clone(), backend: rule.next_backend().map(|index| index as u32) }
+    }
+
+    pub(super) fn backend(&self) -> Option<&Backend> {
+        self.rule.spec().backends.get(self.backend? as usize)
+    }
+
+    fn filters(&self) -> impl DoubleEndedIterator<Item = &Filters> {
+        std::iter::once(&self.rule.spec().filters).chain(self.backend().map(|backend| &backend.filters))
+    }
+
+    /// `prefix` is how many bytes of the path matched. A backend's rewrite replaces the rule's.
+    pub(super) fn filter_request(&self, head: &mut impl RequestHead, prefix: usize) {
+        if let Some(rewrite) = self.filters().rev().find_map(|filters| filters.path.as_ref()) {
+            head.set_target(&path::rewrite(rewrite, head.path_and_query(), prefix));
+        }
+        if let Some(host) = self.filters().rev().find_map(|filters| filters.host.as_ref()) {
+            head.set_host(host.as_str());
+        }
+        self.filters().for_each(|filters| change(head, &filters.request_headers));
+    }
+
+    pub(crate) fn filter_response(&self, headers: &mut impl Headers) {
+        self.filters().for_each(|filters| change(headers, &filters.response_headers));
+    }
+}
+
+fn change(headers: &mut impl Headers, HeaderChanges { remove, set, add }: &HeaderChanges) {
+    if !(remove.is_empty() && set.is_empty()) {
+        let dropped = remove.iter().chain(set.iter().map(|(name, _)| name));
+        headers.remove_headers(|name| dropped.clone().any(|dropped| name.eq_ignore_ascii_case(dropped.as_ref())));
+    }
+    for (name, value) in set.iter().chain(add) {
+        headers.append_header(name.as_str(), value.as_bytes());
+    }
+}
+
+/// The `Location` of a redirect; `None` if neither the rule nor the request has a host.
+pub(super) fn location(
+    redirect: &Redirect,
+    head: &impl RequestHead,
+    prefix: usize,
+    port: &Port,
+) -> Option<HeaderValue> {
+    let scheme = redirect.scheme.clone().unwrap_or(if port.tls { Scheme::HTTPS } else { Scheme::HTTP });
+    let host = bare_host(redirect.host.as_ref().map_or(head.host(), |host| host.as_str()));
+    let default_port = if scheme == Scheme::HTTPS { 443 } else { 80 };
+    let port = redirect.port.unwrap_or(if redirect.scheme.is_some() { default_port } else { port.public_port });
+    let port = if port == default_port { String::new() } else { format!(":{port}") };
+    let rewritten = redirect.path.as_ref().map(|rewrite| path::rewrite(rewrite, head.path_and_query(), prefix));
+    let target = rewritten.as_deref().unwrap_or(head.target());
+    format!("{scheme}://{host}{port}{target}").try_into().ok().filter(|_| !host.is_empty())
+}

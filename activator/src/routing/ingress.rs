@@ -1,0 +1,114 @@
+//! The routes and certificates of the ingress ports, compiled for lookup.
+
+use super::hosts::{HostMap, Names};
+use super::path;
+use super::rules::{LiveRule, RuleIndex};
+use http::StatusCode;
+use plumbing::message::head::bare_host;
+use plumbing::message::reason::Reason;
+use plumbing::message::view::RequestHead;
+use plumbing::net::tls::{self, CertifiedKey};
+use plumbing::server::refuse::Refusal;
+use routes::{Certificate, Host, Listener, Port};
+use std::borrow::Cow;
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+/// Rules by the address of their route, which they keep alive.
+type LiveRules = HashMap<usize, Vec<Arc<LiveRule>>, foldhash::fast::RandomState>;
+
+/// One ingress port.
+#[derive(Default)]
+pub(crate) struct PortTable {
+    pub(crate) spec: Arc<Port>,
+    listeners: HostMap<HostMap<RuleIndex>>,
+    certificates: HostMap<Arc<CertifiedKey>>,
+    rules: LiveRules,
+    /// By name: the pair seen last, and the last one that was valid.
+    keys: Names<(Arc<Certificate>, Option<Arc<CertifiedKey>>)>,
+}
+
+/// Compiles the ports that have changed.
+pub(super) fn compile(
+    ports: &BTreeMap<u16, Arc<Port>>,
+    previous: &BTreeMap<u16, Arc<PortTable>>,
+) -> BTreeMap<u16, Arc<PortTable>> {
+    let compile = |spec, previous: Arc<PortTable>| match Arc::ptr_eq(&previous.spec, spec) {
+        true => previous,
+        false => Arc::new(PortTable::new(spec, &previous)),
+    };
+    ports
+        .iter()
+        .map(|(number, spec)| (*number, compile(spec, previous.get(number).cloned().unwrap_or_default())))
+        .collect()
+}
+
+impl PortTable {
+    fn new(spec: &Arc<Port>, previous: &PortTable) -> PortTable {
+        let mut rules = LiveRules::default();
+        let listeners =
+            spec.listeners.iter().map(|it| (it.host.clone(), index(it, &previous.rules, &mut rules))).collect();
+        let mut keys = Names::default();
+        let certificates = spec.certificates.iter().filter_map(|(host, pair)| {
+            let (_, key) = keys.entry(pair.name.clone()).or_insert_with(|| (pair.clone(), previous.load(pair)));
+            Some((host.clone(), key.clone()?))
+        });
+        PortTable { spec: spec.clone(), listeners, certificates: certificates.collect(), rules, keys }
+    }
+
+    /// Parses a changed pair, and falls back on this table's version of it.
+    fn load(&self, pair: &Arc<Certificate>) -> Option<Arc<CertifiedKey>> {
+        let (seen, valid) = self.keys.get(&pair.name).cloned().unzip();
+        let valid = valid.flatten();
+        if seen.as_ref() == Some(pair) {
+            return valid;
+        }
+        let parsed = tls::certified_key(&pair.chain, &pair.key).inspect_err(|error| {
+            tracing::error!(certificate = %pair.name, error, keeping_previous = valid.is_some(), "invalid certificate");
+        });
+        parsed.ok().or(valid)
+    }
+
+    pub(crate) fn certificate(&self, server_name: &str) -> Option<Arc<CertifiedKey>> {
+        self.certificates.covering(server_name.trim_end_matches('.')).next().cloned()
+    }
+
+    /// Normalizes the request's path, and returns its rule and how many bytes of the path that matched.
+    pub(super) fn find(
+        &self,
+        head: &mut impl RequestHead,
+        server_name: Option<&str>,
+    ) -> Result<(&Arc<LiveRule>, usize), Box<Refusal>> {
+        let not_found = || Box::new(Refusal::because(Reason::NoRoute, "no route matches this request"));
+        let (mut path, query) = head.path_and_query();
+        if !path.starts_with('/') {
+            return Err(not_found());
+        }
+        if let Cow::Owned(normal) = path::normalize(path) {
+            head.set_target(&(normal + query));
+            path = head.path_and_query().0;
+        }
+        let host = bare_host(head.host());
+        let host = host.trim_end_matches('.');
+        let listener = self.listeners.covering(host).next().ok_or_else(not_found)?;
+        // Browsers reuse a connection for all hosts in its certificate; 421 makes them open another.
+        if let Some(name) = server_name.map(|name| name.trim_end_matches('.')).filter(|name| *name != host)
+            && !self.listeners.covering(name).next().is_some_and(|other| std::ptr::eq(other, listener))
+        {
+            let refusal = Refusal::because(Reason::NoRoute, "this connection was opened for another host");
+            return Err(Box::new(refusal.with_status(StatusCode::MISDIRECTED_REQUEST)));
+        }
+        listener.covering(host).find_map(|rules| rules.find(head, path)).ok_or_else(not_found)
+    }
+}
+
+fn index(listener: &Listener, previous: &LiveRules, live: &mut LiveRules) -> HostMap<RuleIndex> {
+    let mut by_host = HashMap::<&Host, Vec<_>, foldhash::fast::RandomState>::default();
+    for (host, route) in &listener.routes {
+        let key = Arc::as_ptr(route).addr();
+        let rules =
+            live.entry(key).or_insert_with(|| previous.get(&key).cloned().unwrap_or_else(|| LiveRule::all_of(route)));
+        by_host.entry(host).or_default().extend_from_slice(rules);
+    }
+    by_host.into_iter().map(|(host, rules)| (host.clone(), RuleIndex::new(&rules))).collect()
+}

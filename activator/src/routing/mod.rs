@@ -1,0 +1,120 @@
+//! Finds where a request goes, in the route [`table`].
+
+pub(crate) mod filters;
+mod hosts;
+mod ingress;
+mod path;
+mod rules;
+mod split;
+pub(crate) mod table;
+
+use crate::Shared;
+use crate::revision::Revision;
+use filters::Matched;
+use http::{HeaderValue, StatusCode};
+use ingress::PortTable;
+use plumbing::message::head::bare_host;
+use plumbing::message::reason::Reason;
+use plumbing::message::view::RequestHead;
+use plumbing::server::refuse::Refusal;
+use std::sync::Arc;
+use table::Contents;
+
+pub(crate) enum Destination {
+    Revision(Arc<Revision>),
+    Redirect(StatusCode, HeaderValue),
+}
+
+/// On an ingress port: matches a rule, takes its next backend, and applies the request
+/// filters. The destination is `None` if that backend does not exist.
+pub(crate) fn by_rules(
+    table: &Contents,
+    port: &PortTable,
+    head: &mut impl RequestHead,
+    server_name: Option<&str>,
+) -> Result<(Matched, Option<Destination>), Box<Refusal>> {
+    let (rule, prefix) = port.find(head, server_name)?;
+    let matched = Matched::new(rule);
+    if let Some(redirect) = &rule.spec().redirect {
+        let location = filters::location(redirect, head, prefix, &port.spec)
+            .ok_or_else(|| Refusal::because(Reason::Malformed, "a redirect needs the Host header"))?;
+        return Ok((matched, Some(Destination::Redirect(redirect.status, location))));
+    }
+    matched.filter_request(head, prefix);
+    let revision = matched.backend().and_then(|backend| table.resolve(&backend.target)).cloned();
+    Ok((matched, revision.map(Destination::Revision)))
+}
+
+/// The Gateway API prescribes 500 for the share of a backend that does not exist.
+pub(crate) fn no_backend() -> Box<Refusal> {
+    let refusal = Refusal::because(Reason::NoRoute, "the route's backend does not exist");
+    Box::new(refusal.with_status(StatusCode::INTERNAL_SERVER_ERROR))
+}
+
+/// On a shared listener: by the name that Knative's ingress gives, or else by host.
+pub(crate) fn by_name_or_host(shared: &Shared, head: &impl RequestHead) -> Result<Arc<Revision>, Box<Refusal>> {
+    let revisions = &shared.table.load().revisions;
+    let by_host = || revisions.for_host(&bare_host(head.host()));
+    let Some(cluster) = &shared.config.cluster else {
+        return by_host().cloned().ok_or_else(|| Box::new(Refusal::new(Reason::NoRoute)));
+    };
+    let (namespace, name) = named(head, &cluster.domain);
+    revisions.named(namespace, name).or_else(|| shared.behavior.route_by_host.then(by_host)?).cloned().ok_or_else(
+        || {
+            let text = format!("Error getting active endpoint: revision.serving.knative.dev {name:?} not found");
+            Box::new(Refusal::because(Reason::NoRoute, text))
+        },
+    )
+}
+
+/// Namespace and name from the revision headers if both are set, or else from the host.
+fn named<'h>(head: &'h impl RequestHead, domain: &str) -> (&'h str, &'h str) {
+    match head.revision() {
+        partial @ (("", _) | (_, "")) => parse_service_host(head.host(), domain).unwrap_or(partial),
+        both => both,
+    }
+}
+
+/// Accepts only a full `NAME.NAMESPACE.svc.DOMAIN`, with or without a port.
+fn parse_service_host<'h>(host: &'h str, domain: &str) -> Option<(&'h str, &'h str)> {
+    let mut parts = host.splitn(4, '.');
+    let (name, namespace, svc, rest) = (parts.next()?, parts.next()?, parts.next()?, parts.next()?);
+    let rest = rest.split_once(':').map_or(rest, |(rest, _)| rest);
+    (svc == "svc" && rest == domain).then_some((namespace, name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use http::Request;
+
+    fn of(lines: &[(&str, &str)]) -> String {
+        let request = lines.iter().fold(Request::get("/x"), |request, (name, value)| request.header(*name, *value));
+        <[_; 2]>::from(named(&request.body(()).unwrap().into_parts().0, "cluster.local")).join("/")
+    }
+
+    #[test]
+    fn both_headers_together_win_over_the_host() {
+        let host = ("host", "other.ns.svc.cluster.local");
+        let (revision, namespace) = (("knative-serving-revision", "rev"), ("knative-serving-namespace", "ns"));
+        assert_eq!(of(&[host, revision, namespace]), "ns/rev");
+        for one in [revision, namespace] {
+            assert_eq!(of(&[host, one]), "ns/other");
+        }
+        assert_eq!(of(&[("host", "app.example"), revision]), "/rev");
+        assert_eq!(of(&[("host", "app.example"), revision, ("knative-serving-namespace", "")]), "/rev");
+        // The first of two counts, as in Knative.
+        assert_eq!(of(&[revision, ("knative-serving-revision", "late"), namespace]), "ns/rev");
+    }
+
+    #[test]
+    fn a_host_names_a_revision_only_in_full_and_in_this_cluster() {
+        for host in ["rev.ns.svc.cluster.local", "rev.ns.svc.cluster.local:80"] {
+            assert_eq!(of(&[("host", host)]), "ns/rev");
+        }
+        for host in ["rev.ns", "rev.ns.svc", "rev.ns.svc.cluster.example", "rev.ns.pod.cluster.local", "a.b.c.d.e", ""]
+        {
+            assert_eq!(of(&[("host", host)]), "/", "{host}");
+        }
+    }
+}

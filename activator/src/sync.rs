@@ -1,0 +1,151 @@
+//! The route table's one writer: applies the platform's snapshots and routes, and opens their ports.
+
+use crate::Activator;
+use crate::ports::Ports;
+use crate::probing::prober;
+use crate::revision::readiness::Readiness;
+use crate::revision::{Revision, plain};
+use crate::routing::table::Contents;
+use plumbing::runtime::shutdown::Shutdown;
+use plumbing::server::worker::Workers;
+use policy::revision::RevisionId;
+use policy::world::{RevisionView, Snapshot};
+use routes::RouteConfig;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// How long a removed upstream keeps its endpoints, for requests that were routed just before.
+const UPSTREAM_GRACE: Duration = Duration::from_secs(10);
+
+/// Follows the platform until it ends.
+pub(crate) async fn run(
+    activator: Activator,
+    mut world: watch::Receiver<Arc<Snapshot>>,
+    workers: Workers,
+    shutdown: Shutdown,
+) {
+    let shared = activator.shared.clone();
+    let no_routes = || watch::channel(Arc::new(RouteConfig { version: 1, ..RouteConfig::default() })).1;
+    let mut routes = shared.routes.get().map_or_else(no_routes, |(routes, _)| routes.clone());
+    let mut ports = Ports::new(activator.clone(), workers.clone(), shutdown);
+    let mut writer = Writer { activator, workers, next_number: 0, snapshot: Arc::default(), config: Arc::default() };
+    loop {
+        // Routes are published after their revisions, so they must be read before them.
+        let config = routes.borrow_and_update().clone();
+        let snapshot = world.borrow_and_update().clone();
+        writer.apply(&snapshot, &config).iter().for_each(|added| ports.open_revision(added));
+        ports.set_ingress(&config);
+        shared.synced.store(snapshot.version > 0 && config.version > 0, Ordering::Relaxed);
+        tokio::select! {
+            changed = world.changed() => if changed.is_err() { return },
+            Ok(()) = routes.changed() => {}
+        }
+    }
+}
+
+struct Writer {
+    activator: Activator,
+    workers: Workers,
+    next_number: u64,
+    /// The inputs that the table reflects.
+    snapshot: Arc<Snapshot>,
+    config: Arc<RouteConfig>,
+}
+
+impl Writer {
+    /// Applies what has changed, and returns the new revisions.
+    fn apply(&mut self, snapshot: &Arc<Snapshot>, config: &Arc<RouteConfig>) -> Vec<Arc<Revision>> {
+        let mut table = Contents::clone(&self.activator.shared.table.load());
+        let (added, gone) = self.apply_revisions(snapshot, &mut table);
+        let set_rules = |revision: &Arc<Revision>| revision.rules.store(config.services.get(&revision.id).cloned());
+        added.iter().for_each(set_rules);
+        if !Arc::ptr_eq(config, &self.config) {
+            let ids = config.services.keys().chain(self.config.services.keys());
+            ids.filter_map(|id| table.revisions.get(id)).for_each(set_rules);
+            self.apply_upstreams(config, &mut table);
+            table.set_ports(config);
+        }
+        self.activator.shared.table.store(table);
+        gone.iter().for_each(|revision| revision.remove());
+        self.activator.shared.retirement.applied(snapshot.version);
+        (self.snapshot, self.config) = (snapshot.clone(), config.clone());
+        added
+    }
+
+    /// Returns the revisions that were added, and those to remove.
+    fn apply_revisions(
+        &mut self,
+        snapshot: &Snapshot,
+        table: &mut Contents,
+    ) -> (Vec<Arc<Revision>>, Vec<Arc<Revision>>) {
+        let frontends = self.activator.shared.frontends.get().map(|(all, _)| all.borrow().clone()).unwrap_or_default();
+        let mut added = Vec::new();
+        for (id, view) in &snapshot.revisions {
+            if self.snapshot.revisions.get(id).is_some_and(|old| Arc::ptr_eq(old, view)) {
+                continue;
+            }
+            let frontend = frontends.get(id);
+            let existing = table.revisions.get(id).filter(|revision| revision.is_behind(frontend));
+            let revision = existing.cloned().unwrap_or_else(|| {
+                let revision = self.start_revision(id, view);
+                added.push(revision.clone());
+                revision
+            });
+            revision.apply(view, frontend);
+        }
+        let previous = &self.snapshot;
+        if added.is_empty()
+            && snapshot.revisions.len() == previous.revisions.len()
+            && snapshot.routes == previous.routes
+        {
+            return Default::default();
+        }
+        let (mut live, gone): (Vec<_>, Vec<_>) = table.revisions.all().cloned().partition(|revision| {
+            snapshot.revisions.contains_key(&revision.id) && revision.is_behind(frontends.get(&revision.id))
+        });
+        live.extend_from_slice(&added);
+        table.revisions = Arc::new(table.revisions.next(live, &gone, &snapshot.routes));
+        (added, gone)
+    }
+
+    fn apply_upstreams(&mut self, config: &RouteConfig, table: &mut Contents) {
+        if config.upstreams == self.config.upstreams {
+            return;
+        }
+        let upstreams = Arc::make_mut(&mut table.upstreams);
+        let removed = upstreams.extract_if(|name, old| config.upstreams.get(name).map(|new| new.protocol) != old.plain);
+        for (_, upstream) in removed {
+            tokio::spawn(async move {
+                tokio::time::sleep(UPSTREAM_GRACE).await;
+                upstream.retire();
+            });
+        }
+        for (name, spec) in &config.upstreams {
+            if self.config.upstreams.get(name) != Some(spec) {
+                let create = || Arc::new(plain::create(name, spec.protocol, |id, view| self.create(id, view, None)));
+                plain::set_endpoints(upstreams.entry(name.clone()).or_insert_with(create), &spec.endpoints);
+            }
+        }
+    }
+
+    fn start_revision(&mut self, id: &RevisionId, view: &RevisionView) -> Arc<Revision> {
+        let (config, budget) = (&self.activator.shared.config, &self.activator.shared.probe_budget);
+        let readiness =
+            config.cluster.as_ref().map(|cluster| Box::new(Readiness::new(cluster, config.compat, id, budget)));
+        let revision = Arc::new(self.create(id.clone(), view, readiness));
+        if revision.readiness.is_some() {
+            let worker = self.workers.least_busy();
+            worker.spawn(prober::run(revision.clone(), worker.clone()));
+        }
+        revision
+    }
+
+    fn create(&mut self, id: RevisionId, view: &RevisionView, readiness: Option<Box<Readiness>>) -> Revision {
+        let (shared, config) = (&self.activator.shared, &self.activator.shared.config);
+        let held = (config.held_per_revision_max, shared.budget.part(config.held_bytes_per_revision_max));
+        self.next_number += 1;
+        Revision::new(id, view, self.next_number, held, &shared.retirement, readiness, shared.metrics.clone())
+    }
+}

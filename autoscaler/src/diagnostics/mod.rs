@@ -1,0 +1,119 @@
+//! Read-only views of the scaler: [`status`], [`why`], Prometheus metrics, and recordings
+//! ([`record`]) that [`explain`] replays. Nothing here changes a decision.
+
+pub mod explain;
+mod exposition;
+pub mod record;
+pub mod status;
+pub mod text;
+pub mod why;
+
+use crate::Autoscaler;
+use crate::scaler::decider::Decider;
+use plumbing::runtime::clock;
+use policy::moment::Moment;
+use policy::revision::RevisionId;
+use record::{Ask, Recording, Refused};
+use status::RevisionStatus;
+use why::Why;
+use why::answer::Inquiry;
+
+impl Autoscaler {
+    /// Records the scaler's inputs and decisions until the recording is dropped.
+    ///
+    /// # Errors
+    /// If there are too many recordings, or the autoscaler is shutting down.
+    pub fn record(&self, ask: Ask) -> Result<Recording, Refused> {
+        self.record_from(ask, clock::now())
+    }
+
+    /// Like [`Autoscaler::record`], with the caller's clock.
+    ///
+    /// # Errors
+    /// As [`Autoscaler::record`].
+    pub fn record_from(&self, ask: Ask, now: Moment) -> Result<Recording, Refused> {
+        self.tap.attach(&self.config, ask, now)
+    }
+
+    /// Ends all recordings after their buffered lines, and rejects new ones.
+    pub fn end_recordings(&self) {
+        self.tap.end(clock::now());
+    }
+
+    /// What was decided for each revision, and why.
+    pub fn status(&self) -> Vec<RevisionStatus> {
+        let now = clock::now();
+        self.deciders.lock().sorted().into_iter().map(|(id, decider)| status::of(id, decider, now)).collect()
+    }
+
+    /// Explains the pod count of a service or revision, now or `at` an earlier time. It may take
+    /// milliseconds, but blocks decisions only while copying their state.
+    ///
+    /// # Errors
+    /// If the name is unknown or the history does not cover that time.
+    pub fn why(&self, name: &str, at: Option<Moment>, now: Moment) -> Result<Vec<Why>, why::Refused> {
+        if at.is_some_and(|at| at > now) {
+            return Err(why::Refused::Future);
+        }
+        // One query at a time, so that queries use at most one core.
+        let _turn = self.asking.lock();
+        let (mut answers, mut refused) = (Vec::new(), None);
+        for id in self.named(name)? {
+            let (inquiry, beat) = {
+                let deciders = self.deciders.lock();
+                (deciders.get(&id).map(Inquiry::new), deciders.beat(self.config.tick, now))
+            };
+            match (inquiry, at) {
+                (None, _) => {}
+                (Some(inquiry), None) => answers.push(inquiry.now(beat, now)),
+                (Some(inquiry), Some(at)) => match inquiry.at(at, beat, now) {
+                    Ok(answer) => answers.push(answer),
+                    Err(why) => refused = Some(why),
+                },
+            }
+        }
+        match refused {
+            Some(refused) if answers.is_empty() => Err(refused),
+            _ => Ok(answers),
+        }
+    }
+
+    /// The revisions of a service, of `namespace/name`, or of a name.
+    fn named(&self, name: &str) -> Result<Vec<RevisionId>, why::Refused> {
+        let deciders = self.deciders.lock();
+        if let Some((namespace, short)) = name.split_once('/') {
+            let id = RevisionId::new(namespace, short);
+            if deciders.get(&id).is_some() {
+                return Ok(vec![id]);
+            }
+        }
+        let is_meant = |decider: &&Decider| decider.is_called(name);
+        let mut found: Vec<RevisionId> = deciders.iter().filter(is_meant).map(Decider::id).collect();
+        if found.is_empty() {
+            let names: Vec<_> = deciders.iter().flat_map(Decider::names).collect();
+            drop(deciders);
+            return Err(why::Refused::Unknown(why::near(name, names.iter().map(|name| &**name))));
+        }
+        drop(deciders);
+        found.sort_unstable();
+        // The newest are the last by name, as a rule.
+        found.drain(..found.len().saturating_sub(why::REVISIONS_MAX));
+        Ok(found)
+    }
+
+    /// Renders Knative's metrics for all revisions. Call it on a blocking thread: the text can be
+    /// large.
+    pub fn exposition(&self) -> String {
+        exposition::text(&self.rows())
+    }
+
+    /// Our own metrics of all revisions, likewise.
+    pub fn own_exposition(&self) -> String {
+        exposition::own(&self.rows())
+    }
+
+    fn rows(&self) -> Vec<exposition::Row> {
+        let row = |(id, decider): (&RevisionId, &Decider)| exposition::Row::of(id, decider);
+        self.deciders.lock().sorted().into_iter().map(row).collect()
+    }
+}

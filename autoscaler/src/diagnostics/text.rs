@@ -1,0 +1,120 @@
+//! Phrases and layout shared by `status`, `why`, `explain` and the demo, so that all four use
+//! the same terms.
+
+use policy::limit::LimitKind;
+use std::fmt::Write;
+
+const COLUMNS: usize = 80;
+
+/// Rows of a label and a value, with the value wrapped at 80 columns.
+#[derive(Debug)]
+pub struct Rows {
+    label_column: usize,
+    value_column: usize,
+    text: String,
+}
+
+impl Rows {
+    /// Labels and values start at the given zero-based columns.
+    pub fn new(label_column: usize, value_column: usize) -> Rows {
+        Rows { label_column, value_column, text: String::new() }
+    }
+
+    /// Adds a row. Each line of `value` keeps its indentation when it wraps. Words are never split.
+    pub fn add(&mut self, label: &str, value: &str) {
+        let mut label = " ".repeat(self.label_column) + label;
+        for line in value.lines() {
+            let mut rest = line.trim_start_matches(' ');
+            let column = self.value_column + line.len() - rest.len();
+            while !rest.is_empty() {
+                let (first, after) = split_line(rest, COLUMNS.saturating_sub(column));
+                let _ = writeln!(self.text, "{label:column$}{first}");
+                label.clear();
+                rest = after;
+            }
+        }
+    }
+
+    /// The rows, each ending in a newline.
+    pub fn finish(self) -> String {
+        self.text
+    }
+}
+
+/// Splits within `width` characters: after a comma in the second half, or else at the last space.
+fn split_line(text: &str, width: usize) -> (&str, &str) {
+    let Some((overflow, character)) = text.char_indices().nth(width) else { return (text, "") };
+    let line = &text[..overflow + character.len_utf8()];
+    let after_comma = line.rfind(", ").map(|comma| comma + 1).filter(|space| *space > overflow / 2);
+    let space = after_comma.or_else(|| line.rfind(' ')).or_else(|| text.find(' '));
+    space.map_or((text, ""), |space| (&text[..space], &text[space + 1..]))
+}
+
+/// `1 pod`, `2 pods`.
+pub fn pods(count: i64) -> String {
+    if count == 1 { "1 pod".to_owned() } else { format!("{count} pods") }
+}
+
+/// How requests reach the pods.
+pub fn path(direct: bool) -> &'static str {
+    if direct { "direct" } else { "through the activator" }
+}
+
+/// A limit's effect on the number of pods, such as `max-scale 7 -> 5`. A negative number means none.
+pub fn limit(name: &str, from: i32, to: i32) -> String {
+    match (from, to) {
+        (_, ..0) => format!("{name} leaves the scale unchanged"),
+        _ if from < 0 || name == LimitKind::StartTimedOut.as_str() => format!("{name} sets {to}"),
+        _ if from == to => format!("{name} delays scaling to {to}"),
+        _ => format!("{name} {from} -> {to}"),
+    }
+}
+
+/// The result of a decision, such as `2 pods, through the activator`.
+pub(super) fn outcome(wanted: Option<u32>, direct: bool) -> String {
+    format!("{}, {}", wanted.map_or("scale not set yet".to_owned(), |wanted| pods(wanted.into())), path(direct))
+}
+
+pub(super) fn no_decision(reason: &str) -> String {
+    format!("no new decision ({reason})")
+}
+
+/// The arithmetic of a decision before limits.
+pub(super) struct Calculation<'a> {
+    pub(super) metric: &'a str,
+    pub(super) window: &'a str,
+    pub(super) load: f64,
+    pub(super) target: f64,
+    pub(super) needed: f64,
+    pub(super) in_panic: bool,
+}
+
+impl std::fmt::Display for Calculation<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Calculation { metric, window, load, .. } = self;
+        // Rounding hides binary noise such as 2.0999999999999996.
+        let (target, needed) = ((self.target * 1e6).round() / 1e6, pods(self.needed as i64));
+        let mode = if self.in_panic { ", panic mode" } else { "" };
+        write!(f, "{metric} {load:.2} over the {window} window / target {target} = {needed}{mode}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_wrap_at_80_characters_and_keep_their_indentation() {
+        let (fits, too_long) = ("ü".repeat(72), "x".repeat(90));
+        let mut rows = Rows::new(2, 6);
+        rows.add("row", &format!("a {fits} b\n  {too_long} c"));
+        assert_eq!(rows.finish(), format!("  row a {fits}\n      b\n        {too_long}\n        c\n"));
+    }
+
+    #[test]
+    fn a_limit_never_shows_a_negative_number_of_pods() {
+        assert_eq!(limit("min-scale", -1, 2), "min-scale sets 2");
+        assert_eq!(limit("starting", 0, -1), "starting leaves the scale unchanged");
+        assert_eq!(limit("grace", 0, 0), "grace delays scaling to 0");
+    }
+}

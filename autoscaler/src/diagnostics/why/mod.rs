@@ -1,0 +1,236 @@
+//! Explains a revision's scaling decision, as JSON or text.
+//!
+//! | job | module |
+//! | --- | --- |
+//! | building the explanation, for now or a past time | `answer` |
+//! | the setting behind each limit | `settings` |
+//! | suggestions for a mistyped name | `near` |
+//! | parsing and formatting times | [`time`] |
+//! | text output | [`words`] |
+//! | the admin endpoint | [`api`] |
+//!
+//! Explanations are computed on demand from a copy of the state, so they do not block
+//! decisions.
+
+pub(crate) mod answer;
+pub mod api;
+mod near;
+mod settings;
+pub mod time;
+pub mod words;
+
+#[cfg(test)]
+mod tests;
+
+pub(crate) use near::near;
+use policy::moment::Moment;
+use serde::{Deserialize, Serialize};
+
+/// The most revisions of one service that are explained.
+pub const REVISIONS_MAX: usize = 16;
+
+/// The explanation for one revision. Times are Unix seconds.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Why {
+    /// `namespace/name`.
+    pub revision: String,
+    /// The service it belongs to.
+    pub service: String,
+    /// The time that was asked about.
+    pub at: f64,
+    /// When it was answered.
+    pub now: f64,
+    /// When the history begins; `None` before the first decision.
+    pub history_since: Option<f64>,
+    /// What load is measured in: `concurrency` or `rps`.
+    pub metric: String,
+    /// The current inputs; `None` for a past time.
+    pub inputs: Option<Inputs>,
+    /// The decision in effect at that time; `None` before the first.
+    pub decision: Option<Decision>,
+    /// True if the autoscaler was not running at that time; `decision` is then its last earlier one.
+    pub undecided: bool,
+    /// The forecast; `None` for a past time.
+    pub changes: Option<Changes>,
+    /// The decision before it.
+    pub before: Option<Decision>,
+    /// The one after it, if there was one.
+    pub after: Option<Decision>,
+}
+
+/// What a decision starts from.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Inputs {
+    /// Target load per pod.
+    pub target: f64,
+    /// Capacity per pod.
+    pub total: f64,
+    /// The stable window.
+    pub stable: Window,
+    /// The panic window.
+    pub panic: Window,
+    /// Panic mode starts when the panic window needs this multiple of the ready pods.
+    pub panic_threshold: f64,
+    /// When panic ends if the load stays below that; `None` in stable mode.
+    pub panic_until: Option<f64>,
+    /// The minimum that panic mode keeps.
+    pub panic_pods: Option<i32>,
+    /// Pods that take requests.
+    pub ready: u32,
+    /// Starting pods.
+    pub starting: u32,
+    /// Terminating pods.
+    pub terminating: u32,
+    /// Wanted pods that `--max-pods` keeps from starting.
+    pub no_room: u32,
+    /// Why its pods cannot be started, if they cannot.
+    pub trouble: Option<String>,
+    /// `starting`, `active` or `idle`.
+    pub activity: String,
+    /// Since when.
+    pub activity_since: f64,
+    /// The minimum set by an active schedule.
+    pub floor: Option<i32>,
+}
+
+/// One averaging window.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Window {
+    /// Its length.
+    pub seconds: u64,
+    /// Its average now.
+    pub average: f64,
+    /// What was recorded in each second, the newest last; `null` = nothing.
+    pub samples: Vec<Option<f64>>,
+}
+
+/// One decision, or several equal ones in a row.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Decision {
+    /// When it was first made.
+    pub from: f64,
+    /// When it was last made.
+    pub to: f64,
+    /// How many times in a row.
+    pub times: u32,
+    /// Why no decision was possible; the previous one then stays in effect.
+    pub no_decision: Option<String>,
+    /// The averages and what they ask for.
+    pub load: Option<Load>,
+    /// Every limit that applied, in order.
+    pub limits: Vec<Limit>,
+    /// Desired pods before the minimum and maximum apply.
+    pub desired: Option<i32>,
+    /// Pods wanted.
+    pub wanted: Option<u32>,
+    /// `activator` or `direct`.
+    pub path: String,
+    /// Spare load; negative = through the activator.
+    pub excess_burst_capacity: Option<i32>,
+}
+
+/// The load that a decision saw.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Load {
+    /// Average over the stable window, at the last of the decisions.
+    pub stable: f64,
+    /// Its lowest and highest in all of them.
+    pub stable_range: (f32, f32),
+    /// Average over the panic window.
+    pub panic: f64,
+    /// Its lowest and highest.
+    pub panic_range: (f32, f32),
+    /// Target load per pod.
+    pub target: f64,
+    /// Pods that the stable window needs.
+    pub wish_stable: f64,
+    /// Pods that the panic window needs.
+    pub wish_panic: f64,
+    /// `wish_panic` divided by the ready pods.
+    pub ratio: f64,
+    /// True in panic.
+    pub in_panic: bool,
+    /// The window that was used: `stable` or `panic`.
+    pub window: String,
+    /// Ready pods at the time.
+    pub ready: u32,
+    /// Starting pods at the time.
+    pub starting: u32,
+}
+
+/// One limit that applied.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Limit {
+    /// Its name.
+    pub limit: String,
+    /// Pods before it.
+    pub from: i32,
+    /// Pods after it; the same when it only held the number.
+    pub to: i32,
+    /// What it does.
+    pub what: String,
+    /// The setting behind it, as it is now.
+    pub setting: Option<Setting>,
+}
+
+/// One setting, and where it can be changed.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Setting {
+    /// Its name.
+    pub name: String,
+    /// Its value.
+    pub value: String,
+    /// Annotation, key of a config map, flag, or key of a file.
+    pub places: Vec<String>,
+}
+
+/// What would change a decision.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Changes {
+    /// Loads that would change the scale, increases first.
+    pub list: Vec<Change>,
+    /// The limit that keeps the number from rising whatever the load.
+    pub more_held: Option<String>,
+    /// The limit that keeps it from falling.
+    pub fewer_held: Option<String>,
+    /// The current load, averaged over the panic window.
+    pub as_now: f64,
+    /// What happens if the load stays at `as_now`; `None` if nothing changes.
+    pub then: Option<Change>,
+    /// True if the forecast stopped at its work limit.
+    pub cut_short: bool,
+}
+
+/// A load that, sustained for some time, changes the scale.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Change {
+    /// `above`, `below`, `nothing` (no request), `request` (the first one) or
+    /// `any`.
+    pub when: String,
+    /// A load that leads to it, where it takes one.
+    pub does: Option<f64>,
+    /// The nearest that does not.
+    pub does_not: Option<f64>,
+    /// How long the load must last.
+    pub seconds: u32,
+    /// Pods wanted then.
+    pub pods: u32,
+    /// The same in words.
+    pub words: String,
+}
+
+/// Why a decision cannot be explained.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Refused {
+    /// The name is unknown. Holds similar names.
+    Unknown(Vec<String>),
+    /// The history begins later.
+    TooEarly {
+        /// Of which revision.
+        revision: String,
+        /// When it begins; `None` = nothing was decided yet.
+        since: Option<Moment>,
+    },
+    /// It lies in the future.
+    Future,
+}

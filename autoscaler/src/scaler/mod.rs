@@ -1,0 +1,401 @@
+//! The decision loop and its per-revision state.
+//!
+//! [`run`] feeds snapshots, stats and ticks to one decider per revision and sends the resulting
+//! orders to the platform. The arithmetic is in `policy`; this module adds the clock and channels.
+
+pub(crate) mod decider;
+pub(crate) mod deciders;
+pub(crate) mod early;
+pub(crate) mod history;
+mod pace;
+pub mod schedule;
+pub mod state;
+
+use crate::diagnostics::record::tap::Tap;
+use crate::stats::forward::Owners;
+use crate::stats::grpc::rows::Row;
+use crate::stats::scrape::Target;
+use decider::{Decider, Input};
+use deciders::Deciders;
+use pace::Pace;
+pub use pace::Tick;
+use parking_lot::Mutex;
+use plumbing::runtime::clock;
+use plumbing::runtime::shutdown::Shutdown;
+use plumbing::telemetry::stats::StatSource;
+use policy::collect::Silence;
+use policy::compat::Compat;
+use policy::moment::Moment;
+use policy::revision::RevisionId;
+use policy::saved::{self, Saved};
+use policy::scrape::Outcome;
+use policy::stat::StatBatch;
+use policy::world::{Order, Snapshot};
+use schedule::Schedule;
+use std::collections::BTreeMap;
+use std::io::{self, BufRead, Write};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::{Notify, mpsc, watch};
+
+/// Offset of a tick within its second, so that pushed reports have arrived.
+const AFTER_REPORTS: Duration = Duration::from_millis(100);
+/// The tick offset when pods are scraped. An earlier decision would see the current second as idle,
+/// which would dominate a panic window of one or two seconds.
+pub const AFTER_ANSWERS: Duration = Duration::from_millis(500);
+
+/// Revisions evaluated before yielding to stats and pokes.
+const SLICE: usize = 256;
+
+/// Revisions copied per lock acquisition.
+const COPY_BATCH: usize = 16;
+/// Revisions prefetched at a time.
+const PREFETCH_BATCH: usize = 16;
+
+/// An autoscaler's settings.
+#[derive(Clone, Debug)]
+pub struct Config {
+    /// Whether to reproduce Knative's known flaws.
+    pub compat: Compat,
+    /// Interval between evaluations; 2 s in Knative.
+    pub tick: Duration,
+    /// Whether an empty window means unknown load or none. In a single process the stats link
+    /// cannot fail, so it means none.
+    pub silence: Silence,
+    /// Offset of a tick within its second, so that the second's stats are complete.
+    pub after_reports: Duration,
+    /// Scheduled minimum scales; ignored in strict mode.
+    pub schedules: Arc<[Schedule]>,
+    /// Bytes of the histories of all revisions together; each has 64 KiB at
+    /// most, and its newest decision is always kept.
+    pub history_bytes_max: usize,
+}
+
+impl Default for Config {
+    fn default() -> Config {
+        Config {
+            compat: Compat::Better,
+            tick: Duration::from_secs(2),
+            silence: Silence::Unknown,
+            after_reports: AFTER_REPORTS,
+            schedules: Arc::default(),
+            history_bytes_max: history::room::BYTES_MAX,
+        }
+    }
+}
+
+/// An autoscaler's input and output channels.
+pub struct Links {
+    /// What the platform knows.
+    pub world: watch::Receiver<Arc<Snapshot>>,
+    /// Where its orders go.
+    pub orders: mpsc::Sender<Order>,
+    /// Stats of sidecars and activators.
+    pub stats: StatSource,
+}
+
+/// An autoscaler. Clones share it.
+#[derive(Clone)]
+pub struct Autoscaler {
+    pub(crate) config: Config,
+    pub(crate) deciders: Arc<Mutex<Deciders>>,
+    pace: Arc<Mutex<Pace>>,
+    /// Which revisions are decided on here; all without it.
+    owners: Option<watch::Receiver<Arc<Owners>>>,
+    /// Restored state of revisions that no snapshot has listed yet.
+    saved: Arc<Mutex<BTreeMap<RevisionId, Saved>>>,
+    pub(crate) tap: Arc<Tap>,
+    /// Serializes `why` queries.
+    pub(crate) asking: Arc<Mutex<()>>,
+    some_are_due: Arc<Notify>,
+}
+
+impl Autoscaler {
+    /// Without revisions; [`run`] feeds it.
+    pub fn new(config: Config) -> Autoscaler {
+        let deciders = Arc::new(Mutex::new(Deciders::new(config.history_bytes_max)));
+        Autoscaler {
+            config,
+            deciders,
+            pace: Arc::default(),
+            owners: None,
+            saved: Arc::default(),
+            tap: Arc::default(),
+            asking: Arc::default(),
+            some_are_due: Arc::default(),
+        }
+    }
+
+    /// One of several replicas: decides on the revisions of its own buckets.
+    pub fn among(mut self, owners: watch::Receiver<Arc<Owners>>) -> Autoscaler {
+        self.owners = Some(owners);
+        self
+    }
+
+    /// Restores the result of [`Autoscaler::save`]. Strict mode ignores it, as Knative keeps no
+    /// state.
+    pub fn restore(&self, saved: BTreeMap<RevisionId, Saved>) {
+        if self.config.compat == Compat::Better {
+            *self.saved.lock() = saved;
+        }
+    }
+
+    /// Exports the state for a restart, including restored state that is still unused.
+    pub fn save(&self, now: Moment) -> BTreeMap<RevisionId, Saved> {
+        let mut all = self.saved.lock().clone();
+        all.retain(|_, saved| now.since(saved.at) <= saved::AGE_MAX);
+        let ids: Vec<RevisionId> = self.deciders.lock().iter().map(Decider::id).collect();
+        for few in ids.chunks(COPY_BATCH) {
+            let mut deciders = self.deciders.lock();
+            let saved = few.iter().filter_map(|id| Some((id.clone(), deciders.get_mut(id)?.save(now))));
+            all.extend(saved);
+        }
+        all
+    }
+
+    /// Writes the histories of all revisions, a few at a time.
+    ///
+    /// # Errors
+    /// Those of the writer.
+    pub fn write_history(&self, to: &mut impl Write) -> io::Result<()> {
+        history::kept::begin(to)?;
+        let ids: Vec<RevisionId> = {
+            let deciders = self.deciders.lock();
+            deciders.iter().map(Decider::id).chain(deciders.earlier.keys().cloned()).collect()
+        };
+        for few in ids.chunks(COPY_BATCH) {
+            let few: Vec<_> = {
+                let deciders = self.deciders.lock();
+                let of = |id| deciders.get(id).map(|decider| &decider.history).or_else(|| deciders.earlier.get(id));
+                few.iter().filter_map(|id| Some((id, of(id)?.clone()))).collect()
+            };
+            few.iter().try_for_each(|(id, history)| history::kept::put(to, id, history))?;
+        }
+        Ok(())
+    }
+
+    /// Loads saved histories, which do not affect decisions, and returns their number.
+    ///
+    /// # Errors
+    /// If the input cannot be read or is not a history.
+    pub fn read_history(&self, from: impl BufRead, now: Moment) -> io::Result<usize> {
+        let read = history::kept::read(from, now, self.config.history_bytes_max)?;
+        let (mut deciders, count) = (self.deciders.lock(), read.len());
+        deciders.earlier = read;
+        deciders.make_room();
+        Ok(count)
+    }
+
+    /// Decisions made so far.
+    pub fn decisions(&self) -> u64 {
+        self.deciders.lock().decisions()
+    }
+
+    /// The last round of decisions over all revisions.
+    pub fn last_tick(&self) -> Tick {
+        self.pace.lock().last()
+    }
+
+    /// Memory used by the histories, and by the other state except platform views.
+    pub fn bytes(&self) -> (usize, usize) {
+        let sum = |(history, rest), decider: &Decider| (history + decider.history.bytes(), rest + decider.bytes());
+        self.deciders.lock().iter().fold((0, 0), sum)
+    }
+
+    /// Pods of all revisions.
+    pub(crate) fn pod_count(&self) -> usize {
+        self.deciders.lock().iter().map(|decider| decider.view.pods.len()).sum()
+    }
+
+    /// The pods to scrape.
+    pub(crate) fn targets(&self, now: Moment) -> Vec<Target> {
+        self.deciders.lock().iter().filter_map(|decider| decider.target(now)).collect()
+    }
+
+    /// Applies a scrape round. `conclude` gets a predicate for pods that push their own stats.
+    /// Returns `None` if the revision was deleted.
+    pub fn scraped(
+        &self,
+        revision: &RevisionId,
+        now: Moment,
+        took: Duration,
+        conclude: impl FnOnce(&dyn Fn(&str) -> bool) -> Outcome,
+    ) -> Option<Outcome> {
+        let mut deciders = self.deciders.lock();
+        let decider = deciders.get_mut(revision)?;
+        let outcome = conclude(&|pod| decider.is_pushed_by(pod, now));
+        self.tap.pass(decider, &Input::Scraped { outcome: &outcome, took }, now);
+        Some(outcome)
+    }
+
+    /// Adds and removes deciders to match a snapshot. New ones are due immediately.
+    ///
+    /// [`run`] calls this method and the following ones; a simulation calls them with its own
+    /// clock.
+    pub fn follow(&self, snapshot: &Snapshot, now: Moment) {
+        let owners = self.owners.as_ref().map(|owners| owners.borrow().clone());
+        let is_here = |id: &RevisionId| owners.as_ref().is_none_or(|owners| owners.are_here(id));
+        let mut deciders = self.deciders.lock();
+        deciders.retain(|id| {
+            let stays = snapshot.revisions.contains_key(id) && is_here(id);
+            if !stays {
+                self.tap.gone(id, now);
+            }
+            stays
+        });
+        for (id, view) in snapshot.revisions.iter().filter(|(id, _)| is_here(id)) {
+            if let Some(decider) = deciders.get_mut(id) {
+                if !Arc::ptr_eq(view, &decider.view) {
+                    self.tap.pass(decider, &Input::View(view), now);
+                }
+                continue;
+            }
+            let mut decider = Decider::new(id.clone(), view.clone(), &self.config, now);
+            match self.saved.lock().remove(id) {
+                Some(saved) => decider.restore(&saved, now),
+                None => self.tap.begun(&decider, now),
+            }
+            if let Some(earlier) = deciders.earlier.remove(id) {
+                decider.history = earlier;
+            }
+            deciders.insert(id.clone(), decider);
+        }
+        deciders.make_room();
+    }
+
+    /// Records stats, and returns the orders that pokes among them caused.
+    pub fn ingest(&self, batch: &StatBatch, now: Moment) -> Vec<Order> {
+        let mut deciders = self.deciders.lock();
+        let mut orders = Vec::new();
+        for (id, stat) in &batch.stats {
+            let Some(decider) = deciders.get_mut(id) else { continue };
+            let taken = self.tap.pass(decider, &Input::Stat { at: batch.at, stat, urgent: batch.poke }, now);
+            orders.extend(deciders.order(taken));
+        }
+        orders
+    }
+
+    /// Like [`Autoscaler::ingest`], for rows that cache their decider's position.
+    pub(crate) fn ingest_rows(&self, at: Moment, rows: &mut [Row], now: Moment) -> Vec<Order> {
+        let mut deciders = self.deciders.lock();
+        let mut orders = Vec::new();
+        for rows in rows.chunks_mut(PREFETCH_BATCH) {
+            let look = |place: usize, decider: &Decider| decider.touch(at, rows[place].reporter);
+            deciders.touch(rows.iter().map(|row| row.found), look);
+            for row in rows {
+                let Some(decider) = deciders.find(&row.revision, &mut row.found) else { continue };
+                let taken = if self.tap.is_on() {
+                    self.tap.pass(decider, &Input::Stat { at, stat: &row.stat, urgent: false }, now)
+                } else {
+                    decider.take_row(at, row, now)
+                };
+                orders.extend(deciders.order(taken));
+            }
+        }
+        orders
+    }
+
+    /// Marks all revisions as due, unless the previous round is still running.
+    pub fn tick(&self) {
+        if self.deciders.lock().begin() {
+            self.pace.lock().begin();
+        }
+    }
+
+    fn are_due(&self) -> bool {
+        self.deciders.lock().are_due()
+    }
+
+    /// Sends urgent orders. If the channel is full, the revision is evaluated again later.
+    pub(crate) fn give(&self, orders: Vec<Order>, to: &mpsc::Sender<Order>) {
+        for order in orders {
+            if let Err(error) = to.try_send(order) {
+                let (mpsc::error::TrySendError::Full(order) | mpsc::error::TrySendError::Closed(order)) = error;
+                self.deciders.lock().again(&order.revision);
+                self.some_are_due.notify_one();
+            }
+        }
+    }
+
+    /// Evaluates up to `most` due revisions.
+    pub fn decide(&self, most: usize, now: Moment, mut give: impl FnMut(Order)) {
+        let began = Instant::now();
+        let mut deciders = self.deciders.lock();
+        deciders.goes_on(now);
+        let mut revisions = 0;
+        while revisions < most {
+            if revisions % PREFETCH_BATCH == 0 {
+                deciders.touch_due(PREFETCH_BATCH.min(most - revisions), |decider| decider.touch_all(now));
+            }
+            let Some(decider) = deciders.next() else { break };
+            revisions += 1;
+            let taken = self.tap.pass(decider, &Input::Due, now);
+            if let Some(order) = deciders.order(taken) {
+                give(order);
+            }
+        }
+        let over = !deciders.are_due();
+        drop(deciders);
+        let mut pace = self.pace.lock();
+        pace.slice(revisions, began.elapsed());
+        if over {
+            pace.end();
+        }
+    }
+}
+
+/// Decides until `shutdown` stops.
+pub async fn run(autoscaler: Autoscaler, links: Links, shutdown: Shutdown) {
+    decision_loop(&autoscaler, links, shutdown).await;
+    autoscaler.end_recordings();
+}
+
+async fn decision_loop(autoscaler: &Autoscaler, links: Links, shutdown: Shutdown) {
+    let Links { mut world, orders, mut stats } = links;
+    let mut owners = autoscaler.owners.clone();
+    let mut ticks = clock::ticks(autoscaler.config.tick, autoscaler.config.after_reports);
+    let slice = SLICE.min(orders.max_capacity());
+    world.mark_changed();
+    loop {
+        tokio::select! {
+            changed = world.changed() => {
+                if changed.is_err() {
+                    return;
+                }
+                let snapshot = world.borrow_and_update().clone();
+                autoscaler.follow(&snapshot, clock::now());
+            }
+            () = changed(&mut owners) => {
+                let snapshot = world.borrow().clone();
+                autoscaler.follow(&snapshot, clock::now());
+            }
+            batch = stats.next() => {
+                let Some(batch) = batch else { return };
+                autoscaler.give(autoscaler.ingest(&batch, clock::now()), &orders);
+            }
+            () = autoscaler.some_are_due.notified() => {}
+            _ = ticks.tick() => autoscaler.tick(),
+            // Evaluate only when the platform can accept the orders. Stats are recorded regardless.
+            permits = orders.reserve_many(slice), if autoscaler.are_due() => {
+                let Ok(mut permits) = permits else { return };
+                autoscaler.decide(slice, clock::now(), |order| {
+                    if let Some(permit) = permits.next() {
+                        permit.send(order);
+                    }
+                });
+            }
+            () = shutdown.stopping() => return,
+        }
+    }
+}
+
+/// Ready once a bucket has another owner.
+async fn changed(owners: &mut Option<watch::Receiver<Arc<Owners>>>) {
+    let changed = match owners {
+        Some(owners) => owners.changed().await.is_ok(),
+        None => false,
+    };
+    if !changed {
+        std::future::pending::<()>().await;
+    }
+}

@@ -1,0 +1,210 @@
+//! The tonic server of `zeroscale.v1.Stats`: `Report` for activators and `Push` for sidecars.
+//!
+//! A stat passes `connection` (limits), `calls` (authorization by [`Access`], rate limit), `codec`
+//! (decoding, cached by `rows` and `names`) and [`Intake`].
+
+mod access;
+mod calls;
+mod codec;
+mod connection;
+mod intake;
+pub(crate) mod names;
+pub(crate) mod rows;
+
+pub use access::Access;
+use connection::Connection;
+use futures::StreamExt;
+pub use intake::Intake;
+use metrics::{Counter, Gauge, counter, gauge};
+use names::Names;
+use plumbing::admission::quota::Quota;
+use plumbing::runtime::shutdown::Shutdown;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+use tokio::net::TcpListener;
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::transport::Server;
+use tower::ServiceBuilder;
+
+/// Calls at a time on one connection.
+const CALLS_MAX: u32 = 64;
+/// Largest head of a call, in bytes.
+const HEAD_BYTES_MAX: u32 = 16 << 10;
+/// Interval and timeout of HTTP/2 pings on an idle connection.
+const PING_INTERVAL: Duration = Duration::from_secs(10);
+const PING_TIMEOUT: Duration = Duration::from_secs(5);
+/// Streams that a connection may have reset for protocol errors; hyper's default.
+const RESETS_MAX: usize = 1024;
+/// Connections of one reporter that the platform knows. They are outside
+/// [`Limits::connections`], so that no reporter can lock out another.
+const CONNECTIONS_PER_POD: usize = 4;
+/// How long to wait before accepting again when that failed.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
+
+/// Accepted messages, by call.
+pub(crate) const MESSAGES: &str = "zeroscale_autoscaler_stat_messages_total";
+/// Rejected messages and connections, by limit.
+pub(crate) const REFUSED: &str = "zeroscale_autoscaler_stat_refusals_total";
+/// Connections of reporters.
+pub(crate) const CONNECTIONS: &str = "zeroscale_autoscaler_stat_connections";
+/// `Report` streams.
+pub(crate) const STREAMS: &str = "zeroscale_autoscaler_stat_streams";
+
+/// Bounds of what reporters may do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Limits {
+    /// Connections, plus one for each known pod. Beyond them as many again as
+    /// `streams` are kept for `Report` alone; further ones are closed at once.
+    pub connections: usize,
+    /// `Report` streams of all connections; further ones are refused.
+    pub streams: usize,
+    /// Bytes of one message.
+    pub message_bytes: usize,
+    /// Messages a second on one connection, and as many at once.
+    pub rate: u32,
+}
+
+impl Default for Limits {
+    fn default() -> Limits {
+        Limits { connections: 1000, streams: 200, message_bytes: 1 << 20, rate: 5000 }
+    }
+}
+
+/// What all connections share.
+struct Shared {
+    intake: Intake,
+    access: Access,
+    limits: Limits,
+    connections: AtomicUsize,
+    streams: AtomicUsize,
+    gauges: Gauges,
+    names: Names,
+    shutdown: Shutdown,
+}
+
+struct Gauges {
+    pushed: Counter,
+    reported: Counter,
+    connections: Gauge,
+    streams: Gauge,
+}
+
+/// Counts a refusal.
+pub(crate) fn refused(bound: &'static str) {
+    counter!(REFUSED, "bound" => bound).increment(1);
+}
+
+/// Serves until `shutdown` drains, then closes the listener and sends GOAWAY. `shutdown` tracks the
+/// connections, and its second stage drops them.
+pub async fn serve(listener: TcpListener, into: impl Into<Intake>, limits: Limits, shutdown: Shutdown) {
+    serve_with(listener, into.into(), limits, Access::Open, shutdown).await;
+}
+
+/// Like [`serve`], for the callers that `access` admits.
+pub async fn serve_with(listener: TcpListener, intake: Intake, limits: Limits, access: Access, shutdown: Shutdown) {
+    crate::metrics::register();
+    let known_peers = Quota::new(CONNECTIONS_PER_POD);
+    let gauges = Gauges {
+        pushed: counter!(MESSAGES, "call" => "push"),
+        reported: counter!(MESSAGES, "call" => "report"),
+        connections: gauge!(CONNECTIONS),
+        streams: gauge!(STREAMS),
+    };
+    let (connections, streams) = (AtomicUsize::new(0), AtomicUsize::new(0));
+    let shared = Arc::new(Shared {
+        intake,
+        access,
+        limits,
+        connections,
+        streams,
+        gauges,
+        names: Names::default(),
+        shutdown: shutdown.clone(),
+    });
+    let (admitted, incoming) = mpsc::channel(1);
+    shutdown.spawn(run_server(incoming));
+    loop {
+        let accepted = tokio::select! {
+            accepted = listener.accept() => accepted,
+            () = shutdown.draining() => return,
+        };
+        match accepted {
+            Ok((stream, peer)) => match Connection::admit(stream, peer.ip(), &shared, &known_peers) {
+                Some(connection) => {
+                    if admitted.send(connection).await.is_err() {
+                        return;
+                    }
+                }
+                None => refused("connections"),
+            },
+            Err(error) => {
+                tracing::debug!(%error, "accepting a reporter's connection failed");
+                tokio::time::sleep(ACCEPT_PAUSE).await;
+            }
+        }
+    }
+}
+
+/// Serves connections until `incoming` closes, then shuts them down gracefully.
+async fn run_server(incoming: mpsc::Receiver<Connection>) {
+    let service =
+        ServiceBuilder::new().filter(calls::check_reserve).filter_async(calls::authorize).service_fn(calls::dispatch);
+    let incoming = ReceiverStream::new(incoming).map(Ok::<_, Infallible>);
+    let server = Server::builder()
+        .http2_keepalive_interval(Some(PING_INTERVAL))
+        .http2_keepalive_timeout(Some(PING_TIMEOUT))
+        .max_concurrent_streams(CALLS_MAX)
+        .http2_max_header_list_size(HEAD_BYTES_MAX)
+        .http2_max_local_error_reset_streams(Some(RESETS_MAX));
+    // tonic drains its connections only if it is given a signal, even one that never fires.
+    if let Err(error) = server.serve_with_incoming_shutdown(service, incoming, std::future::pending()).await {
+        tracing::error!(%error, "the stats server failed");
+    }
+}
+
+/// What is counted against a bound.
+#[derive(Clone, Copy)]
+enum Kind {
+    Connection,
+    Stream,
+}
+
+/// Counts one connection or stream until dropped.
+struct Slot {
+    shared: Arc<Shared>,
+    kind: Kind,
+}
+
+impl Slot {
+    /// Returns a slot and the number already in use.
+    fn count(shared: &Arc<Shared>, kind: Kind) -> (Slot, usize) {
+        let (count, gauge) = kind.of(shared);
+        gauge.increment(1.0);
+        (Slot { shared: shared.clone(), kind }, count.fetch_add(1, Ordering::Relaxed))
+    }
+
+    fn stream(shared: &Arc<Shared>) -> Option<Slot> {
+        let (slot, before) = Slot::count(shared, Kind::Stream);
+        (before < shared.limits.streams).then_some(slot)
+    }
+}
+
+impl Drop for Slot {
+    fn drop(&mut self) {
+        let (count, gauge) = self.kind.of(&self.shared);
+        count.fetch_sub(1, Ordering::Relaxed);
+        gauge.decrement(1.0);
+    }
+}
+
+impl Kind {
+    fn of(self, shared: &Shared) -> (&AtomicUsize, &Gauge) {
+        match self {
+            Kind::Connection => (&shared.connections, &shared.gauges.connections),
+            Kind::Stream => (&shared.streams, &shared.gauges.streams),
+        }
+    }
+}

@@ -1,0 +1,130 @@
+//! Translates Ingress and Gateway API objects into routes.
+//!
+//! Activators and the controller run the same translation, so a status always
+//! describes what is served.
+//!
+//! | step | module |
+//! | --- | --- |
+//! | watch objects and parse each once | `sources`, `objects` |
+//! | resolve one object's references, without I/O | `networking`, `gateway`, `backend` |
+//! | redo only what a change affects | `table` |
+//! | hand the result to the activator | `publish`, `dns` |
+//!
+//! Another kind of route needs a cache in `sources` and a function that returns a `Translation`.
+
+mod backend;
+mod dns;
+pub(crate) mod gateway;
+mod networking;
+pub(crate) mod objects;
+mod publish;
+pub(crate) mod sources;
+pub(crate) mod table;
+
+pub use publish::start;
+
+use crate::cluster::Name;
+use crate::cluster::cache::Key;
+use backend::BackendRef;
+use gateway::api::Reference;
+use k8s_openapi::jiff::Timestamp;
+use kube::api::ObjectMeta;
+use routes::{Certificate, Host, Route};
+use std::sync::Arc;
+
+/// Something wrong with an object. It becomes a condition or an Event.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Problem {
+    pub(crate) reason: &'static str,
+    pub(crate) message: String,
+}
+
+impl Problem {
+    pub(crate) fn new(reason: &'static str, message: impl Into<String>) -> Problem {
+        Problem { reason, message: message.into() }
+    }
+
+    /// Puts the field's path before the message.
+    fn at(self, field: &str) -> Problem {
+        Problem { message: format!("{field}: {}", self.message), ..self }
+    }
+}
+
+/// The version of an object that was parsed.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Origin {
+    pub(crate) uid: Arc<str>,
+    pub(crate) generation: i64,
+    created: Option<Timestamp>,
+    /// A hash of our part of its status, which would take more memory than its rules.
+    pub(crate) status: Option<Key>,
+}
+
+impl Origin {
+    fn new(meta: &ObjectMeta, status: serde_json::Value) -> Origin {
+        Origin {
+            uid: meta.uid.as_deref().unwrap_or_default().into(),
+            generation: meta.generation.unwrap_or_default(),
+            created: meta.creation_timestamp.as_ref().map(|time| time.0),
+            status: Some(fingerprint(status)),
+        }
+    }
+}
+
+/// Equal for statuses that differ only in transition times and empty lists.
+pub(crate) fn fingerprint(mut status: serde_json::Value) -> Key {
+    fn strip(value: &mut serde_json::Value) {
+        if let Some(fields) = value.as_object_mut() {
+            fields.retain(|name, value| name != "lastTransitionTime" && !value.as_array().is_some_and(Vec::is_empty));
+            fields.values_mut().for_each(strip);
+        }
+        value.as_array_mut().into_iter().flatten().for_each(strip);
+    }
+    strip(&mut status);
+    Key::new(status)
+}
+
+/// The result for one route object of any kind.
+#[derive(Debug, Default)]
+pub(crate) struct Translation {
+    pub(crate) origin: Origin,
+    /// It is another controller's, so a status that we wrote earlier is removed.
+    pub(crate) foreign: bool,
+    served: Served,
+    /// Whether each of our Gateways that it names accepts it.
+    pub(crate) parents: Vec<(Arc<Reference>, Result<(), Problem>)>,
+    /// Problems with the rules themselves.
+    pub(crate) invalid: Vec<Problem>,
+    /// References that lead nowhere.
+    pub(crate) unresolved: Vec<Problem>,
+}
+
+/// What a route object adds to the activator's configuration.
+#[derive(Debug, Default, PartialEq)]
+struct Served {
+    placements: Vec<Placement>,
+    /// For the shared HTTPS port.
+    certificates: Vec<(Host, Arc<Certificate>)>,
+    upstreams: Vec<Arc<BackendRef>>,
+}
+
+/// A route on one listener, for one host.
+#[derive(Debug, PartialEq)]
+struct Placement {
+    listener: ListenerId,
+    host: Host,
+    route: Arc<Route>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum ListenerId {
+    /// The ports that all Ingresses share.
+    Ingress,
+    /// The same ports, after every rule.
+    DefaultBackend,
+    /// By its index in the Gateway's spec.
+    Gateway(Name, usize),
+}
+
+#[cfg(test)]
+mod tests;

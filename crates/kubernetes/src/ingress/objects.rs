@@ -1,0 +1,213 @@
+//! What is kept of the objects that routes refer to.
+
+use super::gateway::api::{GrantSpec, Object};
+use super::sources::{Id, Kind};
+use crate::cluster::Name;
+use crate::cluster::cache::{Entry, Key};
+use crate::controller::objects::{MANAGER_LABEL, SERVICE_LABEL};
+use crate::names;
+use k8s_openapi::api::core::v1::{Namespace, Secret, Service, ServiceSpec};
+use k8s_openapi::api::discovery::v1::EndpointSlice;
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use kube::ResourceExt;
+use routes::Certificate;
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::{Arc, OnceLock};
+
+#[derive(Debug, PartialEq)]
+pub(crate) struct ServiceInfo {
+    pub(crate) name: Name,
+    /// Only the TCP ports.
+    pub(crate) ports: Box<[PortInfo]>,
+    pub(super) external_name: Option<Arc<str>>,
+    pub(super) prefers_ipv6: bool,
+    /// Set if the Service leads to the activators' ingress ports.
+    pub(crate) entrance: Option<Box<Entrance>>,
+}
+
+#[derive(Debug, PartialEq)]
+pub(crate) struct PortInfo {
+    pub(super) name: String,
+    pub(crate) number: i32,
+    pub(crate) target: Option<u16>,
+    pub(super) app_protocol: Option<String>,
+}
+
+/// The details of `zeroscale-ingress` or of a Gateway's Service.
+#[derive(Debug, PartialEq)]
+pub(crate) struct Entrance {
+    pub(crate) uid: String,
+    pub(crate) spec: ServiceSpec,
+    /// IP addresses or host names. A load balancer has none until it is provisioned.
+    pub(crate) addresses: Vec<String>,
+    pub(crate) deleting: bool,
+    is_gateway: bool,
+}
+
+impl Entry for ServiceInfo {
+    type Object = Service;
+
+    fn new(name: Name, service: Service, _: Option<&ServiceInfo>) -> ServiceInfo {
+        let is_gateway = service.annotations().contains_key(names::GATEWAY_ANNOTATION);
+        let spec = service.spec.unwrap_or_default();
+        let ports = spec.ports.iter().flatten().filter(|port| matches!(port.protocol.as_deref(), None | Some("TCP")));
+        let ports = ports.map(|port| PortInfo {
+            name: port.name.clone().unwrap_or_default(),
+            number: port.port,
+            target: if let Some(IntOrString::Int(number)) = port.target_port { number.try_into().ok() } else { None },
+            app_protocol: port.app_protocol.clone(),
+        });
+        let is_type = |wanted| spec.type_.as_deref() == Some(wanted);
+        let entrance = (is_gateway || *name.name == *names::INGRESS).then(|| {
+            let balancers = service.status.and_then(|status| status.load_balancer?.ingress).unwrap_or_default();
+            let addresses = match is_type("LoadBalancer") {
+                true => balancers.into_iter().filter_map(|balancer| balancer.ip.or(balancer.hostname)).collect(),
+                false => spec.cluster_ips.clone().unwrap_or_default(),
+            };
+            let deleting = service.metadata.deletion_timestamp.is_some();
+            let uid = service.metadata.uid.unwrap_or_default();
+            Box::new(Entrance { uid, spec: spec.clone(), addresses, deleting, is_gateway })
+        });
+        ServiceInfo {
+            name,
+            ports: ports.collect(),
+            external_name: spec.external_name.as_deref().filter(|_| is_type("ExternalName")).map(Arc::from),
+            prefers_ipv6: spec.ip_families.iter().flatten().next().is_some_and(|family| family == "IPv6"),
+            entrance,
+        }
+    }
+
+    fn keys(&self) -> Vec<Key> {
+        let gateway = self.entrance.iter().filter(|entrance| entrance.is_gateway);
+        let gateway = gateway.map(|_| ServiceInfo::gateways_key(&self.name.namespace));
+        gateway.chain(self.external_name.iter().map(Key::new)).collect()
+    }
+}
+
+impl ServiceInfo {
+    /// Finds the Services in that namespace that were created for Gateways.
+    pub(crate) fn gateways_key(namespace: &str) -> Key {
+        Key::new((Kind::Gateway, namespace))
+    }
+
+    pub(crate) fn target_of(&self, port: u16) -> Option<u16> {
+        self.ports.iter().find(|own| own.number == i32::from(port))?.target
+    }
+}
+
+/// One EndpointSlice.
+#[derive(Debug, PartialEq)]
+pub(super) struct EndpointsInfo {
+    service: Name,
+    /// The controller wrote it for a ScaledService.
+    pub(super) is_ours: bool,
+    pub(super) ports: Box<[(String, u16)]>,
+    pub(super) ready: Vec<IpAddr>,
+    /// Terminating, but still passing their probes.
+    pub(super) draining: Vec<IpAddr>,
+}
+
+impl Entry for EndpointsInfo {
+    type Object = EndpointSlice;
+
+    fn new(name: Name, slice: EndpointSlice, _: Option<&EndpointsInfo>) -> EndpointsInfo {
+        let label = |key| slice.labels().get(key).map_or("", String::as_str);
+        let (mut ready, mut draining) = (Vec::new(), Vec::new());
+        // The API server does not check an FQDN slice for loopback or link-local addresses.
+        for endpoint in slice.endpoints.iter().filter(|_| slice.address_type != "FQDN") {
+            let address = endpoint.addresses.first().and_then(|address| address.parse::<IpAddr>().ok());
+            let conditions = endpoint.conditions.clone().unwrap_or_default();
+            if conditions.ready != Some(false) {
+                ready.extend(address);
+            } else if conditions.serving == Some(true) {
+                draining.extend(address);
+            }
+        }
+        let ports = slice.ports.iter().flatten();
+        EndpointsInfo {
+            service: Name::new(name.namespace, label(SERVICE_LABEL)),
+            is_ours: label(MANAGER_LABEL) == names::MANAGER,
+            ports: ports
+                .filter_map(|port| Some((port.name.clone().unwrap_or_default(), port.port?.try_into().ok()?)))
+                .collect(),
+            ready,
+            draining,
+        }
+    }
+
+    fn part_of(&self) -> Option<&Name> {
+        Some(&self.service)
+    }
+}
+
+pub(super) struct SecretInfo {
+    pub(super) pair: Arc<Certificate>,
+    /// Checked on first use, because most Secrets of a cluster are not for us.
+    error: OnceLock<Option<String>>,
+}
+
+impl Entry for SecretInfo {
+    type Object = Secret;
+    const FIELDS: Option<&'static str> = Some("type=kubernetes.io/tls");
+
+    fn new(name: Name, secret: Secret, _: Option<&SecretInfo>) -> SecretInfo {
+        let mut data = secret.data.unwrap_or_default();
+        let [chain, key] = ["tls.crt", "tls.key"].map(|key| data.remove(key).unwrap_or_default().0);
+        SecretInfo { pair: Arc::new(Certificate { name: name.to_string().into(), chain, key }), error: OnceLock::new() }
+    }
+}
+
+impl SecretInfo {
+    pub(super) fn error(&self) -> Option<&str> {
+        self.error.get_or_init(|| plumbing::net::tls::certified_key(&self.pair.chain, &self.pair.key).err()).as_deref()
+    }
+}
+
+impl PartialEq for SecretInfo {
+    fn eq(&self, other: &SecretInfo) -> bool {
+        self.pair == other.pair
+    }
+}
+
+#[derive(PartialEq)]
+pub(super) struct NamespaceInfo {
+    pub(super) labels: BTreeMap<String, String>,
+}
+
+impl Entry for NamespaceInfo {
+    type Object = Namespace;
+
+    fn new(_: Name, namespace: Namespace, _: Option<&NamespaceInfo>) -> NamespaceInfo {
+        NamespaceInfo { labels: namespace.metadata.labels.unwrap_or_default() }
+    }
+}
+
+#[derive(PartialEq)]
+pub(super) struct GrantInfo {
+    namespace: Name,
+    spec: GrantSpec,
+}
+
+impl Entry for GrantInfo {
+    type Object = Object<GrantSpec>;
+    const OPTIONAL: bool = true;
+
+    fn new(name: Name, grant: Self::Object, _: Option<&GrantInfo>) -> GrantInfo {
+        GrantInfo { namespace: Name::new("", name.namespace), spec: grant.spec }
+    }
+
+    fn part_of(&self) -> Option<&Name> {
+        Some(&self.namespace)
+    }
+}
+
+impl GrantInfo {
+    pub(super) fn allows(&self, from: &Id, to: &Id) -> bool {
+        let GrantSpec { from: users, to: targets } = &self.spec;
+        users.iter().any(|user| user.is(from.kind) && user.namespace.as_deref() == Some(&from.name.namespace))
+            && targets
+                .iter()
+                .any(|target| target.is(to.kind) && (target.name.is_empty() || *target.name == *to.name.name))
+    }
+}

@@ -1,0 +1,167 @@
+//! Publishes an activator's routing configuration.
+
+use super::backend::{BackendRef, Cover};
+use super::dns;
+use super::sources::{Kind, Local, Lookup, Sources, Tracked};
+use super::table::{Table, Update};
+use crate::cluster::cache::Key;
+use crate::cluster::scaled::Scaled;
+use crate::cluster::{Cluster, Name};
+use policy::world::Snapshot;
+use routes::RouteConfig;
+use std::collections::{HashMap, HashSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Instant;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{MissedTickBehavior, interval, sleep};
+
+/// Starts publishing in `tasks`. Without `ingress`, no further objects are
+/// watched and the configuration holds only the services' own rules.
+pub fn start(
+    cluster: Arc<Cluster>,
+    world: watch::Receiver<Arc<Snapshot>>,
+    ingress: bool,
+    tasks: &mut JoinSet<()>,
+) -> watch::Receiver<Arc<RouteConfig>> {
+    let sources = if ingress { Sources::watch(&cluster, tasks) } else { Arc::default() };
+    let (sender, receiver) = watch::channel(Arc::default());
+    tasks.spawn(Publisher::new(sources, ingress).run(cluster, world, sender));
+    receiver
+}
+
+#[derive(Default)]
+pub(super) struct Publisher {
+    pub(super) sources: Arc<Sources>,
+    ingress: bool,
+    pub(super) table: Table,
+    local: Local,
+    /// The Service that each revision covers.
+    covered: HashMap<Name, Name>,
+    upstreams: HashMap<Arc<str>, Tracked<Arc<BackendRef>>>,
+    lookups: dns::Lookups,
+    /// A change copies it away from the published one.
+    pub(super) config: Arc<RouteConfig>,
+}
+
+impl Publisher {
+    pub(super) fn new(sources: Arc<Sources>, ingress: bool) -> Publisher {
+        Publisher { sources, ingress, ..Publisher::default() }
+    }
+
+    async fn run(
+        mut self,
+        cluster: Arc<Cluster>,
+        mut world: watch::Receiver<Arc<Snapshot>>,
+        sender: watch::Sender<Arc<RouteConfig>>,
+    ) {
+        if self.ingress {
+            self.sources.synced().await;
+        }
+        let _ = world.wait_for(|world| world.version > 0).await;
+        let (changes, mut pending) = (cluster.subscribe(), HashSet::new());
+        let mut refresh = interval(dns::REFRESH);
+        refresh.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            let began = Instant::now();
+            pending.extend(changes.take());
+            pending.retain(|name| {
+                let scaled = cluster.scaled.get(name).filter(|scaled| scaled.binding.is_some());
+                let awaits_snapshot = scaled.is_some() && !world.borrow().revisions.contains_key(name);
+                self.set_scaled(name, scaled.as_deref().filter(|_| !awaits_snapshot));
+                awaits_snapshot
+            });
+            self.update();
+            let is_complete = self.config.version > 0 || self.lookups.is_idle();
+            if is_complete && !Arc::ptr_eq(&self.config, &sender.borrow()) {
+                Arc::make_mut(&mut self.config).version += 1;
+                sender.send_replace(self.config.clone());
+            }
+            // Batches changes under churn, so that this loop takes at most half of its thread.
+            sleep(began.elapsed()).await;
+            tokio::select! {
+                () = self.sources.changes.wait() => {}
+                () = changes.wait() => {}
+                Ok(()) = world.changed(), if !pending.is_empty() => {}
+                Some((host, addresses)) = self.lookups.next() => self.set_addresses(host, addresses),
+                _ = refresh.tick(), if self.lookups.is_idle() && !self.local.addresses.is_empty() => self.refresh(),
+            }
+        }
+    }
+
+    pub(super) fn set_scaled(&mut self, name: &Name, scaled: Option<&Scaled>) {
+        let rules = scaled.and_then(|scaled| scaled.settings.rules.as_ref());
+        if self.config.services.get(name) != rules {
+            let services = &mut Arc::make_mut(&mut self.config).services;
+            services.remove(name);
+            services.extend(rules.map(|rules| (name.clone(), rules.clone())));
+        }
+        let new = scaled.filter(|_| self.ingress).and_then(|scaled| {
+            let binding = scaled.binding.as_ref()?;
+            let releasing = scaled.deleting || scaled.spec.service.name != binding.service;
+            let cover = Cover { revision: name.clone(), port: binding.port.name.clone(), releasing };
+            Some((Name::new(name.namespace.clone(), binding.service.as_str()), cover))
+        });
+        let covers = &mut self.local.covers;
+        // Another ScaledService may have taken the Service since.
+        let is_own = |service: &Name| covers.get(service).is_some_and(|cover| cover.revision == *name);
+        let old = self.covered.remove(name).filter(is_own).and_then(|service| covers.remove_entry(&service));
+        if old != new {
+            old.iter().chain(&new).for_each(|(service, _)| self.sources.changes.add(&Kind::Service.id(service)));
+        }
+        self.covered.extend(new.iter().map(|(service, _)| (name.clone(), service.clone())));
+        covers.extend(new);
+    }
+
+    /// A failed lookup keeps the last addresses.
+    pub(super) fn set_addresses(&mut self, host: Arc<str>, addresses: Option<Vec<IpAddr>>) {
+        for service in self.sources.services.find(Key::new(&host)) {
+            self.sources.changes.add(&Kind::Service.id(&service.name));
+        }
+        let last = self.local.addresses.remove(&host);
+        self.local.addresses.insert(host, addresses.or(last).unwrap_or_default());
+    }
+
+    /// Looks up the names in use again, and forgets the others.
+    fn refresh(&mut self) {
+        let services = self.upstreams.values().filter_map(|backend| self.sources.services.get(&backend.value.service));
+        let used: HashSet<Arc<str>> = services.filter_map(|service| service.external_name.clone()).collect();
+        self.local.addresses.retain(|host, _| used.contains(host));
+        used.into_iter().for_each(|host| self.lookups.start(host));
+    }
+
+    pub(super) fn update(&mut self) {
+        let update = self.table.update(&self.sources, Some(&self.local));
+        if self.ingress && (update.rerouted || self.config.ports.is_empty()) {
+            let ports = self.table.ports().into_iter().map(|(number, port)| {
+                let same = self.config.ports.get(&number).filter(|old| ***old == port);
+                (number, same.cloned().unwrap_or_else(|| Arc::new(port)))
+            });
+            Arc::make_mut(&mut self.config).ports = ports.collect();
+        }
+        self.update_upstreams(&update);
+        update.awaited.into_iter().for_each(|host| self.lookups.start(host));
+    }
+
+    fn update_upstreams(&mut self, update: &Update) {
+        let mut due = Vec::new();
+        if update.rerouted {
+            let used = self.table.routes().flat_map(|(_, route)| &route.served.upstreams);
+            let mut new: HashMap<_, _> = used.map(|backend| (&*backend.id, backend)).collect();
+            for (unused, _) in self.upstreams.extract_if(|id, _| new.remove(&**id).is_none()) {
+                Arc::make_mut(&mut self.config).upstreams.remove(&unused);
+            }
+            due.extend(new.into_values().cloned());
+        }
+        due.extend(self.upstreams.values().filter(|old| old.is_stale(&update.keys)).map(|old| old.value.clone()));
+        for backend in due {
+            let mut lookup = Lookup::new(&self.sources, Some(&self.local));
+            let new = backend.upstream(&mut lookup);
+            if self.config.upstreams.get(&backend.id).is_none_or(|old| **old != new && lookup.awaited.is_empty()) {
+                Arc::make_mut(&mut self.config).upstreams.insert(backend.id.clone(), Arc::new(new));
+            }
+            self.upstreams.insert(backend.id.clone(), lookup.finish(backend));
+        }
+    }
+}

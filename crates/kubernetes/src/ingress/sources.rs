@@ -1,0 +1,237 @@
+//! The watched objects, and reads of them that record what a result depends on.
+
+use super::Problem;
+use super::backend::Cover;
+use super::gateway::route::RouteInfo;
+use super::gateway::{ClassInfo, GatewayInfo, api};
+use super::networking::IngressInfo;
+use super::objects::{EndpointsInfo, GrantInfo, NamespaceInfo, SecretInfo, ServiceInfo};
+use crate::cluster::cache::{Cache, Entry, Key};
+use crate::cluster::{Changes, Cluster, Name};
+use kube::api::{Api, ApiResource, GroupVersionKind};
+use routes::Certificate;
+use std::collections::{BTreeSet, HashMap};
+use std::fmt;
+use std::net::IpAddr;
+use std::sync::Arc;
+use tokio::task::JoinSet;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum Kind {
+    GatewayClass,
+    Gateway,
+    HttpRoute,
+    GrpcRoute,
+    Ingress,
+    /// All grants of a namespace, under the namespace's name.
+    ReferenceGrant,
+    Namespace,
+    Secret,
+    Service,
+    /// All slices of a Service, under the Service's name.
+    EndpointSlice,
+}
+
+impl Kind {
+    fn group_version_kind(self) -> (&'static str, &'static str, &'static str) {
+        match self {
+            Kind::GatewayClass => (api::GROUP, "v1", "GatewayClass"),
+            Kind::Gateway => (api::GROUP, "v1", "Gateway"),
+            Kind::HttpRoute => (api::GROUP, "v1", "HTTPRoute"),
+            Kind::GrpcRoute => (api::GROUP, "v1", "GRPCRoute"),
+            // Older releases of the Gateway API do not serve it as v1.
+            Kind::ReferenceGrant => (api::GROUP, "v1beta1", "ReferenceGrant"),
+            Kind::Ingress => ("networking.k8s.io", "v1", "Ingress"),
+            Kind::Namespace => ("", "v1", "Namespace"),
+            Kind::Secret => ("", "v1", "Secret"),
+            Kind::Service => ("", "v1", "Service"),
+            Kind::EndpointSlice => ("discovery.k8s.io", "v1", "EndpointSlice"),
+        }
+    }
+
+    pub(crate) fn group(self) -> &'static str {
+        self.group_version_kind().0
+    }
+
+    pub(crate) fn name(self) -> &'static str {
+        self.group_version_kind().2
+    }
+
+    pub(crate) fn resource(self) -> ApiResource {
+        let (group, version, kind) = self.group_version_kind();
+        ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind))
+    }
+
+    pub(crate) fn id(self, name: &Name) -> Id {
+        Id { name: name.clone(), kind: self }
+    }
+
+    pub(super) fn key(self, name: &Name) -> Key {
+        Key::new((self, name))
+    }
+}
+
+/// An object. One without a namespace has an empty one.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct Id {
+    pub(crate) name: Name,
+    pub(crate) kind: Kind,
+}
+
+impl fmt::Display for Id {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.kind.name(), self.name)
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Sources {
+    /// The namespace of the activators and of the Gateways' Services.
+    pub(crate) namespace: Arc<str>,
+    pub(crate) changes: Changes<Id>,
+    pub(crate) classes: Cache<ClassInfo>,
+    pub(super) gateways: Cache<GatewayInfo>,
+    pub(super) http_routes: Cache<RouteInfo>,
+    pub(super) grpc_routes: Cache<RouteInfo>,
+    pub(super) ingresses: Cache<IngressInfo>,
+    pub(super) grants: Cache<GrantInfo>,
+    pub(super) namespaces: Cache<NamespaceInfo>,
+    pub(super) secrets: Cache<SecretInfo>,
+    pub(crate) services: Cache<ServiceInfo>,
+    pub(super) slices: Cache<EndpointsInfo>,
+}
+
+impl Sources {
+    /// Starts the watches in `tasks`.
+    pub(crate) fn watch(cluster: &Cluster, tasks: &mut JoinSet<()>) -> Arc<Sources> {
+        let sources = Arc::new(Sources { namespace: cluster.namespace.as_str().into(), ..Sources::default() });
+        let (this, client) = (sources.clone(), cluster.watch_client.clone());
+        tasks.spawn(async move {
+            let custom = |kind: Kind| (kind, kind.resource());
+            tokio::select! {
+                () = this.follow(&this.classes, &client, custom(Kind::GatewayClass)) => {}
+                () = this.follow(&this.gateways, &client, custom(Kind::Gateway)) => {}
+                () = this.follow(&this.http_routes, &client, custom(Kind::HttpRoute)) => {}
+                () = this.follow(&this.grpc_routes, &client, custom(Kind::GrpcRoute)) => {}
+                () = this.follow(&this.grants, &client, custom(Kind::ReferenceGrant)) => {}
+                () = this.follow(&this.ingresses, &client, (Kind::Ingress, ())) => {}
+                () = this.follow(&this.namespaces, &client, (Kind::Namespace, ())) => {}
+                () = this.follow(&this.secrets, &client, (Kind::Secret, ())) => {}
+                () = this.follow(&this.services, &client, (Kind::Service, ())) => {}
+                () = this.follow(&this.slices, &client, (Kind::EndpointSlice, ())) => {}
+            }
+        });
+        sources
+    }
+
+    async fn follow<T: Entry>(
+        &self,
+        cache: &Cache<T>,
+        client: &kube::Client,
+        (kind, resource): (Kind, <T::Object as kube::Resource>::DynamicType),
+    ) {
+        let api = Api::all_with(client.clone(), &resource);
+        cache.follow(api, kind.name(), |name, entry| self.changed(kind, name, entry)).await;
+    }
+
+    pub(super) fn changed(&self, kind: Kind, name: &Name, entry: &impl Entry) {
+        self.changes.add(&kind.id(entry.part_of().unwrap_or(name)));
+    }
+
+    /// Resolves once the first lists are complete.
+    pub(crate) async fn synced(&self) {
+        tokio::join!(self.classes.synced(), self.gateways.synced(), self.grants.synced(), self.namespaces.synced());
+        tokio::join!(self.http_routes.synced(), self.grpc_routes.synced(), self.ingresses.synced());
+        tokio::join!(self.secrets.synced(), self.services.synced(), self.slices.synced());
+    }
+}
+
+/// What only an activator knows. No status depends on it.
+#[derive(Default)]
+pub(crate) struct Local {
+    /// By the name of the Service.
+    pub(super) covers: HashMap<Name, Cover>,
+    /// The results of finished DNS lookups.
+    pub(super) addresses: HashMap<Arc<str>, Vec<IpAddr>>,
+}
+
+/// A result, and the keys of what was read to compute it.
+pub(super) struct Tracked<T> {
+    pub(super) value: T,
+    read: Box<[Key]>,
+}
+
+impl<T> Tracked<T> {
+    pub(super) fn is_stale(&self, changed: &BTreeSet<Key>) -> bool {
+        self.read.iter().any(|key| changed.contains(key))
+    }
+}
+
+/// The only way in which a translation reads other objects.
+pub(super) struct Lookup<'a> {
+    pub(super) sources: &'a Sources,
+    pub(super) local: Option<&'a Local>,
+    read: Vec<Key>,
+    /// DNS names that are needed and have not been looked up yet.
+    pub(super) awaited: Vec<Arc<str>>,
+}
+
+impl<'a> Lookup<'a> {
+    pub(super) fn new(sources: &'a Sources, local: Option<&'a Local>) -> Lookup<'a> {
+        Lookup { sources, local, read: Vec::new(), awaited: Vec::new() }
+    }
+
+    pub(super) fn finish<T>(self, value: T) -> Tracked<T> {
+        Tracked { value, read: self.read.into() }
+    }
+
+    pub(super) fn depend_on(&mut self, kind: Kind, name: &Name) -> &'a Sources {
+        self.read.push(kind.key(name));
+        self.sources
+    }
+
+    pub(super) fn service(&mut self, name: &Name) -> Option<Arc<ServiceInfo>> {
+        self.depend_on(Kind::Service, name).services.get(name)
+    }
+
+    pub(super) fn slices(&mut self, service: &Name) -> Vec<Arc<EndpointsInfo>> {
+        self.depend_on(Kind::EndpointSlice, service).slices.find(Key::new(service))
+    }
+
+    pub(super) fn namespace(&mut self, of: &Name) -> Option<Arc<NamespaceInfo>> {
+        let name = Name::new("", of.namespace.clone());
+        self.depend_on(Kind::Namespace, &name).namespaces.get(&name)
+    }
+
+    /// The addresses of an ExternalName. An activator that has none yet awaits them.
+    pub(super) fn addresses(&mut self, host: &Arc<str>) -> &'a [IpAddr] {
+        let Some(local) = self.local else { return &[] };
+        let found = local.addresses.get(host);
+        self.awaited.extend(found.is_none().then(|| host.clone()));
+        found.map_or(&[], Vec::as_slice)
+    }
+
+    /// Checks that a reference stays in its namespace or has a ReferenceGrant.
+    pub(super) fn permit(&mut self, from: &Id, to: &Id) -> Result<(), Problem> {
+        if from.name.namespace == to.name.namespace {
+            return Ok(());
+        }
+        let namespace = Name::new("", to.name.namespace.clone());
+        let grants = self.depend_on(Kind::ReferenceGrant, &namespace).grants.find(Key::new(&namespace));
+        match grants.iter().any(|grant| grant.allows(from, to)) {
+            true => Ok(()),
+            false => Err(Problem::new("RefNotPermitted", format!("no ReferenceGrant allows the use of {to}"))),
+        }
+    }
+
+    /// A bad pair is returned with its problem, so that the activator keeps the last good one.
+    pub(super) fn certificate(&mut self, name: &Name) -> (Option<Arc<Certificate>>, Option<Problem>) {
+        let problem = |text: &str| Problem::new("InvalidCertificateRef", format!("Secret {name} {text}"));
+        match self.depend_on(Kind::Secret, name).secrets.get(name) {
+            None => (None, Some(problem("does not exist or is not of type kubernetes.io/tls"))),
+            Some(secret) => {
+                (Some(secret.pair.clone()), secret.error().map(|error| problem(&format!("cannot be used: {error}"))))
+            }
+        }
+    }
+}

@@ -1,0 +1,5 @@
+//! Limits on concurrent work, and the drain state.
+
+pub mod drain;
+pub mod limiter;
+pub mod quota;

@@ -1,0 +1,147 @@
+//! A request's total, first-byte and idle timeouts.
+
+use crate::message::reason::Reason;
+use crate::runtime::wheel::{Sleep, Wheel};
+use policy::revision::Timeouts;
+use std::future::Future;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use tokio::time::Instant;
+
+/// Tracks the three timeouts with one timer.
+pub struct Deadlines {
+    total: Instant,
+    /// `None` once the response has begun, or when it is off.
+    first_byte: Option<Instant>,
+    idle: Option<std::time::Duration>,
+    last_write: Instant,
+    sleep: Box<Sleep>,
+}
+
+impl Deadlines {
+    /// Starts the timeouts now.
+    pub fn start(wheel: &Wheel, timeouts: &Timeouts) -> Deadlines {
+        Deadlines::since(wheel, timeouts, Instant::now())
+    }
+
+    /// Starts the timeouts at `began`.
+    pub fn since(wheel: &Wheel, timeouts: &Timeouts, began: Instant) -> Deadlines {
+        Deadlines::with(None, wheel, timeouts, began)
+    }
+
+    /// Reuses the timer of the task's previous request. It is still registered, usually for an
+    /// early enough time.
+    pub(crate) fn with(timer: Option<Box<Sleep>>, wheel: &Wheel, timeouts: &Timeouts, began: Instant) -> Deadlines {
+        let total = began + timeouts.total;
+        Deadlines {
+            total,
+            first_byte: timeouts.response_start.map(|span| began + span),
+            idle: timeouts.idle,
+            last_write: began,
+            // The first poll moves it to the earliest deadline.
+            sleep: timer.unwrap_or_else(|| Box::new(wheel.sleep_until(total))),
+        }
+    }
+
+    /// The timer, for the next request.
+    pub(crate) fn into_timer(self) -> Box<Sleep> {
+        self.sleep
+    }
+
+    /// Cancels the first-byte timeout.
+    pub fn answered(&mut self) {
+        self.first_byte = None;
+        self.wrote();
+    }
+
+    /// Restarts the idle timeout.
+    pub fn wrote(&mut self) {
+        if self.idle.is_some() {
+            self.last_write = Instant::now();
+        }
+    }
+
+    /// [`Deadlines::answered`] without reading the clock.
+    pub fn answered_at(&mut self, at: Instant) {
+        self.first_byte = None;
+        self.last_write = at;
+    }
+
+    /// Ready with the timeout that expired.
+    pub fn poll_passed(&mut self, cx: &mut Context<'_>) -> Poll<Reason> {
+        loop {
+            let (due, reason) = self.next();
+            // Move the timer forward at once, but postpone it only when it fires.
+            if due < self.sleep.deadline() {
+                self.sleep.reset(due);
+            }
+            if Pin::new(&mut *self.sleep).poll(cx).is_pending() {
+                return Poll::Pending;
+            }
+            if due <= Instant::now() {
+                return Poll::Ready(reason);
+            }
+            self.sleep.reset(due);
+        }
+    }
+
+    /// Waits for a timeout to expire.
+    pub async fn passed(&mut self) -> Reason {
+        std::future::poll_fn(|cx| self.poll_passed(cx)).await
+    }
+
+    /// The earliest deadline.
+    pub fn next(&self) -> (Instant, Reason) {
+        let mut next = (self.total, Reason::TotalTimeout);
+        if let Some(at) = self.first_byte.filter(|at| *at < next.0) {
+            next = (at, Reason::FirstByteTimeout);
+        }
+        if let Some(at) = self.idle.map(|span| self.last_write + span).filter(|at| *at < next.0) {
+            next = (at, Reason::IdleTimeout);
+        }
+        next
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::Duration;
+
+    fn timeouts(total: u64, first: Option<u64>, idle: Option<u64>) -> Timeouts {
+        let seconds = Duration::from_secs;
+        Timeouts { total: seconds(total), response_start: first.map(seconds), idle: idle.map(seconds), upgrade: None }
+    }
+
+    async fn outcome(timeouts: Timeouts, writes_every: Option<Duration>) -> (Reason, u64) {
+        let wheel = Wheel::new();
+        tokio::spawn(wheel.clone().drive());
+        let began = Instant::now();
+        let mut limits = Deadlines::start(&wheel, &timeouts);
+        loop {
+            let write = async {
+                match writes_every {
+                    Some(span) => tokio::time::sleep(span).await,
+                    None => std::future::pending().await,
+                }
+            };
+            tokio::select! {
+                reason = limits.passed() => return (reason, began.elapsed().as_secs()),
+                () = write => limits.answered(),
+            }
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_earliest_limit_fires_and_is_named() {
+        assert_eq!(outcome(timeouts(10, None, None), None).await, (Reason::TotalTimeout, 10));
+        assert_eq!(outcome(timeouts(10, Some(3), None), None).await, (Reason::FirstByteTimeout, 3));
+        assert_eq!(outcome(timeouts(10, None, Some(2)), None).await, (Reason::IdleTimeout, 2));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn writes_keep_idle_away_and_spend_the_first_byte_limit() {
+        let often = Some(Duration::from_millis(700));
+        assert_eq!(outcome(timeouts(10, Some(3), Some(2)), often).await, (Reason::TotalTimeout, 10));
+    }
+}

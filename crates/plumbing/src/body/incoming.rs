@@ -1,0 +1,74 @@
+//! A request body, in either HTTP version.
+
+use crate::body::BodyError;
+use crate::protocol::h1;
+use crate::protocol::http2;
+use bytes::Bytes;
+use http_body::{Body as HttpBody, Frame, SizeHint};
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+/// A request body, with access to 1xx responses and upgrades.
+pub enum Incoming {
+    /// By HTTP/1.
+    Http1(h1::Incoming),
+    /// By HTTP/2.
+    Http2(http2::Incoming),
+    /// By HTTP/1, which hyper speaks.
+    #[cfg(feature = "hyper-http1")]
+    Hyper(crate::protocol::hyper1::Requested),
+}
+
+impl Incoming {
+    /// A sender of 1xx responses. The hyper fallback has none.
+    pub fn interim(&self) -> Option<h1::Interim> {
+        match self {
+            Incoming::Http1(body) => Some(body.interim()),
+            Incoming::Http2(body) => body.interim.clone(),
+            #[cfg(feature = "hyper-http1")]
+            Incoming::Hyper(_) => None,
+        }
+    }
+
+    /// The raw connection, once the response has accepted a requested upgrade.
+    pub fn on_upgrade(&self) -> Option<h1::OnUpgrade> {
+        match self {
+            Incoming::Http1(body) => body.on_upgrade(),
+            Incoming::Http2(_) => None,
+            #[cfg(feature = "hyper-http1")]
+            Incoming::Hyper(request) => request.on_upgrade(),
+        }
+    }
+}
+
+impl HttpBody for Incoming {
+    type Data = Bytes;
+    type Error = BodyError;
+
+    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
+        match self.get_mut() {
+            Incoming::Http1(body) => Pin::new(body).poll_frame(cx).map_err(BodyError::from),
+            Incoming::Http2(body) => Pin::new(body).poll_frame(cx).map_err(BodyError::from),
+            #[cfg(feature = "hyper-http1")]
+            Incoming::Hyper(request) => Pin::new(&mut request.body).poll_frame(cx).map_err(BodyError::from),
+        }
+    }
+
+    fn is_end_stream(&self) -> bool {
+        match self {
+            Incoming::Http1(body) => body.is_end_stream(),
+            Incoming::Http2(body) => body.is_end_stream(),
+            #[cfg(feature = "hyper-http1")]
+            Incoming::Hyper(request) => request.body.is_end_stream(),
+        }
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        match self {
+            Incoming::Http1(body) => body.size_hint(),
+            Incoming::Http2(body) => body.size_hint(),
+            #[cfg(feature = "hyper-http1")]
+            Incoming::Hyper(request) => request.body.size_hint(),
+        }
+    }
+}

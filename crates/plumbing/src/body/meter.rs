@@ -1,0 +1,129 @@
+//! Observes a body's size and outcome as it streams.
+
+use crate::body::BodyError;
+use crate::message::reason::Reason;
+use bytes::Bytes;
+use http::HeaderMap;
+use http_body::Frame;
+use std::task::Poll;
+use tokio::time::Instant;
+
+/// How a body ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ended {
+    /// With its last byte.
+    Whole,
+    /// The sender failed.
+    Broken,
+    /// A timeout expired.
+    Limit(Reason),
+    /// The reader dropped it.
+    Left,
+}
+
+/// Observes a body.
+pub trait Meter: Send {
+    /// Called for each data frame.
+    fn passed(&mut self, bytes: usize);
+
+    /// The body's trailers have passed.
+    fn trailers(&mut self, _fields: &HeaderMap) {}
+
+    /// Called once, when the body ends.
+    fn ended(&mut self, how: Ended, at: Instant);
+}
+
+/// A meter, and optionally a second one after it.
+impl<A: Meter, B: Meter + ?Sized> Meter for (A, Option<Box<B>>) {
+    fn passed(&mut self, bytes: usize) {
+        self.0.passed(bytes);
+        self.1.iter_mut().for_each(|second| second.passed(bytes));
+    }
+
+    fn trailers(&mut self, fields: &HeaderMap) {
+        self.0.trailers(fields);
+        self.1.iter_mut().for_each(|second| second.trailers(fields));
+    }
+
+    fn ended(&mut self, how: Ended, at: Instant) {
+        self.0.ended(how, at);
+        self.1.iter_mut().for_each(|second| second.ended(how, at));
+    }
+}
+
+/// A body's optional meter.
+#[derive(Default)]
+pub(crate) struct Metered(Option<Box<dyn Meter>>);
+
+impl Metered {
+    pub(crate) fn by(meter: Box<dyn Meter>) -> Metered {
+        Metered(Some(meter))
+    }
+
+    pub(crate) fn add(&mut self, meter: impl Meter + 'static) {
+        self.0 = Some(Box::new((meter, self.0.take())));
+    }
+
+    pub(crate) fn is_there(&self) -> bool {
+        self.0.is_some()
+    }
+
+    /// Reports a poll's result. `last` means that no frame follows.
+    pub(crate) fn look(&mut self, polled: &Poll<Option<Result<Frame<Bytes>, BodyError>>>, last: bool) {
+        let (Some(meter), Poll::Ready(given)) = (&mut self.0, polled) else { return };
+        match given {
+            Some(Ok(frame)) => {
+                meter.passed(frame.data_ref().map_or(0, Bytes::len));
+                if let Some(fields) = frame.trailers_ref() {
+                    meter.trailers(fields);
+                }
+                if last {
+                    self.end(Ended::Whole);
+                }
+            }
+            Some(Err(BodyError::Limit(reason))) => self.end(Ended::Limit(*reason)),
+            Some(Err(_)) => self.end(Ended::Broken),
+            None => self.end(Ended::Whole),
+        }
+    }
+
+    pub(crate) fn end(&mut self, how: Ended) {
+        if let Some(mut meter) = self.0.take() {
+            meter.ended(how, Instant::now());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::body::Body;
+    use http_body_util::BodyExt;
+    use std::sync::mpsc::{Sender, channel};
+
+    struct Told {
+        bytes: usize,
+        to: Sender<(usize, Ended)>,
+    }
+
+    impl Meter for Told {
+        fn passed(&mut self, bytes: usize) {
+            self.bytes += bytes;
+        }
+
+        fn ended(&mut self, how: Ended, _: Instant) {
+            self.to.send((self.bytes, how)).unwrap();
+        }
+    }
+
+    #[tokio::test]
+    async fn a_body_tells_its_bytes_and_its_end_once() {
+        let (to, told) = channel();
+        let metered = |body: Body| body.metered(Box::new(Told { bytes: 0, to: to.clone() }));
+        let _ = metered(Body::full(Bytes::from_static(b"hello"))).collect().await;
+        drop(metered(Body::empty()));
+        drop(metered(Body::full(Bytes::from_static(b"unread"))));
+        let all: Vec<_> = told.try_iter().collect();
+        assert_eq!(all, [(5, Ended::Whole), (0, Ended::Whole), (0, Ended::Left)]);
+    }
+}

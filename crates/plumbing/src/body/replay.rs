@@ -1,0 +1,370 @@
+//! Buffers the first 16 KiB of a request body, so that the request can be retried.
+//!
+//! The body is also read while the request is queued, because on HTTP/1 only reading reveals a
+//! disconnect.
+
+use crate::body::incoming::Incoming;
+use crate::body::{Body, BodyError};
+use bytes::Bytes;
+use http::HeaderMap;
+use http_body::{Body as HttpBody, Frame, SizeHint};
+use parking_lot::Mutex;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, LazyLock};
+use std::task::{Context, Poll};
+
+/// Bytes of a body that are kept, so that it can be sent again.
+pub const PREFIX_BYTES_MAX: usize = 16 * 1024;
+
+/// Frames of one body that are buffered while it is being sent.
+const FRAMES_MAX: usize = 4096;
+/// Smaller frames are copied, so that they do not each pin a read buffer.
+const COPIED_BYTES_MAX: usize = 4096;
+
+/// Shared by all bodies of the process that are buffered by [`ReplayBody::for_retry`].
+static RETRY_BUDGET: LazyLock<PrefixBudget> = LazyLock::new(|| PrefixBudget::new(32 << 20));
+
+/// A memory budget for buffered bodies. Clones share it.
+#[derive(Clone, Debug)]
+pub struct PrefixBudget {
+    used: Arc<AtomicUsize>,
+    bytes_max: usize,
+    /// The parent budget.
+    whole: Option<Arc<PrefixBudget>>,
+}
+
+impl PrefixBudget {
+    /// A budget of `bytes_max` bytes.
+    pub fn new(bytes_max: usize) -> PrefixBudget {
+        PrefixBudget { used: Arc::default(), bytes_max, whole: None }
+    }
+
+    /// A child budget, whose usage also counts against this one.
+    pub fn part(&self, bytes_max: usize) -> PrefixBudget {
+        PrefixBudget { used: Arc::default(), bytes_max, whole: Some(Arc::new(self.clone())) }
+    }
+
+    /// Bytes in use.
+    pub fn used(&self) -> usize {
+        self.used.load(Ordering::Relaxed)
+    }
+
+    fn take(&self, bytes: usize) -> bool {
+        let before = self.used.fetch_add(bytes, Ordering::Relaxed);
+        let fits = before.saturating_add(bytes) <= self.bytes_max;
+        if fits && self.whole.as_ref().is_none_or(|whole| whole.take(bytes)) {
+            return true;
+        }
+        self.used.fetch_sub(bytes, Ordering::Relaxed);
+        false
+    }
+
+    fn give(&self, bytes: usize) {
+        self.used.fetch_sub(bytes, Ordering::Relaxed);
+        if let Some(whole) = &self.whole {
+            whole.give(bytes);
+        }
+    }
+}
+
+/// How far reading ahead has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Filled {
+    /// The whole body is here.
+    Whole,
+    /// The prefix is full; more of the body is to come.
+    Prefix,
+    /// The process's budget is used up.
+    NoMemory,
+}
+
+/// A replayable body. Clones share it.
+#[derive(Clone)]
+pub struct ReplayBody {
+    shared: Arc<Mutex<State>>,
+}
+
+struct State {
+    source: Option<Body>,
+    frames: Vec<Bytes>,
+    kept_bytes: usize,
+    /// Bytes buffered at most while the body is being sent.
+    bytes_max: usize,
+    trailers: Option<HeaderMap>,
+    ended: bool,
+    /// Unbuffered data has been sent, so replay is impossible.
+    spilled: bool,
+    /// The body is complete but exceeds the budget, so the request must not queue.
+    unpaid: bool,
+    /// Identifies the only view that may read.
+    turn: u64,
+    /// The frame that this view reads next.
+    next: usize,
+    hint: SizeHint,
+    budget: PrefixBudget,
+}
+
+impl Drop for State {
+    fn drop(&mut self) {
+        self.budget.give(self.kept_bytes);
+    }
+}
+
+impl ReplayBody {
+    /// Keeps the beginning of `source`.
+    pub fn new(source: Incoming, budget: &PrefixBudget) -> ReplayBody {
+        let mut state = State::empty(budget);
+        (state.hint, state.source) = (source.size_hint(), Some(Body::incoming(source)));
+        ReplayBody::of(state)
+    }
+
+    /// Buffers up to `bytes_max` of a body as it is sent. `None` if it is empty.
+    pub fn for_retry(source: Body, bytes_max: usize) -> Option<ReplayBody> {
+        (!source.is_end_stream()).then(|| {
+            let mut state = State::empty(&RETRY_BUDGET);
+            (state.hint, state.source, state.bytes_max) = (source.size_hint(), Some(source), bytes_max);
+            ReplayBody::of(state)
+        })
+    }
+
+    /// Stops buffering, because no retry will follow.
+    pub fn commit(&self) {
+        self.shared.lock().spill();
+    }
+
+    /// From a complete body that fits the prefix.
+    pub fn whole(bytes: Bytes, budget: &PrefixBudget) -> ReplayBody {
+        let mut state = State::empty(budget);
+        (state.hint, state.ended) = (SizeHint::with_exact(bytes.len() as u64), true);
+        state.unpaid = !state.keep(bytes);
+        ReplayBody::of(state)
+    }
+
+    fn of(state: State) -> ReplayBody {
+        ReplayBody { shared: Arc::new(Mutex::new(state)) }
+    }
+
+    /// Switches to `budget`. Call it before anything is buffered.
+    pub fn charge_to(&self, budget: &PrefixBudget) {
+        let mut state = self.shared.lock();
+        debug_assert_eq!(state.kept_bytes, 0, "nothing is kept yet");
+        if state.kept_bytes == 0 {
+            state.budget = budget.clone();
+        }
+    }
+
+    /// Reads ahead. Ready once nothing more is to be read for now; an error
+    /// means that the client is gone.
+    pub fn poll_fill(&self, cx: &mut Context<'_>) -> Poll<Result<Filled, BodyError>> {
+        let mut state = self.shared.lock();
+        if state.unpaid {
+            return Poll::Ready(Ok(Filled::NoMemory));
+        }
+        loop {
+            if state.ended {
+                return Poll::Ready(Ok(Filled::Whole));
+            }
+            if state.kept_bytes >= PREFIX_BYTES_MAX {
+                return Poll::Ready(Ok(Filled::Prefix));
+            }
+            let frame = match state.poll_source(cx) {
+                Poll::Pending => return Poll::Pending,
+                Poll::Ready(frame) => frame?,
+            };
+            // Copy, so that the much larger read buffer is not pinned.
+            if let Some(bytes) = frame
+                && !state.keep(Bytes::copy_from_slice(&bytes))
+            {
+                return Poll::Ready(Ok(Filled::NoMemory));
+            }
+        }
+    }
+
+    /// True if the whole body is known to fit the prefix.
+    pub fn fits_prefix(&self) -> bool {
+        let state = self.shared.lock();
+        state.ended || state.hint.upper().is_some_and(|upper| upper <= PREFIX_BYTES_MAX as u64)
+    }
+
+    /// True while sending it again is possible.
+    pub fn can_be_sent_again(&self) -> bool {
+        !self.shared.lock().spilled
+    }
+
+    /// Reads from the start, invalidating earlier views.
+    pub fn view(&self) -> View {
+        let mut state = self.shared.lock();
+        (state.turn, state.next) = (state.turn + 1, 0);
+        View { kept: self.clone(), turn: state.turn, done: false }
+    }
+}
+
+impl State {
+    fn empty(budget: &PrefixBudget) -> State {
+        State {
+            source: None,
+            frames: Vec::new(),
+            kept_bytes: 0,
+            bytes_max: PREFIX_BYTES_MAX,
+            next: 0,
+            trailers: None,
+            ended: false,
+            spilled: false,
+            unpaid: false,
+            turn: 0,
+            hint: SizeHint::default(),
+            budget: budget.clone(),
+        }
+    }
+
+    /// The next data of the source; `None` at its end.
+    fn poll_source(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Bytes>, BodyError>> {
+        loop {
+            let Some(source) = &mut self.source else {
+                self.ended = true;
+                return Poll::Ready(Ok(None));
+            };
+            match Pin::new(source).poll_frame(cx) {
+                Poll::Pending => return Poll::Pending,
+                Poll::Ready(Some(Err(error))) => return Poll::Ready(Err(error)),
+                Poll::Ready(None) => self.source = None,
+                Poll::Ready(Some(Ok(frame))) => match frame.into_data() {
+                    Ok(bytes) => {
+                        if self.source.as_ref().is_some_and(HttpBody::is_end_stream) {
+                            self.source = None;
+                            self.ended = true;
+                        }
+                        return Poll::Ready(Ok(Some(bytes)));
+                    }
+                    Err(frame) => self.trailers = frame.into_trailers().ok(),
+                },
+            }
+        }
+    }
+
+    fn keep(&mut self, bytes: Bytes) -> bool {
+        if !self.budget.take(bytes.len()) {
+            // The data has been read, so keep it and report the exhausted budget.
+            self.frames.push(bytes);
+            return false;
+        }
+        self.kept_bytes += bytes.len();
+        self.frames.push(bytes);
+        true
+    }
+
+    /// Buffers a frame that is being sent, or gives up on replay.
+    fn record(&mut self, bytes: &Bytes) {
+        let fits = self.kept_bytes + bytes.len() <= self.bytes_max && self.frames.len() < FRAMES_MAX;
+        if self.spilled || !fits || !self.budget.take(bytes.len()) {
+            return self.spill();
+        }
+        let copied = bytes.len() < COPIED_BYTES_MAX && !self.frames.is_empty();
+        self.frames.push(if copied { Bytes::copy_from_slice(bytes) } else { bytes.clone() });
+        self.kept_bytes += bytes.len();
+        self.next += 1;
+    }
+
+    fn spill(&mut self) {
+        self.spilled = true;
+        self.frames.drain(..std::mem::take(&mut self.next));
+        self.budget.give(self.kept_bytes);
+        self.kept_bytes = 0;
+    }
+}
+
+/// One attempt's reader of a [`ReplayBody`].
+pub struct View {
+    kept: ReplayBody,
+    turn: u64,
+    done: bool,
+}
+
+impl View {
+    pub(crate) fn poll_frame(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
+        if self.done {
+            return Poll::Ready(None);
+        }
+        let mut state = self.kept.shared.lock();
+        if state.turn != self.turn {
+            return Poll::Ready(Some(Err(BodyError::TakenBack)));
+        }
+        if let Some(bytes) = state.frames.get(state.next) {
+            let bytes = bytes.clone();
+            state.next += 1;
+            return Poll::Ready(Some(Ok(Frame::data(bytes))));
+        }
+        let frame = if state.ended { Ok(None) } else { std::task::ready!(state.poll_source(cx)) };
+        match frame {
+            Err(error) => {
+                self.done = true;
+                Poll::Ready(Some(Err(error)))
+            }
+            Ok(Some(bytes)) => {
+                state.record(&bytes);
+                Poll::Ready(Some(Ok(Frame::data(bytes))))
+            }
+            Ok(None) => {
+                self.done = true;
+                Poll::Ready(state.trailers.clone().map(|trailers| Ok(Frame::trailers(trailers))))
+            }
+        }
+    }
+
+    pub(crate) fn is_end_stream(&self) -> bool {
+        let state = self.kept.shared.lock();
+        self.done || (state.ended && state.next >= state.frames.len() && state.trailers.is_none())
+    }
+
+    pub(crate) fn size_hint(&self) -> SizeHint {
+        self.kept.shared.lock().hint
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_part_counts_in_the_whole_and_neither_goes_beyond_its_limit() {
+        let whole = PrefixBudget::new(10);
+        let (a, b) = (whole.part(6), whole.part(6));
+        assert!(a.take(6) && !a.take(1), "the part is used up");
+        assert!(!b.take(5) && b.take(4), "so is the whole");
+        assert_eq!((a.used(), b.used(), whole.used()), (6, 4, 10));
+        a.give(6);
+        b.give(4);
+        assert_eq!((a.used(), b.used(), whole.used()), (0, 0, 0));
+    }
+
+    #[tokio::test]
+    async fn a_body_beyond_the_budget_is_sent_exactly_once() {
+        let kept = ReplayBody::for_retry(Body::full(Bytes::from_static(b"hello")), 100).unwrap();
+        kept.charge_to(&PrefixBudget::new(1));
+        let sent = http_body_util::BodyExt::collect(Body::replay(kept.view())).await.unwrap();
+        assert_eq!(sent.to_bytes(), "hello");
+        assert!(!kept.can_be_sent_again());
+    }
+
+    #[test]
+    fn a_body_that_is_here_is_paid_for_or_does_not_wait() {
+        let budget = PrefixBudget::new(10);
+        let cx = &mut Context::from_waker(std::task::Waker::noop());
+        let body = || ReplayBody::whole(Bytes::from_static(b"8 bytes."), &budget);
+        let (first, second) = (body(), body());
+        let filled = |kept: &ReplayBody, cx: &mut Context<'_>| match kept.poll_fill(cx) {
+            Poll::Ready(Ok(filled)) => filled,
+            _ => panic!("all of it is here"),
+        };
+        assert_eq!((filled(&first, cx), filled(&second, cx)), (Filled::Whole, Filled::NoMemory));
+        assert!(second.can_be_sent_again() && second.fits_prefix() && budget.used() == 8);
+        let (mut view, mut read) = (second.view(), Vec::new());
+        while let Poll::Ready(Some(Ok(frame))) = view.poll_frame(cx) {
+            read.extend_from_slice(&frame.into_data().unwrap());
+        }
+        assert_eq!(read, b"8 bytes.");
+        drop((first, second, view));
+        assert_eq!(budget.used(), 0);
+    }
+}

@@ -1,0 +1,142 @@
+//! One request to an HTTP/2 server, retried while the server has not processed it.
+
+use super::connect::{PAUSE, PAUSE_CAP};
+use super::http2::Http2;
+use super::{REQUEST_HEAD_TOO_LARGE, Received, SendError, SendOptions, pass_on};
+use crate::body::Body;
+use crate::body::replay::ReplayBody;
+use crate::protocol::h1::limits::{HEAD_TOO_LARGE, INTERIM_MAX};
+use crate::protocol::h1::{Break, Hold};
+use crate::protocol::http2::{Error, Incoming, Pipe, Reason, Receiving, Unprocessed, for_server};
+use crate::server::grpc_status;
+use http::header::{CONTENT_LENGTH, EXPECT};
+use http::{Method, Request, Response, StatusCode, Version, request};
+use http_body::Body as _;
+use std::future::poll_fn;
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Bytes of a body buffered for a retry. This covers the usual 64 KiB stream
+/// window plus one read, all that is sent to a stream that the server ignores.
+const RETRY_BYTES_MAX: usize = 256 << 10;
+/// How long refusals are retried, from the first. A time rather than a count, so
+/// that the activator's retries do not multiply the sidecar's.
+const REFUSALS_TIMEOUT: Duration = Duration::from_secs(1);
+/// Retries after retired connections. These are immediate, since the server is
+/// making progress.
+const RETIREMENTS_MAX: u32 = 1000;
+
+impl Http2 {
+    pub(super) async fn send(
+        &self,
+        address: SocketAddr,
+        request: Request<Body>,
+        mut send_options: SendOptions,
+    ) -> Result<Response<Received>, SendError> {
+        let (mut parts, body) = request.into_parts();
+        for_server(&parts.method, &mut parts.headers, &body);
+        // gRPC ends a call's messages with a DATA frame, even if there are none.
+        let is_empty_call =
+            body.is_end_stream() && parts.method == Method::POST && grpc_status::is_call(&parts.headers);
+        if is_empty_call {
+            parts.headers.remove(CONTENT_LENGTH);
+        }
+        let body = ReplayBody::for_retry(body, RETRY_BYTES_MAX);
+        let mut may_outlive_server = !send_options.patience.is_zero() && send_options.repeatable && body.is_none();
+        let (mut first_refusal, mut pause, mut retirements) = (None, PAUSE, 0);
+        let mut may_retry_refusal = || first_refusal.get_or_insert_with(Instant::now).elapsed() < REFUSALS_TIMEOUT;
+        loop {
+            let (link, stream) = self.link(address, send_options.patience).await?;
+            send_options.note_connected();
+            // Servers may close the whole connection over such a head.
+            if let Some(limit) = link.exceeded_head_limit(&parts) {
+                return Err(broken(format!("{REQUEST_HEAD_TOO_LARGE} of {limit} bytes"), Break::RequestBody));
+            }
+            let opened = poll_fn(|cx| link.poll_open(cx, &parts, body.is_some() || is_empty_call)).await;
+            let (error, unprocessed) = match opened {
+                Ok((receiving, sending)) => {
+                    let pipe = sending.map(|sending| Pipe::new(sending, Body::rewound(body.as_ref())));
+                    match response(receiving, pipe, &parts, &mut send_options).await {
+                        Ok(response) => {
+                            body.iter().for_each(ReplayBody::commit);
+                            return Ok(response.map(|body| Received::http2(body, stream)));
+                        }
+                        Err(failed) => failed,
+                    }
+                }
+                Err(error) => {
+                    stream.retire_connection();
+                    if error == Error::Closed && (send_options.patience.is_zero() || !may_retry_refusal()) {
+                        return Err(SendError::NotSent { error: error.to_string() });
+                    }
+                    (error, Some(Unprocessed::Refused))
+                }
+            };
+            let is_buffered = body.as_ref().is_none_or(ReplayBody::can_be_sent_again);
+            match unprocessed {
+                Some(Unprocessed::Retired) if is_buffered && retirements < RETIREMENTS_MAX => retirements += 1,
+                Some(Unprocessed::Refused) if is_buffered && may_retry_refusal() => {
+                    drop(stream);
+                    self.connector.wheel.sleep(pause).await;
+                    pause = (pause * 2).min(PAUSE_CAP);
+                }
+                Some(_) => return Err(SendError::unprocessed()),
+                None if error == Error::GivenUp(Reason::HEAD_TOO_LARGE) => {
+                    return Err(broken(HEAD_TOO_LARGE, Break::Answer));
+                }
+                None if std::mem::take(&mut may_outlive_server) && self.connector.is_gone(address).await => {
+                    stream.retire_connection();
+                }
+                None => return Err(broken(error, Break::BeforeAnswer)),
+            }
+        }
+    }
+}
+
+fn broken(error: impl ToString, at: Break) -> SendError {
+    SendError::Broken { error: error.to_string(), at }
+}
+
+/// Sends the body and waits for the response head. The rest of the body, if
+/// any, is sent by a task of its own.
+async fn response(
+    mut receiving: Receiving,
+    mut pipe: Option<Pipe>,
+    request: &request::Parts,
+    send_options: &mut SendOptions,
+) -> Result<Response<Incoming>, (Error, Option<Unprocessed>)> {
+    let mut interims = 0;
+    let head = poll_fn(|cx| {
+        let head = receiving.poll_response(cx);
+        for interim in receiving.take_interim() {
+            if interim.status == StatusCode::CONTINUE {
+                send_options.hold = Hold::No;
+            }
+            interims += 1;
+            if let Some(client) = send_options.interim.as_ref().filter(|_| interims <= INTERIM_MAX) {
+                pass_on(client, request.headers.contains_key(EXPECT), interim.status, interim.fields);
+            }
+        }
+        if head.is_pending() && !send_options.hold.is_held(cx) {
+            pipe.take_if(|pipe| Pin::new(pipe).poll(cx).is_ready());
+        }
+        head
+    })
+    .await;
+    let head = head.map_err(|error| (error, receiving.unprocessed()))?;
+    // A held body stays unread if the server has turned the request down.
+    if let Some(pipe) = pipe.filter(|_| matches!(send_options.hold, Hold::No) || head.status.is_success()) {
+        tokio::spawn(pipe);
+    }
+    let body = match request.method == Method::CONNECT && head.status == StatusCode::OK {
+        true => Incoming::shut(Some(receiving)),
+        false => Incoming::new(Some(receiving), head.length),
+    };
+    let mut response = Response::new(body);
+    *response.status_mut() = head.status;
+    *response.version_mut() = Version::HTTP_2;
+    *response.headers_mut() = head.fields;
+    Ok(response)
+}

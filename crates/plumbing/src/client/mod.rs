@@ -1,0 +1,256 @@
+//! The upstream client. Each worker has its own connection pool, so a request never changes threads
+//! or contends for a lock.
+
+mod backlog;
+#[cfg(feature = "hyper-http1")]
+mod by_hyper;
+mod connect;
+mod http1;
+mod http2;
+mod http2_request;
+pub mod idle;
+mod protocol;
+mod received;
+
+pub use connect::{CONNECT_TIMEOUT, dial};
+pub use http1::Home;
+pub use protocol::{AppProtocol, Greeting};
+pub use received::Received;
+
+use crate::body::Body;
+use crate::client::idle::Stake;
+use crate::message::headers;
+use crate::message::reason::Reason;
+use crate::net::fds::Budget;
+use crate::protocol::h1::limits::{HEAD_TOO_LARGE, TOO_MANY_FIELDS};
+use crate::protocol::h1::{Break, FastRequest, Hold, Interim, Source};
+use crate::runtime::wheel::Wheel;
+use crate::server::refuse::{Refusal, UNPROCESSED};
+use connect::Connector;
+use http::{HeaderMap, Request, Response, StatusCode, Version, request};
+use http1::Http1;
+use http2::Http2;
+use std::net::SocketAddr;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How to send a request.
+#[derive(Default)]
+pub struct SendOptions {
+    /// The request is idempotent and has no body, so it can be retried.
+    pub repeatable: bool,
+    /// Reuse connections that the server may be about to close, as Knative does. This occasionally
+    /// loses a non-retryable request.
+    pub trusting: bool,
+    /// How long to retry refused connections. If non-zero, a retryable request is also retried once
+    /// after the server exits.
+    pub patience: Duration,
+    /// Takes interim responses (1xx) to the client.
+    pub interim: Option<Interim>,
+    /// Until when the body of a request that says `Expect` is held back.
+    pub hold: Hold,
+    /// Largest head of a response, in bytes, where it should be smaller than
+    /// what apps may need (HTTP/1 only).
+    pub head_bytes_max: Option<usize>,
+    /// Set when the request first gets a connection.
+    pub connected: Option<Arc<OnceLock<Instant>>>,
+}
+
+impl SendOptions {
+    fn stake(&self) -> Stake {
+        match (self.repeatable, self.trusting) {
+            (true, _) => Stake::Nothing,
+            (false, false) => Stake::Request,
+            (false, true) => Stake::Accepted,
+        }
+    }
+
+    fn note_connected(&self) {
+        if let Some(place) = &self.connected {
+            let _ = place.set(Instant::now());
+        }
+    }
+}
+
+/// Why a request got no response.
+pub enum SendError {
+    /// Nothing was sent, so any request is safe to retry.
+    NotSent {
+        /// What failed.
+        error: String,
+    },
+    /// It was sent, or may have been.
+    Broken {
+        /// What failed.
+        error: String,
+        /// The stage that failed.
+        at: Break,
+    },
+    /// An HTTP/1 request without a body reached a server that speaks only HTTP/2.
+    OtherVersion {
+        /// The request's head, as it was.
+        head: Box<request::Parts>,
+    },
+}
+
+/// Begins the error for a head beyond the server's announced limit.
+const REQUEST_HEAD_TOO_LARGE: &str = "the request head exceeds the app's limit";
+
+impl SendError {
+    /// The server did not process the request, but it cannot be retried here.
+    pub fn unprocessed() -> SendError {
+        SendError::Broken { error: UNPROCESSED.to_owned(), at: Break::BeforeAnswer }
+    }
+
+    /// The response for a failure that concerns only this request and says
+    /// nothing about the server's health: a refused stream or an oversized head.
+    pub fn refusal(&self) -> Option<Refusal> {
+        let SendError::Broken { error, .. } = self else { return None };
+        match error.as_str() {
+            UNPROCESSED => Some(Refusal::unprocessed()),
+            HEAD_TOO_LARGE | TOO_MANY_FIELDS => Some(Refusal::because(Reason::BadAnswer, error.clone())),
+            _ => error.starts_with(REQUEST_HEAD_TOO_LARGE).then(|| {
+                Refusal::because(Reason::Malformed, error.clone())
+                    .with_status(StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE)
+            }),
+        }
+    }
+
+    /// The reason code for our response, and the error for the log.
+    pub fn into_reason(self) -> (Reason, String) {
+        match self {
+            SendError::NotSent { error } => (Reason::ConnectFailed, error),
+            SendError::Broken { error, at: Break::RequestBody } => (Reason::Malformed, error),
+            SendError::Broken { error, at: Break::BeforeAnswer } => (Reason::ResetBeforeAnswer, error),
+            SendError::Broken { error, at: Break::Answer | Break::Version } => (Reason::BadAnswer, error),
+            SendError::OtherVersion { .. } => (Reason::BadAnswer, "the server speaks HTTP/2".to_owned()),
+        }
+    }
+}
+
+/// The outcome of sending a fast request.
+pub enum Answer {
+    /// A response on the fast path.
+    Plain(Source, Home),
+    /// A response on the general path or an error, and the request as sent.
+    Whole(Box<Result<Response<Received>, SendError>>, FastRequest),
+    /// No pooled connection worked. The request is safe to send on the general path.
+    NotSent(FastRequest),
+}
+
+/// The connections of one worker. Clones share it.
+#[derive(Clone)]
+pub struct Pool {
+    shared: Arc<Shared>,
+}
+
+struct Shared {
+    connector: Connector,
+    http1: Arc<Http1>,
+    http2: Http2,
+    /// Instead of `http1`.
+    #[cfg(feature = "hyper-http1")]
+    by_hyper: Option<Arc<by_hyper::ByHyper>>,
+}
+
+impl Pool {
+    /// An empty pool whose connections count against `fds`.
+    pub fn new(wheel: Wheel, fds: Budget, http1: crate::config::http1::Http1) -> Pool {
+        let connector = Connector { wheel, fds, backlogs: Arc::default() };
+        #[cfg(feature = "hyper-http1")]
+        let by_hyper = (http1 == crate::config::http1::Http1::Hyper).then(|| by_hyper::ByHyper::new(connector.clone()));
+        #[cfg(not(feature = "hyper-http1"))]
+        let crate::config::http1::Http1::Own = http1;
+        let shared = Shared {
+            http1: Http1::new(connector.clone()),
+            http2: Http2::new(connector.clone()),
+            connector,
+            #[cfg(feature = "hyper-http1")]
+            by_hyper,
+        };
+        Pool { shared: Arc::new(shared) }
+    }
+
+    /// Closes idle connections that are old, or that the other side has
+    /// closed, for as long as it is polled. Sleeps while there are none.
+    pub async fn sweep(self) {
+        #[cfg(feature = "hyper-http1")]
+        if let Some(by_hyper) = &self.shared.by_hyper {
+            return by_hyper.sweep().await;
+        }
+        self.shared.http1.sweep().await;
+    }
+
+    /// True if the server at `address` replies to the HTTP/2 preface with SETTINGS.
+    pub async fn speaks_http2(&self, address: SocketAddr) -> bool {
+        self.probe_protocol(address, Version::HTTP_2).await == Greeting::Http2
+    }
+
+    /// Sends a request to `address`, in the version it came in: 2 as h2c, all
+    /// else as HTTP/1.1.
+    ///
+    /// # Errors
+    /// See [`SendError`]. A reused connection that turned out to be dead is
+    /// not among them where another try is safe.
+    pub fn send(
+        &self,
+        address: SocketAddr,
+        request: Request<Body>,
+        send_options: SendOptions,
+    ) -> impl Future<Output = Result<Response<Received>, SendError>> {
+        self.dispatch(address, request, send_options, false)
+    }
+
+    /// [`Pool::send`] for an app, which unlike a sidecar may serve only a few
+    /// connections at a time: see [`Pool::unblocking`].
+    ///
+    /// # Errors
+    /// See [`SendError`].
+    pub fn send_to_app(
+        &self,
+        address: SocketAddr,
+        request: Request<Body>,
+        send_options: SendOptions,
+    ) -> impl Future<Output = Result<Response<Received>, SendError>> {
+        self.dispatch(address, request, send_options, true)
+    }
+
+    async fn dispatch(
+        &self,
+        address: SocketAddr,
+        request: Request<Body>,
+        send_options: SendOptions,
+        is_app: bool,
+    ) -> Result<Response<Received>, SendError> {
+        if request.version() == Version::HTTP_2 {
+            return self.shared.http2.send(address, request, send_options).await;
+        }
+        #[cfg(feature = "hyper-http1")]
+        if let Some(by_hyper) = &self.shared.by_hyper {
+            return by_hyper.send(address, request, send_options).await;
+        }
+        self.shared.http1.send(address, request, send_options, is_app.then_some(self)).await
+    }
+
+    /// Sends a fast request on a pooled connection. For `repeatable` see [`SendOptions`].
+    pub fn call(
+        &self,
+        address: SocketAddr,
+        request: FastRequest,
+        repeatable: bool,
+        now: Instant,
+    ) -> impl Future<Output = Answer> + use<> {
+        let stake = if repeatable { Stake::Nothing } else { Stake::Request };
+        self.shared.http1.clone().call(address, request, stake, now)
+    }
+}
+
+/// Forwards a 1xx response, except the `100` that our own `Expect` asked for: the
+/// client gets that one when its body is first read.
+fn pass_on(interim: &Interim, expects: bool, status: StatusCode, mut fields: HeaderMap) {
+    if !(expects && status == StatusCode::CONTINUE) {
+        headers::to_client(&mut fields, false, false);
+        interim.send(status, &fields);
+    }
+}

@@ -1,0 +1,60 @@
+//! Collects configuration errors, so that one failed start reports all of them.
+
+use std::fmt;
+
+/// Configuration errors, one line each, naming the setting.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ConfigErrors {
+    lines: Vec<String>,
+}
+
+impl ConfigErrors {
+    /// An empty list.
+    pub fn new() -> ConfigErrors {
+        ConfigErrors::default()
+    }
+
+    /// Adds an error, replacing line breaks with spaces.
+    pub fn add(&mut self, line: impl Into<String>) {
+        self.lines.push(line.into().replace(['\n', '\r'], " "));
+    }
+
+    /// True when there is none.
+    pub fn is_empty(&self) -> bool {
+        self.lines.is_empty()
+    }
+
+    /// The lines.
+    pub fn lines(&self) -> &[String] {
+        &self.lines
+    }
+
+    /// The value, unless there are errors.
+    ///
+    /// # Errors
+    /// The errors, if there are any.
+    pub fn unless<T>(self, value: T) -> Result<T, ConfigErrors> {
+        if self.is_empty() { Ok(value) } else { Err(self) }
+    }
+}
+
+impl fmt::Display for ConfigErrors {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.lines.iter().try_for_each(|line| writeln!(f, "{line}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn faults_come_a_line_each_whatever_they_quote() {
+        assert_eq!(ConfigErrors::new().unless(7), Ok(7));
+        let mut errors = ConfigErrors::new();
+        errors.add("A is missing");
+        errors.add("B is `x\ny`");
+        assert_eq!(errors.to_string(), "A is missing\nB is `x y`\n");
+        assert_eq!(errors.clone().unless(7), Err(errors));
+    }
+}

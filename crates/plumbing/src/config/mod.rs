@@ -1,0 +1,6 @@
+//! Reading and validating settings.
+
+pub mod env;
+pub mod errors;
+pub mod http1;
+pub mod token;

@@ -1,0 +1,147 @@
+//! The standard `Forwarded` field (RFC 7239), made of `X-Forwarded-*` for apps
+//! that read only that.
+
+use http::header::{FORWARDED, HeaderMap, HeaderName, HeaderValue};
+use policy::compat::Compat;
+use std::io::Write;
+use std::net::Ipv6Addr;
+
+const FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
+const HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
+const PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
+const LINE_BYTES_USUAL: usize = 128;
+
+/// Adds the field where there is none, or an empty one, and something to make
+/// it of. To be called before our own peer is appended: the field tells what
+/// the hops before us said.
+pub fn add(fields: &mut HeaderMap, compat: Compat) {
+    if fields.get(FORWARDED).is_some_and(|value| !value.is_empty()) {
+        return;
+    }
+    let (host, proto) = (text(fields, &HOST), text(fields, &PROTO));
+    let mut line = Vec::with_capacity(LINE_BYTES_USUAL);
+    let written = match compat {
+        // The first line alone, without a last comma.
+        Compat::Strict => {
+            let first = text(fields, &FOR).map(|line| line.strip_suffix(',').unwrap_or(line));
+            let nodes = first.into_iter().flat_map(|line| line.split(',')).map(str::trim);
+            Said { nodes, host, proto }.write(compat, &mut line)
+        }
+        Compat::Better => {
+            let nodes = nodes(fields.get_all(FOR).iter().filter_map(|line| line.to_str().ok()));
+            Said { nodes, host, proto }.write(compat, &mut line)
+        }
+    };
+    if written && let Ok(line) = HeaderValue::from_bytes(&line) {
+        fields.insert(FORWARDED, line);
+    }
+}
+
+fn text<'a>(fields: &'a HeaderMap, name: &HeaderName) -> Option<&'a str> {
+    fields.get(name)?.to_str().ok().filter(|text| !text.is_empty())
+}
+
+/// The nodes in lines of `X-Forwarded-For`.
+pub(crate) fn nodes<'a>(lines: impl Iterator<Item = &'a str>) -> impl Iterator<Item = &'a str> {
+    lines.flat_map(|line| line.split(',')).map(str::trim_ascii).filter(|node| !node.is_empty())
+}
+
+/// What the hops before us said.
+pub(crate) struct Said<'a, N> {
+    pub(crate) nodes: N,
+    pub(crate) host: Option<&'a str>,
+    pub(crate) proto: Option<&'a str>,
+}
+
+impl<'a, N: Iterator<Item = &'a str>> Said<'a, N> {
+    /// Appends the field's value. False: there is nothing to make it of.
+    pub(crate) fn write(mut self, compat: Compat, out: &mut Vec<u8>) -> bool {
+        let start = out.len();
+        if let Some(first) = self.nodes.next() {
+            write_node(first, compat, out);
+        }
+        for (name, value) in [("host=", self.host), ("proto=", self.proto)] {
+            let Some(value) = value else { continue };
+            if out.len() > start {
+                out.push(b';');
+            }
+            out.extend_from_slice(name.as_bytes());
+            write_value(value, compat, out);
+        }
+        for node in self.nodes {
+            out.extend_from_slice(b", ");
+            write_node(node, compat, out);
+        }
+        out.len() > start
+    }
+}
+
+/// A node as RFC 7239 writes it: IPv6 in brackets. Knative takes whatever
+/// has a colon for that.
+fn write_node(given: &str, compat: Compat, out: &mut Vec<u8>) {
+    out.extend_from_slice(b"for=");
+    let has_colon = given.contains(':');
+    if has_colon && compat == Compat::Strict {
+        let _ = write!(out, "\"[{given}]\"");
+    } else if has_colon && let Ok(address) = given.parse::<Ipv6Addr>() {
+        let _ = write!(out, "\"[{address}]\"");
+    } else {
+        write_value(given, compat, out);
+    }
+}
+
+/// With quotes around whatever is no token.
+fn write_value(given: &str, compat: Compat, out: &mut Vec<u8>) {
+    let token = |byte: u8| byte.is_ascii_alphanumeric() || b".-!#$%&'*+^_`|~".contains(&byte);
+    if compat == Compat::Strict || given.bytes().all(token) {
+        return out.extend_from_slice(given.as_bytes());
+    }
+    out.push(b'"');
+    for byte in given.bytes() {
+        if matches!(byte, b'\\' | b'"') {
+            out.push(b'\\');
+        }
+        out.push(byte);
+    }
+    out.push(b'"');
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn made(lines: &[(&HeaderName, &str)], compat: Compat) -> Option<String> {
+        let mut fields = HeaderMap::new();
+        for (name, value) in lines {
+            fields.append(*name, value.parse().unwrap());
+        }
+        add(&mut fields, compat);
+        fields.get(FORWARDED).map(|value| value.to_str().unwrap().to_owned())
+    }
+
+    #[test]
+    fn strict_mode_writes_what_the_reference_writes() {
+        let made = |lines: &[(&HeaderName, &str)]| made(lines, Compat::Strict).unwrap();
+        let all = [(&FOR, "192.0.2.43, 2001:db8::17 ,unknown"), (&PROTO, "https"), (&HOST, "ex.com")];
+        assert_eq!(made(&all), "for=192.0.2.43;host=ex.com;proto=https, for=\"[2001:db8::17]\", for=unknown");
+        assert_eq!(made(&[(&PROTO, "http")]), "proto=http");
+        assert_eq!(made(&[(&HOST, "ex.com:8443")]), "host=ex.com:8443");
+        assert_eq!(made(&[(&FOR, "a,,b")]), "for=a, for=, for=b");
+        assert_eq!(made(&[(&FOR, "1.2.3.4:99, b,")]), "for=\"[1.2.3.4:99]\", for=b");
+    }
+
+    #[test]
+    fn by_default_all_lines_count_and_each_node_is_well_formed() {
+        let made = |lines: &[(&HeaderName, &str)]| made(lines, Compat::Better).unwrap();
+        assert_eq!(made(&[(&FOR, "a,,b"), (&FOR, "c")]), "for=a, for=b, for=c");
+        assert_eq!(made(&[(&FOR, "1.2.3.4:99, [::1]:80, ::1")]), "for=\"1.2.3.4:99\", for=\"[::1]:80\", for=\"[::1]\"");
+        assert_eq!(made(&[(&HOST, "ex.com:8443")]), "host=\"ex.com:8443\"");
+    }
+
+    #[test]
+    fn what_a_hop_before_us_wrote_stays_and_nothing_is_made_of_nothing() {
+        assert_eq!(made(&[(&FORWARDED, "for=x"), (&FOR, "1.2.3.4")], Compat::Better).unwrap(), "for=x");
+        assert_eq!(made(&[(&FORWARDED, ""), (&FOR, "1.2.3.4")], Compat::Better).unwrap(), "for=1.2.3.4");
+        assert_eq!(made(&[], Compat::Better), None);
+    }
+}

@@ -1,0 +1,167 @@
+//! Detects that a client on this machine has closed its socket.
+//!
+//! When a client abandons an upload that nobody is reading, its FIN waits behind data that does not
+//! fit the window. For a loopback peer, an unprivileged `sock_diag` lookup shows the close: the
+//! socket has no inode. A remote client is noticed when its kernel gives up.
+
+use parking_lot::Mutex;
+use rustix::fd::OwnedFd;
+use rustix::net::{self, AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, netlink};
+use std::net::{IpAddr, SocketAddr};
+
+const HEADER_BYTES: usize = 16;
+const REQUEST_BYTES: usize = HEADER_BYTES + 56;
+const SOCK_DIAG_BY_FAMILY: u16 = 20;
+const NLM_F_REQUEST: u16 = 1;
+const IPPROTO_TCP: u8 = 6;
+/// Where the inode stands in a response: after the header, four bytes, the
+/// socket's identity (48) and four numbers.
+const INODE_AT: usize = HEADER_BYTES + 4 + 48 + 16;
+
+/// Whether a client whose connection is silent is still there.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Guess {
+    /// It has closed its socket.
+    Gone,
+    /// Its socket is open.
+    Here,
+    /// Only a write would show: a closed peer resets the connection.
+    Unknown,
+}
+
+/// Asks the kernel about sockets; made on first use.
+#[derive(Default)]
+pub(crate) struct Sockets {
+    netlink: Mutex<Option<OwnedFd>>,
+}
+
+impl Sockets {
+    /// Whether a process still holds the peer's end of a loopback connection.
+    pub(crate) fn guess(&self, peer: SocketAddr, local: SocketAddr) -> Guess {
+        let (peer, local) = (canonical(peer), canonical(local));
+        if !peer.ip().is_loopback() {
+            return Guess::Unknown;
+        }
+        let mut netlink = self.netlink.lock();
+        let socket = match &mut *netlink {
+            Some(socket) => socket,
+            none => match open() {
+                Ok(socket) => none.insert(socket),
+                Err(_) => return Guess::Unknown,
+            },
+        };
+        let mut answer = [0u8; 512];
+        if net::send(&*socket, &request(peer, local), SendFlags::empty()).is_err() {
+            return Guess::Unknown;
+        }
+        // The kernel answers such a request before `send` returns.
+        match net::recv(&*socket, &mut answer, RecvFlags::DONTWAIT) {
+            Ok((length, _)) => parse(&answer[..length.min(answer.len())]),
+            Err(_) => {
+                *netlink = None;
+                Guess::Unknown
+            }
+        }
+    }
+}
+
+fn canonical(address: SocketAddr) -> SocketAddr {
+    SocketAddr::new(address.ip().to_canonical(), address.port())
+}
+
+fn open() -> rustix::io::Result<OwnedFd> {
+    let flags = SocketFlags::CLOEXEC;
+    net::socket_with(AddressFamily::NETLINK, SocketType::DGRAM, flags, Some(netlink::SOCK_DIAG))
+}
+
+/// Asks for the socket whose own address is `peer` and whose peer is `local`.
+fn request(peer: SocketAddr, local: SocketAddr) -> [u8; REQUEST_BYTES] {
+    let mut out = Vec::with_capacity(REQUEST_BYTES);
+    out.extend((REQUEST_BYTES as u32).to_ne_bytes());
+    out.extend(SOCK_DIAG_BY_FAMILY.to_ne_bytes());
+    out.extend(NLM_F_REQUEST.to_ne_bytes());
+    out.extend([0; 8]);
+    let family = if peer.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
+    out.extend([family.as_raw() as u8, IPPROTO_TCP, 0, 0]);
+    out.extend(u32::MAX.to_ne_bytes());
+    out.extend(peer.port().to_be_bytes());
+    out.extend(local.port().to_be_bytes());
+    out.extend(octets(peer.ip()));
+    out.extend(octets(local.ip()));
+    // Any interface; no cookie.
+    out.extend(0u32.to_ne_bytes());
+    out.extend([0xff; 8]);
+    let mut bytes = [0; REQUEST_BYTES];
+    debug_assert_eq!(out.len(), bytes.len());
+    bytes.copy_from_slice(&out);
+    bytes
+}
+
+fn octets(address: IpAddr) -> [u8; 16] {
+    match address {
+        IpAddr::V6(v6) => v6.octets(),
+        IpAddr::V4(v4) => {
+            let mut out = [0; 16];
+            out[..4].copy_from_slice(&v4.octets());
+            out
+        }
+    }
+}
+
+fn parse(answer: &[u8]) -> Guess {
+    let kind = answer.get(4..6).and_then(|bytes| bytes.try_into().ok()).map(u16::from_ne_bytes);
+    match (kind, word(answer, INODE_AT)) {
+        (Some(SOCK_DIAG_BY_FAMILY), Some(0)) => Guess::Gone,
+        (Some(SOCK_DIAG_BY_FAMILY), Some(_)) => Guess::Here,
+        // ENOENT proves nothing: NAT may have changed the address pair, or the
+        // kernel may lack the diag module.
+        _ => Guess::Unknown,
+    }
+}
+
+fn word(bytes: &[u8], at: usize) -> Option<u32> {
+    bytes.get(at..at + 4)?.try_into().ok().map(u32::from_ne_bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io::Write;
+    use std::net::{TcpListener, TcpStream};
+
+    fn pair(host: &str) -> (TcpStream, TcpStream) {
+        let listener = TcpListener::bind(host).unwrap();
+        let client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        (client, listener.accept().unwrap().0)
+    }
+
+    #[test]
+    fn a_client_that_closed_behind_a_full_window_is_gone_and_one_that_waits_is_not() {
+        for host in ["127.0.0.1:0", "[::1]:0"] {
+            let (mut client, server) = pair(host);
+            let sockets = Sockets::default();
+            let (peer, local) = (server.peer_addr().unwrap(), server.local_addr().unwrap());
+            client.set_nonblocking(true).unwrap();
+            while client.write(&[0; 65536]).is_ok() {}
+            assert_eq!(sockets.guess(peer, local), Guess::Here, "{host}: it waits for room");
+            client.shutdown(std::net::Shutdown::Write).unwrap();
+            assert_eq!(sockets.guess(peer, local), Guess::Here, "{host}: it still reads");
+            drop(client);
+            assert_eq!(sockets.guess(peer, local), Guess::Gone, "{host}: it closed");
+        }
+    }
+
+    #[test]
+    fn of_other_machines_nothing_is_said() {
+        let (_client, server) = pair("127.0.0.1:0");
+        let far = "192.0.2.1:80".parse().unwrap();
+        assert_eq!(Sockets::default().guess(far, server.local_addr().unwrap()), Guess::Unknown);
+    }
+
+    #[test]
+    fn a_client_whose_destination_nat_has_changed_is_not_gone() {
+        let (_client, server) = pair("127.0.0.1:0");
+        let redirected = "127.0.0.1:1".parse().unwrap();
+        assert_eq!(Sockets::default().guess(server.peer_addr().unwrap(), redirected), Guess::Unknown);
+    }
+}

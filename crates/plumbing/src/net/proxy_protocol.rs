@@ -1,0 +1,30 @@
+//! The PROXY protocol, versions 1 and 2, by which a TCP load balancer names its client.
+
+use proxy_header::{Error, ParseConfig, ProxyHeader};
+use std::io;
+use std::net::SocketAddr;
+use tokio::io::AsyncReadExt;
+use tokio::net::TcpStream;
+
+/// Largest header, extensions included.
+const HEADER_MAX: usize = 2048;
+
+/// Consumes the header and nothing after it. Returns `None` for the load balancer's own connections.
+pub(crate) async fn read_client(stream: &mut TcpStream) -> io::Result<Option<SocketAddr>> {
+    let (mut buffer, mut consumed) = (vec![0; HEADER_MAX], 0);
+    while consumed < HEADER_MAX {
+        let available = consumed + stream.peek(&mut buffer[consumed..]).await?;
+        match ProxyHeader::parse(&buffer[..available], ParseConfig::default()) {
+            Ok((header, length)) => {
+                let client = header.proxied_address().map(|addresses| addresses.source);
+                stream.read_exact(&mut buffer[consumed.min(length)..length]).await?;
+                return Ok(client);
+            }
+            Err(Error::BufferTooShort) if available > consumed => {
+                consumed += stream.read_exact(&mut buffer[consumed..available]).await?;
+            }
+            Err(error) => return Err(io::Error::other(error)),
+        }
+    }
+    Err(io::Error::other("the header is too long"))
+}

@@ -1,0 +1,327 @@
+//! An upstream connection. The sender's task drives it, so it needs no task or channel.
+
+use super::feed::{Fed, Feed};
+use super::inbox::Inbox;
+use super::limits::{ANSWER_HEAD_BYTES_MAX, INTERIM_MAX, UNREAD_BYTES_MAX};
+use super::lines::Scan;
+use super::outbox::Outbox;
+use super::outgoing::{Break, Hold, Options, Outgoing, SendError, framing, write_head};
+use super::received::Received;
+use super::reply::{self, Head};
+use super::response::with_scratch;
+use super::start::{Start, Started};
+use crate::net::socket::Socket;
+use crate::net::unacked;
+use crate::protocol::http2;
+use bytes::Bytes;
+use http::{Method, Response, StatusCode, Version};
+use http_body::Body;
+use std::fmt::Display;
+use std::future::poll_fn;
+use std::io;
+use std::task::{Context, Poll, Waker};
+use tokio::net::TcpStream;
+
+/// A connection that carries one exchange at a time.
+pub struct Connection<B>(pub(super) Box<Wire<B>>);
+
+/// The fields that every exchange touches come first, for cache locality.
+#[repr(C)]
+pub(super) struct Wire<B> {
+    pub(super) socket: Socket,
+    pub(super) inbox: Inbox,
+    pub(super) out: Outbox,
+    /// A write failed, but a response may still be readable.
+    write_failed: bool,
+    /// The whole body went into the first write. It is kept for a retry until the response starts.
+    spent: bool,
+    /// A request's body, until it has been sent.
+    pub(super) feed: Option<Feed<B>>,
+    pub(super) hold: Hold,
+}
+
+impl<B> Connection<B>
+where
+    B: Body<Data = Bytes> + Unpin,
+    B::Error: Display,
+{
+    /// Wraps a new socket, which should have `TCP_NODELAY` set.
+    pub fn new(socket: TcpStream) -> Connection<B> {
+        let (inbox, out) = (Inbox::default(), Outbox::default());
+        Connection(Box::new(Wire {
+            socket: Socket::Plain(socket),
+            inbox,
+            out,
+            write_failed: false,
+            spent: false,
+            feed: None,
+            hold: Hold::No,
+        }))
+    }
+
+    pub(crate) fn socket(&self) -> &TcpStream {
+        self.0.socket.tcp()
+    }
+
+    /// True if the upstream has closed this idle connection or sent unsolicited data. Makes no
+    /// system call unless the socket is readable.
+    pub fn is_stale(&self) -> bool {
+        let socket = self.0.socket.tcp();
+        if !self.0.socket.has_input() {
+            return false;
+        }
+        // Readiness may be left over from a read that exactly filled its buffer.
+        !matches!(socket.try_read(&mut [0]), Err(error) if error.kind() == io::ErrorKind::WouldBlock)
+    }
+
+    /// Registers `waker` for when this idle connection becomes stale. False if it already is.
+    pub fn watch(&self, waker: &Waker) -> bool {
+        let mut cx = Context::from_waker(waker);
+        // The first check may only clear leftover readiness.
+        self.0.socket.tcp().poll_read_ready(&mut cx).is_pending()
+            || (!self.is_stale() && self.0.socket.tcp().poll_read_ready(&mut cx).is_pending())
+    }
+
+    /// Sends a request and waits for the response head. The response body owns the connection and
+    /// keeps sending any remaining request body. Dropping the future closes the connection.
+    ///
+    /// # Errors
+    /// See [`SendError`].
+    pub async fn send(
+        mut self,
+        request: impl Into<Outgoing<B>>,
+        mut options: Options<'_>,
+    ) -> Result<Response<Received<B>>, SendError<B>> {
+        let outgoing = request.into();
+        if self.is_stale() {
+            return Err(not_sent(outgoing, "the connection is closed"));
+        }
+        let method = outgoing.parts.method.clone();
+        let hold = options.hold_body.take();
+        let mut no_hold = Hold::No;
+        let hold = hold.unwrap_or(&mut no_hold);
+        let mut start = Some(self.0.start(outgoing, std::mem::take(hold))?);
+        let mut answer = HeadReader { scan: Scan::default(), method, interims: 0 };
+        let mut sent = None;
+        let head = poll_fn(|cx| {
+            let wire = &mut *self.0;
+            match start.as_mut().map(|start| start.poll(wire, cx)) {
+                Some(Started::Sent) => {
+                    sent = start.take();
+                    wire.spent = wire.feed.as_ref().is_some_and(Feed::is_whole);
+                }
+                Some(Started::Waits) | None => {}
+                Some(Started::Failed(error)) => {
+                    *hold = std::mem::take(&mut wire.hold);
+                    let failed = start.take().map(|start| start.failed(wire, error));
+                    return Poll::Ready(Err(failed.unwrap_or_else(|| broken("EOF", Break::BeforeAnswer))));
+                }
+            }
+            if start.is_none() {
+                wire.pump(cx).map_err(|error| broken(&error, Break::RequestBody))?;
+            }
+            answer.poll(wire, &mut options, cx)
+        })
+        .await;
+        match head {
+            Ok(head) => Ok(self.respond(head)),
+            Err(SendError::Broken { error, at, head: None }) => Err(self.0.undo(sent, error, at)),
+            Err(failed) => Err(failed),
+        }
+    }
+
+    /// Waits for the head of the response to a fast request that has been sent.
+    ///
+    /// # Errors
+    /// See [`SendError`].
+    pub async fn answer(
+        mut self,
+        method: Method,
+        mut options: Options<'_>,
+    ) -> Result<Response<Received<B>>, SendError<B>> {
+        let mut answer = HeadReader { scan: Scan::default(), method, interims: 0 };
+        let head = poll_fn(|cx| {
+            self.0.pump(cx).map_err(|error| broken(&error, Break::RequestBody))?;
+            answer.poll(&mut self.0, &mut options, cx)
+        });
+        let head = head.await?;
+        Ok(self.respond(head))
+    }
+
+    fn respond(mut self, head: Head) -> Response<Received<B>> {
+        if !matches!(self.0.hold, Hold::No) {
+            // The upstream responded without a `100 Continue`.
+            (self.0.feed, self.0.write_failed) = (None, true);
+        }
+        if std::mem::take(&mut self.0.spent) {
+            self.0.feed = None;
+        }
+        let mut response = Response::new(Received::new(self, head.decoder, head.keep_alive, head.upgrade));
+        *response.status_mut() = head.status;
+        *response.version_mut() = Version::HTTP_11;
+        *response.headers_mut() = head.fields;
+        response
+    }
+
+    /// Releases the buffers before the connection goes idle.
+    pub(super) fn rest(mut self) -> Connection<B> {
+        self.0.inbox.rest();
+        self.0.out.release();
+        (self.0.feed, self.0.spent) = (None, false);
+        self
+    }
+}
+
+impl<B> Wire<B>
+where
+    B: Body<Data = Bytes> + Unpin,
+    B::Error: Display,
+{
+    fn start(&mut self, outgoing: Outgoing<B>, hold: Hold) -> Result<Start, SendError<B>> {
+        let Outgoing { parts, begun, body } = outgoing;
+        let encoder = framing(&parts, begun.as_ref(), &body);
+        self.hold = hold.for_request(&parts.headers);
+        (self.out.written, self.write_failed) = (0, false);
+        with_scratch(|head| {
+            write_head(&parts, encoder, head);
+            self.out.flat(head);
+        });
+        let mut encoder = encoder;
+        let counted = begun.clone().map_or(Ok(()), |first| encoder.data(first, &mut self.out));
+        let feed = counted.map_err(|error| error.to_string()).and_then(|()| Feed::new(body, encoder, &mut self.out));
+        self.feed = Some(feed.map_err(|error| broken(&error, Break::RequestBody))?);
+        Ok(Start::new(parts, begun))
+    }
+
+    /// Writes as much of the request as is available. Only the request body can cause an error.
+    pub(super) fn pump(&mut self, cx: &mut Context<'_>) -> Result<(), String> {
+        if self.write_failed {
+            return Ok(());
+        }
+        loop {
+            let held = self.hold.is_held(cx);
+            let fed = match self.feed.as_mut().filter(|_| !self.spent) {
+                Some(feed) if !held || feed.is_whole() => feed.poll(&mut self.out, cx)?,
+                Some(_) => Fed::Waiting,
+                None => Fed::Whole,
+            };
+            match (self.out.poll_flush(&mut self.socket, cx), fed) {
+                (Poll::Ready(Err(_)), _) => {
+                    // The upstream may have responded before closing.
+                    self.write_failed = true;
+                    self.end_feed();
+                    self.out.clear();
+                    return Ok(());
+                }
+                (Poll::Ready(Ok(())), Fed::Whole) => {
+                    self.end_feed();
+                    return Ok(());
+                }
+                (Poll::Ready(Ok(())), Fed::Full) => {}
+                _ => return Ok(()),
+            }
+        }
+    }
+
+    fn end_feed(&mut self) {
+        if !self.spent {
+            self.feed = None;
+        }
+    }
+
+    /// Recovers what it can of a request that got no response: all of it, if it was never read.
+    fn undo(&mut self, sent: Option<Start>, error: String, at: Break) -> SendError<B> {
+        let Some(start) = sent else { return SendError::Broken { error, at, head: None } };
+        let written = self.out.written;
+        let unread = at == Break::BeforeAnswer && self.is_unread(written);
+        let undone = match self.feed.take_if(|_| self.spent) {
+            Some(feed) if unread => start.undone(feed.into_body()),
+            _ => Err(Box::new(start.into_parts())),
+        };
+        match undone {
+            Ok(unsent) => SendError::NotSent { unsent: Box::new(unsent), error },
+            Err(head) => SendError::Broken { error, at, head: Some(head) },
+        }
+    }
+
+    /// True if the upstream closed without reading the request. Its FIN acknowledges all that it
+    /// had received, so unacknowledged bytes arrived too late. A reset proves nothing.
+    pub(super) fn is_unread(&self, written: u64) -> bool {
+        self.inbox.ended && written <= UNREAD_BYTES_MAX && unacked::bytes(self.socket.tcp()) >= written
+    }
+
+    /// True once all of the request has been written.
+    pub(super) fn is_sent(&self) -> bool {
+        (self.spent || self.feed.is_none()) && self.out.is_empty() && !self.write_failed
+    }
+
+    /// Queues the unwritten rest of a fast request for the general path.
+    pub(super) fn take_over(&mut self, pieces: [&[u8]; 3], write_failed: bool) {
+        (self.out.written, self.write_failed) = (0, write_failed);
+        if !write_failed {
+            pieces.into_iter().for_each(|piece| self.out.data(Bytes::copy_from_slice(piece)));
+        }
+    }
+}
+
+/// The state of reading a response head.
+struct HeadReader {
+    scan: Scan,
+    method: Method,
+    interims: usize,
+}
+
+impl HeadReader {
+    fn poll<B>(
+        &mut self,
+        wire: &mut Wire<B>,
+        options: &mut Options<'_>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Result<Head, SendError<B>>>
+    where
+        B: Body<Data = Bytes> + Unpin,
+        B::Error: Display,
+    {
+        let most = options.head_bytes_max.unwrap_or(ANSWER_HEAD_BYTES_MAX);
+        loop {
+            match reply::head(&mut wire.inbox.bytes, &mut self.scan, &self.method, most) {
+                // Possibly the start of a frame header: read on.
+                Err(_) if wire.inbox.bytes.starts_with(&[0]) && wire.inbox.bytes.len() < http2::FRAME_HEAD_BYTES => {}
+                Err(_) if http2::begins_with_settings(&wire.inbox.bytes) => {
+                    return Poll::Ready(Err(broken("the server speaks HTTP/2", Break::Version)));
+                }
+                Err(what) => return Poll::Ready(Err(broken(what, Break::Answer))),
+                Ok(Some(head)) if head.is_interim() => {
+                    self.interims += 1;
+                    if self.interims > INTERIM_MAX {
+                        return Poll::Ready(Err(broken("too many 1xx responses", Break::Answer)));
+                    }
+                    if head.status == StatusCode::CONTINUE && !matches!(wire.hold, Hold::No) {
+                        wire.hold = Hold::No;
+                        wire.pump(cx).map_err(|error| broken(&error, Break::RequestBody))?;
+                    }
+                    if let Some(on_interim) = &mut options.on_interim {
+                        on_interim(head.status, head.fields);
+                    }
+                    continue;
+                }
+                Ok(Some(head)) => return Poll::Ready(Ok(head)),
+                Ok(None) => {}
+            }
+            match std::task::ready!(wire.inbox.poll_fill(&mut wire.socket, cx)) {
+                Ok(0) if wire.inbox.bytes.is_empty() => return Poll::Ready(Err(broken("EOF", Break::BeforeAnswer))),
+                Ok(0) => return Poll::Ready(Err(broken("unexpected EOF", Break::Answer))),
+                Ok(_) => {}
+                Err(error) => return Poll::Ready(Err(broken(&error.to_string(), Break::BeforeAnswer))),
+            }
+        }
+    }
+}
+
+fn not_sent<B>(unsent: Outgoing<B>, error: &str) -> SendError<B> {
+    SendError::NotSent { unsent: Box::new(unsent), error: error.to_owned() }
+}
+
+fn broken<B>(error: &str, at: Break) -> SendError<B> {
+    SendError::Broken { error: error.to_owned(), at, head: None }
+}

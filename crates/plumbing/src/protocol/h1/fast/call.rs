@@ -1,0 +1,128 @@
+//! Sends a fast request on a pooled connection and reads the response head.
+
+use super::super::client::{Connection, Wire};
+use super::super::limits::UNREAD_BYTES_MAX;
+use super::relay::Source;
+use super::request::FastRequest;
+use super::response::{self, Head, Parsed};
+use crate::body::Body;
+use bytes::Buf;
+use std::future::poll_fn;
+use std::io::{self, IoSlice};
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use tokio::io::AsyncWrite;
+
+/// The outcome of sending a fast request.
+pub enum Called {
+    /// The response qualifies for the fast path. Its body is still unread.
+    Answered(Source),
+    /// The response needs the general parser.
+    Whole(Connection<Body>),
+    /// The upstream did not read the request, so it is safe to retry.
+    NotSent,
+    /// The connection failed after the request may have been read.
+    Broken(String),
+}
+
+impl Connection<Body> {
+    /// Sends a fast request on a connection that is not stale, and waits for
+    /// the head of its response. Dropping the future closes the connection.
+    pub async fn call(mut self, request: &mut FastRequest) -> Called {
+        let mut calling = Calling { left: request.bytes(), request, written: 0, write_failed: false };
+        match poll_fn(|cx| calling.poll(&mut self.0, cx)).await {
+            Outcome::Fast(head) => Called::Answered(Source::new(
+                self,
+                Head { from_app: calling.request.rewritten.common.is_none(), ..head },
+            )),
+            Outcome::Other => {
+                self.0.take_over(calling.pieces(), calling.write_failed);
+                Called::Whole(self)
+            }
+            Outcome::NotSent => Called::NotSent,
+            Outcome::Broken(error) => Called::Broken(error),
+        }
+    }
+}
+
+enum Outcome {
+    Fast(Head),
+    Other,
+    NotSent,
+    Broken(String),
+}
+
+struct Calling<'p> {
+    request: &'p mut FastRequest,
+    /// Request bytes not yet written.
+    left: usize,
+    written: usize,
+    /// A write failed, but a response may still be readable.
+    write_failed: bool,
+}
+
+impl Calling<'_> {
+    fn poll(&mut self, wire: &mut Wire<Body>, cx: &mut Context<'_>) -> Poll<Outcome> {
+        if !self.write_failed
+            && let Poll::Ready(Err(_)) = self.poll_write(wire, cx)
+        {
+            if self.written == 0 {
+                return Poll::Ready(Outcome::NotSent);
+            }
+            self.write_failed = true;
+        }
+        loop {
+            match ready!(wire.inbox.poll_fill(&mut wire.socket, cx)) {
+                Ok(1..) => {}
+                Ok(0) if wire.inbox.bytes.is_empty() && wire.is_unread(self.written as u64) => {
+                    return Poll::Ready(Outcome::NotSent);
+                }
+                Ok(0) if wire.inbox.bytes.is_empty() => return Poll::Ready(Outcome::Broken("EOF".to_owned())),
+                Ok(0) => return Poll::Ready(Outcome::Other),
+                Err(error) => return Poll::Ready(Outcome::Broken(error.to_string())),
+            }
+            match response::read(&wire.inbox.bytes) {
+                Parsed::Incomplete if !wire.inbox.was_filled() => {}
+                Parsed::Fast(head) if self.left == 0 => {
+                    wire.inbox.bytes.advance(head.bytes);
+                    return Poll::Ready(Outcome::Fast(head));
+                }
+                _ => return Poll::Ready(Outcome::Other),
+            }
+        }
+    }
+
+    /// The unwritten part of the request.
+    fn pieces(&self) -> [&[u8]; 3] {
+        if self.left == 0 {
+            return [&[]; 3];
+        }
+        let mut passed = self.written;
+        self.request.pieces().map(|piece| {
+            let skipped = passed.min(piece.len());
+            passed -= skipped;
+            &piece[skipped..]
+        })
+    }
+
+    fn poll_write(&mut self, wire: &mut Wire<Body>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        while self.left > 0 {
+            let socket = Pin::new(&mut wire.socket);
+            let count = ready!(match self.pieces() {
+                [head, [], []] => socket.poll_write(cx, head),
+                pieces => socket.poll_write_vectored(cx, &pieces.map(IoSlice::new)),
+            })?;
+            if count == 0 {
+                return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
+            }
+            self.written += count;
+            self.left -= count;
+            if self.left == 0 && self.written as u64 > UNREAD_BYTES_MAX {
+                // A request this long is never retried as unread. Freeing its buffer now lets the
+                // next request reuse it while it is in the CPU cache.
+                self.request.sent();
+            }
+        }
+        Pin::new(&mut wire.socket).poll_flush(cx)
+    }
+}

@@ -1,0 +1,130 @@
+//! Recognizes a fast response and rewrites its head for the client.
+
+use super::super::fields::length;
+use super::super::response::is_bodiless;
+use super::super::{date, encode};
+use super::fields::{Field, GRPC, field, write};
+use super::heads;
+use super::line::{Lines, Unparsed, text};
+use http::StatusCode;
+use tokio::time::Instant;
+
+/// The result of parsing a response head.
+pub(super) enum Parsed {
+    Incomplete,
+    Fast(Head),
+    /// Invalid, or in need of the general path.
+    Other,
+}
+
+/// The head of a fast response.
+pub(super) struct Head {
+    pub(super) status: StatusCode,
+    /// The original head's length.
+    pub(super) bytes: usize,
+    /// The body's length; 0 if it is chunked.
+    pub(super) length: u64,
+    pub(super) chunked: bool,
+    /// False if a sidecar has already sanitized the response.
+    pub(super) from_app: bool,
+    /// The upstream connection can be reused.
+    pub(super) keep_alive: bool,
+    /// The upstream's `Keep-Alive` header.
+    pub(super) kept_for: Option<Box<[u8]>>,
+    pub(super) has_date: bool,
+    /// When the head arrived.
+    pub(super) at: Instant,
+    /// Status line and fields for the client.
+    pub(super) out: Vec<u8>,
+}
+
+impl Head {
+    /// Appends the framing, `Date`, `Connection` and the empty line.
+    pub(super) fn finish(&mut self, keep_alive: bool) {
+        let out = &mut self.out;
+        if self.chunked {
+            out.extend_from_slice(b"Transfer-Encoding: chunked\r\n");
+        } else {
+            out.extend_from_slice(b"Content-Length: ");
+            encode::number(self.length, out);
+            out.extend_from_slice(b"\r\n");
+        }
+        if !self.has_date {
+            out.extend_from_slice(b"Date: ");
+            out.extend_from_slice(&date::now());
+            out.extend_from_slice(b"\r\n");
+        }
+        out.extend_from_slice(if keep_alive { b"\r\n" } else { b"Connection: close\r\n\r\n" });
+    }
+}
+
+/// Reads the head of a response at the front of `input`.
+pub(super) fn read(input: &[u8]) -> Parsed {
+    match status(input).and_then(|(status, bytes)| head(status, Lines::behind(input, bytes))) {
+        Ok(head) => Parsed::Fast(head),
+        Err(Unparsed::Incomplete) => Parsed::Incomplete,
+        Err(Unparsed::Unusual) => Parsed::Other,
+    }
+}
+
+/// Returns the status and the line's length.
+fn status(input: &[u8]) -> Result<(StatusCode, usize), Unparsed> {
+    const VERSION: &[u8] = b"HTTP/1.1 ";
+    let Some((line, behind)) = input.split_at_checked(VERSION.len() + 3) else { return Err(Unparsed::Incomplete) };
+    let code = line.strip_prefix(VERSION).and_then(|code| StatusCode::from_bytes(code).ok());
+    let status = code.filter(|status| !is_bodiless(*status) && status.as_u16() < 600).ok_or(Unparsed::Unusual)?;
+    let reason = text(behind)?;
+    if reason.first().is_some_and(|byte| *byte != b' ') {
+        return Err(Unparsed::Unusual);
+    }
+    Ok((status, line.len() + reason.len() + 2))
+}
+
+fn head(status: StatusCode, mut lines: Lines<'_>) -> Result<Head, Unparsed> {
+    let mut out = heads::take();
+    out.extend_from_slice(b"HTTP/1.1 ");
+    out.extend_from_slice(status.as_str().as_bytes());
+    out.push(b' ');
+    out.extend_from_slice(status.canonical_reason().unwrap_or("").as_bytes());
+    out.extend_from_slice(b"\r\n");
+    let (mut keep_alive, mut kept_for, mut has_date, mut body) = (true, None, false, None);
+    while let Some(this) = lines.next()? {
+        match field(this.name) {
+            Field::Length if body.is_none() => {
+                body = Some((length(this.value).ok_or(Unparsed::Unusual)?, false));
+                continue;
+            }
+            Field::TransferEncoding if body.is_none() && this.value.eq_ignore_ascii_case(b"chunked") => {
+                body = Some((0, true));
+                continue;
+            }
+            Field::Connection if this.value.eq_ignore_ascii_case(b"keep-alive") => continue,
+            Field::Connection if this.value.eq_ignore_ascii_case(b"close") => {
+                keep_alive = false;
+                continue;
+            }
+            Field::KeepAlive if kept_for.is_none() => {
+                kept_for = Some(this.value.into());
+                continue;
+            }
+            Field::ContentType if this.value.starts_with(GRPC) => return Err(Unparsed::Unusual),
+            Field::Date => has_date = true,
+            Field::Other | Field::ContentType | Field::Host | Field::Agent => {}
+            _ => return Err(Unparsed::Unusual),
+        }
+        write(this.name, this.value, &mut out);
+    }
+    let (length, chunked) = body.ok_or(Unparsed::Unusual)?;
+    Ok(Head {
+        status,
+        bytes: lines.read,
+        length,
+        chunked,
+        from_app: true,
+        keep_alive,
+        kept_for,
+        has_date,
+        at: Instant::now(),
+        out,
+    })
+}

@@ -1,0 +1,165 @@
+//! A request body, with access to 1xx responses and upgrades.
+
+use super::chunk::Piece;
+use super::error::BodyError;
+use super::link::Link;
+use super::malformed::Malformed;
+use super::upgrade::OnUpgrade;
+use crate::protocol::http2;
+use bytes::Bytes;
+use http::{HeaderMap, StatusCode};
+use http_body::{Body, Frame, SizeHint};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use tokio::sync::oneshot;
+
+/// A request body, read from the socket as it is polled. The first poll sends `100 Continue` if the
+/// client expects it.
+pub struct Incoming {
+    link: Arc<Link>,
+    turn: u64,
+    upgrade: bool,
+    hint: SizeHint,
+    ended: bool,
+}
+
+impl Incoming {
+    pub(super) fn new(link: Arc<Link>, turn: u64, hint: SizeHint, upgrade: bool) -> Incoming {
+        let ended = hint.exact() == Some(0);
+        Incoming { link, turn, upgrade, hint, ended }
+    }
+
+    /// A sender of 1xx responses, which may outlive the body.
+    pub fn interim(&self) -> Interim {
+        Interim::new(self.link.clone(), self.turn)
+    }
+
+    /// The raw connection, if the request asks for another protocol (or is a
+    /// CONNECT) and the response grants it. The last call counts.
+    pub fn on_upgrade(&self) -> Option<OnUpgrade> {
+        if !self.upgrade {
+            return None;
+        }
+        let (sender, receiver) = oneshot::channel();
+        let mut state = self.link.state();
+        if state.turn == self.turn {
+            state.upgrade = Some(sender);
+        }
+        Some(OnUpgrade(receiver))
+    }
+
+    fn poll_piece(&mut self, cx: &mut Context<'_>) -> Poll<Result<Piece, BodyError>> {
+        let mut state = self.link.state();
+        if state.turn != self.turn {
+            return Poll::Ready(Err(BodyError::Over));
+        }
+        if !state.asked {
+            state.ask();
+        }
+        loop {
+            let state = &mut *state;
+            match state.decoder.decode(&mut state.inbox.bytes) {
+                Ok(Piece::More) => {}
+                Ok(piece) => {
+                    state.reader = None;
+                    self.hint = state.decoder.hint();
+                    self.ended = state.decoder.is_done();
+                    return Poll::Ready(Ok(piece));
+                }
+                Err(what) => {
+                    state.malformed = Some(Malformed::Body(what));
+                    return Poll::Ready(Err(BodyError::Malformed(what)));
+                }
+            }
+            match state.poll_fill_for_reader(cx) {
+                Poll::Ready(Ok(0)) => return Poll::Ready(Err(BodyError::Truncated)),
+                Poll::Ready(Ok(_)) => {}
+                Poll::Ready(Err(error)) => return Poll::Ready(Err(error.into())),
+                Poll::Pending => {
+                    match &mut state.reader {
+                        Some(waker) if waker.will_wake(cx.waker()) => {}
+                        waker => *waker = Some(cx.waker().clone()),
+                    }
+                    return Poll::Pending;
+                }
+            }
+        }
+    }
+}
+
+impl Body for Incoming {
+    type Data = Bytes;
+    type Error = BodyError;
+
+    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
+        if self.ended {
+            return Poll::Ready(None);
+        }
+        match self.poll_piece(cx) {
+            Poll::Pending => Poll::Pending,
+            Poll::Ready(Ok(Piece::Data(data))) => Poll::Ready(Some(Ok(Frame::data(data)))),
+            Poll::Ready(Ok(Piece::Trailers(trailers))) => Poll::Ready(Some(Ok(Frame::trailers(trailers)))),
+            Poll::Ready(Ok(Piece::End | Piece::More)) => Poll::Ready(None),
+            Poll::Ready(Err(error)) => {
+                self.ended = true;
+                self.hint = SizeHint::default();
+                Poll::Ready(Some(Err(error)))
+            }
+        }
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.ended
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.hint
+    }
+}
+
+impl Drop for Incoming {
+    fn drop(&mut self) {
+        if self.ended {
+            return;
+        }
+        // Unregister the reader. Its waker is dropped outside the lock.
+        let mut state = self.link.state();
+        let reader = if state.turn == self.turn { state.reader.take() } else { None };
+        drop(state);
+        drop(reader);
+    }
+}
+
+/// Sends 1xx responses for one request.
+#[derive(Clone)]
+pub struct Interim(Client);
+
+#[derive(Clone)]
+enum Client {
+    /// With the low half of the request's turn, to keep held requests small.
+    Http1(Arc<Link>, u32),
+    /// With the stream's identifier.
+    Http2(http2::Link, u32),
+}
+
+impl Interim {
+    pub(super) fn new(link: Arc<Link>, turn: u64) -> Interim {
+        Interim(Client::Http1(link, turn as u32))
+    }
+
+    pub(crate) fn http2(link: http2::Link, stream: u32) -> Interim {
+        Interim(Client::Http2(link, stream))
+    }
+
+    /// Returns false if the final response has started, the client speaks HTTP/1.0, or the status
+    /// is not interim (101 is final).
+    pub fn send(&self, status: StatusCode, fields: &HeaderMap) -> bool {
+        status.is_informational()
+            && status != StatusCode::SWITCHING_PROTOCOLS
+            && match &self.0 {
+                Client::Http1(link, turn) => link.interim(*turn, status, fields),
+                Client::Http2(link, stream) => link.send_interim(*stream, status, fields),
+            }
+    }
+}

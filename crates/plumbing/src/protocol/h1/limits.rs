@@ -1,0 +1,60 @@
+//! Every limit of the codec, in one place.
+
+use std::time::Duration;
+
+/// Heads with up to this many headers are parsed without allocating.
+pub const FIELDS_USUAL: usize = 64;
+/// Headers per message. A request with more gets 431; such a response is invalid.
+pub const FIELDS_MAX: usize = 1024;
+/// Bytes of a response's head. (A request's: [`super::Settings::head_bytes_max`].)
+pub const ANSWER_HEAD_BYTES_MAX: usize = 1 << 20;
+/// The errors that name these two limits.
+pub(crate) const HEAD_TOO_LARGE: &str = "the response head exceeds the limit of 1 MiB";
+pub(crate) const TOO_MANY_FIELDS: &str = "the response head exceeds the limit of 1024 fields";
+/// Interim responses (1xx) before one final response.
+pub const INTERIM_MAX: usize = 64;
+
+/// Bytes of a chunk size line, extensions included. Knative has the same limit.
+pub const CHUNK_LINE_BYTES_MAX: usize = 4096;
+/// Hex digits of a chunk's size: as many as 64 bits need.
+pub const CHUNK_DIGITS_MAX: usize = 16;
+/// Bytes of all trailers of a body.
+pub const TRAILER_BYTES_MAX: usize = 16 * 1024;
+/// Trailer fields of a body.
+pub const TRAILERS_MAX: usize = 64;
+
+/// Size classes of read buffers. A read that fills its buffer moves to the next class. The largest
+/// stays below glibc's mmap threshold, above which page faults cost more than the saved system
+/// calls.
+pub const BUFFER_BYTES: [usize; 3] = [16 << 10, 64 << 10, 120 << 10];
+/// Free buffers that a thread keeps, of each class.
+pub const BUFFERS_KEPT: [usize; 3] = [128, 32, 16];
+/// Small buffers that a thread tracks while a body frame still shares them.
+pub const BUFFERS_LENT: usize = 16;
+
+/// The least remaining body worth splicing. Below it, copying is cheaper than the extra calls.
+pub const SPLICED_BYTES_MIN: u64 = 32 << 10;
+/// Bytes that are spliced at a time: as many as are read before a write.
+pub const SPLICED_BYTES_MAX: usize = 2 * BUFFER_BYTES[2];
+
+/// Bytes read ahead of the handler, to notice a disconnect after a pipelined request.
+pub const READ_AHEAD_BYTES_MAX: usize = 16 << 10;
+/// Available body bytes gathered into one write.
+pub const QUEUED_BYTES_MAX: usize = 64 << 10;
+/// A request up to this size fits one segment. If the upstream's FIN does not acknowledge it, none
+/// of it was read.
+pub const UNREAD_BYTES_MAX: u64 = 1024;
+/// Data up to this size is copied into the output instead of getting an iovec.
+pub const FLAT_BYTES_MAX: usize = 1024;
+
+/// How often to check on a client that may have disconnected.
+pub const GONE_STEP: Duration = Duration::from_millis(25);
+/// An early response announces a close if more of the request body is unread.
+pub const DRAIN_BYTES_MAX: u64 = 256 << 10;
+/// How long the rest of a body is read and discarded if no close was announced.
+pub const DRAIN_TIME_MAX: Duration = LINGER_TIME_MAX;
+/// The longest lingering close. Closing at once could reset the connection before the client has
+/// read our response.
+pub const LINGER_TIME_MAX: Duration = Duration::from_secs(30);
+/// A lingering close ends after this much silence.
+pub const LINGER_QUIET_MAX: Duration = Duration::from_secs(5);

@@ -1,0 +1,350 @@
+//! The state that a downstream connection's task, the driver, shares with its request.
+//!
+//! The socket wakes only the driver. A request body reads with the driver's waker, so another task
+//! can poll it without losing a wake-up.
+
+use super::decode::Decoder;
+use super::encode;
+use super::inbox::Inbox;
+use super::limits::{DRAIN_BYTES_MAX, READ_AHEAD_BYTES_MAX};
+use super::malformed::Malformed;
+use super::outbox::Outbox;
+use super::presence::{Doubt, Seen};
+use super::request::Head;
+use super::upgrade::Upgraded;
+use crate::net::socket::Socket;
+use http::{HeaderMap, StatusCode, Version};
+use parking_lot::{Mutex, MutexGuard};
+use std::future::Future;
+use std::io;
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
+use tokio::io::Interest;
+use tokio::sync::oneshot;
+
+pub(super) struct Link(Mutex<State>);
+
+pub(super) struct State {
+    /// `None` once it was handed over.
+    pub(super) socket: Option<Socket>,
+    pub(super) inbox: Inbox,
+    pub(super) decoder: Decoder,
+    /// Identifies the current request, so that an earlier request's body cannot read.
+    pub(super) turn: u64,
+    /// Waits for more of the body.
+    pub(super) reader: Option<Waker>,
+    /// The body has been polled.
+    pub(super) asked: bool,
+    /// Interim responses that have not been written. Boxed: they are rare, and
+    /// there are many connections.
+    interim: Option<Box<Outbox>>,
+    interim_allowed: bool,
+    /// The response has started. Before that, EOF within the request body means a disconnect; after
+    /// it, the client may only have stopped uploading.
+    answering: bool,
+    pub(super) awaits_continue: bool,
+    /// We have sent `100 Continue`, so the app's is redundant.
+    continued: bool,
+    pub(super) malformed: Option<Malformed>,
+    pub(super) broken: bool,
+    /// The current fast request is the last: the client sent `Connection: close`.
+    pub(super) close_requested: bool,
+    /// At EOF, the buffered input completed the request.
+    whole: bool,
+    driver: Option<Waker>,
+    driving: bool,
+    pub(super) upgrade: Option<oneshot::Sender<Upgraded>>,
+}
+
+impl Link {
+    pub(super) fn new(socket: Socket) -> Arc<Link> {
+        Arc::new(Link(Mutex::new(State {
+            socket: Some(socket),
+            inbox: Inbox::default(),
+            decoder: Decoder::EMPTY,
+            turn: 0,
+            reader: None,
+            asked: false,
+            interim: None,
+            interim_allowed: false,
+            answering: false,
+            awaits_continue: false,
+            continued: false,
+            malformed: None,
+            broken: false,
+            close_requested: false,
+            whole: false,
+            driver: None,
+            driving: false,
+            upgrade: None,
+        })))
+    }
+
+    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock()
+    }
+
+    /// Marks the driver as polling the request, which therefore need not wake it.
+    pub(super) fn enter(&self, cx: &Context<'_>) {
+        let mut state = self.0.lock();
+        state.driving = true;
+        state.drive_by(cx);
+    }
+
+    pub(super) fn leave(&self) -> MutexGuard<'_, State> {
+        let mut state = self.0.lock();
+        state.driving = false;
+        state
+    }
+
+    /// Starts a request on the general path.
+    pub(super) fn begin(&self, head: &Head) -> u64 {
+        let mut state = self.0.lock();
+        state.turn += 1;
+        state.decoder = head.decoder.clone();
+        (state.reader, state.asked) = (None, false);
+        state.interim_allowed = head.version == Version::HTTP_11;
+        state.awaits_continue = head.expects_continue;
+        (state.upgrade, state.answering, state.continued) = (None, false, false);
+        state.whole = state.inbox.ended && state.decoder.would_end_with(&state.inbox.bytes);
+        state.turn
+    }
+
+    /// Closes the socket, even if a request body still refers to it.
+    pub(super) fn close(&self) {
+        let mut state = self.0.lock();
+        state.turn += 1;
+        (state.broken, state.interim_allowed) = (true, false);
+        let held = (state.socket.take(), state.reader.take(), state.driver.take(), state.upgrade.take());
+        drop(state);
+        let (socket, reader, ..) = held;
+        drop(socket);
+        if let Some(reader) = reader {
+            reader.wake();
+        }
+    }
+
+    /// Queues an interim response. False if none can be sent any more.
+    pub(super) fn interim(&self, turn: u32, status: StatusCode, fields: &HeaderMap) -> bool {
+        let mut state = self.0.lock();
+        if state.turn as u32 != turn || !state.interim_allowed || state.broken {
+            return false;
+        }
+        if status == StatusCode::CONTINUE && state.continued {
+            return true;
+        }
+        state.queue_interim(status, fields);
+        state.wake_driver();
+        true
+    }
+
+    /// Called before the driver sleeps: flushes 1xx responses, reads ahead, and reports a possible
+    /// disconnect.
+    pub(super) fn poll_watch(&self, cx: &mut Context<'_>) -> Poll<Seen> {
+        let mut reader = None;
+        let seen = {
+            let mut state = self.0.lock();
+            state.drive_by(cx);
+            match state.poll_flush_interim(cx) {
+                Poll::Ready(Err(_)) => Poll::Ready(Seen::Gone),
+                _ => state.poll_watch(&mut reader, cx),
+            }
+        };
+        // Wake outside the lock, since the task may run at once.
+        if let Some(reader) = reader {
+            reader.wake();
+        }
+        seen
+    }
+}
+
+impl State {
+    /// Starts a fast request, which has been read in full.
+    pub(super) fn begin_fast(&mut self) -> u64 {
+        self.turn += 1;
+        self.decoder = Decoder::EMPTY;
+        (self.reader, self.asked, self.upgrade) = (None, false, None);
+        (self.interim_allowed, self.awaits_continue) = (true, false);
+        (self.answering, self.continued) = (false, false);
+        self.whole = true;
+        self.turn
+    }
+
+    /// Invalidates the finished request's body. Returns its reader, which must be woken.
+    pub(super) fn finish(&mut self) -> Option<Waker> {
+        self.turn += 1;
+        self.reader.take()
+    }
+
+    /// Records the driver's waker.
+    fn drive_by(&mut self, cx: &Context<'_>) {
+        match &mut self.driver {
+            Some(waker) if waker.will_wake(cx.waker()) => {}
+            waker => {
+                *waker = Some(cx.waker().clone());
+                self.inbox.waits = false;
+            }
+        }
+    }
+
+    /// Reads once; 0 at the end. For the driver.
+    pub(super) fn poll_fill(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
+        self.drive_by(cx);
+        let Some(socket) = &mut self.socket else { return Poll::Ready(Err(io::ErrorKind::NotConnected.into())) };
+        if self.inbox.waits && socket.is_silent() {
+            // This task's waker is already registered.
+            return Poll::Pending;
+        }
+        let read = self.inbox.poll_fill(socket, cx);
+        self.note(&read);
+        read
+    }
+
+    /// Reads once for the body, with the driver's waker.
+    pub(super) fn poll_fill_for_reader(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
+        let Some(socket) = &mut self.socket else { return Poll::Ready(Err(io::ErrorKind::NotConnected.into())) };
+        let read = match &self.driver {
+            Some(driver) => self.inbox.poll_fill(socket, &mut Context::from_waker(driver)),
+            None => self.inbox.poll_fill(socket, cx),
+        };
+        self.note(&read);
+        read
+    }
+
+    fn note(&mut self, read: &Poll<io::Result<usize>>) {
+        match read {
+            Poll::Ready(Ok(0)) => self.whole = self.decoder.would_end_with(&self.inbox.bytes),
+            Poll::Ready(Err(_)) => self.broken = true,
+            _ => {}
+        }
+    }
+
+    /// Writes queued 1xx responses.
+    pub(super) fn poll_flush_interim(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if self.interim.is_none() {
+            return Poll::Ready(Ok(()));
+        }
+        self.poll_flush_all(&mut Outbox::default(), cx)
+    }
+
+    /// Probes a client after EOF with a 1xx response. A closed socket resets the connection; a
+    /// half-closed client ignores it. An error means that the client is gone.
+    pub(super) fn poll_probe_client(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
+        if !self.interim_allowed {
+            return Ok(());
+        }
+        if self.interim.is_none() {
+            self.interim.get_or_insert_default().flat(b"HTTP/1.1 100 Continue\r\n\r\n");
+        }
+        match self.poll_flush_interim(cx) {
+            Poll::Ready(written) => written,
+            Poll::Pending => Ok(()),
+        }
+    }
+
+    /// Writes interim responses, then `out`.
+    pub(super) fn poll_flush_all(&mut self, out: &mut Outbox, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let Some(socket) = &mut self.socket else { return Poll::Ready(Err(io::ErrorKind::NotConnected.into())) };
+        if let Some(interim) = &mut self.interim {
+            std::task::ready!(interim.poll_flush(socket, cx))?;
+            self.interim = None;
+        }
+        out.poll_flush(socket, cx)
+    }
+
+    /// True if the rest of the request body is long, or of unknown length.
+    pub(super) fn has_long_remainder(&self) -> bool {
+        !self.decoder.is_done()
+            && self.decoder.hint().exact().is_none_or(|left| left > DRAIN_BYTES_MAX)
+            && !self.decoder.would_end_with(&self.inbox.bytes)
+    }
+
+    /// The final response begins: no interim response may follow.
+    pub(super) fn begin_response(&mut self) {
+        self.answering = true;
+        self.interim_allowed = false;
+        self.awaits_continue = false;
+    }
+
+    /// Sends `100 Continue`, once, if the client expects it.
+    pub(super) fn ask(&mut self) {
+        self.asked = true;
+        if self.awaits_continue {
+            self.queue_interim(StatusCode::CONTINUE, &HeaderMap::new());
+            self.wake_driver();
+        }
+    }
+
+    fn queue_interim(&mut self, status: StatusCode, fields: &HeaderMap) {
+        if status == StatusCode::CONTINUE {
+            (self.awaits_continue, self.continued) = (false, self.awaits_continue);
+        }
+        let mut head = b"HTTP/1.1 ".to_vec();
+        head.extend_from_slice(status.as_str().as_bytes());
+        head.push(b' ');
+        head.extend_from_slice(status.canonical_reason().unwrap_or("").as_bytes());
+        head.extend_from_slice(b"\r\n");
+        encode::fields(fields, |_| true, &mut head);
+        head.extend_from_slice(b"\r\n");
+        self.interim.get_or_insert_default().flat(&head);
+    }
+
+    /// A driver that is polling needs no wake-up.
+    fn wake_driver(&self) {
+        if !self.driving
+            && let Some(driver) = &self.driver
+        {
+            driver.wake_by_ref();
+        }
+    }
+
+    fn poll_watch(&mut self, woken: &mut Option<Waker>, cx: &mut Context<'_>) -> Poll<Seen> {
+        loop {
+            if self.broken || (self.inbox.ended && !self.whole && !self.answering) {
+                return Poll::Ready(Seen::Gone);
+            }
+            if self.inbox.ended {
+                return Poll::Ready(Seen::Doubt(Doubt::Ended));
+            }
+            // The body's reader is applying backpressure. Leave input in the socket, for larger
+            // reads later.
+            let busy = self.reader.is_none() && self.asked && !self.decoder.is_done();
+            if busy || self.inbox.bytes.len() >= READ_AHEAD_BYTES_MAX {
+                return Poll::Ready(Seen::Doubt(Doubt::Backlog { ended: false }));
+            }
+            if self.poll_fill(cx).is_pending() {
+                return Poll::Pending;
+            }
+            if let Some(reader) = self.reader.take() {
+                *woken = Some(reader);
+            }
+        }
+    }
+
+    /// True if the kernel has input, even if epoll has not reported it yet.
+    pub(super) fn has_unseen(&self) -> bool {
+        self.socket.as_ref().is_some_and(Socket::has_unread)
+    }
+
+    /// True if input follows the current request.
+    pub(super) fn has_more(&mut self) -> bool {
+        if !self.inbox.bytes.is_empty() || self.inbox.ended {
+            return !self.inbox.bytes.is_empty();
+        }
+        let Some(socket) = &self.socket else { return false };
+        socket.has_input()
+    }
+
+    /// Checks for a reset or FIN without reading.
+    pub(super) fn look(&self) -> Option<Seen> {
+        let socket = self.socket.as_ref()?;
+        let ready = pin!(socket.tcp().ready(Interest::READABLE | Interest::ERROR));
+        match ready.poll(&mut Context::from_waker(Waker::noop())) {
+            Poll::Ready(Err(_)) => Some(Seen::Gone),
+            Poll::Ready(Ok(ready)) if ready.is_error() => Some(Seen::Gone),
+            Poll::Ready(Ok(ready)) if ready.is_read_closed() => Some(Seen::Doubt(Doubt::Backlog { ended: true })),
+            _ => None,
+        }
+    }
+}

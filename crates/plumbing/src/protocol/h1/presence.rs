@@ -1,0 +1,108 @@
+//! Detects a client that disconnects while its request is being served.
+
+use super::limits::GONE_STEP;
+use super::link::Link;
+pub use crate::net::peer::Guess;
+use crate::runtime::wheel::{Sleep, Wheel};
+use std::future::Future;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+/// Why it is unclear whether a client is still connected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Doubt {
+    /// EOF followed a complete request. The client may have closed or only half-closed.
+    Ended,
+    /// Unread input is backed up, and may hide a FIN.
+    Backlog {
+        /// The FIN has arrived.
+        ended: bool,
+    },
+}
+
+/// What the socket shows.
+pub(super) enum Seen {
+    Gone,
+    Doubt(Doubt),
+}
+
+/// Watches one client. Socket events are noticed at once; unclear cases are rechecked every
+/// [`GONE_STEP`].
+pub(super) struct Presence<'a, G> {
+    link: &'a Link,
+    wheel: &'a Wheel,
+    gone: &'a G,
+    recheck: Recheck,
+}
+
+/// The state of those rechecks.
+#[derive(Default)]
+pub(super) struct Recheck {
+    /// Boxed, since few requests need it.
+    step: Option<Box<Sleep>>,
+    probed: bool,
+}
+
+impl<'a, G: Fn(Doubt) -> Guess> Presence<'a, G> {
+    pub(super) fn new(link: &'a Link, wheel: &'a Wheel, gone: &'a G) -> Self {
+        Presence { link, wheel, gone, recheck: Recheck::default() }
+    }
+
+    /// Ready once the client is gone.
+    pub(super) fn poll_gone(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        self.recheck.poll_gone(self.link, self.wheel, self.gone, cx)
+    }
+}
+
+impl Recheck {
+    /// See [`Presence::poll_gone`].
+    pub(super) fn poll_gone(
+        &mut self,
+        link: &Link,
+        wheel: &Wheel,
+        gone: &impl Fn(Doubt) -> Guess,
+        cx: &mut Context<'_>,
+    ) -> Poll<()> {
+        let doubt = match link.poll_watch(cx) {
+            Poll::Pending => {
+                self.step = None;
+                return Poll::Pending;
+            }
+            Poll::Ready(Seen::Gone) => return Poll::Ready(()),
+            Poll::Ready(Seen::Doubt(doubt)) => doubt,
+        };
+        if doubt == Doubt::Ended && self.step.is_none() && self.is_gone(gone(doubt), doubt, link, cx) {
+            return Poll::Ready(());
+        }
+        loop {
+            let step = self.step.get_or_insert_with(|| Box::new(wheel.sleep(GONE_STEP)));
+            if Pin::new(&mut **step).poll(cx).is_pending() {
+                return Poll::Pending;
+            }
+            self.step = None;
+            let doubt = match (link.state().look(), doubt) {
+                (Some(Seen::Gone), _) => return Poll::Ready(()),
+                (Some(Seen::Doubt(seen)), Doubt::Backlog { .. }) => seen,
+                _ => doubt,
+            };
+            if self.is_gone(gone(doubt), doubt, link, cx) {
+                return Poll::Ready(());
+            }
+        }
+    }
+
+    fn is_gone(&mut self, guess: Guess, doubt: Doubt, link: &Link, cx: &mut Context<'_>) -> bool {
+        match guess {
+            Guess::Gone => true,
+            Guess::Here => false,
+            Guess::Unknown => {
+                let ended = matches!(doubt, Doubt::Ended | Doubt::Backlog { ended: true });
+                if ended && !self.probed {
+                    self.probed = true;
+                    return link.state().poll_probe_client(cx).is_err();
+                }
+                false
+            }
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! Writes a response head, choosing its framing and whether to keep the connection.
+
+use super::date;
+use super::encode::{self, Encoder};
+use super::fields::has_token;
+use super::request::named_length;
+use http::header::{CONNECTION, CONTENT_LENGTH, DATE, HeaderMap, TRANSFER_ENCODING};
+use http::{Method, StatusCode, Version, response};
+use std::cell::RefCell;
+
+/// The properties of a request that constrain its response.
+pub(super) struct RequestTraits {
+    pub(super) version: Version,
+    pub(super) is_head: bool,
+    pub(super) is_connect: bool,
+    pub(super) may_upgrade: bool,
+    /// The connection may be used again.
+    pub(super) keep_alive: bool,
+}
+
+impl RequestTraits {
+    pub(super) fn of(method: &Method, version: Version, upgrade: bool, keep_alive: bool) -> RequestTraits {
+        let is_connect = method == Method::CONNECT;
+        let may_upgrade = upgrade || is_connect;
+        RequestTraits { version, is_head: method == Method::HEAD, is_connect, may_upgrade, keep_alive }
+    }
+}
+
+/// How a response is sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Plan {
+    pub(super) encoder: Encoder,
+    pub(super) keep_alive: bool,
+    /// The connection switches protocols.
+    pub(super) upgrade: bool,
+}
+
+impl Plan {
+    /// `exact`: the body's length, if it is known.
+    pub(super) fn of(asked: &RequestTraits, parts: &response::Parts, exact: Option<u64>) -> Plan {
+        let status = parts.status;
+        let upgrade = asked.may_upgrade
+            && (status == StatusCode::SWITCHING_PROTOCOLS || (asked.is_connect && status.is_success()));
+        if upgrade {
+            return Plan { encoder: Encoder::Nothing, keep_alive: false, upgrade };
+        }
+        let close = parts.headers.get_all(CONNECTION).iter().any(|value| has_token(value, b"close"));
+        let keep_alive = asked.keep_alive && !close;
+        let bodiless = asked.is_head || is_bodiless(status);
+        let encoder = match named_length(&parts.headers).or(exact) {
+            _ if bodiless => Encoder::Nothing,
+            Some(length) => Encoder::Length(length),
+            None if asked.version == Version::HTTP_11 => Encoder::Chunked,
+            None => Encoder::UntilClose,
+        };
+        Plan { encoder, keep_alive: keep_alive && encoder != Encoder::UntilClose, upgrade }
+    }
+}
+
+/// Statuses whose responses have no body, whatever their fields say.
+pub(super) fn is_bodiless(status: StatusCode) -> bool {
+    status.is_informational() || status == StatusCode::NO_CONTENT || status == StatusCode::NOT_MODIFIED
+}
+
+thread_local! {
+    static SCRATCH: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
+}
+
+/// Lends an empty buffer in which a head is put together.
+pub(super) fn with_scratch<R>(work: impl FnOnce(&mut Vec<u8>) -> R) -> R {
+    let mut scratch = SCRATCH.with(RefCell::take);
+    scratch.clear();
+    let done = work(&mut scratch);
+    // Do not keep the memory of one huge head.
+    scratch.shrink_to(16 << 10);
+    SCRATCH.with(|kept| kept.replace(scratch));
+    done
+}
+
+/// Writes the head.
+pub(super) fn write(asked: &RequestTraits, plan: Plan, parts: &response::Parts, exact: Option<u64>, out: &mut Vec<u8>) {
+    let (status, fields) = (parts.status, &parts.headers);
+    out.extend_from_slice(if asked.version == Version::HTTP_10 { b"HTTP/1.0 " } else { b"HTTP/1.1 " });
+    out.extend_from_slice(status.as_str().as_bytes());
+    out.push(b' ');
+    out.extend_from_slice(status.canonical_reason().unwrap_or("").as_bytes());
+    out.extend_from_slice(b"\r\n");
+    let keeps_connection = plan.upgrade;
+    let left_out =
+        |name: &_| *name == TRANSFER_ENCODING || *name == CONTENT_LENGTH || (*name == CONNECTION && !keeps_connection);
+    encode::fields(fields, |name| !left_out(name), out);
+    if let Some(length) = content_length(asked, plan, status, fields, exact) {
+        out.extend_from_slice(b"Content-Length: ");
+        encode::number(length, out);
+        out.extend_from_slice(b"\r\n");
+    }
+    if plan.encoder == Encoder::Chunked {
+        out.extend_from_slice(b"Transfer-Encoding: chunked\r\n");
+    }
+    if !status.is_informational() && !fields.contains_key(DATE) {
+        encode::field("date", &date::now(), out);
+    }
+    // The defaults need no header: HTTP/1.0 closes, HTTP/1.1 does not.
+    match (asked.version == Version::HTTP_10, plan.keep_alive) {
+        _ if plan.upgrade => {}
+        (true, true) => out.extend_from_slice(b"Connection: keep-alive\r\n"),
+        (false, false) => out.extend_from_slice(b"Connection: close\r\n"),
+        _ => {}
+    }
+    out.extend_from_slice(b"\r\n");
+}
+
+fn content_length(
+    asked: &RequestTraits,
+    plan: Plan,
+    status: StatusCode,
+    fields: &HeaderMap,
+    exact: Option<u64>,
+) -> Option<u64> {
+    match plan.encoder {
+        Encoder::Length(length) => Some(length),
+        Encoder::Nothing if plan.upgrade || status == StatusCode::NO_CONTENT || status.is_informational() => None,
+        // HEAD reports the length that GET would have, which an empty body does not tell.
+        Encoder::Nothing if asked.is_head => named_length(fields).or(exact.filter(|length| *length > 0)),
+        Encoder::Nothing => named_length(fields),
+        Encoder::Chunked | Encoder::UntilClose => None,
+    }
+}
+
+#[cfg(test)]
+#[path = "response_tests.rs"]
+mod tests;

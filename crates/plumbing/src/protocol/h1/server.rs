@@ -1,0 +1,334 @@
+//! The request loop of a downstream HTTP/1 connection.
+
+use super::closing;
+use super::exchange::{After, answered, handled};
+use super::fast::{self, Answered, Answering, Exchanged, FastRequest, Held, Rewritten, Rules};
+use super::incoming::Incoming;
+use super::limits::BUFFER_BYTES;
+use super::lines::Scan;
+use super::link::{Link, State};
+use super::malformed::Malformed;
+use super::presence::{Doubt, Guess};
+use super::request::{self, Head};
+use super::upgrade::Upgraded;
+use crate::net::socket::Socket;
+use crate::runtime::wheel::{Sleep, Wheel};
+use bytes::Bytes;
+use http::{Request, Response};
+use http_body::Body;
+use std::fmt::Display;
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Limits of connections.
+#[derive(Clone, Copy, Debug)]
+pub struct Settings {
+    /// Time from a head's first byte, or from the connection's start, to its last. On expiry the
+    /// connection closes without a response.
+    pub head_timeout: Duration,
+    /// Largest head, in bytes; beyond: 431.
+    pub head_bytes_max: usize,
+    /// After an early response, whether to discard the rest of the request and reuse the
+    /// connection. Knative closes it in full-duplex mode.
+    pub reuse_after_early_answer: bool,
+}
+
+impl Default for Settings {
+    /// Knative's: 60 s, 1 MiB.
+    fn default() -> Settings {
+        Settings { head_timeout: Duration::from_secs(60), head_bytes_max: 1 << 20, reuse_after_early_answer: true }
+    }
+}
+
+/// What the server needs from the connection's owner.
+pub struct Conditions<'c, G> {
+    /// Its limits.
+    pub settings: &'c Settings,
+    /// Timers of the worker that it runs on.
+    pub wheel: &'c Wheel,
+    /// Decides whether a client has disconnected. Called at EOF, then every 25 ms while that is
+    /// unclear. `|_| Guess::Here` serves until a write fails.
+    pub gone: G,
+    /// How to rewrite fast requests; `None` disables the fast path.
+    pub plain: Option<Rules>,
+}
+
+/// Handles the requests of a connection.
+pub trait Handler<B> {
+    /// Handles a request on the general path.
+    fn whole(&self, request: Request<Incoming>) -> impl Future<Output = Response<B>>;
+
+    /// How long an idle connection stays open during a drain.
+    fn linger(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    /// Handles a fast request; required if [`Conditions::plain`] is set. `None` closes the
+    /// connection.
+    fn plain(&self, request: FastRequest) -> impl Future<Output = Option<Answered<B>>> {
+        drop(request);
+        std::future::ready(None)
+    }
+}
+
+impl<H, F, B> Handler<B> for H
+where
+    H: Fn(Request<Incoming>) -> F,
+    F: Future<Output = Response<B>>,
+{
+    fn whole(&self, request: Request<Incoming>) -> impl Future<Output = Response<B>> {
+        self(request)
+    }
+}
+
+/// How a connection ended.
+pub enum End<B> {
+    /// It is closed.
+    Closed,
+    /// It went to an [`super::OnUpgrade`].
+    Upgraded,
+    /// The client sent the HTTP/2 preface, which is still unread.
+    Http2(Upgraded),
+    /// The request is queued. Continue with [`resume`].
+    Held(Held<B>),
+}
+
+pub(crate) const H2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+
+/// Serves a connection, which should have `TCP_NODELAY` set. Once `drain` is ready the current
+/// request is the last, and an idle connection closes after [`Handler::linger`].
+///
+/// A client disconnect drops the handler's future or the response body.
+pub fn serve<H, B, G, D>(
+    socket: impl Into<Socket>,
+    conditions: Conditions<'_, G>,
+    drain: D,
+    handler: H,
+) -> impl Future<Output = End<B>>
+where
+    H: Handler<B>,
+    B: Body<Data = Bytes> + Unpin,
+    B::Error: Display,
+    G: Fn(Doubt) -> Guess,
+    D: Future<Output = ()> + Unpin,
+{
+    run((Open(Link::new(socket.into())), None), conditions, drain, handler)
+}
+
+/// A queued request's connection, and the future of its response.
+pub type Resumed<B> = (Held<B>, Answering<B>);
+
+/// Responds to a queued request, then continues like [`serve`].
+pub fn resume<H, B, G, D>(
+    (held, answering): Resumed<B>,
+    conditions: Conditions<'_, G>,
+    drain: D,
+    handler: H,
+) -> impl Future<Output = End<B>>
+where
+    H: Handler<B>,
+    B: Body<Data = Bytes> + Unpin,
+    B::Error: Display,
+    G: Fn(Doubt) -> Guess,
+    D: Future<Output = ()> + Unpin,
+{
+    run((held.link, Some(answering)), conditions, drain, handler)
+}
+
+fn run<H, B, G, D>(
+    (open, mut held): (Open, Option<Answering<B>>),
+    conditions: Conditions<'_, G>,
+    drain: D,
+    handler: H,
+) -> impl Future<Output = End<B>>
+where
+    H: Handler<B>,
+    B: Body<Data = Bytes> + Unpin,
+    B::Error: Display,
+    G: Fn(Doubt) -> Guess,
+    D: Future<Output = ()> + Unpin,
+{
+    // Not `async fn`, which would store its arguments twice.
+    let mut drain = Drain { signal: drain, begun: false, linger: handler.linger(), lingering: None };
+    async move {
+        let Open(link) = &open;
+        let mut since = Some(Instant::now());
+        // All fast requests of the connection reuse one timer.
+        let mut timer = None;
+        loop {
+            let next = if let Some(answering) = held.take() {
+                Next::Answering(answering)
+            } else {
+                let mut waiting = Waiting { link, conditions: &conditions, since, timer: None, scan: Scan::default() };
+                std::future::poll_fn(|cx| waiting.poll(&mut drain, cx)).await
+            };
+            // Each exchange is boxed, so that an idle connection's future stays small.
+            let after = match next {
+                Next::Ended => return End::Closed,
+                Next::Http2 => return preface(link),
+                Next::Malformed(what) => Box::pin(closing::refuse(link, conditions.wheel, what)).await,
+                Next::Fast(found, turn) => {
+                    let begin = |timer| handler.plain(FastRequest::new(found, link.clone(), turn, timer));
+                    match Box::pin(fast::exchange(link, &conditions, &mut drain, &mut timer, begin)).await {
+                        Exchanged::Over(after) => after,
+                        Exchanged::Held(turn) => return End::Held(Held::new(open, turn)),
+                    }
+                }
+                Next::Answering(answering) => {
+                    match Box::pin(fast::exchange(link, &conditions, &mut drain, &mut timer, |_| answering)).await {
+                        Exchanged::Over(after) => after,
+                        Exchanged::Held(turn) => return End::Held(Held::new(open, turn)),
+                    }
+                }
+                Next::Request(head) => {
+                    let handled = Box::pin(handled(link, &conditions, head, &handler)).await;
+                    Box::pin(answered(link, &conditions, &mut drain, handled)).await
+                }
+            };
+            match after {
+                After::Next => since = None,
+                After::Closed => return End::Closed,
+                After::Upgraded => return End::Upgraded,
+            }
+        }
+    }
+}
+
+/// Closes the socket when the driver is dropped, even if a request body outlives it.
+pub(super) struct Open(pub(super) Arc<Link>);
+
+impl Drop for Open {
+    fn drop(&mut self) {
+        self.0.close();
+    }
+}
+
+fn preface<B>(link: &Link) -> End<B> {
+    let mut state = link.state();
+    let read = std::mem::take(&mut state.inbox.bytes).freeze();
+    match state.socket.take() {
+        Some(socket) => End::Http2(Upgraded::new(socket, read)),
+        None => End::Closed,
+    }
+}
+
+/// The signal to close the connection gracefully.
+pub(super) struct Drain<D> {
+    signal: D,
+    begun: bool,
+    linger: Duration,
+    lingering: Option<Box<Sleep>>,
+}
+
+impl<D: Future<Output = ()> + Unpin> Drain<D> {
+    /// True once the signal has fired.
+    pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> bool {
+        self.begun = self.begun || Pin::new(&mut self.signal).poll(cx).is_ready();
+        self.begun
+    }
+
+    /// True once an idle connection is to be closed.
+    fn poll_idle(&mut self, wheel: &Wheel, cx: &mut Context<'_>) -> bool {
+        if !self.poll(cx) || self.linger.is_zero() {
+            return self.begun;
+        }
+        let timer = self.lingering.get_or_insert_with(|| Box::new(wheel.sleep(self.linger)));
+        Pin::new(&mut **timer).poll(cx).is_ready()
+    }
+}
+
+enum Next<B> {
+    Request(Box<Head>),
+    /// With the request's sequence number.
+    Fast(Box<Rewritten>, u64),
+    Answering(Answering<B>),
+    Malformed(Malformed),
+    Http2,
+    Ended,
+}
+
+/// Waits for a head.
+struct Waiting<'a, G> {
+    link: &'a Arc<Link>,
+    conditions: &'a Conditions<'a, G>,
+    /// When the head timeout started.
+    since: Option<Instant>,
+    /// Boxed: most heads come in one piece, and there are many connections.
+    timer: Option<Box<Sleep>>,
+    scan: Scan,
+}
+
+impl<G> Waiting<'_, G> {
+    fn poll<B, D: Future<Output = ()> + Unpin>(&mut self, drain: &mut Drain<D>, cx: &mut Context<'_>) -> Poll<Next<B>> {
+        let settings = self.conditions.settings;
+        let mut state = self.link.state();
+        loop {
+            if !state.inbox.bytes.is_empty()
+                && let Some(next) = self.parse(&mut state, cx)
+            {
+                return Poll::Ready(next);
+            }
+            if state.inbox.ended {
+                return Poll::Ready(Next::Ended);
+            }
+            match state.poll_fill(cx) {
+                Poll::Ready(Ok(_)) => {}
+                Poll::Ready(Err(_)) => return Poll::Ready(Next::Ended),
+                // Close only if the socket is empty, or a request that has arrived would be lost.
+                Poll::Pending
+                    if state.inbox.bytes.is_empty()
+                        && drain.poll_idle(self.conditions.wheel, cx)
+                        && !state.has_unseen() =>
+                {
+                    return Poll::Ready(Next::Ended);
+                }
+                Poll::Pending => break,
+            }
+        }
+        state.inbox.rest();
+        let idle = state.inbox.bytes.is_empty();
+        drop(state);
+        if idle && self.since.is_none() {
+            return Poll::Pending;
+        }
+        let since = *self.since.get_or_insert_with(Instant::now);
+        let due = since + settings.head_timeout;
+        let timer = self.timer.get_or_insert_with(|| Box::new(self.conditions.wheel.sleep_until(due)));
+        Pin::new(&mut **timer).poll(cx).map(|()| Next::Ended)
+    }
+
+    /// Parses the buffered input; `None` if more is needed.
+    fn parse<B>(&mut self, state: &mut State, cx: &mut Context<'_>) -> Option<Next<B>> {
+        let settings = self.conditions.settings;
+        if state.turn == 0
+            && H2_PREFACE.starts_with(&state.inbox.bytes[..state.inbox.bytes.len().min(H2_PREFACE.len())])
+        {
+            return (state.inbox.bytes.len() >= H2_PREFACE.len()).then_some(Next::Http2);
+        }
+        if !self.scan.unfinished
+            && settings.head_bytes_max >= fast::HEAD_BYTES_MAX
+            && let Some(rules) = &self.conditions.plain
+            && let Some(found) = take_fast(state, rules, cx)
+        {
+            state.close_requested = !found.keep_alive;
+            return Some(Next::Fast(found, state.begin_fast()));
+        }
+        match request::head(&mut state.inbox.bytes, &mut self.scan, settings.head_bytes_max) {
+            Ok(head) => head.map(|head| Next::Request(Box::new(head))),
+            Err(what) => Some(Next::Malformed(what)),
+        }
+    }
+}
+
+/// A fast request, if one is there.
+fn take_fast(state: &mut State, rules: &Rules, cx: &mut Context<'_>) -> Option<Box<Rewritten>> {
+    let State { inbox, socket, .. } = state;
+    let socket = socket.as_mut()?;
+    fast::take(inbox, rules, |inbox| drop(inbox.poll_fill(socket, cx)))
+}
+
+const _: () = assert!(H2_PREFACE.len() < BUFFER_BYTES[0]);

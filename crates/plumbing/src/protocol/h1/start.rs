@@ -1,0 +1,86 @@
+//! A request's first write. Until a byte is written, the whole request can be recovered.
+
+use super::client::Wire;
+use super::outgoing::{Break, Hold, Outgoing, SendError};
+use bytes::Bytes;
+use http::request;
+use http_body::Body;
+use std::fmt::Display;
+use std::task::{Context, Poll};
+
+/// What is needed to recover the request.
+pub(super) struct Start {
+    pub(super) parts: request::Parts,
+    /// Data already taken from the body.
+    pub(super) begun: Option<Bytes>,
+    drawn: bool,
+    /// A frame was taken that cannot be put back.
+    unrecoverable: bool,
+}
+
+/// The outcome of the first write.
+pub(super) enum Started {
+    Sent,
+    Waits,
+    Failed(String),
+}
+
+impl Start {
+    pub(super) fn new(parts: request::Parts, begun: Option<Bytes>) -> Start {
+        let drawn = begun.is_some();
+        Start { parts, begun, drawn, unrecoverable: false }
+    }
+
+    /// Writes the head, together with the body's first frame if it is available.
+    pub(super) fn poll<B>(&mut self, wire: &mut Wire<B>, cx: &mut Context<'_>) -> Started
+    where
+        B: Body<Data = Bytes> + Unpin,
+        B::Error: Display,
+    {
+        if !self.drawn && matches!(wire.hold, Hold::No) {
+            self.drawn = true;
+            if let Some(feed) = &mut wire.feed {
+                match feed.poll_one(&mut wire.out, cx) {
+                    Ok(Poll::Ready(data)) => self.begun = data,
+                    Ok(Poll::Pending) => {}
+                    // Polling the body again gives the same result.
+                    Err(_) => self.unrecoverable = true,
+                }
+                self.unrecoverable |= feed.has_trailers();
+            }
+        }
+        match wire.out.poll_flush(&mut wire.socket, cx) {
+            _ if wire.out.written > 0 => Started::Sent,
+            Poll::Pending => Started::Waits,
+            Poll::Ready(Ok(())) => Started::Sent,
+            Poll::Ready(Err(error)) => Started::Failed(error.to_string()),
+        }
+    }
+
+    /// The head, once it has been sent.
+    pub(super) fn into_parts(self) -> request::Parts {
+        self.parts
+    }
+
+    /// Recovers the request, if the first write covered all of it.
+    pub(super) fn undone<B>(self, body: B) -> Result<Outgoing<B>, Box<request::Parts>> {
+        match self.unrecoverable {
+            false => Ok(Outgoing { parts: self.parts, begun: self.begun, body }),
+            true => Err(Box::new(self.parts)),
+        }
+    }
+
+    pub(super) fn failed<B>(self, wire: &mut Wire<B>, error: String) -> SendError<B>
+    where
+        B: Body<Data = Bytes> + Unpin,
+        B::Error: Display,
+    {
+        match wire.feed.take() {
+            Some(feed) if !self.unrecoverable => {
+                let unsent = Outgoing { parts: self.parts, begun: self.begun, body: feed.into_body() };
+                SendError::NotSent { unsent: Box::new(unsent), error }
+            }
+            _ => SendError::Broken { error, at: Break::BeforeAnswer, head: Some(Box::new(self.parts)) },
+        }
+    }
+}

@@ -1,0 +1,689 @@
+//! Rules of the protocol, frame by frame, without a socket.
+
+use super::super::frame::{self, HEAD_BYTES, Head, PREFACE, flag, kind, setting};
+use super::super::fuzzing;
+use super::super::hpack::{Decoder, Encoder, Line};
+use super::super::reason::{Error, Reason};
+use super::{
+    Connection, FAULTY_STREAMS_MAX, Key, Limits, OUTBOX_BYTES_MAX, OUTBOX_STOP_BYTES, Piece, Side, UNREAD_WINDOW_BYTES,
+    WINDOW_BYTES,
+};
+use bytes::Bytes;
+use http::{HeaderMap, Request, StatusCode, request};
+use std::collections::HashMap;
+use std::task::{Context, Poll, Waker};
+
+const LIMITS: Limits = Limits { streams_max: 10, head_bytes_max: 4096 };
+const END: u8 = flag::END_HEADERS | flag::END_STREAM;
+
+/// A connection, and the frames that it has said.
+struct Peer {
+    ours: Connection,
+    decoder: Decoder,
+}
+
+fn cx() -> Context<'static> {
+    Context::from_waker(Waker::noop())
+}
+
+impl Peer {
+    /// Of a server, whose client has said hello.
+    fn client() -> Peer {
+        let mut peer = Peer { ours: Connection::new(Side::Server, LIMITS), decoder: Decoder::new() };
+        peer.ours.receive(PREFACE);
+        peer.says(kind::SETTINGS, 0, 0, &[]);
+        peer.said();
+        peer
+    }
+
+    /// Of a client, whose server has said hello.
+    fn server() -> Peer {
+        let mut peer = Peer { ours: Connection::new(Side::Client, LIMITS), decoder: Decoder::new() };
+        peer.says(kind::SETTINGS, 0, 0, &[]);
+        let hello = peer.bytes();
+        assert!(hello.starts_with(PREFACE));
+        peer
+    }
+
+    fn says(&mut self, kind: u8, flags: u8, stream: u32, payload: &[u8]) {
+        let mut out = Vec::new();
+        frame::write(&mut out, kind, flags, stream, payload);
+        self.ours.receive(&out);
+    }
+
+    fn asks(&mut self, stream: u32, flags: u8, lines: &[(&str, &str)]) {
+        self.says(kind::HEADERS, flags, stream, &block(lines));
+    }
+
+    fn bytes(&mut self) -> Vec<u8> {
+        fuzzing::said(&mut self.ours)
+    }
+
+    fn said(&mut self) -> Vec<(Head, Vec<u8>)> {
+        let all = self.bytes();
+        let (mut rest, mut frames) = (&all[..], Vec::new());
+        while let Some((head, after)) = rest.split_first_chunk::<HEAD_BYTES>() {
+            let head = Head::read(head);
+            let (payload, after) = after.split_at(head.length);
+            frames.push((head, payload.to_vec()));
+            rest = after;
+        }
+        assert!(rest.is_empty());
+        frames
+    }
+
+    /// Kinds, streams, and a code where there is one.
+    fn told(&mut self) -> Vec<(u8, u32, u32)> {
+        let code = |(head, payload): (Head, Vec<u8>)| {
+            let code = match head.kind {
+                kind::RST_STREAM => u32::from_be_bytes(payload.try_into().unwrap()),
+                kind::GOAWAY => u32::from_be_bytes(payload[4..8].try_into().unwrap()),
+                _ => 0,
+            };
+            (head.kind, head.stream, code)
+        };
+        self.said().into_iter().map(code).collect()
+    }
+
+    fn lines(&mut self, block: &[u8]) -> Vec<Line> {
+        let mut lines = Vec::new();
+        self.decoder.read(block, &mut |line, _| lines.push(line)).unwrap();
+        lines
+    }
+
+    fn accept(&mut self) -> Key {
+        self.ours.accept().expect("a request").0
+    }
+}
+
+fn block(lines: &[(&str, &str)]) -> Vec<u8> {
+    let (mut encoder, mut block) = (Encoder::new(), Vec::new());
+    lines.iter().for_each(|(name, value)| encoder.line(&mut block, name, value.as_bytes()));
+    block
+}
+
+const GET: &[(&str, &str)] = &[(":method", "GET"), (":scheme", "http"), (":authority", "a"), (":path", "/")];
+const POST: &[(&str, &str)] = &[(":method", "POST"), (":scheme", "http"), (":authority", "a"), (":path", "/")];
+
+fn with(
+    lines: &[(&'static str, &'static str)],
+    more: &[(&'static str, &'static str)],
+) -> Vec<(&'static str, &'static str)> {
+    [lines, more].concat()
+}
+
+fn goaway(reason: Reason) -> Vec<(u8, u32, u32)> {
+    vec![(kind::GOAWAY, 0, reason.code())]
+}
+
+fn reset(stream: u32, reason: Reason) -> Vec<(u8, u32, u32)> {
+    vec![(kind::RST_STREAM, stream, reason.code())]
+}
+
+#[test]
+fn a_connection_that_breaks_a_rule_is_told_which_and_ends() {
+    type Frame<'f> = (u8, u8, u32, &'f [u8]);
+    let head = block(GET);
+    let padded = [&[200][..], &head].concat();
+    let settings = |name: u16, value: u32| [&name.to_be_bytes()[..], &value.to_be_bytes()].concat();
+    let window = settings(setting::INITIAL_WINDOW_SIZE, 1 << 31);
+    let small = settings(setting::MAX_FRAME_SIZE, 100);
+    let push = settings(setting::ENABLE_PUSH, 2);
+    let more = ((1_u32 << 31) - 1).to_be_bytes();
+    let long = vec![0; frame::PAYLOAD_BYTES_MAX + 1];
+    let cases: &[(&[Frame<'_>], Reason)] = &[
+        (&[(kind::HEADERS, END, 0, &head)], Reason::PROTOCOL_ERROR),
+        (&[(kind::HEADERS, END, 2, &head)], Reason::PROTOCOL_ERROR),
+        (&[(kind::HEADERS, END, 3, &head), (kind::HEADERS, END, 1, &head)], Reason::STREAM_CLOSED),
+        (&[(kind::HEADERS, END | flag::PADDED, 1, &padded)], Reason::PROTOCOL_ERROR),
+        (&[(kind::HEADERS, END | flag::PRIORITY, 1, &[0; 4])], Reason::FRAME_SIZE_ERROR),
+        (&[(kind::HEADERS, END, 1, &[0xff; 50])], Reason::COMPRESSION_ERROR),
+        (&[(kind::HEADERS, 0, 1, &head), (kind::DATA, 0, 1, b"x")], Reason::PROTOCOL_ERROR),
+        (&[(kind::HEADERS, 0, 1, &head), (kind::CONTINUATION, END, 3, b"")], Reason::PROTOCOL_ERROR),
+        (&[(kind::HEADERS, 0, 1, &head), (77, 0, 1, b"x")], Reason::PROTOCOL_ERROR),
+        (&[(kind::CONTINUATION, END, 1, &head)], Reason::PROTOCOL_ERROR),
+        (&[(kind::DATA, 0, 0, b"x")], Reason::PROTOCOL_ERROR),
+        (&[(kind::DATA, 0, 1, b"x")], Reason::PROTOCOL_ERROR),
+        (&[(kind::DATA, 0, 1, &long)], Reason::FRAME_SIZE_ERROR),
+        (&[(kind::RST_STREAM, 0, 1, &[0; 4])], Reason::PROTOCOL_ERROR),
+        (&[(kind::RST_STREAM, 0, 1, &[0; 5])], Reason::FRAME_SIZE_ERROR),
+        (&[(kind::SETTINGS, 0, 1, &[])], Reason::PROTOCOL_ERROR),
+        (&[(kind::SETTINGS, 0, 0, &[0; 5])], Reason::FRAME_SIZE_ERROR),
+        (&[(kind::SETTINGS, flag::ACK, 0, &[0; 6])], Reason::FRAME_SIZE_ERROR),
+        (&[(kind::SETTINGS, 0, 0, &window)], Reason::FLOW_CONTROL_ERROR),
+        (&[(kind::SETTINGS, 0, 0, &small)], Reason::PROTOCOL_ERROR),
+        (&[(kind::SETTINGS, 0, 0, &push)], Reason::PROTOCOL_ERROR),
+        (&[(kind::PUSH_PROMISE, END, 1, &[0; 4])], Reason::PROTOCOL_ERROR),
+        (&[(kind::PING, 0, 0, &[0; 7])], Reason::FRAME_SIZE_ERROR),
+        (&[(kind::PING, 0, 1, &[0; 8])], Reason::PROTOCOL_ERROR),
+        (&[(kind::GOAWAY, 0, 0, &[0; 7])], Reason::FRAME_SIZE_ERROR),
+        (&[(kind::GOAWAY, 0, 1, &[0; 8])], Reason::PROTOCOL_ERROR),
+        (&[(kind::WINDOW_UPDATE, 0, 0, &[0; 3])], Reason::FRAME_SIZE_ERROR),
+        (&[(kind::WINDOW_UPDATE, 0, 0, &[0; 4])], Reason::PROTOCOL_ERROR),
+        (&[(kind::WINDOW_UPDATE, 0, 1, &[0, 0, 0, 1])], Reason::PROTOCOL_ERROR),
+        (&[(kind::WINDOW_UPDATE, 0, 0, &more)], Reason::FLOW_CONTROL_ERROR),
+        (&[(kind::PRIORITY, 0, 1, &[0; 4])], Reason::FRAME_SIZE_ERROR),
+        (&[(kind::PRIORITY, 0, 0, &[0; 5])], Reason::PROTOCOL_ERROR),
+    ];
+    for (number, (frames, reason)) in cases.iter().enumerate() {
+        let mut peer = Peer::client();
+        frames.iter().for_each(|(kind, flags, stream, payload)| peer.says(*kind, *flags, *stream, payload));
+        assert_eq!(peer.told(), goaway(*reason), "case {number}");
+        assert!(peer.ours.is_over() && peer.ours.accept().is_none());
+        assert_eq!(peer.ours.end(), Some(Error::Broken(*reason)));
+        // And says nothing more.
+        peer.says(kind::PING, 0, 0, &[0; 8]);
+        assert!(peer.said().is_empty());
+    }
+    for first in [&b"GET / HTTP/1.1\r\n\r\n"[..], b"PRI * HTTP/2.0\r\n\r\nSM\r\n\rX"] {
+        let mut peer = Peer { ours: Connection::new(Side::Server, LIMITS), decoder: Decoder::new() };
+        peer.said();
+        peer.ours.receive(first);
+        assert_eq!(peer.told(), goaway(Reason::PROTOCOL_ERROR));
+    }
+    let mut peer = Peer { ours: Connection::new(Side::Server, LIMITS), decoder: Decoder::new() };
+    peer.said();
+    peer.ours.receive(PREFACE);
+    peer.asks(1, END, GET);
+    assert_eq!(peer.told(), goaway(Reason::PROTOCOL_ERROR), "settings come first");
+}
+
+#[test]
+fn a_stream_that_breaks_a_rule_is_reset_and_the_others_go_on() {
+    let bodies: &[(&str, u8, &[u8], Reason)] = &[
+        ("5", flag::END_STREAM, b"four", Reason::PROTOCOL_ERROR),
+        ("5", 0, b"longer", Reason::PROTOCOL_ERROR),
+        ("+5", flag::END_STREAM, b"hello", Reason::PROTOCOL_ERROR),
+    ];
+    for (length, flags, body, reason) in bodies {
+        let mut peer = Peer::client();
+        let lines = [POST, &[("content-length", length)]].concat();
+        peer.asks(1, flag::END_HEADERS, &lines);
+        peer.says(kind::DATA, *flags, 1, body);
+        assert_eq!(peer.told(), reset(1, *reason), "{length}");
+        // What was on its way is no error.
+        peer.says(kind::DATA, flag::END_STREAM, 1, b"late");
+        peer.asks(3, END, GET);
+        assert!(peer.said().is_empty());
+        assert!(peer.ours.accept().is_some() && peer.ours.accept().is_none());
+    }
+    let mut peer = Peer::client();
+    peer.asks(1, END, &with(GET, &[("connection", "close")]));
+    peer.asks(3, END, &GET[..3]);
+    peer.asks(5, END, &with(POST, &[("content-length", "1")]));
+    let told = [1, 3, 5].map(|stream| reset(stream, Reason::PROTOCOL_ERROR)).concat();
+    assert_eq!(peer.told(), told);
+    // On one that is open: its end twice, trailers that do not end it.
+    peer.asks(7, END, GET);
+    peer.says(kind::DATA, 0, 7, b"x");
+    peer.asks(9, flag::END_HEADERS, POST);
+    peer.asks(9, flag::END_HEADERS, &[("x", "y")]);
+    peer.asks(11, flag::END_HEADERS, POST);
+    peer.asks(11, END, &[(":path", "/")]);
+    peer.asks(13, flag::END_HEADERS, POST);
+    peer.says(kind::WINDOW_UPDATE, 0, 13, &[0; 4]);
+    let told = [(7, Reason::STREAM_CLOSED), (9, Reason::PROTOCOL_ERROR), (11, Reason::PROTOCOL_ERROR)];
+    let told = [told.map(|(stream, reason)| reset(stream, reason)).concat(), reset(13, Reason::PROTOCOL_ERROR)];
+    assert_eq!(peer.told(), told.concat());
+    assert!(peer.ours.accept().is_none());
+}
+
+#[test]
+fn a_head_that_is_too_large_is_refused_and_one_without_an_end_ends_all() {
+    let mut peer = Peer::client();
+    let large = "y".repeat(4096);
+    for (stream, flags) in [(1, END), (3, flag::END_HEADERS)] {
+        peer.asks(stream, flags, &[GET, &[("x", &large)]].concat());
+        let said = peer.said();
+        assert_eq!((said[0].0.kind, said[0].0.flags, said[0].0.stream), (kind::HEADERS, END, stream));
+        let lines = peer.lines(&said[0].1);
+        assert_eq!(lines, [Line::Status(StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE)]);
+        assert_eq!(said.len(), if flags == END { 1 } else { 2 });
+    }
+    assert!(peer.ours.accept().is_none() && !peer.ours.is_over());
+    for piece in [&[0; 0][..], &[b'x'; 1000], &[b'x'; 16_000]] {
+        let mut peer = Peer::client();
+        peer.asks(1, 0, GET);
+        for _ in 0..100 {
+            peer.says(kind::CONTINUATION, 0, 1, piece);
+        }
+        assert_eq!(peer.told(), goaway(Reason::ENHANCE_YOUR_CALM));
+    }
+}
+
+#[test]
+fn streams_beyond_the_limit_are_refused_and_a_place_is_free_when_one_has_ended() {
+    let mut peer = Peer::client();
+    for number in 0..11 {
+        peer.asks(2 * number + 1, END, GET);
+    }
+    assert_eq!(peer.told(), reset(21, Reason::REFUSED_STREAM));
+    let first = peer.accept();
+    peer.ours.send_response(first, StatusCode::OK, &HeaderMap::new(), true).unwrap();
+    peer.ours.drop_handle(first, false);
+    peer.asks(23, END, GET);
+    assert_eq!(peer.told(), [(kind::HEADERS, 1, 0)]);
+}
+
+#[test]
+fn floods_end_the_connection() {
+    // In one read each, which is what counts.
+    let floods: &[(u8, u32, &[u8])] = &[
+        (kind::PING, 0, &[0; 8]),
+        (kind::SETTINGS, 0, &[]),
+        (kind::DATA, 1, &[]),
+        (kind::PRIORITY, 1, &[0; 5]),
+        (99, 0, &[]),
+    ];
+    for (kind, stream, payload) in floods {
+        let mut peer = Peer::client();
+        peer.asks(1, flag::END_HEADERS, POST);
+        let mut flood = Vec::new();
+        (0..2000).for_each(|_| frame::write(&mut flood, *kind, 0, *stream, payload));
+        peer.ours.receive(&flood);
+        assert_eq!(peer.told().last(), goaway(Reason::ENHANCE_YOUR_CALM).last(), "{kind}");
+    }
+    let mut peer = Peer::client();
+    let mut both = Vec::new();
+    for number in 0..200 {
+        frame::write(&mut both, kind::HEADERS, END, 2 * number + 1, &block(GET));
+        frame::write_reset(&mut both, 2 * number + 1, Reason::CANCEL);
+    }
+    peer.ours.receive(&both);
+    assert_eq!(peer.told(), goaway(Reason::ENHANCE_YOUR_CALM));
+    let mut peer = Peer::client();
+    for number in 0..1025 {
+        peer.asks(2 * number + 1, END, &GET[..2]);
+    }
+    assert_eq!(peer.told().last(), goaway(Reason::ENHANCE_YOUR_CALM).last());
+    // One that does not read its responses is not read any more.
+    let mut peer = Peer::client();
+    let mut pings = 0;
+    while peer.ours.may_read() {
+        peer.says(kind::PING, 0, 0, &[0; 8]);
+        pings += 1;
+        assert!(pings < 10_000);
+    }
+    peer.said();
+    assert!(peer.ours.may_read());
+}
+
+#[test]
+fn faults_are_forgiven_as_streams_end_as_they_should() {
+    // As many of both as there may be, ten times over; then errors alone.
+    let mut peer = Peer::client();
+    let mut ids = (0..).map(|number| 2 * number + 1);
+    for _ in 0..10 * FAULTY_STREAMS_MAX {
+        peer.asks(ids.next().unwrap(), END, &GET[..2]);
+        peer.asks(ids.next().unwrap(), END, GET);
+        let key = peer.accept();
+        peer.ours.send_response(key, StatusCode::OK, &HeaderMap::new(), true).unwrap();
+        peer.ours.drop_handle(key, false);
+        assert!(peer.said().iter().all(|(head, _)| head.kind != kind::GOAWAY));
+    }
+    for _ in 0..FAULTY_STREAMS_MAX {
+        peer.asks(ids.next().unwrap(), END, &GET[..2]);
+        assert_ne!(peer.told(), goaway(Reason::ENHANCE_YOUR_CALM));
+    }
+    peer.asks(ids.next().unwrap(), END, &GET[..2]);
+    assert_eq!(peer.told().last(), goaway(Reason::ENHANCE_YOUR_CALM).last());
+    // One that the client gives up is no good one.
+    let mut peer = Peer::client();
+    for number in 0..=2 * FAULTY_STREAMS_MAX as u32 {
+        peer.asks(2 * number + 1, END, if number % 2 == 0 { &GET[..2] } else { GET });
+        if number % 2 == 1 {
+            let key = peer.accept();
+            peer.says(kind::RST_STREAM, 0, 2 * number + 1, &Reason::CANCEL.code().to_be_bytes());
+            peer.ours.drop_handle(key, false);
+        }
+    }
+    assert_eq!(peer.told().last(), goaway(Reason::ENHANCE_YOUR_CALM).last());
+}
+
+#[test]
+fn bodies_come_whole_however_they_are_cut_and_their_room_is_given_back() {
+    let mut peer = Peer::client();
+    peer.asks(1, flag::END_HEADERS, POST);
+    let key = peer.accept();
+    let mut draw = fastrand::Rng::with_seed(9);
+    let (mut sent, mut got, mut send_window) = (Vec::new(), Vec::new(), i64::from(UNREAD_WINDOW_BYTES));
+    while sent.len() < 5 << 20 {
+        let length = *draw.choice(&[1, 100, 5000, 16_384]).unwrap();
+        let piece: Vec<u8> = (0..length).map(|_| draw.u8(..)).collect();
+        let padding = if length < 16_000 && draw.bool() { Some(draw.u8(..)) } else { None };
+        let mut frame = Vec::new();
+        match padding {
+            None => frame::write(&mut frame, kind::DATA, 0, 1, &piece),
+            Some(padding) => {
+                let payload = [&[padding][..], &piece, &vec![0; usize::from(padding)]].concat();
+                frame::write(&mut frame, kind::DATA, flag::PADDED, 1, &payload);
+            }
+        }
+        send_window -= (frame.len() - HEAD_BYTES) as i64;
+        assert!(send_window >= 0);
+        sent.extend_from_slice(&piece);
+        let at = draw.usize(0..=frame.len());
+        peer.ours.receive(&frame[..at]);
+        peer.ours.receive(&frame[at..]);
+        if draw.u8(..) < 100 || send_window < 40_000 {
+            while let Poll::Ready((Some(Ok(Piece::Data(piece))), false)) = peer.ours.poll_piece(key, &cx()) {
+                got.extend_from_slice(&piece);
+            }
+        }
+        let mut streams = 0;
+        for (head, payload) in peer.said() {
+            assert_eq!(head.kind, kind::WINDOW_UPDATE);
+            // Both windows go down alike: they are given back within a breath of each other.
+            if head.stream == 1 {
+                send_window += i64::from(u32::from_be_bytes(payload.try_into().unwrap()));
+                streams += 1;
+            }
+        }
+        assert!(streams <= 1);
+    }
+    peer.asks(1, END, &[("grpc-status", "0")]);
+    while let Poll::Ready((Some(Ok(piece)), last)) = peer.ours.poll_piece(key, &cx()) {
+        match piece {
+            Piece::Data(piece) => got.extend_from_slice(&piece),
+            Piece::Trailers(trailers) => assert!(last && trailers["grpc-status"] == "0"),
+        }
+    }
+    assert!(got == sent && peer.ours.is_read(key));
+    // A stream whose window is used up.
+    let mut peer = Peer::client();
+    peer.asks(1, flag::END_HEADERS, POST);
+    for _ in 0..UNREAD_WINDOW_BYTES / 16_384 {
+        peer.says(kind::DATA, 0, 1, &[0; 16_384]);
+    }
+    peer.says(kind::DATA, 0, 1, &[0; UNREAD_WINDOW_BYTES as usize % 16_384]);
+    assert!(peer.said().is_empty());
+    peer.says(kind::DATA, 0, 1, &[0]);
+    assert_eq!(peer.told(), reset(1, Reason::FLOW_CONTROL_ERROR));
+}
+
+#[test]
+fn what_waits_unread_leaves_room_for_what_is_read() {
+    let mut peer = Peer::client();
+    let mut send_window = HashMap::from([(0, i64::from(WINDOW_BYTES))]);
+    let mut keys = Vec::new();
+    for stream in [1, 3] {
+        peer.asks(stream, flag::END_HEADERS, POST);
+        send_window.insert(stream, i64::from(UNREAD_WINDOW_BYTES));
+        keys.push(peer.accept());
+    }
+    // Says so much of a body as it may, and takes what room it is given.
+    let mut send = |peer: &mut Peer, stream: u32, key: Option<Key>, bytes: usize| {
+        for sent in (0..bytes).step_by(8192) {
+            for at in [0, stream] {
+                let left = send_window.get_mut(&at).unwrap();
+                *left -= 8192;
+                assert!(*left >= 0, "{sent} bytes have gone, and no more may");
+            }
+            peer.says(kind::DATA, 0, stream, &[0; 8192]);
+            while let Some(key) = key
+                && peer.ours.poll_piece(key, &cx()).is_ready()
+            {}
+            for (head, payload) in peer.said() {
+                assert_eq!(head.kind, kind::WINDOW_UPDATE);
+                *send_window.get_mut(&head.stream).unwrap() +=
+                    i64::from(u32::from_be_bytes(payload.try_into().unwrap()));
+            }
+        }
+    };
+    // The first is read, so that it may send much, and then no more.
+    send(&mut peer, 1, Some(keys[0]), 64 << 10);
+    send(&mut peer, 1, None, 600 << 10);
+    send(&mut peer, 3, Some(keys[1]), 4 << 20);
+}
+
+#[test]
+fn heads_that_nobody_reads_are_bounded() {
+    let mut peer = Peer::client();
+    let mut lines = HeaderMap::new();
+    let mut asked = 0;
+    while peer.ours.may_read() {
+        assert!(asked < 10_000, "{} bytes wait", peer.ours.outbox.len());
+        peer.asks(2 * asked + 1, END, GET);
+        let key = peer.accept();
+        lines.insert("x-long", format!("{asked:01000}").parse().unwrap());
+        peer.ours.send_response(key, StatusCode::NO_CONTENT, &lines, true).unwrap();
+        peer.ours.drop_handle(key, false);
+        asked += 1;
+    }
+    assert!(peer.ours.outbox.len() < OUTBOX_STOP_BYTES + 4096);
+    assert_eq!(peer.said().len(), asked as usize);
+    assert!(peer.ours.may_read());
+    // Nor does a client open one more stream.
+    let mut peer = Peer::server();
+    let mut parts = parts("GET");
+    parts.headers = HeaderMap::new();
+    for opened in 0.. {
+        assert!(opened < 10_000, "{} bytes wait", peer.ours.outbox.len());
+        parts.headers.insert("x-long", format!("{opened:01000}").parse().unwrap());
+        match peer.ours.poll_open(&cx(), &parts, false) {
+            Poll::Ready(key) => peer.ours.drop_handle(key.unwrap(), true),
+            Poll::Pending => break,
+        }
+    }
+    assert!(!peer.ours.has_capacity() && peer.ours.outbox.len() < OUTBOX_STOP_BYTES + 4096);
+    peer.said();
+    assert!(peer.ours.poll_open(&cx(), &parts, false).is_ready());
+}
+
+#[test]
+fn nothing_is_sent_beyond_the_windows_and_all_of_it_in_the_end() {
+    let mut draw = fastrand::Rng::with_seed(4);
+    for _ in 0..50 {
+        let mut peer = Peer::client();
+        let window = draw.u32(0..20_000);
+        let mut settings = setting::INITIAL_WINDOW_SIZE.to_be_bytes().to_vec();
+        settings.extend_from_slice(&window.to_be_bytes());
+        peer.says(kind::SETTINGS, 0, 0, &settings);
+        let streams = draw.usize(1..6);
+        let mut bodies = Vec::new();
+        for number in 0..streams {
+            peer.asks(2 * number as u32 + 1, END, GET);
+            let key = peer.accept();
+            peer.ours.send_response(key, StatusCode::OK, &HeaderMap::new(), false).unwrap();
+            let body: Vec<u8> = (0..draw.usize(0..100_000)).map(|_| draw.u8(..)).collect();
+            peer.ours.send_data(key, Bytes::from(body.clone()), true).unwrap();
+            bodies.push((body, Vec::new(), i64::from(window), false));
+        }
+        let mut send_window = 65_535_i64;
+        while bodies.iter().any(|(_, _, _, ended)| !ended) {
+            for (head, payload) in peer.said().into_iter().filter(|(head, _)| head.kind == kind::DATA) {
+                let (_, got, left, ended) = &mut bodies[head.stream as usize / 2];
+                *left -= payload.len() as i64;
+                send_window -= payload.len() as i64;
+                assert!(*left >= 0 && send_window >= 0 && !*ended && payload.len() <= frame::PAYLOAD_BYTES_MAX);
+                got.extend_from_slice(&payload);
+                *ended = head.has(flag::END_STREAM);
+            }
+            let more = draw.u32(1..30_000);
+            let stream = draw.usize(0..streams);
+            match draw.bool() {
+                true if !bodies[stream].3 => {
+                    bodies[stream].2 += i64::from(more);
+                    peer.says(kind::WINDOW_UPDATE, 0, 2 * stream as u32 + 1, &more.to_be_bytes());
+                }
+                _ => {
+                    send_window += i64::from(more);
+                    peer.says(kind::WINDOW_UPDATE, 0, 0, &more.to_be_bytes());
+                }
+            }
+        }
+        assert!(bodies.iter().all(|(sent, got, ..)| sent == got));
+    }
+}
+
+#[test]
+fn what_nobody_reads_does_not_pile_up() {
+    let mut peer = Peer::client();
+    peer.says(kind::WINDOW_UPDATE, 0, 0, &(1_u32 << 30).to_be_bytes());
+    let mut settings = setting::INITIAL_WINDOW_SIZE.to_be_bytes().to_vec();
+    settings.extend_from_slice(&(1_u32 << 30).to_be_bytes());
+    peer.says(kind::SETTINGS, 0, 0, &settings);
+    peer.said();
+    peer.asks(1, END, GET);
+    let key = peer.accept();
+    peer.ours.send_response(key, StatusCode::OK, &HeaderMap::new(), false).unwrap();
+    let mut pieces = 0;
+    while peer.ours.poll_sent(key, &cx()).is_ready() {
+        peer.ours.send_data(key, Bytes::from_static(&[0; 10_000]), false).unwrap();
+        pieces += 1;
+    }
+    assert!(peer.ours.outbox.len() < OUTBOX_BYTES_MAX + 10_000);
+    let bodies: usize =
+        peer.said().iter().filter(|(head, _)| head.kind == kind::DATA).map(|(head, _)| head.length).sum();
+    assert_eq!(bodies, pieces * 10_000);
+    assert!(peer.ours.poll_sent(key, &cx()).is_ready());
+}
+
+fn parts(method: &str) -> request::Parts {
+    Request::builder().method(method).uri("http://a/b").body(()).unwrap().into_parts().0
+}
+
+fn open(peer: &mut Peer, method: &str, has_body: bool) -> Key {
+    match peer.ours.poll_open(&cx(), &parts(method), has_body) {
+        Poll::Ready(Ok(key)) => key,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn an_answer_comes_behind_interim_ones_and_is_as_long_as_it_says() {
+    let mut peer = Peer::server();
+    let key = open(&mut peer, "GET", false);
+    let said = peer.said();
+    let lines = peer.lines(&said[0].1);
+    assert_eq!((lines.len(), said[0].0.flags, said[0].0.stream), (4, END, 1));
+    peer.asks(1, flag::END_HEADERS, &[(":status", "103"), ("link", "x")]);
+    assert!(peer.ours.poll_response(key, &cx()).is_pending());
+    peer.asks(1, flag::END_HEADERS, &[(":status", "200"), ("content-length", "5")]);
+    let Poll::Ready(Ok(head)) = peer.ours.poll_response(key, &cx()) else { panic!("an answer") };
+    assert_eq!((head.status.as_u16(), head.length), (200, Some(5)));
+    peer.says(kind::DATA, flag::END_STREAM, 1, b"hello");
+    let whole = (Some(Ok(Piece::Data(Bytes::from_static(b"hello")))), true);
+    assert_eq!(peer.ours.poll_piece(key, &cx()), Poll::Ready(whole));
+    peer.ours.drop_handle(key, true);
+    assert!(peer.said().is_empty());
+    // Of one that has no body it may say how long it would be.
+    for (method, status) in [("HEAD", "200"), ("GET", "304")] {
+        let key = open(&mut peer, method, false);
+        let id = peer.said()[0].0.stream;
+        peer.asks(id, flag::END_HEADERS, &[(":status", status), ("content-length", "5")]);
+        peer.says(kind::DATA, flag::END_STREAM, id, b"");
+        assert!(peer.ours.poll_response(key, &cx()).is_ready());
+        assert!(peer.said().is_empty() && peer.ours.is_read(key));
+    }
+    for wrong in [vec![(":status", "101")], vec![("x", "y")], vec![(":status", "200"), (":path", "/")]] {
+        let key = open(&mut peer, "GET", false);
+        let id = peer.said()[0].0.stream;
+        peer.asks(id, flag::END_HEADERS, &wrong);
+        assert_eq!(peer.told(), reset(id, Reason::PROTOCOL_ERROR));
+        assert!(matches!(peer.ours.poll_response(key, &cx()), Poll::Ready(Err(Error::GivenUp(_)))));
+    }
+    let key = open(&mut peer, "GET", false);
+    let id = peer.said()[0].0.stream;
+    peer.says(kind::DATA, 0, id, b"before its head");
+    assert_eq!(peer.told(), reset(id, Reason::PROTOCOL_ERROR));
+    peer.ours.drop_handle(key, true);
+}
+
+#[test]
+fn who_leaves_early_resets_with_the_right_code() {
+    // A server that has answered, and whose client still sends.
+    let mut peer = Peer::client();
+    peer.asks(1, flag::END_HEADERS, POST);
+    let key = peer.accept();
+    peer.ours.drop_handle(key, true);
+    peer.says(kind::DATA, 0, 1, b"unread");
+    peer.ours.send_response(key, StatusCode::OK, &HeaderMap::new(), true).unwrap();
+    assert_eq!(peer.told(), [(kind::HEADERS, 1, 0)]);
+    peer.ours.drop_handle(key, false);
+    assert_eq!(peer.told(), reset(1, Reason::NO_ERROR));
+    // One that has not.
+    peer.asks(3, END, GET);
+    let key = peer.accept();
+    peer.ours.drop_handle(key, false);
+    assert_eq!(peer.told(), reset(3, Reason::CANCEL));
+    // A client that does not want the rest.
+    let mut peer = Peer::server();
+    let key = open(&mut peer, "POST", true);
+    peer.said();
+    peer.ours.drop_handle(key, true);
+    assert_eq!(peer.told(), reset(1, Reason::CANCEL));
+    assert!(matches!(peer.ours.poll_reset(key, &cx()), Poll::Ready(Error::GivenUp(Reason::CANCEL))));
+    peer.ours.drop_handle(key, false);
+    // A server that has had enough, behind a whole answer.
+    let key = open(&mut peer, "POST", true);
+    peer.said();
+    peer.asks(3, flag::END_HEADERS, &[(":status", "413")]);
+    peer.says(kind::DATA, flag::END_STREAM, 3, b"no");
+    peer.says(kind::RST_STREAM, 0, 3, &[0; 4]);
+    assert!(peer.ours.poll_response(key, &cx()).is_ready());
+    assert!(matches!(peer.ours.poll_piece(key, &cx()), Poll::Ready((Some(Ok(_)), true))));
+    assert!(matches!(peer.ours.poll_sent(key, &cx()), Poll::Ready(Err(Error::Reset(Reason::NO_ERROR)))));
+    assert!(peer.said().is_empty());
+}
+
+#[test]
+fn an_end_that_was_announced_serves_what_had_begun() {
+    let mut peer = Peer::client();
+    peer.ours.leave();
+    let said = peer.said();
+    assert_eq!((said[0].0.kind, said[1].0.kind), (kind::GOAWAY, kind::PING));
+    assert_eq!(said[0].1[..4], 0x7fff_ffff_u32.to_be_bytes());
+    peer.asks(1, END, GET);
+    peer.says(kind::PING, flag::ACK, 0, &said[1].1);
+    let told = peer.said();
+    assert_eq!((told[0].0.kind, &told[0].1[..4]), (kind::GOAWAY, &1_u32.to_be_bytes()[..]));
+    // Those that come later are for nobody.
+    peer.asks(3, flag::END_HEADERS, POST);
+    peer.says(kind::DATA, flag::END_STREAM, 3, b"x");
+    peer.says(kind::WINDOW_UPDATE, 0, 3, &[0, 0, 0, 1]);
+    peer.says(kind::RST_STREAM, 0, 3, &[0; 4]);
+    assert!(peer.said().is_empty() && !peer.ours.is_over());
+    let key = peer.accept();
+    peer.ours.send_response(key, StatusCode::OK, &HeaderMap::new(), true).unwrap();
+    peer.ours.drop_handle(key, false);
+    assert_eq!(peer.told(), [(kind::HEADERS, 1, 0)]);
+    assert!(peer.ours.is_over() && peer.ours.end().is_none());
+    // A client is told, too, which of its streams are served.
+    let mut peer = Peer::server();
+    let (first, second) = (open(&mut peer, "GET", false), open(&mut peer, "GET", false));
+    peer.said();
+    peer.says(kind::GOAWAY, 0, 0, &[0, 0, 0, 1, 0, 0, 0, 0]);
+    assert!(matches!(peer.ours.poll_response(second, &cx()), Poll::Ready(Err(Error::GoneAway(_)))));
+    assert!(matches!(peer.ours.poll_open(&cx(), &parts("GET"), false), Poll::Ready(Err(Error::GoneAway(_)))));
+    assert!(peer.ours.poll_response(first, &cx()).is_pending() && !peer.ours.is_over());
+    peer.asks(1, END, &[(":status", "200")]);
+    assert!(peer.ours.poll_response(first, &cx()).is_ready() && peer.ours.is_over());
+}
+
+#[test]
+fn a_client_waits_until_there_is_room_for_a_stream() {
+    let mut peer = Peer::server();
+    peer.says(kind::SETTINGS, 0, 0, &[0, 3, 0, 0, 0, 1]);
+    let key = open(&mut peer, "GET", false);
+    assert!(peer.ours.poll_open(&cx(), &parts("GET"), false).is_pending());
+    peer.ours.wakes.clear();
+    peer.asks(1, END, &[(":status", "200")]);
+    assert!(!peer.ours.wakes.is_empty());
+    open(&mut peer, "GET", false);
+    peer.ours.drop_handle(key, true);
+}
+
+#[test]
+fn an_end_is_told_to_all_who_wait() {
+    let mut peer = Peer::server();
+    let keys: Vec<Key> = (0..5).map(|_| open(&mut peer, "POST", true)).collect();
+    peer.ours.closed();
+    for key in keys {
+        assert_eq!(peer.ours.poll_response(key, &cx()).map(Result::err), Poll::Ready(Some(Error::Closed)));
+        assert_eq!(peer.ours.send_data(key, Bytes::new(), true), Err(Error::Closed));
+        peer.ours.drop_handle(key, true);
+        peer.ours.drop_handle(key, false);
+    }
+    assert!(peer.ours.is_over());
+}

@@ -1,0 +1,219 @@
+//! Moves bytes between a socket and the state machine, batching output into one write per turn.
+
+use super::connection::{Connection, Limits, Side};
+use super::link::Link;
+use super::outbox::SLICES;
+use super::reason::{Error, Reason};
+use crate::net::socket::Socket;
+use bytes::Bytes;
+use std::cell::RefCell;
+use std::io::{self, IoSlice};
+use std::pin::Pin;
+use std::task::{Context, Poll, Waker, ready};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+
+/// Read at a time.
+const BUFFER_BYTES: usize = 64 * 1024;
+/// Reads per turn, for fairness to other tasks.
+const READS_MAX: usize = 4;
+
+/// Drives a connection. One turn is [`Driver::begin`], [`Driver::read`], whatever
+/// is done with what came, and [`Driver::write`].
+pub(crate) struct Driver {
+    socket: Socket,
+    /// Read before the connection began.
+    early: Bytes,
+    link: Link,
+    /// Nothing more is to be written.
+    closing: bool,
+    wakes: Vec<Waker>,
+}
+
+/// Why a connection failed.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Fault {
+    /// One side broke the protocol, or ended the connection.
+    #[error("{0}")]
+    Protocol(#[from] Error),
+    /// The socket failed.
+    #[error("{0}")]
+    Socket(#[from] io::Error),
+}
+
+thread_local! {
+    /// The thread's read buffer.
+    static BUFFER: RefCell<Box<[u8]>> = RefCell::default();
+}
+
+impl Driver {
+    /// For a downstream connection. `early` holds the bytes already read.
+    pub(super) fn of_client(socket: Socket, early: Bytes, limits: Limits) -> Driver {
+        Driver::new(socket, early, Link::new(Side::Server, limits))
+    }
+
+    /// For a new upstream connection.
+    pub(crate) fn of_server(socket: TcpStream, streams_max: u32, head_bytes_max: usize) -> Driver {
+        let limits = Limits { streams_max, head_bytes_max };
+        Driver::new(Socket::Plain(socket), Bytes::new(), Link::new(Side::Client, limits))
+    }
+
+    fn new(socket: Socket, early: Bytes, link: Link) -> Driver {
+        Driver { socket, early, link, closing: false, wakes: Vec::new() }
+    }
+
+    pub(crate) fn link(&self) -> &Link {
+        &self.link
+    }
+
+    /// Runs one turn. Ready when the connection has ended.
+    ///
+    /// # Errors
+    /// When it does not end as it should.
+    pub(crate) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Fault>> {
+        self.begin(cx);
+        self.read(cx)?;
+        self.write(cx)
+    }
+
+    /// Starts a turn, during which queued output needs no wake-up.
+    pub(super) fn begin(&mut self, cx: &Context<'_>) {
+        self.link.lock().awake(cx.waker());
+    }
+
+    /// Reads and processes available input.
+    ///
+    /// # Errors
+    /// The socket's. Streams have been told.
+    pub(super) fn read(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
+        let mut buffer = BUFFER.try_with(RefCell::take).unwrap_or_default();
+        if buffer.is_empty() {
+            buffer = vec![0; BUFFER_BYTES].into();
+        }
+        let read = self.read_into(cx, &mut buffer);
+        let _ = BUFFER.try_with(|kept| kept.replace(buffer));
+        self.wakes.drain(..).for_each(Waker::wake);
+        read
+    }
+
+    fn read_into(&mut self, cx: &mut Context<'_>, buffer: &mut [u8]) -> io::Result<()> {
+        let early = std::mem::take(&mut self.early);
+        if !early.is_empty() {
+            let mut connection = self.link.lock();
+            connection.receive(&early);
+            self.wakes.append(&mut connection.wakes);
+        }
+        for _ in 0..READS_MAX {
+            if !self.link.lock().may_read() {
+                return Ok(());
+            }
+            let mut space = ReadBuf::new(buffer);
+            let polled = Pin::new(&mut self.socket).poll_read(cx, &mut space);
+            let mut connection = self.link.lock();
+            let ended = match polled {
+                Poll::Pending => return Ok(()),
+                Poll::Ready(Ok(())) if !space.filled().is_empty() => {
+                    connection.receive(space.filled());
+                    None
+                }
+                Poll::Ready(ended) => {
+                    connection.closed();
+                    Some(ended)
+                }
+            };
+            self.wakes.append(&mut connection.wakes);
+            if let Some(ended) = ended {
+                return ended;
+            }
+        }
+        // There may be more; the next turn begins with it.
+        cx.waker().wake_by_ref();
+        Ok(())
+    }
+
+    /// Flushes output. Ready when the connection has ended.
+    ///
+    /// # Errors
+    /// When it does not end as it should.
+    pub(super) fn write(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Fault>> {
+        let polled = self.write_all(cx);
+        self.wakes.drain(..).for_each(Waker::wake);
+        polled
+    }
+
+    fn write_all(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Fault>> {
+        if !self.closing {
+            let mut connection = self.link.lock();
+            let could_read = connection.may_read();
+            let written = write_out(&mut self.socket, &mut connection, cx);
+            if let Poll::Ready(Err(_)) = written {
+                read_remainder(&self.socket, &mut connection);
+                connection.closed();
+            }
+            if !could_read && connection.may_read() {
+                cx.waker().wake_by_ref();
+            }
+            self.wakes.append(&mut connection.wakes);
+            if let Poll::Ready(Err(error)) = written {
+                return Poll::Ready(Err(error.into()));
+            }
+            if written.is_pending() || !connection.is_over() {
+                connection.sleep();
+                return Poll::Pending;
+            }
+            self.closing = true;
+        }
+        // A failure to shut down does not matter.
+        let _ = ready!(Pin::new(&mut self.socket).poll_shutdown(cx));
+        match self.link.lock().end() {
+            Some(error @ Error::Broken(_)) => Poll::Ready(Err(error.into())),
+            Some(error) if error.reason().is_some_and(|reason| reason != Reason::NO_ERROR) => {
+                Poll::Ready(Err(error.into()))
+            }
+            _ => Poll::Ready(Ok(())),
+        }
+    }
+}
+
+impl Drop for Driver {
+    /// Fails the open streams, so that their handles stop waiting.
+    fn drop(&mut self) {
+        let mut connection = self.link.lock();
+        connection.closed();
+        let wakes = std::mem::take(&mut connection.wakes);
+        drop(connection);
+        wakes.into_iter().for_each(Waker::wake);
+    }
+}
+
+/// Reads what the peer sent before it reset the connection. That may hold
+/// responses, and the GOAWAY that says which streams are safe to retry. The
+/// runtime may not have seen it yet, so the kernel is asked directly.
+#[cold]
+fn read_remainder(socket: &Socket, connection: &mut Connection) {
+    let Socket::Plain(socket) = socket else { return };
+    let mut buffer = vec![0; BUFFER_BYTES];
+    while let Ok(count @ 1..) = rustix::io::read(socket, &mut buffer[..]) {
+        connection.receive(&buffer[..count]);
+    }
+}
+
+/// Writes until flow control or the socket blocks.
+fn write_out(socket: &mut Socket, connection: &mut Connection, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+    loop {
+        connection.pump();
+        if connection.outbox.is_empty() {
+            return Pin::new(socket).poll_flush(cx);
+        }
+        let mut slices = [IoSlice::new(&[]); SLICES];
+        let count = connection.outbox.slices(&mut slices);
+        let written = match &slices[..count] {
+            [one] => ready!(Pin::new(&mut *socket).poll_write(cx, one))?,
+            more => ready!(Pin::new(&mut *socket).poll_write_vectored(cx, more))?,
+        };
+        if written == 0 {
+            return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
+        }
+        connection.written(written);
+    }
+}

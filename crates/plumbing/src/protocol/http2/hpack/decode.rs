@@ -1,0 +1,241 @@
+//! The HPACK decoder.
+
+use super::fixed;
+use super::huffman;
+use super::known::{self, Lines};
+use super::line::{Line, Name};
+use super::{LINE_BYTES, TABLE_BYTES};
+use bytes::Bytes;
+use std::collections::VecDeque;
+
+/// Integers have this many bytes beyond the first at most: more than any length
+/// that we could take.
+pub(super) const INTEGER_BYTES_MAX: usize = 4;
+
+/// It is no HPACK: nothing more can be read on this connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Broken;
+
+/// Room for text that a connection keeps from one head to the next.
+const TEXT_BYTES_KEPT: usize = 16 << 10;
+
+/// Reads the heads of one direction of a connection, in their order.
+pub(crate) struct Decoder {
+    /// The newest first.
+    table: VecDeque<Entry>,
+    bytes: usize,
+    bytes_max: usize,
+    /// For text that is written in Huffman's code.
+    text: Vec<u8>,
+}
+
+struct Entry {
+    line: Line,
+    name_bytes: usize,
+    value_bytes: usize,
+}
+
+impl Entry {
+    fn bytes(&self) -> usize {
+        self.name_bytes + self.value_bytes + LINE_BYTES
+    }
+}
+
+/// How a line is written.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    /// It becomes part of the table.
+    Kept,
+    Once,
+    /// It is a secret.
+    Never,
+}
+
+impl Decoder {
+    pub(crate) fn new() -> Decoder {
+        Decoder { table: VecDeque::new(), bytes: 0, bytes_max: TABLE_BYTES, text: Vec::new() }
+    }
+
+    /// Reads a whole block, and gives each line to `take`, with its size as
+    /// lists are measured. It ends early only if the block is broken.
+    pub(crate) fn read(&mut self, block: &[u8], take: &mut impl FnMut(Line, usize)) -> Result<(), Broken> {
+        let read = known::with(|known| self.read_all(block, known, take));
+        if self.text.capacity() > TEXT_BYTES_KEPT {
+            self.text = Vec::new();
+        }
+        read
+    }
+
+    fn read_all(
+        &mut self,
+        mut block: &[u8],
+        known: &mut Lines,
+        take: &mut impl FnMut(Line, usize),
+    ) -> Result<(), Broken> {
+        let mut begun = false;
+        while let Some(&first) = block.first() {
+            if first & 0x80 != 0 {
+                let number = integer(&mut block, 7)?;
+                match fixed::line(number) {
+                    Some(known) => take(known.line.clone(), known.name_bytes + known.value_bytes + LINE_BYTES),
+                    None => {
+                        let entry = self.entry(number).ok_or(Broken)?;
+                        take(entry.line.clone(), entry.bytes());
+                    }
+                }
+            } else if first & 0xe0 == 0x20 {
+                // Only before the first line (RFC 7541, 4.2).
+                let bytes_max = integer(&mut block, 5)?;
+                if begun || bytes_max > TABLE_BYTES {
+                    return Err(Broken);
+                }
+                self.bytes_max = bytes_max;
+                self.shrink(0);
+                continue;
+            } else {
+                let (kind, bits) = match first & 0x70 {
+                    0x40.. => (Kind::Kept, 6),
+                    0x10 => (Kind::Never, 4),
+                    _ => (Kind::Once, 4),
+                };
+                let entry = self.literal(&mut block, kind, bits, known)?;
+                if kind == Kind::Kept {
+                    take(entry.line.clone(), entry.bytes());
+                    self.add(entry);
+                } else {
+                    let bytes = entry.bytes();
+                    take(entry.line, bytes);
+                }
+            }
+            begun = true;
+        }
+        Ok(())
+    }
+
+    fn literal(&mut self, block: &mut &[u8], kind: Kind, bits: u32, known: &mut Lines) -> Result<Entry, Broken> {
+        let number = integer(block, bits)?;
+        let from = *block;
+        let name = if number == 0 { Some(skip_text(block)?) } else { None };
+        let value = skip_text(block)?;
+        let written = &from[..from.len() - block.len()];
+        // Numbers of the table mean something else tomorrow.
+        let lasting = number <= fixed::COUNT && kind != Kind::Never;
+        if lasting && let Some((line, name_bytes, value_bytes)) = known.find(number, written) {
+            return Ok(Entry { line: line.clone(), name_bytes, value_bytes });
+        }
+        let (name, name_bytes) = match name {
+            Some(text) => {
+                let text = text.plain(&mut self.text)?;
+                (Name::parse(text), text.len())
+            }
+            None => match fixed::line(number) {
+                Some(known) => (known.name.clone(), known.name_bytes),
+                None => {
+                    let entry = self.entry(number).ok_or(Broken)?;
+                    (entry.line.name(), entry.name_bytes)
+                }
+            },
+        };
+        let value = value.plain(&mut self.text)?;
+        let value_bytes = value.len();
+        let secret = kind == Kind::Never;
+        let mut line = Line::new(name, Bytes::copy_from_slice(value));
+        if let Line::Field(_, value) = &mut line
+            && secret
+        {
+            value.set_sensitive(true);
+        }
+        if lasting && !is_private(&line) {
+            known.keep(number, written, &line, name_bytes, value_bytes);
+        }
+        Ok(Entry { line, name_bytes, value_bytes })
+    }
+
+    /// By its number, behind the lines that everybody knows.
+    fn entry(&self, number: usize) -> Option<&Entry> {
+        self.table.get(number.checked_sub(fixed::COUNT + 1)?)
+    }
+
+    fn add(&mut self, entry: Entry) {
+        let bytes = entry.bytes();
+        self.shrink(bytes);
+        if bytes <= self.bytes_max {
+            self.bytes += bytes;
+            self.table.push_front(entry);
+        }
+    }
+
+    /// Has the effect of adding an entry larger than the table (RFC 7541, 4.4).
+    pub(super) fn clear_table(&mut self) {
+        self.shrink(TABLE_BYTES + 1);
+    }
+
+    /// Drops the oldest, until there is room for this many bytes more.
+    fn shrink(&mut self, more: usize) {
+        while self.bytes + more > self.bytes_max
+            && let Some(oldest) = self.table.pop_back()
+        {
+            self.bytes -= oldest.bytes();
+        }
+    }
+}
+
+/// What one connection's client says to prove who it is does not stay behind.
+fn is_private(line: &Line) -> bool {
+    use http::header::{AUTHORIZATION, COOKIE, PROXY_AUTHORIZATION, SET_COOKIE};
+    matches!(line, Line::Field(name, _) if [AUTHORIZATION, COOKIE, PROXY_AUTHORIZATION, SET_COOKIE].contains(name))
+}
+
+/// Text as it is written.
+struct Text<'b> {
+    written: &'b [u8],
+    huffman: bool,
+}
+
+impl<'b> Text<'b> {
+    /// As it is meant.
+    fn plain<'t>(&self, space: &'t mut Vec<u8>) -> Result<&'t [u8], Broken>
+    where
+        'b: 't,
+    {
+        if !self.huffman {
+            return Ok(self.written);
+        }
+        space.clear();
+        huffman::decode(self.written, space).ok_or(Broken)?;
+        Ok(space)
+    }
+}
+
+/// Goes behind a text.
+fn skip_text<'b>(block: &mut &'b [u8]) -> Result<Text<'b>, Broken> {
+    let huffman = block.first().ok_or(Broken)? & 0x80 != 0;
+    let length = integer(block, 7)?;
+    let (written, rest) = block.split_at_checked(length).ok_or(Broken)?;
+    *block = rest;
+    Ok(Text { written, huffman })
+}
+
+/// An integer that begins in the low bits of the first byte (RFC 7541, 5.1).
+pub(super) fn integer(block: &mut &[u8], bits: u32) -> Result<usize, Broken> {
+    let (first, mut rest) = block.split_first().ok_or(Broken)?;
+    let most = (1_usize << bits) - 1;
+    let mut value = usize::from(*first) & most;
+    if value == most {
+        let mut shift = 0;
+        loop {
+            let (next, after) = rest.split_first().ok_or(Broken)?;
+            rest = after;
+            value += usize::from(next & 0x7f) << shift;
+            if next & 0x80 == 0 {
+                break;
+            }
+            shift += 7;
+            if shift >= 7 * INTEGER_BYTES_MAX {
+                return Err(Broken);
+            }
+        }
+    }
+    *block = rest;
+    Ok(value)
+}

@@ -1,0 +1,172 @@
+//! The shared handle to a connection, and the handles of its streams.
+
+use super::connection::{Connection, Key, Limits, Piece, Side};
+use super::message::{RequestHead, ResponseHead};
+use super::reason::{Error, Reason, Unprocessed};
+use crate::protocol::h1::Interim;
+use bytes::Bytes;
+use http::{HeaderMap, StatusCode, request};
+use parking_lot::{Mutex, MutexGuard};
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
+
+/// Clones share it.
+#[derive(Clone)]
+pub(crate) struct Link(Arc<Mutex<Connection>>);
+
+impl Link {
+    pub(super) fn new(side: Side, limits: Limits) -> Link {
+        Link(Arc::new(Mutex::new(Connection::new(side, limits))))
+    }
+
+    /// For the driver, which delivers pending wake-ups itself.
+    pub(super) fn lock(&self) -> MutexGuard<'_, Connection> {
+        self.0.lock()
+    }
+
+    /// For stream handles. Wakes the driver, after unlocking, if it has new work.
+    fn with<R>(&self, act: impl FnOnce(&mut Connection) -> R) -> R {
+        let mut connection = self.0.lock();
+        let done = act(&mut connection);
+        let driver = connection.driver_to_wake();
+        let wakes = match connection.wakes.is_empty() {
+            true => Vec::new(),
+            false => std::mem::take(&mut connection.wakes),
+        };
+        drop(connection);
+        if let Some(driver) = driver {
+            driver.wake();
+        }
+        wakes.into_iter().for_each(Waker::wake);
+        done
+    }
+
+    /// The next request that has come.
+    pub(super) fn accept(&self) -> Option<(RequestHead, Option<Receiving>, Sending)> {
+        let (key, head, has_body) = self.0.lock().accept()?;
+        let receiving = has_body.then(|| Receiving { link: self.clone(), key });
+        Some((head, receiving, Sending { link: self.clone(), key }))
+    }
+
+    /// True while another stream of ours can be opened at once.
+    pub(crate) fn has_capacity(&self) -> bool {
+        self.0.lock().has_capacity()
+    }
+
+    /// Ready once the server's SETTINGS have arrived, or cannot any more.
+    pub(crate) fn poll_settings(&self, cx: &Context<'_>) -> Poll<Result<(), Error>> {
+        self.0.lock().poll_settings(cx)
+    }
+
+    /// The server's announced header list limit, if this head exceeds it.
+    pub(crate) fn exceeded_head_limit(&self, head: &request::Parts) -> Option<usize> {
+        self.0.lock().exceeded_head_limit(head)
+    }
+
+    /// Closes a client connection that has no streams. True if it did.
+    pub(crate) fn close_if_idle(&self) -> bool {
+        self.with(Connection::close_if_idle)
+    }
+
+    /// Sends a 1xx response. False once the final response has begun.
+    pub(crate) fn send_interim(&self, id: u32, status: StatusCode, fields: &HeaderMap) -> bool {
+        self.with(|connection| connection.send_interim(id, status, fields))
+    }
+
+    /// Opens a stream. Returns its receiver, and its sender if the request has a body.
+    pub(crate) fn poll_open(
+        &self,
+        cx: &Context<'_>,
+        head: &request::Parts,
+        has_body: bool,
+    ) -> Poll<Result<(Receiving, Option<Sending>), Error>> {
+        self.with(|connection| connection.poll_open(cx, head, has_body)).map_ok(|key| {
+            let sending = has_body.then(|| Sending { link: self.clone(), key });
+            (Receiving { link: self.clone(), key }, sending)
+        })
+    }
+}
+
+/// The receiving half of a stream.
+pub(crate) struct Receiving {
+    link: Link,
+    key: Key,
+}
+
+impl Receiving {
+    /// A response's head.
+    pub(crate) fn poll_response(&mut self, cx: &Context<'_>) -> Poll<Result<Box<ResponseHead>, Error>> {
+        self.link.0.lock().poll_response(self.key, cx)
+    }
+
+    /// Takes the 1xx responses that have arrived.
+    pub(crate) fn take_interim(&mut self) -> Vec<ResponseHead> {
+        self.link.0.lock().take_interim(self.key)
+    }
+
+    /// Whether the server guarantees that it did not process the stream.
+    pub(crate) fn unprocessed(&self) -> Option<Unprocessed> {
+        self.link.0.lock().unprocessed(self.key)
+    }
+
+    /// The next piece, and whether it was the last.
+    pub(super) fn poll_piece(&mut self, cx: &Context<'_>) -> Poll<(Option<Result<Piece, Error>>, bool)> {
+        self.link.with(|connection| connection.poll_piece(self.key, cx))
+    }
+
+    /// True if the message has been read to its end.
+    pub(super) fn is_read(&self) -> bool {
+        self.link.0.lock().is_read(self.key)
+    }
+}
+
+impl Drop for Receiving {
+    fn drop(&mut self) {
+        self.link.with(|connection| connection.drop_handle(self.key, true));
+    }
+}
+
+/// The sending half of a stream.
+pub(crate) struct Sending {
+    link: Link,
+    key: Key,
+}
+
+impl Sending {
+    /// A sender of 1xx responses, which does not keep the stream open.
+    pub(super) fn interim(&self) -> Interim {
+        Interim::http2(self.link.clone(), self.link.0.lock().id(self.key))
+    }
+
+    pub(super) fn send_response(&mut self, status: StatusCode, fields: &HeaderMap, end: bool) -> Result<(), Error> {
+        self.link.with(|connection| connection.send_response(self.key, status, fields, end))
+    }
+
+    pub(super) fn send_data(&mut self, piece: Bytes, end: bool) -> Result<(), Error> {
+        self.link.with(|connection| connection.send_data(self.key, piece, end))
+    }
+
+    pub(super) fn send_trailers(&mut self, fields: &HeaderMap) -> Result<(), Error> {
+        self.link.with(|connection| connection.send_trailers(self.key, fields))
+    }
+
+    pub(super) fn send_reset(&mut self, reason: Reason) {
+        self.link.with(|connection| connection.reset(self.key, reason));
+    }
+
+    /// Ready when what was sent has gone out.
+    pub(super) fn poll_sent(&mut self, cx: &Context<'_>) -> Poll<Result<(), Error>> {
+        self.link.0.lock().poll_sent(self.key, cx)
+    }
+
+    /// Ready when the peer resets the stream.
+    pub(super) fn poll_reset(&mut self, cx: &Context<'_>) -> Poll<Error> {
+        self.link.0.lock().poll_reset(self.key, cx)
+    }
+}
+
+impl Drop for Sending {
+    fn drop(&mut self) {
+        self.link.with(|connection| connection.drop_handle(self.key, false));
+    }
+}

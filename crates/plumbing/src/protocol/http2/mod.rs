@@ -1,0 +1,55 @@
+//! The HTTP/2 server and client codec (RFC 9113).
+//!
+//! | Part | Modules |
+//! | --- | --- |
+//! | Wire format | `frame`, `hpack`, `reason` |
+//! | Heads | `message`, `heads` |
+//! | State machine | `connection`, `outbox`, `link` |
+//! | Socket I/O | `drive` |
+//! | Bodies | `incoming`, `pipe`, `buffers` |
+//! | Server | `server`, `streams` |
+//!
+//! Upstream connections are pooled in [`crate::client`].
+
+mod buffers;
+mod connection;
+mod drive;
+mod frame;
+pub mod fuzzing;
+mod heads;
+mod hpack;
+mod incoming;
+mod link;
+mod message;
+#[cfg(test)]
+mod oracle;
+mod outbox;
+mod pipe;
+mod reason;
+mod server;
+mod streams;
+
+pub(crate) use drive::Driver;
+pub(crate) use frame::{HEAD_BYTES as FRAME_HEAD_BYTES, begins_with_settings};
+pub(crate) use heads::for_server;
+pub use incoming::Incoming;
+pub(crate) use link::{Link, Receiving};
+pub(crate) use pipe::Pipe;
+pub use reason::{Error, Reason};
+pub(crate) use reason::{RefuseStream, Unprocessed};
+pub(crate) use server::{Limits, serve};
+
+/// The window of a request's stream that is read, as Knative announces it.
+const WINDOW_BYTES: u32 = 1 << 20;
+
+/// A request's window until it is read, small so that queued requests cannot starve running ones.
+/// It cannot be lower, since a client may send this much before our SETTINGS.
+const UNREAD_WINDOW_BYTES: u32 = 65_535;
+
+/// A response's window. It bounds what a stalled client buffers and takes from the shared upstream
+/// connection.
+const ANSWER_WINDOW_BYTES: u32 = 96 << 10;
+
+/// The connection closes when the peer's stream errors outnumber its completed streams by this
+/// many.
+const FAULTY_STREAMS_MAX: usize = 1024;

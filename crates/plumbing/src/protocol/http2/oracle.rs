@@ -1,0 +1,251 @@
+//! Tests our client and server against the `h2` crate.
+
+use super::{Driver, Error, Incoming, Limits, Pipe, Receiving, serve};
+use crate::body::Body;
+use crate::net::socket::Socket;
+use crate::protocol::h1::Upgraded;
+use crate::server::downstream::Downstream;
+use bytes::Bytes;
+use h2::RecvStream;
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, Version};
+use http_body_util::BodyExt;
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::time::Duration;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::oneshot;
+use tokio::task::JoinSet;
+
+const PATIENCE: Duration = Duration::from_secs(60);
+
+async fn pair() -> (TcpStream, TcpStream) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let ours = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+    (ours, listener.accept().await.unwrap().0)
+}
+
+/// A message: its fields, its body in pieces, and what follows.
+#[derive(Clone)]
+struct Message {
+    fields: HeaderMap,
+    body: Vec<Bytes>,
+    trailers: HeaderMap,
+}
+
+impl Message {
+    fn draw(draw: &mut fastrand::Rng) -> Message {
+        let fields = fields(draw);
+        let pieces = *draw.choice(&[0, 1, 1, 3, 40]).unwrap();
+        let body = (0..pieces)
+            .map(|_| {
+                let length = *draw.choice(&[1, 5, 900, 1025, 16_384, 70_000]).unwrap();
+                Bytes::from(vec![draw.u8(..); length])
+            })
+            .collect();
+        let trailers = if draw.bool() { self::fields(draw) } else { HeaderMap::new() };
+        Message { fields, body, trailers }
+    }
+
+    fn whole(&self) -> Vec<u8> {
+        self.body.concat()
+    }
+}
+
+/// Any bytes that a value may have, said once and again.
+fn fields(draw: &mut fastrand::Rng) -> HeaderMap {
+    let names = ["accept", "x-request-id", "user-agent", "grpc-timeout", "x", "cookie", "x-very-long-name-of-a-field"];
+    let mut fields = HeaderMap::new();
+    for _ in 0..draw.usize(0..12) {
+        let value: Vec<u8> = match draw.bool() {
+            true => (0..draw.usize(0..40)).map(|_| draw.u8(b' '..=255)).filter(|byte| *byte != 127).collect(),
+            false => vec![b'a'; draw.usize(0..4) * 30],
+        };
+        fields.append(HeaderName::from_static(draw.choice(names).unwrap()), HeaderValue::from_bytes(&value).unwrap());
+    }
+    fields
+}
+
+/// Fails when the stream is reset.
+async fn read_theirs(mut body: RecvStream) -> Result<(Vec<u8>, HeaderMap), h2::Error> {
+    let mut all = Vec::new();
+    while let Some(piece) = body.data().await {
+        let piece = piece?;
+        body.flow_control().release_capacity(piece.len())?;
+        all.extend_from_slice(&piece);
+    }
+    Ok((all, body.trailers().await?.unwrap_or_default()))
+}
+
+async fn send_theirs(mut stream: h2::SendStream<Bytes>, message: &Message) -> Option<()> {
+    let bare = message.trailers.is_empty();
+    for piece in &message.body {
+        let mut piece = piece.clone();
+        while !piece.is_empty() {
+            stream.reserve_capacity(piece.len());
+            let room = poll_fn(|cx| stream.poll_capacity(cx)).await?.ok()?;
+            stream.send_data(piece.split_to(room.min(piece.len())), false).ok()?;
+        }
+    }
+    match bare {
+        true => stream.send_data(Bytes::new(), true).ok(),
+        false => stream.send_trailers(message.trailers.clone()).ok(),
+    }
+}
+
+/// A server of ours: says what it was told, fields and all.
+async fn ours() -> (TcpStream, oneshot::Sender<()>) {
+    let (client, socket) = pair().await;
+    let (stop, stopped) = oneshot::channel::<()>();
+    tokio::spawn(async move {
+        let caller = Downstream::anybody();
+        let begin = |request: Request<Incoming>| {
+            let answer = async move {
+                assert_eq!(request.version(), Version::HTTP_2);
+                let (head, body) = request.into_parts();
+                let mut answer = Response::new(Body::incoming(crate::body::incoming::Incoming::Http2(body)));
+                *answer.headers_mut() = head.headers;
+                let path = HeaderValue::from_str(&head.uri.to_string()).unwrap();
+                answer.headers_mut().insert("x-path", path);
+                answer.headers_mut().insert("x-method", HeaderValue::from_str(head.method.as_str()).unwrap());
+                answer
+            };
+            (answer, caller.begin())
+        };
+        let limits = Limits { streams_max: 250, head_bytes_max: 1 << 16, strict: false };
+        let drain = async { stopped.await.unwrap_or_default() };
+        serve(Upgraded::new(Socket::Plain(socket), Bytes::new()), limits, drain, begin).await.unwrap();
+        assert!(!caller.is_busy());
+    });
+    (client, stop)
+}
+
+#[tokio::test]
+async fn a_client_of_theirs_gets_back_what_it_says() {
+    let mut draw = fastrand::Rng::with_seed(21);
+    for table in [4096, 0, 100] {
+        let (socket, stop) = ours().await;
+        let mut builder = h2::client::Builder::new();
+        builder.header_table_size(table).initial_window_size(*draw.choice(&[1000, 65_535, 1 << 20]).unwrap());
+        let (sender, connection) = builder.handshake::<_, Bytes>(socket).await.unwrap();
+        let ended = tokio::spawn(connection);
+        let mut calls = JoinSet::new();
+        for number in 0..150 {
+            let message = Message::draw(&mut draw);
+            let mut request = Request::new(());
+            *request.uri_mut() = format!("http://shop.example/{}?{number}", number % 7).parse().unwrap();
+            *request.method_mut() = if draw.bool() { Method::POST } else { Method::PUT };
+            *request.headers_mut() = message.fields.clone();
+            let sender = sender.clone();
+            let leaves = draw.u8(..) < 30;
+            calls.spawn(async move {
+                let (method, uri) = (request.method().clone(), request.uri().to_string());
+                let bare = message.body.is_empty() && message.trailers.is_empty();
+                let (answer, stream) = sender.ready().await.unwrap().send_request(request, bare).unwrap();
+                if leaves {
+                    return;
+                }
+                let sending = async {
+                    if !bare {
+                        send_theirs(stream, &message).await.unwrap();
+                    }
+                };
+                let reading = async {
+                    let (mut head, body) = answer.await.unwrap().into_parts();
+                    let (body, trailers) = read_theirs(body).await.unwrap();
+                    head.headers.remove("date").unwrap();
+                    assert_eq!(head.headers.remove("x-path").unwrap(), uri);
+                    assert_eq!(head.headers.remove("x-method").unwrap(), method.as_str());
+                    assert!(head.headers == message.fields && trailers == message.trailers);
+                    assert!(body == message.whole());
+                };
+                tokio::join!(sending, reading);
+            });
+        }
+        let all = tokio::time::timeout(PATIENCE, calls.join_all());
+        all.await.expect("all are answered");
+        stop.send(()).unwrap();
+        drop(sender);
+        tokio::time::timeout(PATIENCE, ended).await.expect("it ends").unwrap().unwrap();
+    }
+}
+
+/// A server of theirs that does the same, on one connection.
+async fn theirs(socket: TcpStream, window: u32, table: u32) {
+    let mut builder = h2::server::Builder::new();
+    builder.initial_window_size(window).header_table_size(table).max_concurrent_streams(100);
+    let mut connection = builder.handshake(socket).await.unwrap();
+    while let Some(next) = connection.accept().await {
+        let Ok((request, mut respond)) = next else { return };
+        tokio::spawn(async move {
+            let (head, body) = request.into_parts();
+            let Ok((body, trailers)) = read_theirs(body).await else { return };
+            let mut answer = Response::new(());
+            *answer.headers_mut() = head.headers;
+            answer.headers_mut().insert("x-path", HeaderValue::from_str(&head.uri.to_string()).unwrap());
+            let message = Message { fields: HeaderMap::new(), body: vec![body.into()], trailers };
+            // It may not be wanted any more.
+            if let Ok(stream) = respond.send_response(answer, false) {
+                let _ = send_theirs(stream, &message).await;
+            }
+        });
+    }
+}
+
+async fn head(receiving: &mut Receiving) -> Result<HeaderMap, Error> {
+    Ok(poll_fn(|cx| receiving.poll_response(cx)).await?.fields)
+}
+
+/// A message's body. Those with trailers come in by HTTP/2 alone: they go
+/// through the server of ours above.
+fn body(message: &Message) -> Body {
+    Body::full(message.whole().into())
+}
+
+#[tokio::test]
+async fn a_server_of_theirs_gets_what_a_client_says_and_is_heard() {
+    let mut draw = fastrand::Rng::with_seed(22);
+    for (window, table) in [(1000, 4096), (1 << 20, 0), (65_535, 100)] {
+        let (ours, socket) = pair().await;
+        tokio::spawn(theirs(socket, window, table));
+        let mut driver = Driver::of_server(ours, 100, 1 << 16);
+        let link = driver.link().clone();
+        let driving = tokio::spawn(async move { poll_fn(|cx| driver.poll(cx)).await });
+        let mut calls = JoinSet::new();
+        for number in 0..150 {
+            let (message, link) = (Message::draw(&mut draw), link.clone());
+            let leaves = draw.u8(..) < 30;
+            calls.spawn(async move {
+                let mut request = Request::new(());
+                let uri = format!("http://shop.example/{}?{number}", number % 7);
+                *request.uri_mut() = uri.parse().unwrap();
+                *request.method_mut() = Method::POST;
+                *request.headers_mut() = message.fields.clone();
+                let parts = request.into_parts().0;
+                let has_body = !message.body.is_empty();
+                let (mut receiving, sending) = poll_fn(|cx| link.poll_open(cx, &parts, has_body)).await.unwrap();
+                if leaves {
+                    return;
+                }
+                let sending = async {
+                    if let Some(sending) = sending {
+                        Pin::new(&mut Pipe::new(sending, body(&message))).await;
+                    }
+                };
+                let reading = async {
+                    let mut fields = head(&mut receiving).await.unwrap();
+                    assert_eq!(fields.remove("x-path").unwrap(), uri);
+                    assert!(fields == message.fields);
+                    let whole = Incoming::new(Some(receiving), None).collect().await.unwrap();
+                    assert!(whole.to_bytes() == message.whole());
+                };
+                tokio::join!(sending, reading);
+            });
+        }
+        tokio::time::timeout(PATIENCE, calls.join_all()).await.expect("all are answered");
+        driving.abort();
+        assert!(driving.await.unwrap_err().is_cancelled());
+        let parts = Request::new(()).into_parts().0;
+        let opened = poll_fn(|cx| link.poll_open(cx, &parts, false)).await;
+        assert_eq!(opened.err(), Some(Error::Closed));
+    }
+}

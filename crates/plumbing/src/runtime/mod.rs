@@ -1,0 +1,9 @@
+//! Time, timers, signals and shutdown.
+
+pub mod alarm;
+pub mod clock;
+pub mod critical;
+pub mod shutdown;
+pub mod signals;
+pub(crate) mod waker_set;
+pub mod wheel;

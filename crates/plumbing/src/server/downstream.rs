@@ -1,0 +1,92 @@
+//! Facts about an accepted connection.
+
+use crate::protocol::h1::{Doubt, Guess};
+use crate::server::worker::Worker;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, OnceLock};
+
+/// The client's side of a connection, as request tasks see it.
+pub struct Downstream {
+    /// Address of the peer.
+    pub peer: SocketAddr,
+    /// The worker that serves the connection.
+    pub worker: Worker,
+    /// True when descriptors have run short: answer `fd_limit` and close.
+    pub fds_scarce: bool,
+    /// The connection is under TLS.
+    pub tls: bool,
+    local: Option<SocketAddr>,
+    /// Requests in progress.
+    requests: AtomicU32,
+    /// All requests so far; wraps.
+    begun: AtomicU32,
+    pub(crate) server_name: OnceLock<Box<str>>,
+}
+
+impl Downstream {
+    pub(crate) fn new(
+        peer: SocketAddr,
+        local: Option<SocketAddr>,
+        worker: Worker,
+        fds_scarce: bool,
+        tls: bool,
+    ) -> Downstream {
+        Downstream {
+            peer,
+            worker,
+            fds_scarce,
+            tls,
+            local,
+            requests: AtomicU32::new(0),
+            begun: AtomicU32::new(0),
+            server_name: OnceLock::new(),
+        }
+    }
+
+    /// A dummy for tests.
+    #[cfg(test)]
+    pub(crate) fn anybody() -> Arc<Downstream> {
+        let worker = Worker::here(&crate::runtime::shutdown::Shutdown::new(), crate::net::fds::Budget::unlimited());
+        Arc::new(Downstream::new(SocketAddr::from(([127, 0, 0, 1], 1)), None, worker, false, false))
+    }
+
+    /// A request begins.
+    pub(crate) fn begin(self: &Arc<Self>) -> Busy {
+        self.requests.fetch_add(1, Ordering::Relaxed);
+        self.begun.fetch_add(1, Ordering::Relaxed);
+        Busy(self.clone())
+    }
+
+    pub(crate) fn requests_begun(&self) -> u32 {
+        self.begun.load(Ordering::Relaxed)
+    }
+
+    /// The name that the client sent in its TLS handshake (SNI), in lower case.
+    pub fn server_name(&self) -> Option<&str> {
+        self.server_name.get().map(|name| &**name)
+    }
+
+    pub(crate) fn is_busy(&self) -> bool {
+        self.requests.load(Ordering::Relaxed) > 0
+    }
+
+    /// Address of the peer, without port, IPv4 where it is one.
+    pub fn ip(&self) -> IpAddr {
+        self.peer.ip().to_canonical()
+    }
+
+    /// Asks the kernel whether a client on this machine has closed its socket.
+    pub(crate) fn guess(&self, _: Doubt) -> Guess {
+        self.local.map_or(Guess::Unknown, |local| self.worker.sockets().guess(self.peer, local))
+    }
+}
+
+/// Counts a request until its response has ended.
+pub(crate) struct Busy(Arc<Downstream>);
+
+impl Drop for Busy {
+    fn drop(&mut self) {
+        self.0.requests.fetch_sub(1, Ordering::Relaxed);
+    }
+}

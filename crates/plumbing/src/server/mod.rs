@@ -1,0 +1,11 @@
+//! Downstream connections, their workers, and the responses that we generate.
+
+pub mod downstream;
+pub mod graceful_close;
+pub mod grpc_status;
+pub mod probe;
+pub mod refuse;
+pub mod serve;
+pub mod side;
+pub mod tunnel;
+pub mod worker;

@@ -1,0 +1,164 @@
+//! Copies bytes both ways on an upgraded connection, holding the request's slot until both sides
+//! close.
+
+use crate::body::Guard;
+use crate::message::reason::Reason;
+use crate::protocol::h1::{OnUpgrade, Upgraded};
+use crate::runtime::shutdown::Shutdown;
+use crate::runtime::wheel::Wheel;
+use crate::server::graceful_close::GracefulClose;
+use crate::server::worker::Worker;
+use parking_lot::Mutex;
+use std::io;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+/// How long an upgraded connection may last; `None` = without limit.
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    /// From its beginning.
+    pub life: Option<Duration>,
+    /// From the last byte either way.
+    pub idle: Option<Duration>,
+}
+
+/// Time allowed for the closing handshake.
+pub const LAST_WORDS: Duration = Duration::from_millis(500);
+
+/// Runs the tunnel as a task of `tunnels`. A drain ends it, for a WebSocket with a close frame; a
+/// stop drops it.
+pub fn open(
+    (client, pod): (OnUpgrade, Upgraded),
+    is_websocket: bool,
+    limits: Limits,
+    worker: &Worker,
+    tunnels: &Shutdown,
+    guard: Guard,
+) {
+    let (wheel, over) = (worker.wheel().clone(), tunnels.clone());
+    if is_websocket {
+        let (draining, timed_out) = (over.clone(), CancellationToken::new());
+        let expired = timed_out.clone().cancelled_owned();
+        let leave = async move {
+            tokio::select! { () = draining.draining() => {}, () = expired => {} }
+        };
+        let pod = GracefulClose::new(pod, Box::pin(leave));
+        worker.spawn(tunnels.track(async move {
+            let relayed = relay(client, pod, limits, wheel, guard, Some(timed_out));
+            tokio::select! { () = relayed => {}, () = over.stopping() => {} }
+        }));
+    } else {
+        worker.spawn(tunnels.track(async move {
+            tokio::select! { () = join(client, pod, limits, wheel, guard) => {}, () = over.draining() => {} }
+        }));
+    }
+}
+
+/// Copies until both sides close or a timeout passes. A half-close is forwarded.
+pub async fn join<P>(client: OnUpgrade, pod: P, limits: Limits, wheel: Wheel, guard: Guard)
+where
+    P: AsyncRead + AsyncWrite + Unpin,
+{
+    relay(client, pod, limits, wheel, guard, None).await;
+}
+
+/// [`join`], but a timeout first signals `timed_out` and allows [`LAST_WORDS`]
+/// for the closing handshake.
+async fn relay<P>(
+    client: OnUpgrade,
+    mut pod: P,
+    limits: Limits,
+    wheel: Wheel,
+    guard: Guard,
+    timed_out: Option<CancellationToken>,
+) where
+    P: AsyncRead + AsyncWrite + Unpin,
+{
+    let _guard = guard;
+    let Ok(client) = client.await else { return };
+    let last_byte = Arc::new(Mutex::new(Instant::now()));
+    // All traffic crosses the client's side, so watching that is enough.
+    let mut client = Watched { side: client, last_byte: last_byte.clone() };
+    let over = over(limits.life, &wheel);
+    let silent = silent(limits.idle, &wheel, &last_byte);
+    let mut copying = pin!(tokio::io::copy_bidirectional(&mut client, &mut pod));
+    let reason = tokio::select! {
+        copied = &mut copying => {
+            if let Err(error) = copied {
+                tracing::debug!(%error, "an upgraded connection broke off");
+            }
+            return;
+        }
+        () = over => Reason::UpgradeTimeout,
+        () = silent => Reason::IdleTimeout,
+    };
+    tracing::info!(%reason, "an upgraded connection was closed");
+    if let Some(timed_out) = timed_out {
+        timed_out.cancel();
+        tokio::select! { _ = copying => {}, () = wheel.sleep(LAST_WORDS) => {} }
+    }
+}
+
+async fn over(life: Option<Duration>, wheel: &Wheel) {
+    match life {
+        Some(life) => wheel.sleep(life).await,
+        None => std::future::pending().await,
+    }
+}
+
+async fn silent(idle: Option<Duration>, wheel: &Wheel, last_byte: &Mutex<Instant>) {
+    let Some(idle) = idle else { return std::future::pending().await };
+    loop {
+        let due = *last_byte.lock() + idle;
+        if due <= Instant::now() {
+            return;
+        }
+        wheel.sleep_until(due).await;
+    }
+}
+
+/// The client's side; notes when bytes went either way.
+struct Watched {
+    side: Upgraded,
+    last_byte: Arc<Mutex<Instant>>,
+}
+
+impl Watched {
+    fn moved(&self) {
+        *self.last_byte.lock() = Instant::now();
+    }
+}
+
+impl AsyncRead for Watched {
+    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let before = buf.filled().len();
+        let read = Pin::new(&mut self.side).poll_read(cx, buf);
+        if buf.filled().len() > before {
+            self.moved();
+        }
+        read
+    }
+}
+
+impl AsyncWrite for Watched {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+        let written = Pin::new(&mut self.side).poll_write(cx, buf);
+        if matches!(written, Poll::Ready(Ok(bytes)) if bytes > 0) {
+            self.moved();
+        }
+        written
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.side).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.side).poll_shutdown(cx)
+    }
+}

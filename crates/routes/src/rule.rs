@@ -1,0 +1,209 @@
+//! Routes: which requests match, how they are changed, and where they go.
+
+use http::uri::{Authority, PathAndQuery, Scheme};
+use http::{HeaderName, HeaderValue, Method, StatusCode};
+use policy::revision::RevisionId;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Most matches, backends or header changes in one rule.
+const LIST_MAX: usize = 64;
+/// Headers that describe one connection. Changing them would corrupt the message's framing.
+const PROTECTED: [&str; 8] =
+    ["connection", "content-length", "expect", "host", "keep-alive", "te", "transfer-encoding", "upgrade"];
+
+/// The rules of one source object.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Route {
+    /// Names the source in logs.
+    pub name: Arc<str>,
+    /// Between equal matches the first wins.
+    pub rules: Vec<Rule>,
+}
+
+/// What happens to the requests that match.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Rule {
+    /// Any one is enough. None matches every request.
+    pub matches: Vec<Match>,
+    /// Applied before a backend's own filters.
+    pub filters: Filters,
+    /// Responds instead of a backend.
+    pub redirect: Option<Redirect>,
+    /// Share the requests by weight. With no weight at all, requests get 500.
+    pub backends: Vec<Backend>,
+    /// Limits the whole request, queueing included. Zero lifts a plain upstream's default.
+    pub request_timeout: Option<Duration>,
+    /// Limits one attempt at a backend. Zero lifts a plain upstream's default.
+    pub backend_timeout: Option<Duration>,
+}
+
+/// Conditions that must all hold. The best match has the most specific host,
+/// then an exact path, the longest prefix, a method, most headers, most parameters.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Match {
+    /// On the path, without the query.
+    pub path: PathMatch,
+    /// The request's method.
+    pub method: Option<Method>,
+    /// Exact values.
+    pub headers: Vec<(HeaderName, HeaderValue)>,
+    /// Exact values of query parameters, after percent-decoding.
+    pub query: Vec<(Box<str>, Box<str>)>,
+}
+
+/// A condition on the path.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum PathMatch {
+    /// The whole path.
+    Exact(Box<str>),
+    /// Whole segments: `/a` and `/a/` match `/a` and `/a/b`, but not `/ab`.
+    Prefix(Box<str>),
+    /// Any path that starts with this text.
+    StartsWith(Box<str>),
+}
+
+impl Default for PathMatch {
+    fn default() -> PathMatch {
+        PathMatch::Prefix("/".into())
+    }
+}
+
+impl PathMatch {
+    /// The path as it was written.
+    pub fn text(&self) -> &str {
+        let (PathMatch::Exact(text) | PathMatch::Prefix(text) | PathMatch::StartsWith(text)) = self;
+        text
+    }
+}
+
+/// Changes to a request and its response.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Filters {
+    /// On the way to the backend.
+    pub request_headers: HeaderChanges,
+    /// On the way to the client.
+    pub response_headers: HeaderChanges,
+    /// The `Host` that the backend sees.
+    pub host: Option<Authority>,
+    /// The path that the backend sees. The query is kept.
+    pub path: Option<PathRewrite>,
+}
+
+/// Header edits, applied in the order of the fields.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct HeaderChanges {
+    /// Deletes all values.
+    pub remove: Vec<HeaderName>,
+    /// Replaces all values.
+    pub set: Vec<(HeaderName, HeaderValue)>,
+    /// Appends a value.
+    pub add: Vec<(HeaderName, HeaderValue)>,
+}
+
+/// A new path.
+#[derive(Clone, Debug, PartialEq)]
+pub enum PathRewrite {
+    /// Replaces the whole path.
+    Full(Box<str>),
+    /// Replaces the part that matched.
+    Prefix(Box<str>),
+}
+
+/// A redirect. Parts that are not set come from the request.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Redirect {
+    /// 301, 302, 303, 307 or 308.
+    pub status: StatusCode,
+    /// Without `port`, it also selects the scheme's default port.
+    pub scheme: Option<Scheme>,
+    /// Without a port.
+    pub host: Option<Authority>,
+    /// Left out of `Location` if it is the scheme's default.
+    pub port: Option<u16>,
+    /// The query is kept.
+    pub path: Option<PathRewrite>,
+}
+
+/// One share of a rule's requests.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Backend {
+    /// Where they go.
+    pub target: Target,
+    /// Relative to the rule's other backends; zero gets nothing.
+    pub weight: u32,
+    /// For this share alone.
+    pub filters: Filters,
+}
+
+/// Where a backend's requests go.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Target {
+    /// A revision that we scale: its requests are held, limited and counted.
+    Revision(RevisionId),
+    /// An entry of [`crate::RouteConfig::upstreams`].
+    Upstream(Arc<str>),
+    /// A reference that the platform could not resolve. Its share gets 500.
+    Unresolved,
+}
+
+impl Rule {
+    /// Checks what the types do not. Platforms publish only rules that pass.
+    ///
+    /// # Errors
+    /// Names the first invalid field.
+    pub fn validate(&self) -> Result<(), String> {
+        bounded("matches", self.matches.len())?;
+        bounded("backends", self.backends.len())?;
+        self.matches.iter().try_for_each(|condition| valid_path("path", condition.path.text()))?;
+        for filters in self.backends.iter().map(|backend| &backend.filters).chain([&self.filters]) {
+            filters.request_headers.validate("request headers")?;
+            filters.response_headers.validate("response headers")?;
+            filters.path.iter().try_for_each(|path| path.validate("rewrite path"))?;
+        }
+        let Some(redirect) = &self.redirect else { return Ok(()) };
+        if ![301, 302, 303, 307, 308].contains(&redirect.status.as_u16()) {
+            return Err(format!("redirect status: {} is not 301, 302, 303, 307 or 308", redirect.status.as_u16()));
+        }
+        redirect.path.iter().try_for_each(|path| path.validate("redirect path"))
+    }
+}
+
+impl HeaderChanges {
+    /// The headers that it touches.
+    pub fn names(&self) -> impl Iterator<Item = &HeaderName> {
+        self.remove.iter().chain(self.set.iter().chain(&self.add).map(|(name, _)| name))
+    }
+
+    fn validate(&self, field: &str) -> Result<(), String> {
+        bounded(field, self.names().count())?;
+        match self.names().find(|name| PROTECTED.contains(&name.as_str()) || name.as_str().starts_with("x-zeroscale-"))
+        {
+            Some(name) => Err(format!("{field}: {name} is set by the proxy and cannot be changed")),
+            None => Ok(()),
+        }
+    }
+}
+
+impl PathRewrite {
+    fn validate(&self, field: &str) -> Result<(), String> {
+        match self {
+            PathRewrite::Prefix(path) if path.is_empty() => Ok(()),
+            PathRewrite::Full(path) | PathRewrite::Prefix(path) => valid_path(field, path),
+        }
+    }
+}
+
+pub(crate) fn bounded(field: &str, length: usize) -> Result<(), String> {
+    if length > LIST_MAX { Err(format!("{field}: {length} entries; the limit is {LIST_MAX}")) } else { Ok(()) }
+}
+
+pub(crate) fn valid_path(field: &str, path: &str) -> Result<(), String> {
+    if path.starts_with('/')
+        && path.is_ascii()
+        && path.parse::<PathAndQuery>().is_ok_and(|parsed| parsed.path() == path)
+    {
+        return Ok(());
+    }
+    Err(format!("{field}: {path:?} must start with / and be percent-encoded, without a query"))
+}

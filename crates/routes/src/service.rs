@@ -1,0 +1,105 @@
+//! Per-service rules, in the form that users write on every platform.
+
+use crate::rule::{bounded, valid_path};
+use http::{HeaderName, HeaderValue};
+use serde::{Deserialize, Serialize};
+
+/// Largest static response or waiting page text, in bytes.
+const TEXT_MAX: usize = 16 * 1024;
+
+/// What the activator does with a service's requests before it queues them.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ServiceRules {
+    /// The first that matches responds.
+    pub static_responses: Vec<StaticResponse>,
+    /// Shown to browsers while the service has no ready pod.
+    pub waiting_page: Option<WaitingPage>,
+    /// Which requests prefer the same pod.
+    pub affinity: Option<Affinity>,
+}
+
+/// A response to GET and HEAD that neither wakes the service nor keeps it awake.
+#[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub struct StaticResponse {
+    /// The exact path, without a query.
+    pub path: String,
+    /// Default: 200.
+    pub status: Option<u16>,
+    /// Default: plain text.
+    pub content_type: Option<String>,
+    /// At most 16 KiB.
+    pub body: Option<String>,
+}
+
+/// A page that browsers get while the service starts. It reloads until the app responds.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct WaitingPage {
+    /// The heading, as plain text.
+    pub title: Option<String>,
+    /// A paragraph, as plain text.
+    pub message: Option<String>,
+}
+
+/// Requests with the same value go to the same pod while it has a free slot. Set one field.
+#[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct Affinity {
+    /// The name of a request header.
+    pub header: Option<String>,
+    /// The name of a cookie.
+    pub cookie: Option<String>,
+}
+
+impl ServiceRules {
+    /// Platforms publish only rules that pass.
+    ///
+    /// # Errors
+    /// Names the first invalid field.
+    pub fn validate(&self) -> Result<(), String> {
+        bounded("staticResponses", self.static_responses.len())?;
+        for (index, response) in self.static_responses.iter().enumerate() {
+            response.validate().map_err(|error| format!("staticResponses[{index}].{error}"))?;
+        }
+        if let Some(page) = &self.waiting_page {
+            short("waitingPage.title", &page.title)?;
+            short("waitingPage.message", &page.message)?;
+        }
+        let (field, name) = match &self.affinity {
+            None => return Ok(()),
+            Some(Affinity { header: Some(name), cookie: None }) => ("header", name),
+            Some(Affinity { header: None, cookie: Some(name) }) => ("cookie", name),
+            Some(_) => return Err("affinity: set either header or cookie".into()),
+        };
+        // Cookie names are tokens, like header names.
+        name.parse::<HeaderName>().map(drop).map_err(|_| format!("affinity.{field}: {name:?} is not a {field} name"))
+    }
+}
+
+impl StaticResponse {
+    fn validate(&self) -> Result<(), String> {
+        valid_path("path", &self.path)?;
+        match self.status {
+            Some(status @ (204 | 205 | 304)) if self.body.as_ref().is_some_and(|body| !body.is_empty()) => {
+                return Err(format!("body: a {status} response has none"));
+            }
+            None | Some(200..=599) => {}
+            Some(status) => return Err(format!("status: {status} is not between 200 and 599")),
+        }
+        if let Some(value) = self.content_type.as_ref().filter(|value| value.parse::<HeaderValue>().is_err()) {
+            return Err(format!("contentType: {value:?} is not a header value"));
+        }
+        short("body", &self.body)
+    }
+}
+
+fn short(field: &str, text: &Option<String>) -> Result<(), String> {
+    match text {
+        Some(text) if text.len() > TEXT_MAX => Err(format!("{field}: {} bytes; the limit is {TEXT_MAX}", text.len())),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,7 @@
+//! The subcommands of `zeroscale`, run as a user runs them.
+
+mod demo;
+mod record;
+mod status;
+mod support;
+mod why;

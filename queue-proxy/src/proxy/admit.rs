@@ -1,0 +1,26 @@
+//! Phase 2: accept the request and count it for the autoscaler.
+
+use super::context::RequestContext;
+use super::reject::Rejection;
+use plumbing::message::reason::Reason;
+use plumbing::server::refuse::Refusal;
+
+/// `proxied`: an activator has counted the request too.
+#[inline]
+pub(super) fn admit(ctx: &mut RequestContext<'_>, proxied: bool, kubelet_probe: bool) -> Result<(), Rejection> {
+    let sidecar = ctx.sidecar;
+    sidecar.drain.seen_request();
+    if ctx.downstream.fds_scarce {
+        return Err(Rejection::Refused(Refusal::new(Reason::FdLimit).closing()));
+    }
+    // An offer never queues, because the activator can try another pod.
+    if let (Some(_), Some(limiter)) = (&ctx.offer, &sidecar.limiter) {
+        let Some(permit) = limiter.try_take() else { return Err(Rejection::NoFreeSlot) };
+        ctx.slot.permit = Some(permit);
+    }
+    if !(kubelet_probe && sidecar.settings.exempt_kubelet_probes) {
+        ctx.slot.in_flight = Some(sidecar.enter(proxied, ctx.moment));
+    }
+    ctx.telemetry.proxied();
+    Ok(())
+}

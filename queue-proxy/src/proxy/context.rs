@@ -1,0 +1,62 @@
+//! The state that a request carries through the phases, on either path.
+
+use super::reject::Rejection;
+use crate::sidecar::{InFlightGuard, Sidecar};
+use http::HeaderValue;
+use observe::RequestTelemetry;
+use plumbing::admission::limiter::Permit;
+use plumbing::body::deadline::Deadlines;
+use plumbing::server::downstream::Downstream;
+use policy::moment::Moment;
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::Poll;
+use tokio::time::Instant;
+
+/// Dropping it, as happens when the client disconnects, releases the slot.
+pub(super) struct RequestContext<'a> {
+    pub(super) sidecar: &'a Arc<Sidecar>,
+    pub(super) downstream: &'a Downstream,
+    pub(super) slot: Slot,
+    /// They start on arrival, so time in the queue counts.
+    pub(super) deadlines: Deadlines,
+    pub(super) telemetry: RequestTelemetry,
+    /// The nonce of an activator's offer: serve at once or hand back.
+    pub(super) offer: Option<Box<HeaderValue>>,
+    /// The latest clock reading: on arrival, or on leaving the queue.
+    pub(super) now: Instant,
+    /// `now` on the clock that stats use.
+    pub(super) moment: Moment,
+}
+
+/// What a request holds until the last byte of its response.
+#[derive(Default)]
+pub(super) struct Slot {
+    pub(super) in_flight: Option<InFlightGuard>,
+    /// `None` without a concurrency limit.
+    pub(super) permit: Option<Permit>,
+}
+
+impl Slot {
+    /// Like dropping the slot, but without reading the clock.
+    pub(super) fn release(self, at: Moment) {
+        drop(self.permit);
+        if let Some(in_flight) = self.in_flight {
+            in_flight.leave(at);
+        }
+    }
+}
+
+impl RequestContext<'_> {
+    /// Awaits `future` until one of the request's deadlines passes.
+    pub(super) fn within_deadlines<F: Future + Unpin>(
+        &mut self,
+        mut future: F,
+    ) -> impl Future<Output = Result<F::Output, Rejection>> {
+        poll_fn(move |cx| match Pin::new(&mut future).poll(cx) {
+            Poll::Ready(output) => Poll::Ready(Ok(output)),
+            Poll::Pending => self.deadlines.poll_passed(cx).map(|reason| Err(reason.into())),
+        })
+    }
+}

@@ -1,0 +1,54 @@
+//! The fast path: the same phases for a request that stays in its wire format.
+//! Probes, upgrades and gRPC calls never come here.
+//!
+//! Every request allocates this future, and glibc's thread cache serves only up
+//! to 1,032 bytes, so the rare branches are boxed.
+
+use super::reject::Rejection;
+use super::respond::Expected;
+use super::{admit, queue, receive, reject, respond, upstream};
+use crate::sidecar::Sidecar;
+use plumbing::body::Body;
+use plumbing::client::Answer;
+use plumbing::protocol::h1::{Answered, FastRequest};
+use plumbing::server::downstream::Downstream;
+use std::pin::pin;
+use std::sync::Arc;
+
+#[expect(clippy::manual_async_fn, reason = "`async fn` stores its arguments twice, enlarging the future")]
+pub(super) fn proxy(
+    sidecar: &Arc<Sidecar>,
+    downstream: &Downstream,
+    mut request: FastRequest,
+) -> impl Future<Output = Option<Answered<Body>>> {
+    async move {
+        let mut ctx = receive::receive_fast(sidecar, downstream, &mut request);
+        let outcome = 'fast: {
+            if let Err(rejection) = admit::admit(&mut ctx, request.is_proxied(), false) {
+                break 'fast Err(rejection);
+            }
+            if let Err(rejection) = queue::acquire(&mut ctx).await {
+                break 'fast Err(rejection);
+            }
+            ctx.telemetry.at_app_fast(&mut request, ctx.moment);
+            let retryable = request.is_retryable();
+            let unsent = {
+                let call = pin!(downstream.worker.pool().call(sidecar.config.app, request, retryable, ctx.now));
+                let result = ctx.within_deadlines(call).await;
+                match result {
+                    Ok(Answer::Plain(response, home)) => {
+                        return Some(Answered::Relay(respond::relay(ctx, response, home)));
+                    }
+                    Ok(Answer::Whole(sent, _)) => break 'fast sent.map_err(Rejection::Upstream),
+                    Ok(Answer::NotSent(request)) => request,
+                    Err(rejection) => break 'fast Err(rejection),
+                }
+            };
+            Box::pin(upstream::send_unpooled(&mut ctx, unsent, retryable)).await
+        };
+        Some(Answered::Whole(Box::new(match outcome {
+            Ok(response) => respond::respond(ctx, Expected::default(), response),
+            Err(rejection) => reject::reject(ctx, rejection),
+        })))
+    }
+}

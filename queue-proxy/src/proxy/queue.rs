@@ -1,0 +1,27 @@
+//! Phase 3: wait, first in, first out, until the app is below its concurrency limit.
+
+use super::context::RequestContext;
+use super::reject::Rejection;
+use plumbing::admission::limiter::Asked;
+use plumbing::runtime::clock;
+use tokio::time::Instant;
+
+pub(super) async fn acquire(ctx: &mut RequestContext<'_>) -> Result<(), Rejection> {
+    // An offer has its permit already, and an uncounted probe needs none.
+    let needs_permit = ctx.slot.permit.is_none() && ctx.slot.in_flight.is_some();
+    let Some(limiter) = ctx.sidecar.limiter.as_ref().filter(|_| needs_permit) else { return Ok(()) };
+    ctx.telemetry.queued();
+    let waiting = match limiter.ask_at(ctx.moment) {
+        Asked::Go(permit) => {
+            ctx.slot.permit = Some(permit);
+            return Ok(());
+        }
+        Asked::Refuse(why) => return Err(Rejection::Refused(why.into())),
+        Asked::Wait(waiting) => waiting,
+    };
+    let permit = ctx.within_deadlines(waiting).await?.map_err(|why| Rejection::Refused(why.into()))?;
+    ctx.slot.permit = Some(permit);
+    ctx.now = Instant::now();
+    ctx.moment = clock::at(ctx.now);
+    Ok(())
+}

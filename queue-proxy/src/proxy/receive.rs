@@ -1,0 +1,105 @@
+//! Phase 1: remove untrusted headers, start telemetry and deadlines, and rewrite
+//! the head for the app.
+
+use super::context::{RequestContext, Slot};
+use super::respond::Expected;
+use crate::sidecar::Sidecar;
+use http::header::{CONTENT_LENGTH, COOKIE, EXPECT, HeaderValue};
+use http::{HeaderMap, Method, Request, Version, request};
+use hyper::body::Body as _;
+use observe::RequestFacts;
+use plumbing::body::deadline::Deadlines;
+use plumbing::body::incoming::Incoming;
+use plumbing::message::flags::HeaderFlags;
+use plumbing::message::head::Head;
+use plumbing::message::headers;
+use plumbing::message::target::{self, AsItCame};
+use plumbing::protocol::h1::FastRequest;
+use plumbing::runtime::clock;
+use plumbing::server::downstream::Downstream;
+use std::sync::Arc;
+use tokio::time::Instant;
+
+/// A request on the general path.
+pub(super) struct InboundRequest {
+    pub(super) arrived: Instant,
+    pub(super) head: Head,
+    /// Describes the headers before they were rewritten.
+    pub(super) flags: HeaderFlags,
+    pub(super) parts: request::Parts,
+    pub(super) body: Incoming,
+}
+
+pub(super) fn receive<'a>(
+    sidecar: &'a Arc<Sidecar>,
+    downstream: &'a Downstream,
+    request: Request<Incoming>,
+) -> (RequestContext<'a>, InboundRequest, Expected) {
+    let (config, now) = (&sidecar.config, Instant::now());
+    let moment = clock::at(now);
+    let (mut parts, body) = request.into_parts();
+    let flags = headers::receive(&mut parts.headers, downstream.ip(), &config.trust);
+    let protocol = if flags.have(HeaderFlags::CONNECTION) { headers::upgrade_protocol(&parts.headers) } else { None };
+    let upgrade = protocol.and_then(|protocol| Some(Box::new((body.on_upgrade()?, protocol))));
+    let expected = Expected { upgrade, head_only: parts.method == Method::HEAD };
+    // An untrusted client cannot pose as a prober by its user agent.
+    let by_agent = config.in_pod && config.trust.peers.contains(downstream.ip());
+    let facts = RequestFacts {
+        by_agent,
+        parts: &parts,
+        target: AsItCame::of(&parts),
+        peer: downstream.peer,
+        tls: downstream.tls,
+        body_length: body.size_hint().exact(),
+    };
+    let telemetry = sidecar.observer.begin_at(&facts, flags, moment);
+    let mut head = Head::at_sidecar(&parts, flags, by_agent);
+    let offer = head.offer.take().filter(|_| sidecar.settings.offers).map(Box::new);
+    let deadlines = Deadlines::since(downstream.worker.wheel(), &config.timeouts, now);
+    let ctx = RequestContext { sidecar, downstream, slot: Slot::default(), deadlines, telemetry, offer, now, moment };
+    if head.probe.is_none() {
+        rewrite(&ctx, &mut parts, flags, &body);
+    }
+    (ctx, InboundRequest { arrived: now, head, flags, parts, body }, expected)
+}
+
+/// The codec has already rewritten a fast request's head.
+#[inline]
+pub(super) fn receive_fast<'a>(
+    sidecar: &'a Arc<Sidecar>,
+    downstream: &'a Downstream,
+    request: &mut FastRequest,
+) -> RequestContext<'a> {
+    let now = Instant::now();
+    let moment = clock::at(now);
+    let telemetry = sidecar.observer.begin_fast(request, downstream, moment);
+    let deadlines = request.limits(downstream.worker.wheel(), &sidecar.config.timeouts, now);
+    let offer = request.take_offer();
+    RequestContext { sidecar, downstream, slot: Slot::default(), deadlines, telemetry, offer, now, moment }
+}
+
+fn rewrite(ctx: &RequestContext<'_>, parts: &mut request::Parts, flags: HeaderFlags, body: &Incoming) {
+    let config = &ctx.sidecar.config;
+    AsItCame::alone(parts);
+    target::to_app(parts, config.app);
+    headers::to_app(&mut parts.headers, flags, ctx.downstream.ip(), config.compat);
+    if parts.version == Version::HTTP_2 {
+        join_cookies(&mut parts.headers);
+    } else if body.is_end_stream() && matches!(parts.method, Method::POST | Method::PUT | Method::PATCH) {
+        parts.headers.insert(CONTENT_LENGTH, HeaderValue::from_static("0"));
+    }
+    if ctx.offer.is_some() {
+        // The activator added it. Our own 100 tells it that the offer is accepted.
+        parts.headers.remove(EXPECT);
+    }
+}
+
+/// HTTP/2 clients may split `Cookie`, but apps expect one header.
+fn join_cookies(headers: &mut HeaderMap) {
+    let crumbs: Vec<&[u8]> = headers.get_all(COOKIE).iter().map(HeaderValue::as_bytes).collect();
+    if crumbs.len() > 1
+        && let Ok(cookie) = HeaderValue::from_bytes(&crumbs.join(&b"; "[..]))
+    {
+        headers.insert(COOKIE, cookie);
+    }
+}

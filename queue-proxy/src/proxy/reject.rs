@@ -1,0 +1,69 @@
+//! Turns a failure in any phase into a response.
+
+use super::context::RequestContext;
+use crate::sidecar::Sidecar;
+use http::{HeaderValue, Response, StatusCode};
+use observe::End;
+use plumbing::body::Body;
+use plumbing::client::SendError;
+use plumbing::message::headers;
+use plumbing::message::reason::Reason;
+use plumbing::server::refuse::Refusal;
+
+/// Why a request gets no response from the app.
+pub(super) enum Rejection {
+    /// The app is at its limit and the request may not queue.
+    NoFreeSlot,
+    Upstream(SendError),
+    Refused(Refusal),
+}
+
+impl From<Reason> for Rejection {
+    fn from(reason: Reason) -> Rejection {
+        Rejection::Refused(Refusal::new(reason))
+    }
+}
+
+pub(super) fn reject(ctx: RequestContext<'_>, rejection: Rejection) -> Response<Body> {
+    let sidecar = ctx.sidecar;
+    let refusal = match (rejection, &ctx.offer) {
+        (Rejection::NoFreeSlot, Some(nonce)) => {
+            return ctx.telemetry.answers(handback(sidecar, nonce, Reason::QueueFull, "full"), End::Whole);
+        }
+        (Rejection::Upstream(SendError::NotSent { error }), Some(nonce)) => {
+            tracing::debug!(pod = %sidecar.config.pod, error, "the app cannot be reached; handing the request back");
+            return ctx.telemetry.answers(handback(sidecar, nonce, Reason::ConnectFailed, "not-sent"), End::Whole);
+        }
+        (Rejection::NoFreeSlot, None) => Refusal::new(Reason::QueueFull),
+        (Rejection::Upstream(error), _) => upstream_failure(sidecar, error),
+        (Rejection::Refused(refusal), _) => refusal,
+    };
+    tracing::debug!(pod = %sidecar.config.pod, reason = %refusal.reason, "refused a request");
+    ctx.telemetry.answers(refusal.response(), if refusal.is_timeout() { End::TimedOut } else { End::Whole })
+}
+
+/// Tells the activator that its offer never reached the app, so any request may be retried.
+fn handback(sidecar: &Sidecar, nonce: &HeaderValue, reason: Reason, cause: &str) -> Response<Body> {
+    let mut response = Refusal::new(reason).response();
+    *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
+    let value = [nonce.as_bytes(), format!(" {cause} free={}", sidecar.free_slots()).as_bytes()].concat();
+    if let Ok(value) = HeaderValue::from_bytes(&value) {
+        response.headers_mut().insert(headers::HANDBACK, value);
+    }
+    response
+}
+
+fn upstream_failure(sidecar: &Sidecar, error: SendError) -> Refusal {
+    let pod = &sidecar.config.pod;
+    if let Some(refusal) = error.refusal() {
+        tracing::warn!(%pod, reason = %refusal.reason, error = %refusal.text, "a request failed at the app");
+        return refusal;
+    }
+    let (reason, error) = error.into_reason();
+    if reason == Reason::Malformed {
+        tracing::debug!(%pod, %reason, error, "reading the request body failed");
+    } else {
+        tracing::error!(%pod, %reason, error, "a request failed at the app");
+    }
+    Refusal::new(reason)
+}

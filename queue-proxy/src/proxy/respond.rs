@@ -1,0 +1,85 @@
+//! Phase 5: pass the app's response on. The slot is held until its last byte, or
+//! until both ends of an upgraded connection have closed.
+
+use super::context::RequestContext;
+use super::reject::{Rejection, reject};
+use crate::lease;
+use http::header::{CONTENT_LENGTH, HeaderValue};
+use http::{Response, StatusCode, Version};
+use hyper::body::Body as _;
+use plumbing::body::{Body, Origin};
+use plumbing::client::{Home, Received};
+use plumbing::message::flags::HeaderFlags;
+use plumbing::message::headers;
+use plumbing::message::reason::Reason;
+use plumbing::protocol::h1::{OnUpgrade, Relay, Source, Withheld};
+use plumbing::runtime::clock;
+use plumbing::server::refuse::Refusal;
+use plumbing::server::{grpc_status, tunnel};
+use tokio::time::Instant;
+
+/// What the client expects of the response.
+#[derive(Default)]
+pub(super) struct Expected {
+    /// The client's side of a requested upgrade, and the protocol's name.
+    pub(super) upgrade: Option<Box<(OnUpgrade, HeaderValue)>>,
+    pub(super) head_only: bool,
+}
+
+pub(super) fn respond(mut ctx: RequestContext<'_>, expected: Expected, response: Response<Received>) -> Response<Body> {
+    let (sidecar, now) = (ctx.sidecar, Instant::now());
+    let (mut parts, mut body) = response.into_parts();
+    let flags = HeaderFlags::of(&parts.headers);
+    if flags.have(HeaderFlags::ANSWER) && sidecar.settings.leases {
+        lease::take_from_response(sidecar, &mut parts.headers);
+    }
+    ctx.telemetry.answered_at(parts.status.as_u16(), clock::at(now));
+    let switching = parts.status == StatusCode::SWITCHING_PROTOCOLS;
+    if switching && let Err(refusal) = check_upgrade(&expected, headers::upgrade_protocol(&parts.headers).as_ref()) {
+        return reject(ctx, Rejection::Refused(refusal));
+    }
+    headers::marked_to_client(&mut parts.headers, flags, true, switching);
+    // The client's HTTP version does not depend on the app's.
+    parts.version = Version::HTTP_11;
+    if switching && let Some((upgrade, app)) = expected.upgrade.zip(body.take_upgraded()) {
+        let (client, protocol) = *upgrade;
+        let limits = tunnel::Limits { life: sidecar.config.timeouts.upgrade, idle: sidecar.config.timeouts.idle };
+        let close_frame =
+            sidecar.settings.websocket_close_frame && protocol.as_bytes().eq_ignore_ascii_case(b"websocket");
+        let guard = Box::new((ctx.slot, ctx.telemetry.tunnels()));
+        tunnel::open((client, app), close_frame, limits, &ctx.downstream.worker, &sidecar.tunnels, guard);
+        return Response::from_parts(parts, Body::empty());
+    }
+    let bodiless = expected.head_only || matches!(parts.status.as_u16(), 101 | 204 | 304);
+    if !bodiless && body.is_end_stream() {
+        parts.headers.entry(CONTENT_LENGTH).or_insert(HeaderValue::from_static("0"));
+    }
+    if sidecar.settings.buffer_response_start && Withheld::is_due(&parts.headers) {
+        parts.extensions.insert(Withheld);
+    }
+    let grpc = sidecar.settings.grpc_errors && grpc_status::is_call(&parts.headers);
+    ctx.deadlines.answered_at(now);
+    let body = Body::carried(body, Origin::App { grpc }, ctx.deadlines, Box::new(ctx.slot));
+    ctx.telemetry.passes_on(Response::from_parts(parts, body))
+}
+
+/// Passes on a response whose head the codec has already rewritten.
+#[inline]
+pub(super) fn relay(ctx: RequestContext<'_>, response: Source, home: Home) -> Box<Relay> {
+    let RequestContext { slot, mut deadlines, mut telemetry, .. } = ctx;
+    let (status, now) = (response.status().as_u16(), response.came_at());
+    telemetry.answered_at(status, clock::at(now));
+    deadlines.answered_at(now);
+    Box::new(Relay::new(response, home, deadlines, telemetry.meter(status, |at| slot.release(at))))
+}
+
+/// The app may switch only to the protocol that the client asked for. The message is Knative's.
+fn check_upgrade(expected: &Expected, got: Option<&HeaderValue>) -> Result<(), Refusal> {
+    let wanted = expected.upgrade.as_deref().map(|(_, protocol)| protocol);
+    let [got, wanted] = [got, wanted].map(|name| String::from_utf8_lossy(name.map_or(&[][..], HeaderValue::as_bytes)));
+    if wanted.is_empty() || !got.eq_ignore_ascii_case(&wanted) {
+        let text = format!("backend tried to switch protocol \"{got}\" when \"{wanted}\" was requested");
+        return Err(Refusal::because(Reason::BadAnswer, text));
+    }
+    Ok(())
+}

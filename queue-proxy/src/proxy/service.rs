@@ -1,0 +1,47 @@
+//! Connects the HTTP server to the general and the fast path.
+
+use super::{fast, proxy};
+use crate::sidecar::Sidecar;
+use http::{Request, Response};
+use plumbing::body::Body;
+use plumbing::body::incoming::Incoming;
+use plumbing::protocol::h1::{Answered, FastRequest, Rules};
+use plumbing::server::downstream::Downstream;
+use plumbing::server::grpc_status;
+use plumbing::server::serve::Service;
+use std::sync::Arc;
+
+/// Serves the main port.
+#[derive(Clone)]
+pub(crate) struct ProxyService(pub(crate) Arc<Sidecar>);
+
+impl Service for ProxyService {
+    fn whole(
+        &self,
+        downstream: Arc<Downstream>,
+        request: Request<Incoming>,
+    ) -> impl Future<Output = Response<Body>> + Send + 'static + use<> {
+        let sidecar = self.0.clone();
+        async move {
+            let is_grpc = sidecar.settings.grpc_errors && grpc_status::is_call(request.headers());
+            let response = proxy(&sidecar, &downstream, request).await;
+            if is_grpc { grpc_status::instead_of(response) } else { response }
+        }
+    }
+
+    fn is_strict(&self) -> bool {
+        self.0.settings.respond_to_malformed_http2
+    }
+
+    fn rules(&self, downstream: &Downstream) -> Option<Rules> {
+        self.0.settings.fast_path.then(|| Rules::of(downstream.ip(), &self.0.config.trust))
+    }
+
+    fn plain(
+        &self,
+        downstream: &Arc<Downstream>,
+        request: FastRequest,
+    ) -> impl Future<Output = Option<Answered<Body>>> + Send {
+        fast::proxy(&self.0, downstream, request)
+    }
+}

@@ -1,0 +1,53 @@
+//! Where the request path differs between the default and strict mode, resolved
+//! once at startup.
+
+use crate::options::Options;
+use observe::Observer;
+use policy::compat::Compat;
+use std::time::Duration;
+
+pub(crate) struct ProxySettings {
+    pub(super) fast_path: bool,
+    /// Take offers from activators, and advertise that in probe responses.
+    pub(super) offers: bool,
+    /// Read the busy lease from response headers.
+    pub(super) leases: bool,
+    /// Report our own errors to gRPC clients as a gRPC status.
+    pub(super) grpc_errors: bool,
+    /// Send a close frame when we end a WebSocket.
+    pub(super) websocket_close_frame: bool,
+    /// Check whether an app that closes an HTTP/1 connection speaks only HTTP/2.
+    pub(super) probe_version_after_close: bool,
+    /// Pass `Upgrade: h2c` on, although its tunnel carries many requests in one slot.
+    pub(super) forward_h2c_upgrade: bool,
+    /// A request marked as a kubelet probe is neither limited nor counted.
+    pub(super) exempt_kubelet_probes: bool,
+    /// Send non-retryable requests on idle connections that the app may be closing.
+    pub(super) reuse_unproven_connections: bool,
+    /// Buffer the start of a response as Go's server does.
+    pub(super) buffer_response_start: bool,
+    /// Respond 400 to a connection-specific header in HTTP/2 instead of resetting the stream.
+    pub(super) respond_to_malformed_http2: bool,
+    /// How long to wait for the app's `100 Continue`. Some apps never send one.
+    pub(super) continue_timeout: Duration,
+}
+
+impl ProxySettings {
+    pub(crate) fn new(compat: Compat, options: &Options, observer: &Observer) -> ProxySettings {
+        let strict = compat == Compat::Strict;
+        ProxySettings {
+            fast_path: !strict && !options.hold_slot && observer.supports_fast_path(),
+            offers: !strict,
+            leases: !strict,
+            grpc_errors: !strict,
+            websocket_close_frame: !strict,
+            probe_version_after_close: !strict,
+            forward_h2c_upgrade: strict,
+            exempt_kubelet_probes: strict,
+            reuse_unproven_connections: strict,
+            buffer_response_start: strict,
+            respond_to_malformed_http2: strict,
+            continue_timeout: if strict { Duration::from_secs(1) } else { Duration::from_millis(5) },
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! Phase 4: send the request to the app and wait for the response head.
+
+use super::context::RequestContext;
+use super::receive::InboundRequest;
+use super::reject::Rejection;
+use super::version;
+use http::header::EXPECT;
+use http::{Request, Response};
+use hyper::body::Body as _;
+use plumbing::body::Body;
+use plumbing::body::deadline::Deadlines;
+use plumbing::client::{Received, SendOptions};
+use plumbing::message::flags::HeaderFlags;
+use plumbing::message::reason::Reason;
+use plumbing::protocol::h1::{FastRequest, Hold, Interim};
+use std::pin::pin;
+use std::time::Duration;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+type Outcome = Result<Response<Received>, Rejection>;
+
+pub(super) fn send(ctx: &mut RequestContext<'_>, request: InboundRequest) -> impl Future<Output = Outcome> {
+    let InboundRequest { arrived, head, flags, mut parts, body } = request;
+    ctx.telemetry.at_app(&mut parts.headers, ctx.moment);
+    let mut options = options(ctx, head.idempotent && body.is_end_stream(), body.interim());
+    if flags.have(HeaderFlags::EXPECT) && parts.headers.contains_key(EXPECT) {
+        options.hold =
+            Hold::UntilContinueOr(ctx.downstream.worker.wheel().sleep(ctx.sidecar.settings.continue_timeout));
+    }
+    let request = Request::from_parts(parts, ctx.telemetry.reads(Body::incoming(body)));
+    async move {
+        if ctx.sidecar.options.hold_slot {
+            return Box::pin(send_detached(ctx, request, options, arrived)).await;
+        }
+        let sending = pin!(version::send(ctx.sidecar, ctx.downstream.worker.pool(), request, options));
+        ctx.within_deadlines(sending).await?.map_err(Rejection::Upstream)
+    }
+}
+
+/// Sends a fast request that found no idle connection. Only the general client
+/// connects, retries and chooses the HTTP version.
+pub(super) async fn send_unpooled(ctx: &mut RequestContext<'_>, request: FastRequest, retryable: bool) -> Outcome {
+    let options = options(ctx, retryable, Some(request.interim()));
+    let (parts, body) = request.into_whole();
+    let request = Request::from_parts(parts, if body.is_empty() { Body::empty() } else { Body::full(body) });
+    let sending = pin!(version::send(ctx.sidecar, ctx.downstream.worker.pool(), request, options));
+    ctx.within_deadlines(sending).await?.map_err(Rejection::Upstream)
+}
+
+fn options(ctx: &RequestContext<'_>, retryable: bool, interim: Option<Interim>) -> SendOptions {
+    SendOptions {
+        repeatable: retryable,
+        trusting: ctx.sidecar.settings.reuse_unproven_connections,
+        // An offer is handed back instead of waiting for the app to listen.
+        patience: if ctx.offer.is_some() { Duration::ZERO } else { ctx.sidecar.config.connect_retry },
+        interim,
+        ..SendOptions::default()
+    }
+}
+
+/// Sends the request in a task of its own, which keeps the slot until the app
+/// responds or a deadline passes, even if the client disconnects.
+async fn send_detached(
+    ctx: &mut RequestContext<'_>,
+    request: Request<Body>,
+    options: SendOptions,
+    arrived: Instant,
+) -> Outcome {
+    let (sidecar, worker) = (ctx.sidecar.clone(), &ctx.downstream.worker);
+    let (pool, slot) = (worker.pool().clone(), std::mem::take(&mut ctx.slot));
+    let mut deadlines = Deadlines::since(worker.wheel(), &sidecar.config.timeouts, arrived);
+    let (done, finished) = oneshot::channel();
+    worker.spawn(ctx.sidecar.closing.track(async move {
+        let outcome = tokio::select! {
+            sent = version::send(&sidecar, &pool, request, options) => sent.map_err(Rejection::Upstream),
+            reason = deadlines.passed() => Err(reason.into()),
+            () = sidecar.closing.stopping() => Err(Reason::Draining.into()),
+        };
+        let _ = done.send((outcome, slot));
+    }));
+    let (outcome, slot) = finished.await.map_err(|_| Reason::Draining)?;
+    ctx.slot = slot;
+    outcome
+}

@@ -1,0 +1,186 @@
+//! Sends a request in an HTTP version that the app speaks.
+//!
+//! A request keeps its client's version unless there is evidence against it.
+//! Only a SETTINGS frame proves HTTP/2, and only a status line proves HTTP/1.
+
+use crate::sidecar::Sidecar;
+use http::header::{CONNECTION, UPGRADE};
+use http::{Request, Response, Version, request};
+use parking_lot::Mutex;
+use plumbing::body::Body;
+use plumbing::body::replay::ReplayBody;
+use plumbing::client::{AppProtocol, Greeting, Pool, Received, SendError, SendOptions};
+use plumbing::message::target;
+use plumbing::protocol::h1::Break;
+use plumbing::server::grpc_status;
+use std::time::Duration;
+use tokio::time::{Instant, timeout};
+
+/// Bytes of a body buffered while HTTP/1 is unproven. Linux's default socket
+/// buffers take a little over 4 MiB before the app has read anything.
+const UNPROVEN_BYTES_MAX: usize = 6 << 20;
+/// Pause after an inconclusive probe. Doubles each time, up to 64 s.
+const REPROBE: Duration = Duration::from_secs(1);
+const REPROBE_DOUBLINGS_MAX: u32 = 6;
+/// How much longer than a request the app may take to send SETTINGS unprompted.
+const REJECTION_MARGIN: Duration = Duration::from_millis(200);
+
+/// What has been learned about one app.
+#[derive(Debug, Default)]
+pub(crate) struct AppVersion {
+    evidence: Mutex<Evidence>,
+    /// Held during a probe, so that concurrent requests share it.
+    probing: tokio::sync::Mutex<()>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Evidence {
+    /// Whether the app speaks each version; `None` while unproven.
+    http1: Option<bool>,
+    http2: Option<bool>,
+    inconclusive_probes: u32,
+    next_probe: Option<Instant>,
+}
+
+impl Evidence {
+    fn http2_only() -> Evidence {
+        Evidence { http1: Some(false), http2: Some(true), ..Evidence::default() }
+    }
+}
+
+/// Sends the request to the app.
+pub(crate) async fn send(
+    sidecar: &Sidecar,
+    pool: &Pool,
+    request: Request<Body>,
+    options: SendOptions,
+) -> Result<Response<Received>, SendError> {
+    let (mut parts, body) = request.into_parts();
+    let evidence = &sidecar.app_version.evidence;
+    let known = *evidence.lock();
+    let upgrades = keep_upgrade(&mut parts, sidecar.settings.forward_h2c_upgrade);
+    let came_by_http2 = parts.version == Version::HTTP_2;
+    let http2 = match (sidecar.options.app_protocol, known.http2) {
+        // HTTP/2 has no upgrades.
+        _ if upgrades => false,
+        (AppProtocol::Http1, _) => false,
+        (AppProtocol::H2c, _) => true,
+        (AppProtocol::Auto, _) if !came_by_http2 => known.http1 == Some(false),
+        (AppProtocol::Auto, Some(speaks)) => speaks,
+        // Without evidence, HTTP/1 is the safe guess, since a wrong one is noticed
+        // and retried. A gRPC call has no use for it.
+        (AppProtocol::Auto, None) => {
+            Box::pin(probe_http2(sidecar, pool)).await.unwrap_or_else(|| grpc_status::is_call(&parts.headers))
+        }
+    };
+    if http2 != came_by_http2 {
+        target::in_version(&mut parts, if http2 { Version::HTTP_2 } else { Version::HTTP_11 });
+    }
+    let may_switch = !http2 && !upgrades && sidecar.options.app_protocol == AppProtocol::Auto;
+    let is_guess = may_switch && known.http1.is_none();
+    let sent = match is_guess {
+        true => Box::pin(try_http1(sidecar, pool, parts, body, options)).await,
+        false => pool.send_to_app(sidecar.config.app, Request::from_parts(parts, body), options).await,
+    };
+    let sent = match sent {
+        // An HTTP/2 app has replaced one that spoke HTTP/1.
+        Err(SendError::OtherVersion { mut head }) if may_switch => {
+            *evidence.lock() = Evidence::http2_only();
+            target::in_version(&mut head, Version::HTTP_2);
+            Box::pin(pool.send_to_app(
+                sidecar.config.app,
+                Request::from_parts(*head, Body::empty()),
+                SendOptions::default(),
+            ))
+            .await
+        }
+        sent => sent,
+    };
+    // The app is gone or has been replaced, and the next may speak another version.
+    if matches!(sent, Err(SendError::NotSent { .. })) || (!is_guess && !upgrades && is_wrong_version(&sent)) {
+        *evidence.lock() = Evidence::default();
+    }
+    sent
+}
+
+/// True if the request asks for another protocol, such as a websocket. An offer
+/// of `h2c` does not count, and is declined except in strict mode: its tunnel
+/// would carry any number of requests in one slot.
+fn keep_upgrade(parts: &mut request::Parts, forward_h2c: bool) -> bool {
+    let Some(protocol) = parts.headers.get(UPGRADE) else { return false };
+    let is_h2c = protocol.as_bytes().eq_ignore_ascii_case(b"h2c");
+    if is_h2c && !forward_h2c {
+        parts.headers.remove(UPGRADE);
+        parts.headers.remove(CONNECTION);
+    }
+    !is_h2c
+}
+
+fn is_wrong_version(sent: &Result<Response<Received>, SendError>) -> bool {
+    matches!(sent, Err(SendError::OtherVersion { .. } | SendError::Broken { at: Break::Version, .. }))
+}
+
+/// Whether the app speaks HTTP/2; `None` without evidence.
+async fn probe_http2(sidecar: &Sidecar, pool: &Pool) -> Option<bool> {
+    let AppVersion { evidence, probing } = &sidecar.app_version;
+    let _probing = probing.lock().await;
+    let known = *evidence.lock();
+    if known.http2.is_some() || known.next_probe.is_some_and(|due| Instant::now() < due) {
+        return known.http2;
+    }
+    let greeting = pool.probe_protocol(sidecar.config.app, Version::HTTP_2).await;
+    let mut known = evidence.lock();
+    match greeting {
+        Greeting::Http2 => known.http2 = Some(true),
+        Greeting::Http1 => (known.http1, known.http2) = (Some(true), Some(false)),
+        Greeting::Rejected | Greeting::Silent => {
+            known.next_probe = Some(Instant::now() + REPROBE * (1 << known.inconclusive_probes));
+            known.inconclusive_probes = (known.inconclusive_probes + 1).min(REPROBE_DOUBLINGS_MAX);
+        }
+    }
+    known.http2
+}
+
+/// Sends by HTTP/1, and again by HTTP/2 if the app turns out to speak only that.
+async fn try_http1(
+    sidecar: &Sidecar,
+    pool: &Pool,
+    mut parts: request::Parts,
+    body: Body,
+    options: SendOptions,
+) -> Result<Response<Received>, SendError> {
+    let (app, evidence) = (sidecar.config.app, &sidecar.app_version.evidence);
+    let body = ReplayBody::for_retry(body, UNPROVEN_BYTES_MAX);
+    let retry = SendOptions {
+        repeatable: options.repeatable,
+        patience: options.patience,
+        interim: options.interim.clone(),
+        ..SendOptions::default()
+    };
+    let began = Instant::now();
+    let mut sent =
+        pool.send_to_app(app, Request::from_parts(parts.clone(), Body::rewound(body.as_ref())), options).await;
+    let was_cut_off = matches!(sent, Err(SendError::Broken { at: Break::BeforeAnswer | Break::Answer, .. }));
+    if sent.is_ok() {
+        evidence.lock().http1 = Some(true);
+    } else if is_wrong_version(&sent) || (was_cut_off && rejects_http1(sidecar, pool, began.elapsed()).await) {
+        *evidence.lock() = Evidence::http2_only();
+        if !body.as_ref().is_none_or(ReplayBody::can_be_sent_again) {
+            return Err(SendError::unprocessed());
+        }
+        target::in_version(&mut parts, Version::HTTP_2);
+        sent = pool.send_to_app(app, Request::from_parts(parts, Body::rewound(body.as_ref())), retry).await;
+    }
+    body.iter().for_each(ReplayBody::commit);
+    sent
+}
+
+/// An HTTP/2 server may close an HTTP/1 connection before its SETTINGS arrive. If
+/// it sends them unprompted, it speaks nothing else and has not processed the
+/// request. `took` is how long the close took.
+async fn rejects_http1(sidecar: &Sidecar, pool: &Pool, took: Duration) -> bool {
+    let listen = pool.probe_protocol(sidecar.config.app, Version::HTTP_11);
+    sidecar.settings.probe_version_after_close
+        && timeout(took + REJECTION_MARGIN, listen).await == Ok(Greeting::Http2)
+        && sidecar.app_version.evidence.lock().http1 != Some(true)
+}

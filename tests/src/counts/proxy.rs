@@ -1,0 +1,121 @@
+//! A proxy running under callgrind.
+
+use crate::replay::cases::env::BASE;
+use anyhow::{Context, ensure};
+use std::fs::File;
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command};
+use std::time::Duration;
+
+const PROMETHEUS: &str = r#"{"protocol":"prometheus","endpoint":"127.0.0.1:0"}"#;
+
+/// Each has a concurrency limit and request metrics.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Proxy {
+    Sidecar,
+    /// With the request log, and with tracing that samples nothing.
+    LoggingSidecar,
+    Activator,
+}
+
+/// Kills the proxy when dropped.
+pub(super) struct Running {
+    pub(super) address: SocketAddr,
+    child: Child,
+    profile: PathBuf,
+}
+
+impl Proxy {
+    /// Starts the proxy, not yet counting. Its files are `stem` with various extensions.
+    pub(super) async fn start(self, programs: &Path, app: SocketAddr, stem: &Path) -> anyhow::Result<Running> {
+        let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
+        let mut command = Command::new("valgrind");
+        command.args(["--tool=callgrind", "--instr-atstart=no", &format!("--callgrind-out-file={}", stem.display())]);
+        command.env_clear().env("ZEROSCALE_BIND", "127.0.0.1");
+        if self == Proxy::Activator {
+            configure_activator(command.arg(programs.join("activator")), address, app, &stem.with_extension("yaml"))?;
+        } else {
+            configure_sidecar(command.arg(programs.join("queue-proxy")), address, app, self == Proxy::LoggingSidecar);
+        }
+        let log = stem.with_extension("log");
+        let output = File::create(&log)?;
+        let child = command.stdout(output.try_clone()?).stderr(output).spawn().context("starting valgrind")?;
+        let mut running = Running { address, child, profile: stem.with_extension("1") };
+        while TcpStream::connect(address).is_err() {
+            ensure!(running.child.try_wait()?.is_none(), "the proxy exited: {}", std::fs::read_to_string(&log)?);
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        Ok(running)
+    }
+}
+
+fn configure_sidecar(command: &mut Command, address: SocketAddr, app: SocketAddr, logs: bool) {
+    let logging = if logs { r#","enableRequestLog":true,"tracing":{"protocol":"stdout"}"# } else { "" };
+    command.envs(BASE.iter().copied()).envs([
+        ("CONTAINER_CONCURRENCY", "100"),
+        ("OBSERVABILITY_CONFIG", &format!(r#"{{"requestMetrics":{PROMETHEUS}{logging}}}"#)),
+        ("OTEL_TRACES_SAMPLER", "always_off"),
+        ("QUEUE_SERVING_PORT", &address.port().to_string()),
+        ("QUEUE_SERVING_TLS_PORT", "0"),
+        ("SERVING_READINESS_PROBE", r#"{"tcpSocket":{"host":"127.0.0.1"},"successThreshold":1}"#),
+        ("USER_PORT", &app.port().to_string()),
+        ("ZEROSCALE_ADMIN_PORT", "0"),
+        ("ZEROSCALE_METRICS_PORT", "0"),
+    ]);
+}
+
+/// The app stands in for the pod, so probing is off.
+fn configure_activator(
+    command: &mut Command,
+    address: SocketAddr,
+    app: SocketAddr,
+    file: &Path,
+) -> std::io::Result<()> {
+    command.envs([
+        ("METRICS_PROMETHEUS_PORT", "0"),
+        ("OBSERVABILITY_CONFIG", &format!(r#"{{"metrics":{PROMETHEUS}}}"#)),
+        ("POD_IP", "127.0.0.1"),
+        ("POD_NAME", "activator-1"),
+        ("PROFILING_PORT", "0"),
+        ("SYSTEM_NAMESPACE", "knative-serving"),
+        ("ZEROSCALE_AUTOSCALER", "127.0.0.1:1"),
+        ("ZEROSCALE_HTTP2_PORT", "0"),
+        ("ZEROSCALE_HTTPS_PORT", "0"),
+        ("ZEROSCALE_HTTP_PORT", &address.port().to_string()),
+        ("ZEROSCALE_LOG_LEVEL", "error"),
+        ("ZEROSCALE_MESH", "disabled"),
+        ("ZEROSCALE_PLATFORM", &format!("file:{}", file.display())),
+        ("ZEROSCALE_WORKERS", "1"),
+    ]);
+    let revision = "name: default/shop, hosts: [shop.example], fallback: true, containerConcurrency: 100";
+    std::fs::write(file, format!("revisions:\n- {{{revision}, pods: [{{name: p, address: '{app}'}}]}}\n...\n"))
+}
+
+impl Running {
+    /// Counts the instructions that the proxy executes during `work`. Call it once.
+    pub(super) async fn count(&self, work: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<u64> {
+        self.control("--instr=on").await?;
+        work.await?;
+        self.control("--instr=off").await?;
+        self.control("--dump").await?;
+        let profile = std::fs::read_to_string(&self.profile).context("reading callgrind's profile")?;
+        let total = profile.lines().find_map(|line| line.strip_prefix("totals: ")?.trim().parse().ok());
+        total.context("callgrind's profile has no total")
+    }
+
+    async fn control(&self, option: &str) -> anyhow::Result<()> {
+        let mut command = Command::new("callgrind_control");
+        command.arg(option).arg(self.child.id().to_string());
+        let output = tokio::task::spawn_blocking(move || command.output()).await?.context("callgrind_control")?;
+        ensure!(output.status.success(), "callgrind_control {option}: {}", String::from_utf8_lossy(&output.stderr));
+        Ok(())
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}

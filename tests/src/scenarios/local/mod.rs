@@ -1,0 +1,10 @@
+//! Scenarios for the all-in-one `zeroscale` program.
+
+pub mod burst;
+pub mod cold_start;
+pub mod crashes;
+pub mod kills;
+pub mod leavers;
+pub mod orphans;
+pub mod start_failures;
+pub mod zero_and_back;

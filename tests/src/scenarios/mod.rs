@@ -1,0 +1,17 @@
+//! Experiments that take a size: tests run them small, and campaigns at full size.
+
+pub mod cost;
+pub mod early_answer;
+pub mod floods;
+pub mod held;
+pub mod leaving;
+pub mod local;
+pub mod pod_end;
+pub mod restart;
+pub mod reuse;
+pub mod scraped;
+pub mod smuggling;
+pub mod soak;
+pub mod stat_load;
+pub mod wake_signal;
+pub mod waves;

@@ -1,0 +1,63 @@
+//! Which modules may import which.
+
+use crate::sources::{Reference, WORKSPACE, within};
+use std::collections::BTreeSet;
+
+/// What `module` names outside its unit tests. Fails for an unknown module, so a rename cannot disable a rule.
+fn references(module: &str) -> Vec<&'static Reference> {
+    let all = WORKSPACE.references.iter();
+    let found: Vec<_> = all.filter(|it| within(&it.from, module) && !it.from.contains("::tests")).collect();
+    assert!(!found.is_empty(), "there is no module {module}");
+    found
+}
+
+fn assert_layered(package: &str, lower: &[&str], upper: &[&str]) {
+    let used: Vec<_> = lower.iter().flat_map(|module| references(&format!("{package}::{module}"))).collect();
+    for module in upper.iter().map(|module| format!("{package}::{module}")) {
+        references(&module);
+        let upward: Vec<_> = used.iter().filter(|it| within(&it.to, &module)).collect();
+        assert!(upward.is_empty(), "{lower:?} must not import {module}: {upward:#?}");
+    }
+}
+
+#[test]
+fn the_lower_layers_of_plumbing_import_nothing_from_the_upper_ones() {
+    let lower = ["runtime", "config", "net", "telemetry", "admission", "message"];
+    assert_layered("plumbing", &lower, &["body", "protocol", "client", "server"]);
+}
+
+#[test]
+fn revision_state_does_not_import_the_tasks_that_use_it() {
+    assert_layered("activator", &["revision"], &["proxy", "probing", "stats"]);
+}
+
+#[test]
+fn the_scaler_does_not_import_its_views() {
+    assert_layered("autoscaler", &["scaler"], &["diagnostics::status", "diagnostics::why", "diagnostics::explain"]);
+}
+
+#[test]
+fn the_files_of_the_activators_proxy_import_each_other_without_a_cycle() {
+    let child = |path: &'static str| path.strip_prefix("activator::proxy::")?.split("::").next();
+    let references = references("activator::proxy");
+    let files: BTreeSet<_> = references.iter().filter_map(|it| child(&it.from)).collect();
+    let file = |path| child(path).filter(|name| files.contains(name)).unwrap_or("mod");
+    let internal = references.iter().filter(|it| within(&it.to, "activator::proxy"));
+    let mut imports: BTreeSet<_> = internal.map(|it| (file(&it.from), file(&it.to))).filter(|(a, b)| a != b).collect();
+    assert!(!imports.is_empty());
+    // An import that no other one leads to, or follows, is not part of a cycle.
+    for _ in 0..=files.len() {
+        let (sources, targets): (BTreeSet<_>, BTreeSet<_>) = imports.iter().copied().unzip();
+        imports.retain(|(from, to)| targets.contains(from) && sources.contains(to));
+    }
+    assert!(imports.is_empty(), "these imports form a cycle: {imports:?}");
+}
+
+#[test]
+fn our_code_does_not_use_the_paths_kept_for_compatibility() {
+    let is_released = |path: &str| WORKSPACE.released.iter().any(|old| within(path, old));
+    assert!(["plumbing::clock::now", "plumbing::conn::Caller", "autoscaler::ingest"].into_iter().all(is_released));
+    let ours = WORKSPACE.references.iter().filter(|it| !it.from.contains("released"));
+    let uses: Vec<_> = ours.filter(|it| is_released(&it.to)).collect();
+    assert!(uses.is_empty(), "use the current paths: {uses:#?}");
+}

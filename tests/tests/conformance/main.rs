@@ -1,0 +1,6 @@
+//! Our behaviour compared with recordings of Knative's.
+
+mod activator_http;
+mod knative_objects;
+mod queue_proxy_cases;
+mod vectors;

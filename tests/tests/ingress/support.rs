@@ -1,0 +1,233 @@
+//! An ingress process, echoing apps, and a client for each request path.
+
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::process::Command;
+use std::time::{Duration, Instant};
+use tempfile::TempDir;
+use tests::support::filehost::daemon::Daemon;
+use tests::support::filehost::world;
+use tests::support::rig::{self, PATIENCE};
+use tests::support::wire::dual::{self, Call, Reply};
+use tests::support::wire::{h1, h2c};
+
+pub(crate) struct Ingress {
+    pub(crate) process: Daemon,
+    pub(crate) folder: TempDir,
+    pub(crate) http: SocketAddr,
+    /// `SECOND` in the file.
+    pub(crate) second: SocketAddr,
+}
+
+/// The lists of a file, one flow-style entry each.
+#[derive(Clone, Default)]
+pub(crate) struct File {
+    pub(crate) revisions: Vec<String>,
+    pub(crate) listeners: Vec<String>,
+    pub(crate) upstreams: Vec<String>,
+    pub(crate) routes: Vec<String>,
+}
+
+impl File {
+    /// These routes, the plain upstreams `a` and `b`, and the revision `default/r` behind a sidecar.
+    pub(crate) async fn with(routes: &[&str]) -> File {
+        File {
+            revisions: vec![revision("r", "", &[pod(echo("r").await, 0).await])],
+            listeners: Vec::new(),
+            upstreams: vec![upstream("a", &[echo("a").await]), upstream("b", &[echo("b").await])],
+            routes: routes.iter().map(|route| route.to_string()).collect(),
+        }
+    }
+}
+
+pub(crate) const ALL_TO_A: &str = "{name: all, rules: [{backends: [{upstream: a}]}]}";
+
+pub(crate) fn upstream(name: &str, endpoints: &[SocketAddr]) -> String {
+    format!("{{name: {name}, endpoints: {}}}", serde_json::json!(endpoints))
+}
+
+pub(crate) fn revision(name: &str, settings: &str, pods: &[SocketAddr]) -> String {
+    let pods: Vec<_> = pods.iter().map(|pod| format!("{{name: p{}, address: '{pod}'}}", pod.port())).collect();
+    format!("{{name: default/{name}, pods: [{}], {settings}}}", pods.join(", "))
+}
+
+pub(crate) async fn pod(app: SocketAddr, limit: u32) -> SocketAddr {
+    rig::sidecar(rig::sidecar_config(app, limit)).await.address
+}
+
+/// An HTTP/1 app that responds with its name and the request. It never responds to `/hang`.
+pub(crate) async fn echo(name: &'static str) -> SocketAddr {
+    rig::app(move |stream| async move {
+        let mut connection = h1::Conn::over(stream);
+        while let Some((head, _)) = connection.request().await {
+            let target = head.start.split(' ').nth(1).unwrap();
+            if target == "/hang" {
+                continue;
+            }
+            let mut seen = joined(head.fields.clone());
+            seen.extend([("app".into(), name.into()), ("target".into(), target.into())]);
+            let body = serde_json::json!(seen).to_string();
+            let response =
+                format!("HTTP/1.1 200 OK\r\nserver: echo\r\nx-app: 1\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+            let _ = connection.send(response.as_bytes()).await;
+        }
+    })
+    .await
+}
+
+/// An app that responds with the HTTP version it was asked in.
+pub(crate) async fn version_app() -> SocketAddr {
+    dual::app(|call: Call| async move { Reply::ok(format!("{:?}", call.version)) }).await
+}
+
+/// Repeated headers are joined with `|`.
+fn joined(headers: impl IntoIterator<Item = (String, String)>) -> BTreeMap<String, String> {
+    let mut map = BTreeMap::new();
+    for (name, value) in headers {
+        map.entry(name.to_lowercase()).and_modify(|all| *all = format!("{all}|{value}")).or_insert(value);
+    }
+    map
+}
+
+#[derive(Debug)]
+pub(crate) struct Response {
+    pub(crate) status: u16,
+    headers: BTreeMap<String, String>,
+    pub(crate) body: String,
+}
+
+impl Response {
+    pub(crate) fn header(&self, name: &str) -> &str {
+        self.headers.get(name).map_or("", String::as_str)
+    }
+
+    /// What [`echo`] saw: a header, `app` or `target`.
+    pub(crate) fn seen(&self, key: &str) -> String {
+        serde_json::from_str::<Value>(&self.body).unwrap_or_default()[key].as_str().unwrap_or("").to_owned()
+    }
+
+    /// The app's name, or else our status and reason.
+    pub(crate) fn source(&self) -> String {
+        match self.header("x-zeroscale-reason") {
+            "" => self.seen("app"),
+            reason => format!("{} {reason}", self.status),
+        }
+    }
+}
+
+impl From<h1::Answer> for Response {
+    fn from(response: h1::Answer) -> Response {
+        assert!(response.whole);
+        Response {
+            status: response.status,
+            headers: joined(response.head.fields),
+            body: String::from_utf8(response.body).unwrap(),
+        }
+    }
+}
+
+impl Ingress {
+    pub(crate) async fn start(file: &File, variables: &[(&str, &str)]) -> Ingress {
+        // An address of its own, so that no other test takes the ports before the activator does.
+        let ip = Ipv4Addr::new(127, fastrand::u8(100..200), fastrand::u8(..), fastrand::u8(1..255));
+        let listeners = [(); 2].map(|()| TcpListener::bind((Ipv4Addr::new(127, 0, 17, 1), 0)).unwrap());
+        let [http, second] = listeners.map(|listener| SocketAddr::from((ip, listener.local_addr().unwrap().port())));
+        let folder = tempfile::tempdir().unwrap();
+        let (platform, bind) = (format!("file:{}/world.yaml", folder.path().display()), ip.to_string());
+        let mut all = vec![
+            ("POD_NAME", "ingress"),
+            ("POD_IP", "127.0.0.1"),
+            ("SYSTEM_NAMESPACE", "test"),
+            ("ZEROSCALE_PLATFORM", &platform),
+            ("ZEROSCALE_BIND", &bind),
+            ("ZEROSCALE_AUTOSCALER", "127.0.0.1:9"),
+            ("ZEROSCALE_WORKERS", "1"),
+        ];
+        all.extend(
+            ["ZEROSCALE_HTTP_PORT", "ZEROSCALE_HTTP2_PORT", "PROFILING_PORT", "METRICS_PROMETHEUS_PORT"]
+                .map(|name| (name, "0")),
+        );
+        all.extend(variables);
+        let process = Daemon::start(&tests::support::binaries::activator().unwrap(), &[], &all);
+        let ingress = Ingress { process, folder, http, second };
+        ingress.apply(file).await;
+        ingress
+    }
+
+    /// Writes the file, and waits until it is served.
+    pub(crate) async fn apply(&self, file: &File) {
+        let (mut file, version) = (file.clone(), format!("version{}", fastrand::u64(..)));
+        file.listeners.push(format!("{{port: {}}}", self.http.port()));
+        file.routes.push(format!("{{name: version, hosts: {version}, rules: [{{redirect: {{status: 303}}}}]}}"));
+        let [revisions, listeners, upstreams, routes] = [file.revisions, file.listeners, file.upstreams, file.routes]
+            .map(|list| list.iter().map(|entry| format!("\n  - {entry}")).collect::<String>());
+        let text = format!(
+            "revisions:{revisions}\ningress:\n  listeners:{listeners}\n  upstreams:{upstreams}\n  routes:{routes}\n...\n"
+        );
+        world::put(&self.folder.path().join("world.yaml"), &text.replace("SECOND", &self.second.port().to_string()));
+        let request = format!("GET / HTTP/1.1\r\nhost: {version}\r\n\r\n");
+        self.until(async || h1::ask(self.http, request.as_bytes()).await.is_ok_and(|response| response.status == 303))
+            .await;
+    }
+
+    pub(crate) async fn until(&self, holds: impl AsyncFn() -> bool) {
+        let began = Instant::now();
+        while !holds().await {
+            assert!(began.elapsed() < 6 * PATIENCE, "{:#?}", self.process.lines());
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    }
+
+    /// `request` is `METHOD host/target`.
+    pub(crate) async fn send(&self, request: &str, headers: &[(&str, &str)]) -> Response {
+        h1::ask(self.http, encode(request, headers).as_bytes()).await.unwrap().into()
+    }
+
+    /// Sends a request on every path: parsed as fast but without a pooled connection, fast, general, and HTTP/2.
+    pub(crate) async fn send_each_way(&self, request: &str, headers: &[(&str, &str)]) -> [Response; 4] {
+        let (first, fast) = (self.send(request, headers).await, self.send(request, headers).await);
+        let general = self.send(request, &[headers, &[("te", "trailers")]].concat()).await;
+        let (method, url) = request.split_once(' ').unwrap();
+        let head = http::Request::builder().method(method).uri(format!("http://{url}"));
+        let head = headers.iter().fold(head, |head, (name, value)| head.header(*name, *value)).body(()).unwrap();
+        let response = h2c::Client::open(self.http).await.unwrap().ask(head).await.unwrap();
+        let headers =
+            joined(response.fields.iter().map(|(name, value)| (name.to_string(), value.to_str().unwrap().into())));
+        [
+            first,
+            fast,
+            general,
+            Response { status: response.status, headers, body: String::from_utf8(response.body).unwrap() },
+        ]
+    }
+
+    /// Waits for `count` access log entries whose path starts like this.
+    pub(crate) async fn logged(&self, path: &str, count: usize) -> Vec<Value> {
+        let entries = || {
+            let all = self.process.lines().into_iter().map(|line| serde_json::from_str::<Value>(&line).expect(&line));
+            all.filter(|entry| entry["path"].as_str().is_some_and(|it| it.starts_with(path))).collect::<Vec<_>>()
+        };
+        self.until(async || entries().len() >= count).await;
+        entries()
+    }
+}
+
+pub(crate) fn encode(request: &str, headers: &[(&str, &str)]) -> String {
+    let (method, url) = request.split_once(' ').unwrap();
+    let (host, target) = url.split_at(url.find('/').unwrap());
+    let headers: String = headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();
+    format!("{method} {target} HTTP/1.1\r\nhost: {host}\r\n{headers}\r\n")
+}
+
+/// A program's standard output, if it succeeds.
+pub(crate) async fn output(mut command: Command) -> Option<String> {
+    let output = tokio::task::spawn_blocking(move || command.output()).await.unwrap().unwrap();
+    output.status.success().then(|| String::from_utf8(output.stdout).unwrap())
+}
+
+pub(crate) fn curl(arguments: &[&str]) -> Command {
+    let mut command = Command::new("curl");
+    command.args(["--disable", "--silent", "--fail", "--noproxy", "*", "--max-time", "30"]).args(arguments);
+    command
+}

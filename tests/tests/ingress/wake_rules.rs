@@ -1,0 +1,122 @@
+//! Static responses, the waiting page and affinity.
+
+use crate::support::{File, Ingress, echo, encode, pod, revision};
+use rustix::process::{Pid, Signal, kill_process_group};
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::os::unix::process::CommandExt;
+use std::process::{Child, Command, Stdio};
+use tests::support::rig;
+use tests::support::wire::dual::{self, Reply};
+use tests::support::wire::h1;
+
+const PAGE: &str = "waitingPage: {title: '<img src=/injected>'}";
+
+fn service(settings: &str, pods: &[SocketAddr]) -> File {
+    File { revisions: vec![revision("r", &format!("hosts: [h, shop.example], {settings}"), pods)], ..File::default() }
+}
+
+async fn has_metric(ingress: &Ingress, name: &str, value: u32) -> bool {
+    ingress.process.says(r#""name":"metrics""#).await;
+    let line = ingress.process.lines().into_iter().find(|line| line.contains(r#""name":"metrics""#)).unwrap();
+    let address =
+        serde_json::from_str::<serde_json::Value>(&line).unwrap()["address"].as_str().unwrap().parse().unwrap();
+    let page =
+        String::from_utf8(h1::ask(address, encode("GET h/metrics", &[]).as_bytes()).await.unwrap().body).unwrap();
+    page.lines().any(|line| line.starts_with(name) && line.ends_with(&format!(" {value}")))
+}
+
+#[tokio::test]
+async fn static_responses_do_not_wake_the_service() {
+    let rules = "staticResponses: [{path: /robots.txt, body: 'Disallow: /'}, {path: /healthz, status: 204}]";
+    let ingress = Ingress::start(&service(rules, &[]), &[]).await;
+    for (request, source, body) in
+        [("GET h/robots.txt?x", "200 static_answer", "Disallow: /"), ("HEAD h/healthz", "204 static_answer", "")]
+    {
+        for response in ingress.send_each_way(request, &[]).await {
+            assert_eq!((&*response.source(), &*response.body), (source, body));
+        }
+    }
+    assert!(has_metric(&ingress, "zeroscale_activator_wakes_total", 0).await);
+    let _held = rig::send(ingress.http, &encode("POST h/healthz", &[])).await;
+    ingress.until(async || has_metric(&ingress, "zeroscale_activator_wakes_total", 1).await).await;
+}
+
+#[tokio::test]
+async fn a_browser_gets_the_waiting_page_while_other_clients_are_held() {
+    let ingress = Ingress::start(&service(PAGE, &[]), &[]).await;
+    let html = ("accept", "text/html,*/*");
+    let page = ingress.send("GET h/<script>alert('x')</script>", &[html]).await;
+    assert_eq!((&*page.source(), page.header("cache-control")), ("503 waiting_page", "no-store"));
+    assert!(page.body.contains("alert(&#39;x&#39;)") && !page.body.contains("<script>alert"), "{page:?}");
+    assert!(has_metric(&ingress, "zeroscale_activator_wakes_total", 1).await);
+
+    let mut held = Vec::new();
+    for (request, headers) in
+        [("GET h/", &[][..]), ("POST h/", &[html]), ("GET h/", &[html, ("sec-fetch-mode", "cors")])]
+    {
+        held.push(rig::send(ingress.http, &encode(request, headers)).await);
+    }
+    assert_eq!(ingress.send("GET h/", &[html]).await.source(), "503 waiting_page");
+    ingress.apply(&service(PAGE, &[pod(echo("r").await, 0).await])).await;
+    for mut client in held {
+        assert!(rig::read_head(&mut client).await.starts_with("HTTP/1.1 200"));
+    }
+}
+
+struct Browser(Child);
+
+impl Drop for Browser {
+    fn drop(&mut self) {
+        let _ = kill_process_group(Pid::from_child(&self.0), Signal::KILL);
+        let _ = self.0.wait();
+    }
+}
+
+#[tokio::test]
+async fn in_chromium_the_waiting_page_leads_to_the_app() {
+    if Command::new("chromium").arg("--version").output().is_err() {
+        return tests::skip("chromium is not installed");
+    }
+    let ingress = Ingress::start(&service(PAGE, &[]), &[("ZEROSCALE_ACCESS_LOG", "true")]).await;
+    let profile = tempfile::tempdir().unwrap();
+    let browser = Command::new("chromium")
+        .args(["--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--remote-debugging-port=0"])
+        .args(["--no-proxy-server", "--disable-background-networking"])
+        .arg(format!("--host-resolver-rules=MAP shop.example {}, MAP * ~NOTFOUND", ingress.http.ip()))
+        .arg(format!("--user-data-dir={}", profile.path().display()))
+        .arg(format!("http://shop.example:{}/cart/<img src=/injected>#top", ingress.http.port()))
+        .stderr(Stdio::null())
+        .process_group(0)
+        .spawn();
+    let _browser = Browser(browser.unwrap());
+    assert!(ingress.logged("/cart", 2).await.iter().all(|entry| entry["reason"] == "waiting_page"));
+    let app = dual::app(|_| async {
+        Reply::ok("<script>fetch('/shown/' + location.hash.slice(1))</script>").with("content-type", "text/html")
+    });
+    ingress.apply(&service(PAGE, &[pod(app.await, 0).await])).await;
+    assert_eq!(ingress.logged("/shown/top", 1).await[0]["status"], 200);
+    assert_eq!(ingress.logged("/injected", 0).await.len(), 0);
+}
+
+#[tokio::test]
+async fn affinity_keeps_a_key_at_its_pod_until_that_is_full() {
+    for (setting, header, prefix) in [("header: X-User", "x-user", ""), ("cookie: id", "cookie", "sid=0; id=")] {
+        let pods = [pod(echo("a").await, 0).await, pod(echo("b").await, 0).await];
+        let settings = format!("containerConcurrency: 1, affinity: {{{setting}}}");
+        let ingress = Ingress::start(&service(&settings, &pods), &[]).await;
+        let app_of = async |user: u32| ingress.send("GET h/", &[(header, &format!("{prefix}{user}"))]).await.source();
+        // Both pods must have passed their probes.
+        for app in ["a", "b"] {
+            ingress.until(async || app_of(fastrand::u32(..)).await == app).await;
+        }
+        for user in 0..10 {
+            let responses = ingress.send_each_way("GET h/", &[(header, &format!("{prefix}{user}"))]).await;
+            assert_eq!(BTreeSet::from(responses.map(|response| response.source())).len(), 1);
+        }
+        let preferred = app_of(0).await;
+        let _busy = rig::send(ingress.http, &encode("GET h/hang", &[(header, &format!("{prefix}0"))])).await;
+        ingress.until(async || has_metric(&ingress, "kn_revision_request_active", 1).await).await;
+        assert_eq!(app_of(0).await, if preferred == "a" { "b" } else { "a" });
+    }
+}

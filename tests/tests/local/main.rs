@@ -1,0 +1,11 @@
+//! The all-in-one `zeroscale` program with real child processes.
+
+mod command_line;
+mod hosts;
+mod input;
+mod kills;
+mod package;
+mod processes;
+mod start_failures;
+mod support;
+mod zero_and_back;

@@ -1,0 +1,37 @@
+//! Python apps and requests that these tests share.
+
+use std::ffi::OsString;
+use tests::support::local::Instance;
+use tests::support::local::client::{Answer, Ask};
+
+/// A command that runs `script` after the definitions in `app.py`.
+pub(crate) fn python(script: &str) -> Vec<OsString> {
+    ["python3", "-c", &format!("{}\n{script}", include_str!("app.py"))].map(OsString::from).into()
+}
+
+pub(crate) async fn run(flags: &str, script: &str) -> Instance {
+    Instance::start(flags, &python(script)).await.unwrap()
+}
+
+/// A POST, so that no retry can hide a request sent too early.
+pub(crate) async fn post(instance: &Instance, path: &str) -> Answer {
+    Ask::get("").path(path).body(0).send(instance.address).await.unwrap()
+}
+
+/// The body of a response that must be a 200.
+pub(crate) async fn body(instance: &Instance, path: &str) -> String {
+    let answer = post(instance, path).await;
+    assert!(answer.is_good(), "{}", answer.text);
+    answer.text.split_once("\r\n\r\n").unwrap().1.to_owned()
+}
+
+pub(crate) async fn until_logged(instance: &Instance, text: &str) {
+    let logged = async || std::fs::read_to_string(instance.file("stderr")).unwrap().contains(text);
+    tests::support::local::until(text, logged).await.unwrap();
+}
+
+/// A free port below the range that the kernel and `zeroscale` assign from.
+pub(crate) fn free_port() -> u16 {
+    let mut ports = std::iter::repeat_with(|| fastrand::u16(2000..8000));
+    ports.find(|port| std::net::TcpListener::bind(("127.0.0.1", *port)).is_ok()).unwrap()
+}

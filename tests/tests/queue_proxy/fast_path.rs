@@ -1,0 +1,389 @@
+//! The fast path matches the general path, which `TE: trailers` forces, for random bodies, slow readers and
+//! misbehaving apps.
+
+use fastrand::Rng;
+use std::net::SocketAddr;
+use std::time::Duration;
+use tests::support::cpu;
+use tests::support::rig;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+/// What an app does with a request; told to it in the target.
+#[derive(Clone, Copy, Debug)]
+enum Manner {
+    /// Answers when it has read all.
+    Well,
+    /// Answers at once, and reads then.
+    Early,
+    /// Ends its answer this many bytes early, and the connection with it.
+    Short(usize),
+    /// Sends more than its head says.
+    Long(usize),
+    /// Says that it closes, and does.
+    Closing,
+    /// Closes without a word once it has answered.
+    Leaving,
+    /// In chunks.
+    Chunked,
+    /// After an interim answer.
+    Interim,
+}
+
+fn bytes(length: usize, seed: usize) -> Vec<u8> {
+    (0..length).map(|at| b"abcdefghijklmnopqrstuvwxyz"[(at * 7 + at / 97 + seed) % 26]).collect()
+}
+
+/// `/LENGTH/SEED/MANNER/EXTRA`
+fn target(length: usize, seed: usize, manner: Manner) -> String {
+    let (word, extra) = match manner {
+        Manner::Well => ("well", 0),
+        Manner::Early => ("early", 0),
+        Manner::Short(by) => ("short", by),
+        Manner::Long(by) => ("long", by),
+        Manner::Closing => ("closing", 0),
+        Manner::Leaving => ("leaving", 0),
+        Manner::Chunked => ("chunked", 0),
+        Manner::Interim => ("interim", 0),
+    };
+    format!("/{length}/{seed}/{word}/{extra}")
+}
+
+async fn app(mut stream: TcpStream) {
+    let mut rng = Rng::with_seed(3);
+    let mut input = Vec::new();
+    loop {
+        let head_end = loop {
+            if let Some(at) = input.windows(4).position(|four| four == b"\r\n\r\n") {
+                break at + 4;
+            }
+            let mut piece = [0; 4096];
+            match stream.read(&mut piece).await {
+                Ok(count @ 1..) => input.extend_from_slice(&piece[..count]),
+                _ => return,
+            }
+        };
+        let head = String::from_utf8(input.drain(..head_end).collect()).unwrap().to_ascii_lowercase();
+        assert!(
+            head.contains("\r\nhost: app.example\r\n") && head.contains("\r\nx-forwarded-for: 127.0.0.1\r\n"),
+            "{head}"
+        );
+        let said = head.split("\r\n").find_map(|line| line.strip_prefix("content-length: "));
+        let body_bytes: usize = said.map_or(0, |length| length.parse().unwrap());
+        let words: Vec<&str> = head.split(' ').nth(1).unwrap().split('/').collect();
+        let (length, seed): (usize, usize) = (words[1].parse().unwrap(), words[2].parse().unwrap());
+        let (manner, extra): (&str, usize) = (words[3], words[4].parse().unwrap());
+        let read_body = async |stream: &mut TcpStream, input: &mut Vec<u8>| {
+            while input.len() < body_bytes {
+                let mut piece = [0; 4096];
+                match stream.read(&mut piece).await {
+                    Ok(count @ 1..) => input.extend_from_slice(&piece[..count]),
+                    _ => return false,
+                }
+            }
+            let body: Vec<u8> = input.drain(..body_bytes).collect();
+            assert_eq!(body, bytes(body_bytes, seed), "a request's body");
+            true
+        };
+        if manner != "early" && !read_body(&mut stream, &mut input).await {
+            return;
+        }
+        let mut body = bytes(length, seed + 1);
+        let framing = if manner == "chunked" {
+            let size = format!("{length:x}\r\n");
+            let chunk = if length > 0 { [size.as_bytes(), &body, b"\r\n"].concat() } else { Vec::new() };
+            body = [&chunk[..], b"0\r\n\r\n"].concat();
+            "Transfer-Encoding: chunked".to_owned()
+        } else {
+            format!("content-LENGTH: {length}")
+        };
+        match manner {
+            "short" => body.truncate(length - extra.min(length)),
+            "long" => body.extend_from_slice(&bytes(extra, 9)),
+            _ => {}
+        }
+        let interim = if manner == "interim" { "HTTP/1.1 103 Early Hints\r\nLink: </x>\r\n\r\n" } else { "" };
+        let close = if manner == "closing" { "Connection: close\r\n" } else { "" };
+        let answer = format!("{interim}HTTP/1.1 200 Fine\r\n{close}{framing}\r\nx-seed: {seed}\r\n\r\n");
+        let mut answer = answer.into_bytes();
+        answer.extend_from_slice(&body);
+        let mut rest = &answer[..];
+        while !rest.is_empty() {
+            let count = rest.len().min(if rng.u8(..3) == 0 { rng.usize(1..200) } else { rng.usize(1..200_000) });
+            if stream.write_all(&rest[..count]).await.is_err() {
+                return;
+            }
+            rest = &rest[count..];
+            if rng.u8(..4) == 0 {
+                tokio::task::yield_now().await;
+            }
+        }
+        if manner == "early" && !read_body(&mut stream, &mut input).await {
+            return;
+        }
+        if matches!(manner, "short" | "closing" | "leaving") {
+            return;
+        }
+    }
+}
+
+/// What a client has got: interim answers, status, body; and whether the
+/// connection goes on.
+#[derive(Debug, PartialEq, Eq)]
+struct Got {
+    interims: usize,
+    head: Vec<String>,
+    body: Vec<u8>,
+    goes_on: bool,
+}
+
+/// A body out of its chunks, of whatever sizes they came.
+fn unchunked(mut chunks: &[u8]) -> Vec<u8> {
+    let mut body = Vec::new();
+    loop {
+        let line = chunks.windows(2).position(|two| two == b"\r\n").unwrap();
+        let size = usize::from_str_radix(std::str::from_utf8(&chunks[..line]).unwrap(), 16).unwrap();
+        if size == 0 {
+            return body;
+        }
+        body.extend_from_slice(&chunks[line + 2..][..size]);
+        chunks = &chunks[line + 2 + size + 2..];
+    }
+}
+
+async fn exchange(stream: &mut TcpStream, request: &[u8], rng: &mut Rng, slow: bool) -> Got {
+    let (mut reader, mut writer) = stream.split();
+    let write = async {
+        let mut rest = request;
+        while !rest.is_empty() {
+            let count = rest.len().min(if rng.u8(..2) == 0 { usize::MAX } else { rng.usize(1..40_000) });
+            if writer.write_all(&rest[..count]).await.is_err() {
+                return;
+            }
+            rest = &rest[count..];
+            tokio::task::yield_now().await;
+        }
+    };
+    let read = async {
+        let (mut input, mut interims) = (Vec::new(), 0);
+        let mut more = async |input: &mut Vec<u8>| {
+            let mut piece = vec![0; if slow { 8_000 } else { 100_000 }];
+            let count = reader.read(&mut piece).await.unwrap_or(0);
+            input.extend_from_slice(&piece[..count]);
+            count > 0
+        };
+        let head = loop {
+            match input.windows(4).position(|four| four == b"\r\n\r\n") {
+                Some(at) => {
+                    let head = String::from_utf8(input.drain(..at + 4).collect::<Vec<u8>>()).unwrap();
+                    if !head.starts_with("HTTP/1.1 1") {
+                        break head;
+                    }
+                    interims += 1;
+                }
+                None if more(&mut input).await => {}
+                None => return Got { interims, head: vec!["nothing".to_owned()], body: input, goes_on: false },
+            }
+        };
+        let mut lines: Vec<String> = head.trim_end().split("\r\n").map(str::to_ascii_lowercase).collect();
+        lines.retain(|line| !line.starts_with("date: "));
+        lines[1..].sort();
+        let length =
+            lines.iter().find_map(|line| line.strip_prefix("content-length: ")).map(|length| length.parse().unwrap());
+        let whole = |input: &[u8]| match length {
+            Some(length) => input.len() >= length,
+            None => input == b"0\r\n\r\n" || input.ends_with(b"\r\n0\r\n\r\n"),
+        };
+        let mut goes_on = true;
+        while !whole(&input) {
+            if !more(&mut input).await {
+                goes_on = false;
+                break;
+            }
+        }
+        let body = if length.is_none() && goes_on { unchunked(&input) } else { input };
+        Got { interims, head: lines, body, goes_on }
+    };
+    tokio::join!(write, read).1
+}
+
+#[tokio::test]
+async fn a_plain_exchange_is_to_both_sides_what_it_is_on_the_whole_way() {
+    let _cpu = cpu::reserve();
+    let address = rig::app(app).await;
+    let sidecar = rig::sidecar(rig::sidecar_config(address, 10)).await;
+    let mut rng = Rng::with_seed(5);
+    let connect = async |address: SocketAddr| TcpStream::connect(address).await.unwrap();
+    let mut ways = [connect(sidecar.address).await, connect(sidecar.address).await];
+    for round in 0..400 {
+        let sizes = [0, 1, 1000, 1024, 1025, 8_000, 8_192, 20_000, 70_000, 300_000, 1_500_000];
+        let length = sizes[rng.usize(..if round % 10 == 0 { 11 } else { 9 })] + rng.usize(..3);
+        let body_bytes =
+            if rng.bool() { 0 } else { [1, 500, 5_000, 8_100, 10_240, 30_000, 65_536, 90_000][rng.usize(..8)] };
+        let manner = match rng.u8(..16) {
+            0 => Manner::Early,
+            1 => Manner::Short(1 + rng.usize(..length + 1)),
+            2 => Manner::Long(1 + rng.usize(..5_000)),
+            3 => Manner::Closing,
+            4 => Manner::Leaving,
+            5 => Manner::Chunked,
+            6 => Manner::Interim,
+            _ => Manner::Well,
+        };
+        let (target, method) = (target(length, round, manner), if body_bytes > 0 { "POST" } else { "GET" });
+        let framing = if body_bytes > 0 { format!("content-length: {body_bytes}\r\n") } else { String::new() };
+        let mut got = Vec::new();
+        let slow = rng.u8(..4) == 0;
+        for (stream, way) in ways.iter_mut().zip(["", "te: trailers\r\n"]) {
+            let head = format!("{method} {target} HTTP/1.1\r\nhost: app.example\r\n{way}{framing}\r\n");
+            let request = [head.as_bytes(), &bytes(body_bytes, round)].concat();
+            let exchanged = exchange(stream, &request, &mut rng, slow);
+            let one = tokio::time::timeout(Duration::from_secs(60), exchanged).await;
+            let one = one.unwrap_or_else(|_| panic!("round {round}, {manner:?}: no end"));
+            if !one.goes_on {
+                *stream = connect(sidecar.address).await;
+            }
+            got.push(one);
+        }
+        let [plain, whole] = &got[..] else { unreachable!("two ways") };
+        let said = |got: &Got| (got.interims, got.head.clone(), got.body.len(), got.goes_on);
+        assert_eq!(said(plain), said(whole), "round {round}: {method} {target}, body of {body_bytes}");
+        assert!(plain.body == whole.body, "round {round}: {method} {target}: other bytes");
+        if matches!(manner, Manner::Well | Manner::Early | Manner::Long(_) | Manner::Interim) {
+            assert!(plain.body == bytes(length, round + 1), "round {round}: {target}: {} bytes", plain.body.len());
+        }
+    }
+}
+
+/// Long answers are spliced, all through one pipe.
+#[tokio::test]
+async fn long_answers_side_by_side_reach_their_own_clients_whoever_stalls_leaves_or_breaks_off() {
+    let _cpu = cpu::reserve();
+    let sidecar = rig::sidecar(rig::sidecar_config(rig::app(app).await, 4)).await;
+    let mut clients = tokio::task::JoinSet::new();
+    for seed in 0..8 {
+        let mut rng = Rng::with_seed(seed as u64);
+        clients.spawn(async move {
+            // More than the kernel keeps for a client that does not read.
+            let all = bytes(6_000_000, seed + 1);
+            for _ in 0..10 {
+                let length = [50_000, 400_000, all.len()][rng.usize(..3)] - rng.usize(..3_000);
+                let by = rng.usize(1..length);
+                let (manner, expected) = match rng.u8(..6) {
+                    0 => (Manner::Short(by), length - by),
+                    1 => (Manner::Closing, length),
+                    _ => (Manner::Well, length),
+                };
+                let request = format!("GET {} HTTP/1.1\r\nhost: app.example\r\n\r\n", target(length, seed, manner));
+                let mut stream = TcpStream::connect(sidecar.address).await.unwrap();
+                if rng.u8(..5) == 0 {
+                    stream.write_all(request.as_bytes()).await.unwrap();
+                    stream.read_exact(&mut vec![0; expected / 4]).await.unwrap();
+                    continue;
+                }
+                let got = exchange(&mut stream, request.as_bytes(), &mut rng, seed % 2 == 0).await;
+                assert_eq!((got.body.len(), got.goes_on), (expected, expected == length), "{request}");
+                assert!(got.body == all[..expected], "{request}: other bytes");
+            }
+        });
+    }
+    tokio::time::timeout(Duration::from_secs(120), clients.join_all()).await.expect("slots come back");
+}
+
+const PATHS: [&str; 2] = ["", "te: trailers\r\n"];
+const CHUNKED: &str = "HTTP/1.1 200 OK\r\nDate: today\r\nTransfer-Encoding: chunked\r\n\r\n";
+
+/// Sends a request through a new sidecar. Returns the client's socket, and the app's once it has
+/// read the request. An earlier request fills the pool, without which there is no fast path.
+async fn in_flight(headers: &str) -> (TcpStream, TcpStream, rig::Running) {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let sidecar = rig::sidecar(rig::sidecar_config(listener.local_addr().unwrap(), 1)).await;
+    let mut client = rig::send(sidecar.address, "GET / HTTP/1.1\r\nhost: a\r\n\r\n").await;
+    let mut app = listener.accept().await.unwrap().0;
+    app.set_nodelay(true).unwrap();
+    rig::read_head(&mut app).await;
+    app.write_all(rig::OK).await.unwrap();
+    rig::read_until(&mut client, "\r\n\r\nok").await;
+    client.write_all(format!("GET / HTTP/1.1\r\nhost: a\r\n{headers}\r\n").as_bytes()).await.unwrap();
+    assert!(!rig::read_head(&mut app).await.contains("close"));
+    (client, app, sidecar)
+}
+
+#[tokio::test]
+async fn both_paths_reframe_chunks_alike_and_never_complete_a_broken_body() {
+    let cases = [
+        ("0\r\n\r\n", "0\r\n\r\n"),
+        ("01;x=y\r\na\r\nA \r\n0123456789\r\n00\r\n\r\n", "1\r\na\r\na\r\n0123456789\r\n0\r\n\r\n"),
+        (
+            "0\r\nx-sum: 1\r\nhost: b\r\nx-zeroscale-reason: x\r\nx-zeroscale-handback: x\r\n\r\n",
+            "0\r\nX-Sum: 1\r\n\r\n",
+        ),
+        ("1\r\na\r\n0\r\n\r\nHTTP/1.1 200 OK\r\n\r\n", "1\r\na\r\n0\r\n\r\n"),
+        ("1\r\na\r\n1\nb\r\n0\r\n\r\n", "1\r\na\r\n"),
+        ("1\r\nab\r\n0\r\n\r\n", "1\r\na\r\n"),
+        ("5\r\nab", "2\r\nab\r\n"),
+        ("0\r\nx-sum", ""),
+        ("zz\r\n", ""),
+    ];
+    let head = CHUNKED.replace("\r\n\r\n", "\r\nConnection: close\r\n\r\n");
+    for (sent, expected) in cases {
+        for path in PATHS {
+            let (mut client, mut app, _sidecar) = in_flight(&format!("{path}connection: close\r\n")).await;
+            app.write_all(format!("{CHUNKED}{sent}").as_bytes()).await.unwrap();
+            drop(app);
+            assert_eq!(read_all(&mut client).await, format!("{head}{expected}"), "{path:?}, {sent:?}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn events_are_forwarded_one_by_one_and_both_connections_are_reused() {
+    for path in PATHS {
+        let (mut client, mut app, _sidecar) = in_flight(path).await;
+        // The writes end inside a size line, a CRLF and the terminator.
+        for (sent, expected) in [
+            (CHUNKED, "\r\n\r\n"),
+            ("1\r\na\r\n1", "1\r\na\r\n"),
+            ("\r\nb\r", "1\r\nb\r\n"),
+            ("\n1\r\nc\r\n0\r\n", "1\r\nc\r\n"),
+            ("\r\n", "0\r\n\r\n"),
+        ] {
+            app.write_all(sent.as_bytes()).await.unwrap();
+            assert!(rig::read_until(&mut client, expected).await.ends_with(expected), "{path:?}, {sent:?}");
+        }
+        client.write_all(b"GET /next HTTP/1.1\r\nhost: a\r\n\r\n").await.unwrap();
+        assert!(rig::read_head(&mut app).await.contains(" /next "));
+    }
+}
+
+#[tokio::test]
+async fn a_client_that_leaves_an_event_stream_cancels_it() {
+    for path in PATHS {
+        let (mut client, mut app, _sidecar) = in_flight(path).await;
+        app.write_all(CHUNKED.as_bytes()).await.unwrap();
+        rig::read_head(&mut client).await;
+        client.set_zero_linger().unwrap();
+        drop(client);
+        assert_eq!(read_all(&mut app).await, "");
+    }
+}
+
+#[tokio::test]
+async fn connection_close_ends_after_one_complete_response_even_with_a_pipelined_request() {
+    for (status, length) in [("200 OK", 0), ("200 OK", 1000), ("200 OK", 20_000), ("304 Not Modified", 0)] {
+        for path in PATHS {
+            let headers = format!("{path}connection: close\r\n\r\nGET /ignored HTTP/1.1\r\nhost: a\r\n");
+            let (mut client, mut app, _sidecar) = in_flight(&headers).await;
+            let (head, body) =
+                (format!("HTTP/1.1 {status}\r\nDate: today\r\nContent-Length: {length}\r\n"), "x".repeat(length));
+            app.write_all(format!("{head}\r\n{body}").as_bytes()).await.unwrap();
+            assert_eq!(read_all(&mut client).await, format!("{head}Connection: close\r\n\r\n{body}"), "{path:?}");
+        }
+    }
+}
+
+async fn read_all(stream: &mut TcpStream) -> String {
+    let mut text = String::new();
+    tokio::time::timeout(rig::PATIENCE, stream.read_to_string(&mut text)).await.expect("a close").unwrap();
+    text
+}

@@ -1,0 +1,102 @@
+//! A stalled HTTP/2 client does not block others on the same upstream connection.
+
+use bytes::Bytes;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+use tests::support::cpu;
+use tests::support::front::{Chain, Through};
+use tests::support::rig;
+use tests::support::wire::PATIENCE;
+use tests::support::wire::dual::{self, Call, Reply};
+use tests::support::wire::h2c::{Client, read, request};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+const MIB: usize = 1 << 20;
+/// Answers that one client does not read.
+const SLOW: usize = 20;
+
+/// `/large` is 2 MiB, `/some` 1 MiB, all else a few bytes. Counts connections.
+async fn app(connections: Arc<AtomicUsize>) -> std::net::SocketAddr {
+    let large = Bytes::from(vec![b'x'; 2 * MIB]);
+    rig::app(move |stream| {
+        connections.fetch_add(1, Ordering::SeqCst);
+        let large = large.clone();
+        dual::serve(stream, move |call: Call| {
+            let large = large.clone();
+            async move {
+                match call.path.as_str() {
+                    "/large" => Reply::ok(large),
+                    "/some" => Reply::ok(large.slice(..MIB)),
+                    _ => Reply::ok("ok"),
+                }
+            }
+        })
+    })
+    .await
+}
+
+#[tokio::test]
+async fn one_that_does_not_read_does_not_stop_others_on_the_connection_to_the_app() {
+    let _cpu = cpu::reserve();
+    for through in [Through::Sidecar, Through::Both] {
+        let connections = Arc::new(AtomicUsize::new(0));
+        let chain = Chain::start(through, app(connections.clone()).await, &[]);
+        // Those that come before there is a connection make more of them.
+        Client::open(chain.main).await.unwrap().ask(request("GET", "/")).await.unwrap();
+        let before = connections.load(Ordering::SeqCst);
+        // One that has all of its connection to itself, and many on another.
+        let mut slow = Vec::new();
+        for client in [Client::open(chain.main).await.unwrap(), Client::open(chain.main).await.unwrap()] {
+            let count = if slow.is_empty() { 1 } else { SLOW };
+            for _ in 0..count {
+                slow.push((client.begin(request("GET", "/large"), true).await.unwrap().0, client.clone()));
+            }
+        }
+        let mut unread = Vec::new();
+        for (answer, client) in slow {
+            // The head has come: the app is at it. Nothing of the body is read.
+            let answer = timeout(PATIENCE, answer).await.expect("a head").unwrap();
+            assert_eq!(answer.status(), 200);
+            unread.push((answer.into_body(), client));
+        }
+        // Whatever may be under way on its account is.
+        sleep(Duration::from_millis(200)).await;
+        let mut quick = JoinSet::new();
+        for _ in 0..4 {
+            let main = chain.main;
+            quick.spawn(async move {
+                let client = Client::open(main).await.unwrap();
+                for turn in 0..25 {
+                    let (path, length) = if turn % 5 == 0 { ("/some", MIB) } else { ("/", 2) };
+                    let answer = client.ask(request("GET", path)).await.expect("a whole answer");
+                    assert_eq!((answer.status, answer.body.len()), (200, length), "{through:?}");
+                }
+            });
+        }
+        let began = std::time::Instant::now();
+        quick.join_all().await;
+        println!("{through:?}: the quick ones took {:?}", began.elapsed());
+        assert_eq!(connections.load(Ordering::SeqCst), before, "{through:?}: all share one");
+        // Those who begin to read have all of it.
+        let mut read_at_last = JoinSet::new();
+        for (mut body, client) in unread {
+            read_at_last.spawn(async move {
+                let mut length = 0;
+                while let Some(piece) = body.data().await {
+                    let piece = piece.unwrap();
+                    body.flow_control().release_capacity(piece.len()).unwrap();
+                    length += piece.len();
+                }
+                assert_eq!(length, 2 * MIB, "{through:?}");
+                drop(client);
+            });
+        }
+        timeout(PATIENCE, read_at_last.join_all()).await.expect("all of it");
+        println!("{through:?}: all took {:?}", began.elapsed());
+        let after = Client::open(chain.main).await.unwrap();
+        let (answer, _stream) = after.begin(request("GET", "/"), true).await.unwrap();
+        assert_eq!(read(answer).await.unwrap().body, b"ok");
+    }
+}

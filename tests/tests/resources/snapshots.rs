@@ -1,0 +1,139 @@
+//! A burst while the platform announces pods piece by piece, half of them not
+//! ready, some taken out and put in again.
+
+use policy::world::{Path, PodPhase};
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
+use tests::support::bench::bench;
+use tests::support::cpu;
+use tests::support::rig::{
+    OK, Running, app, closed_address, read_head, read_until, send, sidecar, sidecar_config, until,
+};
+use tokio::io::AsyncWriteExt;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+const CLIENTS: usize = 300;
+const LIMIT: u32 = 2;
+const READY: usize = 10;
+const MORE: usize = 150;
+/// How long the app takes.
+const WORK: Duration = Duration::from_millis(100);
+/// The announcements take so long in all.
+const OVER: Duration = Duration::from_secs(1);
+/// How soon a pod that is ready works, while requests wait; and how late a
+/// busy machine may be.
+const WORKS_WITHIN: Duration = Duration::from_millis(200);
+const SLACK: u32 = 10;
+
+/// When each app began what, and how many are inside.
+#[derive(Default)]
+struct Seen {
+    first: std::sync::Mutex<BTreeMap<usize, Instant>>,
+    most: AtomicUsize,
+    all: AtomicUsize,
+}
+
+async fn pod(n: usize, seen: &Arc<Seen>) -> Running {
+    let (seen, inside) = (seen.clone(), Arc::new(AtomicUsize::new(0)));
+    let app = app(move |mut stream| {
+        let (seen, inside) = (seen.clone(), inside.clone());
+        async move {
+            while !read_head(&mut stream).await.is_empty() {
+                seen.first.lock().unwrap().entry(n).or_insert_with(Instant::now);
+                seen.all.fetch_add(1, Ordering::SeqCst);
+                seen.most.fetch_max(inside.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
+                sleep(WORK).await;
+                inside.fetch_sub(1, Ordering::SeqCst);
+                if stream.write_all(OK).await.is_err() {
+                    return;
+                }
+            }
+        }
+    })
+    .await;
+    sidecar(sidecar_config(app, LIMIT)).await
+}
+
+#[tokio::test]
+async fn a_burst_is_served_by_all_pods_as_they_come_and_go() {
+    let _cpu = cpu::reserve();
+    let seen = Arc::new(Seen::default());
+    let bench = bench(LIMIT, |_| {}).await;
+    let mut pods: Vec<Running> = Vec::new();
+    for n in 0..READY {
+        pods.push(pod(n, &seen).await);
+    }
+    let names: Vec<String> = (0..READY + MORE).map(|n| format!("pod-{n:03}")).collect();
+    // Pods that are not ready have an address at which nobody listens.
+    let nobody: SocketAddr = closed_address();
+    let first: Vec<_> = (0..READY).map(|n| (names[n].as_str(), pods[n].address)).collect();
+    bench.ready(&first).await;
+
+    // Requests keep waiting until every new pod has served one.
+    let done = Arc::new(AtomicBool::new(false));
+    let mut clients = JoinSet::new();
+    for _ in 0..CLIENTS {
+        let (address, done) = (bench.address, done.clone());
+        clients.spawn(async move {
+            let mut sent = 0;
+            while !done.load(Ordering::SeqCst) {
+                let request = "POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 0\r\n\r\n";
+                let answer = read_until(&mut send(address, request).await, "\r\n\r\nok").await;
+                assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+                sent += 1;
+            }
+            sent
+        });
+    }
+
+    let mut draws = 7u64;
+    let mut draw = |below: usize| {
+        draws = draws.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        (draws >> 33) as usize % below
+    };
+    let mut ready_since: BTreeMap<usize, Instant> = BTreeMap::new();
+    let mut announced = READY;
+    let mut away: Option<usize> = None;
+    while announced < READY + MORE {
+        announced = (announced + 1 + draw(30)).min(READY + MORE);
+        // One that works is taken out, and is back in the next snapshot.
+        away = if away.is_none() { Some(draw(READY)) } else { None };
+        // Of the new ones every tenth becomes ready; the others never do.
+        for n in (READY..announced).filter(|n| n % 10 == 0) {
+            if pods.len() <= READY + (n - READY) / 10 {
+                pods.push(pod(n, &seen).await);
+                ready_since.insert(n, Instant::now());
+            }
+        }
+        let shown: Vec<_> = (0..announced)
+            .filter(|n| away != Some(*n))
+            .map(|n| match n {
+                n if n < READY => (names[n].as_str(), pods[n].address, PodPhase::Ready),
+                n if n % 10 == 0 => {
+                    let at = READY + (n - READY) / 10;
+                    (names[n].as_str(), pods[at].address, PodPhase::Ready)
+                }
+                n => (names[n].as_str(), nobody, PodPhase::Starting),
+            })
+            .collect();
+        bench.publish(&shown, Path::Activator, None).await;
+        sleep(OVER / 10).await;
+    }
+    assert_eq!(ready_since.len(), MORE / 10);
+    until("every new pod serves", || ready_since.keys().all(|n| seen.first.lock().unwrap().contains_key(n))).await;
+    done.store(true, Ordering::SeqCst);
+    let sent: usize = clients.join_all().await.into_iter().sum();
+
+    assert_eq!(seen.all.load(Ordering::SeqCst), sent, "each is served once");
+    assert!(seen.most.load(Ordering::SeqCst) <= LIMIT as usize, "no app has more than it takes");
+    let first = seen.first.lock().unwrap();
+    for (n, since) in &ready_since {
+        let late = first[n].saturating_duration_since(*since);
+        assert!(late <= WORKS_WITHIN * SLACK, "{} worked after {late:?}", names[*n]);
+    }
+    assert_eq!((bench.held(), bench.in_flight()), (0, 0));
+}

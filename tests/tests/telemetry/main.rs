@@ -1,9 +1,0 @@
-//! The sidecar binary among its neighbours: older Knative controllers,
-//! collectors, Prometheus and probed apps.
-
-mod export;
-mod metrics;
-mod probes;
-mod request_log;
-mod settings;
-mod support;
