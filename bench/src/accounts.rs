@@ -1,4 +1,4 @@
-//! What the kernel has noted of processes.
+//! Reads CPU time, memory and context switches from `/proc`.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,5 +1,4 @@
-//! A network namespace of its own, and one of processes: ports are free, and
-//! nothing outlives the run.
+//! Runs in private network and PID namespaces, so that ports are free and nothing outlives the run.
 
 use anyhow::{Context, ensure};
 use std::process::{Command, ExitCode, Stdio};

@@ -33,6 +33,8 @@ pub(crate) type Measure = (&'static str, &'static str);
 pub(crate) const CPU_SATURATED: Measure = ("CPU per request, saturated", "us");
 /// The same at a rate that is the same for all.
 pub(crate) const CPU_OFFERED: Measure = ("CPU per request, equal rate", "us");
+/// The same with as many requests as oha can send.
+pub(crate) const CPU_OHA: Measure = ("CPU per request, oha", "us");
 /// The part of it outside the kernel.
 pub(crate) const USER_SATURATED: Measure = ("user CPU per request, saturated", "us");
 pub(crate) const RATE: Measure = ("requests a second, saturated", "1/s");

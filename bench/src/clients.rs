@@ -1,8 +1,8 @@
-//! Clients: wrk and h2load for saturation, our own for an offered rate and
-//! where those two are missing or too coarse.
+//! Load generators: wrk, oha and h2load for saturation, and our own for fixed rates and short
+//! rounds.
 
 use crate::load::{Outcome, Pace, Plan, Request};
-use crate::peers::{Protocol, myself};
+use crate::peers::{Features, Protocol, myself};
 use crate::process::{CLIENTS, find, output};
 use anyhow::{Context, bail};
 use std::net::SocketAddr;
@@ -13,6 +13,17 @@ use std::time::Duration;
 /// Beyond the time of the load itself.
 const PATIENCE: Duration = Duration::from_secs(30);
 
+/// A wrk script that requests `count` hosts in turn.
+const ROTATE_HOSTS: &str = r#"local requests, last = {}, 0
+function init()
+  for n = 1, count do requests[n] = wrk.format(nil, nil, {Host = "r" .. (n - 1) .. ".example"}) end
+end
+function request()
+  last = last % count + 1
+  return requests[last]
+end
+"#;
+
 /// What clients do.
 #[derive(Clone, Debug)]
 pub(crate) struct Work {
@@ -21,12 +32,14 @@ pub(crate) struct Work {
     pub(crate) connections: usize,
     /// Of each connection (HTTP/2).
     pub(crate) streams: usize,
+    /// Only wrk and oha adapt to them.
+    pub(crate) features: Features,
 }
 
 impl Work {
     pub(crate) fn get(path: &str, expected: usize, connections: usize) -> Work {
         let request = Request { path: path.into(), headers: Vec::new(), body: None, expected, grpc: false };
-        Work { protocol: Protocol::Http1, request, connections, streams: 1 }
+        Work { protocol: Protocol::Http1, request, connections, streams: 1, features: Features::NONE }
     }
 
     /// By our own client.
@@ -53,7 +66,7 @@ impl Work {
         }
     }
 
-    fn wrk(&self, to: SocketAddr, time: Duration, folder: &Path) -> anyhow::Result<Outcome> {
+    pub(crate) fn wrk(&self, to: SocketAddr, time: Duration, folder: &Path) -> anyhow::Result<Outcome> {
         let mut command = Command::new(find("wrk").context("wrk is missing")?);
         command.arg("-t1").arg(format!("-c{}", self.connections)).arg(format!("-d{}", time.as_secs())).arg("--latency");
         for (name, value) in &self.request.headers {
@@ -64,8 +77,36 @@ impl Work {
             std::fs::write(&script, format!("wrk.method = \"POST\"\nwrk.body = string.rep(\"x\", {length})\n"))?;
             command.arg("-s").arg(script);
         }
-        command.arg(format!("http://{to}{}", self.request.path));
-        wrk_outcome(&output(&mut command, CLIENTS, time + PATIENCE)?)
+        if self.features.routes > 1 {
+            let script = folder.join("hosts.lua");
+            std::fs::write(&script, format!("local count = {}\n{ROTATE_HOSTS}", self.features.routes))?;
+            command.arg("-s").arg(script);
+        }
+        wrk_outcome(&output(command.arg(self.url(to)), CLIENTS, time + PATIENCE)?)
+    }
+
+    /// Unlike wrk, oha lets us check the size of the bodies.
+    pub(crate) fn oha(&self, to: SocketAddr, time: Duration) -> anyhow::Result<Outcome> {
+        let mut command = Command::new(find("oha").context("oha is missing")?);
+        command.args([
+            "--no-tui",
+            "--output-format=json",
+            "--insecure",
+            "--http-version=1.1",
+            "--wait-ongoing-requests-after-deadline",
+        ]);
+        command.arg(format!("-c{}", self.connections)).arg(format!("-z{}ms", time.as_millis()));
+        for (name, value) in &self.request.headers {
+            match name.as_str() {
+                "Connection" => command.arg("--disable-keepalive"),
+                _ => command.arg("-H").arg(format!("{name}: {value}")),
+            };
+        }
+        oha_outcome(&output(command.arg(self.url(to)), CLIENTS, time + PATIENCE)?, self.request.expected as u64)
+    }
+
+    fn url(&self, to: SocketAddr) -> String {
+        format!("{}://{to}{}", self.features.scheme(), self.request.path)
     }
 
     fn h2load(&self, to: SocketAddr, time: Duration, folder: &Path) -> anyhow::Result<Outcome> {
@@ -84,7 +125,7 @@ impl Work {
             std::fs::write(&file, body)?;
             command.arg("-d").arg(file);
         }
-        command.arg(format!("http://{to}{}", self.request.path));
+        command.arg(self.url(to));
         let mut outcome = h2load_outcome(&output(&mut command, CLIENTS, time + PATIENCE)?)?;
         outcome.seconds = time.as_secs_f64();
         Ok(outcome)
@@ -100,6 +141,19 @@ pub(crate) fn own(protocol: Protocol, plan: &Plan) -> anyhow::Result<Outcome> {
     let mut command = Command::new(myself()?);
     command.arg(kind).arg(serde_json::to_string(plan)?);
     Ok(serde_json::from_str(&output(&mut command, CLIENTS, plan.time + PATIENCE)?)?)
+}
+
+fn oha_outcome(text: &str, body_bytes: u64) -> anyhow::Result<Outcome> {
+    let report: serde_json::Value = serde_json::from_str(text)?;
+    let sum =
+        |key: &str| report[key].as_object().into_iter().flatten().filter_map(|(_, count)| count.as_u64()).sum::<u64>();
+    let completed = report["statusCodeDistribution"]["200"].as_u64().unwrap_or(0);
+    let errors = sum("statusCodeDistribution") - completed + sum("errorDistribution");
+    if errors == 0 && report["summary"]["totalData"] != completed * body_bytes {
+        bail!("response bodies are not {body_bytes} bytes long");
+    }
+    let seconds = report["summary"]["total"].as_f64().context("oha reported no duration")?;
+    Ok(Outcome { completed, errors, seconds, ..Outcome::default() })
 }
 
 fn wrk_outcome(text: &str) -> anyhow::Result<Outcome> {
@@ -174,6 +228,16 @@ mod tests {
         assert_eq!((outcome.completed, outcome.errors), (51234, 9));
         assert_eq!((outcome.p50, outcome.p90, outcome.p99), (870.0, 1270.0, 1.02e6));
         assert!((outcome.seconds - 1.1).abs() < 1e-9);
+    }
+
+    #[test]
+    fn oha_errors_and_short_bodies_are_noticed() {
+        let report =
+            |rest| format!(r#"{{"summary": {{"total": 1.5, "totalData": 70}}, "statusCodeDistribution": {rest}}}"#);
+        let failing = oha_outcome(&report(r#"{"200": 7, "503": 2}, "errorDistribution": {"timeout": 1}"#), 10).unwrap();
+        assert_eq!((failing.completed, failing.errors), (7, 3));
+        assert_eq!(oha_outcome(&report(r#"{"200": 7}"#), 10).unwrap().errors, 0);
+        assert!(oha_outcome(&report(r#"{"200": 7}"#), 11).is_err());
     }
 
     #[test]

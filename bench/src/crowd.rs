@@ -1,4 +1,4 @@
-//! Clients that come and stay, within this process.
+//! Opens many long-lived client connections.
 
 use anyhow::{Context, ensure};
 use rustix::net::{AddressFamily, SocketType, bind, connect, socket};
@@ -22,7 +22,7 @@ pub(crate) fn connected(to: SocketAddr, number: usize) -> anyhow::Result<TcpStre
     Ok(stream)
 }
 
-/// So many connections, each idle after one request.
+/// This many connections, each idle after one request.
 pub(crate) fn idle_after_a_request(to: SocketAddr, count: usize) -> anyhow::Result<Vec<TcpStream>> {
     let mut kept = Vec::new();
     for number in 0..count {
@@ -33,7 +33,7 @@ pub(crate) fn idle_after_a_request(to: SocketAddr, count: usize) -> anyhow::Resu
     Ok(kept)
 }
 
-/// A request, and the head of its answer.
+/// A request, and the head of its response.
 pub(crate) fn ask(stream: &mut TcpStream, path: &str) -> anyhow::Result<()> {
     write!(stream, "GET {path} HTTP/1.1\r\nHost: bench.example\r\n\r\n")?;
     let mut answer = [0; 4096];

@@ -77,9 +77,9 @@ enum Side {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum State {
     Head,
-    /// So many bytes of the body are still to come.
+    /// This many bytes of the body are still to come.
     Body(u64),
-    /// Nothing is expected: the answer is under way, or there is no request.
+    /// Nothing is expected: the response is under way, or there is no request.
     Done,
 }
 
@@ -129,7 +129,7 @@ impl Floor {
             }
             if connection.state == State::Done {
                 // An idle connection to the app speaks only when it ends; a
-                // client is heard again after its answer.
+                // client is heard again after its response.
                 return if connection.side == Side::App { Err(Broken) } else { Ok(()) };
             }
             if let Some(peer) = peer.and_then(|peer| self.connections.get(peer))
@@ -253,7 +253,7 @@ fn request(bytes: &[u8], from: std::net::IpAddr, out: &mut Vec<u8>) -> Result<Op
     Ok(Some((length, body)))
 }
 
-/// The same for an answer.
+/// The same for a response.
 fn response(bytes: &[u8], out: &mut Vec<u8>) -> Result<Option<(usize, u64)>, Broken> {
     let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
     let mut response = httparse::Response::new(&mut headers);

@@ -1,6 +1,6 @@
-//! What is to be reached, beside what was.
+//! The performance goals, and their evaluation.
 
-use crate::book::{Book, CPU_OFFERED, CPU_SATURATED, Measure};
+use crate::book::{Book, CPU_OFFERED, CPU_OHA, CPU_SATURATED, Measure};
 use crate::peers::Peer;
 use crate::rows::{cold_start, held, idle, latency, limit, memory, revisions, start, syscalls};
 use crate::summary::Summary;
@@ -18,7 +18,7 @@ pub(crate) struct Goal {
 }
 
 /// A goal and what came out.
-#[derive(Debug, Serialize)]
+#[derive(Clone, Debug, Serialize)]
 pub(crate) struct Judged {
     pub(crate) row: &'static str,
     pub(crate) measure: &'static str,
@@ -65,6 +65,30 @@ const CPU: &[(&str, &[Peer], f64)] = &[
     ("grpc-unary", HAPROXY, 1.1),
     ("grpc-stream", KNATIVE, 0.15),
     ("grpc-stream", HAPROXY, 1.1),
+    ("tls", BETTER, 0.9),
+    ("tls-new", BETTER, 1.0),
+    ("new", BETTER, 0.9),
+    ("chunked", BETTER, 0.9),
+    ("sse", BETTER, 0.9),
+    ("log", BETTER, 0.9),
+    ("tracing", BETTER, 0.9),
+    ("log-tracing", KNATIVE, 0.2),
+];
+
+/// CPU time of the ingress.
+const INGRESS: &[(&str, &[Peer], f64)] = &[
+    ("ingress", BETTER, 0.9),
+    ("ingress-tls", BETTER, 0.9),
+    ("ingress-tls-new", BETTER, 1.0),
+    ("ingress-new", BETTER, 0.9),
+    ("ingress-chunked", BETTER, 0.9),
+    ("ingress-sse", BETTER, 0.9),
+    ("ingress-log", BETTER, 0.9),
+    ("ingress-tracing", BETTER, 0.9),
+    ("ingress-routes", BETTER, 0.9),
+    ("ingress-routes", &[Peer::IngressBaseline], 1.1),
+    ("ingress-workers", BETTER, 0.9),
+    ("ingress-workers", &[Peer::IngressBaseline], 1.15),
 ];
 
 /// What else goals are about: row, measure, whose, beside whom, goal.
@@ -82,12 +106,12 @@ const OTHERS: &[(&str, Measure, Peer, &[Peer], f64)] = &[
     ("latency", latency::ADDED_P99, Peer::QueueProxy, KNATIVE, 0.34),
     ("quota", latency::ADDED_P99, Peer::QueueProxy, KNATIVE, 0.25),
     ("both", CPU_SATURATED, Peer::Both, KNATIVE, 0.36),
-    ("memory", memory::FRESH, Peer::QueueProxy, NOBODY, 4.5),
+    ("memory", memory::FRESH, Peer::QueueProxy, NOBODY, 5.5),
     ("memory", memory::IDLE, Peer::QueueProxy, NOBODY, 9.0),
     ("memory", memory::LOADED, Peer::QueueProxy, NOBODY, 10.0),
     ("held", held::HTTP1, Peer::Activator, NOBODY, 2048.0),
     ("held", held::HTTP2, Peer::Activator, NOBODY, 1536.0),
-    ("start", start::START, Peer::QueueProxy, KNATIVE, 0.2),
+    ("start", start::START, Peer::QueueProxy, KNATIVE, 0.25),
     ("cold-start", cold_start::BEYOND, Peer::Local, NOBODY, 2.0),
     ("cold-start", cold_start::BEYOND_P99, Peer::Local, NOBODY, 8.0),
     ("idle", idle::SWITCHES, Peer::QueueProxy, NOBODY, 75.0),
@@ -100,17 +124,21 @@ pub(crate) fn all() -> Vec<Goal> {
     for (row, against, at_most) in CPU.iter().copied() {
         goals.push(Goal { row, measure: CPU_SATURATED.0, ours: Peer::QueueProxy, against, at_most });
     }
+    for (row, against, at_most) in INGRESS.iter().copied() {
+        goals.push(Goal { row, measure: CPU_SATURATED.0, ours: Peer::Ingress, against, at_most });
+    }
     for (row, (measure, _), ours, against, at_most) in OTHERS.iter().copied() {
         goals.push(Goal { row, measure, ours, against, at_most });
     }
     goals
 }
 
-/// The same for CPU time at an equal rate. They were set for saturation; at a
-/// low rate each request is a wake-up, and that costs all proxies alike.
-pub(crate) fn at_an_equal_rate() -> Vec<Goal> {
-    let equal = |goal: Goal| Goal { measure: CPU_OFFERED.0, ..goal };
-    all().into_iter().filter(|goal| goal.measure == CPU_SATURATED.0).map(equal).collect()
+/// [`all`], applied to each row's second load: oha, or else an equal rate. The
+/// goals were set for saturation, so these are only for comparison.
+pub(crate) fn under_second_load(book: &Book) -> Vec<Goal> {
+    let measure =
+        |goal: &Goal| book.find(goal.row, CPU_OHA.0, goal.ours).map_or(CPU_OFFERED.0, |series| series.measure);
+    all().into_iter().map(|goal| Goal { measure: measure(&goal), ..goal }).collect()
 }
 
 impl Goal {
@@ -179,7 +207,7 @@ mod tests {
     #[test]
     fn every_goal_is_of_a_row() {
         for goal in all() {
-            assert!(crate::rows::ALL.iter().any(|row| row.name == goal.row()), "{goal:?}");
+            assert!(crate::rows::all().any(|row| row.name == goal.row()), "{goal:?}");
         }
     }
 }

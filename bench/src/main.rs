@@ -72,12 +72,12 @@ fn run(arguments: &[String]) -> anyhow::Result<ExitCode> {
         ["needs", ..] => needs(&arguments[1..]),
         ["--help" | "-h"] => tell(HELP),
         ["--list"] => {
-            let rows = rows::ALL.iter().map(|row| format!("{:16} {}\n", row.name, row.about));
+            let rows = rows::all().map(|row| format!("{:16} {}\n", row.name, row.about));
             tell(&rows.collect::<String>());
         }
         [apart::WORD, ..] => return compare(Options::parse(arguments[1..].iter().cloned())?),
         _ => {
-            // Faults of the command line before anything is started.
+            // Errors of the command line before anything is started.
             Options::parse(arguments.iter().cloned())?;
             return apart::run(arguments);
         }
@@ -89,7 +89,7 @@ fn run(arguments: &[String]) -> anyhow::Result<ExitCode> {
 fn needs(arguments: &[String]) {
     let Ok(options) = Options::parse(arguments.iter().cloned()) else { return };
     let mut packages: Vec<&str> =
-        rows::ALL.iter().filter(|row| options.wants(row.name)).flat_map(|row| row.needs).copied().collect();
+        rows::all().filter(|row| options.wants(row.name)).flat_map(|row| row.needs).copied().collect();
     if !options.quick {
         packages.push("baselines");
     }
@@ -102,11 +102,11 @@ fn compare(options: Options) -> anyhow::Result<ExitCode> {
     let began = Instant::now();
     process::prepare();
     std::fs::create_dir_all(&options.out)?;
-    for tool in ["wrk", "h2load", "strace"].iter().filter(|tool| process::find(tool).is_none()) {
+    for tool in ["wrk", "oha", "h2load", "strace"].iter().filter(|tool| process::find(tool).is_none()) {
         eprintln!("MISSING `{tool}`: what it does is left out, or done by our own client");
     }
     let mut session = Session::new(options)?;
-    for row in rows::ALL.iter().filter(|row| session.options.wants(row.name)).collect::<Vec<_>>() {
+    for row in rows::all().filter(|row| session.options.wants(row.name)).collect::<Vec<_>>() {
         eprintln!("{:5.0} s  {}: {}", began.elapsed().as_secs_f64(), row.name, row.about);
         if let Err(error) = session.look_after_apps().and_then(|()| (row.run)(&mut session)) {
             let line = format!("{}: {error:#}", row.name);
@@ -116,14 +116,15 @@ fn compare(options: Options) -> anyhow::Result<ExitCode> {
     }
     let (book, options) = (&session.book, &session.options);
     let judged = report::judged(&goals::all(), book, options);
-    let equal = report::judged(&goals::at_an_equal_rate(), book, options);
+    let second_load = report::judged(&goals::under_second_load(book), book, options);
+    let equal: Vec<_> = second_load.iter().filter(|goal| goal.figures.is_some()).cloned().collect();
     let (json, chart) = (options.out.join("compare.json"), options.out.join("compare.svg"));
     std::fs::write(&json, report::json::text(book, &judged, &equal, options)?)?;
     std::fs::write(&chart, report::chart::svg(&judged))?;
     std::fs::write(options.out.join("compare.md"), report::markdown::text(book, &judged, &equal))?;
     let mut text = format!("{}\n{}\n", report::table::figures(book), report::table::goals(&judged));
     if !equal.is_empty() {
-        text.push_str("At an equal rate, half of what the slowest takes (the goals are of saturation):\n");
+        text.push_str("At an equal rate, or under oha (the goals apply to saturation):\n");
         text.push_str(&report::table::goals(&equal));
         text.push('\n');
     }
@@ -137,6 +138,9 @@ fn compare(options: Options) -> anyhow::Result<ExitCode> {
     let took = began.elapsed().as_secs_f64();
     text.push_str(&format!("{met} met, {missed} missed, {unknown} not measured, {took:.0} s\n"));
     tell(&text);
+    if let Some(page) = &options.page {
+        report::page::update(page, book, &judged, &second_load)?;
+    }
     Ok(ExitCode::SUCCESS)
 }
 

@@ -7,12 +7,13 @@ use std::path::PathBuf;
 pub(crate) const HELP: &str = "\
 bench/compare [FLAGS]: measures the components beside their peers, on this machine.
 
---quick          3 short rounds, fewer peers, at most 3 minutes
+--quick          3 short rounds, fewer peers
 --only ROW       this row; may be given several times
 --rounds N       interleaved rounds (7; quick: 3)
---peers A,B      only these: direct floor queue-proxy activator both nginx
-                 haproxy knative hyper pingora
+--peers A,B      only these: direct floor queue-proxy activator both ingress
+                 nginx haproxy knative hyper pingora
 --out FOLDER     where compare.json, .md and .svg go (target/compare)
+--page FILE      also update the table and chart of docs/performance.md
 --list           the rows
 
 KNATIVE_QUEUE_PROXY   a binary of Knative's queue-proxy, to measure it too
@@ -29,6 +30,7 @@ pub(crate) struct Options {
     /// None at all means every peer.
     pub(crate) peers: Vec<String>,
     pub(crate) out: PathBuf,
+    pub(crate) page: Option<PathBuf>,
 }
 
 impl Options {
@@ -36,6 +38,7 @@ impl Options {
         let mut arguments = arguments.into_iter();
         let (mut quick, mut only, mut rounds, mut peers) = (false, Vec::new(), None, Vec::new());
         let mut out = PathBuf::from("target/compare");
+        let mut page = None;
         while let Some(flag) = arguments.next() {
             if flag == "--quick" {
                 quick = true;
@@ -43,16 +46,17 @@ impl Options {
             }
             let value = arguments.next().with_context(|| format!("{flag} needs a value, or is no flag"))?;
             match flag.as_str() {
-                "--only" if rows::ALL.iter().any(|row| row.name == value) => only.push(value),
+                "--only" if rows::all().any(|row| row.name == value) => only.push(value),
                 "--only" => bail!("there is no row {value}; --list names them"),
                 "--rounds" => rounds = Some(value.parse().with_context(|| format!("--rounds {value}"))?),
                 "--peers" => peers.extend(value.split(',').map(str::to_owned)),
+                "--page" => page = Some(PathBuf::from(value)),
                 "--out" => out = PathBuf::from(value),
                 _ => bail!("there is no flag {flag}"),
             }
         }
         let rounds = rounds.unwrap_or(if quick { 3 } else { 7 });
-        Ok(Options { quick, only, rounds, peers, out })
+        Ok(Options { quick, only, rounds, peers, out, page })
     }
 
     pub(crate) fn wants(&self, row: &str) -> bool {

@@ -74,7 +74,7 @@ impl Alarm {
     }
 
     /// Rings so long from now, once; what was set before is forgotten. It need
-    /// not be read: setting it anew clears it.
+    /// not be read: setting it again clears it.
     pub(crate) fn set(&self, after: Duration) -> io::Result<()> {
         let nanos = i64::from(after.subsec_nanos()).max(i64::from(after.as_secs() == 0));
         let value = Timespec { tv_sec: i64::try_from(after.as_secs()).unwrap_or(i64::MAX), tv_nsec: nanos };

@@ -1,4 +1,4 @@
-//! Programs that are started, bound to a processor, and ended.
+//! Starts, pins and stops child processes.
 
 use anyhow::{Context, bail, ensure};
 use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process, setpriority_process, setrlimit};

@@ -1,4 +1,4 @@
-//! A part of a processor for some processes, by control groups.
+//! CPU quotas through cgroups.
 
 use anyhow::{Context, bail};
 use std::fs;

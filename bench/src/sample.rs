@@ -1,5 +1,4 @@
-//! The app of cold starts: opens its port at once, answers whatever is asked,
-//! and notes how long the first took it.
+//! The app for cold starts. It listens at once and records how long that took.
 
 use rustix::time::{ClockId, clock_gettime};
 use std::fs::OpenOptions;

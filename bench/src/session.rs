@@ -1,4 +1,4 @@
-//! One run: what was asked for, where its files are, what it has measured.
+//! The options, files and results of one run.
 
 use crate::book::Book;
 use crate::clients::Work;
@@ -29,12 +29,13 @@ impl Session {
     /// Starts the apps.
     pub(crate) fn new(options: Options) -> anyhow::Result<Session> {
         let folder = tempfile::tempdir()?;
+        peers::write_certificate(folder.path())?;
         let apps = peers::apps(folder.path())?;
         let (book, draw, told) = (Book::default(), fastrand::Rng::new(), BTreeSet::new());
         Ok(Session { options, folder, book, draw, told, apps })
     }
 
-    /// Before a row: apps that somebody has ended are started anew. What was
+    /// Before a row: apps that somebody has ended are started again. What was
     /// measured without them was not counted.
     pub(crate) fn look_after_apps(&mut self) -> anyhow::Result<()> {
         if !self.apps.iter_mut().all(Process::is_running) {

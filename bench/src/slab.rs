@@ -1,4 +1,4 @@
-//! Connections by number; numbers of those that have gone are used again.
+//! A slab of connections.
 
 /// See the module.
 pub(crate) struct Slab<T> {

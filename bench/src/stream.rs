@@ -1,4 +1,4 @@
-//! A socket that never blocks, with what could not be written yet.
+//! A non-blocking socket with a write buffer.
 
 use crate::poller::Ready;
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
@@ -15,7 +15,7 @@ pub(crate) struct Stream {
 
 /// What a read brought.
 pub(crate) enum Got {
-    /// So many bytes.
+    /// This many bytes.
     Bytes(usize),
     /// Nothing for now.
     Nothing,

@@ -1,4 +1,4 @@
-//! Figures of several rounds in five.
+//! The five-number summary of a measure's rounds.
 
 use serde::Serialize;
 

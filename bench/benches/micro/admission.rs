@@ -1,7 +1,7 @@
 //! Slots of the sidecar's limiter.
 
 use criterion::Criterion;
-use plumbing::limiter::{Asked, Limiter};
+use plumbing::admission::limiter::{Asked, Limiter};
 use policy::admit::{Bounds, PodKey};
 use policy::pick::Rule;
 use std::future::Future;

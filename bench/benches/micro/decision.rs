@@ -4,7 +4,7 @@ use criterion::Criterion;
 use policy::collect::{Collection, Silence};
 use policy::compat::Compat;
 use policy::decider::Status;
-use policy::judge::{Mind, Sight, judge};
+use policy::evaluate::{ScaleInputs, ScalerState, evaluate};
 use policy::moment::Moment;
 use policy::overload::Overload;
 use policy::revision::{Aggregation, Bounds, RevisionSpec, ScaleSpec, Timeouts, WindowSpec};
@@ -78,11 +78,11 @@ impl Revision {
         let _ = black_box(self.collection.record(self.now, black_box(&self.stat)));
     }
 
-    fn decide(&mut self) -> policy::judge::Judged {
-        let sight = Sight { ready: PODS, starting: 0, pods: true, floor: None, in_path_for: None };
+    fn decide(&mut self) -> policy::evaluate::Evaluation {
+        let inputs = ScaleInputs { ready: PODS, starting: 0, pods: true, floor: None, in_path_for: None };
         let Revision { collection, overload, slots, memory, status, zero, .. } = self;
-        let mind = Mind { collection, overload, slots, memory, status, zero };
-        judge(&self.spec, &sight, mind, self.compat, self.now)
+        let state = ScalerState { collection, overload, slots, memory, status, zero };
+        evaluate(&self.spec, &inputs, state, self.compat, self.now)
     }
 }
 

@@ -2,8 +2,8 @@
 
 use criterion::{BatchSize, Criterion};
 use http::header::{HeaderMap, HeaderName, HeaderValue};
-use plumbing::headers;
-use plumbing::trust::Trust;
+use plumbing::message::headers;
+use plumbing::message::trust::Trust;
 use policy::compat::Compat;
 use std::hint::black_box;
 use std::net::{IpAddr, Ipv4Addr};

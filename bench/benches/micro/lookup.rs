@@ -4,12 +4,12 @@
 use activator::{Activator, Config, Links, Sockets};
 use criterion::Criterion;
 use http::{HeaderValue, Request, header};
-use plumbing::fds::Budget;
-use plumbing::head::Head;
-use plumbing::shutdown::Shutdown;
-use plumbing::stats;
-use plumbing::trust::Trust;
-use plumbing::worker::{Worker, Workers};
+use plumbing::message::head::Head;
+use plumbing::message::trust::Trust;
+use plumbing::net::fds::Budget;
+use plumbing::runtime::shutdown::Shutdown;
+use plumbing::server::worker::{Worker, Workers};
+use plumbing::telemetry::stats;
 use policy::moment::Moment;
 use policy::revision::RevisionId;
 use policy::world::{Holding, Network, Path, RevisionView, Routes, Snapshot};
@@ -38,7 +38,7 @@ pub(crate) fn run(criterion: &mut Criterion) {
     group.finish();
 }
 
-/// An activator that has taken in so many revisions.
+/// An activator that has taken in this many revisions.
 async fn with(count: usize, shutdown: &Shutdown) -> Activator {
     let (holding, mut taken_in) = watch::channel(Arc::new(Holding::default()));
     let (sink, _) = stats::link();

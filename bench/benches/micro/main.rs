@@ -8,7 +8,7 @@
 //! | `admission` | a slot of the limiter and back: free, and handed over to who waits |
 //! | `timeline` | a request that is counted in and out; the report of a second |
 //! | `lookup` | the revision of a request among many, by its host |
-//! | `headers` | a request's headers on their way to the app, an answer's back |
+//! | `headers` | a request's headers on their way to the app, a response's back |
 //! | `decision` | a revision's wish and order, with windows full of load |
 
 mod admission;

@@ -1,6 +1,6 @@
 //! HTTP/1 on epoll.
 
-use super::{Route, WORK};
+use super::{EVENT, EVENTS, Route, WORK};
 use crate::poller::{Alarm, Poller};
 use crate::slab::Slab;
 use crate::stream::{Got, Stream};
@@ -8,11 +8,24 @@ use anyhow::Context;
 use std::collections::{HashMap, VecDeque};
 use std::net::{SocketAddr, TcpListener};
 use std::rc::Rc;
+use std::sync::LazyLock;
 use std::time::Instant;
 
 const BUFFER: usize = 64 << 10;
 const LISTENER: usize = usize::MAX - 1;
 const ALARM: usize = usize::MAX - 2;
+
+const LAST_CHUNK: &str = "0\r\n\r\n";
+const EVENTS_HEAD: &str = "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nTransfer-Encoding: chunked\r\n\r\n";
+static EVENT_CHUNK: LazyLock<String> = LazyLock::new(|| chunk(EVENT));
+static CHUNKED: LazyLock<String> = LazyLock::new(|| {
+    let chunks = chunk(&"x".repeat(256)).repeat(4);
+    format!("HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nTransfer-Encoding: chunked\r\n\r\n{chunks}{LAST_CHUNK}")
+});
+
+fn chunk(data: &str) -> String {
+    format!("{:x}\r\n{data}\r\n", data.len())
+}
 
 /// Serves for ever.
 pub(crate) fn run(listen: SocketAddr) -> anyhow::Result<()> {
@@ -65,6 +78,7 @@ struct Client {
     number: u64,
     partial: Vec<u8>,
     body_left: u64,
+    events_left: usize,
     waits: bool,
 }
 
@@ -76,7 +90,8 @@ impl Server {
         while let Ok((socket, _)) = listener.accept() {
             let Ok(stream) = Stream::new(socket) else { continue };
             self.made += 1;
-            let client = Client { stream, number: self.made, partial: Vec::new(), body_left: 0, waits: false };
+            let client =
+                Client { stream, number: self.made, partial: Vec::new(), body_left: 0, events_left: 0, waits: false };
             let index = self.clients.add(client);
             let added = self.clients.get(index).is_some_and(|client| {
                 let socket = client.stream.socket();
@@ -147,7 +162,7 @@ impl Server {
             }
             return self.answer(index, route);
         }
-        // Whoever sends more before the answer is not served here.
+        // Whoever sends more before the response is not served here.
         client.body_left = u64::checked_sub(body, rest.len() as u64).ok_or(Broken)?;
         if client.body_left > 0 { Ok(()) } else { self.answer(index, route) }
     }
@@ -155,15 +170,12 @@ impl Server {
     fn answer(&mut self, index: usize, route: Route) -> Result<(), Broken> {
         let size = match route {
             Route::Bytes(size) => size,
-            Route::Slow(size) => {
-                let client = self.clients.get(index).ok_or(Broken)?;
-                client.waits = true;
-                self.late.push_back((Instant::now() + WORK, index, client.number));
-                if self.late.len() == 1 {
-                    self.alarm.set(WORK).map_err(|_| Broken)?;
-                }
-                debug_assert_eq!(size, 1 << 10);
-                return Ok(());
+            Route::Slow(_) => return self.delay(index),
+            Route::Chunked => return self.write(index, &CHUNKED, ""),
+            Route::Events => {
+                self.clients.get(index).ok_or(Broken)?.events_left = EVENTS;
+                self.write(index, EVENTS_HEAD, "")?;
+                return self.delay(index);
             }
             Route::Hold => {
                 self.clients.get(index).ok_or(Broken)?.waits = true;
@@ -175,6 +187,31 @@ impl Server {
             }
         };
         self.send(index, size)
+    }
+
+    /// Has [`Server::resume`] called after [`WORK`].
+    fn delay(&mut self, index: usize) -> Result<(), Broken> {
+        let client = self.clients.get(index).ok_or(Broken)?;
+        client.waits = true;
+        self.late.push_back((Instant::now() + WORK, index, client.number));
+        if self.late.len() == 1 {
+            self.alarm.set(WORK).map_err(|_| Broken)?;
+        }
+        Ok(())
+    }
+
+    /// Sends the next event, or the response to `/5ms`.
+    fn resume(&mut self, index: usize) -> Result<(), Broken> {
+        let left = &mut self.clients.get(index).ok_or(Broken)?.events_left;
+        match std::mem::replace(left, left.saturating_sub(1)) {
+            0 => self.send(index, 1 << 10),
+            1 => self.write(index, &EVENT_CHUNK, LAST_CHUNK),
+            _ => self.write(index, &EVENT_CHUNK, "").and_then(|()| self.delay(index)),
+        }
+    }
+
+    fn write(&mut self, index: usize, first: &str, second: &str) -> Result<(), Broken> {
+        self.clients.get(index).ok_or(Broken)?.stream.write(first.as_bytes(), second.as_bytes()).map_err(|_| Broken)
     }
 
     fn send(&mut self, index: usize, size: usize) -> Result<(), Broken> {
@@ -198,7 +235,7 @@ impl Server {
             self.late.pop_front();
             let Some(client) = self.clients.get(index).filter(|client| client.number == number) else { continue };
             client.waits = false;
-            if self.send(index, 1 << 10).and_then(|()| self.turn(index, buffer)).is_err() {
+            if self.resume(index).and_then(|()| self.turn(index, buffer)).is_err() {
                 self.clients.remove(index);
             }
         }

@@ -55,12 +55,12 @@ async fn answer(request: Request<RecvStream>, mut respond: SendResponse<Bytes>, 
         Route::Unary(_) | Route::Stream(..) => (Response::builder().header("content-type", "application/grpc"), true),
         Route::Bytes(size) | Route::Slow(size) => (Response::builder().header("content-length", size), false),
         Route::Hold => return std::future::pending().await,
-        Route::Unknown => (Response::builder().status(404), false),
+        Route::Chunked | Route::Events | Route::Unknown => (Response::builder().status(404), false),
     };
     if let Route::Slow(_) = route {
         tokio::time::sleep(WORK).await;
     }
-    let empty = matches!(route, Route::Bytes(0) | Route::Unknown);
+    let empty = matches!(route, Route::Bytes(0) | Route::Chunked | Route::Events | Route::Unknown);
     let mut stream = respond.send_response(head.body(())?, empty)?;
     match route {
         Route::Bytes(size) | Route::Slow(size) if size > 0 => stream.send_data(body.slice(..size), true)?,
@@ -81,7 +81,7 @@ async fn answer(request: Request<RecvStream>, mut respond: SendResponse<Bytes>, 
     Ok(())
 }
 
-/// One gRPC message of so many bytes, with its prefix.
+/// One gRPC message of this many bytes, with its prefix.
 pub(crate) fn message(size: usize) -> Bytes {
     let mut message = BytesMut::with_capacity(5 + size);
     message.put_u8(0);

@@ -6,6 +6,8 @@
 //! | `/0`, `/1k`, `/64k`, `/1m` | a body of that size |
 //! | `/sink` | takes any body, answers 0 B |
 //! | `/5ms` | 1 KiB, after 5 ms |
+//! | `/chunked` | 1 KiB in four chunks, in one write |
+//! | `/events` | 20 server-sent events, 5 ms apart |
 //! | `/hold` | nothing, ever |
 //! | `/bench/Unary`, `/bench/Stream` (HTTP/2) | gRPC: one message of 1 KiB, or 100 of 128 B |
 
@@ -17,18 +19,23 @@ use std::time::Duration;
 /// How long `/5ms` takes.
 pub(crate) const WORK: Duration = Duration::from_millis(5);
 
+pub(crate) const EVENTS: usize = 20;
+pub(crate) const EVENT: &str = "data: {\"choices\":[{\"index\":0,\"delta\":{\"content\":\" token\"}}]}\n\n";
+
 /// What a path asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Route {
-    /// A body of so many bytes.
+    /// A body of this many bytes.
     Bytes(usize),
     /// The same, after [`WORK`].
     Slow(usize),
+    Chunked,
+    Events,
     /// No answer.
     Hold,
-    /// One gRPC message of so many bytes.
+    /// One gRPC message of this many bytes.
     Unary(usize),
-    /// So many of so many bytes.
+    /// This many of this many bytes.
     Stream(usize, usize),
     /// 404.
     Unknown,
@@ -42,6 +49,8 @@ impl Route {
             "/64k" => Route::Bytes(64 << 10),
             "/1m" => Route::Bytes(1 << 20),
             "/5ms" => Route::Slow(1 << 10),
+            "/chunked" => Route::Chunked,
+            "/events" => Route::Events,
             "/hold" => Route::Hold,
             "/bench/Unary" => Route::Unary(1 << 10),
             "/bench/Stream" => Route::Stream(100, 128),

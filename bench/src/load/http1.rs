@@ -170,7 +170,7 @@ impl Load {
                 }
                 Got::Nothing => {}
                 Got::End => {
-                    // One lost connection spoils the round: it is not made anew.
+                    // One lost connection spoils the round: it is not made again.
                     self.recorder.errors += 1;
                     self.connections[index].stream.readable = false;
                     self.connections[index].due = None;
@@ -181,7 +181,7 @@ impl Load {
         Ok(())
     }
 
-    /// True when the answer is whole.
+    /// True when the response is whole.
     fn take(&mut self, index: usize, bytes: &[u8]) -> anyhow::Result<bool> {
         let connection = &mut self.connections[index];
         if let Some(left) = connection.body_left {

@@ -1,7 +1,6 @@
-//! Our load generator, one thread. Closed: the next request follows the answer.
-//! Open: requests are due at drawn moments, whether the ones before have been
-//! answered or not, and latency counts from the moment at which one was due;
-//! so a proxy that stands still cannot hide who came meanwhile.
+//! Our single-threaded load generator. In a closed loop each request follows a response. In an open
+//! loop requests are due at random times and latency counts from then, which avoids coordinated
+//! omission.
 
 pub(crate) mod http1;
 pub(crate) mod http2;
@@ -21,7 +20,7 @@ pub(crate) struct Plan {
     pub(crate) streams: usize,
     pub(crate) pace: Pace,
     pub(crate) time: Duration,
-    /// Beyond 0: requests are for `r0.example` and so on, so many hosts, the
+    /// Beyond 0: requests are for `r0.example` and so on, this many hosts, the
     /// n-th asked for in proportion to 1/n (HTTP/1).
     pub(crate) hosts: usize,
     /// Each of them once before that.
@@ -36,9 +35,9 @@ pub(crate) struct Request {
     pub(crate) headers: Vec<(String, String)>,
     /// Bytes that are posted; `None` is a GET.
     pub(crate) body: Option<usize>,
-    /// What an answer's body must have, in bytes.
+    /// What a response's body must have, in bytes.
     pub(crate) expected: usize,
-    /// The body is a gRPC message, and the answer must end with status 0.
+    /// The body is a gRPC message, and the response must end with status 0.
     pub(crate) grpc: bool,
 }
 
@@ -47,7 +46,7 @@ pub(crate) struct Request {
 pub(crate) enum Pace {
     /// As soon as a connection or stream is free.
     Closed,
-    /// So many a second, at drawn moments: the same ones for everybody who is
+    /// This many a second, at drawn moments: the same ones for everybody who is
     /// given the same seed.
     Open { rate: f64, seed: u64 },
 }

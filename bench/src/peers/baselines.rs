@@ -28,5 +28,5 @@ pub(super) fn start(peer: Peer, setup: Setup, folder: &Path) -> anyhow::Result<R
     };
     let mut command = Command::new(binary(name).context("it is missing")?);
     command.args([protocol, &address.to_string(), &setup.protocol.app().to_string()]);
-    Running::of(peer, name, &mut command, address, folder)
+    Running::of(peer, setup, &mut command, address, folder)
 }

@@ -1,9 +1,17 @@
-//! HAProxy: one thread, no log, connections to the app kept and shared.
+//! HAProxy, with shared keep-alive connections to the app.
 
 use super::{AMPLE, Peer, Protocol, Running, Setup, local};
 use anyhow::Context;
 use std::path::Path;
 use std::process::Command;
+
+const LOG_FORMAT: &str = concat!(
+    r#""method":"%HM","path":"%[capture.req.uri,json]","request_bytes":%U,"status":%ST,"bytes":%B,"duration":%Ta,"#,
+    r#""user_agent":"%[capture.req.hdr(0),json]","host":"%[capture.req.hdr(1),json]","#,
+    r#""client":"%ci:%cp","upstream":"%si:%sp""#,
+);
+const SIDECAR_LOG: &str = r#""protocol":"%HV""#;
+const INGRESS_LOG: &str = r#""time":"%tr","request_id":"%ID","route":"%b""#;
 
 pub(super) fn start(setup: Setup, folder: &Path) -> anyhow::Result<Running> {
     let address = local(match setup.protocol {
@@ -17,9 +25,29 @@ pub(super) fn start(setup: Setup, folder: &Path) -> anyhow::Result<Running> {
     };
     // Beyond it requests wait here, first in, first out.
     let limit = if setup.limit < AMPLE { format!(" maxconn {}", setup.limit) } else { String::new() };
+    let features = setup.features;
+    let (workers, scheme) = (features.workers.unwrap_or(1), features.scheme());
+    let tls = format!(" ssl crt {}/tls.pem ssl-min-ver TLSv1.3 prefer-client-ciphers", folder.display());
+    let tls = if features.tls { &tls } else { "" };
+    let hosts = folder.join("hosts.map");
+    std::fs::write(&hosts, (0..features.routes).map(|number| format!("r{number}.example app\n")).collect::<String>())?;
+    let fields = if features.ingress { INGRESS_LOG } else { SIDECAR_LOG };
+    let optional = [
+        (features.ingress, "unique-id-format %[uuid]\n  unique-id-header X-Request-Id"),
+        (features.ingress, &format!("http-request set-header X-Forwarded-Port {}", address.port())),
+        (features.streaming, "option http-no-delay"),
+        (
+            features.tracing,
+            "http-request set-header Traceparent 00-0af7651916cd43dd%[rand,hex,lower]-00f067aa0ba902b7-00",
+        ),
+        (features.access_log, "capture request header User-Agent len 128\n  capture request header Host len 128"),
+        (features.access_log, &format!("log stdout format raw local0\n  log-format '{{{LOG_FORMAT},{fields}}}'")),
+        (features.ingress, &format!("use_backend %[req.hdr(host),lower,map_str({})]", hosts.display())),
+    ];
+    let optional: String = optional.iter().filter(|(on, _)| *on).map(|(_, line)| format!("  {line}\n")).collect();
     let text = format!(
         "global
-  nbthread 1
+  nbthread {workers}
   maxconn 4000
 defaults
   mode http
@@ -31,10 +59,10 @@ defaults
   timeout queue 300s
   timeout http-keep-alive 1h
 frontend in
-  bind {address}{protocol}
+  bind {address}{protocol}{tls}
   http-request set-header X-Forwarded-Host %[req.hdr(host)]
-  http-request set-header X-Forwarded-Proto http
-  default_backend app
+  http-request set-header X-Forwarded-Proto {scheme}
+{optional}  default_backend app
 backend app
   server app {app}{protocol}{limit} pool-max-conn 1000
 "
@@ -44,5 +72,5 @@ backend app
     let mut command = Command::new(crate::process::find("haproxy").context("it is missing")?);
     // `-db`: in the foreground, one process.
     command.arg("-db").arg("-f").arg(&file);
-    Running::of(Peer::Haproxy, "haproxy", &mut command, address, folder)
+    Running::of(Peer::Haproxy, setup, &mut command, address, folder)
 }

@@ -48,11 +48,11 @@ fn port(setup: Setup) -> u16 {
 pub(crate) fn command(setup: Setup) -> anyhow::Result<(Command, std::net::SocketAddr)> {
     let mut command = Command::new(binary().context("it is missing")?);
     sidecar_env::set(&mut command, setup, port(setup));
-    command.env("OBSERVABILITY_CONFIG", QUIET);
+    command.env("OBSERVABILITY_CONFIG", setup.features.observability(QUIET)?);
     Ok((command, local(port(setup))))
 }
 
 pub(super) fn start(setup: Setup, folder: &Path) -> anyhow::Result<Running> {
     let (mut command, address) = command(setup)?;
-    Running::of(Peer::Knative, "knative", &mut command, address, folder)
+    Running::of(Peer::Knative, setup, &mut command, address, folder)
 }

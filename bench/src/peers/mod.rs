@@ -1,6 +1,7 @@
-//! What is measured, and how each of it is started.
+//! Configures and starts the proxies under test.
 
 mod baselines;
+mod features;
 mod haproxy;
 mod knative;
 mod nginx;
@@ -14,6 +15,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+pub(crate) use features::{Features, write_certificate};
 pub(crate) use ours::{activator, binary as ours_binary, metrics_of, revisions};
 
 /// Something between clients and the app.
@@ -26,6 +28,10 @@ pub(crate) enum Peer {
     QueueProxy,
     Activator,
     Both,
+    /// The activator with a route table, in front of a plain upstream.
+    Ingress,
+    /// The same with one route and one worker, whatever the row asks for.
+    IngressBaseline,
     /// `zeroscale`: all of it in one process. Only of cold starts.
     Local,
     Nginx,
@@ -41,6 +47,11 @@ pub(crate) struct Setup {
     pub(crate) protocol: Protocol,
     /// Requests at the app at a time.
     pub(crate) limit: u32,
+    pub(crate) features: Features,
+}
+
+impl Setup {
+    pub(crate) const HTTP1: Setup = Setup { protocol: Protocol::Http1, limit: AMPLE, features: Features::NONE };
 }
 
 /// Spoken on both sides.
@@ -94,6 +105,8 @@ impl Peer {
             Peer::QueueProxy => "queue-proxy",
             Peer::Activator => "activator",
             Peer::Both => "activator + queue-proxy",
+            Peer::Ingress => "ingress",
+            Peer::IngressBaseline => "one route and worker",
             Peer::Local => "zeroscale",
             Peer::Nginx => "nginx",
             Peer::Haproxy => "HAProxy",
@@ -107,6 +120,7 @@ impl Peer {
     pub(crate) fn word(self) -> &'static str {
         match self {
             Peer::Both => "both",
+            Peer::IngressBaseline => "ingress",
             Peer::Haproxy => "haproxy",
             Peer::Knative => "knative",
             other => other.name(),
@@ -122,7 +136,7 @@ impl Peer {
         match self {
             Peer::Direct | Peer::Floor => None,
             Peer::QueueProxy => ours::missing("queue-proxy"),
-            Peer::Activator => ours::missing("activator"),
+            Peer::Activator | Peer::Ingress | Peer::IngressBaseline => ours::missing("activator"),
             Peer::Both => ours::missing("queue-proxy").or_else(|| ours::missing("activator")),
             Peer::Local => ours::missing("zeroscale"),
             Peer::Nginx => installed("nginx"),
@@ -144,9 +158,14 @@ impl Peer {
             Peer::Nginx => said("nginx", "-v").unwrap_or_default(),
             Peer::Haproxy => said("haproxy", "-v").unwrap_or_default(),
             Peer::Knative => knative::version(),
-            Peer::Direct | Peer::Floor | Peer::QueueProxy | Peer::Activator | Peer::Both | Peer::Local => {
-                env!("CARGO_PKG_VERSION").to_owned()
-            }
+            Peer::Direct
+            | Peer::Floor
+            | Peer::QueueProxy
+            | Peer::Activator
+            | Peer::Both
+            | Peer::Ingress
+            | Peer::IngressBaseline
+            | Peer::Local => env!("CARGO_PKG_VERSION").to_owned(),
             Peer::Hyper | Peer::Pingora => "bench/baselines/Cargo.lock".to_owned(),
         }
     }
@@ -159,6 +178,7 @@ impl Peer {
             Peer::QueueProxy => ours::queue_proxy(setup, folder),
             Peer::Activator => ours::activator(setup, &ours::revisions(1, 1, setup), true, folder),
             Peer::Both => ours::both(setup, folder),
+            Peer::Ingress | Peer::IngressBaseline => ours::ingress(self, setup, folder),
             Peer::Local => Err(anyhow::anyhow!("it is its row that starts it")),
             Peer::Nginx => nginx::start(setup, folder),
             Peer::Haproxy => haproxy::start(setup, folder),
@@ -179,9 +199,10 @@ pub(crate) struct Running {
 
 impl Running {
     /// Of one program that is to listen there.
-    fn of(peer: Peer, name: &str, command: &mut Command, address: SocketAddr, folder: &Path) -> anyhow::Result<Self> {
+    fn of(peer: Peer, setup: Setup, command: &mut Command, address: SocketAddr, folder: &Path) -> anyhow::Result<Self> {
         process::is_free(address)?;
-        let mut process = Process::start(name, command, Some(PROXY), folder)?;
+        let name = format!("{}-{}", peer.word(), address.port());
+        let mut process = Process::start(&name, command, setup.features.workers.is_none().then_some(PROXY), folder)?;
         process.listens(address)?;
         Ok(Running { peer, address, processes: vec![process] })
     }
@@ -201,7 +222,7 @@ fn floor(setup: Setup, folder: &Path) -> anyhow::Result<Running> {
     let address = local(9110);
     let mut command = Command::new(myself()?);
     command.args(["floor", &address.to_string(), &setup.protocol.app().to_string()]);
-    Running::of(Peer::Floor, "floor", &mut command, address, folder)
+    Running::of(Peer::Floor, setup, &mut command, address, folder)
 }
 
 /// Both apps; they end when they are dropped.

@@ -1,53 +1,75 @@
-//! nginx: one worker, no log, connections to the app kept.
+//! nginx, with keep-alive connections to the app.
 
 use super::{Peer, Protocol, Running, Setup, local};
 use anyhow::Context;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;
+
+const LOG_FORMAT: &str = concat!(
+    r#""method":"$request_method","path":"$request_uri","request_bytes":$request_length,"status":$status,"#,
+    r#""bytes":$body_bytes_sent,"user_agent":"$http_user_agent","client":"$remote_addr:$remote_port","#,
+    r#""upstream":"$upstream_addr","duration":$request_time"#,
+);
+const SIDECAR_LOG: &str = r#""referer":"$http_referer","protocol":"$server_protocol","trace":"$http_traceparent""#;
+const INGRESS_LOG: &str = r#""time":"$time_iso8601","request_id":"$request_id","host":"$host","route":"$server_name""#;
+
+fn config(setup: Setup, address: SocketAddr, folder: &Path) -> String {
+    let (features, app, folder) = (setup.features, setup.protocol.app(), folder.display());
+    let (module, scheme, listen) = match setup.protocol {
+        Protocol::Http1 => ("proxy", "http", if features.tls { "ssl" } else { "" }),
+        Protocol::Http2 => ("grpc", "grpc", "http2"),
+    };
+    let workers = features.workers.unwrap_or(1);
+    let mut text = format!(
+        "daemon off; worker_processes {workers}; error_log stderr error; pid {folder}/nginx.pid; worker_rlimit_nofile 65536;
+events {{ worker_connections 16384; multi_accept on; }}
+http {{
+  server_tokens off; tcp_nodelay on; server_names_hash_max_size 8192;
+  keepalive_requests 1000000000; keepalive_timeout 1h; http2_max_concurrent_streams 1000;
+  client_body_temp_path {folder}/nginx-body; proxy_temp_path {folder}/nginx-proxy;
+  fastcgi_temp_path {folder}/nginx-f; uwsgi_temp_path {folder}/nginx-u; scgi_temp_path {folder}/nginx-s;
+  upstream app {{ server {app}; keepalive 512; keepalive_requests 1000000000; keepalive_timeout 1h; }}
+  proxy_http_version 1.1; proxy_max_temp_file_size 0;
+  proxy_set_header Connection ''; proxy_set_header Host $http_host;
+  {module}_set_header X-Forwarded-For $proxy_add_x_forwarded_for;
+  {module}_set_header X-Forwarded-Host $http_host; {module}_set_header X-Forwarded-Proto $scheme;
+"
+    );
+    let fields = if features.ingress { INGRESS_LOG } else { SIDECAR_LOG };
+    let optional = [
+        (
+            features.ingress,
+            "proxy_set_header X-Forwarded-Port $server_port; proxy_set_header X-Request-Id $request_id;",
+        ),
+        (features.tls, "ssl_certificate tls.crt; ssl_certificate_key tls.key;"),
+        (features.tls, "ssl_protocols TLSv1.3; ssl_conf_command NumTickets 1;"),
+        (features.streaming, "proxy_buffering off;"),
+        (features.tracing, "proxy_set_header Traceparent 00-$request_id-00f067aa0ba902b7-00;"),
+        (features.access_log, &format!("log_format json escape=json '{{{LOG_FORMAT},{fields}}}';")),
+        (features.access_log, "access_log access.log json buffer=64k flush=1s;"),
+        (!features.access_log, "access_log off;"),
+    ];
+    text.extend(optional.iter().filter(|(on, _)| *on).map(|(_, line)| format!("  {line}\n")));
+    text.extend((0..features.routes).map(|number| {
+        let options = if number == 0 { "backlog=1024 reuseport" } else { "" };
+        format!(
+            "  server {{ listen {address} {listen} {options}; server_name r{number}.example;
+    location / {{ {module}_pass {scheme}://app; }} }}\n"
+        )
+    }));
+    text + "}\n"
+}
 
 pub(super) fn start(setup: Setup, folder: &Path) -> anyhow::Result<Running> {
     let address = local(match setup.protocol {
         Protocol::Http1 => 9120,
         Protocol::Http2 => 9121,
     });
-    let app = setup.protocol.app();
-    let (listen, passing) = match setup.protocol {
-        Protocol::Http1 => (
-            format!("listen {address} backlog=1024;"),
-            "proxy_pass http://app; proxy_http_version 1.1; proxy_max_temp_file_size 0;
-      proxy_set_header Connection \"\"; proxy_set_header Host $http_host;
-      proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for;
-      proxy_set_header X-Forwarded-Host $http_host; proxy_set_header X-Forwarded-Proto http;",
-        ),
-        Protocol::Http2 => (
-            format!("listen {address} http2 backlog=1024; http2_max_concurrent_streams 1000;"),
-            "grpc_pass grpc://app;
-      grpc_set_header X-Forwarded-For $proxy_add_x_forwarded_for;
-      grpc_set_header X-Forwarded-Host $http_host; grpc_set_header X-Forwarded-Proto http;",
-        ),
-    };
-    let text = format!(
-        "daemon off; worker_processes 1; error_log stderr error; pid {folder}/nginx.pid; worker_rlimit_nofile 65536;
-events {{ worker_connections 16384; }}
-http {{
-  access_log off; server_tokens off; tcp_nodelay on;
-  keepalive_requests 1000000000; keepalive_timeout 1h;
-  client_body_temp_path {folder}/nginx-body; proxy_temp_path {folder}/nginx-proxy;
-  fastcgi_temp_path {folder}/nginx-f; uwsgi_temp_path {folder}/nginx-u; scgi_temp_path {folder}/nginx-s;
-  upstream app {{ server {app}; keepalive 512; keepalive_requests 1000000000; keepalive_timeout 1h; }}
-  server {{
-    {listen}
-    location / {{
-      {passing}
-    }}
-  }}
-}}
-",
-        folder = folder.display()
-    );
+    let text = config(setup, address, folder);
     let file = folder.join("nginx.conf");
     std::fs::write(&file, text)?;
     let mut command = Command::new(crate::process::find("nginx").context("it is missing")?);
     command.arg("-p").arg(folder).arg("-e").arg("stderr").arg("-c").arg(&file);
-    Running::of(Peer::Nginx, "nginx", &mut command, address, folder)
+    Running::of(Peer::Nginx, setup, &mut command, address, folder)
 }

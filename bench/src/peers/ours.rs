@@ -1,4 +1,4 @@
-//! Ours, as they ship: a limit set, requests counted and told to Prometheus.
+//! Our proxies, with a concurrency limit and Prometheus metrics.
 
 use super::{Peer, Protocol, Running, Setup, local, sidecar_env};
 use crate::process::{PROXY, Process};
@@ -28,7 +28,7 @@ pub(crate) fn sidecar_command(setup: Setup, address: SocketAddr) -> anyhow::Resu
     let mut command = Command::new(binary("queue-proxy").context("it is missing")?);
     sidecar_env::set(&mut command, setup, address.port());
     command.envs([
-        ("OBSERVABILITY_CONFIG", METRICS),
+        ("OBSERVABILITY_CONFIG", setup.features.observability(METRICS)?.as_str()),
         ("QUEUE_SERVING_TLS_PORT", "0"),
         ("ZEROSCALE_BIND", "127.0.0.1"),
         ("ZEROSCALE_ADMIN_PORT", "0"),
@@ -42,11 +42,16 @@ pub(super) fn queue_proxy(setup: Setup, folder: &Path) -> anyhow::Result<Running
         Protocol::Http1 => 9160,
         Protocol::Http2 => 9161,
     });
-    Running::of(Peer::QueueProxy, "queue-proxy", &mut sidecar_command(setup, address)?, address, folder)
+    let mut command = sidecar_command(setup, address)?;
+    if setup.features.tls {
+        command.env("ZEROSCALE_CERT_DIR", folder).env("QUEUE_SERVING_PORT", "0");
+        command.env("QUEUE_SERVING_TLS_PORT", address.port().to_string());
+    }
+    Running::of(Peer::QueueProxy, setup, &mut command, address, folder)
 }
 
-/// A snapshot of so many revisions with a pod each, which is the app itself at
-/// one of so many addresses. Revision `n` has the host `rN.example`.
+/// A snapshot of this many revisions with a pod each, which is the app itself at
+/// one of this many addresses. Revision `n` has the host `rN.example`.
 pub(crate) fn revisions(count: u32, addresses: u32, setup: Setup) -> String {
     let mut text = "revisions:\n".to_owned();
     for number in 0..count {
@@ -70,6 +75,40 @@ pub(crate) fn revisions(count: u32, addresses: u32, setup: Setup) -> String {
 pub(crate) fn activator(setup: Setup, snapshot: &str, unasked: bool, folder: &Path) -> anyhow::Result<Running> {
     let http2 = setup.protocol == Protocol::Http2;
     let port = if unasked { 9170 } else { 9180 } + u16::from(http2);
+    let mut command = activator_command(setup, snapshot, port, folder)?;
+    command.env("ZEROSCALE_MESH", if unasked { "disabled" } else { "auto" });
+    Running::of(Peer::Activator, setup, &mut command, local(port), folder)
+}
+
+/// The activator as an ingress in front of the app.
+pub(super) fn ingress(peer: Peer, mut setup: Setup, folder: &Path) -> anyhow::Result<Running> {
+    let features = setup.features;
+    let mut hosts: Vec<String> = (0..features.routes).map(|number| format!("r{number}.example")).collect();
+    let mut port = 9200;
+    if peer == Peer::IngressBaseline {
+        port += 10;
+        setup.features.workers = features.workers.and(Some(1));
+        if features.routes > 1 {
+            // One route for every host, so that it takes the same load.
+            hosts = vec![String::new()];
+        }
+    }
+    let certificate = format!(", certificates: [{{certificate: {0}/tls.crt, key: {0}/tls.key}}]", folder.display());
+    let mut snapshot = format!(
+        "revisions: []\ningress:\n  listeners: [{{port: {port}{}}}]\n  upstreams: [{{name: app, endpoints: ['{}']}}]\n  routes:\n",
+        if features.tls { &certificate } else { "" },
+        setup.protocol.app(),
+    );
+    for (number, host) in hosts.iter().enumerate() {
+        let _ =
+            writeln!(snapshot, "  - {{name: r{number}, hosts: [{host}], rules: [{{backends: [{{upstream: app}}]}}]}}");
+    }
+    let mut command = activator_command(setup, &(snapshot + "...\n"), port + 1, folder)?;
+    command.env("ZEROSCALE_ACCESS_LOG", features.access_log.to_string());
+    Running::of(peer, setup, &mut command, local(port), folder)
+}
+
+fn activator_command(setup: Setup, snapshot: &str, port: u16, folder: &Path) -> anyhow::Result<Command> {
     let file = folder.join(format!("world-{port}.yaml"));
     std::fs::write(&file, snapshot)?;
     let mut command = Command::new(super::ours::binary("activator").context("it is missing")?);
@@ -77,22 +116,21 @@ pub(crate) fn activator(setup: Setup, snapshot: &str, unasked: bool, folder: &Pa
         ("POD_NAME", "activator-1"),
         ("POD_IP", "127.0.0.1"),
         ("SYSTEM_NAMESPACE", "knative-serving"),
-        ("OBSERVABILITY_CONFIG", ACTIVATOR_METRICS),
+        ("OBSERVABILITY_CONFIG", &setup.features.observability(ACTIVATOR_METRICS)?),
         ("ZEROSCALE_BIND", "127.0.0.1"),
         ("ZEROSCALE_AUTOSCALER", "127.0.0.1:1"),
         ("ZEROSCALE_HTTP2_PORT", "0"),
         ("ZEROSCALE_HTTPS_PORT", "0"),
-        ("ZEROSCALE_WORKERS", "1"),
+        ("ZEROSCALE_WORKERS", &setup.features.workers.unwrap_or(1).to_string()),
         ("ZEROSCALE_LOG_LEVEL", "error"),
         ("ZEROSCALE_HELD_MAX", "200000"),
         ("ZEROSCALE_HELD_ALL_MAX", "200000"),
-        ("ZEROSCALE_MESH", if unasked { "disabled" } else { "auto" }),
     ]);
     command.env("ZEROSCALE_PLATFORM", format!("file:{}", file.display()));
     command.env("ZEROSCALE_HTTP_PORT", port.to_string());
     command.env("METRICS_PROMETHEUS_PORT", metrics_of(local(port)).port().to_string());
     command.env("PROFILING_PORT", (port + 4).to_string());
-    Running::of(Peer::Activator, "activator", &mut command, local(port), folder)
+    Ok(command)
 }
 
 /// Where the activator at this address shows its metrics.

@@ -9,7 +9,7 @@ const LINE: f64 = 22.0;
 const LABELS: f64 = 560.0;
 const PLOT: f64 = 520.0;
 const MARGIN: f64 = 30.0;
-/// Figures further from their goal than so many times are drawn at the edge.
+/// Figures further from their goal than this many times are drawn at the edge.
 const SPAN: f64 = 4.0;
 
 /// As SVG.

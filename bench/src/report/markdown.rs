@@ -1,4 +1,4 @@
-//! The tables of `docs/performance.md`.
+//! All results as Markdown.
 
 use super::table::number;
 use crate::book::{Book, Series};
@@ -12,7 +12,7 @@ pub(crate) fn text(book: &Book, judged: &[Judged], equal: &[Judged]) -> String {
     let mut text = String::new();
     goals(&mut text, "Goals", judged);
     if !equal.is_empty() {
-        goals(&mut text, "At an equal rate", equal);
+        goals(&mut text, "At an equal rate, or under oha", equal);
     }
     figures(&mut text, book);
     text

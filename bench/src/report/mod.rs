@@ -1,8 +1,9 @@
-//! What was measured, for people and for programs.
+//! Output formats.
 
 pub(crate) mod chart;
 pub(crate) mod json;
 pub(crate) mod markdown;
+pub(crate) mod page;
 pub(crate) mod table;
 
 use crate::book::Book;

@@ -1,5 +1,4 @@
-//! What a start from zero costs on the local floor beside the app's own start,
-//! which is the time from its exec to its open port.
+//! What `zeroscale` adds to a cold start, beyond the app's time from exec to listening.
 
 use crate::book::Measure;
 use crate::crowd::{self, ask};
@@ -83,7 +82,7 @@ impl Instance {
         let began = Instant::now();
         ask(&mut stream, "/")?;
         let whole = began.elapsed();
-        // It notes its start after its answer.
+        // It notes its start after its response.
         let seen = loop {
             let seen = self.seen();
             if seen.len() > before.len() {

@@ -1,11 +1,10 @@
-//! CPU time for each request: with as many requests as the proxy takes, and at
-//! a rate that is the same for all, half of what the slowest takes.
+//! CPU time per request at saturation, and at an equal rate of half the slowest proxy's throughput.
 
 use crate::accounts::CpuTime;
 use crate::book::{CPU_OFFERED, CPU_SATURATED, Measure, P99_OFFERED, RATE, USER_SATURATED};
 use crate::clients::Work;
 use crate::load::{Outcome, Pace, Request};
-use crate::peers::{AMPLE, Peer, Protocol, Running, Setup};
+use crate::peers::{Features, Peer, Protocol, Running, Setup};
 use crate::session::Session;
 use std::time::Duration;
 
@@ -100,7 +99,7 @@ pub(super) fn grpc_stream(session: &mut Session) -> anyhow::Result<()> {
 
 fn http2(path: &str, body: Option<usize>, expected: usize, streams: usize) -> Work {
     let request = Request { path: path.into(), headers: Vec::new(), body, expected, grpc: false };
-    Work { protocol: Protocol::Http2, request, connections: 4, streams }
+    Work { protocol: Protocol::Http2, request, connections: 4, streams, features: Features::NONE }
 }
 
 fn grpc(path: &str, expected: usize, streams: usize) -> Work {
@@ -118,7 +117,7 @@ fn row(session: &mut Session, name: &'static str, work: &Work) -> anyhow::Result
         (false, Protocol::Http1) => HTTP1,
         (false, Protocol::Http2) => HTTP2,
     };
-    let setup = Setup { protocol: work.protocol, limit: AMPLE };
+    let setup = Setup { protocol: work.protocol, ..Setup::HTTP1 };
     saturate_and_offer(session, name, peers, setup, work)
 }
 
@@ -170,7 +169,7 @@ const USER_OFFERED: Measure = ("user CPU per request, equal rate", "us");
 
 /// One peer's part of a round: CPU time of its processes for each request that
 /// was answered.
-fn measured(
+pub(super) fn measured(
     session: &mut Session,
     name: &'static str,
     peer: &Running,

@@ -1,9 +1,9 @@
-//! What a request costs the activator while it waits for a pod.
+//! The activator's memory per queued request.
 
 use crate::accounts::resident;
 use crate::book::Measure;
 use crate::crowd;
-use crate::peers::{self, AMPLE, Peer, Protocol, Setup};
+use crate::peers::{self, Peer, Setup};
 use crate::session::Session;
 use anyhow::{Context, ensure};
 use bytes::Bytes;
@@ -17,7 +17,7 @@ pub(crate) const HTTP2: Measure = ("held, HTTP/2 stream", "bytes");
 
 /// Streams of a connection.
 const STREAMS: usize = 250;
-/// Memory is compared between so many held requests and more.
+/// Memory is compared between this many held requests and more.
 const LOW: usize = 1000;
 const ROUNDS: usize = 3;
 const LOOK: Duration = Duration::from_millis(50);
@@ -35,7 +35,7 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<()> {
     for round in 0..rounds {
         for (measure, top) in [(HTTP1, http1), (HTTP2, http2)] {
             let folder = session.folder().to_owned();
-            let setup = Setup { protocol: Protocol::Http1, limit: AMPLE };
+            let setup = Setup::HTTP1;
             let activator = peers::activator(setup, NOBODY, false, &folder)?;
             until_it_holds(activator.address)?;
             let mut crowd = Crowd::new(activator.address, measure == HTTP2)?;
@@ -52,7 +52,7 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Until it has read its snapshot it knows no revision, and answers so at once.
+/// Until it has read its snapshot it knows no revision, and responses so at once.
 fn until_it_holds(activator: SocketAddr) -> anyhow::Result<()> {
     let began = Instant::now();
     loop {

@@ -1,10 +1,10 @@
-//! Wake-ups with nothing to do but a hundred kept connections.
+//! Wake-ups of a proxy with 100 idle connections.
 
 use crate::accounts::voluntary_switches;
 use crate::book::Measure;
 use crate::clients::Work;
 use crate::crowd;
-use crate::peers::{AMPLE, Peer, Protocol, Setup};
+use crate::peers::{Peer, Setup};
 use crate::session::Session;
 use std::thread;
 use std::time::Duration;
@@ -16,7 +16,7 @@ const KEPT: usize = 100;
 const SETTLE: Duration = Duration::from_secs(2);
 
 pub(super) fn run(session: &mut Session) -> anyhow::Result<()> {
-    let setup = Setup { protocol: Protocol::Http1, limit: AMPLE };
+    let setup = Setup::HTTP1;
     let running = session.start("idle", PEERS, setup, &Work::get("/0", 0, 1));
     let mut kept = Vec::new();
     for peer in &running {

@@ -4,7 +4,7 @@
 use crate::book::Measure;
 use crate::clients::Work;
 use crate::load::{Outcome, Pace};
-use crate::peers::{AMPLE, Peer, Protocol, Running, Setup};
+use crate::peers::{Peer, Running, Setup};
 use crate::quota::Quota;
 use crate::session::Session;
 use std::time::Duration;
@@ -53,7 +53,7 @@ pub(super) fn under_quota(session: &mut Session) -> anyhow::Result<()> {
 }
 
 fn start(session: &mut Session, row: &'static str, peers: &[Peer]) -> Vec<Running> {
-    let setup = Setup { protocol: Protocol::Http1, limit: AMPLE };
+    let setup = Setup::HTTP1;
     session.start(row, peers, setup, &work())
 }
 

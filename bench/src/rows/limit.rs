@@ -1,9 +1,9 @@
-//! A limit of 10 and 64 clients: who waits, and how long the unlucky wait.
+//! Queueing fairness with a limit of 10 and 64 clients.
 
 use crate::book::Measure;
 use crate::clients::Work;
 use crate::load::Pace;
-use crate::peers::{Peer, Protocol, Setup};
+use crate::peers::{Peer, Setup};
 use crate::session::Session;
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ const P50_1K: Measure = ("p50, 1 KiB", "us");
 const P50_5MS: Measure = ("p50, 5 ms app", "us");
 
 pub(super) fn run(session: &mut Session) -> anyhow::Result<()> {
-    let setup = Setup { protocol: Protocol::Http1, limit: LIMIT };
+    let setup = Setup { limit: LIMIT, ..Setup::HTTP1 };
     let peers = if session.options.quick { &PEERS[..1] } else { PEERS };
     let time = Duration::from_millis(if session.options.quick { 700 } else { 2000 });
     let works = [
@@ -41,7 +41,7 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<()> {
 
 /// CPU time of activator and sidecar together under that limit.
 pub(super) fn both(session: &mut Session) -> anyhow::Result<()> {
-    let setup = Setup { protocol: Protocol::Http1, limit: LIMIT };
+    let setup = Setup { limit: LIMIT, ..Setup::HTTP1 };
     let peers = [Peer::Both, Peer::QueueProxy, Peer::Haproxy, Peer::Knative];
     let peers = if session.options.quick { &[Peer::Both, Peer::Knative] } else { &peers[..] };
     super::cpu::saturate_and_offer(session, "both", peers, setup, &Work::get("/1k", 1 << 10, CLIENTS))

@@ -5,7 +5,7 @@ use crate::book::Measure;
 use crate::clients::Work;
 use crate::crowd;
 use crate::load::Pace;
-use crate::peers::{AMPLE, Peer, Protocol, Running, Setup};
+use crate::peers::{Peer, Running, Setup};
 use crate::session::{Session, works};
 use std::thread;
 use std::time::Duration;
@@ -32,7 +32,7 @@ const SETTLE: Duration = Duration::from_millis(1200);
 const ROUNDS: usize = 3;
 
 pub(super) fn run(session: &mut Session) -> anyhow::Result<()> {
-    let setup = Setup { protocol: Protocol::Http1, limit: AMPLE };
+    let setup = Setup::HTTP1;
     let peers = session.present(if session.options.quick { &PEERS[..1] } else { PEERS });
     let rounds = if session.options.quick { 1 } else { session.options.rounds.min(ROUNDS) };
     for round in 0..rounds {

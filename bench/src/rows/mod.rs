@@ -1,4 +1,4 @@
-//! What is measured: a row for each line of the goals.
+//! The benchmark scenarios, called rows.
 
 pub(crate) mod cold_start;
 mod cpu;
@@ -7,6 +7,7 @@ pub(crate) mod idle;
 pub(crate) mod latency;
 pub(crate) mod limit;
 pub(crate) mod memory;
+mod production;
 pub(crate) mod revisions;
 pub(crate) mod start;
 pub(crate) mod syscalls;
@@ -25,7 +26,11 @@ pub(crate) struct Row {
 const SIDECAR: &[&str] = &["queue-proxy"];
 const SIDECAR_AND_ACTIVATOR: &[&str] = &["queue-proxy", "activator"];
 
-pub(crate) const ALL: &[Row] = &[
+pub(crate) fn all() -> impl Iterator<Item = &'static Row> {
+    BASIC.iter().chain(production::ROWS)
+}
+
+const BASIC: &[Row] = &[
     Row { name: "get-0", about: "GET, 0 B, 64 connections", needs: SIDECAR_AND_ACTIVATOR, run: cpu::get_0 },
     Row { name: "get-1k", about: "GET, 1 KiB, 64 connections", needs: SIDECAR_AND_ACTIVATOR, run: cpu::get_1k },
     Row {
@@ -93,11 +98,11 @@ pub(crate) const ALL: &[Row] = &[
         run: memory::run,
     },
     Row { name: "held", about: "memory of a request held at the activator", needs: &["activator"], run: held::run },
-    Row { name: "start", about: "start of the process to its first answer", needs: SIDECAR, run: start::run },
+    Row { name: "start", about: "start of the process to its first response", needs: SIDECAR, run: start::run },
     Row {
         name: "cold-start",
-        about: "start from zero on the local floor, beyond the app's own",
-        needs: &["local"],
+        about: "start from zero in `zeroscale`, beyond the app's own start",
+        needs: &["zeroscale"],
         run: cold_start::run,
     },
     Row {

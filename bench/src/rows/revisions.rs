@@ -1,10 +1,10 @@
-//! The activator with ten thousand revisions, beside itself with ten.
+//! The activator with 10,000 revisions, compared with 10.
 
 use crate::accounts::CpuTime;
 use crate::book::Measure;
 use crate::clients::{self, Work};
 use crate::load::{Outcome, Pace, Plan};
-use crate::peers::{self, AMPLE, Peer, Protocol, Running, Setup};
+use crate::peers::{self, Peer, Protocol, Running, Setup};
 use crate::session::Session;
 use anyhow::ensure;
 use std::time::{Duration, Instant};
@@ -26,7 +26,7 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<()> {
         return Ok(());
     }
     let time = Duration::from_millis(if session.options.quick { 700 } else { 2000 });
-    let setup = Setup { protocol: Protocol::Http1, limit: AMPLE };
+    let setup = Setup::HTTP1;
     let folder = session.folder().to_owned();
     let rounds = if session.options.quick { 1 } else { session.options.rounds };
     for round in 0..rounds {

@@ -1,15 +1,15 @@
-//! From the start of the process to the first answer that it has forwarded.
+//! Time from exec to the first proxied response.
 
 use crate::book::Measure;
 use crate::crowd;
-use crate::peers::{AMPLE, Peer, Protocol, Setup, start_command};
+use crate::peers::{Peer, Setup, start_command};
 use crate::process::{CLIENTS, PROXY, Process, is_free, on};
 use crate::session::Session;
 use anyhow::ensure;
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-pub(crate) const START: Measure = ("exec to first answer", "ms");
+pub(crate) const START: Measure = ("exec to first response", "ms");
 
 const PEERS: &[Peer] = &[Peer::QueueProxy, Peer::Knative];
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -34,7 +34,7 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<()> {
 }
 
 fn one(session: &Session, peer: Peer) -> anyhow::Result<Duration> {
-    let (mut command, address) = start_command(peer, Setup { protocol: Protocol::Http1, limit: AMPLE })?;
+    let (mut command, address) = start_command(peer, Setup::HTTP1)?;
     is_free(address)?;
     let began = Instant::now();
     let _process = Process::start("start", &mut command, Some(PROXY), session.folder())?;

@@ -3,7 +3,7 @@
 use crate::book::Measure;
 use crate::clients::Work;
 use crate::load::Pace;
-use crate::peers::{AMPLE, Peer, Protocol, Running, Setup};
+use crate::peers::{Peer, Running, Setup};
 use crate::process::{PROXY, Process, find};
 use crate::session::Session;
 use anyhow::{Context, ensure};
@@ -24,7 +24,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 
 pub(super) fn run(session: &mut Session) -> anyhow::Result<()> {
     let strace = find("strace").context("`strace` is not installed")?;
-    let setup = Setup { protocol: Protocol::Http1, limit: AMPLE };
+    let setup = Setup::HTTP1;
     let peers = if session.options.quick { &PEERS[..2] } else { PEERS };
     let running = session.start("syscalls", peers, setup, &Work::get("/1k", 1 << 10, 1));
     // Connections are made within this time too: it is long enough that what

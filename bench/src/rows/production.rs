@@ -1,0 +1,109 @@
+//! CPU time per request with what production switches on, under wrk and oha.
+//!
+//! A row measures the sidecar; its `ingress-` twin measures the activator as an
+//! ingress. They are separate because the peers get the same duties as ours.
+
+use super::Row;
+use super::cpu::measured;
+use crate::book::{CPU_OHA, CPU_SATURATED, Measure, RATE, USER_SATURATED};
+use crate::clients::Work;
+use crate::direct::{EVENT, EVENTS};
+use crate::peers::{Features, Peer, Setup};
+use crate::process::find;
+use crate::session::Session;
+use std::time::Duration;
+
+const USER_OHA: Measure = ("user CPU per request, oha", "us");
+/// wrk takes whole seconds only.
+const ROUND: Duration = Duration::from_secs(1);
+const WARM_UP: Duration = Duration::from_millis(150);
+
+#[derive(Clone, Copy, PartialEq)]
+enum Traffic {
+    KeepAlive,
+    NewConnections,
+    Chunked,
+    Events,
+}
+
+macro_rules! row {
+    ($name:literal, $about:literal, $traffic:ident $(, $feature:ident: $value:expr)*) => {
+        Row {
+            name: $name,
+            about: $about,
+            needs: super::SIDECAR_AND_ACTIVATOR,
+            run: |session| {
+                let features = Features { ingress: $name.starts_with("ingress"), $($feature: $value,)* ..Features::NONE };
+                run(session, $name, Traffic::$traffic, features)
+            },
+        }
+    };
+}
+
+pub(super) const ROWS: &[Row] = &[
+    row!("tls", "TLS, keep-alive", KeepAlive, tls: true),
+    row!("tls-new", "TLS, a connection per request", NewConnections, tls: true),
+    row!("new", "a connection per request", NewConnections),
+    row!("chunked", "1 KiB in four chunks", Chunked),
+    row!("sse", "20 server-sent events, 5 ms apart", Events, streaming: true),
+    row!("log", "access log", KeepAlive, access_log: true),
+    row!("tracing", "tracing at 1 %", KeepAlive, tracing: true),
+    row!("log-tracing", "access log and tracing at 1 %", KeepAlive, access_log: true, tracing: true),
+    row!("ingress", "GET, 1 KiB, one route", KeepAlive),
+    row!("ingress-tls", "TLS, keep-alive", KeepAlive, tls: true),
+    row!("ingress-tls-new", "TLS, a connection per request", NewConnections, tls: true),
+    row!("ingress-new", "a connection per request", NewConnections),
+    row!("ingress-chunked", "1 KiB in four chunks", Chunked),
+    row!("ingress-sse", "20 server-sent events, 5 ms apart", Events, streaming: true),
+    row!("ingress-log", "access log", KeepAlive, access_log: true),
+    row!("ingress-tracing", "tracing at 1 %", KeepAlive, tracing: true),
+    row!("ingress-routes", "1,000 routes, requested in turn", KeepAlive, routes: 1000),
+    row!("ingress-workers", "two workers, not pinned", KeepAlive, workers: Some(2)),
+];
+
+fn peers(features: Features) -> &'static [Peer] {
+    match features {
+        Features { access_log: true, tracing: true, .. } => &[Peer::QueueProxy, Peer::Knative],
+        Features { ingress: false, .. } => &[Peer::QueueProxy, Peer::Nginx, Peer::Haproxy],
+        Features { routes: 1, workers: None, .. } => &[Peer::Ingress, Peer::Nginx, Peer::Haproxy],
+        _ => &[Peer::Ingress, Peer::IngressBaseline, Peer::Nginx, Peer::Haproxy],
+    }
+}
+
+fn work(traffic: Traffic, features: Features) -> Work {
+    let mut work = match traffic {
+        Traffic::KeepAlive | Traffic::NewConnections => Work::get("/1k", 1 << 10, 64),
+        Traffic::Chunked => Work::get("/chunked", 1 << 10, 64),
+        Traffic::Events => Work::get("/events", EVENTS * EVENT.len(), 128),
+    };
+    work.request.headers.push(("Host".into(), "r0.example".into()));
+    if traffic == Traffic::NewConnections {
+        work.request.headers.push(("Connection".into(), "close".into()));
+    }
+    Work { features, ..work }
+}
+
+fn run(session: &mut Session, name: &'static str, traffic: Traffic, features: Features) -> anyhow::Result<()> {
+    let (work, folder) = (work(traffic, features), session.folder().to_owned());
+    let mut running = Vec::new();
+    for peer in session.present(peers(features)) {
+        let peer = peer.start(Setup { features, ..Setup::HTTP1 }, &folder)?;
+        // A failure here recurs in the rounds, which report it.
+        let _ = work.oha(peer.address, WARM_UP).or_else(|_| work.wrk(peer.address, ROUND, &folder));
+        running.push(peer);
+    }
+    let oha_round = if session.options.quick { ROUND / 5 } else { ROUND };
+    for round in 0..session.options.rounds {
+        for index in session.shuffled(running.len()) {
+            let peer = &running[index];
+            let wrk = || work.wrk(peer.address, ROUND, &folder);
+            if let Some(outcome) = measured(session, name, peer, round, [CPU_SATURATED, USER_SATURATED], wrk) {
+                session.book.add(name, RATE, peer.peer, round, outcome.rate());
+            }
+            if find("oha").is_some() {
+                measured(session, name, peer, round, [CPU_OHA, USER_OHA], || work.oha(peer.address, oha_round));
+            }
+        }
+    }
+    Ok(())
+}
