@@ -210,7 +210,7 @@ fn tls_is_on_where_its_files_are_and_only_then_its_settings_count() {
     assert_eq!(faults.lines(), ["QUEUE_SERVING_TLS_PORT: 8012 is taken by QUEUE_SERVING_PORT"]);
     let suites = ("QUEUE_PROXY_TLS_CIPHER_SUITES", "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,TLS_FAST");
     let faults = with(&[suites], &[], true).map(|_| ()).unwrap_err();
-    assert_eq!(faults.lines(), ["QUEUE_PROXY_TLS_CIPHER_SUITES: there is no cipher suite `TLS_FAST`"]);
+    assert_eq!(faults.lines(), ["QUEUE_PROXY_TLS_CIPHER_SUITES: unknown cipher suite `TLS_FAST`"]);
     let tls = with(&[("ZEROSCALE_CERT_DIR", "/c"), ("QUEUE_PROXY_TLS_MIN_VERSION", "1.2")], &[], true)
         .unwrap_or_else(|faults| panic!("{faults}"));
     let tls = tls.tls.unwrap();

@@ -37,7 +37,7 @@ fn own(component: Component, reading: &Reading, dropped: &Dropped) -> ScopeMetri
     let sum = Sum { data_points, aggregation_temporality: CUMULATIVE, is_monotonic: true };
     let metric = Metric {
         name: "zeroscale.telemetry.dropped".to_owned(),
-        description: "What telemetry let go of for want of room or of a collector.".to_owned(),
+        description: "Telemetry dropped because a buffer was full or the collector was unreachable.".to_owned(),
         unit: "{item}".to_owned(),
         data: Some(Data::Sum(sum)),
     };

@@ -45,6 +45,21 @@ spec:
           spec:
             description: The workload, its Service, and how to scale it.
             properties:
+              affinity:
+                description: >-
+                  Sends requests with the same header or cookie to the same pod while it has a
+                  free slot.
+                nullable: true
+                properties:
+                  cookie:
+                    description: The name of a cookie.
+                    nullable: true
+                    type: string
+                  header:
+                    description: The name of a request header.
+                    nullable: true
+                    type: string
+                type: object
               containerConcurrency:
                 default: 0
                 description: Most requests that one pod gets at a time. 0 means no limit.
@@ -210,6 +225,33 @@ spec:
                   Whether to inject the sidecar. Without it every request passes through an
                   activator.
                 type: boolean
+              staticResponses:
+                description: Responses to GET and HEAD that neither wake the service nor keep it awake.
+                items:
+                  description: A response to GET and HEAD that neither wakes the service nor keeps it awake.
+                  properties:
+                    body:
+                      description: At most 16 KiB.
+                      nullable: true
+                      type: string
+                    contentType:
+                      description: "Default: plain text."
+                      nullable: true
+                      type: string
+                    path:
+                      description: The exact path, without a query.
+                      type: string
+                    status:
+                      description: "Default: 200."
+                      maximum: 65535.0
+                      minimum: 0.0
+                      nullable: true
+                      type: integer
+                  required:
+                  - path
+                  type: object
+                maxItems: 64
+                type: array
               timeouts:
                 default:
                   idle: 0s
@@ -261,6 +303,19 @@ spec:
                     description: How long a request may wait for a pod.
                     maxLength: 32
                     pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
+                    type: string
+                type: object
+              waitingPage:
+                description: A page that browsers get while the service starts. Other clients are held.
+                nullable: true
+                properties:
+                  message:
+                    description: A paragraph, as plain text.
+                    nullable: true
+                    type: string
+                  title:
+                    description: The heading, as plain text.
+                    nullable: true
                     type: string
                 type: object
             required:

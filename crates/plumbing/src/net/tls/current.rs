@@ -76,7 +76,7 @@ impl Current {
                 Found::Another
             }
             Err(error) => {
-                tracing::error!(certificate, error, "the certificate has changed and is of no use; the old one stays");
+                tracing::error!(certificate, error, "the new certificate is invalid; keeping the previous one");
                 Found::Broken
             }
         }

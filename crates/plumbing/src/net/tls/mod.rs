@@ -111,6 +111,16 @@ struct Shared {
     handshakes_max: usize,
 }
 
+/// The cipher suites and curves that the settings allow.
+fn provider(settings: &Settings) -> Result<Arc<CryptoProvider>, String> {
+    let suites = names::suites(&settings.cipher_suites, settings.min, settings.max)?;
+    let curves = names::curves(&settings.curves)?;
+    for name in suites.missing.iter().chain(&curves.missing) {
+        tracing::warn!(name, "ignoring an unsupported cipher suite or curve");
+    }
+    Ok(Arc::new(CryptoProvider { cipher_suites: suites.found, kx_groups: curves.found, ..ring::default_provider() }))
+}
+
 impl Acceptor {
     /// Reads the certificate.
     ///
@@ -118,8 +128,9 @@ impl Acceptor {
     /// When it cannot be read, its key is another's, or there is nothing that
     /// could be agreed on; in words.
     pub fn new(settings: &Settings) -> Result<Acceptor, String> {
+        let provider = provider(settings)?;
         let current = Arc::new(Current::new(settings.certificate.clone(), settings.key.clone(), settings.check_every)?);
-        Acceptor::with(settings, current.clone(), Some(current))
+        Acceptor::with(settings, provider, current.clone(), Some(current))
     }
 
     /// For public clients: TLS 1.2 and 1.3, with the certificate that `choose`
@@ -132,21 +143,15 @@ impl Acceptor {
     ) -> Result<Acceptor, String> {
         let settings =
             Settings { min: Version::Tls12, handshakes_max: PUBLIC_HANDSHAKES_MAX, ..Settings::of(Path::new("")) };
-        Acceptor::with(&settings, Arc::new(sni::ByName(choose)), None)
+        Acceptor::with(&settings, provider(&settings)?, Arc::new(sni::ByName(choose)), None)
     }
 
     fn with(
         settings: &Settings,
+        provider: Arc<CryptoProvider>,
         certificates: Arc<dyn ResolvesServerCert>,
         current: Option<Arc<Current>>,
     ) -> Result<Acceptor, String> {
-        let suites = names::suites(&settings.cipher_suites, settings.min, settings.max)?;
-        let curves = names::curves(&settings.curves)?;
-        for name in suites.missing.iter().chain(&curves.missing) {
-            tracing::warn!(name, "this build has no such cipher suite or curve; the others are used");
-        }
-        let base = ring::default_provider();
-        let provider = Arc::new(CryptoProvider { cipher_suites: suites.found, kx_groups: curves.found, ..base });
         let fault = |error: rustls::Error| error.to_string();
         let mut config = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(&versions(settings.min, settings.max))

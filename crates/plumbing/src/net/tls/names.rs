@@ -67,13 +67,13 @@ pub fn suites(names: &[String], min: Version, max: Version) -> Result<Chosen<Sup
             Some(suite) => chosen.found.push(*suite),
             None if SUITES_ELSEWHERE.contains(&name.as_str()) => chosen.missing.push(name.clone()),
             None if SUITES_13.contains(&name.as_str()) => {}
-            None => return Err(format!("there is no cipher suite `{name}`")),
+            None => return Err(format!("unknown cipher suite `{name}`")),
         }
     }
     if names.is_empty() {
         chosen.found.extend(ring::ALL_CIPHER_SUITES.iter().filter(own));
     } else if chosen.found.is_empty() && min == Version::Tls12 {
-        return Err("none of these cipher suites is there for TLS 1.2".to_owned());
+        return Err("none of these cipher suites is supported for TLS 1.2".to_owned());
     }
     if max == Version::Tls13 {
         chosen.found.extend(ring::ALL_CIPHER_SUITES.iter().filter(|suite| !own(suite)));
@@ -92,13 +92,13 @@ pub fn curves(names: &[String]) -> Result<Chosen<&'static dyn SupportedKxGroup>,
             Some((_, group)) if chosen.found.iter().any(|found| found.name() == *group) => {}
             Some((_, group)) => chosen.found.extend(ring::ALL_KX_GROUPS.iter().filter(|known| known.name() == *group)),
             None if CURVES_ELSEWHERE.contains(&name.as_str()) => chosen.missing.push(name.clone()),
-            None => return Err(format!("there is no curve `{name}`")),
+            None => return Err(format!("unknown curve `{name}`")),
         }
     }
     if names.is_empty() {
         chosen.found.extend(ring::ALL_KX_GROUPS);
     } else if chosen.found.is_empty() {
-        return Err("none of these curves is there; X25519, P-256 and P-384 are".to_owned());
+        return Err("none of these curves is supported; use X25519, P-256 or P-384".to_owned());
     }
     Ok(chosen)
 }
@@ -129,7 +129,7 @@ mod tests {
         assert!(suites(&list(&SUITES_ELSEWHERE), Tls12, Tls13).unwrap_err().contains("none of these"));
         assert!(suites(&list(&SUITES_ELSEWHERE), Tls13, Tls13).is_ok(), "they do not matter there");
         assert!(curves(&list(&["X25519", "P-255"])).unwrap_err().contains("`P-255`"));
-        assert!(curves(&list(&CURVES_ELSEWHERE)).unwrap_err().contains("X25519, P-256 and P-384"));
+        assert!(curves(&list(&CURVES_ELSEWHERE)).unwrap_err().contains("X25519, P-256 or P-384"));
     }
 
     #[test]
