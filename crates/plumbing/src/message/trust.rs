@@ -1,4 +1,5 @@
-//! Header trust: which peers may set internal headers, and which forwarding headers.
+//! The peers that may set internal headers, and those that may set forwarding headers.
+//! [`super::headers::receive`] removes them from everyone else's requests.
 
 use std::net::{IpAddr, Ipv6Addr};
 use std::str::FromStr;

@@ -1,6 +1,6 @@
 //! Merges our part of a status with what is stored.
 
-use super::report::SHADOWED;
+use super::status::SHADOWED;
 use crate::names::GATEWAY_CONTROLLER;
 use serde_json::Value;
 

@@ -1,10 +1,11 @@
 //! The leader's part of the ingress: the Gateways' Services, statuses and Events.
 
 mod merge;
-mod report;
 mod services;
+mod status;
 
-use super::{CONCURRENCY, Context, ERRORS, code, found, patch_params, status};
+use super::status::{event, record};
+use super::{CONCURRENCY, Context, ERRORS, code, found, patch_params};
 use crate::cluster::Name;
 use crate::cluster::cache::{Key, RETRY};
 use crate::ingress::sources::{Id, Kind, Sources};
@@ -16,8 +17,8 @@ use k8s_openapi::jiff::Timestamp;
 use kube::api::{DynamicObject, Patch};
 use kube::runtime::events::EventType;
 use kube::{Api, Resource};
-use report::Report;
 use serde_json::json;
+use status::Report;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -104,7 +105,7 @@ impl Writer {
             let error = self.services.apply(context, sources, &id.name, table.gateway(&id.name)).await.err();
             self.failed.extend(error.as_ref().map(|_| id.clone()));
             let report =
-                table.gateway(&id.name).map(|gateway| report::gateway(&id.name, gateway, &self.attached, error));
+                table.gateway(&id.name).map(|gateway| status::gateway(&id.name, gateway, &self.attached, error));
             reports.extend(news(&mut self.warned, id, report));
         }
         if let Err(error) = services::delete_unused(context, sources, table).await {
@@ -115,9 +116,9 @@ impl Writer {
         let others = self.queue.extract_if(|id| id.kind != Kind::Gateway).filter_map(|id| {
             let conflict = self.conflicts.get(&id);
             let report = match id.kind {
-                Kind::GatewayClass => sources.classes.get(&id.name).and_then(|class| report::class(&class)),
-                Kind::Ingress => table.route(&id).and_then(|ingress| report::ingress(ingress, conflict, &addresses)),
-                _ => table.route(&id).map(|route| report::route(route, conflict)),
+                Kind::GatewayClass => sources.classes.get(&id.name).and_then(|class| status::class(&class)),
+                Kind::Ingress => table.route(&id).and_then(|ingress| status::ingress(ingress, conflict, &addresses)),
+                _ => table.route(&id).map(|route| status::route(route, conflict)),
             };
             news(&mut self.warned, id, report)
         });
@@ -174,8 +175,8 @@ async fn write(context: &Context, id: &Id, report: Report) -> kube::Result<()> {
     }
     for Problem { reason, message } in &report.problems {
         // The recorder merges Events that differ only in their note.
-        let event = status::event(EventType::Warning, reason, message, message);
-        status::record(context, &object.object_ref(&resource), &event).await;
+        let event = event(EventType::Warning, reason, message, message);
+        record(context, &object.object_ref(&resource), &event).await;
     }
     Ok(())
 }
