@@ -24,7 +24,7 @@ fn bad_ingresses_report_themselves_and_harm_no_traffic() {
     ns.create("ingresses", &ingress("a-web", Some(HOST), "web", tls("good"))).unwrap();
     ns.until_status(&format!("https://{HOST}/"), 200);
     let address =
-        |name: &str| ns.get(&format!("ingresses/{name}"))["status"]["loadBalancer"]["ingress"][0]["ip"].take();
+        |name: &str| ns.get(&format!("ingresses/{name}"))["status"]["loadBalancer"]["ingress"][0]["ip"].clone();
     until("the address", || address("a-web") == get(SYSTEM, "services/zeroscale-ingress")["spec"]["clusterIP"]);
     let forwarded = ns.curl(&format!("-H 'X-Forwarded-For: 192.0.2.1' {HOST}"))["forwardedFor"].take();
     assert!(!text(&forwarded).contains("192.0.2.1"), "{forwarded}");
