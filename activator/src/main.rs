@@ -46,6 +46,8 @@ use tokio::time::{sleep, timeout};
 const LAST_REPORT: Duration = Duration::from_secs(1);
 /// How long a client of a side port may delay it.
 const SIDE_PORT_MAX: Duration = Duration::from_millis(200);
+/// How long connections wait in the backlog for the first snapshot, without which they would get 404.
+const FIRST_SNAPSHOT_WAIT: Duration = Duration::from_secs(1);
 
 fn main() -> ExitCode {
     if let Some(text) = help_or_version(std::env::args_os().skip(1), "activator", include_str!("help.txt")) {
@@ -222,9 +224,12 @@ fn start(settings: &Settings, ingress: IngressSettings, mode: Mode) -> Result<Ru
             }),
         );
     }
-    let links = Links { world, workers: threads };
-    let serving =
-        critical::spawn("serving", activator::run(activator.clone(), Sockets { serving }, links, requests.clone()));
+    let (mut snapshots, links) = (world.clone(), Links { world, workers: threads });
+    let run = activator::run(activator.clone(), Sockets { serving }, links, requests.clone());
+    let serving = critical::spawn("serving", async move {
+        let _ = timeout(FIRST_SNAPSHOT_WAIT, snapshots.wait_for(|snapshot| snapshot.version > 0)).await;
+        run.await;
+    });
     Ok(Running { activator, serving, linked, requests, link, side_ports, workers })
 }
 

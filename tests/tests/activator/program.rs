@@ -191,6 +191,20 @@ async fn an_unknown_revision_is_told_in_the_references_words_and_side_ports_are_
 }
 
 #[tokio::test]
+async fn a_request_that_arrives_while_the_snapshot_is_read_is_routed_by_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("world.yaml");
+    let revision = |number| format!("- {{name: default/r{number}, staticResponses: [{{path: /, status: 204}}]}}\n");
+    world::put(&path, &format!("revisions:\n{}...\n", (0..30).map(revision).collect::<String>()));
+    for _ in 0..5 {
+        let program = Program::start(&[("ZEROSCALE_PLATFORM", &format!("file:{}", path.display()))]);
+        let request = "GET / HTTP/1.1\r\nhost: r29.default.svc.cluster.local\r\nconnection: close\r\n\r\n";
+        let response = ask(program.http, request).await;
+        assert!(response.starts_with("HTTP/1.1 204 "), "{response}");
+    }
+}
+
+#[tokio::test]
 async fn two_of_them_find_the_pods_of_a_file_and_share_them_out_by_their_addresses() {
     let (one, two) = (Stock::start(Duration::ZERO).await, Stock::start(Duration::ZERO).await);
     let mut pods = [&one, &two];
