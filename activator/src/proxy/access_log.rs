@@ -39,7 +39,7 @@ impl AccessLog {
         log.field("client", &clients[clients.len().saturating_sub(VALUE_MAX)..]);
         log.field("method", head.method().as_str().as_bytes());
         log.field("scheme", if tls { b"https" } else { b"http" });
-        log.field("host", head.host().as_bytes());
+        log.field("host", head.host_bytes());
         // Without the query, which often holds credentials.
         log.field("path", head.path_and_query().0.as_bytes());
         log.field("user_agent", head.header("user-agent").unwrap_or_default());

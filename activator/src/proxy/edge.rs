@@ -22,10 +22,10 @@ pub(super) fn identify(
     if !trusted {
         head.remove_headers(is_claim);
     }
-    let (host, id) = (head.host().to_owned(), [random_hex(), random_hex()]);
+    let (host, id) = (head.host_bytes().to_vec(), [random_hex(), random_hex()]);
     for (name, value) in [
         ("x-forwarded-proto", if downstream.tls { "https" } else { "http" }.as_bytes()),
-        ("x-forwarded-host", host.as_bytes()),
+        ("x-forwarded-host", &host),
         ("x-forwarded-port", itoa::Buffer::new().format(port).as_bytes()),
         (REQUEST_ID, id.as_flattened()),
     ] {

@@ -23,7 +23,7 @@ pub(super) fn route(session: &mut Session, head: &mut impl RequestHead) -> Resul
         }
     }
     if !session.telemetry.is_off() {
-        session.telemetry.asks_for(head.host().as_bytes());
+        session.telemetry.asks_for(head.host_bytes());
     }
     match destination {
         Ok(Destination::Revision(revision)) => wake_rules::apply(session, &revision, head).map(|()| revision),

@@ -13,7 +13,7 @@ use crate::revision::Revision;
 use filters::Matched;
 use http::{HeaderValue, StatusCode};
 use ingress::PortTable;
-use plumbing::message::head::bare_host;
+use plumbing::message::head::{bare_host, without_port};
 use plumbing::message::reason::Reason;
 use plumbing::message::view::RequestHead;
 use plumbing::server::refuse::Refusal;
@@ -54,33 +54,31 @@ pub(crate) fn no_backend() -> Box<Refusal> {
 /// On a shared listener: by the name that Knative's ingress gives, or else by host.
 pub(crate) fn by_name_or_host(shared: &Shared, head: &impl RequestHead) -> Result<Arc<Revision>, Box<Refusal>> {
     let revisions = &shared.table.load().revisions;
-    let by_host = || revisions.for_host(&bare_host(head.host()));
+    let host = head.host();
+    let by_host = || revisions.for_host(&bare_host(host));
     let Some(cluster) = &shared.config.cluster else {
         return by_host().cloned().ok_or_else(|| Box::new(Refusal::new(Reason::NoRoute)));
     };
-    let (namespace, name) = named(head, &cluster.domain);
-    revisions.named(namespace, name).or_else(|| shared.behavior.route_by_host.then(by_host)?).cloned().ok_or_else(
-        || {
-            let text = format!("Error getting active endpoint: revision.serving.knative.dev {name:?} not found");
-            Box::new(Refusal::because(Reason::NoRoute, text))
-        },
-    )
+    let (namespace, name) = named(head.revision(), host, &cluster.domain);
+    let by_name = if name.is_empty() { None } else { revisions.named(namespace, name) };
+    by_name.or_else(|| shared.behavior.route_by_host.then(by_host)?).cloned().ok_or_else(|| {
+        let text = format!("Error getting active endpoint: revision.serving.knative.dev {name:?} not found");
+        Box::new(Refusal::because(Reason::NoRoute, text))
+    })
 }
 
 /// Namespace and name from the revision headers if both are set, or else from the host.
-fn named<'h>(head: &'h impl RequestHead, domain: &str) -> (&'h str, &'h str) {
-    match head.revision() {
-        partial @ (("", _) | (_, "")) => parse_service_host(head.host(), domain).unwrap_or(partial),
-        both => both,
+fn named<'h>(headers: (&'h str, &'h str), host: &'h str, domain: &str) -> (&'h str, &'h str) {
+    match headers {
+        ("", _) | (_, "") => parse_service_host(host, domain).unwrap_or(headers),
+        _ => headers,
     }
 }
 
 /// Accepts only a full `NAME.NAMESPACE.svc.DOMAIN`, with or without a port.
 fn parse_service_host<'h>(host: &'h str, domain: &str) -> Option<(&'h str, &'h str)> {
-    let mut parts = host.splitn(4, '.');
-    let (name, namespace, svc, rest) = (parts.next()?, parts.next()?, parts.next()?, parts.next()?);
-    let rest = rest.split_once(':').map_or(rest, |(rest, _)| rest);
-    (svc == "svc" && rest == domain).then_some((namespace, name))
+    let (name, namespace) = without_port(host).strip_suffix(domain)?.strip_suffix(".svc.")?.split_once('.')?;
+    (!namespace.contains('.')).then_some((namespace, name))
 }
 
 #[cfg(test)]
@@ -90,7 +88,8 @@ mod tests {
 
     fn of(lines: &[(&str, &str)]) -> String {
         let request = lines.iter().fold(Request::get("/x"), |request, (name, value)| request.header(*name, *value));
-        <[_; 2]>::from(named(&request.body(()).unwrap().into_parts().0, "cluster.local")).join("/")
+        let head = request.body(()).unwrap().into_parts().0;
+        <[_; 2]>::from(named(head.revision(), head.host(), "cluster.local")).join("/")
     }
 
     #[test]

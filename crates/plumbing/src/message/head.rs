@@ -134,10 +134,12 @@ pub fn bare_host(host: &str) -> Cow<'_, str> {
     if host.bytes().any(|byte| byte.is_ascii_uppercase()) { host.to_ascii_lowercase().into() } else { host.into() }
 }
 
-fn without_port(host: &str) -> &str {
-    match host.rsplit_once(':') {
-        // The colons of an IPv6 address stand in brackets.
-        Some((name, port)) if !port.ends_with(']') => name,
+/// A host without its port, if it has one.
+#[inline]
+pub fn without_port(host: &str) -> &str {
+    match host.bytes().rposition(|byte| byte == b':') {
+        // An IPv6 address has colons too, but ends with a bracket.
+        Some(colon) if !host.ends_with(']') => &host[..colon],
         _ => host,
     }
 }

@@ -36,6 +36,11 @@ pub trait RequestHead: Headers {
     /// The host as the client sent it, port included; empty if there is none.
     fn host(&self) -> &str;
 
+    /// [`RequestHead::host`] for callers that need no UTF-8 check.
+    fn host_bytes(&self) -> &[u8] {
+        self.host().as_bytes()
+    }
+
     /// The namespace and name in the revision headers; empty where one is missing.
     fn revision(&self) -> (&str, &str);
 

@@ -121,6 +121,10 @@ impl RequestHead for FastRequest {
         FastRequest::host(self)
     }
 
+    fn host_bytes(&self) -> &[u8] {
+        FastRequest::host_bytes(self)
+    }
+
     fn revision(&self) -> (&str, &str) {
         self.named()
     }
