@@ -10,6 +10,7 @@
 //! | readiness announced by sidecars | [`announce`] | activator |
 //! | replicas, EndpointSlices and status from orders | [`controller`] | autoscaler |
 //! | sidecar injection | [`inject`] | autoscaler, CLI |
+//! | running in Knative's Deployments | [`mod@knative`] | both |
 //! | port forwarding to the admin port | [`forward`] | CLI |
 
 pub mod announce;
@@ -20,6 +21,7 @@ pub mod controller;
 pub mod forward;
 pub mod ingress;
 pub mod inject;
+pub mod knative;
 pub mod names;
 mod server;
 pub mod snapshots;

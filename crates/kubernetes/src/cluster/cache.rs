@@ -58,6 +58,8 @@ pub(crate) trait Entry: PartialEq + Sized {
     const OPTIONAL: bool = false;
     /// A field selector for the watch.
     const FIELDS: Option<&'static str> = None;
+    /// A label selector for the watch.
+    const LABELS: Option<&'static str> = None;
 
     fn new(name: Name, object: Self::Object, previous: Option<&Self>) -> Self;
 
@@ -126,7 +128,11 @@ impl<T: Entry> Cache<T> {
     /// Like [`Cache::watch`], also for a resource that is named at run time.
     pub(crate) async fn follow(&self, api: Api<T::Object>, kind: &str, changed: impl Fn(&Name, &T)) {
         let errors = metrics::counter!(super::WATCH_ERRORS, "kind" => kind.to_owned());
-        let config = watcher::Config { field_selector: T::FIELDS.map(str::to_owned), ..watcher_config() };
+        let config = watcher::Config {
+            field_selector: T::FIELDS.map(str::to_owned),
+            label_selector: T::LABELS.map(str::to_owned),
+            ..watcher_config()
+        };
         let mut events = watcher::watcher(api.clone(), config.clone()).boxed();
         let mut unlisted = HashSet::new();
         while let Some(event) = events.next().await {

@@ -1,13 +1,15 @@
 //! The connection to the API server, and the objects that both programs watch.
 
 pub(crate) mod cache;
+pub(crate) mod clients;
 pub(crate) mod pod;
 pub(crate) mod scaled;
 mod selector;
 
 use crate::names;
 use cache::{Cache, Key};
-use kube::{Client, Config, ResourceExt};
+use clients::Clients;
+use kube::{Client, ResourceExt};
 use parking_lot::Mutex;
 use pod::PodInfo;
 use scaled::Scaled;
@@ -15,13 +17,10 @@ use std::collections::{BTreeSet, HashSet};
 use std::hash::Hash;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 
 const WATCH_ERRORS: &str = "zeroscale_kubernetes_watch_errors_total";
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Namespace and name of an object. A ScaledService's is also its revision's.
 pub(crate) type Name = policy::revision::RevisionId;
@@ -50,25 +49,16 @@ impl Cluster {
     /// # Errors
     /// When the process does not run in a pod.
     pub fn connect(tasks: &mut JoinSet<()>) -> Result<Arc<Cluster>, String> {
-        let mut config = Config::incluster()
-            .map_err(|error| format!("ZEROSCALE_PLATFORM: `kubernetes` needs a pod's service account: {error}"))?;
-        config.connect_timeout = Some(CONNECT_TIMEOUT);
-        config.reset_reader_on_write = true;
-        let client = |read_timeout| {
-            let mut config = config.clone();
-            config.read_timeout = Some(read_timeout);
-            Client::try_from(config).map_err(|error| format!("cannot create the Kubernetes client: {error}"))
-        };
+        let Clients { client, watch_client, namespace } = Clients::in_cluster("ZEROSCALE_PLATFORM: `kubernetes`")?;
         let cluster = Arc::new(Cluster {
-            client: client(REQUEST_TIMEOUT)?,
-            watch_client: client(REQUEST_TIMEOUT + Duration::from_secs(cache::WATCH_SECONDS.into()))?,
-            namespace: config.default_namespace,
+            client,
+            watch_client,
+            namespace,
             scaled: Cache::default(),
             pods: Cache::default(),
             subscribers: Mutex::default(),
             autoscalers: watch::Sender::default(),
         });
-        metrics::describe_counter!(WATCH_ERRORS, "Failed lists and watches of the API server.");
         tasks.spawn(cluster.clone().watch());
         Ok(cluster)
     }

@@ -7,9 +7,14 @@ pub mod stats;
 pub mod trace_context;
 
 use std::io::IsTerminal;
+use std::sync::OnceLock;
 pub use tracing::Level;
 use tracing_subscriber::filter::LevelFilter;
-use tracing_subscriber::fmt;
+use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::util::SubscriberInitExt;
+use tracing_subscriber::{Registry, fmt, reload};
+
+static LEVEL: OnceLock<reload::Handle<LevelFilter, Registry>> = OnceLock::new();
 
 /// How lines are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,13 +42,21 @@ impl std::str::FromStr for Format {
 pub fn install(format: Format, level: Level) {
     // Colours only for a person's eyes.
     let colours = std::io::stderr().is_terminal();
-    let lines = fmt()
-        .with_ansi(colours)
-        .with_max_level(LevelFilter::from_level(level))
-        .with_writer(log_writer::stderr)
-        .with_target(false);
-    let _ = match format {
-        Format::Text => lines.try_init(),
-        Format::Json => lines.json().flatten_event(true).try_init(),
+    let lines = fmt::layer().with_ansi(colours).with_writer(log_writer::stderr).with_target(false);
+    let (filter, handle) = reload::Layer::new(LevelFilter::from_level(level));
+    let registry = tracing_subscriber::registry().with(filter);
+    let installed = match format {
+        Format::Text => registry.with(lines).try_init(),
+        Format::Json => registry.with(lines.json().flatten_event(true)).try_init(),
     };
+    if installed.is_ok() {
+        let _ = LEVEL.set(handle);
+    }
+}
+
+/// Changes the level of the log that [`install`] set up.
+pub fn set_level(level: Level) {
+    if let Some(handle) = LEVEL.get() {
+        let _ = handle.reload(LevelFilter::from_level(level));
+    }
 }

@@ -1,0 +1,39 @@
+//! The clients of the API server.
+
+use super::{WATCH_ERRORS, cache};
+use kube::{Client, Config};
+use std::time::Duration;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Clients that act as the pod's service account.
+#[derive(Clone)]
+pub(crate) struct Clients {
+    pub(crate) client: Client,
+    /// Has a longer read timeout than `client`.
+    pub(crate) watch_client: Client,
+    /// The pod's namespace.
+    pub(crate) namespace: String,
+}
+
+impl Clients {
+    /// `needed_by` names the setting that asked for a cluster, for the error outside a pod.
+    pub(crate) fn in_cluster(needed_by: &str) -> Result<Clients, String> {
+        let mut config =
+            Config::incluster().map_err(|error| format!("{needed_by} needs a pod's service account: {error}"))?;
+        config.connect_timeout = Some(CONNECT_TIMEOUT);
+        config.reset_reader_on_write = true;
+        let client = |read_timeout| {
+            let mut config = config.clone();
+            config.read_timeout = Some(read_timeout);
+            Client::try_from(config).map_err(|error| format!("cannot create the Kubernetes client: {error}"))
+        };
+        metrics::describe_counter!(WATCH_ERRORS, "Failed lists and watches of the API server.");
+        Ok(Clients {
+            client: client(REQUEST_TIMEOUT)?,
+            watch_client: client(REQUEST_TIMEOUT + Duration::from_secs(cache::WATCH_SECONDS.into()))?,
+            namespace: config.default_namespace,
+        })
+    }
+}

@@ -1,0 +1,1 @@
+//! The activator in Knative's `activator` Deployment.

@@ -1,0 +1,1 @@
+//! The autoscaler in Knative's `autoscaler` Deployment.
