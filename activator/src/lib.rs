@@ -25,9 +25,12 @@ pub use env::ingress::IngressSettings;
 #[doc(hidden)]
 pub use stats::{grpc as uplink, websocket as link};
 
+use arc_swap::ArcSwap;
+use observe::Observer;
 use plumbing::body::replay::PrefixBudget;
 use plumbing::message::head::Head;
 use plumbing::message::trust::Trust;
+use plumbing::net::tls::upstream::Roots;
 use plumbing::runtime::critical;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::server::downstream::Downstream;
@@ -133,6 +136,19 @@ struct Shared {
     routes: OnceLock<(watch::Receiver<Arc<RouteConfig>>, IpAddr)>,
     ingress: OnceLock<IngressSettings>,
     sockets: keeper::Client,
+    /// The version of the routes that the table has.
+    routes_applied: watch::Sender<u64>,
+    roots: OnceLock<Roots>,
+    /// Takes the place of `config.observer` for new requests.
+    replaced_observer: OnceLock<ArcSwap<Observer>>,
+}
+
+impl Shared {
+    /// Calls `with` on the observer of new requests.
+    fn observed<T>(&self, with: impl FnOnce(&Observer) -> T) -> T {
+        let replaced = self.replaced_observer.get().map(ArcSwap::load);
+        with(replaced.as_ref().map_or(&self.config.observer, |replaced| &***replaced))
+    }
 }
 
 /// One revision's current load at an activator.
@@ -174,6 +190,9 @@ impl Activator {
             routes: OnceLock::new(),
             ingress: OnceLock::new(),
             sockets: keeper::Client::default(),
+            routes_applied: watch::Sender::default(),
+            roots: OnceLock::new(),
+            replaced_observer: OnceLock::new(),
             config,
         });
         let seen = Arc::downgrade(&shared);
@@ -196,6 +215,22 @@ impl Activator {
     /// Replaces the default settings of the ingress ports. Call it before [`run`].
     pub fn configure_ingress(&self, settings: IngressSettings) {
         let _ = self.shared.ingress.set(settings);
+    }
+
+    /// The version of the routes that new requests are served by.
+    pub fn routes_applied(&self) -> watch::Receiver<u64> {
+        self.shared.routes_applied.subscribe()
+    }
+
+    /// Makes it use TLS to pods at Knative's TLS ports, and verify them against `roots`. Call it before [`run`].
+    pub fn verify_pods(&self, roots: Roots) {
+        let _ = self.shared.roots.set(roots);
+    }
+
+    /// Observes new requests with `observer`, which must share the metrics of the configured one.
+    pub fn replace_observer(&self, observer: Observer) {
+        let observer = Arc::new(observer);
+        self.shared.replaced_observer.get_or_init(|| ArcSwap::new(observer.clone())).store(observer);
     }
 
     /// True once it serves the platform's first complete snapshot and routes.

@@ -1,9 +1,11 @@
 //! The activator as a program: environment, listeners, signals, exit code.
 
 #[cfg(feature = "kube")]
+mod on_knative;
+#[cfg(feature = "kube")]
 mod on_kubernetes;
 
-use activator::env::{self, Autoscaler, Platform, Settings};
+use activator::env::{self, Autoscaler, Platform, Ports, Settings};
 use activator::stats::grpc;
 use activator::stats::websocket::{self, Reach};
 use activator::{Activator, IngressSettings, Links, Sockets};
@@ -78,18 +80,26 @@ enum Mode {
     Files,
     #[cfg(feature = "kube")]
     Kubernetes(on_kubernetes::Options),
+    #[cfg(feature = "kube")]
+    Knative(on_knative::Options),
 }
 
 fn read_settings() -> Result<(Settings, IngressSettings, Mode), ConfigErrors> {
     const PLATFORM: &str = "ZEROSCALE_PLATFORM";
     let on_kubernetes = cfg!(feature = "kube") && std::env::var_os(PLATFORM).is_some_and(|name| name == "kubernetes");
+    #[cfg(feature = "kube")]
+    let on_knative = kubernetes::knative::detected();
+    #[cfg(not(feature = "kube"))]
+    let on_knative = false;
     // A new variant of the public `Platform` would break its users' matches.
-    let placeholder = on_kubernetes.then(|| (PLATFORM.into(), "file:unused".into()));
+    let placeholder = (on_kubernetes || on_knative).then(|| (PLATFORM.into(), "file:unused".into()));
     let mut env = Env::new(std::env::vars_os().chain(placeholder));
     let mut settings = env::read(&mut env, &std::fs::read_to_string("/etc/resolv.conf").unwrap_or_default());
-    let mode = match on_kubernetes {
+    let mode = match (on_kubernetes, on_knative) {
         #[cfg(feature = "kube")]
-        true => Mode::Kubernetes(on_kubernetes::Options::read(&mut env)),
+        (true, _) => Mode::Kubernetes(on_kubernetes::Options::read(&mut env)),
+        #[cfg(feature = "kube")]
+        (_, true) => Mode::Knative(on_knative::Options::read(&mut env, settings.config.compat)),
         _ => Mode::Files,
     };
     if on_kubernetes {
@@ -129,11 +139,13 @@ async fn serve(mut settings: Settings, ingress: IngressSettings, mode: Mode) -> 
         Ok(signals) => signals,
         Err(error) => return failed_to_start(&error.to_string()),
     };
-    let (who, compat) = (settings.identity.clone(), settings.config.compat);
-    let setup = Setup { component: Component::Activator, who, compat, app: None };
-    let telemetry = Sending::start(settings.observe.clone(), setup);
-    settings.config.observer = telemetry.observer.clone();
-    let running = match start(&settings, ingress, mode) {
+    let running = tokio::select! {
+        biased;
+        running = start(&mut settings, ingress, mode) => running,
+        // No request has been accepted yet.
+        _ = signals.next() => return ExitCode::SUCCESS,
+    };
+    let (running, telemetry) = match running {
         Ok(running) => running,
         Err(error) => return failed_to_start(&error),
     };
@@ -190,9 +202,19 @@ impl Running {
 
 /// Starts everything. Listeners open before the autoscaler is connected; only the health probe waits for
 /// that.
-fn start(settings: &Settings, ingress: IngressSettings, mode: Mode) -> Result<Running, String> {
+async fn start(settings: &mut Settings, ingress: IngressSettings, mode: Mode) -> Result<(Running, Sending), String> {
     // First, because a metric handle created earlier would record nothing.
     let recorder = metrics::install()?;
+    // Knative's config maps hold settings that everything below is built with.
+    #[cfg(feature = "kube")]
+    let knative = match &mode {
+        Mode::Knative(options) => Some(on_knative::connect(options.clone(), settings).await?),
+        _ => None,
+    };
+    let (who, compat) = (settings.identity.clone(), settings.config.compat);
+    let setup = Setup { component: Component::Activator, who, compat, app: None };
+    let telemetry = Sending::start(settings.observe.clone(), setup);
+    settings.config.observer = telemetry.observer.clone();
     let (requests, link, side_ports, workers) = (Shutdown::new(), Shutdown::new(), Shutdown::new(), Shutdown::new());
     let budget = fds::raise().map_or_else(|_| Budget::unlimited(), |(_, budget)| budget);
     let threads =
@@ -203,11 +225,18 @@ fn start(settings: &Settings, ingress: IngressSettings, mode: Mode) -> Result<Ru
     let (reach, reached) = watch::channel(Reach::NeverYet);
     activator.reaches(reached);
     activator.configure_ingress(ingress);
-    let Joined { world, serving, linked } = match mode {
-        #[cfg(feature = "kube")]
-        Mode::Kubernetes(options) => on_kubernetes::join(settings, options, &activator, (source, reach), &link)?,
-        Mode::Files => join_files(settings, &activator, (source, reach), &link, &side_ports, &workers)?,
+    let stats = (source, reach);
+    #[cfg(feature = "kube")]
+    let joined = match (knative, mode) {
+        (Some(connected), _) => on_knative::join(settings, connected, &activator, stats, &link, &side_ports).await,
+        (None, Mode::Kubernetes(options)) => on_kubernetes::join(settings, options, &activator, stats, &link),
+        (None, _) => join_files(settings, &activator, stats, &link, &side_ports, &workers),
     };
+    #[cfg(not(feature = "kube"))]
+    let joined = match mode {
+        Mode::Files => join_files(settings, &activator, stats, &link, &side_ports, &workers),
+    };
+    let Joined { world, serving, linked } = joined?;
     tokio::spawn(metrics::upkeep(recorder.clone(), workers.clone()));
     let page = page_address(settings)
         .and_then(|address| address.map(|address| open("metrics", "METRICS_PROMETHEUS_PORT", address)).transpose());
@@ -225,7 +254,7 @@ fn start(settings: &Settings, ingress: IngressSettings, mode: Mode) -> Result<Ru
     let links = Links { world, workers: threads };
     let serving =
         critical::spawn("serving", activator::run(activator.clone(), Sockets { serving }, links, requests.clone()));
-    Ok(Running { activator, serving, linked, requests, link, side_ports, workers })
+    Ok((Running { activator, serving, linked, requests, link, side_ports, workers }, telemetry))
 }
 
 /// What a platform contributes.
@@ -240,30 +269,20 @@ struct Joined {
 fn join_files(
     settings: &Settings,
     activator: &Activator,
-    (source, reach): (StatSource, watch::Sender<Reach>),
+    stats: (StatSource, watch::Sender<Reach>),
     link: &Shutdown,
     side_ports: &Shutdown,
     workers: &Shutdown,
 ) -> Result<Joined, String> {
     let ports = &settings.ports;
-    let mut serving: Vec<Port> = Vec::new();
-    for (name, variable, port) in
-        [("http", "ZEROSCALE_HTTP_PORT", ports.http), ("http2", "ZEROSCALE_HTTP2_PORT", ports.http2)]
-    {
-        serving.push(open(name, variable, ports.address(port))?.into());
-    }
+    let mut serving = clear_text_ports(ports)?;
     if let Some(tls) = &settings.tls {
         let acceptor = Acceptor::new(tls).map_err(|error| format!("https: {error}"))?;
         serving.push(Port::with_tls(open("https", "ZEROSCALE_HTTPS_PORT", ports.address(ports.https))?, acceptor));
     }
     let profiling = open("profiling", "PROFILING_PORT", ports.address(ports.profiling))?;
     tokio::spawn(side::serve(profiling, side_ports.clone(), |_| async { side::not_found() }));
-    let linked = match settings.autoscaler.clone() {
-        Autoscaler::Websocket(settings) => {
-            critical::spawn("stats link", websocket::run(settings, source, reach, link.clone()))
-        }
-        Autoscaler::Stream(address) => critical::spawn("stats link", stream(address, source, reach, link.clone())),
-    };
+    let linked = report(settings, stats, link);
     let (Platform::File(path), stop) = (&settings.platform, workers.clone());
     let (snapshots, routes) =
         file::snapshots_and_routes(file::Source { path: path.clone(), now: clock::now }, async move {
@@ -272,6 +291,25 @@ fn join_files(
     critical::spawn("snapshot file", snapshots.ended);
     activator.serve_routes(routes, ports.bind);
     Ok(Joined { world: snapshots.world, serving, linked })
+}
+
+fn clear_text_ports(ports: &Ports) -> Result<Vec<Port>, String> {
+    let both = [("http", "ZEROSCALE_HTTP_PORT", ports.http), ("http2", "ZEROSCALE_HTTP2_PORT", ports.http2)];
+    both.into_iter().map(|(name, variable, port)| Ok(open(name, variable, ports.address(port))?.into())).collect()
+}
+
+/// Starts the task that sends stats to the one configured autoscaler address.
+fn report(
+    settings: &Settings,
+    (source, reach): (StatSource, watch::Sender<Reach>),
+    link: &Shutdown,
+) -> tokio::task::JoinHandle<()> {
+    match settings.autoscaler.clone() {
+        Autoscaler::Websocket(settings) => {
+            critical::spawn("stats link", websocket::run(settings, source, reach, link.clone()))
+        }
+        Autoscaler::Stream(address) => critical::spawn("stats link", stream(address, source, reach, link.clone())),
+    }
 }
 
 /// Where the page of metrics is served.

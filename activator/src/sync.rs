@@ -4,7 +4,7 @@ use crate::Activator;
 use crate::ports::Ports;
 use crate::probing::prober;
 use crate::revision::readiness::Readiness;
-use crate::revision::{Revision, plain};
+use crate::revision::{Revision, internal_tls, plain};
 use crate::routing::table::Contents;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::server::worker::Workers;
@@ -37,6 +37,7 @@ pub(crate) async fn run(
         let snapshot = world.borrow_and_update().clone();
         writer.apply(&snapshot, &config).iter().for_each(|added| ports.open_revision(added));
         ports.set_ingress(&config);
+        shared.routes_applied.send_replace(config.version);
         shared.synced.store(snapshot.version > 0 && config.version > 0, Ordering::Relaxed);
         tokio::select! {
             changed = world.changed() => if changed.is_err() { return },
@@ -134,7 +135,8 @@ impl Writer {
         let (config, budget) = (&self.activator.shared.config, &self.activator.shared.probe_budget);
         let readiness =
             config.cluster.as_ref().map(|cluster| Box::new(Readiness::new(cluster, config.compat, id, budget)));
-        let revision = Arc::new(self.create(id.clone(), view, readiness));
+        let tls = self.activator.shared.roots.get().map(|roots| internal_tls::of(id, roots));
+        let revision = Arc::new(Revision { tls, ..self.create(id.clone(), view, readiness) });
         if revision.readiness.is_some() {
             let worker = self.workers.least_busy();
             worker.spawn(prober::run(revision.clone(), worker.clone()));

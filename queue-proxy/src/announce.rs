@@ -2,15 +2,25 @@
 //! learn the pod's address from the API server up to a second later. A failure
 //! costs only that second.
 
+use crate::Options;
 use crate::push::{self, AGENT};
 use crate::readiness::Target;
 use crate::sidecar::Sidecar;
+use http::Request;
+use http::header::HOST;
+use hyper::body::Body as _;
+use plumbing::body::Body;
+use plumbing::client::SendOptions;
 use plumbing::config::token;
 use plumbing::protocol::grpc::{self, Call};
 use plumbing::server::worker::Worker;
+use policy::compat::Compat;
 use proto::readiness::{ANNOUNCE, Announcement};
+use std::collections::BTreeSet;
+use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -25,7 +35,56 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// The reply is empty.
 const REPLY_BYTES_MAX: usize = 64;
 
-pub(crate) async fn run(sidecar: Arc<Sidecar>, worker: Worker, activators: Target, token_file: Option<PathBuf>) {
+/// Where Knative mounts the token when `queue-sidecar-token-audiences` names our audience.
+const KNATIVE_TOKEN: &str = "/var/run/secrets/tokens/zeroscale.dev";
+/// The port of Knative's `activator-service` on which our activators list themselves.
+const KNATIVE_LIST_PORT: u16 = 8008;
+const LIST_BYTES_MAX: usize = 4096;
+
+/// Whom to announce to.
+pub(crate) struct Activators {
+    name: Target,
+    /// The name leads to one activator, which lists all. Otherwise it resolves to all.
+    lists: bool,
+    token_file: Option<PathBuf>,
+}
+
+impl Activators {
+    pub(crate) fn of(options: &Options, compat: Compat) -> Option<Activators> {
+        if let Some(name) = options.announce_to.clone() {
+            return Some(Activators { name, lists: false, token_file: options.token_file.clone() });
+        }
+        let host = format!("activator-service.{}.svc", options.knative_namespace.as_ref()?);
+        let (name, token_file) = (Target { host, port: KNATIVE_LIST_PORT }, Some(KNATIVE_TOKEN.into()));
+        (compat == Compat::Better && Path::new(KNATIVE_TOKEN).exists()).then_some(Activators {
+            name,
+            lists: true,
+            token_file,
+        })
+    }
+
+    async fn addresses(&self, worker: &Worker) -> Result<BTreeSet<SocketAddr>, String> {
+        let resolved = push::resolve(&self.name).await.map_err(|error| error.to_string())?;
+        let Some(service) = resolved.first().filter(|_| self.lists) else { return Ok(resolved) };
+        timeout(CALL_TIMEOUT, self.list(*service, worker)).await.map_err(|elapsed| elapsed.to_string())?
+    }
+
+    /// Knative's own activator responds with 404, which is an empty list.
+    async fn list(&self, service: SocketAddr, worker: &Worker) -> Result<BTreeSet<SocketAddr>, String> {
+        let request = Request::get("/activators").header(HOST, &self.name.host).body(Body::empty());
+        let sent = worker.pool().send(service, request.map_err(|error| error.to_string())?, SendOptions::default());
+        let (mut body, mut text) = (sent.await.map_err(|error| error.into_reason().1)?.into_body(), Vec::new());
+        while let Some(frame) = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await {
+            text.extend(frame.map_err(|error| error.to_string())?.into_data().unwrap_or_default());
+            if text.len() > LIST_BYTES_MAX {
+                return Err("the list is too long".to_owned());
+            }
+        }
+        Ok(String::from_utf8_lossy(&text).lines().filter_map(|line| line.parse().ok()).collect())
+    }
+}
+
+pub(crate) async fn run(sidecar: Arc<Sidecar>, worker: Worker, activators: Activators) {
     let ready = watch::Sender::new(false);
     let probing = async {
         let began = Instant::now();
@@ -35,11 +94,11 @@ pub(crate) async fn run(sidecar: Arc<Sidecar>, worker: Worker, activators: Targe
         ready.send_replace(true);
     };
     let announcing = async {
-        let addresses = push::resolve(&activators).await.unwrap_or_else(|error| {
-            tracing::warn!(%error, "cannot resolve ZEROSCALE_ANNOUNCE_ADDR");
+        let addresses = activators.addresses(&worker).await.unwrap_or_else(|error| {
+            tracing::warn!(name = activators.name.host, error, "cannot find the activators to announce readiness to");
             Default::default()
         });
-        let to = |address| announce(sidecar.clone(), address, token_file.clone(), ready.subscribe());
+        let to = |address| announce(sidecar.clone(), address, activators.token_file.clone(), ready.subscribe());
         addresses.into_iter().map(to).collect::<JoinSet<()>>().join_all().await;
     };
     tokio::join!(probing, announcing);

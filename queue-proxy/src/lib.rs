@@ -104,9 +104,8 @@ pub async fn run_with(mut config: Config, options: Options, sockets: Sockets, li
         };
         critical::spawn("stats push", push.run())
     });
-    let announcing = options.announce_to.map(|activators| {
-        tokio::spawn(announce::run(sidecar.clone(), links.worker.clone(), activators, options.token_file))
-    });
+    let announcing = announce::Activators::of(&options, sidecar.config.compat)
+        .map(|activators| tokio::spawn(announce::run(sidecar.clone(), links.worker.clone(), activators)));
     let reporting = critical::spawn("report", report::run(sidecar.clone(), latest.clone(), links.stats));
     // In the order in which they are closed.
     let mut side_ports = Vec::new();

@@ -21,6 +21,9 @@ pub struct Options {
     pub token_file: Option<PathBuf>,
     /// A name that resolves to all activators (`ZEROSCALE_ANNOUNCE_ADDR`).
     pub announce_to: Option<Target>,
+    /// Knative's system namespace (`SYSTEM_NAMESPACE`). If the pod has a token for our audience,
+    /// readiness is announced to the activators there.
+    pub knative_namespace: Option<String>,
 }
 
 impl Options {
@@ -35,6 +38,7 @@ impl Options {
             hold_slot: !env.text("ZEROSCALE_HOLD_SLOT").is_empty() && env.flag("ZEROSCALE_HOLD_SLOT"),
             token_file: env.own_form("ZEROSCALE_TOKEN_FILE", "path"),
             announce_to: env.own("ZEROSCALE_ANNOUNCE_ADDR", crate::env::target),
+            knative_namespace: Some(env.text("SYSTEM_NAMESPACE")).filter(|namespace| !namespace.is_empty()),
         }
     }
 }

@@ -295,7 +295,7 @@ fn platform(env: &mut Env) -> Platform {
     const NAME: &str = "ZEROSCALE_PLATFORM";
     let read = |text: &str| match text.strip_prefix("file:") {
         Some(path) if !path.is_empty() => Ok(Platform::File(path.into())),
-        _ => Err(format!("`{text}` is neither file:PATH nor kubernetes")),
+        _ => Err(format!("`{text}` is neither file:PATH, kubernetes nor knative")),
     };
     let missing = env.raw(NAME).is_none_or(str::is_empty);
     if missing {

@@ -28,6 +28,7 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) fn request(revision: &Revision, address: SocketAddr) -> Request<Body> {
     let mut request = Request::new(Body::empty());
     *request.uri_mut() = http::Uri::from_static("/healthz");
+    revision.secure(request.extensions_mut(), address);
     let fields = request.headers_mut();
     if let Ok(host) = HeaderValue::from_str(&address.to_string()) {
         fields.insert(HOST, host);

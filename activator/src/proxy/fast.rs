@@ -5,6 +5,7 @@ use super::context::{InboundRequest, RequestContext, Slot};
 use super::upstream::{Attempt, AttemptOutcome};
 use super::{conclude, queue, respond};
 use crate::revision::pods::Pod;
+use crate::routing::filters::Matched;
 use plumbing::admission::limiter::{Asked, Permit};
 use plumbing::body::Body;
 use plumbing::client::Answer;
@@ -73,11 +74,15 @@ async fn attempt(mut ctx: Box<RequestContext>, mut request: FastRequest, permit:
 }
 
 /// Cold starts add timing headers, mesh passthrough rewrites the request, and an
-/// HTTP/2 app without a sidecar needs it translated, so these use the general path.
+/// HTTP/2 app may need it translated, so these use the general path.
 fn is_eligible(ctx: &RequestContext, pod: &Pod) -> bool {
     ctx.cold_start.is_none()
         && !ctx.revision.is_passed_through()
-        && (pod.condition.has_sidecar() || ctx.revision.protocol() != Some(Protocol::H2c))
+        && Some(Protocol::H2c)
+            != match pod.condition.has_sidecar() {
+                true => ctx.session.matched.as_ref().and_then(Matched::protocol),
+                false => ctx.revision.protocol(),
+            }
 }
 
 /// Lets the general path make this attempt, in the same slot.

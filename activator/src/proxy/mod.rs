@@ -17,6 +17,7 @@ mod reject;
 mod respond;
 mod retry;
 mod route;
+mod route_probe;
 pub(crate) mod service;
 mod upstream;
 pub(crate) mod wake_limit;

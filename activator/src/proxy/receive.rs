@@ -2,6 +2,7 @@
 
 use super::context::{InboundRequest, Session};
 use super::probes::Probe;
+use super::route_probe::RouteProbe;
 use super::{reject, respond};
 use crate::Activator;
 use http::header::EXPECT;
@@ -28,8 +29,8 @@ static LOGGED: [HeaderName; 2] = [headers::ORIGINAL_HOST, headers::PROXY_REQUEST
 
 /// The codec has sanitized a fast request already, and sends probes to the general path.
 pub(super) fn fast(activator: Activator, downstream: Arc<Downstream>, request: &FastRequest) -> Session {
-    let (arrived, observer) = (Instant::now(), &activator.shared.config.observer);
-    let telemetry = observer.begin_fast(request, &downstream, clock::at(arrived));
+    let arrived = Instant::now();
+    let telemetry = activator.shared.observed(|observer| observer.begin_fast(request, &downstream, clock::at(arrived)));
     Session::new(activator, downstream, telemetry, arrived)
 }
 
@@ -40,6 +41,9 @@ pub(super) fn general(
     request: Request<Incoming>,
 ) -> Result<(Box<Session>, Box<InboundRequest>), Box<Response<Body>>> {
     let (mut parts, incoming) = request.into_parts();
+    if activator.shared.is_ingress() {
+        RouteProbe::detect(&mut parts, &activator.shared);
+    }
     headers::receive(&mut parts.headers, downstream.ip(), activator.shared.trust());
     if let Some(probe) = Probe::detect(&parts.headers, &activator, &downstream) {
         return Err(Box::new(probe.response(&activator.shared.health)));
@@ -71,16 +75,17 @@ fn rewrite_headers(session: &mut Session, parts: &mut Parts) {
 }
 
 fn start_telemetry(activator: &Activator, downstream: &Downstream, parts: &Parts, body: &Incoming) -> RequestTelemetry {
-    let config = &activator.shared.config;
-    if config.observer.is_off() {
-        return RequestTelemetry::off();
-    }
-    config.observer.begin(&RequestFacts {
-        parts,
-        target: AsItCame::of(parts),
-        peer: downstream.peer,
-        by_agent: activator.shared.may_be_kubelet(downstream),
-        tls: downstream.tls,
-        body_length: body.size_hint().exact(),
+    activator.shared.observed(|observer| {
+        if observer.is_off() {
+            return RequestTelemetry::off();
+        }
+        observer.begin(&RequestFacts {
+            parts,
+            target: AsItCame::of(parts),
+            peer: downstream.peer,
+            by_agent: activator.shared.may_be_kubelet(downstream),
+            tls: downstream.tls,
+            body_length: body.size_hint().exact(),
+        })
     })
 }

@@ -1,9 +1,11 @@
 //! Connects a listener to the request path.
 
 use super::context::{InboundRequest, Session};
+use super::route_probe::RouteProbe;
 use super::{begin, fast, forward, receive};
 use crate::Activator;
 use http::{Request, Response};
+use observe::Observer;
 use plumbing::body::Body;
 use plumbing::body::incoming::Incoming;
 use plumbing::message::headers;
@@ -39,7 +41,8 @@ impl Service for Proxy {
 
     fn rules(&self, downstream: &Downstream) -> Option<Rules> {
         let shared = &self.0.shared;
-        shared.behavior.fast_path.then(|| Rules::to_pods(downstream.ip(), shared.trust()))
+        let fast_path = shared.behavior.fast_path && shared.observed(Observer::supports_fast_path);
+        fast_path.then(|| Rules::to_pods(downstream.ip(), shared.trust()))
     }
 
     fn plain(
@@ -61,7 +64,10 @@ fn general(
     session: Session,
     mut request: Box<InboundRequest>,
 ) -> Result<impl Future<Output = Response<Body>>, Box<Response<Body>>> {
-    let ctx = begin(session, &mut request.parts)?;
+    let ctx = match request.parts.extensions.remove::<RouteProbe>() {
+        Some(probe) => probe.begin(session, &mut request.parts)?,
+        None => begin(session, &mut request.parts)?,
+    };
     headers::remove_revision(&mut request.parts.headers);
     request.body.iter().for_each(|body| body.charge_to(&ctx.revision.budget));
     Ok(forward(ctx, request))

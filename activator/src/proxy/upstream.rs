@@ -4,6 +4,7 @@ use super::context::{InboundRequest, RequestContext};
 use super::offer::{self, Handback};
 use crate::revision::passthrough;
 use crate::revision::pods::Pod;
+use crate::routing::filters::Matched;
 use http::header::{CONNECTION, CONTENT_LENGTH, EXPECT, HeaderValue, UPGRADE};
 use http::request::Parts;
 use http::{Request, Response, Version};
@@ -182,7 +183,10 @@ fn outgoing(ctx: &mut RequestContext, request: &InboundRequest, attempt: &Attemp
         let default = (ctx.session.matched.is_some() && ctx.session.downstream.tls && !ctx.session.is_grpc)
             .then_some(Protocol::Http1);
         address_to_app(&mut parts, pod, ctx.revision.protocol().or(default));
+    } else if let Some(protocol) = ctx.session.matched.as_ref().and_then(Matched::protocol) {
+        translate(&mut parts, Some(protocol));
     }
+    ctx.revision.secure(&mut parts.extensions, pod.address);
     let options = SendOptions {
         repeatable: request.is_retryable(),
         trusting: ctx.session.activator.shared.behavior.reuse_idle_connections,
@@ -215,6 +219,10 @@ fn hold_body(ctx: &RequestContext, parts: &mut Parts, offered: Option<&ReplayBod
 /// Does the sidecar's part for a pod that has none: the client's `Host`, in the app's protocol.
 fn address_to_app(parts: &mut Parts, pod: &Pod, protocol: Option<Protocol>) {
     target::to_app(parts, pod.address);
+    translate(parts, protocol);
+}
+
+fn translate(parts: &mut Parts, protocol: Option<Protocol>) {
     // An h2c tunnel would carry any number of requests in one slot.
     if parts.headers.get(UPGRADE).is_some_and(|protocol| protocol.as_bytes().eq_ignore_ascii_case(b"h2c")) {
         parts.headers.remove(UPGRADE);

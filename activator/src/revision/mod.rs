@@ -3,6 +3,7 @@
 
 mod burst;
 pub(crate) mod condition;
+pub(crate) mod internal_tls;
 pub(crate) mod passthrough;
 pub(crate) mod plain;
 pub(crate) mod pods;
@@ -29,6 +30,7 @@ use observe::metrics::Series;
 use parking_lot::{Mutex, RwLock};
 use plumbing::admission::limiter::{Limiter, Permit};
 use plumbing::body::replay::PrefixBudget;
+use plumbing::net::tls::upstream::UpstreamTls;
 use plumbing::runtime::clock;
 use plumbing::server::downstream::Downstream;
 use plumbing::server::refuse::Refusal;
@@ -39,6 +41,7 @@ use policy::timeline::{Meter, MeterReport};
 use policy::wake::{WakeHistory, retry_while_busy};
 use policy::world::{Frontend, Path, PodPhase, Protocol, RevisionView};
 use routes::ServiceRules;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -59,6 +62,8 @@ pub(crate) struct Revision {
     pub(crate) pods: Pods,
     meter: Mutex<Meter>,
     pub(crate) id: RevisionId,
+    /// Set where the platform may list its pods' TLS ports.
+    pub(crate) tls: Option<Arc<UpstreamTls>>,
     /// `None` where the platform probes the pods itself.
     pub(crate) readiness: Option<Box<Readiness>>,
     metrics: Arc<Metrics>,
@@ -145,6 +150,7 @@ impl Revision {
             metrics,
             readiness,
             plain: None,
+            tls: None,
             rules: ArcSwapOption::empty(),
             state: RwLock::new(state),
             meter: Mutex::new(Meter::new()),
@@ -200,6 +206,13 @@ impl Revision {
     pub(crate) fn eject_unreachable(&self, key: PodKey) {
         if let Some((readiness, pod)) = self.readiness.as_ref().zip(self.pods.get(key)) {
             readiness.eject(&pod, self.selector());
+        }
+    }
+
+    /// Asks for TLS if `address` is the TLS port of its pods.
+    pub(crate) fn secure(&self, request: &mut http::Extensions, address: SocketAddr) {
+        if let Some(tls) = self.tls.as_ref().filter(|_| internal_tls::PORTS.contains(&address.port())) {
+            request.insert(tls.clone());
         }
     }
 

@@ -6,6 +6,7 @@ use http::HeaderValue;
 use http::uri::Scheme;
 use plumbing::message::head::bare_host;
 use plumbing::message::view::{Headers, RequestHead};
+use policy::world::Protocol;
 use routes::{Backend, Filters, HeaderChanges, Port, Redirect};
 use std::sync::Arc;
 
@@ -37,6 +38,11 @@ impl Matched {
             head.set_host(host.as_str());
         }
         self.filters().for_each(|filters| change(head, &filters.request_headers));
+    }
+
+    /// The HTTP version that the backend's sidecar must get, if the route says.
+    pub(crate) fn protocol(&self) -> Option<Protocol> {
+        self.backend()?.filters.protocol
     }
 
     pub(crate) fn filter_response(&self, headers: &mut impl Headers) {

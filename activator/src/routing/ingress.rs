@@ -73,6 +73,13 @@ impl PortTable {
         self.certificates.covering(server_name.trim_end_matches('.')).next().cloned()
     }
 
+    /// [`PortTable::find`] for a request that another port has passed on, under `host` if given.
+    pub(super) fn find_passed(&self, head: &impl RequestHead, host: Option<&str>) -> Option<(&Arc<LiveRule>, usize)> {
+        let host = bare_host(host.unwrap_or(head.host()));
+        let listener = self.listeners.covering(&host).next()?;
+        listener.covering(&host).find_map(|rules| rules.find(head, head.path_and_query().0))
+    }
+
     /// Normalizes the request's path, and returns its rule and how many bytes of the path that matched.
     pub(super) fn find(
         &self,

@@ -17,6 +17,7 @@ use plumbing::message::head::bare_host;
 use plumbing::message::reason::Reason;
 use plumbing::message::view::RequestHead;
 use plumbing::server::refuse::Refusal;
+use routes::Target;
 use std::sync::Arc;
 use table::Contents;
 
@@ -41,8 +42,32 @@ pub(crate) fn by_rules(
         return Ok((matched, Some(Destination::Redirect(redirect.status, location))));
     }
     matched.filter_request(head, prefix);
+    let revision = match matched.backend().map(|backend| &backend.target) {
+        Some(Target::Port { number, host }) => return pass_on(table, *number, host.as_deref(), head),
+        target => target.and_then(|target| table.resolve(target)).cloned(),
+    };
+    Ok((matched, revision.map(Destination::Revision)))
+}
+
+/// Routes a request again, by the rules of the port that its backend names.
+#[cold]
+fn pass_on(
+    table: &Contents,
+    port: u16,
+    host: Option<&str>,
+    head: &mut impl RequestHead,
+) -> Result<(Matched, Option<Destination>), Box<Refusal>> {
+    let found = table.ports.get(&port).and_then(|port| port.find_passed(head, host));
+    let (rule, prefix) = found.ok_or_else(|| Refusal::because(Reason::NoRoute, "no route matches the mapped host"))?;
+    let matched = Matched::new(rule);
+    matched.filter_request(head, prefix);
     let revision = matched.backend().and_then(|backend| table.resolve(&backend.target)).cloned();
     Ok((matched, revision.map(Destination::Revision)))
+}
+
+/// The hash of the route that a request on this ingress port would match.
+pub(crate) fn probe_hash(port: &PortTable, head: &impl RequestHead) -> Option<HeaderValue> {
+    port.find_passed(head, None)?.0.route.probe_hash.clone()
 }
 
 /// The Gateway API prescribes 500 for the share of a backend that does not exist.

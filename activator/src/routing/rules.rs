@@ -149,7 +149,7 @@ mod tests {
                 };
                 Rule { matches: vec![conditions], ..Rule::default() }
             };
-            let route = Arc::new(Route { name: "r".into(), rules: (0..30).map(rule).collect() });
+            let route = Arc::new(Route { name: "r".into(), rules: (0..30).map(rule).collect(), probe_hash: None });
             let path = random_path(&mut random);
             let head = Request::get(format!("{path}?q=%31&q=2")).header("x", "1").body(()).unwrap().into_parts().0;
             let ranked =

@@ -50,7 +50,7 @@ impl Contents {
         match target {
             Target::Revision(id) => self.revisions.get(id).or_else(|| removed(id)),
             Target::Upstream(name) => self.upstreams.get(name),
-            Target::Unresolved => None,
+            Target::Port { .. } | Target::Unresolved => None,
         }
     }
 }

@@ -5,6 +5,7 @@ use crate::cluster::Name;
 use crate::server;
 use dashmap::DashMap;
 use generated::readiness_server::{Readiness, ReadinessServer};
+use http::HeaderMap;
 use hyper::server::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::service::TowerToHyperService;
@@ -24,7 +25,7 @@ mod generated {
 
 const ACCEPTED: &str = "zeroscale_activator_announcements_total";
 /// How long an announcement counts unless the API confirms it.
-const VALID_FOR: Duration = Duration::from_secs(10);
+pub(crate) const VALID_FOR: Duration = Duration::from_secs(10);
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Calls at a time, in all and on one connection.
 const CALLS_MAX: usize = 512;
@@ -49,25 +50,45 @@ impl Announcements {
     }
 }
 
-/// The calls of one connection.
-struct Handler {
-    peer: IpAddr,
+/// How a platform checks and records announcements.
+#[tonic::async_trait]
+pub(crate) trait Receiver: Send + Sync + 'static {
+    /// Checks that the caller is a pod of `service`. Returns whether its readiness was recorded.
+    async fn receive(&self, headers: &HeaderMap, peer: IpAddr, service: Name, ready: bool) -> Result<bool, Status>;
+}
+
+struct OfScaledServices {
     authenticator: Arc<Authenticator>,
     announcements: Arc<Announcements>,
 }
 
 #[tonic::async_trait]
-impl Readiness for Handler {
-    async fn announce(&self, request: Request<Announcement>) -> Result<Response<AnnounceReply>, Status> {
-        let (metadata, _, announcement) = request.into_parts();
-        let caller = self.authenticator.verify(&metadata.into_headers()).await?;
-        let service = Name::new(announcement.namespace, announcement.name);
+impl Receiver for OfScaledServices {
+    async fn receive(&self, headers: &HeaderMap, peer: IpAddr, service: Name, ready: bool) -> Result<bool, Status> {
+        let caller = self.authenticator.verify(headers).await?;
         if !caller.belongs_to(&service) {
             return Err(Rejection::WrongService.count());
         }
-        if announcement.ready && caller.pod.may_serve_early() {
-            self.announcements.add(caller.pod.uid.clone(), self.peer);
+        let counts = ready && caller.pod.may_serve_early();
+        if counts {
+            self.announcements.add(caller.pod.uid.clone(), peer);
             self.authenticator.cluster.notify(&service);
+        }
+        Ok(counts)
+    }
+}
+
+/// The calls of one connection.
+struct Handler {
+    peer: IpAddr,
+    receiver: Arc<dyn Receiver>,
+}
+
+#[tonic::async_trait]
+impl Readiness for Handler {
+    async fn announce(&self, request: Request<Announcement>) -> Result<Response<AnnounceReply>, Status> {
+        let (metadata, _, Announcement { namespace, name, ready }) = request.into_parts();
+        if self.receiver.receive(&metadata.into_headers(), self.peer, Name::new(namespace, name), ready).await? {
             metrics::counter!(ACCEPTED).increment(1);
         }
         Ok(Response::new(AnnounceReply {}))
@@ -76,12 +97,16 @@ impl Readiness for Handler {
 
 /// Takes announcements until it is dropped.
 pub async fn serve(listener: TcpListener, authenticator: Arc<Authenticator>, announcements: Arc<Announcements>) {
+    serve_to(listener, Arc::new(OfScaledServices { authenticator, announcements })).await;
+}
+
+pub(crate) async fn serve_to(listener: TcpListener, receiver: Arc<dyn Receiver>) {
     metrics::describe_counter!(ACCEPTED, "Pods that announced their readiness before the API server reported it.");
     metrics::counter!(ACCEPTED).increment(0);
     let layers =
         ServiceBuilder::new().load_shed().layer(GlobalConcurrencyLimitLayer::new(CALLS_MAX)).timeout(CALL_TIMEOUT);
     server::accept(listener, CONNECTIONS_PER_PEER, |stream, peer| {
-        let handler = Handler { peer, authenticator: authenticator.clone(), announcements: announcements.clone() };
+        let handler = Handler { peer, receiver: receiver.clone() };
         let service = layers.service(ReadinessServer::new(handler).max_decoding_message_size(MESSAGE_BYTES_MAX));
         let connection = http2::Builder::new(TokioExecutor::new())
             .max_concurrent_streams(STREAMS_MAX)

@@ -50,6 +50,13 @@ pub enum Rejection {
 impl Rejection {
     const LABELS: [&str; 6] = ["missing", "expired", "audience", "invalid", "wrong_service", "unavailable"];
 
+    pub(crate) fn describe() {
+        metrics::describe_counter!(REJECTIONS, "Stats and announcements whose token was not accepted.");
+        for label in Rejection::LABELS {
+            metrics::counter!(REJECTIONS, "reason" => label).increment(0);
+        }
+    }
+
     /// Counts the rejection and returns the caller's status.
     pub fn count(self) -> Status {
         let label = Rejection::LABELS[self as usize];
@@ -98,6 +105,8 @@ pub struct Authenticator {
 struct Claims {
     aud: Vec<String>,
     exp: i64,
+    #[serde(default)]
+    iat: i64,
     #[serde(rename = "kubernetes.io")]
     bound: BoundTo,
 }
@@ -117,10 +126,7 @@ struct PodClaim {
 impl Authenticator {
     /// Starts its upkeep in `tasks`.
     pub fn start(cluster: Arc<Cluster>, tasks: &mut JoinSet<()>) -> Arc<Authenticator> {
-        metrics::describe_counter!(REJECTIONS, "Stats and announcements whose token was not accepted.");
-        for label in Rejection::LABELS {
-            metrics::counter!(REJECTIONS, "reason" => label).increment(0);
-        }
+        Rejection::describe();
         let new = Arc::new(Authenticator { cluster, verified: DashMap::new(), reviews: Semaphore::new(REVIEWS_MAX) });
         let this = new.clone();
         tasks.spawn(async move {
@@ -149,19 +155,10 @@ impl Authenticator {
     /// The claims are read before the review, so that a token that cannot pass
     /// costs the API server nothing.
     async fn pod(&self, headers: &http::HeaderMap) -> Result<Arc<PodInfo>, Rejection> {
-        let header = headers.get(http::header::AUTHORIZATION).and_then(|value| value.to_str().ok());
-        let token = header.and_then(|value| value.strip_prefix("Bearer ")).ok_or(Rejection::Missing)?;
-        let claims = claims(token).ok_or(Rejection::Invalid)?;
-        if claims.exp <= Timestamp::now().as_second() {
-            return Err(Rejection::Expired);
-        }
-        if !claims.aud.iter().any(|audience| audience == names::AUDIENCE) {
-            return Err(Rejection::Audience);
-        }
-        let claimed = claims.bound.pod.ok_or(Rejection::Invalid)?;
+        let claimed = Claimed::read(headers, Timestamp::now())?;
         self.cluster.synced().await;
-        let pod = self.cluster.pods.get(&Name::new(claims.bound.namespace, claimed.name));
-        let pod = pod.filter(|pod| pod.uid == claimed.uid).ok_or(Rejection::Invalid)?;
+        let pod = self.cluster.pods.get(&claimed.pod).filter(|pod| pod.uid == claimed.uid).ok_or(Rejection::Invalid)?;
+        let token = claimed.token;
         let digest = digest(&SHA256, token.as_bytes());
         if self.verified.get(&pod.name).is_none_or(|known| known.as_ref() != digest.as_ref()) {
             self.review(token, &pod).await?;
@@ -181,6 +178,32 @@ impl Authenticator {
             && status.audiences == request.spec.audiences
             && extra.get("authentication.kubernetes.io/pod-uid").is_some_and(|uids| uids.contains(&pod.uid));
         if passed { Ok(()) } else { Err(Rejection::Invalid) }
+    }
+}
+
+/// What a token says of itself. Its signature has not been checked.
+pub(crate) struct Claimed<'h> {
+    pub(crate) token: &'h str,
+    pub(crate) pod: Name,
+    uid: String,
+    /// In seconds since the epoch.
+    pub(crate) issued: i64,
+}
+
+impl Claimed<'_> {
+    /// Reads the bearer token, which must be unexpired, for our audience and bound to a pod.
+    pub(crate) fn read(headers: &http::HeaderMap, now: Timestamp) -> Result<Claimed<'_>, Rejection> {
+        let header = headers.get(http::header::AUTHORIZATION).and_then(|value| value.to_str().ok());
+        let token = header.and_then(|value| value.strip_prefix("Bearer ")).ok_or(Rejection::Missing)?;
+        let claims = claims(token).ok_or(Rejection::Invalid)?;
+        if claims.exp <= now.as_second() {
+            return Err(Rejection::Expired);
+        }
+        if !claims.aud.iter().any(|audience| audience == names::AUDIENCE) {
+            return Err(Rejection::Audience);
+        }
+        let PodClaim { name, uid } = claims.bound.pod.ok_or(Rejection::Invalid)?;
+        Ok(Claimed { token, pod: Name::new(claims.bound.namespace, name), uid, issued: claims.iat })
     }
 }
 

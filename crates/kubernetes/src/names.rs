@@ -54,3 +54,14 @@ pub const INGRESS_HTTPS_PORT: u16 = 8443;
 pub const GATEWAY_PORTS: RangeInclusive<u16> = 10_000..=19_999;
 /// Activator ports, one per service. Linux's ephemeral ports begin above them.
 pub const SERVICE_PORTS: RangeInclusive<u16> = 20_000..=32_767;
+
+/// Knative's Service of all activators.
+pub const KNATIVE_ACTIVATORS: &str = "activator-service";
+/// The class of our KIngresses.
+pub const KNATIVE_INGRESS_CLASS: &str = "zeroscale.ingress.networking.knative.dev";
+/// The Service of the KIngresses' private ports. [`INGRESS`] is that of the public ones.
+pub const PRIVATE_INGRESS: &str = "zeroscale-ingress-internal";
+/// Where an activator serves cluster-local KIngress rules in clear text.
+pub const PRIVATE_HTTP_PORT: u16 = 8081;
+/// Where it serves them over TLS.
+pub const PRIVATE_HTTPS_PORT: u16 = 8444;

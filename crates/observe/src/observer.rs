@@ -58,7 +58,7 @@ pub(super) struct Inner {
     pub(super) component: Component,
     pub(super) app: Option<(String, u16)>,
     pub(super) metrics: Option<Arc<Metrics>>,
-    pub(super) tracer: Option<Tracer>,
+    pub(super) tracer: Option<Arc<Tracer>>,
     pub(super) log: Option<RequestLog>,
     metrics_to: Option<(Uplink, Duration)>,
     spans_to: Option<SpansTo>,
@@ -121,7 +121,7 @@ impl Observer {
             }
         };
         let queue = SpanQueue::new(dropped.clone());
-        let tracer = traces.then_some(Tracer { sampler: config.sampler, queue });
+        let tracer = traces.then(|| Arc::new(Tracer { sampler: config.sampler, queue }));
         if metrics.is_none() && tracer.is_none() && log.is_none() {
             return (Observer::off(), unmet);
         }
@@ -139,6 +139,30 @@ impl Observer {
             dropped,
         };
         (Observer { inner: Some(Arc::new(inner)) }, unmet)
+    }
+
+    /// An observer with another request log, or none. Its metrics and spans go to this one, which
+    /// keeps exporting them.
+    pub fn with_request_log(&self, log: Option<(Template, bool)>, setup: Setup) -> Observer {
+        let Setup { component, who, compat, app } = setup;
+        let lines = || log_writer::stdout().clone();
+        let log = log.map(|(template, probes)| RequestLog::new(template, who, component, compat, probes, lines()));
+        let (metrics, tracer) = (self.metrics(), self.inner.as_ref().and_then(|inner| inner.tracer.clone()));
+        let is_on = metrics.is_some() || tracer.is_some() || log.is_some();
+        let inner = is_on.then(|| Inner {
+            compat,
+            component,
+            app,
+            metrics,
+            tracer,
+            log,
+            metrics_to: None,
+            spans_to: None,
+            resource: Vec::new(),
+            lines: None,
+            dropped: self.dropped().unwrap_or_default(),
+        });
+        Observer { inner: inner.map(Arc::new) }
     }
 
     /// True when nothing is observed.
@@ -162,7 +186,7 @@ impl Observer {
         let probe = facts.is_any_probe(marks, inner.compat);
         let labels = inner.metrics.as_ref().filter(|_| !probe).map(|metrics| metrics.labels(facts, marks));
         let begin = |tracer: &Tracer| RequestTrace::begin(facts, inner.component, tracer.sampler);
-        let trace = inner.tracer.as_ref().filter(|_| !probe).map(begin);
+        let trace = inner.tracer.as_deref().filter(|_| !probe).map(begin);
         let capture = |log: &RequestLog| log.capture(facts, trace.as_ref());
         let logged = inner.log.as_ref().filter(|log| !probe || log.probes).map(capture);
         if labels.is_none() && trace.is_none() && logged.is_none() {

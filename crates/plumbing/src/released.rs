@@ -7,7 +7,7 @@ pub use crate::body::{incoming, meter};
 pub use crate::client::idle;
 pub use crate::config::{env, http1};
 pub use crate::message::{forwarded, head, headers, reason, target, trust};
-pub use crate::net::{fds, listen, socket, tls};
+pub use crate::net::{fds, listen, tls};
 pub use crate::protocol::grpc;
 pub use crate::runtime::{alarm, clock, shutdown, signals, wheel};
 pub use crate::server::{grpc_status, probe, refuse, serve, side, tunnel, worker};
@@ -49,4 +49,5 @@ pub mod replay {
     pub use crate::body::replay::{ReplayBody as Kept, *};
 }
 
+pub mod socket;
 pub mod websocket;

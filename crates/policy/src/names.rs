@@ -11,16 +11,32 @@ const PRIVATE: &str = "-private";
 /// Name of the Service that selects a revision's pods. As in Knative, a name that would be too long
 /// is truncated and made unique with its MD5 digest.
 pub fn private_service(revision: &str) -> String {
+    child(revision, PRIVATE)
+}
+
+fn child(revision: &str, suffix: &str) -> String {
     const DIGEST: usize = 32;
-    if revision.len() + PRIVATE.len() <= LONGEST {
-        return format!("{revision}{PRIVATE}");
+    if revision.len() + suffix.len() <= LONGEST {
+        return format!("{revision}{suffix}");
     }
-    let mut kept = LONGEST - PRIVATE.len() - DIGEST;
+    let mut kept = LONGEST - suffix.len() - DIGEST;
     while !revision.is_char_boundary(kept) {
         kept -= 1;
     }
     let digest = u128::from_be_bytes(Md5::digest(revision).into());
-    format!("{}{digest:032x}{PRIVATE}", &revision[..kept])
+    format!("{}{digest:032x}{suffix}", &revision[..kept])
+}
+
+/// Whether Kubernetes could have given this name to a pod of the revision's Deployment:
+/// `DEPLOYMENT-HASH-`, cut off after 58 characters, and five random ones.
+pub fn is_pod_of(pod: &str, revision: &str) -> bool {
+    const RANDOM: usize = 5;
+    let Some(base) = pod.get(..pod.len().saturating_sub(RANDOM)) else { return false };
+    let (prefix, is_cut) = (child(revision, "-deployment") + "-", pod.len() == LONGEST);
+    match base.strip_prefix(&prefix) {
+        Some(hash) => hash.strip_suffix('-').or(is_cut.then_some(hash)).is_some_and(|hash| !hash.contains('-')),
+        None => is_cut && prefix.starts_with(base),
+    }
 }
 
 /// The host under which a pod is asked where a mesh routes to single pods
@@ -43,6 +59,20 @@ mod tests {
         assert_eq!(&name[23..55], "3b0c8ac703f828b04c6c197006d17218");
         assert_ne!(name, private_service(&"a".repeat(57)));
         assert_eq!(private_service(&"é".repeat(40)).len(), 62, "no letter is cut in two");
+    }
+
+    #[test]
+    fn a_pod_name_belongs_to_one_revision() {
+        assert!(is_pod_of("web-deployment-6b5649f94f-pxnfn", "web"));
+        for other in ["web-deployment-x-deployment-6b5649f94f-pxnfn", "web-deployment-pxnfn", "web", "", "ééééé"] {
+            assert!(!is_pod_of(other, "web"), "{other}");
+        }
+        for length in [35, 40, 46, 52, 63] {
+            let revision = "a".repeat(length);
+            let base = child(&revision, "-deployment") + "-6b5649f94f-";
+            let pod = format!("{}pxnfn", &base[..58]);
+            assert!(is_pod_of(&pod, &revision) && !is_pod_of(&pod, &revision[1..]), "{pod}");
+        }
     }
 
     #[test]

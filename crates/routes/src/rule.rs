@@ -3,6 +3,7 @@
 use http::uri::{Authority, PathAndQuery, Scheme};
 use http::{HeaderName, HeaderValue, Method, StatusCode};
 use policy::revision::RevisionId;
+use policy::world::Protocol;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +20,8 @@ pub struct Route {
     pub name: Arc<str>,
     /// Between equal matches the first wins.
     pub rules: Vec<Rule>,
+    /// Knative's probes get this in place of `K-Network-Hash: override`.
+    pub probe_hash: Option<HeaderValue>,
 }
 
 /// What happens to the requests that match.
@@ -88,6 +91,8 @@ pub struct Filters {
     pub host: Option<Authority>,
     /// The path that the backend sees. The query is kept.
     pub path: Option<PathRewrite>,
+    /// The HTTP version that a revision's sidecar gets, which Knative's passes on to the app.
+    pub protocol: Option<Protocol>,
 }
 
 /// Header edits, applied in the order of the fields.
@@ -143,6 +148,14 @@ pub enum Target {
     Revision(RevisionId),
     /// An entry of [`crate::RouteConfig::upstreams`].
     Upstream(Arc<str>),
+    /// The routes of another of our ports, without a trip through the network. They may not
+    /// lead to a port again.
+    Port {
+        /// Its key in [`crate::RouteConfig::ports`].
+        number: u16,
+        /// The host to look up there, in place of the request's.
+        host: Option<Arc<str>>,
+    },
     /// A reference that the platform could not resolve. Its share gets 500.
     Unresolved,
 }

@@ -55,7 +55,7 @@ impl BackendRef {
         service.external_name.as_ref().zip(number.try_into().ok())
     }
 
-    fn target(&self, from: &Id, lookup: &mut Lookup<'_>) -> Result<Target, Problem> {
+    pub(super) fn target(&self, from: &Id, lookup: &mut Lookup<'_>) -> Result<Target, Problem> {
         lookup.permit(from, &Kind::Service.id(&self.service))?;
         let problem = |reason, text: &str| Problem::new(reason, format!("Service {} {text}", self.service));
         let service = lookup.service(&self.service).ok_or_else(|| problem("BackendNotFound", "does not exist"))?;
@@ -131,7 +131,7 @@ pub(super) struct Template {
 
 impl Template {
     pub(super) fn new(id: &Id) -> Template {
-        Template { route: Arc::new(Route { name: id.to_string().into(), rules: Vec::new() }), references: Vec::new() }
+        Template { route: Arc::new(Route { name: id.to_string().into(), ..Route::default() }), references: Vec::new() }
     }
 
     /// Adds a rule with its backends, given as field, reference, weight and filters, if it is valid.

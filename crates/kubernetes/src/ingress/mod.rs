@@ -1,4 +1,4 @@
-//! Translates Ingress and Gateway API objects into routes.
+//! Translates Ingress, Gateway API and KIngress objects into routes.
 //!
 //! Activators and the controller run the same translation, so a status always
 //! describes what is served.
@@ -6,7 +6,7 @@
 //! | step | module |
 //! | --- | --- |
 //! | watch objects and parse each once | `sources`, `objects` |
-//! | resolve one object's references, without I/O | `networking`, `gateway`, `backend` |
+//! | resolve one object's references, without I/O | `networking`, `gateway`, `knative`, `backend` |
 //! | redo only what a change affects | `table` |
 //! | hand the result to the activator | `publish`, `dns` |
 //!
@@ -15,6 +15,7 @@
 mod backend;
 mod dns;
 pub(crate) mod gateway;
+pub(crate) mod knative;
 mod networking;
 pub(crate) mod objects;
 mod publish;
@@ -91,6 +92,8 @@ pub(crate) struct Translation {
     /// It is another controller's, so a status that we wrote earlier is removed.
     pub(crate) foreign: bool,
     served: Served,
+    /// `served` is still the previous version's, because DNS has not responded.
+    awaits_dns: bool,
     /// Whether each of our Gateways that it names accepts it.
     pub(crate) parents: Vec<(Arc<Reference>, Result<(), Problem>)>,
     /// Problems with the rules themselves.
@@ -124,6 +127,8 @@ pub(crate) enum ListenerId {
     DefaultBackend,
     /// By its index in the Gateway's spec.
     Gateway(Name, usize),
+    /// A port of the KIngresses.
+    Knative(u16),
 }
 
 #[cfg(test)]

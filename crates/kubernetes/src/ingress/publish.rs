@@ -35,12 +35,14 @@ pub fn start(
 pub(super) struct Publisher {
     pub(super) sources: Arc<Sources>,
     ingress: bool,
+    /// The routes are KIngresses, which have ports of their own.
+    knative: bool,
     pub(super) table: Table,
-    local: Local,
+    pub(super) local: Local,
     /// The Service that each revision covers.
     covered: HashMap<Name, Name>,
     upstreams: HashMap<Arc<str>, Tracked<Arc<BackendRef>>>,
-    lookups: dns::Lookups,
+    pub(super) lookups: dns::Lookups,
     /// A change copies it away from the published one.
     pub(super) config: Arc<RouteConfig>,
 }
@@ -48,6 +50,10 @@ pub(super) struct Publisher {
 impl Publisher {
     pub(super) fn new(sources: Arc<Sources>, ingress: bool) -> Publisher {
         Publisher { sources, ingress, ..Publisher::default() }
+    }
+
+    pub(super) fn for_knative(sources: Arc<Sources>) -> Publisher {
+        Publisher { knative: true, ..Publisher::new(sources, true) }
     }
 
     async fn run(
@@ -124,17 +130,19 @@ impl Publisher {
     }
 
     /// Looks up the names in use again, and forgets the others.
-    fn refresh(&mut self) {
+    pub(super) fn refresh(&mut self) {
         let services = self.upstreams.values().filter_map(|backend| self.sources.services.get(&backend.value.service));
         let used: HashSet<Arc<str>> = services.filter_map(|service| service.external_name.clone()).collect();
         self.local.addresses.retain(|host, _| used.contains(host));
         used.into_iter().for_each(|host| self.lookups.start(host));
     }
 
-    pub(super) fn update(&mut self) {
+    /// Returns whether the routes may have changed.
+    pub(super) fn update(&mut self) -> bool {
         let update = self.table.update(&self.sources, Some(&self.local));
         if self.ingress && (update.rerouted || self.config.ports.is_empty()) {
-            let ports = self.table.ports().into_iter().map(|(number, port)| {
+            let ports = if self.knative { super::knative::ports(&self.table) } else { self.table.ports() };
+            let ports = ports.into_iter().map(|(number, port)| {
                 let same = self.config.ports.get(&number).filter(|old| ***old == port);
                 (number, same.cloned().unwrap_or_else(|| Arc::new(port)))
             });
@@ -142,6 +150,7 @@ impl Publisher {
         }
         self.update_upstreams(&update);
         update.awaited.into_iter().for_each(|host| self.lookups.start(host));
+        update.rerouted
     }
 
     fn update_upstreams(&mut self, update: &Update) {

@@ -4,13 +4,14 @@ use super::Problem;
 use super::backend::Cover;
 use super::gateway::route::RouteInfo;
 use super::gateway::{ClassInfo, GatewayInfo, api};
+use super::knative::KnativeIngress;
 use super::networking::IngressInfo;
 use super::objects::{EndpointsInfo, GrantInfo, NamespaceInfo, SecretInfo, ServiceInfo};
 use crate::cluster::cache::{Cache, Entry, Key};
 use crate::cluster::{Changes, Cluster, Name};
 use kube::api::{Api, ApiResource, GroupVersionKind};
 use routes::Certificate;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -23,6 +24,7 @@ pub(crate) enum Kind {
     HttpRoute,
     GrpcRoute,
     Ingress,
+    KnativeIngress,
     /// All grants of a namespace, under the namespace's name.
     ReferenceGrant,
     Namespace,
@@ -42,6 +44,7 @@ impl Kind {
             // Older releases of the Gateway API do not serve it as v1.
             Kind::ReferenceGrant => (api::GROUP, "v1beta1", "ReferenceGrant"),
             Kind::Ingress => ("networking.k8s.io", "v1", "Ingress"),
+            Kind::KnativeIngress => ("networking.internal.knative.dev", "v1alpha1", "Ingress"),
             Kind::Namespace => ("", "v1", "Namespace"),
             Kind::Secret => ("", "v1", "Secret"),
             Kind::Service => ("", "v1", "Service"),
@@ -94,6 +97,7 @@ pub(crate) struct Sources {
     pub(super) http_routes: Cache<RouteInfo>,
     pub(super) grpc_routes: Cache<RouteInfo>,
     pub(super) ingresses: Cache<IngressInfo>,
+    pub(super) knative: Cache<KnativeIngress>,
     pub(super) grants: Cache<GrantInfo>,
     pub(super) namespaces: Cache<NamespaceInfo>,
     pub(super) secrets: Cache<SecretInfo>,
@@ -124,7 +128,7 @@ impl Sources {
         sources
     }
 
-    async fn follow<T: Entry>(
+    pub(super) async fn follow<T: Entry>(
         &self,
         cache: &Cache<T>,
         client: &kube::Client,
@@ -151,6 +155,8 @@ impl Sources {
 pub(crate) struct Local {
     /// By the name of the Service.
     pub(super) covers: HashMap<Name, Cover>,
+    /// Knative's revisions. Each covers all ports of the Service of its name.
+    pub(super) revisions: HashSet<Name>,
     /// The results of finished DNS lookups.
     pub(super) addresses: HashMap<Arc<str>, Vec<IpAddr>>,
 }

@@ -65,6 +65,7 @@ impl Table {
             Kind::Ingress => sources.ingresses.get(&id.name).map(|ingress| ingress.translate(id, &mut lookup)),
             Kind::HttpRoute => sources.http_routes.get(&id.name).map(|route| route.translate(id, gateway, &mut lookup)),
             Kind::GrpcRoute => sources.grpc_routes.get(&id.name).map(|route| route.translate(id, gateway, &mut lookup)),
+            Kind::KnativeIngress => sources.knative.get(&id.name).map(|route| route.translate(id, &mut lookup)),
             _ => return,
         };
         let mut old = self.routes.remove(id).map(|old| old.value).unwrap_or_default();
@@ -76,7 +77,7 @@ impl Table {
             // The new rules would return 503 until DNS has responded. The old ones stay where they are still allowed.
             let listeners: HashSet<_> = new.served.placements.iter().map(|new| &new.listener).collect();
             old.served.placements.retain(|old| listeners.contains(&old.listener));
-            new.served = old.served;
+            (new.served, new.awaits_dns) = (old.served, true);
             update.awaited.append(&mut lookup.awaited);
             update.rerouted = true;
         } else if (&new.served, new.origin.created) == (&old.served, old.origin.created) {
@@ -106,7 +107,7 @@ impl Table {
     }
 
     /// Oldest first, then by namespace and name.
-    fn by_precedence(&self) -> Vec<(&Id, &Translation)> {
+    pub(super) fn by_precedence(&self) -> Vec<(&Id, &Translation)> {
         let mut routes: Vec<_> = self.routes().collect();
         routes.sort_by_cached_key(|(_, route)| route.origin.created);
         routes
@@ -166,7 +167,8 @@ impl Table {
                     let key =
                         Key::new((&at.listener, &at.host, std::mem::discriminant(path), text, method, headers, query));
                     let winner = *winners.entry(key).or_insert((id, number));
-                    if winner != (id, number) {
+                    // Knative may repeat a host within one KIngress.
+                    if winner != (id, number) && !(winner.0 == id && id.kind == Kind::KnativeIngress) {
                         conflicts.entry(id.clone()).or_insert_with(|| conflict(winner.0, &at.host, path));
                     }
                 }

@@ -8,13 +8,13 @@ use serde_json::{Value, json};
 
 const GATEWAY_PORT: u16 = 10_000;
 
-fn name(text: &str) -> Name {
+pub(super) fn name(text: &str) -> Name {
     let (namespace, name) = text.split_once('/').unwrap();
     Name::new(namespace, name)
 }
 
 /// Stores the object as a watch would, or with `null` deletes it.
-fn put(publisher: &mut Publisher, kind: Kind, path: &str, object: Value) {
+pub(super) fn put(publisher: &mut Publisher, kind: Kind, path: &str, object: Value) {
     fn set<T: Entry>(all: &Sources, cache: &Cache<T>, (kind, name, object): (Kind, Name, Value)) {
         let object: Option<T::Object> = serde_json::from_value(object).unwrap();
         let entry = object.map(|object| T::new(name.clone(), object, cache.get(&name).as_deref()));
@@ -27,6 +27,7 @@ fn put(publisher: &mut Publisher, kind: Kind, path: &str, object: Value) {
         Kind::HttpRoute => set(all, &all.http_routes, change),
         Kind::GrpcRoute => set(all, &all.grpc_routes, change),
         Kind::Ingress => set(all, &all.ingresses, change),
+        Kind::KnativeIngress => set(all, &all.knative, change),
         Kind::ReferenceGrant => set(all, &all.grants, change),
         Kind::Namespace => set(all, &all.namespaces, change),
         Kind::Secret => set(all, &all.secrets, change),
@@ -50,7 +51,7 @@ fn to_web() -> Value {
     route(json!([{"backendRefs": [{"name": "web", "port": 80}]}]))
 }
 
-fn slice(manager: &str, ip: &str) -> Value {
+pub(super) fn slice(manager: &str, ip: &str) -> Value {
     let labels = json!({"kubernetes.io/service-name": "web", "endpointslice.kubernetes.io/managed-by": manager});
     json!({"metadata": {"labels": labels}, "ports": [{"port": 8080}], "endpoints": [{"addresses": [ip]}]})
 }

@@ -2,7 +2,8 @@
 
 use super::backlog::Backlogs;
 use crate::net::fds::{Budget, Taken};
-use crate::net::socket::keepalive;
+use crate::net::socket::{Socket, keepalive};
+use crate::net::tls::upstream::UpstreamTls;
 use crate::runtime::wheel::Wheel;
 use rustix::io::Errno;
 use rustix::net::{AddressFamily, SocketFlags, SocketType};
@@ -56,6 +57,22 @@ impl Connector {
             self.wheel.sleep(pause).await;
             pause = (pause * 2).min(PAUSE_CAP);
         }
+    }
+
+    /// [`Connector::connect`], followed by a handshake if `tls` is given.
+    pub(super) async fn open(
+        &self,
+        address: SocketAddr,
+        patience: Duration,
+        tls: Option<&UpstreamTls>,
+    ) -> Result<(Socket, Taken), String> {
+        let Made { stream, fd } = self.connect(address, patience).await?;
+        let Some(tls) = tls else { return Ok((Socket::Plain(stream), fd)) };
+        let handshake = tokio::select! {
+            handshake = Box::pin(tls.connect(stream)) => handshake,
+            () = self.wheel.sleep(CONNECT_TIMEOUT) => Err("timed out".to_owned()),
+        };
+        Ok((handshake.map_err(|error| format!("TLS handshake with {address}: {error}"))?, fd))
     }
 
     /// True if the server no longer accepts connections. If it does, an earlier close was

@@ -1,6 +1,6 @@
 //! The HTTP/1 connection pool. Each address has a LIFO stack, so surplus connections age out.
 
-use super::connect::{Connector, Made};
+use super::connect::Connector;
 use super::{Answer, Pool, Received, SendError, SendOptions, pass_on};
 use crate::body::Body;
 use crate::body::replay::PREFIX_BYTES_MAX;
@@ -8,6 +8,7 @@ use crate::client::idle::{IDLE_MAX, IdleLimit, Stake};
 use crate::message::headers;
 use crate::net::fds::Taken;
 use crate::net::socket::keepalive;
+use crate::net::tls::upstream::UpstreamTls;
 use crate::protocol::h1::{self, Break, Called, Connection, FastRequest, Options, Outgoing};
 use http::header::{EXPECT, UPGRADE};
 use http::{HeaderMap, Request, Response, StatusCode, Version};
@@ -113,6 +114,7 @@ impl Http1 {
         let expects = request.headers().contains_key(EXPECT);
         let is_short = request.body().size_hint().upper().is_some_and(|bytes| bytes <= PREFIX_BYTES_MAX as u64);
         let may_fill_window = !address.ip().is_loopback() && (!is_short || request.headers().contains_key(UPGRADE));
+        let tls = request.extensions().get::<Arc<UpstreamTls>>().cloned();
         let mut outgoing = Outgoing::from(request);
         let mut hold = std::mem::take(&mut send_options.hold);
         let mut again = !send_options.patience.is_zero();
@@ -120,19 +122,19 @@ impl Http1 {
             let (connection, fd, reused) = match self.take(address, send_options.stake(), Instant::now()) {
                 Some(idle) => (idle.connection, idle.fd, Some(idle.since)),
                 None => {
-                    let connecting = Box::pin(self.connector.connect(address, send_options.patience));
+                    let connecting = Box::pin(self.connector.open(address, send_options.patience, tls.as_deref()));
                     let made = match app_pool {
                         Some(pool) => Box::pin(pool.unblocking(address, connecting, |_| false)).await,
                         None => connecting.await,
                     };
-                    let Made { stream, fd } = match made {
+                    let (socket, fd) = match made {
                         Ok(made) => made,
                         Err(error) => {
                             self.forget(address);
                             return Err(SendError::NotSent { error });
                         }
                     };
-                    (Connection::new(stream), fd, None)
+                    (Connection::over(socket), fd, None)
                 }
             };
             send_options.note_connected();

@@ -3,6 +3,7 @@
 use super::SendError;
 use super::connect::Connector;
 use crate::net::fds::Taken;
+use crate::net::tls::upstream::UpstreamTls;
 use crate::protocol::h1::Break;
 use crate::protocol::h1::limits::ANSWER_HEAD_BYTES_MAX;
 use crate::protocol::http2::{Driver, Error, Link};
@@ -98,7 +99,12 @@ impl Http2 {
 
     /// A connection for one more stream. A new one is used only after the server's
     /// SETTINGS, which hold its stream limit.
-    pub(super) async fn link(&self, address: SocketAddr, patience: Duration) -> Result<(Link, Stream), SendError> {
+    pub(super) async fn link(
+        &self,
+        address: SocketAddr,
+        patience: Duration,
+        extensions: &http::Extensions,
+    ) -> Result<(Link, Stream), SendError> {
         let gate = {
             let mut servers = self.servers.lock();
             let server = servers.entry(address).or_default();
@@ -118,7 +124,10 @@ impl Http2 {
             let connection = match pending.take().filter(|known| !known.state.closed.load(Ordering::Relaxed)) {
                 Some(connection) => connection,
                 None => {
-                    Box::pin(self.connect(address, patience)).await.map_err(|error| SendError::NotSent { error })?
+                    let tls = extensions.get::<Arc<UpstreamTls>>().map(Arc::as_ref);
+                    Box::pin(self.connect(address, patience, tls))
+                        .await
+                        .map_err(|error| SendError::NotSent { error })?
                 }
             };
             *pending = Some(connection.clone());
@@ -142,11 +151,16 @@ impl Http2 {
         }
     }
 
-    async fn connect(&self, address: SocketAddr, patience: Duration) -> Result<Multiplexed, String> {
-        let made = self.connector.connect(address, patience).await?;
-        let driver = Driver::of_server(made.stream, STREAMS_PER_CONNECTION, ANSWER_HEAD_BYTES_MAX);
+    async fn connect(
+        &self,
+        address: SocketAddr,
+        patience: Duration,
+        tls: Option<&UpstreamTls>,
+    ) -> Result<Multiplexed, String> {
+        let (socket, fd) = self.connector.open(address, patience, tls).await?;
+        let driver = Driver::of_server(socket, STREAMS_PER_CONNECTION, ANSWER_HEAD_BYTES_MAX);
         let (link, state) = (driver.link().clone(), Arc::new(State::default()));
-        tokio::spawn(drive(driver, state.clone(), self.servers.clone(), address, made.fd));
+        tokio::spawn(drive(driver, state.clone(), self.servers.clone(), address, fd));
         let connection = Multiplexed { link, state };
         let mut servers = self.servers.lock();
         let server = servers.entry(address).or_default();

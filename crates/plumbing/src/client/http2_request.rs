@@ -48,7 +48,7 @@ impl Http2 {
         let (mut first_refusal, mut pause, mut retirements) = (None, PAUSE, 0);
         let mut may_retry_refusal = || first_refusal.get_or_insert_with(Instant::now).elapsed() < REFUSALS_TIMEOUT;
         loop {
-            let (link, stream) = self.link(address, send_options.patience).await?;
+            let (link, stream) = self.link(address, send_options.patience, &parts.extensions).await?;
             send_options.note_connected();
             // Servers may close the whole connection over such a head.
             if let Some(limit) = link.exceeded_head_limit(&parts) {

@@ -188,7 +188,8 @@ impl Pool {
     }
 
     /// Sends a request to `address`, in the version it came in: 2 as h2c, all
-    /// else as HTTP/1.1.
+    /// else as HTTP/1.1. With an [`UpstreamTls`](crate::net::tls::upstream::UpstreamTls)
+    /// among its extensions, a new connection uses TLS.
     ///
     /// # Errors
     /// See [`SendError`]. A reused connection that turned out to be dead is
@@ -228,6 +229,9 @@ impl Pool {
         }
         #[cfg(feature = "hyper-http1")]
         if let Some(by_hyper) = &self.shared.by_hyper {
+            if request.extensions().get::<Arc<crate::net::tls::upstream::UpstreamTls>>().is_some() {
+                return Err(SendError::NotSent { error: "ZEROSCALE_HTTP1=hyper has no TLS to upstreams".to_owned() });
+            }
             return by_hyper.send(address, request, send_options).await;
         }
         self.shared.http1.send(address, request, send_options, is_app.then_some(self)).await

@@ -205,7 +205,11 @@ fn merge<S: DeserializeOwned, T: PartialEq>(
 
 fn all_to(revision: &RevisionId) -> Arc<Route> {
     let backends = vec![Backend { target: Target::Revision(revision.clone()), weight: 1, filters: Filters::default() }];
-    Arc::new(Route { name: revision.to_string().into(), rules: vec![Rule { backends, ..Rule::default() }] })
+    Arc::new(Route {
+        name: revision.to_string().into(),
+        rules: vec![Rule { backends, ..Rule::default() }],
+        probe_hash: None,
+    })
 }
 
 /// An unreadable file counts as empty, which the activator reports.

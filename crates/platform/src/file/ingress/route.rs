@@ -162,7 +162,11 @@ struct BackendSpec {
 
 impl RouteSpec {
     pub(super) fn resolve(self) -> Result<Attached, String> {
-        let route = Route { name: self.name.0.into(), rules: each("rules", Some(self.rules), RuleSpec::resolve)? };
+        let route = Route {
+            name: self.name.0.into(),
+            rules: each("rules", Some(self.rules), RuleSpec::resolve)?,
+            probe_hash: None,
+        };
         let ports = self.ports.into_iter().flatten().map(|port| port.0).collect();
         Ok(Attached { hosts: self.hosts, ports, route: Arc::new(route) })
     }

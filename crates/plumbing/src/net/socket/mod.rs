@@ -10,15 +10,18 @@ use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::task::coop::poll_proceed;
-use tokio_rustls::server::TlsStream;
+use tokio_rustls::TlsStream;
 
-/// A TCP or TLS stream.
+/// A TCP stream, or either end of a TLS connection.
+pub type Socket = MaybeTls<TlsStream<TcpStream>>;
+
+/// A TCP stream, or the TLS stream `T`.
 #[derive(Debug)]
-pub enum Socket {
+pub enum MaybeTls<T> {
     /// Unencrypted.
     Plain(TcpStream),
     /// After a completed handshake.
-    Tls(Box<TlsStream<TcpStream>>),
+    Tls(Box<T>),
 }
 
 impl Socket {
@@ -28,6 +31,10 @@ impl Socket {
             Socket::Plain(socket) => socket,
             Socket::Tls(stream) => stream.get_ref().0,
         }
+    }
+
+    pub(crate) fn is_plain(&self) -> bool {
+        matches!(self, Socket::Plain(_))
     }
 
     /// Ready when a read may return something, and so is worth a buffer.
@@ -111,31 +118,31 @@ fn poll_at_once(
     Poll::Ready(Some(written))
 }
 
-impl From<TcpStream> for Socket {
-    fn from(socket: TcpStream) -> Socket {
-        Socket::Plain(socket)
+impl<T> From<TcpStream> for MaybeTls<T> {
+    fn from(socket: TcpStream) -> MaybeTls<T> {
+        MaybeTls::Plain(socket)
     }
 }
 
-impl AsyncRead for Socket {
+impl<T: AsyncRead + Unpin> AsyncRead for MaybeTls<T> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            Socket::Plain(socket) => Pin::new(socket).poll_read(cx, buf),
-            Socket::Tls(stream) => Pin::new(stream).poll_read(cx, buf),
+            MaybeTls::Plain(socket) => Pin::new(socket).poll_read(cx, buf),
+            MaybeTls::Tls(stream) => Pin::new(stream).poll_read(cx, buf),
         }
     }
 }
 
-impl AsyncWrite for Socket {
+impl<T: AsyncWrite + Unpin> AsyncWrite for MaybeTls<T> {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         match self.get_mut() {
-            Socket::Plain(socket) => {
+            MaybeTls::Plain(socket) => {
                 match ready!(poll_at_once(socket, cx, buf.len(), |socket| socket.try_write(buf))) {
                     Some(written) => Poll::Ready(written),
                     None => Pin::new(socket).poll_write(cx, buf),
                 }
             }
-            Socket::Tls(stream) => Pin::new(stream).poll_write(cx, buf),
+            MaybeTls::Tls(stream) => Pin::new(stream).poll_write(cx, buf),
         }
     }
 
@@ -145,14 +152,14 @@ impl AsyncWrite for Socket {
         bufs: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
-            Socket::Plain(socket) => {
+            MaybeTls::Plain(socket) => {
                 let length = bufs.iter().map(|buf| buf.len()).sum();
                 match ready!(poll_at_once(socket, cx, length, |socket| socket.try_write_vectored(bufs))) {
                     Some(written) => Poll::Ready(written),
                     None => Pin::new(socket).poll_write_vectored(cx, bufs),
                 }
             }
-            Socket::Tls(stream) => Pin::new(stream).poll_write_vectored(cx, bufs),
+            MaybeTls::Tls(stream) => Pin::new(stream).poll_write_vectored(cx, bufs),
         }
     }
 
@@ -162,15 +169,15 @@ impl AsyncWrite for Socket {
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            Socket::Plain(_) => Poll::Ready(Ok(())),
-            Socket::Tls(stream) => Pin::new(stream).poll_flush(cx),
+            MaybeTls::Plain(_) => Poll::Ready(Ok(())),
+            MaybeTls::Tls(stream) => Pin::new(stream).poll_flush(cx),
         }
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            Socket::Plain(socket) => Pin::new(socket).poll_shutdown(cx),
-            Socket::Tls(stream) => Pin::new(stream).poll_shutdown(cx),
+            MaybeTls::Plain(socket) => Pin::new(socket).poll_shutdown(cx),
+            MaybeTls::Tls(stream) => Pin::new(stream).poll_shutdown(cx),
         }
     }
 }

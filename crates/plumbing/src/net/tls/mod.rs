@@ -9,6 +9,7 @@ mod plain;
 mod sni;
 #[cfg(test)]
 mod tests;
+pub mod upstream;
 pub mod variables;
 
 pub use pair::certified_key;
@@ -132,7 +133,18 @@ impl Acceptor {
     ) -> Result<Acceptor, String> {
         let settings =
             Settings { min: Version::Tls12, handshakes_max: PUBLIC_HANDSHAKES_MAX, ..Settings::of(Path::new("")) };
-        Acceptor::with(&settings, Arc::new(sni::ByName(choose)), None)
+        Acceptor::choosing(&settings, choose)
+    }
+
+    /// Like [`Acceptor::by_name`], with the versions and limits of `settings`. Its files are not read.
+    ///
+    /// # Errors
+    /// When the settings leave no cipher suite or curve.
+    pub fn choosing(
+        settings: &Settings,
+        choose: impl Fn(&str) -> Option<Arc<CertifiedKey>> + Send + Sync + 'static,
+    ) -> Result<Acceptor, String> {
+        Acceptor::with(settings, Arc::new(sni::ByName(choose)), None)
     }
 
     fn with(

@@ -47,16 +47,12 @@ where
 {
     /// Wraps a new socket, which should have `TCP_NODELAY` set.
     pub fn new(socket: TcpStream) -> Connection<B> {
+        Connection::over(Socket::Plain(socket))
+    }
+
+    pub(crate) fn over(socket: Socket) -> Connection<B> {
         let (inbox, out) = (Inbox::default(), Outbox::default());
-        Connection(Box::new(Wire {
-            socket: Socket::Plain(socket),
-            inbox,
-            out,
-            write_failed: false,
-            spent: false,
-            feed: None,
-            hold: Hold::No,
-        }))
+        Connection(Box::new(Wire { socket, inbox, out, write_failed: false, spent: false, feed: None, hold: Hold::No }))
     }
 
     pub(crate) fn socket(&self) -> &TcpStream {
@@ -93,7 +89,8 @@ where
         mut options: Options<'_>,
     ) -> Result<Response<Received<B>>, SendError<B>> {
         let outgoing = request.into();
-        if self.is_stale() {
+        // On a new TLS connection, waiting input is a session ticket.
+        if self.0.socket.is_plain() && self.is_stale() {
             return Err(not_sent(outgoing, "the connection is closed"));
         }
         let method = outgoing.parts.method.clone();
@@ -247,7 +244,10 @@ where
     /// True if the upstream closed without reading the request. Its FIN acknowledges all that it
     /// had received, so unacknowledged bytes arrived too late. A reset proves nothing.
     pub(super) fn is_unread(&self, written: u64) -> bool {
-        self.inbox.ended && written <= UNREAD_BYTES_MAX && unacked::bytes(self.socket.tcp()) >= written
+        self.inbox.ended
+            && self.socket.is_plain()
+            && written <= UNREAD_BYTES_MAX
+            && unacked::bytes(self.socket.tcp()) >= written
     }
 
     /// True once all of the request has been written.

@@ -22,7 +22,7 @@ impl Upgraded {
     }
 
     /// The socket, and the bytes that precede its remaining input.
-    pub fn into_parts(self) -> (Socket, Bytes) {
+    pub fn into_socket(self) -> (Socket, Bytes) {
         (self.socket, self.early)
     }
 }

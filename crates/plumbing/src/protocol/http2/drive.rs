@@ -11,7 +11,6 @@ use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
 
 /// Read at a time.
 const BUFFER_BYTES: usize = 64 * 1024;
@@ -53,9 +52,9 @@ impl Driver {
     }
 
     /// For a new upstream connection.
-    pub(crate) fn of_server(socket: TcpStream, streams_max: u32, head_bytes_max: usize) -> Driver {
+    pub(crate) fn of_server(socket: impl Into<Socket>, streams_max: u32, head_bytes_max: usize) -> Driver {
         let limits = Limits { streams_max, head_bytes_max };
-        Driver::new(Socket::Plain(socket), Bytes::new(), Link::new(Side::Client, limits))
+        Driver::new(socket.into(), Bytes::new(), Link::new(Side::Client, limits))
     }
 
     fn new(socket: Socket, early: Bytes, link: Link) -> Driver {

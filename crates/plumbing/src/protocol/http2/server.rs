@@ -36,7 +36,7 @@ where
     A: Fn(Request<Incoming>) -> (F, Busy),
     F: Future<Output = Response<Body>> + 'static,
 {
-    let (socket, early) = socket.into_parts();
+    let (socket, early) = socket.into_socket();
     let Limits { streams_max, head_bytes_max, strict } = limits;
     let mut driver = Driver::of_client(socket, early, connection::Limits { streams_max, head_bytes_max });
     driver.link().lock().strict = strict;

@@ -44,7 +44,7 @@ pub(crate) fn incoming(mut request: Request<hyper::body::Incoming>) -> Request<I
 /// A client's connection, once hyper has let go of it.
 fn of_client(upgraded: hyper::upgrade::Upgraded) -> Option<Upgraded> {
     let parts = upgraded.downcast::<TokioIo<Upgraded>>().ok()?;
-    let (socket, unread) = parts.io.into_inner().into_parts();
+    let (socket, unread) = parts.io.into_inner().into_socket();
     Some(Upgraded::new(socket, joined(parts.read_buf, unread)))
 }
 

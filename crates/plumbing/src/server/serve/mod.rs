@@ -447,7 +447,7 @@ impl<S: Service> Requests<'_, S> {
                     if let Some(name) = stream.get_ref().1.server_name() {
                         self.downstream.server_name.get_or_init(|| name.into());
                     }
-                    Socket::Tls(Box::new(stream))
+                    Socket::Tls(Box::new(stream.into()))
                 }
                 Err(error) => {
                     tracing::debug!(peer = %self.downstream.peer, %error, "a TLS handshake failed");

@@ -140,7 +140,9 @@ impl Relay {
     pub(super) fn poll(&mut self, link: &Link, cx: &mut Context<'_>) -> Poll<Sent> {
         loop {
             let idle = self.is_written() && !self.write_blocked;
-            let splices = self.left >= SPLICED_BYTES_MIN && matches!(link.state().socket, Some(Socket::Plain(_)));
+            let splices = self.left >= SPLICED_BYTES_MIN
+                && matches!(link.state().socket, Some(Socket::Plain(_)))
+                && self.upstream.as_ref().is_none_or(|upstream| upstream.connection.0.socket.is_plain());
             if splices && idle {
                 match self.poll_splice(link, cx) {
                     Poll::Ready(true) => continue,

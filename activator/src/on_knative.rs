@@ -1,0 +1,146 @@
+//! The program's wiring in Knative's `activator` Deployment.
+
+use crate::Joined;
+use activator::Activator;
+use activator::env::Settings;
+use activator::stats::websocket::Reach;
+use kubernetes::knative::Installation;
+use kubernetes::knative::activator::settings::{self, Network};
+use kubernetes::knative::activator::{self as platform, Config};
+use observe::request_log::Template;
+use observe::{Component, Setup};
+use plumbing::config::env::Env;
+use plumbing::net::tls::{self, Acceptor};
+use plumbing::runtime::critical;
+use plumbing::runtime::shutdown::Shutdown;
+use plumbing::server::serve::Port;
+use plumbing::server::side;
+use plumbing::telemetry::stats::StatSource;
+use policy::compat::Compat;
+use policy::mesh::MeshMode;
+use std::net::{IpAddr, Ipv4Addr};
+use std::path::Path;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+/// The settings that only this platform has.
+#[derive(Clone)]
+pub(crate) struct Options {
+    address: IpAddr,
+    /// Of the HTTPS port. Its certificate comes from a Secret.
+    tls: tls::Settings,
+}
+
+impl Options {
+    pub(crate) fn read(env: &mut Env, compat: Compat) -> Options {
+        let address = env.own_form("POD_IP", "IP address").unwrap_or(Ipv4Addr::UNSPECIFIED.into());
+        Options { address, tls: tls::variables::read(env, "ACTIVATOR", Path::new(""), compat) }
+    }
+}
+
+/// The connection to the API server, and the config maps.
+pub(crate) struct Connected {
+    options: Options,
+    installation: Installation,
+    tasks: JoinSet<()>,
+    network: watch::Receiver<Network>,
+    observability: watch::Receiver<observe::Config>,
+}
+
+/// Reads the config maps into `settings`. Variables that are set take precedence over them.
+pub(crate) async fn connect(options: Options, settings: &mut Settings) -> Result<Connected, String> {
+    let mut tasks = JoinSet::new();
+    let installation = Installation::connect("activator", &mut tasks).await?;
+    let maps = &installation.config_maps;
+    // Defaults in place of an invalid map could turn encryption off.
+    let first = maps.read("config-network", Network::parse)?;
+    let network = maps.follow("config-network", first, Network::parse);
+    if let Some(cluster) = &mut settings.config.cluster {
+        if cluster.probing.mesh == MeshMode::Auto {
+            cluster.probing.mesh = first.mesh.mode;
+        }
+        cluster.probing.passthrough |= first.mesh.pod_addressability;
+    }
+    let name = variable("CONFIG_OBSERVABILITY_NAME").unwrap_or_else(|| "config-observability".to_owned());
+    let observability = maps.follow(&name, settings.observe.clone(), |data| {
+        let json = variable("OBSERVABILITY_CONFIG").map_or_else(|| settings::observability(data), Ok)?;
+        let config = observe::Config::parse(Component::Activator, &json, variable).map_err(|all| all.join("; "))?;
+        request_log(&config).map(|_| config)
+    });
+    settings.observe = observability.borrow().clone();
+    Ok(Connected { options, installation, tasks, network, observability })
+}
+
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+fn request_log(config: &observe::Config) -> Result<Option<(Template, bool)>, String> {
+    let compiled = config.request_log.as_ref().map(|log| Ok((Template::compile(&log.template)?, log.probes)));
+    compiled.transpose().map_err(|all: Vec<String>| format!("logging.request-log-template: {}", all.join("; ")))
+}
+
+/// Opens the request ports only after the first lists, so that no revision is taken for unknown.
+pub(crate) async fn join(
+    settings: &Settings,
+    Connected { options, installation, mut tasks, network, observability }: Connected,
+    activator: &Activator,
+    stats: (StatSource, watch::Sender<Reach>),
+    link: &Shutdown,
+    side_ports: &Shutdown,
+) -> Result<Joined, String> {
+    let ports = &settings.ports;
+    let config = Config {
+        address: options.address,
+        bind: ports.bind,
+        replica_port: ports.profiling,
+        domain: settings.config.cluster.as_ref().map(|cluster| cluster.domain.clone()).unwrap_or_default(),
+        announcements: settings.config.compat == Compat::Better,
+        network: network.clone(),
+        routes_applied: activator.routes_applied(),
+    };
+    let platform::Platform { world, routes, certificates, replicas } =
+        platform::start(&installation, config, &mut tasks).await;
+    tasks.spawn(reload(settings.clone(), activator.clone(), network, observability));
+    critical::spawn("Kubernetes", async move { tasks.join_next().await });
+    activator.verify_pods(certificates.roots.clone());
+    activator.serve_routes(routes, ports.bind);
+    let acceptor = match &settings.tls {
+        Some(files) => Acceptor::new(files),
+        None => Acceptor::choosing(&options.tls, move |_| certificates.own()),
+    };
+    let mut serving = crate::clear_text_ports(ports)?;
+    let https = crate::open("https", "ZEROSCALE_HTTPS_PORT", ports.address(ports.https))?;
+    serving.push(Port::with_tls(https, acceptor.map_err(|error| format!("https: {error}"))?));
+    let profiling = crate::open("profiling", "PROFILING_PORT", ports.address(ports.profiling))?;
+    let respond = move |request: http::Request<_>| std::future::ready(replicas.respond(request.uri().path()));
+    critical::spawn("replica port", side::serve(profiling, side_ports.clone(), respond));
+    Ok(Joined { world, serving, linked: crate::report(settings, stats, link) })
+}
+
+/// Applies changes to the request log, and warns of those that need a restart, as they do in Knative.
+async fn reload(
+    settings: Settings,
+    activator: Activator,
+    mut network: watch::Receiver<Network>,
+    mut observability: watch::Receiver<observe::Config>,
+) {
+    let (first, mesh) = (&settings.observe, network.borrow().mesh);
+    loop {
+        tokio::select! {
+            Ok(()) = network.changed() => if network.borrow().mesh != mesh {
+                tracing::warn!("the mesh settings of config-network apply after a restart");
+            },
+            Ok(()) = observability.changed() => {
+                let new = observability.borrow().clone();
+                if (&new.metrics, &new.tracing, &new.sampler) != (&first.metrics, &first.tracing, &first.sampler) {
+                    tracing::warn!("the metrics and tracing settings of config-observability apply after a restart");
+                }
+                let (who, compat) = (settings.identity.clone(), settings.config.compat);
+                let setup = Setup { component: Component::Activator, who, compat, app: None };
+                let log = request_log(&new).unwrap_or_default();
+                activator.replace_observer(settings.config.observer.with_request_log(log, setup));
+            }
+        }
+    }
+}

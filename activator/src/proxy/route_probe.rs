@@ -1,0 +1,51 @@
+//! Knative's probe of an ingress route, which asks which version of the route is served.
+//! Anybody may send one: it wakes nothing, and tells only a hash.
+
+use super::context::{RequestContext, Session};
+use super::{admit, respond, route};
+use crate::{Listener, Scope, routing};
+use http::request::Parts;
+use http::{HeaderValue, Response};
+use plumbing::body::Body;
+use plumbing::message::headers::{NETWORK_HASH, NETWORK_PROBE};
+use plumbing::server::probe;
+
+const PROBE: HeaderValue = HeaderValue::from_static("probe");
+
+/// The request extension of such a probe: the hash to echo.
+#[derive(Clone)]
+pub(super) struct RouteProbe(Option<HeaderValue>);
+
+impl RouteProbe {
+    /// Moves the probe headers into the extension, if the request matches a route that has a hash.
+    pub(super) fn detect(parts: &mut Parts, scope: &Scope) {
+        let Listener::Ingress { port, .. } = scope.listener else { return };
+        if parts.headers.get(NETWORK_PROBE) != Some(&PROBE) {
+            return;
+        }
+        let table = scope.table.load();
+        let Some(own) = table.ports.get(&port).and_then(|port| routing::probe_hash(port, parts)) else { return };
+        parts.headers.remove(NETWORK_PROBE);
+        let hash = parts.headers.remove(NETWORK_HASH).map(|sent| if sent == "override" { own } else { sent });
+        parts.extensions.insert(RouteProbe(hash));
+    }
+
+    /// A plain upstream gets the probe. For a revision we respond, as Knative's activator does.
+    pub(super) fn begin(
+        self,
+        mut session: Session,
+        parts: &mut Parts,
+    ) -> Result<Box<RequestContext>, Box<Response<Body>>> {
+        let admitted = route::route(&mut session, parts).and_then(|revision| {
+            let Some(hash) = self.0.clone().filter(|_| revision.plain.is_some()) else {
+                return Err(Box::new(probe::ingress(self.0.as_ref())));
+            };
+            parts.headers.extend([(NETWORK_PROBE, PROBE), (NETWORK_HASH, hash)]);
+            Ok((admit::admit(&mut session, &revision, parts)?, revision))
+        });
+        match admitted {
+            Ok((admission, revision)) => Ok(RequestContext::new(session, revision, admission)),
+            Err(response) => Err(Box::new(respond::finish(&mut session, *response))),
+        }
+    }
+}

@@ -1,0 +1,15 @@
+//! Knative's `system-internal-tls` towards pods. The port decides whether a connection is
+//! encrypted, so the setting can change while requests are in flight.
+
+use plumbing::net::tls::upstream::{Roots, UpstreamTls};
+use policy::revision::RevisionId;
+use std::sync::Arc;
+
+/// The TLS ports of a sidecar and of a private Service.
+pub(super) const PORTS: [u16; 2] = [8112, 443];
+
+/// A sidecar's certificate has a name that all share, and one for its namespace.
+pub(crate) fn of(revision: &RevisionId, roots: &Roots) -> Arc<UpstreamTls> {
+    let identity = format!("kn-user-{}", revision.namespace);
+    Arc::new(UpstreamTls { roots: roots.clone(), server_name: "data-plane.knative.dev", identity })
+}

@@ -1,0 +1,151 @@
+//! Translates Knative's `Ingress` (KIngress).
+
+mod api;
+mod parse;
+pub(crate) mod publish;
+
+use super::gateway::api::Object;
+use super::sources::{Id, Kind, Lookup};
+use super::table::Table;
+use super::{ListenerId, Origin, Placement, Translation};
+use crate::cluster::Name;
+use crate::cluster::cache::Entry;
+use crate::names::{self, INGRESS_HTTP_PORT, INGRESS_HTTPS_PORT, PRIVATE_HTTP_PORT, PRIVATE_HTTPS_PORT};
+use http::StatusCode;
+use http::uri::{Authority, Scheme};
+use parse::{Parsed, PathRule, Split};
+use plumbing::message::head::bare_host;
+use policy::world::Protocol;
+use routes::{Backend, Host, Listener, Port, Redirect, Route, Rule, Target};
+use serde_json::Value;
+use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
+
+const CLASS_ANNOTATION: &str = "networking.knative.dev/ingress.class";
+/// Certificate authorities fetch these in clear text, before a certificate exists.
+const ACME_PATHS: &str = "/.well-known/acme-challenge/";
+/// The fields of the status that we write.
+const STATUS_FIELDS: [&str; 4] = ["conditions", "observedGeneration", "privateLoadBalancer", "publicLoadBalancer"];
+
+#[derive(PartialEq)]
+pub(super) struct KnativeIngress {
+    origin: Origin,
+    /// `None` for another class.
+    spec: Option<Parsed>,
+}
+
+impl Entry for KnativeIngress {
+    type Object = Object<Value>;
+    const OPTIONAL: bool = true;
+
+    fn new(name: Name, mut ingress: Self::Object, _: Option<&KnativeIngress>) -> KnativeIngress {
+        let class = ingress.metadata.annotations.as_ref().and_then(|all| all.get(CLASS_ANNOTATION));
+        let is_ours = class.is_some_and(|class| class == names::KNATIVE_INGRESS_CLASS);
+        if let Some(fields) = ingress.status.as_object_mut() {
+            fields.retain(|field, _| STATUS_FIELDS.contains(&field.as_str()));
+        }
+        let spec = is_ours.then(|| Parsed::new(&name, ingress.spec));
+        KnativeIngress { origin: Origin::new(&ingress.metadata, ingress.status), spec }
+    }
+}
+
+impl KnativeIngress {
+    pub(super) fn translate(&self, id: &Id, lookup: &mut Lookup<'_>) -> Translation {
+        let mut result = Translation { origin: self.origin.clone(), ..Translation::default() };
+        let Some(spec) = &self.spec else { return Translation { foreign: true, ..result } };
+        result.invalid.clone_from(&spec.invalid);
+        let route = |rules| Arc::new(Route { name: id.to_string().into(), rules, probe_hash: spec.hash.clone() });
+        for rule in &spec.rules {
+            let served = route(rule.paths.iter().map(|path| resolve(path, id, lookup, &mut result)).collect());
+            // Public hosts are reachable from inside the cluster too.
+            let mut ports = vec![(PRIVATE_HTTP_PORT, served.clone()), (PRIVATE_HTTPS_PORT, served.clone())];
+            if rule.public {
+                let clear = spec.redirected.then(|| route(served.rules.iter().map(to_https).collect()));
+                ports.extend([(INGRESS_HTTP_PORT, clear.unwrap_or(served.clone())), (INGRESS_HTTPS_PORT, served)]);
+            }
+            for (port, route) in ports {
+                let place = |host| Placement { listener: ListenerId::Knative(port), host, route: route.clone() };
+                result.served.placements.extend(rule.hosts.iter().cloned().map(place));
+            }
+        }
+        for (field, hosts, secret) in &spec.tls {
+            let (pair, problem) = lookup.certificate(secret);
+            result.unresolved.extend(problem.map(|problem| problem.at(&format!("{field}.secretName"))));
+            result.served.certificates.extend(hosts.iter().cloned().zip(pair.into_iter().cycle()));
+        }
+        result
+    }
+}
+
+fn resolve(path: &PathRule, id: &Id, lookup: &mut Lookup<'_>, into: &mut Translation) -> Rule {
+    let mut rule = path.rule.clone();
+    for (index, (backend, split)) in rule.backends.iter_mut().zip(&path.splits).enumerate() {
+        if backend.weight == 0 || resolve_locally(backend, split, rule.filters.host.as_ref(), lookup) {
+            continue;
+        }
+        match split.service.target(id, lookup) {
+            Ok(target) => {
+                backend.target = target;
+                into.served.upstreams.push(split.service.clone());
+            }
+            Err(problem) => into.unresolved.push(problem.at(&format!("{}.splits[{index}]", path.field))),
+        }
+    }
+    rule
+}
+
+/// Resolves a backend that is a revision, or a Service that leads back to our private port.
+fn resolve_locally(backend: &mut Backend, split: &Split, host: Option<&Authority>, lookup: &mut Lookup<'_>) -> bool {
+    let name = &split.service.service;
+    let Some(service) = lookup.service(name) else { return false };
+    let private = format!("{}.{}.svc.", names::PRIVATE_INGRESS, lookup.sources.namespace);
+    if lookup.local.is_some_and(|local| local.revisions.contains(name)) {
+        // With `system-internal-tls` the split names the port `https`, which says nothing about the app.
+        let is_h2c = service.ports.iter().any(|port| port.name == "http2");
+        backend.filters.protocol = Some(if is_h2c { Protocol::H2c } else { Protocol::Http1 });
+        backend.target = Target::Revision(name.clone());
+    } else if service.external_name.as_ref().is_some_and(|external| external.starts_with(&private)) {
+        let host = host.map(|host| bare_host(host.as_str()).into());
+        backend.target = Target::Port { number: PRIVATE_HTTP_PORT, host };
+    } else {
+        return false;
+    }
+    backend.filters.host.clone_from(&split.original_host);
+    true
+}
+
+fn to_https(rule: &Rule) -> Rule {
+    if rule.matches.iter().any(|condition| condition.path.text().starts_with(ACME_PATHS)) {
+        return rule.clone();
+    }
+    let (status, scheme) = (StatusCode::MOVED_PERMANENTLY, Some(Scheme::HTTPS));
+    let redirect = Redirect { status, scheme, host: None, port: None, path: None };
+    Rule { matches: rule.matches.clone(), redirect: Some(redirect), ..Rule::default() }
+}
+
+/// The public and the private ports, each in clear text and over TLS.
+pub(super) fn ports(table: &Table) -> BTreeMap<u16, Port> {
+    let mut all = table.by_precedence();
+    all.retain(|(id, _)| id.kind == Kind::KnativeIngress);
+    let port = |(number, tls): (u16, bool)| {
+        let (mut routes, mut certificates) = (Vec::new(), Vec::new());
+        for (_, Translation { served, .. }) in &all {
+            let here = || served.placements.iter().filter(|place| place.listener == ListenerId::Knative(number));
+            routes.extend(here().map(|place| (place.host.clone(), place.route.clone())));
+            if tls {
+                // The public port must not show the certificate of a cluster-local host.
+                let hosts: HashSet<&Host> = here().map(|place| &place.host).collect();
+                let is_served = |host: &Host| !matches!(host, Host::Exact(_)) || hosts.contains(host);
+                certificates.extend(served.certificates.iter().filter(|(host, _)| is_served(host)).cloned());
+            }
+        }
+        let listeners = vec![Listener { host: Host::Any, routes }];
+        (number, Port { public_port: if tls { 443 } else { 80 }, tls, certificates, listeners })
+    };
+    [(INGRESS_HTTP_PORT, false), (INGRESS_HTTPS_PORT, true), (PRIVATE_HTTP_PORT, false), (PRIVATE_HTTPS_PORT, true)]
+        .map(port)
+        .into()
+}
+
+#[cfg(test)]
+mod tests;

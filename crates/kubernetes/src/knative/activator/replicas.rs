@@ -1,0 +1,73 @@
+//! What a replica tells other replicas and sidecars. It uses Knative's profiling port, the one
+//! port of `activator-service` that carries no requests and is always open.
+
+use super::objects::Objects;
+use crate::cluster::Name;
+use crate::ingress::Origin;
+use crate::ingress::knative::publish::{Progress, States};
+use crate::names::ANNOUNCE_PORT;
+use bytes::Bytes;
+use http::header::HOST;
+use http::{Request, Response, StatusCode};
+use hyper_util::rt::TokioIo;
+use plumbing::body::Body;
+use plumbing::server::side;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::TcpStream;
+use tokio::sync::watch;
+
+const TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The state that the replica port shows. Clones share it.
+#[derive(Clone)]
+pub struct Replicas {
+    pub(super) objects: Arc<Objects>,
+    pub(super) announcing: Option<watch::Receiver<bool>>,
+    pub(super) states: watch::Receiver<Arc<States>>,
+}
+
+impl Replicas {
+    /// `/activators` lists where sidecars announce, one address per line.
+    /// `/ingresses/NAMESPACE/NAME/UID/GENERATION` succeeds if this replica serves that version.
+    pub fn respond(&self, path: &str) -> Response<Body> {
+        match *path.splitn(7, '/').collect::<Vec<_>>() {
+            ["", "activators"] if self.announcing.as_ref().is_some_and(|enabled| *enabled.borrow()) => {
+                let line = |ip: &_| format!("{}\n", SocketAddr::new(*ip, ANNOUNCE_PORT));
+                Response::new(Body::full(Bytes::from(String::from_iter(
+                    self.objects.activators.borrow().iter().map(line),
+                ))))
+            }
+            ["", "ingresses", namespace, name, _, _] => {
+                let name = Name::new(namespace, name);
+                match self.states.borrow().get(&name) {
+                    Some((origin, Progress::Served)) if path == path_of(&name, origin) => Response::new(Body::empty()),
+                    _ => side::not_found(),
+                }
+            }
+            _ => side::not_found(),
+        }
+    }
+}
+
+fn path_of(name: &Name, origin: &Origin) -> String {
+    format!("/ingresses/{name}/{}/{}", origin.uid, origin.generation)
+}
+
+/// Asks a replica whether it serves this version of a KIngress.
+pub(super) async fn serves(replica: SocketAddr, name: &Name, origin: &Origin) -> Result<(), String> {
+    let exchange = async {
+        let request = Request::get(path_of(name, origin)).header(HOST, replica.to_string()).body(String::new())?;
+        let stream = TokioIo::new(TcpStream::connect(replica).await?);
+        let (mut sender, connection) = hyper::client::conn::http1::handshake(stream).await?;
+        let status = async move { sender.send_request(request).await.map(|response| response.status()) };
+        Ok::<_, Box<dyn std::error::Error + Send + Sync>>(tokio::join!(status, connection).0?)
+    };
+    match tokio::time::timeout(TIMEOUT, exchange).await {
+        Ok(Ok(StatusCode::OK)) => Ok(()),
+        Ok(Ok(_)) => Err(format!("replica {replica} does not serve this generation yet")),
+        Ok(Err(error)) => Err(format!("replica {replica}: {error}")),
+        Err(_) => Err(format!("replica {replica} does not respond")),
+    }
+}
