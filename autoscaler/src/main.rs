@@ -3,11 +3,13 @@
 //! | job | module |
 //! | --- | --- |
 //! | environment and flags | [`settings`], [`transports`] |
-//! | connecting to a platform | [`on_files`], `on_kubernetes` |
+//! | connecting to a platform | [`on_files`], `on_kubernetes`, `on_knative` |
 //! | health, status, metrics | [`admin`] |
 
 mod admin;
 mod on_files;
+#[cfg(feature = "kube")]
+mod on_knative;
 #[cfg(feature = "kube")]
 mod on_kubernetes;
 mod settings;
@@ -87,6 +89,11 @@ async fn serve(settings: Settings) -> Result<ExitCode, String> {
         Platform::Files(options) => on_files::start(&settings, options, recorder, budget, &shutdown, stop)?,
         #[cfg(feature = "kube")]
         Platform::Kubernetes(options) => on_kubernetes::start(&settings, options, recorder, &shutdown, stop)?,
+        #[cfg(feature = "kube")]
+        Platform::Knative(options) => tokio::select! {
+            running = on_knative::start(&settings, options, recorder, budget, &shutdown) => running?,
+            _ = signals.next() => return Ok(ExitCode::SUCCESS),
+        },
     };
     let written = critical::spawn("platform", platform);
     // No task has run yet: they share this thread.

@@ -80,7 +80,7 @@ pub(crate) fn start(
 }
 
 /// Where stats go: straight to the decisions, or by way of who owns them.
-fn to_decisions(
+pub(crate) fn to_decisions(
     alone: bool,
     owned: &watch::Receiver<Arc<forward::Owners>>,
     shutdown: &Shutdown,

@@ -34,7 +34,12 @@ const LOG_LEVEL: &str = "ZEROSCALE_LOG_LEVEL";
 
 /// Each flag with its value's name, its variable and its help text.
 const FLAGS: &[(&str, &str, &str, &str)] = &[
-    ("--platform", "NAME", PLATFORM, "Source of revisions and pods: file or kubernetes [default: file]"),
+    (
+        "--platform",
+        "NAME",
+        PLATFORM,
+        "Source of revisions and pods: file, kubernetes or knative [default: file; knative in its Deployment]",
+    ),
     ("--snapshots", "FILE", SNAPSHOTS, "File platform: read revisions and pods from this file (required)"),
     ("--orders", "FILE", ORDERS, "File platform: write the wanted scale to this file (required)"),
     ("--stats-listen", "ADDR", STATS, "Address for stats over gRPC [default: [::]:8081]"),
@@ -82,6 +87,8 @@ pub(crate) enum Platform {
     Files(crate::on_files::Options),
     #[cfg(feature = "kube")]
     Kubernetes(crate::on_kubernetes::Options),
+    #[cfg(feature = "kube")]
+    Knative(crate::on_knative::Options),
 }
 
 #[derive(Debug)]
@@ -159,8 +166,14 @@ fn settings(env: &mut Env) -> Settings {
     if let Some(schedules) = env.own(SCHEDULES, |path| schedule::read(Path::new(path))) {
         config.schedules = schedules.into();
     }
+    let platform = platform(env);
+    let log_format = match platform {
+        #[cfg(feature = "kube")]
+        Platform::Knative(_) => Format::Json,
+        _ => Format::Text,
+    };
     Settings {
-        platform: platform(env),
+        platform,
         diagnostics: env.listen_address(DIAGNOSTICS),
         state: Some(env.text(STATE)).filter(|path| !path.is_empty()).map(PathBuf::from),
         stats: env.listen_address(STATS).unwrap_or(SocketAddr::from((Ipv6Addr::UNSPECIFIED, 8081))),
@@ -169,7 +182,7 @@ fn settings(env: &mut Env) -> Settings {
         transports,
         config,
         log: (
-            env.own(LOG_FORMAT, str::parse).unwrap_or(Format::Text),
+            env.own(LOG_FORMAT, str::parse).unwrap_or(log_format),
             env.own_form(LOG_LEVEL, "log level").unwrap_or(tracing::Level::INFO),
         ),
     }
@@ -178,12 +191,23 @@ fn settings(env: &mut Env) -> Settings {
 fn platform(env: &mut Env) -> Platform {
     match env.text(PLATFORM).as_str() {
         #[cfg(feature = "kube")]
+        name if name == "knative" || (name.is_empty() && is_in_knative(env)) => {
+            return Platform::Knative(crate::on_knative::Options::read(env));
+        }
+        #[cfg(feature = "kube")]
         "kubernetes" => return Platform::Kubernetes(crate::on_kubernetes::Options::read(env)),
         // The activator's `file:PATH` may be in the same environment.
         name if name.is_empty() || name.starts_with("file") => {}
         other => env.fault(format!("{PLATFORM}: `{other}` is not a platform of this build; see --help")),
     }
     Platform::Files(crate::on_files::Options { snapshots: file(env, SNAPSHOTS), orders: file(env, ORDERS) })
+}
+
+/// Knative's Deployment names the system namespace, and none of our files.
+#[cfg(feature = "kube")]
+fn is_in_knative(env: &Env) -> bool {
+    let is_set = |name| !env.text(name).is_empty();
+    is_set("SYSTEM_NAMESPACE") && is_set("KUBERNETES_SERVICE_HOST") && !is_set(SNAPSHOTS) && !is_set(ORDERS)
 }
 
 fn file(env: &mut Env, name: &str) -> PathBuf {
@@ -271,6 +295,24 @@ mod tests {
         );
         assert_eq!((settings.limits.rate, settings.config.compat), (7, Compat::Strict));
         assert_eq!(settings.config.tick, Duration::from_millis(500));
+    }
+
+    #[cfg(feature = "kube")]
+    #[test]
+    fn knatives_environment_selects_its_platform_unless_files_are_named() {
+        let knative = [
+            ("SYSTEM_NAMESPACE", "knative-serving"),
+            ("KUBERNETES_SERVICE_HOST", "10.96.0.1"),
+            ("POD_NAME", "autoscaler-1"),
+            ("POD_IP", "10.0.0.1"),
+        ];
+        let platform = |flags| match read(flags, &knative) {
+            Ok(Action::Run(settings)) => settings.platform,
+            other => panic!("{other:?}"),
+        };
+        assert!(matches!(platform(&[]), Platform::Knative(_)));
+        assert!(matches!(platform(&["--snapshots=a", "--orders=b"]), Platform::Files(_)));
+        assert!(read(&[], &knative[..3]).unwrap_err().to_string().contains("POD_IP"));
     }
 
     #[test]

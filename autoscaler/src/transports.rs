@@ -16,7 +16,7 @@ pub(crate) const SILENCE: &str = "ZEROSCALE_WEBSOCKET_SILENCE_MAX";
 pub(crate) const SCRAPE: &str = "ZEROSCALE_SCRAPE_PORT";
 pub(crate) const SCRAPE_MAX: &str = "ZEROSCALE_SCRAPE_MAX";
 pub(crate) const MESH: &str = "ZEROSCALE_MESH_MODE";
-const ADDRESSABLE: &str = "ZEROSCALE_POD_ADDRESSABILITY";
+pub(crate) const ADDRESSABLE: &str = "ZEROSCALE_POD_ADDRESSABILITY";
 pub(crate) const BUCKETS: &str = "ZEROSCALE_BUCKETS";
 const PROFILING: &str = "PROFILING_PORT";
 

@@ -27,8 +27,8 @@ pub(crate) enum Port {
     Socket(PathBuf),
     /// A program with an admin port: host and port.
     Address(String),
-    /// The autoscaler of a cluster, with its namespace if that was given.
-    Cluster(Option<String>),
+    /// An autoscaler in a cluster: namespace and pod.
+    Cluster(String, String),
 }
 
 impl Port {
@@ -48,7 +48,7 @@ impl fmt::Display for Port {
         match self {
             Port::Socket(path) => path.display().fmt(f),
             Port::Address(address) => address.fmt(f),
-            Port::Cluster(_) => "--kube".fmt(f),
+            Port::Cluster(namespace, pod) => write!(f, "pod {namespace}/{pod}"),
         }
     }
 }
@@ -90,9 +90,10 @@ async fn connect_and_get(port: &Port, path: &str) -> anyhow::Result<Option<(Stat
             let stream = TcpStream::connect(address).await.context("cannot connect")?;
             return exchange(stream, address, path).await.map(Some);
         }
-        Port::Cluster(namespace) => {
-            let stream = crate::cluster::connect(namespace.as_deref()).await.map_err(anyhow::Error::msg)?;
-            return exchange(stream, "localhost", path).await.map(Some);
+        Port::Cluster(namespace, pod) => {
+            let stream = crate::cluster::connect(namespace, pod).await.map_err(anyhow::Error::msg)?;
+            let response = exchange(stream, "localhost", path).await;
+            return response.map(Some).context("no diagnostics; does it run Zeroscale's image?");
         }
         Port::Socket(socket) => socket,
     };

@@ -1,7 +1,7 @@
 //! `--kube`: diagnostics of the autoscaler in a cluster.
 
 use crate::client::{self, Port, Reply};
-use anyhow::{Context, bail};
+use anyhow::{Context, anyhow, bail};
 use autoscaler::diagnostics::status::RevisionStatus;
 use clap::Args;
 use serde::{Deserialize, Serialize};
@@ -14,11 +14,11 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) struct KubeFlags {
     /// Query the cluster of the current kubeconfig context
     #[arg(long)]
-    kube: bool,
-    /// Only the ScaledServices of this namespace [default: all]
+    pub(crate) kube: bool,
+    /// Only the services of this namespace [default: all]
     #[arg(short, long, requires = "kube")]
     namespace: Option<String>,
-    /// Namespace that Zeroscale is installed in [default: zeroscale-system, else discovered]
+    /// Namespace of the autoscaler [default: zeroscale-system, then knative-serving, else discovered]
     #[arg(long, value_name = "NAMESPACE", requires = "kube")]
     system_namespace: Option<String>,
 }
@@ -31,9 +31,12 @@ pub(crate) struct Status {
 }
 
 impl KubeFlags {
-    /// `None` without `--kube`.
-    pub(crate) fn port(&self) -> Option<Port> {
-        self.kube.then(|| Port::Cluster(self.system_namespace.clone()))
+    /// The autoscalers that decide. Under Knative, each has the revisions of its buckets.
+    pub(crate) async fn ports(&self) -> anyhow::Result<Vec<Port>> {
+        let found = tokio::time::timeout(TIMEOUT, replicas(self.system_namespace.as_deref())).await;
+        let found = found.map_err(|_| anyhow!("--kube: no response within {TIMEOUT:?}"))?;
+        let found = found.map_err(|error| anyhow!("--kube: {error}"))?;
+        Ok(found.into_iter().map(|(namespace, pod)| Port::Cluster(namespace, pod)).collect())
     }
 
     /// The namespace to show. Zeroscale's own stands for all.
@@ -51,29 +54,71 @@ impl KubeFlags {
     }
 
     /// The status of the services with those names, or without names of all in scope.
-    pub(crate) async fn status(&self, port: &Port, names: &[String]) -> anyhow::Result<Status> {
-        let mut status: Status = match client::get(port, "/status", TIMEOUT).await {
-            Reply::Response(_, body) => serde_json::from_slice(&body).context("cannot read the autoscaler's status")?,
-            Reply::Error(error) => bail!(error),
-            Reply::Gone => bail!("the autoscaler is not running"),
+    pub(crate) async fn status(&self, names: &[String]) -> anyhow::Result<Status> {
+        let mut all = self.statuses(self.ports().await?, names).await?.into_iter().map(|(_, status)| status);
+        let mut merged = all.next().context("no autoscaler has responded")?;
+        merged.revisions.extend(all.flat_map(|status| status.revisions));
+        merged.revisions.sort_by(|a, b| a.revision.cmp(&b.revision));
+        Ok(merged)
+    }
+
+    /// The autoscaler to record. A choice of services in `names` is replaced with their revisions.
+    pub(crate) async fn recorded(&self, names: &mut Vec<String>) -> anyhow::Result<Port> {
+        let mut ports = self.ports().await?;
+        if ports.len() == 1 && self.scope().is_none() && names.is_empty() {
+            return Ok(ports.remove(0));
+        }
+        let Ok([(port, status)]) = <[_; 1]>::try_from(self.statuses(ports, names).await?) else {
+            bail!("several autoscalers decide on these revisions; choose one revision with --service");
         };
-        status.revisions.retain(|revision| {
-            let in_scope = self.scope().is_none_or(|scope| revision.revision.split('/').next() == Some(scope));
-            in_scope && (names.is_empty() || names.iter().any(|name| crate::status::is_named(revision, name)))
-        });
-        if status.revisions.is_empty() {
+        *names = status.revisions.into_iter().map(|status| status.revision).collect();
+        Ok(port)
+    }
+
+    /// The autoscalers that have some of the chosen revisions, with those. Never empty.
+    async fn statuses(&self, ports: Vec<Port>, names: &[String]) -> anyhow::Result<Vec<(Port, Status)>> {
+        let replies = client::get_all(ports.clone(), "/status", TIMEOUT).await;
+        let mut found = Vec::new();
+        for (port, reply) in ports.into_iter().zip(replies) {
+            let mut status: Status = match reply {
+                Reply::Response(_, body) => {
+                    serde_json::from_slice(&body).context("cannot read the autoscaler's status")?
+                }
+                Reply::Error(error) => bail!(error),
+                Reply::Gone => bail!("the autoscaler is not running"),
+            };
+            status.revisions.retain(|revision| {
+                let in_scope = self.scope().is_none_or(|scope| revision.revision.split('/').next() == Some(scope));
+                in_scope && (names.is_empty() || names.iter().any(|name| crate::status::is_named(revision, name)))
+            });
+            if !status.revisions.is_empty() {
+                found.push((port, status));
+            }
+        }
+        if found.is_empty() {
             let named = if names.is_empty() { String::new() } else { format!(" named `{}`", names.join("` or `")) };
             let place = self.scope().map_or("the cluster".to_owned(), |scope| format!("namespace {scope}"));
-            bail!("{place} has no valid ScaledService{named}; see `kubectl get scaledservices -A`");
+            bail!(
+                "{place} has no valid ScaledService or KPA-class revision{named}; \
+                 see `kubectl get scaledservices -A` or `kubectl get podautoscalers -A`"
+            );
         }
-        Ok(status)
+        Ok(found)
     }
 }
 
 #[cfg(feature = "kube")]
-pub(crate) use kubernetes::forward::connect;
+pub(crate) use kubernetes::forward::{connect, replicas};
 
 #[cfg(not(feature = "kube"))]
-pub(crate) async fn connect(_: Option<&str>) -> Result<tokio::net::TcpStream, String> {
-    Err("this build lacks the feature `kube`".to_owned())
+const NO_KUBE: &str = "this build lacks the feature `kube`";
+
+#[cfg(not(feature = "kube"))]
+async fn replicas(_: Option<&str>) -> Result<Vec<(String, String)>, String> {
+    Err(NO_KUBE.to_owned())
+}
+
+#[cfg(not(feature = "kube"))]
+pub(crate) async fn connect(_: &str, _: &str) -> Result<tokio::net::TcpStream, String> {
+    Err(NO_KUBE.to_owned())
 }

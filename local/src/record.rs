@@ -22,14 +22,9 @@ use std::pin::pin;
 pub(crate) async fn record(flags: &RecordFlags) -> anyhow::Result<()> {
     let mut signals = Signals::new()?;
     let mut ask = Ask { services: flags.service.clone(), file_bytes: flags.file_mib << 20 };
-    let port = match flags.cluster.port() {
-        Some(port) if flags.cluster.scope().is_none() && flags.service.is_empty() => port,
-        Some(port) => {
-            let chosen = flags.cluster.status(&port, &flags.service).await?.revisions;
-            ask.services = chosen.into_iter().map(|status| status.revision).collect();
-            port
-        }
-        None => client::find(flags.admin.as_deref(), &flags.service).await?,
+    let port = match flags.cluster.kube {
+        true => flags.cluster.recorded(&mut ask.services).await?,
+        false => client::find(flags.admin.as_deref(), &flags.service).await?,
     };
     let mut lines = client::begin(&port, &ask).await?;
     let folder = flags.out.clone().unwrap_or_else(default_directory);

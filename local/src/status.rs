@@ -20,8 +20,8 @@ use std::time::Duration;
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) fn main(flags: &StatusFlags) -> ExitCode {
-    if let Some(port) = flags.cluster.port() {
-        return of_cluster(flags, &port);
+    if flags.cluster.kube {
+        return of_cluster(flags);
     }
     let asked = folder::sockets().and_then(|sockets| {
         let ports = sockets.into_iter().map(Port::Socket).collect();
@@ -47,8 +47,8 @@ pub(crate) fn main(flags: &StatusFlags) -> ExitCode {
     if errors.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-fn of_cluster(flags: &StatusFlags, port: &Port) -> ExitCode {
-    let status = run::on_runtime(flags.cluster.status(port, flags.name.as_slice()));
+fn of_cluster(flags: &StatusFlags) -> ExitCode {
+    let status = run::on_runtime(flags.cluster.status(flags.name.as_slice()));
     let status = status.inspect_err(|error| report!("{error:#}")).ok();
     print(flags.json, status.as_slice(), layout::clusters);
     if status.is_some() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
@@ -87,7 +87,7 @@ fn partition(replies: Vec<Reply>) -> (Vec<Instance>, Vec<String>) {
     (running, errors)
 }
 
-/// Keeps the revisions that match `name`: a service, `namespace/revision` or `revision`.
+/// Keeps the revisions that match `name`: a service or a revision, with or without `namespace/`.
 fn named(running: Vec<Instance>, name: &str) -> Vec<Instance> {
     let keep = |instance: Instance| {
         let mut instance = instance;
@@ -98,8 +98,9 @@ fn named(running: Vec<Instance>, name: &str) -> Vec<Instance> {
 }
 
 pub(crate) fn is_named(status: &RevisionStatus, name: &str) -> bool {
-    let id = &status.revision;
-    status.service == name || id == name || id.split_once('/').is_some_and(|(_, short)| short == name)
+    let (namespace, revision) = status.revision.split_once('/').unwrap_or(("", &status.revision));
+    let name = name.strip_prefix(namespace).and_then(|rest| rest.strip_prefix('/')).unwrap_or(name);
+    status.service == name || revision == name
 }
 
 fn print<T: serde::Serialize>(json: bool, shown: &[T], layout: fn(&[T]) -> String) {
@@ -118,7 +119,7 @@ mod tests {
     #[test]
     fn a_name_is_a_service_or_a_revision() {
         let running = || vec![layout::sample(), layout::sample()];
-        for name in ["shop", "default/shop-00001", "shop-00001"] {
+        for name in ["shop", "default/shop", "default/shop-00001", "shop-00001"] {
             assert_eq!(named(running(), name).len(), 2, "{name}");
         }
         for name in ["", "shop-", "default", "00001"] {

@@ -32,7 +32,7 @@ pub(crate) fn main(flags: &WhyFlags) -> ExitCode {
                 }
                 port => vec![port],
             },
-            None if let Some(port) = flags.cluster.port() => vec![port],
+            None if flags.cluster.kube => flags.cluster.ports().await?,
             None => folder::sockets()?.into_iter().map(Port::Socket).collect(),
         };
         Ok(Ok(client::get_all(ports, &api::path(&flags.cluster.qualify(&flags.service), at), TIMEOUT).await))

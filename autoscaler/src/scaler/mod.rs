@@ -15,7 +15,7 @@ use crate::diagnostics::record::tap::Tap;
 use crate::stats::forward::Owners;
 use crate::stats::grpc::rows::Row;
 use crate::stats::scrape::Target;
-use decider::{Decider, Input};
+use decider::{Decider, Input, Taken};
 use deciders::Deciders;
 use pace::Pace;
 pub use pace::Tick;
@@ -26,6 +26,7 @@ use plumbing::telemetry::stats::StatSource;
 use policy::collect::Silence;
 use policy::compat::Compat;
 use policy::moment::Moment;
+use policy::reconciler::Reconciler;
 use policy::revision::RevisionId;
 use policy::saved::{self, Saved};
 use policy::scrape::Outcome;
@@ -102,6 +103,7 @@ pub struct Autoscaler {
     pace: Arc<Mutex<Pace>>,
     /// Which revisions are decided on here; all without it.
     owners: Option<watch::Receiver<Arc<Owners>>>,
+    reconciler: Option<Arc<dyn Reconciler>>,
     /// Restored state of revisions that no snapshot has listed yet.
     saved: Arc<Mutex<BTreeMap<RevisionId, Saved>>>,
     pub(crate) tap: Arc<Tap>,
@@ -119,6 +121,7 @@ impl Autoscaler {
             deciders,
             pace: Arc::default(),
             owners: None,
+            reconciler: None,
             saved: Arc::default(),
             tap: Arc::default(),
             asking: Arc::default(),
@@ -129,6 +132,13 @@ impl Autoscaler {
     /// One of several replicas: decides on the revisions of its own buckets.
     pub fn among(mut self, owners: watch::Receiver<Arc<Owners>>) -> Autoscaler {
         self.owners = Some(owners);
+        self
+    }
+
+    /// Gives the decisions to `reconciler` and sends no orders. Bounds and scale-to-zero are still
+    /// evaluated here, but only for diagnostics.
+    pub fn with_reconciler(mut self, reconciler: Arc<dyn Reconciler>) -> Autoscaler {
+        self.reconciler = Some(reconciler);
         self
     }
 
@@ -225,6 +235,9 @@ impl Autoscaler {
         let decider = deciders.get_mut(revision)?;
         let outcome = conclude(&|pod| decider.is_pushed_by(pod, now));
         self.tap.pass(decider, &Input::Scraped { outcome: &outcome, took }, now);
+        if let Some(reconciler) = &self.reconciler {
+            reconciler.scraped(revision, outcome.stat.as_ref().err().copied());
+        }
         Some(outcome)
     }
 
@@ -251,9 +264,11 @@ impl Autoscaler {
                 continue;
             }
             let mut decider = Decider::new(id.clone(), view.clone(), &self.config, now);
-            match self.saved.lock().remove(id) {
-                Some(saved) => decider.restore(&saved, now),
-                None => self.tap.begun(&decider, now),
+            let takeover = self.reconciler.as_ref().and_then(|reconciler| reconciler.takeover(id));
+            match (takeover, self.saved.lock().remove(id)) {
+                (Some(takeover), _) => decider.take_over(&takeover, now),
+                (None, Some(saved)) => decider.restore(&saved, now),
+                (None, None) => self.tap.begun(&decider, now),
             }
             if let Some(earlier) = deciders.earlier.remove(id) {
                 decider.history = earlier;
@@ -269,10 +284,24 @@ impl Autoscaler {
         let mut orders = Vec::new();
         for (id, stat) in &batch.stats {
             let Some(decider) = deciders.get_mut(id) else { continue };
-            let taken = self.tap.pass(decider, &Input::Stat { at: batch.at, stat, urgent: batch.poke }, now);
+            let mut taken = self.pass(decider, &Input::Stat { at: batch.at, stat, urgent: batch.poke }, now);
+            // Knative's stat link cannot mark a burst as urgent, so it is recognized by its size.
+            if self.reconciler.is_some() && taken.decided().is_none() && decider.is_outgrown_by(stat) {
+                taken = self.pass(decider, &Input::Due, now);
+            }
             orders.extend(deciders.order(taken));
         }
         orders
+    }
+
+    /// Applies an input. A reconciler gets the resulting decision in place of the order.
+    fn pass(&self, decider: &mut Decider, input: &Input<'_>, now: Moment) -> Taken {
+        let mut taken = self.tap.pass(decider, input, now);
+        if let (Some(reconciler), Taken::Decided(evaluated)) = (&self.reconciler, &mut taken) {
+            evaluated.order = None;
+            reconciler.decided(&decider.id, decider.status);
+        }
+        taken
     }
 
     /// Like [`Autoscaler::ingest`], for rows that cache their decider's position.
@@ -284,8 +313,8 @@ impl Autoscaler {
             deciders.touch(rows.iter().map(|row| row.found), look);
             for row in rows {
                 let Some(decider) = deciders.find(&row.revision, &mut row.found) else { continue };
-                let taken = if self.tap.is_on() {
-                    self.tap.pass(decider, &Input::Stat { at, stat: &row.stat, urgent: false }, now)
+                let taken = if self.tap.is_on() || self.reconciler.is_some() {
+                    self.pass(decider, &Input::Stat { at, stat: &row.stat, urgent: false }, now)
                 } else {
                     decider.take_row(at, row, now)
                 };
@@ -329,7 +358,7 @@ impl Autoscaler {
             }
             let Some(decider) = deciders.next() else { break };
             revisions += 1;
-            let taken = self.tap.pass(decider, &Input::Due, now);
+            let taken = self.pass(decider, &Input::Due, now);
             if let Some(order) = deciders.order(taken) {
                 give(order);
             }

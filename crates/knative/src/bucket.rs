@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use std::net::IpAddr;
 
 /// Port of the stat server.
-const PORT: u16 = 8080;
+pub const PORT: u16 = 8080;
 
 /// The service to make; that there is one already is no fault.
 pub fn service(bucket: &str, namespace: &str) -> Value {
@@ -33,6 +33,19 @@ pub fn endpoint_slice(bucket: &str, namespace: &str, owner: IpAddr) -> Value {
             "conditions": { "ready": true, "serving": true, "terminating": false },
         }],
         "ports": [{ "name": "http", "protocol": "TCP", "port": PORT }],
+    })
+}
+
+/// The same as Endpoints, for releases whose autoscaler has no EndpointSlices.
+pub fn endpoints(bucket: &str, namespace: &str, owner: IpAddr) -> Value {
+    json!({
+        "apiVersion": "v1",
+        "kind": "Endpoints",
+        "metadata": { "name": bucket, "namespace": namespace },
+        "subsets": [{
+            "addresses": [{ "ip": owner.to_string() }],
+            "ports": [{ "name": "http", "protocol": "TCP", "port": PORT }],
+        }],
     })
 }
 

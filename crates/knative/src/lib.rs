@@ -7,13 +7,14 @@
 //! | metadata and status | [`object`], [`conditions`] |
 //! | reconciling PodAutoscalers | [`pa`], [`hpa`], [`metric`], [`pods`] |
 //! | reconciling ServerlessServices | [`sks`] |
-//! | publishing a bucket's owner | [`bucket`] |
+//! | electing and publishing a bucket's owner | [`lease`], [`bucket`] |
 
 pub mod annotations;
 pub mod bucket;
 pub mod conditions;
 pub mod config;
 pub mod hpa;
+pub mod lease;
 pub mod metric;
 pub mod object;
 pub mod pa;

@@ -1,43 +1,90 @@
-//! Reaches the leading autoscaler's diagnostics port through the API server,
+//! Reaches the autoscalers' diagnostics ports through the API server,
 //! which checks the user's own `pods/portforward` permission.
 
 use crate::names;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::jiff::Timestamp;
 use kube::api::ListParams;
-use kube::{Api, Client};
+use kube::{Api, Client, ResourceExt};
+use policy::own;
+use std::collections::BTreeSet;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-/// Connects with the current context of the user's kubeconfig. Without a
-/// `namespace`, Zeroscale's is looked up.
+/// The namespace of Knative Serving's documented install.
+const KNATIVE_NAMESPACE: &str = "knative-serving";
+
+/// The namespace and name of each autoscaler pod that decides: Zeroscale's leader, or the holders
+/// of Knative's buckets. Without a `namespace`, the installation is looked up.
 ///
 /// # Errors
 /// What failed, with the API server's message.
-pub async fn connect(namespace: Option<&str>) -> Result<impl AsyncRead + AsyncWrite + Unpin + Send + use<>, String> {
-    let client = Client::try_default().await.map_err(|error| format!("cannot load a kubeconfig: {error}"))?;
-    let lease = lease(&client, namespace).await?;
-    let namespace = lease.metadata.namespace.unwrap_or_default();
-    let leader = lease.spec.and_then(|spec| spec.holder_identity).ok_or("no autoscaler is the leader; try again")?;
-    let pods = Api::<Pod>::namespaced(client, &namespace);
-    let mut forwarder = pods.portforward(&leader, &[names::DIAGNOSTICS_PORT]).await.map_err(|error| {
-        format!("cannot forward a port to {namespace}/{leader} (needs the Role zeroscale-diagnostics): {error}")
+pub async fn replicas(namespace: Option<&str>) -> Result<BTreeSet<(String, String)>, String> {
+    let leases = installation(&client().await?, namespace).await?;
+    let now = Timestamp::now();
+    let holder = |lease: &Lease| Some((lease.namespace()?, holder(lease, now)?.to_owned()));
+    let pods: BTreeSet<_> = leases.iter().filter_map(holder).collect();
+    if pods.is_empty() { Err("no autoscaler is the leader; try again".to_owned()) } else { Ok(pods) }
+}
+
+/// Connects to one of the [`replicas`].
+///
+/// # Errors
+/// What failed, with the API server's message.
+pub async fn connect(namespace: &str, pod: &str) -> Result<impl AsyncRead + AsyncWrite + Unpin + Send + use<>, String> {
+    let pods = Api::<Pod>::namespaced(client().await?, namespace);
+    let mut forwarder = pods.portforward(pod, &[names::DIAGNOSTICS_PORT]).await.map_err(|error| {
+        format!("cannot forward a port (needs pods/portforward, as in the Role zeroscale-diagnostics): {error}")
     })?;
     forwarder.take_stream(names::DIAGNOSTICS_PORT).ok_or_else(|| "the API server forwarded no port".to_owned())
 }
 
-async fn lease(client: &Client, given: Option<&str>) -> Result<Lease, String> {
-    let namespace = given.unwrap_or(names::DEFAULT_NAMESPACE);
-    let error = match Api::namespaced(client.clone(), namespace).get(names::AUTOSCALER).await {
-        Ok(lease) => return Ok(lease),
-        Err(kube::Error::Api(status)) => status.message,
-        Err(error) => return Err(format!("cannot reach the API server: {error}")),
-    };
-    let by_name = ListParams::default().fields(&format!("metadata.name={}", names::AUTOSCALER));
-    if given.is_none()
-        && let Ok(found) = Api::<Lease>::all(client.clone()).list(&by_name).await
-        && let [only] = found.items.as_slice()
-    {
-        return Ok(only.clone());
+/// A client for the current context of the user's kubeconfig.
+async fn client() -> Result<Client, String> {
+    Client::try_default().await.map_err(|error| format!("cannot load a kubeconfig: {error}"))
+}
+
+/// The autoscaler Leases of one namespace.
+async fn installation(client: &Client, given: Option<&str>) -> Result<Vec<Lease>, String> {
+    let candidates = given.map_or(vec![names::DEFAULT_NAMESPACE, KNATIVE_NAMESPACE], |given| vec![given]);
+    let mut first_error = None;
+    for namespace in &candidates {
+        let api = Api::<Lease>::namespaced(client.clone(), namespace);
+        // The Role zeroscale-diagnostics allows this request, but no list.
+        match api.get(names::AUTOSCALER).await {
+            Ok(lease) => return Ok(vec![lease]),
+            Err(kube::Error::Api(status)) => first_error = first_error.or(Some(status.message)),
+            Err(error) => return Err(format!("cannot reach the API server: {error}")),
+        }
+        let buckets = list(&api).await;
+        if !buckets.is_empty() {
+            return Ok(buckets);
+        }
     }
-    Err(format!("cannot find the autoscaler in namespace {namespace} (see --system-namespace): {error}"))
+    if given.is_none() {
+        let found = list(&Api::all(client.clone())).await;
+        if found.first().is_some_and(|first| found.iter().all(|lease| lease.namespace() == first.namespace())) {
+            return Ok(found);
+        }
+    }
+    let (namespaces, error) = (candidates.join(" or "), first_error.unwrap_or_default());
+    Err(format!("cannot find the autoscaler in namespace {namespaces} (see --system-namespace): {error}"))
+}
+
+/// Empty if the user may not list Leases.
+async fn list(api: &Api<Lease>) -> Vec<Lease> {
+    let mut leases = api.list(&ListParams::default()).await.map(|list| list.items).unwrap_or_default();
+    leases.retain(|lease| lease.name_any() == names::AUTOSCALER || own::is_bucket_host(&lease.name_any()));
+    leases
+}
+
+/// The holder's pod. Expired bucket Leases stay behind when the number of buckets changes.
+fn holder(lease: &Lease, now: Timestamp) -> Option<&str> {
+    let spec = lease.spec.as_ref()?;
+    let identity = spec.holder_identity.as_deref()?;
+    if lease.name_any() == names::AUTOSCALER {
+        return Some(identity);
+    }
+    let age = now.as_second() - spec.renew_time.as_ref()?.0.as_second();
+    own::Holder::parse(identity).filter(|_| Some(age) <= spec.lease_duration_seconds.map(i64::from)).map(|of| of.pod)
 }

@@ -18,7 +18,7 @@ const SYNC_SECONDS: &str = "zeroscale_kubernetes_sync_seconds";
 const SERVICES: &str = "zeroscale_kubernetes_services";
 /// Pause between snapshots, per service. Readers compare every view of a
 /// snapshot, so this bounds their share of a core in a cluster of any size.
-const PAUSE_PER_SERVICE: Duration = Duration::from_micros(10);
+pub(crate) const PAUSE_PER_SERVICE: Duration = Duration::from_micros(10);
 /// How often starting pods are checked for their timeouts.
 const RECHECK: Duration = Duration::from_secs(1);
 

@@ -9,7 +9,7 @@
 //! | measuring load | [`timeline`], [`scrape`], [`reporters`], [`collect`], [`window`] |
 //! | one scaling evaluation | [`evaluate`], [`decider`], [`saved`] |
 //! | desired pods and panic mode | [`scale`], [`overload`], [`steady`] |
-//! | bounds and scale-to-zero | [`zero`], [`active`] |
+//! | bounds and scale-to-zero | [`zero`], [`active`], [`reconciler`] |
 //! | explaining a decision | [`limit`], [`forecast`] |
 //! | sharding autoscalers | [`own`], [`forward`] |
 //! | queueing and load balancing | [`admit`], [`pick`], [`eject`], [`wake`], [`list`] |
@@ -42,6 +42,7 @@ pub mod percent;
 pub mod pick;
 pub mod probe;
 pub mod probing;
+pub mod reconciler;
 mod released;
 pub mod reporters;
 pub mod revision;

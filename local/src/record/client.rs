@@ -44,8 +44,8 @@ pub(super) async fn find(given: Option<&str>, services: &[String]) -> anyhow::Re
 pub(super) async fn begin(port: &Port, ask: &Ask) -> anyhow::Result<Incoming> {
     match port {
         Port::Socket(path) => within(path.display().to_string(), over_socket(path, ask)).await,
-        Port::Cluster(namespace) => {
-            let stream = crate::cluster::connect(namespace.as_deref()).await.map_err(anyhow::Error::msg)?;
+        Port::Cluster(namespace, pod) => {
+            let stream = crate::cluster::connect(namespace, pod).await.map_err(anyhow::Error::msg)?;
             within(port.to_string(), over(stream, "localhost", ask)).await
         }
         Port::Address(address) => within(address.clone(), over_tcp(address, ask)).await,

@@ -17,10 +17,11 @@ use policy::decider::Status;
 use policy::evaluate::{self, Evaluation, ScaleInputs, ScalerState};
 use policy::moment::Moment;
 use policy::overload::Overload;
+use policy::reconciler::Takeover;
 use policy::reporters::{Heard, Reporters};
-use policy::revision::RevisionId;
+use policy::revision::{Metric, RevisionId};
 use policy::saved::{Saved, SavedLoad, Use};
-use policy::scale::Memory;
+use policy::scale::{Memory, SavedMemory};
 use policy::scrape::Outcome;
 use policy::stat::Stat;
 use policy::world::{Order, Path, PodName, PodPhase, RevisionView};
@@ -154,6 +155,20 @@ impl Decider {
             self.memory = Memory::restore(spec.scale.scale_down_delay, &saved.memory, self.compat);
             self.status = saved.status;
             self.ordered = saved.ordered;
+        }
+    }
+
+    /// Continues where another autoscaler stopped, without its windows.
+    pub(crate) fn take_over(&mut self, takeover: &Takeover, now: Moment) {
+        self.zero = ZeroState::restore(takeover.activity, takeover.path, self.compat);
+        self.path = takeover.path;
+        self.ordered = Some(takeover.replicas);
+        // Knative holds two or more ready pods the same way: as a panic, which never scales down.
+        let held = takeover.held();
+        let memory = SavedMemory { panic_since: (held > 0).then_some(now), max_panic_pods: held, ..Default::default() };
+        self.memory = Memory::restore(self.view.spec.scale.scale_down_delay, &memory, self.compat);
+        if self.compat == Compat::Better {
+            self.status = takeover.decision(ready(&self.view));
         }
     }
 
@@ -313,6 +328,15 @@ impl Decider {
         burst || self.status.poke(average_concurrency, self.compat)
     }
 
+    /// Whether a report shows requests that wait for a first pod, or more than the desired pods carry.
+    pub(crate) fn is_outgrown_by(&self, stat: &Stat) -> bool {
+        let scale = &self.view.spec.scale;
+        let carried = if ready(&self.view) == 0 { 0.0 } else { f64::from(self.status.desired) * scale.target };
+        self.compat == Compat::Better
+            && scale.metric == Metric::Concurrency
+            && stat.average_concurrency > carried.max(0.0)
+    }
+
     /// Evaluates the revision. Unchanged orders are repeated on purpose, to repair a lost one.
     fn evaluate(&mut self, now: Moment) -> Evaluated {
         let view = self.view.clone();
@@ -384,8 +408,9 @@ impl Decider {
         self.id.clone()
     }
 
-    /// Whether a name is that of its service, or its own.
+    /// Whether a name, with or without the namespace, is that of its service or its own.
     pub(crate) fn is_called(&self, name: &str) -> bool {
+        let name = name.strip_prefix(&*self.id.namespace).and_then(|rest| rest.strip_prefix('/')).unwrap_or(name);
         *self.view.spec.service == *name || *self.id.name == *name
     }
 

@@ -48,6 +48,21 @@ impl ElectionConfig {
             retry_period: span("retry-period", retry)?,
         })
     }
+
+    /// Checks that a holder gives up before another replica may take over.
+    ///
+    /// # Errors
+    /// When the three durations do not increase from `retry-period` to `lease-duration`.
+    pub fn checked(self) -> Result<ElectionConfig, ConfigFault> {
+        let ElectionConfig { lease_duration, renew_deadline, retry_period, .. } = self;
+        if !retry_period.is_zero() && retry_period < renew_deadline && renew_deadline < lease_duration {
+            return Ok(self);
+        }
+        Err(ConfigFault::Validate(format!(
+            "expected 0 < retry-period ({retry_period:?}) < renew-deadline ({renew_deadline:?}) \
+             < lease-duration ({lease_duration:?})"
+        )))
+    }
 }
 
 #[cfg(test)]
@@ -65,6 +80,14 @@ mod tests {
         assert_eq!((config.buckets, spans), (1, [60, 40, 10]));
         let config = parse(&[("leaseDuration", "15s"), ("buckets", "10"), ("retry-period", "2s")]).unwrap();
         assert_eq!((config.buckets, config.lease_duration.as_secs(), config.retry_period.as_secs()), (10, 15, 2));
+    }
+
+    #[test]
+    fn the_durations_must_increase() {
+        assert!(parse(&[]).unwrap().checked().is_ok());
+        for pair in [("retry-period", "0"), ("retry-period", "40s"), ("lease-duration", "40s")] {
+            assert!(parse(&[pair]).unwrap().checked().unwrap_err().as_str().contains(pair.0), "{pair:?}");
+        }
     }
 
     #[test]

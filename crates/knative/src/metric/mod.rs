@@ -4,6 +4,7 @@ use super::conditions::{Conditions, READY};
 use super::object::{Child, METRIC, Meta, POD_AUTOSCALER, conditions_json};
 use policy::moment::Moment;
 use policy::revision::WindowSpec;
+use policy::scrape::ScrapeError;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -55,6 +56,18 @@ pub enum Collected {
     NoStat(String),
     /// Anything else.
     Failed(String),
+}
+
+impl From<Option<ScrapeError>> for Collected {
+    fn from(error: Option<ScrapeError>) -> Collected {
+        let Some(error) = error else { return Collected::Fine };
+        let message = format!("scraping failed: {}", error.as_str());
+        match error {
+            ScrapeError::FailedGetEndpoints => Collected::NoEndpoints(message),
+            ScrapeError::DidNotReceiveStat => Collected::NoStat(message),
+            _ => Collected::Failed(message),
+        }
+    }
 }
 
 /// What is said of a collection.

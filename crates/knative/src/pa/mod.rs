@@ -14,6 +14,8 @@ use super::annotations::{Reachability, Wish};
 use super::conditions::Conditions;
 use super::object::{Meta, ObjectRef, conditions_json};
 use super::sks::Protocol;
+use policy::active::Activity;
+use policy::moment::Moment;
 use serde_json::{Map, Value};
 
 /// Conditions that must hold.
@@ -72,6 +74,11 @@ impl Default for PaStatus {
 }
 
 impl PaStatus {
+    /// Whether the revision is starting, active or idle. Without the condition it starts `now`.
+    pub fn activity(&self, now: Moment) -> Activity {
+        activity::activity(&self.conditions, now)
+    }
+
     /// As it stands in the object.
     pub fn json(&self) -> Value {
         let mut json = Map::new();

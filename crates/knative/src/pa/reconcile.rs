@@ -126,7 +126,11 @@ impl Step<'_> {
         self.metric()?;
         let verdict = self.scale(sks, decision)?;
         let ready = self.seen.pods.ready;
-        let path = zero::next_path(sks.spec.path, verdict.want, decision.excess_burst_capacity, ready, self.compat);
+        // Ready pods do not matter here: without any, Knative's controller keeps the activator in the path.
+        let path = match self.compat {
+            Compat::Better if verdict.want < 0 => sks.spec.path,
+            _ => zero::wanted_path(verdict.want, decision.excess_burst_capacity),
+        };
         self.service(path, zero::num_activators(ready, &self.resolved.scale))?;
         self.outcome.status.service_name = sks.status.service_name.clone();
         activity::tell_of_service(&mut self.outcome.status.conditions, sks, self.now);

@@ -45,7 +45,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-const ERRORS: &str = "zeroscale_kubernetes_reconcile_errors_total";
+pub(crate) const ERRORS: &str = "zeroscale_kubernetes_reconcile_errors_total";
 /// Orders on their way from the autoscaler, which waits when they are not taken.
 const ORDERS_MAX: usize = 1024;
 /// Services that are reconciled at a time.

@@ -1,0 +1,81 @@
+//! The writes that one PodAutoscaler needs now. No I/O.
+
+use super::objects::{CONFIGURATION_LABEL, Family, REVISION_LABEL};
+use super::settings::Settings;
+use super::worker::Reported;
+use knative::metric::MetricStatus;
+use knative::object::Existing;
+use knative::pa::{self, Fault, Seen, Write};
+use knative::pods::Counts;
+use policy::compat::Compat;
+use policy::moment::Moment;
+use policy::zero::{Probe, Target};
+use std::time::Duration;
+
+pub(super) struct Inputs<'a> {
+    pub(super) family: &'a Family,
+    pub(super) settings: &'a Settings,
+    pub(super) reported: Reported,
+    /// Includes a write that the cache has not seen yet.
+    pub(super) target: Target,
+    /// A probe has just reached an activator.
+    pub(super) probe_passed: bool,
+}
+
+pub(super) struct Plan {
+    pub(super) scale: Option<u32>,
+    /// The other writes, in order.
+    pub(super) writes: Vec<Write>,
+    pub(super) metric_status: Option<MetricStatus>,
+    /// The last pods stay until a probe reaches an activator.
+    pub(super) needs_probe: bool,
+    pub(super) recheck_after: Option<Duration>,
+    pub(super) fault: Option<Fault>,
+}
+
+/// `now` is the system clock's time, like those in the objects.
+///
+/// # Errors
+/// When the ServerlessService or the Metric is invalid.
+pub(super) fn plan(inputs: &Inputs<'_>, now: Moment, compat: Compat) -> Result<Plan, String> {
+    let Inputs { family, settings, reported, target, probe_passed } = *inputs;
+    let (pa, ready) = (family.pa(), family.ready());
+    let sks = family.existing(family.sks.as_deref())?;
+    let metric = family.existing(family.metric.as_deref())?;
+    let metric_spec = metric.as_ref().map(|metric| Existing { is: metric.is.spec.clone(), owned: metric.owned });
+    let is_labelled = |label| pa.meta.labels.get(label).is_some_and(|value: &String| !value.is_empty());
+    let seen = Seen {
+        pa,
+        config: &settings.autoscaler.borrow(),
+        progress_deadline: *settings.progress_deadline.borrow(),
+        sks: sks.as_ref(),
+        metric: metric_spec.as_ref(),
+        // Without a decision, the reconcile reports the missing label.
+        decision: reported.decision.filter(|_| is_labelled(CONFIGURATION_LABEL) && is_labelled(REVISION_LABEL)),
+        pods: Counts { ready, ..Counts::default() },
+        target,
+        // At zero there is nothing left for a probe to protect.
+        activator_answers: probe_passed || target == Target::Pods(0),
+    };
+    let mut outcome = pa::reconcile(&seen, now, compat);
+    let scale = outcome.writes.iter().find_map(|write| if let Write::Scale(pods) = write { Some(*pods) } else { None });
+    outcome.writes.retain(|write| !matches!(write, Write::Scale(_)));
+
+    // An update of the spec changes the Metric's version, so its status follows in the next plan.
+    let is_updated = outcome.writes.iter().any(|write| matches!(write, Write::UpdateMetric(_)));
+    let metric_status =
+        metric.filter(|metric| metric.owned && !is_updated).and_then(|Existing { is: metric, .. }| {
+            let is_scraped = ready > 0 && !metric.spec.scrape_target.is_empty();
+            let status =
+                metric.status.after(metric.generation, &reported.scrape_error.filter(|_| is_scraped).into(), now);
+            (status != metric.status).then_some(status)
+        });
+    Ok(Plan {
+        scale,
+        writes: outcome.writes,
+        metric_status,
+        needs_probe: outcome.probe == Probe::Failed && !seen.activator_answers,
+        recheck_after: outcome.recheck_after,
+        fault: outcome.fault,
+    })
+}

@@ -1,0 +1,74 @@
+//! The interface of a platform that applies bounds and scale-to-zero itself, as Knative's
+//! PodAutoscaler reconciler does. It gets the raw decisions in place of [`crate::world::Order`]s.
+
+use crate::active::{Active, Activity};
+use crate::decider::Status;
+use crate::revision::RevisionId;
+use crate::scrape::ScrapeError;
+use crate::world::Path;
+
+/// The autoscaler calls these methods under its own lock, so they must not block.
+pub trait Reconciler: Send + Sync {
+    /// Called when decisions on a revision begin. `None` for one that no autoscaler has scaled yet.
+    fn takeover(&self, revision: &RevisionId) -> Option<Takeover>;
+    /// Called after every evaluation, with the last valid decision.
+    fn decided(&self, revision: &RevisionId, decision: Status);
+    /// Called after every scrape round.
+    fn scraped(&self, revision: &RevisionId, error: Option<ScrapeError>);
+}
+
+/// The state in which the previous autoscaler left a revision.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Takeover {
+    /// Whether it is starting, active or idle.
+    pub activity: Activity,
+    /// The path last ordered.
+    pub path: Path,
+    /// The pods last ordered.
+    pub replicas: u32,
+}
+
+impl Takeover {
+    /// The pods to keep for one stable window. The windows start empty and activators reconnect
+    /// one by one, so the first decisions would take a busy revision for idle.
+    pub fn held(&self) -> i32 {
+        match self.activity.active() {
+            Active::No(_) => 0,
+            Active::Yes | Active::Starting(_) => i32::try_from(self.replicas).unwrap_or(i32::MAX),
+        }
+    }
+
+    /// The decision that changes nothing, to stand until there are stats. It is unknown (-1) where
+    /// no stat might ever replace it, or where a wake-up may be under way.
+    pub fn decision(&self, ready: u32) -> Status {
+        let desired = match self.activity.active() {
+            Active::No(_) if self.replicas == 0 => 0,
+            Active::Yes | Active::Starting(_) if ready > 0 && self.replicas > 0 => self.held(),
+            _ => -1,
+        };
+        Status { desired, excess_burst_capacity: if self.path == Path::Direct { 0 } else { -1 } }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::active::{Idle, Starting};
+    use crate::moment::Moment;
+
+    #[test]
+    fn only_running_revisions_are_held_and_only_ready_ones_have_a_decision() {
+        let (idle, starting) = (Active::No(Idle::NoTraffic), Active::Starting(Starting::Queued));
+        for (active, replicas, ready, expected) in [
+            (Active::Yes, 5, 1, (5, 5)),
+            (starting, 5, 1, (5, 5)),
+            (starting, 5, 0, (5, -1)),
+            (idle, 1, 1, (0, -1)),
+            (idle, 0, 0, (0, 0)),
+        ] {
+            let activity = Activity::restore(active, Moment::from_unix_millis(0), true);
+            let takeover = Takeover { activity, path: Path::Activator, replicas };
+            assert_eq!((takeover.held(), takeover.decision(ready).desired), expected, "{takeover:?}, {ready} ready");
+        }
+    }
+}
