@@ -7,6 +7,7 @@ mod floods;
 mod frontends;
 mod header_trust;
 mod held_connections;
+mod internal_tls;
 mod limits;
 mod pods;
 mod program;

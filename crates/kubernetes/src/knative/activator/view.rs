@@ -73,15 +73,16 @@ impl Inputs<'_> {
     }
 }
 
-/// Scaling is the autoscaler's matter, so those settings are placeholders.
+/// Scaling is the autoscaler's matter. Only the target is read, to tell when a burst is worth an early report.
 fn spec(revision: &RevisionInfo) -> RevisionSpec {
     let unused = Duration::ZERO;
+    let limit = Some(f64::from(revision.container_concurrency)).filter(|limit| *limit > 0.0);
     RevisionSpec {
         service: revision.service.clone(),
         configuration: revision.configuration.clone(),
         container_concurrency: revision.container_concurrency,
         timeouts: revision.timeouts,
-        scale: ScaleSpec::KNATIVE,
+        scale: ScaleSpec { target: limit.unwrap_or(ScaleSpec::KNATIVE.target), ..ScaleSpec::KNATIVE },
         windows: WindowSpec { stable: unused, panic: unused, aggregation: Aggregation::Linear },
         bounds: Bounds {
             min_scale: 0,
