@@ -10,6 +10,8 @@ pub(crate) mod history;
 mod pace;
 pub mod schedule;
 pub mod state;
+#[cfg(test)]
+mod tests;
 
 use crate::diagnostics::record::tap::Tap;
 use crate::stats::forward::Owners;

@@ -1,8 +1,10 @@
 //! Tests against a real cluster with the chart installed. `tests/cluster/run` starts them.
 //!
-//! Those in `services` run side by side. Those in `system` disrupt or
-//! measure the installation and run one at a time. Lines that begin with `figure:` are measurements.
+//! Those in `services` run side by side. Those in `system` disrupt or measure the installation, and
+//! those in `knative` bring their own; both run one at a time.
+//! Lines that begin with `figure:` are measurements.
 
+mod knative;
 mod services {
     mod chart;
     mod injection;

@@ -23,6 +23,9 @@ pub(crate) fn path(namespace: &str, resource: &str) -> String {
         "ingresses" => "apis/networking.k8s.io/v1",
         "gateways" | "httproutes" => "apis/gateway.networking.k8s.io/v1",
         "leases" => "apis/coordination.k8s.io/v1",
+        "revisions" => "apis/serving.knative.dev/v1",
+        "podautoscalers" | "metrics" => "apis/autoscaling.internal.knative.dev/v1alpha1",
+        "serverlessservices" => "apis/networking.internal.knative.dev/v1alpha1",
         _ => "api/v1",
     };
     format!("/{group}/namespaces/{namespace}/{resource}")
