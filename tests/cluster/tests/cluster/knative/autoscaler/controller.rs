@@ -1,8 +1,8 @@
 //! Stands in for the one part of Knative's controller that reacts to the autoscaler: it points each
 //! ServerlessService's public Endpoints at the pods or the activators, and reports that.
 
-use super::installation::Installation;
-use super::recording::Recording;
+use crate::knative::installation::Installation;
+use crate::knative::recording::Recording;
 use crate::support::*;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, Mutex};

@@ -1,13 +1,11 @@
 //! The autoscaler, with our activator and sidecar, and with only the permissions that Knative's used.
 
 mod controller;
-mod installation;
-mod recording;
 
+use super::installation::{Installation, Release};
+use super::recording::Recording;
 use crate::support::*;
 use controller::Controller;
-use installation::{Installation, Release};
-use recording::Recording;
 
 #[test]
 fn the_objects_at_rest_are_the_recorded_ones() {

@@ -37,7 +37,12 @@ impl Installation {
         knative.permit("autoscaler", release);
         knative.permit("activator", Release::Current);
         knative.deploy("autoscaler", "autoscaler", buckets, &[("http", 8080, 8080)]);
-        knative.deploy("activator", "activator-service", 1, &[("http", 80, 8012), ("http2", 81, 8013)]);
+        knative.deploy(
+            "activator",
+            "activator-service",
+            1,
+            &[("http", 80, 8012), ("http2", 81, 8013), ("http-profiling", 8008, 8008)],
+        );
         knative.system.until_pods("autoscaler", buckets);
         knative.system.until_pods("activator", 1);
         knative
@@ -170,8 +175,9 @@ fn define_resources() {
         ("autoscaling.internal.knative.dev", "v1alpha1", "PodAutoscaler", &["serviceName", "metricsServiceName"]),
         ("autoscaling.internal.knative.dev", "v1alpha1", "Metric", &[]),
         ("networking.internal.knative.dev", "v1alpha1", "ServerlessService", &[]),
+        ("networking.internal.knative.dev", "v1alpha1", "Ingress", &[]),
     ] {
-        let plural = format!("{}s", kind.to_lowercase());
+        let plural = format!("{}{}", kind.to_lowercase(), if kind.ends_with('s') { "es" } else { "s" });
         let status = merged(any.clone(), json!({"required": required}));
         let schema = json!({"openAPIV3Schema": merged(any.clone(), json!({"properties": {"status": status}}))});
         let definition = json!({
