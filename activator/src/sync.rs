@@ -135,8 +135,9 @@ impl Writer {
         let (config, budget) = (&self.activator.shared.config, &self.activator.shared.probe_budget);
         let readiness =
             config.cluster.as_ref().map(|cluster| Box::new(Readiness::new(cluster, config.compat, id, budget)));
-        let tls = self.activator.shared.roots.get().map(|roots| internal_tls::of(id, roots));
-        let revision = Arc::new(Revision { tls, ..self.create(id.clone(), view, readiness) });
+        let mut revision = self.create(id.clone(), view, readiness);
+        revision.tls = self.activator.shared.roots.get().map(|roots| internal_tls::of(id, roots));
+        let revision = Arc::new(revision);
         if revision.readiness.is_some() {
             let worker = self.workers.least_busy();
             worker.spawn(prober::run(revision.clone(), worker.clone()));
