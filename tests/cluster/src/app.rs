@@ -19,7 +19,8 @@ pub(crate) async fn serve() -> anyhow::Result<()> {
     let mut term = signal(SignalKind::terminate())?;
     tokio::select! {
         failed = listen(8080) => failed,
-        failed = listen(9090) => failed,
+        // In a revision's pod, 9090 is the sidecar's.
+        failed = listen(9090), if std::env::var_os("K_REVISION").is_none() => failed,
         _ = term.recv() => Ok(()),
     }
 }
