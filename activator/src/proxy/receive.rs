@@ -41,9 +41,7 @@ pub(super) fn general(
     request: Request<Incoming>,
 ) -> Result<(Box<Session>, Box<InboundRequest>), Box<Response<Body>>> {
     let (mut parts, incoming) = request.into_parts();
-    if activator.shared.is_ingress() {
-        RouteProbe::detect(&mut parts, &activator.shared);
-    }
+    let route_probe = RouteProbe::take(&mut parts, &activator.shared);
     headers::receive(&mut parts.headers, downstream.ip(), activator.shared.trust());
     if let Some(probe) = Probe::detect(&parts.headers, &activator, &downstream) {
         return Err(Box::new(probe.response(&activator.shared.health)));
@@ -55,6 +53,9 @@ pub(super) fn general(
     let upgrade = headers::upgrade_protocol(&parts.headers).and_then(|_| incoming.on_upgrade());
     let (interim, idempotent) = (incoming.interim(), head::is_idempotent(&parts));
     rewrite_headers(&mut session, &mut parts);
+    if let Some(probe) = route_probe {
+        parts.extensions.insert(probe);
+    }
     if session.downstream.fds_scarce {
         let response = reject::response(&session.activator, None, Refusal::new(Reason::FdLimit).closing());
         return Err(Box::new(respond::finish(&mut session, response)));

@@ -17,17 +17,16 @@ const PROBE: HeaderValue = HeaderValue::from_static("probe");
 pub(super) struct RouteProbe(Option<HeaderValue>);
 
 impl RouteProbe {
-    /// Moves the probe headers into the extension, if the request matches a route that has a hash.
-    pub(super) fn detect(parts: &mut Parts, scope: &Scope) {
-        let Listener::Ingress { port, .. } = scope.listener else { return };
+    /// Takes the probe headers, if the request matches a route that has a hash.
+    pub(super) fn take(parts: &mut Parts, scope: &Scope) -> Option<RouteProbe> {
+        let Listener::Ingress { port, .. } = scope.listener else { return None };
         if parts.headers.get(NETWORK_PROBE) != Some(&PROBE) {
-            return;
+            return None;
         }
-        let table = scope.table.load();
-        let Some(own) = table.ports.get(&port).and_then(|port| routing::probe_hash(port, parts)) else { return };
+        let own = routing::probe_hash(scope.table.load().ports.get(&port)?, parts)?;
         parts.headers.remove(NETWORK_PROBE);
         let hash = parts.headers.remove(NETWORK_HASH).map(|sent| if sent == "override" { own } else { sent });
-        parts.extensions.insert(RouteProbe(hash));
+        Some(RouteProbe(hash))
     }
 
     /// A plain upstream gets the probe. For a revision we respond, as Knative's activator does.
