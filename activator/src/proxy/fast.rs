@@ -29,6 +29,7 @@ pub(super) async fn forward(ctx: Box<RequestContext>, mut request: FastRequest) 
 
 /// Waits for a slot, and returns the rest of the request's work.
 #[expect(clippy::manual_async_fn, reason = "`async fn` stores its arguments twice, enlarging the future")]
+#[expect(clippy::async_yields_async, reason = "the rest is boxed only once the request has left the queue")]
 fn acquire(mut ctx: Box<RequestContext>, request: FastRequest) -> impl Future<Output = Answering<Body>> {
     async move {
         let rest: Answering<Body> = match poll_fn(|cx| queue::poll_acquire(&mut ctx, None, cx)).await {

@@ -35,6 +35,7 @@ pub(super) fn fast(activator: Activator, downstream: Arc<Downstream>, request: &
 }
 
 /// Prepares a request for the next hop, or responds to it.
+#[expect(clippy::type_complexity, reason = "the parts are boxed apart, because they are freed apart")]
 pub(super) fn general(
     activator: Activator,
     downstream: Arc<Downstream>,

@@ -1,5 +1,5 @@
-//! Writes the status of our KIngresses. The ready replica with the lowest address does it. That
-//! needs no Lease, because two writers during a rollout write the same thing.
+//! Writes the status of our KIngresses. Every ready replica may, and they would write the same, so
+//! no Lease is needed. The one with the lowest address goes first, and the others find the work done.
 
 use super::{Config, replicas};
 use crate::cluster::Name;
@@ -17,14 +17,18 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
 /// Objects that are checked and written at a time.
 const CONCURRENCY: usize = 16;
 /// The pause before unfinished objects are tried again. It doubles while nothing changes.
 const RETRY: Duration = Duration::from_millis(10);
-const RETRY_MAX: Duration = Duration::from_secs(5);
+const RETRY_MAX: Duration = Duration::from_secs(2);
+/// How long objects may stay unfinished before that is logged, and how often it is then.
+const WARN_AFTER: Duration = Duration::from_secs(5);
+/// How much later than the one before it a replica looks at a change.
+const STAGGER: Duration = Duration::from_secs(1);
 /// Messages quote users' values.
 const MESSAGE_CHARS_MAX: usize = 1024;
 
@@ -47,25 +51,32 @@ impl Writer {
         mut states: watch::Receiver<Arc<States>>,
         mut replicas: watch::Receiver<Option<BTreeSet<IpAddr>>>,
     ) {
-        let (mut settled, mut pause) = (States::new(), RETRY);
+        let (mut settled, mut pause, mut failing_since) = (States::new(), RETRY, None::<Instant>);
         loop {
+            let rank = replicas.borrow().iter().flatten().position(|replica| *replica == self.own);
+            if let Some(rank @ 1..) = rank {
+                tokio::time::sleep(STAGGER.mul_f64(rank as f64)).await;
+            }
             let all = states.borrow_and_update().clone();
             let ready = replicas.borrow_and_update().clone().unwrap_or_default();
             settled.retain(|name, state| all.get(name) == Some(state));
-            let is_writer = ready.first() == Some(&self.own);
+            let is_writer = ready.contains(&self.own);
             let due = all.iter().filter(|(name, _)| is_writer && !settled.contains_key(name));
             let due: Vec<_> = due.map(|(name, state)| self.settle(name, state, &ready)).collect();
             let results: Vec<_> = futures::stream::iter(due).buffer_unordered(CONCURRENCY).collect().await;
-            let mut unfinished = false;
+            let mut failure = None;
             for (name, result) in results {
                 match result {
                     Ok(()) => _ = settled.insert(name.clone(), all[name].clone()),
-                    Err(error) if pause == RETRY_MAX && !unfinished => {
-                        tracing::warn!(ingress = %name, error, "cannot update a KIngress's status; retrying");
-                        unfinished = true;
-                    }
-                    Err(_) => unfinished = true,
+                    Err(error) => failure = Some((name, error)),
                 }
+            }
+            let unfinished = failure.is_some();
+            failing_since = failing_since.or_else(|| Some(Instant::now())).filter(|_| unfinished);
+            if let Some((name, error)) = failure
+                && failing_since.take_if(|since| since.elapsed() >= WARN_AFTER).is_some()
+            {
+                tracing::warn!(ingress = %name, error, "cannot update a KIngress's status; retrying");
             }
             pause = tokio::select! {
                 Ok(()) = states.changed() => RETRY,
