@@ -3,6 +3,7 @@
 //! `kube-lease-manager` cannot share a Lease with client-go: it takes a released Lease for a held
 //! one, and writes without a resource version.
 
+use super::write::message;
 use super::{Config, address};
 use crate::cluster::Name;
 use crate::cluster::cache::{Cache, Entry, RETRY};
@@ -112,7 +113,7 @@ impl Election {
                 // Another replica was faster.
                 Ok(Err(error)) if code(&error) == Some(409) => RETRY,
                 Ok(Err(error)) => {
-                    tracing::warn!(bucket, %error, "cannot read or write the Lease");
+                    tracing::warn!(bucket, error = message(&error), "cannot read or write the Lease");
                     RETRY
                 }
                 Err(_) => Duration::ZERO,
@@ -185,7 +186,7 @@ impl Election {
                 published = false;
             } else if !published {
                 if let Err(error) = address::publish(&self.clients, bucket, self.ip).await {
-                    tracing::warn!(bucket, %error, "cannot publish the bucket's address; retrying");
+                    tracing::warn!(bucket, error = message(&error), "cannot publish the bucket's address; retrying");
                     sleep(self.config.retry_period).await;
                     continue;
                 }
@@ -208,7 +209,7 @@ impl Election {
             result = self.try_release(bucket).await;
         }
         if let Err(error) = result {
-            tracing::warn!(bucket, %error, "cannot release the Lease; it will expire");
+            tracing::warn!(bucket, error = message(&error), "cannot release the Lease; it will expire");
         }
     }
 

@@ -3,7 +3,7 @@
 
 use super::objects::{Family, Workload};
 use super::plan::{Inputs, Plan, plan};
-use super::write::Writer;
+use super::write::{Writer, message};
 use super::{Context, probe};
 use crate::cluster::Name;
 use crate::controller::{ERRORS, code};
@@ -116,7 +116,7 @@ pub(super) async fn run(context: Arc<Context>, name: Name, inbox: Arc<Inbox>) {
                 // A conflict or a missing object only means that a cache is a moment behind.
                 if !matches!(code(&error), Some(404 | 409)) {
                     metrics::counter!(ERRORS).increment(1);
-                    worker.report(Some(format!("a write failed and will be retried: {error}")));
+                    worker.report(Some(format!("a write failed and will be retried: {}", message(&error))));
                 }
                 let doubled = RETRY.1.min(retry * 2);
                 Some(std::mem::replace(&mut retry, doubled))

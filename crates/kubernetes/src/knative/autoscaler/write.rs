@@ -67,3 +67,8 @@ impl Writer<'_> {
         Api::namespaced_with(self.client.clone(), &self.family.pa().meta.namespace, &api_resource(kind))
     }
 }
+
+/// An error for the log. kube's own text repeats the API server's message in a dump of its status.
+pub(super) fn message(error: &kube::Error) -> String {
+    if let kube::Error::Api(status) = error { status.message.clone() } else { error.to_string() }
+}

@@ -55,7 +55,7 @@ fn the_objects_at_rest_are_the_recorded_ones() {
 fn plain(ns: &Namespace) {
     Recording::load("plain.1-ready").deploy(ns).until_at_rest(ns);
     Recording::load("plain.2-zero").until_at_rest(ns);
-    ns.curl(&format!("plain-00001.{}/0", ns.0));
+    ns.curl(&host(ns, "plain"));
     Recording::load("plain.3-woken").until_at_rest(ns);
     with_connections(ns, "plain", 60, || Recording::load("plain.4-load").until_at_rest(ns));
     Recording::load("plain.2-zero").until_at_rest(ns);
@@ -79,7 +79,7 @@ fn serve(knative: &Installation, ns: &Namespace, controller: &Controller) {
     };
     select_nodes(json!({"zeroscale.dev/no-such-node": "true"}));
     std::thread::scope(|scope| {
-        scope.spawn(|| ns.curl(&format!("serve-00001.{}/0", ns.0)));
+        scope.spawn(|| ns.curl(&host(ns, "serve")));
         Recording::load("serve.3-woken").until_at_rest(ns);
         select_nodes(Value::Null);
     });
@@ -97,9 +97,14 @@ fn h2c(ns: &Namespace) {
     until("h2c at zero", || ns.get("deployments/h2c-00001-deployment")["spec"]["replicas"] == 0);
 }
 
+/// The activator takes the revision from the full name of its Service.
+fn host(ns: &Namespace, service: &str) -> String {
+    format!("{service}-00001.{}.svc.cluster.local", ns.0)
+}
+
 /// Keeps connections busy with requests of 200 ms, from before `check` until it is done.
 fn with_connections(ns: &Namespace, service: &str, connections: usize, check: impl FnOnce() + Send) {
-    let load = || ns.exec(&format!("hey -z 3s -c {connections} http://{service}-00001.{}/200", ns.0));
+    let load = || ns.exec(&format!("hey -z 3s -c {connections} http://{}/200", host(ns, service)));
     assert_contains(&load(), "[200]");
     std::thread::scope(|scope| {
         let check = scope.spawn(check);
@@ -116,8 +121,10 @@ fn replicas_hand_over_buckets_without_scaling_a_busy_revision() {
     let ns = Namespace::with("buckets", json!({}));
     let _controller = Controller::start(&knative, &ns);
     knative.configure("scale-to-zero-grace-period", "1s");
+    // A stall of the test machine must not add a pod.
+    knative.configure("max-scale", "1");
     Recording::load("plain.1-ready").deploy(&ns).until_at_rest(&ns);
-    let host = format!("plain-00001.{}", ns.0);
+    let host = host(&ns, "plain");
     until("kube-proxy", || ns.try_exec(&format!("curl -sf --max-time 5 {host}/0"), b"").is_ok());
 
     let until_busy = || {
