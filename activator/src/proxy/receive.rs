@@ -2,6 +2,7 @@
 
 use super::context::{InboundRequest, Session};
 use super::probes::Probe;
+use super::route_probe::RouteProbe;
 use super::{reject, respond};
 use crate::Activator;
 use http::header::EXPECT;
@@ -28,18 +29,20 @@ static LOGGED: [HeaderName; 2] = [headers::ORIGINAL_HOST, headers::PROXY_REQUEST
 
 /// The codec has sanitized a fast request already, and sends probes to the general path.
 pub(super) fn fast(activator: Activator, downstream: Arc<Downstream>, request: &FastRequest) -> Session {
-    let (arrived, observer) = (Instant::now(), &activator.shared.config.observer);
-    let telemetry = observer.begin_fast(request, &downstream, clock::at(arrived));
+    let arrived = Instant::now();
+    let telemetry = activator.shared.observed(|observer| observer.begin_fast(request, &downstream, clock::at(arrived)));
     Session::new(activator, downstream, telemetry, arrived)
 }
 
 /// Prepares a request for the next hop, or responds to it.
+#[expect(clippy::type_complexity, reason = "the parts are boxed apart, because they are freed apart")]
 pub(super) fn general(
     activator: Activator,
     downstream: Arc<Downstream>,
     request: Request<Incoming>,
 ) -> Result<(Box<Session>, Box<InboundRequest>), Box<Response<Body>>> {
     let (mut parts, incoming) = request.into_parts();
+    let route_probe = RouteProbe::take(&mut parts, &activator.shared);
     headers::receive(&mut parts.headers, downstream.ip(), activator.shared.trust());
     if let Some(probe) = Probe::detect(&parts.headers, &activator, &downstream) {
         return Err(Box::new(probe.response(&activator.shared.health)));
@@ -51,6 +54,9 @@ pub(super) fn general(
     let upgrade = headers::upgrade_protocol(&parts.headers).and_then(|_| incoming.on_upgrade());
     let (interim, idempotent) = (incoming.interim(), head::is_idempotent(&parts));
     rewrite_headers(&mut session, &mut parts);
+    if let Some(probe) = route_probe {
+        parts.extensions.insert(probe);
+    }
     if session.downstream.fds_scarce {
         let response = reject::response(&session.activator, None, Refusal::new(Reason::FdLimit).closing());
         return Err(Box::new(respond::finish(&mut session, response)));
@@ -71,16 +77,17 @@ fn rewrite_headers(session: &mut Session, parts: &mut Parts) {
 }
 
 fn start_telemetry(activator: &Activator, downstream: &Downstream, parts: &Parts, body: &Incoming) -> RequestTelemetry {
-    let config = &activator.shared.config;
-    if config.observer.is_off() {
-        return RequestTelemetry::off();
-    }
-    config.observer.begin(&RequestFacts {
-        parts,
-        target: AsItCame::of(parts),
-        peer: downstream.peer,
-        by_agent: activator.shared.may_be_kubelet(downstream),
-        tls: downstream.tls,
-        body_length: body.size_hint().exact(),
+    activator.shared.observed(|observer| {
+        if observer.is_off() {
+            return RequestTelemetry::off();
+        }
+        observer.begin(&RequestFacts {
+            parts,
+            target: AsItCame::of(parts),
+            peer: downstream.peer,
+            by_agent: activator.shared.may_be_kubelet(downstream),
+            tls: downstream.tls,
+            body_length: body.size_hint().exact(),
+        })
     })
 }
