@@ -13,15 +13,12 @@ use tokio::task::coop::poll_proceed;
 use tokio_rustls::TlsStream;
 
 /// A TCP stream, or either end of a TLS connection.
-pub type Socket = MaybeTls<TlsStream<TcpStream>>;
-
-/// A TCP stream, or the TLS stream `T`.
 #[derive(Debug)]
-pub enum MaybeTls<T> {
+pub enum Socket {
     /// Unencrypted.
     Plain(TcpStream),
     /// After a completed handshake.
-    Tls(Box<T>),
+    Tls(Box<TlsStream<TcpStream>>),
 }
 
 impl Socket {
@@ -118,31 +115,31 @@ fn poll_at_once(
     Poll::Ready(Some(written))
 }
 
-impl<T> From<TcpStream> for MaybeTls<T> {
-    fn from(socket: TcpStream) -> MaybeTls<T> {
-        MaybeTls::Plain(socket)
+impl From<TcpStream> for Socket {
+    fn from(socket: TcpStream) -> Socket {
+        Socket::Plain(socket)
     }
 }
 
-impl<T: AsyncRead + Unpin> AsyncRead for MaybeTls<T> {
+impl AsyncRead for Socket {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            MaybeTls::Plain(socket) => Pin::new(socket).poll_read(cx, buf),
-            MaybeTls::Tls(stream) => Pin::new(stream).poll_read(cx, buf),
+            Socket::Plain(socket) => Pin::new(socket).poll_read(cx, buf),
+            Socket::Tls(stream) => Pin::new(stream).poll_read(cx, buf),
         }
     }
 }
 
-impl<T: AsyncWrite + Unpin> AsyncWrite for MaybeTls<T> {
+impl AsyncWrite for Socket {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         match self.get_mut() {
-            MaybeTls::Plain(socket) => {
+            Socket::Plain(socket) => {
                 match ready!(poll_at_once(socket, cx, buf.len(), |socket| socket.try_write(buf))) {
                     Some(written) => Poll::Ready(written),
                     None => Pin::new(socket).poll_write(cx, buf),
                 }
             }
-            MaybeTls::Tls(stream) => Pin::new(stream).poll_write(cx, buf),
+            Socket::Tls(stream) => Pin::new(stream).poll_write(cx, buf),
         }
     }
 
@@ -152,14 +149,14 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for MaybeTls<T> {
         bufs: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
-            MaybeTls::Plain(socket) => {
+            Socket::Plain(socket) => {
                 let length = bufs.iter().map(|buf| buf.len()).sum();
                 match ready!(poll_at_once(socket, cx, length, |socket| socket.try_write_vectored(bufs))) {
                     Some(written) => Poll::Ready(written),
                     None => Pin::new(socket).poll_write_vectored(cx, bufs),
                 }
             }
-            MaybeTls::Tls(stream) => Pin::new(stream).poll_write_vectored(cx, bufs),
+            Socket::Tls(stream) => Pin::new(stream).poll_write_vectored(cx, bufs),
         }
     }
 
@@ -169,15 +166,15 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for MaybeTls<T> {
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            MaybeTls::Plain(_) => Poll::Ready(Ok(())),
-            MaybeTls::Tls(stream) => Pin::new(stream).poll_flush(cx),
+            Socket::Plain(_) => Poll::Ready(Ok(())),
+            Socket::Tls(stream) => Pin::new(stream).poll_flush(cx),
         }
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            MaybeTls::Plain(socket) => Pin::new(socket).poll_shutdown(cx),
-            MaybeTls::Tls(stream) => Pin::new(stream).poll_shutdown(cx),
+            Socket::Plain(socket) => Pin::new(socket).poll_shutdown(cx),
+            Socket::Tls(stream) => Pin::new(stream).poll_shutdown(cx),
         }
     }
 }
