@@ -125,6 +125,8 @@ struct Shared {
     health: health::Health,
     /// Ends upgraded connections: first with a close frame, then by dropping them.
     tunnels: Shutdown,
+    /// See [`Activator::time_out_mute_tunnels`].
+    tunnels_must_start: AtomicBool,
     /// Notified when a request is queued at zero.
     waits: Notify,
     tracked: stats::tracked::Tracked,
@@ -191,6 +193,7 @@ impl Activator {
             ingress: OnceLock::new(),
             sockets: keeper::Client::default(),
             routes_applied: watch::Sender::default(),
+            tunnels_must_start: AtomicBool::new(false),
             roots: OnceLock::new(),
             replaced_observer: OnceLock::new(),
             config,
@@ -225,6 +228,12 @@ impl Activator {
     /// Makes it use TLS to pods at Knative's TLS ports, and verify them against `roots`. Call it before [`run`].
     pub fn verify_pods(&self, roots: Roots) {
         let _ = self.shared.roots.set(roots);
+    }
+
+    /// Closes an upgraded connection on which the app sends nothing within the response-start
+    /// timeout, as Knative's users expect. Otherwise the `101` counts as the response's start.
+    pub fn time_out_mute_tunnels(&self) {
+        self.shared.tunnels_must_start.store(true, Ordering::Relaxed);
     }
 
     /// Observes new requests with `observer`, which must share the metrics of the configured one.

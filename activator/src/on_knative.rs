@@ -89,6 +89,7 @@ pub(crate) async fn join(
     link: &Shutdown,
     side_ports: &Shutdown,
 ) -> Result<Joined, String> {
+    activator.time_out_mute_tunnels();
     let ports = &settings.ports;
     let config = Config {
         address: options.address,

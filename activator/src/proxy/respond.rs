@@ -13,6 +13,7 @@ use plumbing::message::reason::LocalReason;
 use plumbing::protocol::h1::{OnUpgrade, Relay, Source, Withheld};
 use plumbing::runtime::clock;
 use plumbing::server::{grpc_status, tunnel};
+use std::sync::atomic::Ordering;
 
 pub(super) fn respond(
     ctx: &mut RequestContext,
@@ -39,7 +40,9 @@ pub(super) fn respond(
             let timeouts = upstream::timeouts(ctx);
             let limits = tunnel::Limits { life: timeouts.upgrade, idle: timeouts.idle };
             let guard = Box::new((guard, ctx.session.telemetry.take().tunnels()));
-            tunnel::open(sides, websocket, limits, &ctx.session.downstream.worker, &shared.tunnels, guard);
+            let first_byte = timeouts.response_start.filter(|_| shared.tunnels_must_start.load(Ordering::Relaxed));
+            let worker = &ctx.session.downstream.worker;
+            tunnel::open_expecting(sides, websocket, (limits, first_byte), worker, &shared.tunnels, guard);
             Body::empty()
         } else {
             deadlines.answered();

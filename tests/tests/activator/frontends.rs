@@ -111,3 +111,36 @@ async fn an_upgrade_survives_a_refused_connection_and_a_handback() {
         assert_eq!(client.read_u8().await.unwrap(), 7);
     }
 }
+
+#[tokio::test]
+async fn under_knative_only_a_tunnel_whose_app_stays_mute_hits_the_response_start_timeout() {
+    const UPGRADE: &str = "connection: upgrade\r\nupgrade: echo\r\n\r\n";
+    let app = rig::app(|mut stream| async move {
+        read_head(&mut stream).await;
+        let _ = stream.write_all(format!("HTTP/1.1 101 Switching\r\n{UPGRADE}").as_bytes()).await;
+        let (mut from, mut to) = stream.split();
+        let _ = tokio::io::copy(&mut from, &mut to).await;
+    })
+    .await;
+    let (pod, mut bench) = (rig::sidecar(rig::sidecar_config(app, 0)).await, bench(0, |_| {}).await);
+    bench.spec.timeouts.response_start = Some(Duration::from_secs(1));
+    bench.ready(&[("pod", pod.address)]).await;
+    let open = async || {
+        let mut client = send(bench.address, &format!("GET / HTTP/1.1\r\nhost: a\r\n{UPGRADE}")).await;
+        assert!(read_head(&mut client).await.starts_with("HTTP/1.1 101"));
+        client
+    };
+    let echo = async |client: &mut tokio::net::TcpStream| {
+        client.write_u8(7).await.unwrap();
+        assert_eq!(client.read_u8().await.unwrap(), 7);
+    };
+    let mut by_default = open().await;
+    bench.activator.time_out_mute_tunnels();
+    let mut started = open().await;
+    echo(&mut started).await;
+
+    let mut mute = open().await;
+    assert!(tokio::time::timeout(rig::PATIENCE, mute.read_u8()).await.unwrap().is_err());
+    echo(&mut by_default).await;
+    echo(&mut started).await;
+}

@@ -11,7 +11,7 @@ use crate::server::worker::Worker;
 use parking_lot::Mutex;
 use std::io;
 use std::pin::{Pin, pin};
-use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -33,9 +33,21 @@ pub const LAST_WORDS: Duration = Duration::from_millis(500);
 /// Runs the tunnel as a task of `tunnels`. A drain ends it, for a WebSocket with a close frame; a
 /// stop drops it.
 pub fn open(
-    (client, pod): (OnUpgrade, Upgraded),
+    sides: (OnUpgrade, Upgraded),
     is_websocket: bool,
     limits: Limits,
+    worker: &Worker,
+    tunnels: &Shutdown,
+    guard: Guard,
+) {
+    open_expecting(sides, is_websocket, (limits, None), worker, tunnels, guard);
+}
+
+/// [`open`] with a timeout for the first byte that the pod sends after the handshake.
+pub fn open_expecting(
+    (client, pod): (OnUpgrade, Upgraded),
+    is_websocket: bool,
+    limits: (Limits, Option<Duration>),
     worker: &Worker,
     tunnels: &Shutdown,
     guard: Guard,
@@ -54,7 +66,7 @@ pub fn open(
         }));
     } else {
         worker.spawn(tunnels.track(async move {
-            tokio::select! { () = join(client, pod, limits, wheel, guard) => {}, () = over.draining() => {} }
+            tokio::select! { () = relay(client, pod, limits, wheel, guard, None) => {}, () = over.draining() => {} }
         }));
     }
 }
@@ -64,7 +76,7 @@ pub async fn join<P>(client: OnUpgrade, pod: P, limits: Limits, wheel: Wheel, gu
 where
     P: AsyncRead + AsyncWrite + Unpin,
 {
-    relay(client, pod, limits, wheel, guard, None).await;
+    relay(client, pod, (limits, None), wheel, guard, None).await;
 }
 
 /// [`join`], but a timeout first signals `timed_out` and allows [`LAST_WORDS`]
@@ -72,7 +84,7 @@ where
 async fn relay<P>(
     client: OnUpgrade,
     mut pod: P,
-    limits: Limits,
+    (limits, first_byte): (Limits, Option<Duration>),
     wheel: Wheel,
     guard: Guard,
     timed_out: Option<CancellationToken>,
@@ -81,9 +93,13 @@ async fn relay<P>(
 {
     let _guard = guard;
     let Ok(client) = client.await else { return };
-    let last_byte = Arc::new(Mutex::new(Instant::now()));
+    let (last_byte, pod_has_sent) = (Mutex::new(Instant::now()), AtomicBool::new(false));
     // All traffic crosses the client's side, so watching that is enough.
-    let mut client = Watched { side: client, last_byte: last_byte.clone() };
+    let mut client = Watched { side: client, last_byte: &last_byte, written: &pod_has_sent };
+    let mute = async {
+        over(first_byte, &wheel).await;
+        (!pod_has_sent.load(Ordering::Relaxed)).then_some(())
+    };
     let over = over(limits.life, &wheel);
     let silent = silent(limits.idle, &wheel, &last_byte);
     let mut copying = pin!(tokio::io::copy_bidirectional(&mut client, &mut pod));
@@ -96,6 +112,7 @@ async fn relay<P>(
         }
         () = over => Reason::UpgradeTimeout,
         () = silent => Reason::IdleTimeout,
+        Some(()) = mute => Reason::FirstByteTimeout,
     };
     tracing::info!(%reason, "an upgraded connection was closed");
     if let Some(timed_out) = timed_out {
@@ -123,18 +140,19 @@ async fn silent(idle: Option<Duration>, wheel: &Wheel, last_byte: &Mutex<Instant
 }
 
 /// The client's side; notes when bytes went either way.
-struct Watched {
+struct Watched<'a> {
     side: Upgraded,
-    last_byte: Arc<Mutex<Instant>>,
+    last_byte: &'a Mutex<Instant>,
+    written: &'a AtomicBool,
 }
 
-impl Watched {
+impl Watched<'_> {
     fn moved(&self) {
         *self.last_byte.lock() = Instant::now();
     }
 }
 
-impl AsyncRead for Watched {
+impl AsyncRead for Watched<'_> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let before = buf.filled().len();
         let read = Pin::new(&mut self.side).poll_read(cx, buf);
@@ -145,11 +163,12 @@ impl AsyncRead for Watched {
     }
 }
 
-impl AsyncWrite for Watched {
+impl AsyncWrite for Watched<'_> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.side).poll_write(cx, buf);
         if matches!(written, Poll::Ready(Ok(bytes)) if bytes > 0) {
             self.moved();
+            self.written.store(true, Ordering::Relaxed);
         }
         written
     }
