@@ -68,6 +68,7 @@ impl Deadlines {
     }
 
     /// Ready with the timeout that expired.
+    #[inline]
     pub fn poll_passed(&mut self, cx: &mut Context<'_>) -> Poll<Reason> {
         loop {
             let (due, reason) = self.next();

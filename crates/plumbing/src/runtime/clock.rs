@@ -17,6 +17,7 @@ struct Anchor {
 /// Smaller differences between the clocks are noise from reading them in turn.
 const STEP_MIN: Duration = Duration::from_millis(100);
 
+#[inline]
 fn anchor() -> &'static Anchor {
     static ANCHOR: OnceLock<Anchor> = OnceLock::new();
     ANCHOR.get_or_init(|| Anchor { wall: system_time(), runtime: Instant::now(), monotonic: std::time::Instant::now() })
@@ -35,6 +36,7 @@ pub fn now() -> Moment {
 }
 
 /// The moment of an instant.
+#[inline]
 pub fn at(instant: Instant) -> Moment {
     let &Anchor { runtime: anchor, wall, .. } = anchor();
     match instant.checked_duration_since(anchor) {

@@ -23,6 +23,7 @@ pub enum Socket {
 
 impl Socket {
     /// The underlying socket.
+    #[inline]
     pub fn tcp(&self) -> &TcpStream {
         match self {
             Socket::Plain(socket) => socket,
@@ -30,6 +31,7 @@ impl Socket {
         }
     }
 
+    #[inline]
     pub(crate) fn is_plain(&self) -> bool {
         matches!(self, Socket::Plain(_))
     }
@@ -87,6 +89,7 @@ impl Socket {
     }
 
     /// True if the runtime considers the socket readable.
+    #[inline]
     pub(crate) fn has_input(&self) -> bool {
         self.tcp().try_io(Interest::READABLE, || Ok(())).is_ok()
     }
@@ -131,6 +134,7 @@ impl AsyncRead for Socket {
 }
 
 impl AsyncWrite for Socket {
+    #[inline]
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         match self.get_mut() {
             Socket::Plain(socket) => {
@@ -164,6 +168,7 @@ impl AsyncWrite for Socket {
         true
     }
 
+    #[inline]
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
             Socket::Plain(_) => Poll::Ready(Ok(())),
