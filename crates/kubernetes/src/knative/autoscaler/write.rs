@@ -2,7 +2,7 @@
 
 use super::objects::{Family, Stored, api_resource};
 use super::parse::Resource;
-use crate::controller::post_params;
+use crate::controller::{code, post_params};
 use crate::names;
 use k8s_openapi::api::apps::v1::Deployment;
 use knative::metric::MetricStatus;
@@ -36,7 +36,13 @@ impl Writer<'_> {
                 let patch = Patch::<()>::Json(serde_json::from_value(write.body(pa)).map_err(kube::Error::SerdeError)?);
                 let params = PatchParams { field_manager: Some(names::MANAGER.to_owned()), ..PatchParams::default() };
                 let api = Api::<Deployment>::namespaced(self.client.clone(), &pa.meta.namespace);
-                api.patch_scale(&pa.spec.target.name, &params, &patch).await.map(drop)
+                match api.patch_scale(&pa.spec.target.name, &params, &patch).await {
+                    // Older releases grant access to the Deployment, but not to its scale.
+                    Err(error) if code(&error) == Some(403) => {
+                        api.patch(&pa.spec.target.name, &params, &patch).await.map(drop)
+                    }
+                    result => result.map(drop),
+                }
             }
         }
     }

@@ -10,8 +10,8 @@ const RBAC: &str = "/apis/rbac.authorization.k8s.io/v1";
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Release {
     Current,
-    /// Such as 1.19, which publishes a bucket's holder as Endpoints.
-    WithoutEndpointSlices,
+    /// Such as 1.20, which publishes a bucket's holder as Endpoints and patches the Deployment itself.
+    Older,
 }
 
 pub(super) struct Installation {
@@ -59,7 +59,8 @@ impl Installation {
         }
         let rule = |request: &Value| {
             let (group, resource) = match (text(&request["group"]), text(&request["resource"])) {
-                (_, "endpointslices") if release == Release::WithoutEndpointSlices => ("", "endpoints"),
+                (_, "endpointslices") if release == Release::Older => ("", "endpoints"),
+                (_, "deployments/scale") if release == Release::Older => ("apps", "deployments"),
                 other => other,
             };
             json!({"apiGroups": [group], "resources": [resource], "verbs": [request["verb"]]})

@@ -117,7 +117,7 @@ fn with_connections(ns: &Namespace, service: &str, connections: usize, check: im
 /// With one pod behind the activator, only the activator's stats show that the revision is busy.
 #[test]
 fn replicas_hand_over_buckets_without_scaling_a_busy_revision() {
-    let knative = Installation::new(Release::WithoutEndpointSlices, 2);
+    let knative = Installation::new(Release::Older, 2);
     let ns = Namespace::with("buckets", json!({}));
     let _controller = Controller::start(&knative, &ns);
     knative.configure("scale-to-zero-grace-period", "1s");
@@ -154,4 +154,7 @@ fn replicas_hand_over_buckets_without_scaling_a_busy_revision() {
         assert_eq!(writes(), before, "the Deployment was scaled");
     });
     assert_none_lost("Knative's buckets change hands", &report);
+    until("zero, without access to the scale subresource", || {
+        ns.get("deployments/plain-00001-deployment")["spec"]["replicas"] == 0
+    });
 }
