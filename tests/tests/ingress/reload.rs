@@ -74,7 +74,7 @@ async fn listeners_come_and_go_and_keep_their_routes_apart() {
     let status =
         async || h1::ask(ingress.second, encode("GET h/", &[]).as_bytes()).await.ok().map(|response| response.status);
     for _ in 0..2 {
-        ingress.apply(&File { listeners: vec!["{port: SECOND}".into()], ..without.clone() }).await;
+        ingress.apply(&File { listeners: vec!["{port: 'SECOND'}".into()], ..without.clone() }).await;
         ingress.until(async || status().await == Some(200)).await;
         assert_eq!(ingress.send("GET h/", &[]).await.status, 404);
         ingress.apply(&without).await;

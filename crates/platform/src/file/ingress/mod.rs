@@ -6,6 +6,7 @@ mod route;
 use super::schema::{Address, or_default};
 use policy::revision::RevisionId;
 use policy::world::{Protocol, Routes};
+use route::Text;
 use routes::{
     Backend, Certificate, Filters, Host, Listener, Port, Route, RouteConfig, Rule, ServiceRules, Target, Upstream,
 };
@@ -35,8 +36,8 @@ pub(super) struct Section {
 #[derive(Deserialize, PartialEq)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 struct ListenerSpec {
-    port: NonZeroU16,
-    public_port: Option<NonZeroU16>,
+    port: Text<NonZeroU16>,
+    public_port: Option<Text<NonZeroU16>>,
     /// Its presence turns TLS on, even if it is empty.
     certificates: Option<Vec<CertificateSpec>>,
 }
@@ -95,7 +96,7 @@ impl Ingress {
         self.config.upstreams =
             self.upstreams.iter().map(|(name, upstream)| (name.as_str().into(), upstream.clone())).collect();
         self.config.ports =
-            self.listeners.iter().map(|(_, spec)| (spec.port.get(), Arc::new(self.port(spec, hosts)))).collect();
+            self.listeners.iter().map(|(_, spec)| (spec.port.0.get(), Arc::new(self.port(spec, hosts)))).collect();
         self.check_references(&revisions, &mut problems);
         self.check_duplicates(&mut problems);
         let with_rules = revisions.into_iter().filter(|(_, rules)| *rules != ServiceRules::default());
@@ -123,7 +124,7 @@ impl Ingress {
                 certificates.extend(spec.hosts.0.iter().map(|host| (host.clone(), pair.clone())));
             }
             if let Some(port) =
-                self.config.ports.get_mut(&listener.port.get()).filter(|port| port.certificates != certificates)
+                self.config.ports.get_mut(&listener.port.0.get()).filter(|port| port.certificates != certificates)
             {
                 Arc::make_mut(port).certificates = certificates;
             }
@@ -134,13 +135,13 @@ impl Ingress {
     /// The revisions' own `hosts` and `fallback` come after the routes.
     fn port(&self, spec: &ListenerSpec, hosts: &Routes) -> Port {
         let mut routes = Vec::new();
-        for (_, entry) in self.routes.iter().filter(|(_, entry)| entry.is_on(spec.port.get())) {
+        for (_, entry) in self.routes.iter().filter(|(_, entry)| entry.is_on(spec.port.0.get())) {
             routes.extend(entry.hosts.0.iter().map(|host| (host.clone(), entry.route.clone())));
         }
         routes.extend(hosts.hosts.iter().map(|(host, id)| (Host::Exact(host.clone()), all_to(id))));
         routes.extend(hosts.fallback.iter().map(|id| (Host::Any, all_to(id))));
         Port {
-            public_port: spec.public_port.unwrap_or(spec.port).get(),
+            public_port: spec.public_port.as_ref().unwrap_or(&spec.port).0.get(),
             tls: spec.certificates.is_some(),
             certificates: Vec::new(),
             listeners: vec![Listener { host: Host::Any, routes }],

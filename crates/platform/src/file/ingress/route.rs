@@ -31,7 +31,8 @@ impl Attached {
 }
 
 /// A value parsed from a string, or from a whole number or boolean written without quotes.
-struct Text<T = String>(T);
+#[derive(PartialEq)]
+pub(super) struct Text<T = String>(pub(super) T);
 
 impl<'de, T: FromStr<Err: Display>> Deserialize<'de> for Text<T> {
     fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Text<T>, D::Error> {
