@@ -34,12 +34,7 @@ const LOG_LEVEL: &str = "ZEROSCALE_LOG_LEVEL";
 
 /// Each flag with its value's name, its variable and its help text.
 const FLAGS: &[(&str, &str, &str, &str)] = &[
-    (
-        "--platform",
-        "NAME",
-        PLATFORM,
-        "Source of revisions and pods: file, kubernetes or knative [default: file; knative in its Deployment]",
-    ),
+    ("--platform", "NAME", PLATFORM, "file, kubernetes or knative [default: file; knative in its Deployment]"),
     ("--snapshots", "FILE", SNAPSHOTS, "File platform: read revisions and pods from this file (required)"),
     ("--orders", "FILE", ORDERS, "File platform: write the wanted scale to this file (required)"),
     ("--stats-listen", "ADDR", STATS, "Address for stats over gRPC [default: [::]:8081]"),

@@ -26,6 +26,19 @@ async fn app() -> SocketAddr {
     .await
 }
 
+const UPGRADE: &str = "connection: upgrade\r\nupgrade: echo\r\n\r\n";
+
+/// Accepts an upgrade, and then returns every byte.
+async fn echo_app() -> SocketAddr {
+    rig::app(|mut stream| async move {
+        read_head(&mut stream).await;
+        let _ = stream.write_all(format!("HTTP/1.1 101 Switching\r\n{UPGRADE}").as_bytes()).await;
+        let (mut from, mut to) = stream.split();
+        let _ = tokio::io::copy(&mut from, &mut to).await;
+    })
+    .await
+}
+
 async fn in_cluster() -> Bench {
     bench(0, |config| config.cluster = Some(Cluster::new("cluster.local", "10.0.0.1"))).await
 }
@@ -90,14 +103,7 @@ async fn two_thousand_revisions_follow_fifty_snapshots_a_second() {
 
 #[tokio::test]
 async fn an_upgrade_survives_a_refused_connection_and_a_handback() {
-    const UPGRADE: &str = "connection: upgrade\r\nupgrade: echo\r\n\r\n";
-    let app = rig::app(|mut stream| async move {
-        read_head(&mut stream).await;
-        let _ = stream.write_all(format!("HTTP/1.1 101 Switching\r\n{UPGRADE}").as_bytes()).await;
-        let (mut from, mut to) = stream.split();
-        let _ = tokio::io::copy(&mut from, &mut to).await;
-    })
-    .await;
+    let app = echo_app().await;
     let good = rig::sidecar(rig::sidecar_config(app, 0)).await;
     let without_app = rig::sidecar(rig::sidecar_config(unused_address(), 0)).await;
     for first in [unused_address(), without_app.address] {
@@ -114,14 +120,7 @@ async fn an_upgrade_survives_a_refused_connection_and_a_handback() {
 
 #[tokio::test]
 async fn under_knative_only_a_tunnel_whose_app_stays_mute_hits_the_response_start_timeout() {
-    const UPGRADE: &str = "connection: upgrade\r\nupgrade: echo\r\n\r\n";
-    let app = rig::app(|mut stream| async move {
-        read_head(&mut stream).await;
-        let _ = stream.write_all(format!("HTTP/1.1 101 Switching\r\n{UPGRADE}").as_bytes()).await;
-        let (mut from, mut to) = stream.split();
-        let _ = tokio::io::copy(&mut from, &mut to).await;
-    })
-    .await;
+    let app = echo_app().await;
     let (pod, mut bench) = (rig::sidecar(rig::sidecar_config(app, 0)).await, bench(0, |_| {}).await);
     bench.spec.timeouts.response_start = Some(Duration::from_secs(1));
     bench.ready(&[("pod", pod.address)]).await;

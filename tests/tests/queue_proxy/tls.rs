@@ -132,7 +132,7 @@ async fn a_new_certificate_is_shown_soon_and_a_broken_one_never() {
     ask(&mut kept, GET.as_bytes(), 1).await;
     std::fs::write(mounted.folder().join("tls.key"), "no key").unwrap();
     let began = Instant::now();
-    let told = |program: &Program| program.lines().iter().any(|line| line.contains("of no use; the old one stays"));
+    let told = |program: &Program| program.lines().iter().any(|line| line.contains("new certificate is invalid"));
     while !told(&program) {
         assert!(began.elapsed() < rig::PATIENCE, "{:#?}", program.lines());
         assert!(client(port, &mounted.trust, &[]).await.is_ok(), "the one before stays");
@@ -142,7 +142,7 @@ async fn a_new_certificate_is_shown_soon_and_a_broken_one_never() {
     program.terminate();
     assert_eq!(program.ended().await, 0);
     let lines = program.lines();
-    assert_eq!(lines.iter().filter(|line| line.contains("of no use")).count(), 1, "{lines:#?}");
+    assert_eq!(lines.iter().filter(|line| line.contains("new certificate is invalid")).count(), 1, "{lines:#?}");
 }
 
 #[tokio::test]
