@@ -31,7 +31,6 @@ pub(super) enum Field {
 }
 
 /// Classifies a header name in any case.
-#[inline]
 pub(super) fn field(name: &[u8]) -> Field {
     let is = |known: &[u8]| is(known, name);
     match name.len() {
