@@ -6,7 +6,10 @@ use std::collections::HashSet;
 #[test]
 fn a_static_response_wakes_nothing_and_a_browser_gets_the_waiting_page() {
     let ns = Namespace::new("wake-rules");
-    ns.deploy(&App::new("web").scaled(json!({
+    // A pod that starts within a second would respond before the page is due.
+    let on_nodes = |selector: Value| json!({"template": {"spec": {"nodeSelector": selector}}});
+    let app = App::new("web").workload(on_nodes(json!({"zeroscale.dev/no-such-node": "true"})));
+    ns.deploy(&app.scaled(json!({
         "staticResponses": [{"path": "/robots.txt", "body": "Disallow: /"}],
         "waitingPage": {"title": "One moment"},
     })));
@@ -14,6 +17,7 @@ fn a_static_response_wakes_nothing_and_a_browser_gets_the_waiting_page() {
     assert_eq!(ns.get("deployments/web")["spec"]["replicas"], 0);
     assert_contains(&ns.exec("curl -sS -H 'Accept: text/html' -H 'Sec-Fetch-Mode: navigate' web"), "One moment");
     until("the page's request to wake it", || !ns.pods("web").is_empty());
+    ns.patch("deployments/web", json!({"spec": on_nodes(Value::Null)}));
 
     ns.patch("scaledservices/web", json!({"spec": {"staticResponses": [{"path": "robots.txt"}]}}));
     assert_contains(&ns.until_reason("web", "Ready", "InvalidSpec"), "staticResponses[0].path");
