@@ -28,7 +28,7 @@ pub(crate) enum Command {
     #[command(after_help = RUN_NOTES)]
     Run(Box<RunFlags>),
     /// Watch a built-in app scale up from zero and back down.
-    Demo(DemoFlags),
+    Demo(crate::demo::DemoFlags),
     /// Show the pods, load and requests of running services.
     Status(StatusFlags),
     /// Explain a scaling decision and what would change it.
@@ -39,6 +39,10 @@ pub(crate) enum Command {
     #[command(after_help = "Exit codes: 0 if every decision matches the recording, 1 if any differs, \
         2 for an invalid recording, 64 for invalid usage.")]
     Explain(ExplainFlags),
+    /// Estimate what scaling settings cost, in virtual time.
+    Simulate(crate::simulate::SimulateFlags),
+    /// Watch services scale in a browser.
+    Ui(crate::ui::UiFlags),
     /// Add the sidecar to Kubernetes manifests, as the webhook would.
     #[cfg(feature = "kube")]
     Inject(crate::inject::InjectFlags),
@@ -231,13 +235,6 @@ pub(crate) struct RunFlags {
     /// Command that serves HTTP on the port in $PORT, or on {port} in its arguments
     #[arg(last = true, required = true, value_name = "COMMAND")]
     pub(crate) command: Vec<OsString>,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct DemoFlags {
-    /// How long to send requests (1s to 1h)
-    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration)]
-    pub(crate) load: Duration,
 }
 
 #[derive(Debug, Args)]

@@ -8,6 +8,8 @@
 //! | `why` | [`why`], over the admin socket or an admin port |
 //! | `record` | [`record`]: saves an autoscaler's inputs and decisions |
 //! | `explain` | [`explain`]: replays a recording |
+//! | `simulate` | [`simulate`]: runs a scenario in virtual time |
+//! | `ui` | [`ui`]: serves the dashboard |
 //! | `inject` | `inject`: adds the sidecar to Kubernetes manifests |
 //! | `completions`, `man` | [`generate`] |
 //! | `__guard` | internal: the pods' parent process |
@@ -35,7 +37,9 @@ mod record;
 mod run;
 mod settings;
 mod sidecars;
+mod simulate;
 mod status;
+mod ui;
 mod why;
 
 use clap::Parser;
@@ -69,6 +73,8 @@ fn main() -> ExitCode {
         Command::Why(flags) => why::main(&flags),
         Command::Record(flags) => exit_code(run::on_runtime(record::record(&flags))),
         Command::Explain(flags) => explain::main(&flags),
+        Command::Simulate(flags) => simulate::main(&flags),
+        Command::Ui(flags) => ui::main(&flags),
         #[cfg(feature = "kube")]
         Command::Inject(flags) => exit_code(inject::inject(flags)),
         Command::Completions { shell } => exit_code(generate::completions(shell)),

@@ -18,7 +18,7 @@ mod tally;
 mod view;
 
 use crate::assemble::{self, Components};
-use crate::cli::{Cli, Command, DemoFlags};
+use crate::cli::{Cli, Command};
 use crate::settings::{self, Settings};
 use crate::{EXIT_USAGE, admin, run};
 use anyhow::Context;
@@ -67,6 +67,13 @@ const IDLE_TIME: Duration = Duration::from_secs(1);
 const SCALE_DOWN_TIMEOUT: Duration = Duration::from_secs(60);
 const LOAD_MIN: Duration = Duration::from_secs(1);
 const LOAD_MAX: Duration = Duration::from_secs(3600);
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct DemoFlags {
+    /// How long to send requests (1s to 1h)
+    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = plumbing::duration::parse)]
+    pub(crate) load: Duration,
+}
 
 pub(crate) fn main(flags: &DemoFlags) -> ExitCode {
     if !(LOAD_MIN..=LOAD_MAX).contains(&flags.load) {

@@ -1,0 +1,1 @@
+//! The read-only live page of `zeroscale ui`.

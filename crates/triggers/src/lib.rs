@@ -1,0 +1,1 @@
+//! Reads event sources that are configured like KEDA's triggers.
