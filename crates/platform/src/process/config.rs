@@ -2,9 +2,10 @@
 
 use super::backoff::Backoff;
 use super::output::Output;
+use http::{HeaderName, HeaderValue};
 use policy::moment::Moment;
 use policy::revision::{RevisionId, RevisionSpec};
-use policy::world::{Holding, PodName, Routes};
+use policy::world::{Holding, PodName, Protocol, Routes};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io;
@@ -65,6 +66,24 @@ pub struct Options {
     pub wait_for_forwarders: bool,
     /// The ports of apps that ignore `PORT`. Their `max_scale` should be 1.
     pub fixed_ports: BTreeMap<RevisionId, u16>,
+    /// Further settings of the revisions in [`Config::services`].
+    pub extras: BTreeMap<RevisionId, Extras>,
+}
+
+/// Optional settings of one [`Service`].
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Extras {
+    /// It serves no requests, so it has no port, sidecar or probe, and is ready once started.
+    pub worker: bool,
+    /// Expands `$(NAME)` in its command and variables, as Kubernetes does.
+    pub expand: bool,
+    /// Replaces [`Config::probing`].
+    pub probing: Option<Probing>,
+    /// Sent with each [`Readiness::Http`] probe.
+    pub probe_headers: Vec<(HeaderName, HeaderValue)>,
+    /// What the app is declared to speak, for whoever starts its sidecar.
+    pub protocol: Option<Protocol>,
 }
 
 /// One revision, and how a process of it is started and stopped.

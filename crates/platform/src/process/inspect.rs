@@ -12,7 +12,7 @@ const ENTRIES_MAX: usize = 1024;
 
 /// A process and its descendants.
 pub(super) struct Tree {
-    pids: Vec<u32>,
+    pub(super) pids: Vec<u32>,
     /// A thread was running, or waiting for the CPU or the disk.
     pub(super) busy: bool,
 }

@@ -1,7 +1,8 @@
 //! Launches a pod's process with its port, arguments, environment and output pipes.
 
 use super::Shared;
-use super::config::Service;
+use super::config::{Extras, Service};
+use super::expand::expand;
 use super::guard::{Launch, Process, Spawn};
 use super::output::{LastWords, Pump, Stream};
 use super::port::Port;
@@ -23,7 +24,8 @@ use tokio::time::{Instant, timeout};
 /// A process that was asked for, and what belongs to it.
 pub(super) struct Launched {
     pub(super) process: Process,
-    pub(super) port: Port,
+    /// `None` for a worker.
+    pub(super) port: Option<Port>,
     pub(super) since: Instant,
     /// As it was run, for texts.
     pub(super) command: String,
@@ -37,12 +39,23 @@ const OUTPUT_LIMIT: Duration = Duration::from_millis(100);
 
 impl Launched {
     /// Asks the guard for a process of `service`.
-    pub(super) async fn start(shared: &Shared, pod: &PodName, service: &Service) -> io::Result<Launched> {
+    pub(super) async fn start(
+        shared: &Shared,
+        pod: &PodName,
+        service: &Service,
+        extras: &Extras,
+    ) -> io::Result<Launched> {
         let port = match shared.options.fixed_ports.get(&service.revision) {
-            Some(number) => Port::fixed(*number).await?,
-            None => Port::take()?,
+            _ if extras.worker => None,
+            Some(number) => Some(Port::fixed(*number).await?),
+            None => Some(Port::take()?),
         };
-        let mut line = service.command.iter().map(|part| with_port(part, port.number()));
+        let number = port.as_ref().map(Port::number);
+        let env = environment(shared, service, extras, number);
+        let mut line = service.command.iter().map(|part| {
+            let part = number.map_or_else(|| part.clone(), |number| with_port(part, number));
+            if extras.expand { expand(&part, &env) } else { part }
+        });
         let program = line.next().unwrap_or_default();
         let args: Vec<OsString> = line.collect();
         let command = words::command_line(&program, &args);
@@ -67,7 +80,7 @@ impl Launched {
                 pod: pod.to_string(),
                 program,
                 args,
-                env: environment(service, port.number()),
+                env,
                 cwd: service.cwd.clone(),
                 soft_nofile: shared.soft_nofile,
                 keep_stdin_open: shared.options.keep_stdin_open,
@@ -95,7 +108,7 @@ impl Launched {
 /// Reports a command that cannot run before any request needs it. This is not
 /// fatal, because a build may still be producing the file.
 pub(super) fn warn_if_missing(service: &Service) {
-    let Some(program) = service.command.first() else { return };
+    let Some(program) = service.command.first().filter(|program| !program.as_bytes().contains(&b'$')) else { return };
     let cwd = service.cwd.clone().unwrap_or_default();
     let runs = |file: PathBuf| file.is_file() && access(&file, Access::EXEC_OK).is_ok();
     let (found, problem) = if program.as_bytes().contains(&b'/') {
@@ -110,15 +123,23 @@ pub(super) fn warn_if_missing(service: &Service) {
     }
 }
 
-fn environment(service: &Service, port: u16) -> Vec<(OsString, OsString)> {
+/// Later entries take precedence.
+fn environment(shared: &Shared, service: &Service, extras: &Extras, port: Option<u16>) -> Vec<(OsString, OsString)> {
     let ours = [
-        ("PORT", port.to_string()),
         ("K_SERVICE", service.spec.service.to_string()),
         ("K_CONFIGURATION", service.spec.configuration.to_string()),
         ("K_REVISION", service.revision.name.to_string()),
     ];
+    let ours = port.map(|port| ("PORT", port.to_string())).into_iter().chain(ours);
     let ours = ours.map(|(name, value)| (name.into(), value.into()));
-    service.env.iter().cloned().chain(ours).collect()
+    let mut all = shared.registry.lock().environment.clone();
+    // Ours also come first, so that the service's variables can refer to them.
+    all.extend(ours.clone());
+    for (name, value) in &service.env {
+        all.push((name.clone(), if extras.expand { expand(value, &all) } else { value.clone() }));
+    }
+    all.extend(ours);
+    all
 }
 
 /// `part` with each `{port}` replaced.

@@ -6,7 +6,9 @@
 
 mod backoff;
 mod config;
+mod control;
 mod drain;
+mod expand;
 pub mod guard;
 mod health;
 mod inspect;
@@ -22,11 +24,14 @@ mod revision;
 mod words;
 
 pub use backoff::Backoff;
-pub use config::{Config, GuardCommand, Links, Options, Probing, Readiness, Seat, SeatRequest, Service};
+pub use config::{Config, Extras, GuardCommand, Links, Options, Probing, Readiness, Seat, SeatRequest, Service};
+pub use control::{Control, PodProcess};
 pub use output::{Line, Output, Sink, Stream};
 
 use crate::Platform;
+use control::Registry;
 use guard::Guard;
+use parking_lot::Mutex;
 use readiness::Crowd;
 use reconcile::Reconciler;
 use std::collections::BTreeSet;
@@ -42,6 +47,8 @@ pub const HARD_MAX_PODS: u32 = 4096;
 
 /// Orders that may wait.
 const ORDERS: usize = 256;
+/// Commands of a [`Control`] that may wait.
+const COMMANDS: usize = 16;
 
 /// What all pods share.
 struct Shared {
@@ -54,6 +61,7 @@ struct Shared {
     seat_timeout: Duration,
     soft_nofile: Option<u64>,
     crowd: Crowd,
+    registry: Arc<Mutex<Registry>>,
 }
 
 /// Starts the guard process and the platform's tasks, on the current runtime.
@@ -78,8 +86,22 @@ pub fn start(config: Config, links: Links, shutdown: CancellationToken) -> io::R
 /// # Errors
 /// As for [`start`].
 pub fn start_with(config: Config, options: Options, links: Links, shutdown: CancellationToken) -> io::Result<Platform> {
+    start_controlled(config, options, links, shutdown).map(|(platform, _)| platform)
+}
+
+/// Like [`start_with`], and also returns a handle that changes the running platform.
+///
+/// # Errors
+/// As for [`start`].
+pub fn start_controlled(
+    config: Config,
+    options: Options,
+    links: Links,
+    shutdown: CancellationToken,
+) -> io::Result<(Platform, Control)> {
     check(&config)?;
-    config.services.iter().for_each(launch::warn_if_missing);
+    let (commands, asked) = mpsc::channel(COMMANDS);
+    let control = Control { commands, registry: Arc::default() };
     let (guard, guard_task) = guard::start(config.guard.clone())?;
     let shared = Shared {
         guard,
@@ -91,10 +113,13 @@ pub fn start_with(config: Config, options: Options, links: Links, shutdown: Canc
         seat_timeout: config.seat_timeout,
         soft_nofile: config.guard.soft_nofile,
         crowd: Crowd::default(),
+        registry: control.registry.clone(),
     };
     let (orders, inbox) = mpsc::channel(ORDERS);
     let reconciler = Reconciler::new(config, Arc::new(shared));
-    Ok(Platform { world: reconciler.world(), orders, ended: tokio::spawn(reconciler.run(inbox, shutdown, guard_task)) })
+    let world = reconciler.world();
+    let ended = tokio::spawn(reconciler.run(inbox, asked, shutdown, guard_task));
+    Ok((Platform { world, orders, ended }, control))
 }
 
 fn check(config: &Config) -> io::Result<()> {

@@ -2,12 +2,13 @@
 //! to the reconciler.
 
 use super::Shared;
-use super::config::{Seat, SeatRequest, Service};
+use super::config::{Extras, Probing, Seat, SeatRequest, Service};
 use super::drain::{self, Wish};
 use super::guard::{End, Exit};
 use super::inspect::Tree;
 use super::launch::Launched;
 use super::readiness::{Miss, Passed, Probe};
+use super::revision::NOWHERE;
 use super::{health, words};
 use parking_lot::Mutex;
 use policy::revision::RevisionId;
@@ -55,6 +56,7 @@ pub(super) struct Failure {
 pub(super) struct PodTask {
     pub(super) name: PodName,
     pub(super) service: Arc<Service>,
+    pub(super) extras: Arc<Extras>,
     pub(super) shared: Arc<Shared>,
     pub(super) wish: watch::Receiver<Wish>,
     pub(super) notes: mpsc::Sender<Told>,
@@ -84,6 +86,7 @@ impl PodTask {
     /// Runs until the pod is stopped and nothing is left of it.
     pub(super) async fn run(mut self) {
         while !self.one_process().await {
+            self.shared.registry.lock().pids.remove(&self.name);
             let wait = self.shared.backoff.wait(self.failures);
             tokio::select! {
                 () = drain::wished(&mut self.wish) => break,
@@ -95,7 +98,7 @@ impl PodTask {
 
     /// From the start of a process to its end; true when the pod was stopped.
     async fn one_process(&mut self) -> bool {
-        let mut launched = match Launched::start(&self.shared, &self.name, &self.service).await {
+        let mut launched = match Launched::start(&self.shared, &self.name, &self.service, &self.extras).await {
             Ok(launched) => launched,
             Err(error) => {
                 let text = format!("cannot start pod {}: {error}", self.name);
@@ -104,19 +107,14 @@ impl PodTask {
             }
         };
         let mut seat = None;
-        let mut was_ready = false;
-        let cut = match self.start_up(&mut launched).await {
-            Err(cut) => cut,
-            Ok((start_took, passed, given)) => {
-                let ready_since = Instant::now();
-                let cut = self.while_ready(&mut launched, passed.app, seat.insert(given), start_took).await;
-                was_ready = ready_since.elapsed() >= MOMENT && !passed.was_never_accepted();
-                if ready_since.elapsed() >= self.shared.backoff.reset_after {
-                    self.failures = 0;
-                }
-                cut
-            }
+        let (cut, ready_for) = match launched.port.as_ref().map(|port| port.address()) {
+            Some(app) => self.serve(&mut launched, app, &mut seat).await,
+            None => self.work(&mut launched).await,
         };
+        if ready_for.is_some_and(|time| time >= self.shared.backoff.reset_after) {
+            self.failures = 0;
+        }
+        let was_ready = ready_for.is_some_and(|time| time >= MOMENT);
         match cut {
             Cut::Stop => {
                 drain::stop(self, &mut launched, seat).await;
@@ -138,12 +136,63 @@ impl PodTask {
         false
     }
 
+    pub(super) fn probing(&self) -> &Probing {
+        self.extras.probing.as_ref().unwrap_or(&self.shared.probing)
+    }
+
+    /// Runs a server. Returns what ended it, and how long it was ready if it accepted a connection.
+    async fn serve(
+        &self,
+        launched: &mut Launched,
+        app: SocketAddr,
+        seat: &mut Option<Seat>,
+    ) -> (Cut, Option<Duration>) {
+        let (start_took, passed, given) = match self.start_up(launched, app).await {
+            Ok(started) => started,
+            Err(cut) => return (cut, None),
+        };
+        let ready_since = Instant::now();
+        let cut = self.while_ready(launched, passed.app, seat.insert(given), start_took).await;
+        (cut, (!passed.was_never_accepted()).then(|| ready_since.elapsed()))
+    }
+
+    /// Like [`PodTask::serve`], for a worker.
+    async fn work(&self, launched: &mut Launched) -> (Cut, Option<Duration>) {
+        let (mut wish, started, since) = (self.wish.clone(), launched.process.started(), launched.since);
+        let ready = async {
+            let pid = started.await;
+            // After repeated crashes it must survive a moment, or each attempt would hide the failure.
+            if self.failed_starts > 0 {
+                sleep(MOMENT).await;
+            }
+            if pid.is_some() {
+                self.ready(pid, None, NOWHERE, since.elapsed()).await;
+            }
+            std::future::pending::<std::convert::Infallible>().await
+        };
+        let cut = tokio::select! {
+            biased;
+            end = launched.process.ended() => Cut::Ended(end),
+            () = drain::wished(&mut wish) => Cut::Stop,
+            never = ready => match never {},
+        };
+        (cut, Some(since.elapsed()))
+    }
+
+    async fn ready(&self, pid: Option<u32>, port: Option<u16>, address: SocketAddr, start_took: Duration) {
+        info!(pod = %self.name, pid, port, took_ms = start_took.as_secs_f64() * 1e3, "pod ready");
+        let entry = pid.map(|pid| (self.name.clone(), (self.service.revision.clone(), pid)));
+        self.shared.registry.lock().pids.extend(entry);
+        self.note(Note::Ready { address, start_took }).await;
+    }
+
     /// Until the readiness probe has passed and the sidecar is there; both are
     /// waited for at once.
-    async fn start_up(&mut self, launched: &mut Launched) -> Result<(Duration, Passed, Seat), Cut> {
-        let (app, since) = (launched.port.address(), launched.since);
+    async fn start_up(&self, launched: &mut Launched, app: SocketAddr) -> Result<(Duration, Passed, Seat), Cut> {
+        let since = launched.since;
         let progress = Mutex::new(Progress::default());
-        let probe = Probe { app, readiness: &self.service.readiness, attempt: self.shared.probing.attempt };
+        let (readiness, headers) = (&self.service.readiness, &self.extras.probe_headers);
+        let probe = Probe { app, readiness, headers, attempt: self.probing().attempt };
         let started = launched.process.started();
         let passed = async {
             let missed = |miss| progress.lock().miss = Some(miss);
@@ -167,7 +216,7 @@ impl PodTask {
             outcome = timeout(self.service.start_timeout, both) => match outcome {
                 Ok(Ok(both)) => Ok(both),
                 Ok(Err(error)) => Err(Cut::Useless(self.without_seat(&error))),
-                Err(_) => Err(Cut::Useless(self.too_slow(launched, &progress.lock()))),
+                Err(_) => Err(Cut::Useless(self.too_slow(launched, app.port(), &progress.lock()))),
             },
         }
     }
@@ -194,11 +243,7 @@ impl PodTask {
         seat: &mut Seat,
         start_took: Duration,
     ) -> Cut {
-        info!(
-            pod = %self.name, pid = launched.process.pid(), port = launched.port.number(),
-            took_ms = start_took.as_secs_f64() * 1e3, "pod ready"
-        );
-        self.note(Note::Ready { address: seat.address, start_took }).await;
+        self.ready(launched.process.pid(), Some(app.port()), seat.address, start_took).await;
         let mut wish = self.wish.clone();
         let asking = async {
             health::watch(self, app, seat.address, start_took).await;
@@ -256,9 +301,9 @@ impl PodTask {
         Failure { kind: TroubleKind::StartFailed, text }
     }
 
-    fn too_slow(&self, launched: &Launched, progress: &Progress) -> Failure {
+    fn too_slow(&self, launched: &Launched, port: u16, progress: &Progress) -> Failure {
         let limit = self.service.start_timeout;
-        let (command, port) = (&launched.command, launched.port.number());
+        let command = &launched.command;
         let text = match (progress.passed, &self.service.readiness, progress.miss) {
             (true, ..) => format!("the sidecar of pod {} did not start within {limit:?}", self.name),
             (_, _, None) => format!("`{command}` did not respond on port {port} within {limit:?}"),

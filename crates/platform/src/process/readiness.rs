@@ -3,6 +3,7 @@
 use super::config::Readiness;
 use super::inspect::Tree;
 use super::pause::Pause;
+use http::header::{HeaderName, HeaderValue};
 use rustix::io::Errno;
 use rustix::net::{self, AddressFamily, RecvFlags, SocketFlags, SocketType, sockopt};
 use std::fmt;
@@ -20,6 +21,7 @@ use tokio::time::{Instant, timeout};
 pub(super) struct Probe<'a> {
     pub(super) app: SocketAddr,
     pub(super) readiness: &'a Readiness,
+    pub(super) headers: &'a [(HeaderName, HeaderValue)],
     /// Limit of one attempt.
     pub(super) attempt: Duration,
 }
@@ -92,11 +94,16 @@ impl Probe<'_> {
     }
 
     async fn get(&self, mut stream: TcpStream, path: &str, headers: &str) -> Result<(), Miss> {
-        let app = self.app;
-        let request = format!(
-            "GET {path} HTTP/1.1\r\nHost: {app}\r\nUser-Agent: zeroscale-probe\r\n\
-             {headers}Accept: */*\r\nConnection: close\r\n\r\n"
-        );
+        let mut request = format!("GET {path} HTTP/1.1\r\n");
+        for (name, value) in [("Host", &*self.app.to_string()), ("User-Agent", "zeroscale-probe"), ("Accept", "*/*")] {
+            if !self.headers.iter().any(|(own, _)| *own == name) {
+                request += &format!("{name}: {value}\r\n");
+            }
+        }
+        for (name, value) in self.headers {
+            request += &format!("{name}: {}\r\n", String::from_utf8_lossy(value.as_bytes()));
+        }
+        request += &format!("{headers}Connection: close\r\n\r\n");
         stream.write_all(request.as_bytes()).await.map_err(|_| Miss::NotHttp)?;
         let mut head = [0; STATUS_LINE];
         stream.read_exact(&mut head).await.map_err(|_| Miss::NotHttp)?;
@@ -268,7 +275,7 @@ mod tests {
     }
 
     async fn ask(app: SocketAddr) -> Result<(), Miss> {
-        Probe { app, readiness: &Readiness::Tcp, attempt: Duration::from_millis(300) }.once().await
+        Probe { app, readiness: &Readiness::Tcp, headers: &[], attempt: Duration::from_millis(300) }.once().await
     }
 
     #[tokio::test]

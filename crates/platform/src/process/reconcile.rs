@@ -1,12 +1,13 @@
 //! The reconciler: one task that receives orders and pod events, starts and stops pods, and
 //! publishes snapshots.
 
-use super::config::Config;
+use super::config::{Config, Extras, Service};
+use super::control::{Command, Reply};
 use super::drain::Wish;
 use super::names::Names;
 use super::pod::{PodTask, Told};
 use super::revision::Revision;
-use super::{HARD_MAX_PODS, Shared};
+use super::{HARD_MAX_PODS, Shared, launch};
 use policy::revision::RevisionId;
 use policy::world::{Order, PodName, Routes, Snapshot};
 use std::collections::{BTreeMap, HashMap};
@@ -34,6 +35,8 @@ pub(super) struct Reconciler {
     world: watch::Sender<Arc<Snapshot>>,
     /// Pods that waited for room at last count.
     without_room: u32,
+    /// Sent after the next snapshot.
+    replies: Vec<Reply>,
     version: u64,
     stopping: bool,
 }
@@ -41,16 +44,11 @@ pub(super) struct Reconciler {
 impl Reconciler {
     /// With its first pods and its first snapshot made.
     pub(super) fn new(config: Config, shared: Arc<Shared>) -> Reconciler {
-        let now = (shared.links.now)();
         let limit = if config.max_pods == 0 { HARD_MAX_PODS } else { config.max_pods };
         let (told, notes) = mpsc::channel(NOTES);
-        let services = config
-            .services
-            .into_iter()
-            .map(|service| (service.revision.clone(), Revision::new(Arc::new(service), now)));
         let mut reconciler = Reconciler {
             shared,
-            revisions: services.collect(),
+            revisions: BTreeMap::new(),
             routes: config.routes,
             max_pods: limit.min(HARD_MAX_PODS) as usize,
             names: Names::new(),
@@ -60,9 +58,14 @@ impl Reconciler {
             notes,
             world: watch::channel(Arc::default()).0,
             without_room: 0,
+            replies: Vec::new(),
             version: 0,
             stopping: false,
         };
+        for service in config.services {
+            let extras = reconciler.shared.options.extras.get(&service.revision).cloned();
+            reconciler.put(service, extras.unwrap_or_default());
+        }
         reconciler.settle();
         reconciler
     }
@@ -75,6 +78,7 @@ impl Reconciler {
     pub(super) async fn run(
         mut self,
         mut orders: mpsc::Receiver<Order>,
+        mut commands: mpsc::Receiver<Command>,
         shutdown: CancellationToken,
         guard: JoinHandle<()>,
     ) {
@@ -91,7 +95,14 @@ impl Reconciler {
                 Some(ended) = self.tasks.join_next_with_id() => {
                     self.forget(ended.map(|(id, ())| id));
                 }
-                Some(order) = orders.recv(), if !self.stopping => self.follow(order),
+                Some(order) = orders.recv(), if !self.stopping => {
+                    // Each tick repeats every revision's order, and settling visits all revisions.
+                    if !self.follow(order) {
+                        continue;
+                    }
+                }
+                // After the orders, so that none from before a pause takes effect after it.
+                Some(command) = commands.recv(), if !self.stopping => self.obey(command),
             }
             self.settle();
         }
@@ -109,30 +120,74 @@ impl Reconciler {
         (self.shared.links.now)()
     }
 
-    fn follow(&mut self, order: Order) {
+    /// Returns whether the order changes anything.
+    fn follow(&mut self, order: Order) -> bool {
         let now = self.now();
         let Order { revision: id, wanted, path, reason, go_first } = order;
         let Some(revision) = self.revisions.get_mut(&id) else {
             warn!(revision = %id, "order for an unknown revision");
-            return;
+            return false;
         };
-        if revision.wanted != wanted {
+        let wanted = if revision.paused || revision.removed { 0 } else { wanted };
+        let scaled = revision.wanted != wanted;
+        if scaled {
             info!(revision = %id, from = revision.wanted, to = wanted, %reason, "pods wanted");
+            revision.want(wanted);
+            revision.shrink(&go_first, now);
         }
-        revision.want(wanted);
-        if revision.take_path(path, now) {
+        let switched = revision.take_path(path, now);
+        if switched {
             info!(revision = %id, ?path, %reason, "path switched");
         }
-        revision.shrink(&go_first, now);
+        scaled || switched
+    }
+
+    fn obey(&mut self, command: Command) {
+        let now = self.now();
+        match command {
+            Command::Update(put, remove, reply) => {
+                put.into_iter().for_each(|(service, extras)| self.put(service, extras));
+                for id in remove {
+                    if let Some(revision) = self.revisions.get_mut(&id) {
+                        revision.removed = true;
+                        revision.stop(now);
+                    }
+                }
+                self.replies.push(reply);
+            }
+            Command::Pause(id, _, reply) | Command::Restart(id, reply) if !self.revisions.contains_key(&id) => {
+                let _ = reply.send(Err(format!("the revision {} was removed", id.name)));
+            }
+            Command::Pause(id, paused, reply) => {
+                self.revisions.entry(id).and_modify(|revision| {
+                    revision.paused = paused;
+                    if paused {
+                        revision.stop(now);
+                    }
+                });
+                self.replies.push(reply);
+            }
+            Command::Restart(id, reply) => {
+                self.revisions.entry(id).and_modify(|revision| revision.restart(reply, now));
+            }
+        }
+    }
+
+    fn put(&mut self, service: Service, extras: Extras) {
+        let (id, service, extras) = (service.revision.clone(), Arc::new(service), Arc::new(extras));
+        self.shared.registry.lock().services.insert(id.clone(), (service.clone(), extras.clone()));
+        if let Some(revision) = self.revisions.get_mut(&id) {
+            (revision.service, revision.extras, revision.removed) = (service, extras, false);
+        } else {
+            launch::warn_if_missing(&service);
+            self.revisions.insert(id, Revision::new(service, extras, self.now()));
+        }
     }
 
     fn stop_all(&mut self) {
         let now = self.now();
         self.stopping = true;
-        for revision in self.revisions.values_mut() {
-            revision.want(0);
-            revision.shrink(&[], now);
-        }
+        self.revisions.values_mut().for_each(|revision| revision.stop(now));
     }
 
     fn forget(&mut self, ended: Result<Id, JoinError>) {
@@ -144,6 +199,7 @@ impl Reconciler {
             && let Some(revision) = self.revisions.get_mut(&revision)
         {
             revision.remove(&pod);
+            self.shared.registry.lock().pids.remove(&pod);
         }
     }
 
@@ -152,7 +208,19 @@ impl Reconciler {
         if !self.stopping {
             self.grow();
         }
+        let now = self.now();
+        self.revisions.retain(|id, revision| {
+            self.replies.extend(revision.advance_restart(now));
+            let gone = revision.removed && revision.len() == 0;
+            if gone {
+                self.shared.registry.lock().services.remove(id);
+            }
+            !gone
+        });
         self.publish();
+        for reply in self.replies.drain(..) {
+            let _ = reply.send(Ok(()));
+        }
         let wish = if self.stopping { Wish::EndNow } else { Wish::End(self.version) };
         for revision in self.revisions.values() {
             revision.dismiss(wish);
@@ -188,6 +256,7 @@ impl Reconciler {
         let task = PodTask {
             name: Arc::clone(&name),
             service: Arc::clone(&revision.service),
+            extras: Arc::clone(&revision.extras),
             shared: Arc::clone(&self.shared),
             wish: revision.add(Arc::clone(&name), now),
             notes: self.told.clone(),
@@ -200,7 +269,7 @@ impl Reconciler {
     }
 
     fn publish(&mut self) {
-        let mut changed = self.version == 0;
+        let mut changed = self.version == 0 || !self.world.borrow().revisions.keys().eq(self.revisions.keys());
         let mut revisions = BTreeMap::new();
         for (id, revision) in &mut self.revisions {
             let (view, is_new) = revision.show();

@@ -1,6 +1,7 @@
 //! The reconciler's state for one revision, and its view in a snapshot.
 
-use super::config::Service;
+use super::config::{Extras, Service};
+use super::control::Reply;
 use super::drain::Wish;
 use super::pod::{Failure, Note};
 use policy::moment::Moment;
@@ -15,7 +16,14 @@ pub(super) const NOWHERE: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4
 /// One revision.
 pub(super) struct Revision {
     pub(super) service: Arc<Service>,
+    pub(super) extras: Arc<Extras>,
     pub(super) wanted: u32,
+    /// Orders cannot start pods.
+    pub(super) paused: bool,
+    /// Like `paused`, and it is forgotten with its last pod.
+    pub(super) removed: bool,
+    /// Those who wait for the restart that is under way.
+    restarts: Vec<Reply>,
     path: Path,
     path_since: Moment,
     trouble: Option<Trouble>,
@@ -27,10 +35,12 @@ pub(super) struct Revision {
 struct Entry {
     pod: Pod,
     wish: watch::Sender<Wish>,
+    /// A restart is replacing it.
+    stale: bool,
 }
 
 impl Revision {
-    pub(super) fn new(service: Arc<Service>, now: Moment) -> Revision {
+    pub(super) fn new(service: Arc<Service>, extras: Arc<Extras>, now: Moment) -> Revision {
         let path = Path::Activator;
         let view = RevisionView {
             spec: Arc::clone(&service.spec),
@@ -42,7 +52,11 @@ impl Revision {
             network: Network::default(),
         };
         Revision {
+            extras,
             wanted: service.initial,
+            paused: false,
+            removed: false,
+            restarts: Vec::new(),
             path,
             path_since: now,
             trouble: None,
@@ -57,22 +71,25 @@ impl Revision {
         self.pods.len()
     }
 
-    /// Pods that are not on their way out.
+    /// Pods that are neither terminating nor being replaced.
     pub(super) fn staying(&self) -> u32 {
-        let staying = self.pods.iter().filter(|entry| entry.pod.phase != PodPhase::Terminating);
-        u32::try_from(staying.count()).unwrap_or(u32::MAX)
+        self.count(|entry| entry.pod.phase != PodPhase::Terminating && !entry.stale)
+    }
+
+    fn count(&self, is: impl Fn(&Entry) -> bool) -> u32 {
+        u32::try_from(self.pods.iter().filter(|entry| is(entry)).count()).unwrap_or(u32::MAX)
     }
 
     /// Pods that are wanted and not there.
     pub(super) fn missing(&self) -> u32 {
-        self.wanted.saturating_sub(self.staying())
+        self.wanted.saturating_sub(self.count(|entry| entry.pod.phase != PodPhase::Terminating))
     }
 
     /// Whether a missing pod may start now. Terminating pods count toward
     /// `max_scale`, because they may still hold a port, a lock or a GPU.
     pub(super) fn may_grow(&self) -> bool {
         let max_scale = u32::try_from(self.service.spec.bounds.max_scale).unwrap_or(0);
-        self.missing() > 0 && (max_scale == 0 || self.len() < max_scale.max(self.wanted) as usize)
+        self.staying() < self.wanted && (max_scale == 0 || self.len() < max_scale.max(self.wanted) as usize)
     }
 
     pub(super) fn want(&mut self, wanted: u32) {
@@ -80,6 +97,12 @@ impl Revision {
         if wanted == 0 {
             self.trouble = None;
         }
+    }
+
+    /// Drains all pods.
+    pub(super) fn stop(&mut self, now: Moment) {
+        self.want(0);
+        self.shrink(&[], now);
     }
 
     /// Requests take this path from the next snapshot on; true when it is a change.
@@ -96,7 +119,7 @@ impl Revision {
     pub(super) fn add(&mut self, name: PodName, now: Moment) -> watch::Receiver<Wish> {
         let (wish, seen) = watch::channel(Wish::Run);
         let pod = Pod { name, address: NOWHERE, phase: PodPhase::Starting, since: now, start_took: None };
-        self.pods.push(Entry { pod, wish });
+        self.pods.push(Entry { pod, wish, stale: false });
         seen
     }
 
@@ -111,6 +134,7 @@ impl Revision {
         let excess = self.staying().saturating_sub(self.wanted);
         let mut leaving: Vec<usize> =
             (0..self.pods.len()).filter(|index| self.pods[*index].pod.phase != PodPhase::Terminating).collect();
+        leaving.retain(|index| !self.pods[*index].stale);
         leaving.sort_by_key(|index| {
             let pod = &self.pods[*index].pod;
             let named = go_first.contains(&pod.name);
@@ -119,6 +143,47 @@ impl Revision {
         for index in leaving.into_iter().take(excess as usize) {
             self.pods[index].enter(PodPhase::Terminating, now);
         }
+    }
+
+    /// Marks all pods for replacement.
+    pub(super) fn restart(&mut self, reply: Reply, now: Moment) {
+        self.restarts.retain(|reply| !reply.is_closed());
+        self.restarts.push(reply);
+        for entry in &mut self.pods {
+            entry.stale = entry.pod.phase == PodPhase::Ready;
+            if !entry.stale {
+                entry.enter(PodPhase::Terminating, now);
+            }
+        }
+    }
+
+    /// Drains the stale pods that are replaced or in the way. Call it after starting what can be
+    /// started. Returns those to tell that the restart is complete.
+    pub(super) fn advance_restart(&mut self, now: Moment) -> Vec<Reply> {
+        if self.restarts.is_empty() {
+            return Vec::new();
+        }
+        let fresh = self.count(|entry| !entry.stale && entry.pod.phase == PodPhase::Ready);
+        let mut needed = self.wanted.saturating_sub(fresh) as usize;
+        let stale = self.count(|entry| entry.stale) as usize;
+        // No pod is starting or terminating, so only an old pod can make room.
+        if needed > 0 && fresh as usize + stale == self.len() {
+            needed = needed.min(stale.saturating_sub(1));
+        }
+        for entry in self.pods.iter_mut().filter(|entry| entry.stale).skip(needed) {
+            entry.enter(PodPhase::Terminating, now);
+        }
+        let complete = self.count(|entry| entry.stale) == 0 && (fresh > 0 || self.wanted == 0);
+        if complete { std::mem::take(&mut self.restarts) } else { Vec::new() }
+    }
+
+    /// Keeps the old pods, because a new one has failed.
+    fn abandon_restart(&mut self, failure: &Failure, now: Moment) {
+        for reply in self.restarts.drain(..) {
+            let _ = reply.send(Err(failure.text.clone()));
+        }
+        self.pods.iter_mut().for_each(|entry| entry.stale = false);
+        self.shrink(&[], now);
     }
 
     /// Takes in what a pod tells of itself; what a terminating one tells is past.
@@ -146,6 +211,7 @@ impl Revision {
 
     /// The trouble keeps its beginning while its kind stays.
     fn fail(&mut self, failure: Failure, now: Moment) {
+        self.abandon_restart(&failure, now);
         // While another pod is ready, requests are served: no trouble.
         if self.pods.iter().any(|entry| entry.pod.phase == PodPhase::Ready) {
             return;
@@ -191,6 +257,7 @@ impl Revision {
 
 impl Entry {
     fn enter(&mut self, phase: PodPhase, now: Moment) {
+        self.stale &= phase != PodPhase::Terminating;
         if self.pod.phase != phase {
             self.pod.phase = phase;
             self.pod.since = now;

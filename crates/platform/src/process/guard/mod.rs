@@ -23,7 +23,7 @@ mod ward;
 pub use serve::serve;
 
 pub(super) use client::{End, Guard, Launch, Process, start};
-pub(super) use protocol::{Exit, Spawn};
+pub(super) use protocol::{Exit, MESSAGE_LIMIT, Spawn};
 
 use std::time::Duration;
 

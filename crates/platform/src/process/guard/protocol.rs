@@ -15,7 +15,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 /// Longest message, in bytes; the kernel's default takes 208 KiB.
-pub(super) const MESSAGE_LIMIT: usize = 128 << 10;
+pub(in crate::process) const MESSAGE_LIMIT: usize = 128 << 10;
 
 /// Names one process of a pod; never used twice.
 pub(super) type ProcessId = u64;

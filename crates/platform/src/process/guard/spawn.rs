@@ -14,6 +14,10 @@ use std::process::{ChildStdin, Command, Stdio};
 /// The error is one sentence for people.
 pub(super) fn spawn(spawn: &Spawn, stdout: OwnedFd, stderr: OwnedFd) -> Result<(Pid, Option<ChildStdin>), String> {
     let mut command = Command::new(&spawn.program);
+    // systemd meant these for `zeroscale`; gunicorn, for one, would act on them.
+    for name in ["LISTEN_FDS", "LISTEN_FDNAMES", "LISTEN_PID", "LISTEN_PIDFDID", "NOTIFY_SOCKET"] {
+        command.env_remove(name);
+    }
     command
         .args(&spawn.args)
         .envs(spawn.env.iter().map(|(name, value)| (name, value)))

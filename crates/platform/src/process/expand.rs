@@ -1,0 +1,48 @@
+//! Expands `$(NAME)` as Kubernetes does in a container's command, arguments and variables.
+
+use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
+
+/// No result grows much beyond this, which is more than the guard accepts. Variables that each
+/// repeat the previous one would otherwise grow exponentially.
+const BYTES_MAX: usize = super::guard::MESSAGE_LIMIT;
+
+/// Looks in `environment`, last entry first, and then in our own. A reference to an unknown
+/// variable stays as it is, and `$$` is a literal `$`.
+pub(super) fn expand(text: &OsStr, environment: &[(OsString, OsString)]) -> OsString {
+    let value = |name: &[u8]| {
+        let own = environment.iter().rfind(|(known, _)| known.as_bytes() == name).map(|(_, value)| value.clone());
+        own.or_else(|| std::env::var_os(OsStr::from_bytes(name)))
+    };
+    let (mut rest, mut whole) = (text.as_bytes(), Vec::new());
+    while !rest.is_empty() && whole.len() <= BYTES_MAX {
+        let closing = rest.starts_with(b"$(").then(|| rest.iter().position(|byte| *byte == b')')).flatten();
+        let (taken, tail) = rest.split_at(closing.map_or(1 + usize::from(rest.starts_with(b"$$")), |at| at + 1));
+        match closing {
+            Some(at) => whole.extend(value(&taken[2..at]).map_or_else(|| taken.to_vec(), OsString::into_vec)),
+            None => whole.push(taken[0]),
+        }
+        rest = tail;
+    }
+    OsString::from_vec(whole)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn references_expand_as_in_kubernetes() {
+        let environment = [("A", "old"), ("A", "1"), ("B", "$(A)")].map(|(name, value)| (name.into(), value.into()));
+        for (given, want) in [
+            ("x$(A)y$(A)", "x1y1"),
+            ("$(B)", "$(A)"),
+            ("$$(A)", "$(A)"),
+            ("$$$(A)", "$1"),
+            ("$(date +%s) $A ${A} $() $(A", "$(date +%s) $A ${A} $() $(A"),
+            ("é$", "é$"),
+        ] {
+            assert_eq!(expand(OsStr::new(given), &environment), want, "{given}");
+        }
+    }
+}
