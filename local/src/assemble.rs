@@ -1,5 +1,6 @@
 //! Starts and connects the process platform, sidecars, activator and autoscaler.
 
+use crate::instance::overview::Overview;
 use crate::settings::Settings;
 use crate::sidecars::Sidecars;
 use activator::Activator;
@@ -7,7 +8,7 @@ use anyhow::Context;
 use autoscaler::Autoscaler;
 use metrics_exporter_prometheus::PrometheusHandle;
 use platform::Platform;
-use platform::process::{self, GuardCommand};
+use platform::process::{self, Control, GuardCommand};
 use plumbing::config::http1::Http1;
 use plumbing::net::fds::Budget;
 use plumbing::runtime::shutdown::Shutdown;
@@ -16,7 +17,7 @@ use plumbing::server::worker::Workers;
 use plumbing::telemetry::{metrics, stats};
 use policy::collect::Silence;
 use policy::world::{Holding, Snapshot};
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -31,15 +32,22 @@ const PLATFORM_MARGIN: Duration = Duration::from_secs(5);
 
 /// The running components of an instance.
 pub(crate) struct Components {
+    /// Port 0 without a listener.
     pub(crate) address: SocketAddr,
     pub(crate) activator: Activator,
     pub(crate) autoscaler: Autoscaler,
     pub(crate) world: watch::Receiver<Arc<Snapshot>>,
+    /// Changes the revisions, and knows their processes.
+    pub(crate) pods: Control,
+    /// What `up` has made of its files.
+    #[allow(dead_code, reason = "the status report is about to read it")]
+    pub(crate) overview: watch::Sender<Overview>,
     front: Shutdown,
     served: tokio::task::JoinHandle<()>,
     platform_stop: CancellationToken,
     platform_ended: tokio::task::JoinHandle<()>,
-    control: Shutdown,
+    /// Stops after the last pod.
+    pub(crate) control: Shutdown,
     settings: Settings,
     pub(crate) recorder: PrometheusHandle,
     autoscaler_task: AbortHandle,
@@ -53,17 +61,19 @@ pub(crate) struct Part {
     pub(crate) task: AbortHandle,
 }
 
-/// Starts everything, on the current runtime and on worker threads.
+/// Starts everything, on the current runtime and on worker threads. That runtime has one thread,
+/// so the caller can still configure the activator and autoscaler until it first awaits.
 ///
 /// # Errors
 /// When a thread, the guard or the platform cannot be started.
 pub(crate) fn start(
     settings: Settings,
-    listener: TcpListener,
+    listener: impl Into<Option<TcpListener>>,
     guard: GuardCommand,
     fds: Budget,
 ) -> anyhow::Result<Components> {
-    let address = listener.local_addr()?;
+    let listener = listener.into();
+    let address = listener.as_ref().map_or(Ok((Ipv4Addr::LOCALHOST, 0).into()), TcpListener::local_addr)?;
     // Install the recorder first: metric handles created before it are no-ops.
     let recorder = metrics::install().map_err(anyhow::Error::msg)?;
     let control = Shutdown::new();
@@ -74,17 +84,17 @@ pub(crate) fn start(
     let (holding, held) = watch::channel(Arc::new(Holding::default()));
 
     let (seats, requests) = mpsc::channel(SIDECAR_REQUESTS_MAX);
-    let sidecars = Sidecars::new(workers.clone(), sink.clone(), &settings);
-    let sidecar_task = critical::spawn("sidecar", sidecars.run(requests)).abort_handle();
-
     let platform_stop = CancellationToken::new();
     let links = process::Links { seats, holding: held, now: clock::now };
     let mut config = process::Config::new(settings.services.clone(), settings.routes.clone(), guard);
     config.max_pods = settings.max_pods;
     config.probing.attempt = settings.readiness_timeout;
-    let Platform { world, orders, ended } =
-        process::start_with(config, settings.processes.clone(), links, platform_stop.clone())
+    let (Platform { world, orders, ended }, pods) =
+        process::start_controlled(config, settings.processes.clone(), links, platform_stop.clone())
             .context("cannot start the process platform")?;
+    let sidecars =
+        Sidecars { workers: workers.clone(), stats: sink.clone(), pods: pods.clone(), settings: settings.clone() };
+    let sidecar_task = critical::spawn("sidecar", sidecars.run(requests)).abort_handle();
 
     let autoscaler = Autoscaler::new(autoscaler::Config {
         compat: settings.compat,
@@ -98,7 +108,7 @@ pub(crate) fn start(
     let front = Shutdown::new();
     let activator = Activator::new(activator_config(&settings), sink, holding);
     let links = activator::Links { world: world.clone(), workers };
-    let sockets = activator::Sockets { serving: vec![listener.into()] };
+    let sockets = activator::Sockets { serving: listener.into_iter().map(Into::into).collect() };
     let served = critical::spawn("activator", activator::run(activator.clone(), sockets, links, front.clone()));
 
     Ok(Components {
@@ -106,6 +116,8 @@ pub(crate) fn start(
         activator,
         autoscaler,
         world,
+        pods,
+        overview: watch::Sender::default(),
         front,
         served,
         platform_stop,
@@ -158,8 +170,10 @@ impl Components {
             self.front.stop();
             let _ = served.await;
         }
+        let snapshot = self.world.borrow().clone();
+        let services = snapshot.revisions.keys().filter_map(|id| self.pods.service(id));
+        let longest = services.map(|(service, _)| service.stop_timeout).max().unwrap_or_default();
         self.platform_stop.cancel();
-        let longest = self.settings.services.iter().map(|service| service.stop_timeout).max().unwrap_or_default();
         if tokio::time::timeout(longest + PLATFORM_MARGIN, self.platform_ended).await.is_err() {
             tracing::warn!("pods did not exit in time; the guard will kill them");
         }

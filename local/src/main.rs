@@ -2,7 +2,7 @@
 //!
 //! | command | module |
 //! | --- | --- |
-//! | `run` | [`run`]: flags to settings ([`settings`]), then [`assemble`] |
+//! | `run` | [`run`]: flags to [`settings`], then an [`instance`] of the components in [`assemble`] |
 //! | `demo` | [`demo`] |
 //! | `status` | [`status`], over the admin socket (server: [`admin`], client: [`client`]) |
 //! | `why` | [`why`], over the admin socket or an admin port |
@@ -33,6 +33,7 @@ mod explain;
 mod generate;
 #[cfg(feature = "kube")]
 mod inject;
+mod instance;
 mod record;
 mod run;
 mod settings;
@@ -52,7 +53,7 @@ const EXIT_USAGE: u8 = 64;
 fn main() -> ExitCode {
     // Internal commands bypass clap, whose completion scripts would offer them even if hidden.
     let command = std::env::args_os().nth(1).unwrap_or_default();
-    if command == run::GUARD_ARGUMENT {
+    if command == instance::GUARD_ARGUMENT {
         return platform::process::guard::serve();
     }
     let _flush = plumbing::telemetry::log_writer::FlushGuard::install();

@@ -2,18 +2,18 @@
 
 use crate::settings::Settings;
 use observe::Observer;
-use platform::process::{Readiness as PodReadiness, Seat, SeatRequest};
+use platform::process::{Control, Extras, Readiness as PodReadiness, Seat, SeatRequest, Service};
+use plumbing::client::AppProtocol;
 use plumbing::message::trust::Trust;
 use plumbing::net::listen::listen;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::server::worker::{Worker, Workers};
 use plumbing::telemetry::stats::StatSink;
 use policy::probe::Manner;
-use policy::revision::RevisionId;
-use queue_proxy::{Config, Links, Options, Readiness, Sockets};
-use std::collections::BTreeMap;
+use policy::world::Protocol;
+use queue_proxy::{Check, Config, Links, Options, Readiness, Sockets};
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::Ipv4Addr;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
@@ -21,16 +21,11 @@ use tokio_util::sync::CancellationToken;
 pub(crate) struct Sidecars {
     pub(crate) workers: Workers,
     pub(crate) stats: StatSink,
-    readiness: BTreeMap<RevisionId, PodReadiness>,
-    settings: Settings,
+    pub(crate) pods: Control,
+    pub(crate) settings: Settings,
 }
 
 impl Sidecars {
-    pub(crate) fn new(workers: Workers, stats: StatSink, settings: &Settings) -> Sidecars {
-        let readiness = settings.services.iter().map(|service| (service.revision.clone(), service.readiness.clone()));
-        Sidecars { workers, stats, readiness: readiness.collect(), settings: settings.clone() }
-    }
-
     /// Starts a sidecar for each request until the channel closes.
     pub(crate) async fn run(self, mut requests: mpsc::Receiver<SeatRequest>) {
         while let Some(request) = requests.recv().await {
@@ -41,12 +36,18 @@ impl Sidecars {
     }
 
     fn seat(&self, request: &SeatRequest) -> io::Result<Seat> {
+        let (service, extras) = self.pods.service(&request.revision).ok_or(io::ErrorKind::NotFound)?;
         // Bind with `listen`, because the standard library's backlog of 128 is too small for a burst.
         let listener = listen((Ipv4Addr::LOCALHOST, 0).into())?.into_std()?;
         let address = listener.local_addr()?;
-        let config = self.config(request);
+        let config = self.config(request, &service, &extras);
         let mut options = Options::default();
-        (options.app_protocol, options.hold_slot) = (self.settings.app_protocol, self.settings.hold_slot);
+        options.hold_slot = self.settings.hold_slot;
+        options.app_protocol = match extras.protocol {
+            None => self.settings.app_protocol,
+            Some(Protocol::Http1) => AppProtocol::Http1,
+            Some(Protocol::H2c) => AppProtocol::H2c,
+        };
         let drain = CancellationToken::new();
         let (closed, ended) = oneshot::channel();
         let worker = self.workers.least_busy().clone();
@@ -58,13 +59,20 @@ impl Sidecars {
         Ok(Seat { address, shutdown: drain, ended })
     }
 
-    fn config(&self, request: &SeatRequest) -> Config {
+    fn config(&self, request: &SeatRequest, service: &Service, extras: &Extras) -> Config {
         let mut config = Config::new(request.pod.clone(), request.revision.clone(), request.app, Trust::loopback());
         config.limit_to(request.spec.container_concurrency);
         config.timeouts = request.spec.timeouts;
-        config.readiness = readiness(self.readiness.get(&request.revision), request.app);
+        config.readiness = match &service.readiness {
+            PodReadiness::Http(path) => Readiness::http(request.app, path),
+            PodReadiness::Tcp => Readiness::tcp(request.app),
+        };
+        let limit = extras.probing.map_or(self.settings.readiness_timeout, |probing| probing.attempt);
         for probe in &mut config.readiness.probes {
-            probe.manner = Manner::Once { limit: self.settings.readiness_timeout };
+            probe.manner = Manner::Once { limit };
+            if let Check::Http(get) = &mut probe.check {
+                get.headers.clone_from(&extras.probe_headers);
+            }
         }
         config.compat = self.settings.compat;
         config
@@ -94,11 +102,4 @@ async fn serve_pod(
         Shutdown::with_drain(drain),
     )
     .await;
-}
-
-fn readiness(of_pod: Option<&PodReadiness>, app: SocketAddr) -> Readiness {
-    match of_pod {
-        Some(PodReadiness::Http(path)) => Readiness::http(app, path),
-        Some(PodReadiness::Tcp) | None => Readiness::tcp(app),
-    }
 }

@@ -20,7 +20,7 @@ mod sidecar;
 use crate::proxy::ProxyService;
 pub use config::{Config, QUEUE_DEPTH_PER_SLOT};
 pub use options::Options;
-pub use readiness::Readiness;
+pub use readiness::{Check, Readiness};
 
 use observe::Observer;
 use plumbing::net::tls::Acceptor;

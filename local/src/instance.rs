@@ -1,0 +1,129 @@
+//! The life of an instance, which `run` and `up` share: start, serve until a signal, shut down.
+
+pub(crate) mod flags;
+pub(crate) mod overview;
+pub(crate) mod sockets;
+pub(crate) mod state;
+
+use crate::assemble::{self, Components};
+use crate::settings::Settings;
+use crate::{EXIT_USAGE, admin};
+use flags::{InstanceFlags, LogFormat};
+use platform::process::GuardCommand;
+use plumbing::net::fds::{self, Budget};
+use plumbing::runtime::critical;
+use plumbing::runtime::signals::{Ending, Signals};
+use plumbing::telemetry::{self, Format, log_writer};
+use sd_notify::NotifyState;
+use state::State;
+use std::process::ExitCode;
+use tokio::net::TcpListener;
+
+/// Hidden first argument by which this program becomes the guard.
+pub(crate) const GUARD_ARGUMENT: &str = "__guard";
+
+/// As a shell reports a program ended by Ctrl-C.
+pub(crate) const EXIT_INTERRUPTED: u8 = 130;
+
+/// Reports invalid flags, or installs the logger and runs `serve`.
+pub(crate) fn main(
+    flags: &InstanceFlags,
+    settings: Result<Settings, Vec<String>>,
+    serve: impl AsyncFnOnce(Settings) -> anyhow::Result<ExitCode>,
+) -> ExitCode {
+    let Ok(settings) = settings.inspect_err(|errors| errors.iter().for_each(|error| report!("{error}"))) else {
+        return ExitCode::from(EXIT_USAGE);
+    };
+    let format = match flags.log_format {
+        LogFormat::Text => Format::Text,
+        LogFormat::Json => Format::Json,
+    };
+    telemetry::install(format, flags.log_level.parse().unwrap_or(tracing::Level::INFO));
+    on_runtime(serve(settings)).unwrap_or_else(|error| {
+        report!("{error:#}");
+        ExitCode::FAILURE
+    })
+}
+
+/// Runs a future on the control thread's runtime.
+pub(crate) fn on_runtime<T>(future: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(future)
+}
+
+/// Started components, with their admin socket and saved state.
+pub(crate) struct Instance {
+    pub(crate) components: Components,
+    socket: Option<admin::Listener>,
+    state: State,
+}
+
+impl Instance {
+    /// # Errors
+    /// Those of [`assemble::start`].
+    pub(crate) fn start(settings: Settings, listener: Option<TcpListener>, state: State) -> anyhow::Result<Instance> {
+        let (guard, budget) = prepare();
+        let socket = admin::open().inspect_err(|error| {
+            tracing::warn!(error = format!("{error:#}"), "no admin socket: `status` will not find this instance");
+        });
+        let components = assemble::start(settings, listener, guard, budget)?;
+        state.restore_history(&components.autoscaler);
+        Ok(Instance { components, socket: socket.ok(), state })
+    }
+
+    /// Serves until a signal arrives or a component fails.
+    pub(crate) async fn serve(self, mut signals: Signals) -> ExitCode {
+        let Instance { components, socket, state } = self;
+        let admin = socket.map(|socket| socket.serve(admin::Source::new(&components)));
+        if components.address.port() != 0 {
+            log_writer::stdout().push(format!("zeroscale: listening on http://{}\n", components.address).as_bytes());
+        }
+        let autoscaler = components.autoscaler.clone();
+        // These do nothing unless systemd started us.
+        let _ = sd_notify::notify(&[NotifyState::Ready]);
+        let ending = tokio::select! {
+            ending = signals.next() => {
+                tracing::info!(?ending, "shutting down");
+                Some(ending)
+            }
+            error = critical::ended() => {
+                tracing::error!(error, "zeroscale cannot continue");
+                None
+            }
+            never = state.keep_history(&autoscaler) => match never {},
+        };
+        let _ = sd_notify::notify(&[NotifyState::Stopping]);
+        // After a failure the apps still get TERM and time to save their state.
+        let code = end(components, signals, ending.unwrap_or(Ending::Terminated)).await;
+        state.save_history(&autoscaler).await;
+        if let Some(admin) = admin {
+            admin.close().await;
+        }
+        if ending.is_some() { code } else { ExitCode::FAILURE }
+    }
+}
+
+/// Raises the file descriptor limit. Pods keep the original limit.
+pub(crate) fn prepare() -> (GuardCommand, Budget) {
+    let mut guard = GuardCommand::own(GUARD_ARGUMENT);
+    match fds::raise() {
+        Ok((old, budget)) => {
+            guard.soft_nofile = Some(old);
+            (guard, budget)
+        }
+        Err(error) => {
+            tracing::warn!(%error, "cannot raise the file descriptor limit");
+            (guard, Budget::unlimited())
+        }
+    }
+}
+
+/// Shuts down gracefully. A second signal exits immediately, and the guard then kills the pods.
+pub(crate) async fn end(components: Components, mut signals: Signals, ending: Ending) -> ExitCode {
+    tokio::select! {
+        () = components.stop() => match ending {
+            Ending::Terminated => ExitCode::SUCCESS,
+            Ending::Interrupted => ExitCode::from(EXIT_INTERRUPTED),
+        },
+        _ = signals.next() => ExitCode::FAILURE,
+    }
+}

@@ -1,0 +1,116 @@
+//! The flags that `run` and `up` share.
+
+use crate::cli::duration;
+use clap::{Args, ValueEnum};
+use plumbing::client::AppProtocol;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
+use std::time::Duration;
+
+#[derive(Debug, Args)]
+pub(crate) struct InstanceFlags {
+    /// Address to listen on: 8080 (loopback), :8080 (all interfaces) or IP:PORT; port 0 picks a free port
+    #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:8080", value_parser = listen_address)]
+    pub(crate) listen: SocketAddr,
+
+    /// Stop a service's last pod this long after its last request (1s or more) [default: the stable window, 60s]
+    #[arg(long, value_name = "DURATION", value_parser = idle_time, help_heading = "Scaling")]
+    pub(crate) sleep_after: Option<Duration>,
+    /// Maximum number of pods across all services; 0 = no limit
+    #[arg(long, value_name = "N", default_value_t = 64, help_heading = "Scaling")]
+    pub(crate) max_pods: u32,
+    /// Knative compatibility mode
+    #[arg(long, value_enum, ignore_case = true, default_value_t = CompatFlag::Better, env = "ZEROSCALE_COMPAT", help_heading = "Scaling")]
+    pub(crate) compat: CompatFlag,
+
+    /// Protocol that the app speaks: auto, http1 or h2c
+    #[arg(
+        long,
+        value_name = "PROTOCOL",
+        default_value = "auto",
+        env = "ZEROSCALE_APP_PROTOCOL",
+        help_heading = "Pods"
+    )]
+    pub(crate) app_protocol: AppProtocol,
+    /// Timeout of one readiness probe
+    #[arg(long, alias = "probe-timeout", value_name = "DURATION", default_value = "10s", value_parser = duration, help_heading = "Pods")]
+    pub(crate) readiness_timeout: Duration,
+    /// Replace a pod that takes longer than this to start, or stays unready for this long
+    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration, help_heading = "Pods")]
+    pub(crate) start_timeout: Duration,
+    /// Time between SIGTERM and SIGKILL when stopping a pod
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = duration, help_heading = "Pods")]
+    pub(crate) stop_timeout: Duration,
+    /// Time for requests to finish when zeroscale shuts down
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = duration, help_heading = "Pods")]
+    pub(crate) shutdown_timeout: Duration,
+
+    /// Maximum time that a request is held waiting for a pod
+    #[arg(long, value_name = "DURATION", default_value = "300s", value_parser = duration, help_heading = "Requests")]
+    pub(crate) wait_limit: Duration,
+    /// Maximum held requests per service
+    #[arg(long, value_name = "N", default_value_t = 10_000, help_heading = "Requests")]
+    pub(crate) held_max: usize,
+    /// Maximum held requests across all services
+    #[arg(long, value_name = "N", default_value_t = 20_000, help_heading = "Requests")]
+    pub(crate) held_all_max: usize,
+    /// Buffer limit for the bodies of one service's held requests
+    #[arg(long, value_name = "MIB", default_value_t = 32, help_heading = "Requests")]
+    pub(crate) held_mib_max: usize,
+    /// Buffer limit for the bodies of all held requests
+    #[arg(long, value_name = "MIB", default_value_t = 64, help_heading = "Requests")]
+    pub(crate) held_mib_all_max: usize,
+    /// Count the time that a request is held toward its timeouts, as Knative does
+    #[arg(long, help_heading = "Requests")]
+    pub(crate) charge_wait: bool,
+    /// When a client disconnects, keep its slot until the app has responded
+    #[arg(long, env = "ZEROSCALE_HOLD_SLOT", value_parser = clap::builder::BoolishValueParser::new(), help_heading = "Requests")]
+    pub(crate) hold_slot: bool,
+    /// Maximum cold starts per second that one client can trigger [default: no limit]
+    #[arg(long, value_name = "N", help_heading = "Requests")]
+    pub(crate) wakes_per_caller: Option<u32>,
+    /// Address ranges whose X-Forwarded-* headers are trusted (comma-separated) [default: none]
+    #[arg(long, value_name = "CIDRS", env = "ZEROSCALE_TRUSTED_PROXIES", help_heading = "Requests")]
+    pub(crate) trusted_proxies: Option<String>,
+
+    /// Threads that serve requests [default: one per core, up to 4]
+    #[arg(long, value_name = "N", help_heading = "Runtime")]
+    pub(crate) workers: Option<usize>,
+    /// Directory for what survives a restart, such as the decision history [default: ~/.local/state/zeroscale]
+    #[arg(long, value_name = "DIR", env = "ZEROSCALE_STATE_DIR", help_heading = "Runtime")]
+    pub(crate) state_dir: Option<PathBuf>,
+    /// Log format
+    #[arg(long, value_enum, ignore_case = true, default_value_t = LogFormat::Text, help_heading = "Runtime")]
+    pub(crate) log_format: LogFormat,
+    /// Log level: error, warn, info, debug or trace
+    #[arg(long, value_name = "LEVEL", default_value = "info", help_heading = "Runtime")]
+    pub(crate) log_level: String,
+}
+
+/// Log format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum LogFormat {
+    /// Human-readable lines.
+    Text,
+    /// One JSON object per line.
+    Json,
+}
+
+/// Knative compatibility mode.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum CompatFlag {
+    /// Fix Knative's known flaws (see docs/compatibility.md).
+    Better,
+    /// Match Knative exactly.
+    Strict,
+}
+
+fn listen_address(text: &str) -> Result<SocketAddr, String> {
+    plumbing::net::listen::parse_address(text, Ipv4Addr::LOCALHOST.into())
+}
+
+pub(crate) fn idle_time(text: &str) -> Result<Duration, String> {
+    let time = duration(text)?;
+    let valid = (Duration::from_secs(1)..=Duration::from_secs(365 * 86_400)).contains(&time);
+    if valid { Ok(time) } else { Err(format!("{text} is not between 1s and a year")) }
+}

@@ -1,0 +1,34 @@
+//! What `up` has made of its files, for `status` and the commands that name a service.
+
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// Empty under `run`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Overview {
+    /// Why edits have not taken effect: errors in the files, and revisions that did not start.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) errors: Vec<String>,
+    /// By name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) services: BTreeMap<String, ServiceRoute>,
+}
+
+/// Where a service's requests go.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct ServiceRoute {
+    pub(crate) url: String,
+    pub(crate) traffic: Vec<Share>,
+    /// Revisions that must become ready before the traffic moves.
+    pub(crate) waiting_for: Vec<String>,
+}
+
+/// One entry of `traffic`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Share {
+    /// Without the namespace.
+    pub(crate) revision: String,
+    pub(crate) percent: u32,
+    pub(crate) tag: Option<String>,
+}

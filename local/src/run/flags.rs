@@ -1,0 +1,102 @@
+//! The flags of `run` that describe its one service.
+
+use crate::cli::duration;
+use crate::instance::flags::InstanceFlags;
+use clap::{Args, ValueEnum};
+use std::ffi::OsString;
+use std::time::Duration;
+
+pub(crate) const NOTES: &str = "\
+Durations are written as 300ms, 60s, 1m30s or 1.5h.
+
+Exit codes: 0 after SIGTERM or SIGHUP, 1 on failure, 64 for invalid usage, 130 after Ctrl-C.
+
+Example: zeroscale run --container-concurrency 10 -- ./server --port {port}";
+
+#[derive(Debug, Args)]
+pub(crate) struct RunFlags {
+    /// Name of the service [default: the command's base name]
+    #[arg(long, value_name = "NAME")]
+    pub(crate) name: Option<String>,
+
+    /// Maximum concurrent requests per pod; 0 = no limit
+    #[arg(long, value_name = "N", default_value_t = 0, help_heading = "Scaling")]
+    pub(crate) container_concurrency: u32,
+    /// Load that one pod can handle [default: the container concurrency, else 100; 200 for rps]
+    #[arg(long, value_name = "N", help_heading = "Scaling")]
+    pub(crate) target: Option<f64>,
+    /// Percentage of --target to aim for
+    #[arg(long, value_name = "PERCENT", value_parser = policy::percent::parse, default_value_t = 70.0, help_heading = "Scaling")]
+    pub(crate) target_utilization_percentage: f64,
+    /// Metric to scale on
+    #[arg(long, value_enum, ignore_case = true, default_value_t = MetricFlag::Concurrency, help_heading = "Scaling")]
+    pub(crate) metric: MetricFlag,
+    /// Minimum number of pods
+    #[arg(long, value_name = "N", default_value_t = 0, help_heading = "Scaling")]
+    pub(crate) min_scale: u32,
+    /// Maximum number of pods, including terminating ones; 0 = no limit [default: 10; 1 with --app-port]
+    #[arg(long, value_name = "N", default_value_t = 10, hide_default_value = true, help_heading = "Scaling")]
+    #[arg(default_value_if("app_port", clap::builder::ArgPredicate::IsPresent, "1"))]
+    pub(crate) max_scale: u32,
+    /// Minimum number of pods while the service has load
+    #[arg(long, value_name = "N", default_value_t = 1, help_heading = "Scaling")]
+    pub(crate) activation_scale: u32,
+    /// Stable window: the period over which load is averaged (6s to 1h) [default: 60s, or a shorter --sleep-after]
+    #[arg(long, value_name = "DURATION", value_parser = duration, help_heading = "Scaling")]
+    pub(crate) window: Option<Duration>,
+    /// Length of the panic window, as a percentage of the stable window
+    #[arg(long, value_name = "PERCENT", value_parser = policy::percent::parse, default_value_t = 10.0, help_heading = "Scaling")]
+    pub(crate) panic_window_percentage: f64,
+    /// Enter panic mode when the panic window needs this percentage of the ready pods
+    #[arg(long, value_name = "PERCENT", value_parser = policy::percent::parse, default_value_t = 200.0, help_heading = "Scaling")]
+    pub(crate) panic_threshold_percentage: f64,
+    /// How long load must stay lower before scaling down
+    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = duration, help_heading = "Scaling")]
+    pub(crate) scale_down_delay: Duration,
+    /// Spare capacity required before requests bypass the activator's queue; 0 = always bypass, -1 = never
+    #[arg(long, value_name = "N", default_value_t = 211.0, allow_negative_numbers = true, help_heading = "Scaling")]
+    pub(crate) target_burst_capacity: f64,
+    /// Delay between becoming idle and stopping the last pod
+    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = duration, help_heading = "Scaling")]
+    pub(crate) grace: Duration,
+    /// Minimum time to keep the last pod after the load stops
+    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = duration, help_heading = "Scaling")]
+    #[arg(conflicts_with = "sleep_after")]
+    pub(crate) retention: Duration,
+
+    /// Port of an app that ignores $PORT; limits the service to one pod [default: a free port]
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..), help_heading = "Pods")]
+    pub(crate) app_port: Option<u16>,
+    /// A pod is ready when a GET of this path returns 200 to 399 [default: when its port accepts connections]
+    #[arg(long, value_name = "PATH", help_heading = "Pods")]
+    pub(crate) readiness_path: Option<String>,
+
+    /// Request timeout, counted from when the request reaches a pod
+    #[arg(long, value_name = "DURATION", default_value = "300s", value_parser = duration, help_heading = "Requests")]
+    pub(crate) timeout: Duration,
+    /// Timeout for the first byte of a response [default: off]
+    #[arg(long, value_name = "DURATION", value_parser = duration, help_heading = "Requests")]
+    pub(crate) response_start_timeout: Option<Duration>,
+    /// Timeout for a pause within a response [default: off]
+    #[arg(long, value_name = "DURATION", value_parser = duration, help_heading = "Requests")]
+    pub(crate) idle_timeout: Option<Duration>,
+    /// Maximum lifetime of a WebSocket or other upgraded connection; 0 = no limit [default: --timeout]
+    #[arg(long, value_name = "DURATION", value_parser = duration, help_heading = "Requests")]
+    pub(crate) upgrade_timeout: Option<Duration>,
+
+    #[command(flatten)]
+    pub(crate) instance: InstanceFlags,
+
+    /// Command that serves HTTP on the port in $PORT, or on {port} in its arguments
+    #[arg(last = true, required = true, value_name = "COMMAND")]
+    pub(crate) command: Vec<OsString>,
+}
+
+/// Metric to scale on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum MetricFlag {
+    /// Concurrent requests.
+    Concurrency,
+    /// Requests per second.
+    Rps,
+}
