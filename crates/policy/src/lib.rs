@@ -9,6 +9,7 @@
 //! | measuring load | [`timeline`], [`scrape`], [`reporters`], [`collect`], [`window`] |
 //! | one scaling evaluation | [`evaluate`], [`decider`], [`saved`] |
 //! | desired pods and panic mode | [`scale`], [`overload`], [`steady`] |
+//! | scaling on CPU, memory and triggers | [`signal`], [`hpa`] |
 //! | bounds and scale-to-zero | [`zero`], [`active`], [`reconciler`] |
 //! | explaining a decision | [`limit`], [`forecast`] |
 //! | sharding autoscalers | [`own`], [`forward`] |
@@ -31,6 +32,7 @@ pub mod endpoints;
 pub mod evaluate;
 pub mod forecast;
 pub mod forward;
+pub mod hpa;
 pub mod limit;
 pub mod list;
 pub mod mesh;
@@ -49,6 +51,7 @@ pub mod revision;
 pub mod saved;
 pub mod scale;
 pub mod scrape;
+pub mod signal;
 pub mod stat;
 pub mod steady;
 pub mod subset;

@@ -1,0 +1,173 @@
+//! Metrics with their targets and readings, and the choice among several.
+
+use super::pods::{Pod, PodMetrics, Resource, Samples};
+use super::replicas::propose;
+use super::status::Reason;
+use super::{Scale, Settings};
+use crate::moment::Moment;
+
+/// A metric's target together with its current reading, or the error of its source.
+#[derive(Clone, Copy, Debug)]
+pub enum Metric<'a> {
+    /// `Resource`, or `ContainerResource` if a container is named.
+    Resource {
+        /// Which resource.
+        resource: Resource,
+        /// The only container that counts.
+        container: Option<&'a str>,
+        /// The target per pod.
+        target: ResourceTarget,
+        /// The workload's pods.
+        pods: &'a [Pod],
+        /// Their usage.
+        usage: Result<&'a [PodMetrics], &'a str>,
+    },
+    /// `Pods`: a custom metric with one value per pod.
+    Pods {
+        /// The metric's name.
+        name: &'a str,
+        /// The target average.
+        target: i64,
+        /// The workload's pods.
+        pods: &'a [Pod],
+        /// Their values.
+        samples: Result<&'a Samples, &'a str>,
+    },
+    /// `Object` or `External`: one value for the whole workload.
+    Total {
+        /// Which of the two.
+        kind: TotalKind,
+        /// The metric's name.
+        name: &'a str,
+        /// The target.
+        target: TotalTarget,
+        /// The value; see [`super::total`] for several series.
+        value: Result<i64, &'a str>,
+        /// [`super::ready_count`] of the workload's pods, which only [`TotalTarget::Value`] needs.
+        ready: Option<i32>,
+    },
+    /// A demand stated in pods, such as a trigger's fallback. Kubernetes has no such metric.
+    Replicas {
+        /// What demands them.
+        name: &'a str,
+        /// How many.
+        replicas: i32,
+    },
+    /// A metric whose specification cannot be used.
+    Invalid {
+        /// The reason to report.
+        reason: Reason,
+        /// What is wrong.
+        message: &'a str,
+    },
+}
+
+/// The target of a resource metric.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ResourceTarget {
+    /// Percent of the pods' requests.
+    Utilization(i32),
+    /// Usage per pod, in thousandths.
+    AverageValue(i64),
+}
+
+/// The API that a workload-wide value comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TotalKind {
+    /// The custom metrics API.
+    Object,
+    /// The external metrics API.
+    External,
+}
+
+/// The target of a workload-wide value, in thousandths.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TotalTarget {
+    /// For the value itself, which is assumed to fall as pods are added.
+    Value(i64),
+    /// For the value divided by the pods.
+    AverageValue(i64),
+}
+
+/// What one metric asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Proposal {
+    /// Pods, before stabilisation and limits.
+    pub replicas: i32,
+    /// The average per pod, or the whole value for [`TotalTarget::Value`], in thousandths.
+    pub usage: i64,
+    /// Percent of the requests, for [`ResourceTarget::Utilization`].
+    pub utilization: Option<i32>,
+}
+
+/// Why a metric makes no proposal.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MetricError {
+    /// The reason for the `ScalingActive` condition.
+    pub reason: Reason,
+    /// The cause, for people.
+    pub message: String,
+}
+
+/// The proposals of several metrics.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Highest {
+    /// One per metric, in order.
+    pub proposals: Vec<Result<Proposal, MetricError>>,
+    /// The index and count of the metric that wins; `None` if failures forbid scaling.
+    pub winner: Option<(usize, i32)>,
+}
+
+impl Highest {
+    /// The metrics that failed, in order.
+    pub fn errors(&self) -> impl Iterator<Item = &MetricError> {
+        self.proposals.iter().filter_map(|proposal| proposal.as_ref().err())
+    }
+}
+
+impl Metric<'_> {
+    /// The metric's name in conditions and events.
+    pub fn describe(&self) -> String {
+        match *self {
+            Metric::Resource { resource, container, target, .. } => {
+                let of = if container.is_some() { "container resource" } else { "resource" };
+                let unit = match target {
+                    ResourceTarget::Utilization(_) => " utilization (percentage of request)",
+                    ResourceTarget::AverageValue(_) => "",
+                };
+                format!("{} {of}{unit}", resource.as_str())
+            }
+            Metric::Pods { name, .. } => format!("pods metric {name}"),
+            Metric::Total { kind: TotalKind::Object, name, .. } => format!("object metric {name}"),
+            Metric::Total { kind: TotalKind::External, name, .. } => format!("external metric {name}"),
+            Metric::Replicas { name, .. } => name.to_owned(),
+            Metric::Invalid { .. } => "invalid metric".to_owned(),
+        }
+    }
+
+    /// Whether it has a value while there are no pods.
+    pub(super) fn is_workload_wide(&self) -> bool {
+        matches!(self.failure(), Reason::FailedGetObjectMetric | Reason::FailedGetExternalMetric)
+    }
+
+    pub(super) fn failure(&self) -> Reason {
+        match *self {
+            Metric::Resource { container: None, .. } => Reason::FailedGetResourceMetric,
+            Metric::Resource { .. } => Reason::FailedGetContainerResourceMetric,
+            Metric::Pods { .. } => Reason::FailedGetPodsMetric,
+            Metric::Total { kind: TotalKind::Object, .. } => Reason::FailedGetObjectMetric,
+            Metric::Total { .. } | Metric::Replicas { .. } => Reason::FailedGetExternalMetric,
+            Metric::Invalid { reason, .. } => reason,
+        }
+    }
+}
+
+/// Picks the highest proposal. While any metric fails, the others may scale up but not down,
+/// because the missing one might be the highest.
+pub fn highest(metrics: &[Metric<'_>], scale: &Scale, settings: &Settings, now: Moment) -> Highest {
+    let proposals: Vec<_> = metrics.iter().map(|metric| propose(metric, scale, settings, now)).collect();
+    let counts = proposals.iter().enumerate().filter_map(|(index, made)| Some((index, made.as_ref().ok()?.replicas)));
+    let best = counts.reduce(|best, next| if best.1 == 0 || next.1 > best.1 { next } else { best });
+    let complete = proposals.iter().all(Result::is_ok);
+    Highest { winner: best.filter(|&(_, replicas)| complete || replicas >= scale.replicas), proposals }
+}

@@ -1,0 +1,65 @@
+//! The algorithm of Kubernetes' Horizontal Pod Autoscaler, as of 1.37.
+//!
+//! [`Controller::sync`] is one pass: each [`Metric`] proposes a count ([`propose`]), the highest
+//! wins ([`highest`]), recent proposals stabilise it ([`Recommendations`]), and the [`Behavior`]
+//! limits its rate of change ([`ScaleEvents`]).
+//!
+//! Quantities are in thousandths, as in Kubernetes: 500 is half a core, and 1000 is one byte or one
+//! queued message.
+
+mod behavior;
+mod controller;
+mod limits;
+mod metrics;
+mod pods;
+mod replicas;
+mod stabilize;
+mod status;
+
+pub use behavior::{Behavior, Policy, PolicyKind, Rules, Select};
+pub use controller::{Controller, ReadError, Recommendation, Scale, Selector, Spec, SyncError, Synced, WriteError};
+pub use limits::{Limited, ScaleEvent, ScaleEvents, doubling_limit, limit_by_doubling};
+pub use metrics::{Highest, Metric, MetricError, Proposal, ResourceTarget, TotalKind, TotalTarget, highest};
+pub use pods::{
+    Container, ContainerKind, ContainerUsage, Phase, Pod, PodMetrics, Quantities, Readiness, Resource, Sample, Samples,
+    ready_count,
+};
+pub use replicas::{propose, total};
+pub use stabilize::Recommendations;
+pub use status::{Condition, ConditionKind, Event, Reason, Status};
+
+use std::time::Duration;
+
+/// The controller's settings, which in Kubernetes are flags of the controller manager.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Settings {
+    /// How far above 1 the ratio of usage to target may be without scaling up.
+    pub tolerance_up: f64,
+    /// How far below 1 it may be without scaling down.
+    pub tolerance_down: f64,
+    /// The scale-down stabilisation window, unless a [`Behavior`] sets one.
+    pub downscale_window: Duration,
+    /// For this long after a pod's start, only CPU samples taken wholly while it was ready count.
+    pub cpu_initialization: Duration,
+    /// A pod that has been unready since this soon after its start was never ready.
+    pub initial_readiness_delay: Duration,
+    /// Whether the controller may scale up from a zero of its own making (`HPAScaleToZero`).
+    pub scale_to_zero: bool,
+}
+
+impl Settings {
+    /// Kubernetes' defaults.
+    pub const KUBERNETES: Settings = Settings {
+        tolerance_up: 0.1,
+        tolerance_down: 0.1,
+        downscale_window: Duration::from_secs(300),
+        cpu_initialization: Duration::from_secs(300),
+        initial_readiness_delay: Duration::from_secs(30),
+        scale_to_zero: true,
+    };
+
+    /// Both bounds are computed as written, because `|1 - ratio|` would exclude a ratio of 1.1.
+    fn tolerates(&self, ratio: f64) -> bool {
+        1.0 - self.tolerance_down <= ratio && ratio <= 1.0 + self.tolerance_up
+    }
+}

@@ -1,0 +1,161 @@
+//! What a revision scales on, besides or in place of request load.
+
+use crate::hpa::{Behavior, Resource, ResourceTarget};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Added to three polling intervals before a reading expires, to allow for a slow source.
+const SLACK: Duration = Duration::from_secs(10);
+
+/// A revision's signals.
+#[derive(Clone, Debug, PartialEq)]
+pub struct SignalSpec {
+    /// What requests do.
+    pub requests: Requests,
+    /// CPU and memory targets. They set the count of a running revision, but never wake it.
+    pub resources: Vec<ResourceSpec>,
+    /// How long a usage reading stays valid.
+    pub usage_max_age: Duration,
+    /// Triggers, with unique names.
+    pub triggers: Vec<TriggerSpec>,
+    /// How fast the signals may change the count.
+    pub behavior: Behavior,
+    /// How long all triggers must be inactive before the revision scales to zero.
+    pub cooldown: Duration,
+    /// What a trigger asks for once it has failed too often.
+    pub fallback: Option<Fallback>,
+}
+
+impl Default for SignalSpec {
+    /// No signals, and KEDA's defaults.
+    fn default() -> SignalSpec {
+        SignalSpec {
+            requests: Requests::Scale,
+            resources: Vec::new(),
+            usage_max_age: Duration::from_secs(60),
+            triggers: Vec::new(),
+            behavior: Behavior::default(),
+            cooldown: Duration::from_secs(300),
+            fallback: None,
+        }
+    }
+}
+
+/// The part that requests play for a revision with signals.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Requests {
+    /// Request load asks for pods, like any signal.
+    Scale,
+    /// Requests wake the revision and keep it from zero, but ask for one pod only.
+    Wake,
+    /// The revision is a worker, which receives no requests.
+    Never,
+}
+
+impl Requests {
+    /// The name in diagnostics and recordings. It must not change.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Requests::Scale => "scale",
+            Requests::Wake => "wake",
+            Requests::Never => "never",
+        }
+    }
+
+    /// The inverse of [`Requests::as_str`].
+    pub fn parse(name: &str) -> Option<Requests> {
+        [Requests::Scale, Requests::Wake, Requests::Never].into_iter().find(|kind| kind.as_str() == name)
+    }
+}
+
+/// A target for CPU or memory.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ResourceSpec {
+    /// Which resource.
+    pub resource: Resource,
+    /// The only container that counts; `None` for the whole pod.
+    pub container: Option<Arc<str>>,
+    /// The target per pod.
+    pub target: ResourceTarget,
+}
+
+/// A trigger. Its target comes with each reading, because an external scaler can change it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TriggerSpec {
+    /// The name that its readings carry.
+    pub name: Arc<str>,
+    /// Its type, such as `redis`; only shown.
+    pub kind: Arc<str>,
+    /// How long a reading stays valid. Each further span without one counts as a failure.
+    pub max_age: Duration,
+}
+
+impl TriggerSpec {
+    /// A trigger that is read every `polling_interval`.
+    pub fn new(name: impl Into<Arc<str>>, kind: impl Into<Arc<str>>, polling_interval: Duration) -> TriggerSpec {
+        let max_age = polling_interval.saturating_mul(3).saturating_add(SLACK);
+        TriggerSpec { name: name.into(), kind: kind.into(), max_age }
+    }
+}
+
+/// KEDA's `fallback`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Fallback {
+    /// It applies after more than this many failures in a row.
+    pub failure_threshold: u32,
+    /// The pods to ask for.
+    pub replicas: i32,
+    /// How `replicas` combines with the current count.
+    pub behavior: FallbackBehavior,
+}
+
+/// `fallback.behavior`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum FallbackBehavior {
+    /// `replicas`.
+    #[default]
+    Static,
+    /// The current count.
+    CurrentReplicas,
+    /// The higher of the two.
+    CurrentReplicasIfHigher,
+    /// The lower of the two.
+    CurrentReplicasIfLower,
+}
+
+impl FallbackBehavior {
+    /// All of them.
+    pub const ALL: [FallbackBehavior; 4] = [
+        FallbackBehavior::Static,
+        FallbackBehavior::CurrentReplicas,
+        FallbackBehavior::CurrentReplicasIfHigher,
+        FallbackBehavior::CurrentReplicasIfLower,
+    ];
+
+    /// KEDA's name.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            FallbackBehavior::Static => "static",
+            FallbackBehavior::CurrentReplicas => "currentReplicas",
+            FallbackBehavior::CurrentReplicasIfHigher => "currentReplicasIfHigher",
+            FallbackBehavior::CurrentReplicasIfLower => "currentReplicasIfLower",
+        }
+    }
+
+    /// The inverse of [`FallbackBehavior::as_str`].
+    pub fn parse(name: &str) -> Option<FallbackBehavior> {
+        FallbackBehavior::ALL.into_iter().find(|behavior| behavior.as_str() == name)
+    }
+}
+
+impl Fallback {
+    /// The pods that a trigger asks for after `failures` in a row, if the fallback applies.
+    pub fn pods(&self, failures: u32, current: i32) -> Option<i32> {
+        (failures > self.failure_threshold).then(|| match self.behavior {
+            FallbackBehavior::Static => self.replicas,
+            FallbackBehavior::CurrentReplicas => current,
+            FallbackBehavior::CurrentReplicasIfHigher => current.max(self.replicas),
+            FallbackBehavior::CurrentReplicasIfLower => current.min(self.replicas),
+        })
+    }
+}
