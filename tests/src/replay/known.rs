@@ -2,8 +2,8 @@
 
 use super::row::Verdict;
 use super::{
-    Options, Tally, breaker, capacity, cases, collection, config, decider_init, delay_window, forwarder, hash, http,
-    lb, metric_status, pipeline, probe, reconcile, reporter, scale, scale_to_zero, serverless_service, sks,
+    Options, Tally, breaker, capacity, cases, collection, config, decider_init, delay_window, forwarder, hash, hpa,
+    http, lb, metric_status, pipeline, probe, reconcile, reporter, scale, scale_to_zero, serverless_service, sks,
     stat_server, stat_wire, weighted_coeff, windows,
 };
 use policy::compat::Compat;
@@ -47,6 +47,11 @@ pub const JUDGED: &[(&str, &str, Judge)] = &[
     ("autoscaler", "stat_server.jsonl", stat_server::judge),
     ("autoscaler", "weighted_coeff.jsonl", weighted_coeff::judge),
     ("autoscaler", "windows.jsonl", windows::judge),
+    ("hpa", "a-replica-calc.jsonl", hpa::one_metric),
+    ("hpa", "b-stabilization.jsonl", hpa::stabilization),
+    ("hpa", "c-scale-limits.jsonl", hpa::limits),
+    ("hpa", "d-multi-metric.jsonl", hpa::several_metrics),
+    ("hpa", "e-conditions.jsonl", hpa::syncs),
 ];
 
 /// The judge of a file, if there is one.

@@ -1,4 +1,4 @@
-//! Checks the product against vectors recorded from Knative.
+//! Checks the product against vectors recorded from Knative and Kubernetes.
 //!
 //! A file is known by its parent folder and its name ([`known`]); each kind of
 //! row has a small file of its own here. A judge builds inputs from a row,
@@ -25,6 +25,7 @@ mod delay_window;
 pub mod files;
 mod forwarder;
 mod hash;
+mod hpa;
 pub mod http;
 pub mod known;
 mod lb;

@@ -243,6 +243,45 @@ const FILES: &[(&str, &str, usize, usize, &[Break])] = &[
         0,
         &[of("linear", "/ops/1/2"), of("linear", "/ops/1/3"), of("weighted", "/ops/1/2")],
     ),
+    ("hpa", "a-replica-calc.jsonl", 186, 0, &[any("/out/replicas"), any("/out/utilization_pct"), any("/out/usage_m")]),
+    ("hpa", "b-stabilization.jsonl", 64, 0, &[any("/steps/1/out"), any("/steps/1/store/1/t")]),
+    (
+        "hpa",
+        "c-scale-limits.jsonl",
+        110,
+        0,
+        &[
+            any("/out/limit"),
+            any("/out/reason"),
+            any("/steps/1/up_events/0/outdated"),
+            any("/out/scaleUp/policies/0/value"),
+        ],
+    ),
+    (
+        "hpa",
+        "d-multi-metric.jsonl",
+        27,
+        0,
+        &[
+            any("/out/replicas"),
+            any("/out/metric"),
+            any("/out/conditions/0/reason"),
+            any("/out/metric_statuses/0/resource/current/averageUtilization"),
+        ],
+    ),
+    (
+        "hpa",
+        "e-conditions.jsonl",
+        45,
+        0,
+        &[
+            any("/steps/0/out/written_replicas"),
+            any("/steps/0/out/update_calls"),
+            any("/steps/0/out/conditions/2/reason"),
+            any("/steps/0/out/error_label"),
+            any("/steps/1/out/status_written"),
+        ],
+    ),
 ];
 
 fn vectors() -> PathBuf {
@@ -271,8 +310,13 @@ fn replay(arguments: &[&str]) -> (i32, String) {
     (output.status.code().unwrap(), text)
 }
 
+/// The name of a file's test.
+fn test_name(file: &str) -> String {
+    file.trim_end_matches(".jsonl").replace('-', "_")
+}
+
 fn judged(folder: &str, name: &str) {
-    let is = |file: &str| file.strip_suffix(".jsonl") == Some(name);
+    let is = |file: &str| test_name(file) == name;
     let (_, file, passed, skipped, _) = FILES.iter().find(|(of, file, ..)| *of == folder && is(file)).unwrap();
     let judge = known::judge(folder, file).unwrap();
     let mut out = Vec::new();
@@ -291,9 +335,9 @@ macro_rules! judged_files {
 
         #[test]
         fn every_file_with_a_judge_has_its_test() {
-            let mut tested = vec![$($((stringify!($folder), concat!(stringify!($name), ".jsonl"))),*),*];
-            let mut listed: Vec<_> = FILES.iter().map(|(folder, file, ..)| (*folder, *file)).collect();
-            let mut known: Vec<_> = known::JUDGED.iter().map(|(folder, file, _)| (*folder, *file)).collect();
+            let mut tested = vec![$($((stringify!($folder), stringify!($name).to_owned())),*),*];
+            let mut listed: Vec<_> = FILES.iter().map(|(folder, file, ..)| (*folder, test_name(file))).collect();
+            let mut known: Vec<_> = known::JUDGED.iter().map(|(folder, file, _)| (*folder, test_name(file))).collect();
             tested.sort_unstable();
             listed.sort_unstable();
             known.sort_unstable();
@@ -330,6 +374,12 @@ judged_files! {
         stat_server,
         weighted_coeff,
         windows;
+    hpa:
+        a_replica_calc,
+        b_stabilization,
+        c_scale_limits,
+        d_multi_metric,
+        e_conditions;
 }
 
 #[test]
