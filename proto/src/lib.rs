@@ -1,11 +1,12 @@
 //! Protobuf messages for [`stats`], their gRPC calls ([`push`], [`report`]), [`readiness`]
-//! announcements and [`health`] checks.
+//! announcements, [`health`] checks and KEDA's [`externalscaler`] protocol.
 //!
 //! They are generated from this crate's `.proto` files and committed, so a build needs no `protoc`.
 //! After editing one, run `UPDATE_GENERATED=1 cargo test --test generated`. Never change or reuse a
 //! field number.
 
 pub mod borrowed;
+pub mod externalscaler;
 pub mod health;
 pub mod push;
 pub mod readiness;

@@ -3,6 +3,7 @@
 use std::fs;
 use tonic_prost_build::{Builder, configure};
 
+const EXTERNAL_SCALER: &str = "externalscaler/externalscaler.proto";
 const READINESS: &str = "zeroscale/v1/readiness.proto";
 const STATS: &str = "zeroscale/v1/stats.proto";
 
@@ -28,6 +29,7 @@ fn messages_are_current() {
     check(messages().extern_path(".metrics", "crate::stats"), STATS, "src/generated/report.rs");
     check(messages(), "metrics/stat.proto", "src/generated/stats.rs");
     check(messages(), "grpc/health/v1/health.proto", "src/generated/health.rs");
+    check(messages(), EXTERNAL_SCALER, "src/generated/externalscaler.rs");
 }
 
 /// Servers and clients live in other crates, because the sidecar must not link tonic.
@@ -44,4 +46,11 @@ fn client_is_current() {
         .extern_path(".zeroscale.v1", "::proto::report")
         .extern_path(".metrics", "::proto::stats");
     check(builder, STATS, "../activator/src/stats/grpc/generated.rs");
+}
+
+#[test]
+fn external_scaler_is_current() {
+    let builder =
+        messages().build_client(true).build_server(true).extern_path(".externalscaler", "::proto::externalscaler");
+    check(builder, EXTERNAL_SCALER, "../crates/triggers/src/generated/externalscaler.rs");
 }

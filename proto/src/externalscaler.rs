@@ -1,0 +1,3 @@
+//! Messages of KEDA's external scaler protocol: `externalscaler/externalscaler.proto`.
+
+include!("generated/externalscaler.rs");
