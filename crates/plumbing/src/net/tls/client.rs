@@ -1,12 +1,14 @@
-//! TLS for outgoing connections off the request path: collectors and probes.
+//! TLS for outgoing connections off the request path: collectors, probes and triggers.
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{WebPkiServerVerifier, verify_server_name};
+use rustls::client::{VerifierBuilderError, WebPkiServerVerifier, verify_server_name};
 use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
+use rustls::{
+    CertificateError, ClientConfig, ConfigBuilder, DigitallySignedStruct, RootCertStore, SignatureScheme, WantsVerifier,
+};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -54,15 +56,14 @@ impl Connector {
     }
 
     fn config(&self) -> Result<ClientConfig, String> {
-        let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
-            .with_safe_default_protocol_versions()
-            .map_err(|error| error.to_string())?;
+        let builder = builder()?;
         let builder = match &self.verify {
             Verify::SystemRoots => {
                 builder.with_root_certificates(roots(rustls_native_certs::load_native_certs().certs))
             }
             Verify::Roots(file) => {
-                builder.dangerous().with_custom_certificate_verifier(Arc::new(FileRoots::read(file)?))
+                let roots = GivenRoots::new(certificates(file)?).map_err(|error| in_file(file, error))?;
+                builder.dangerous().with_custom_certificate_verifier(Arc::new(roots))
             }
             Verify::Never => builder.dangerous().with_custom_certificate_verifier(Arc::new(AcceptAny)),
         };
@@ -76,6 +77,43 @@ impl Connector {
         config.alpn_protocols = vec![self.alpn.into()];
         Ok(config)
     }
+}
+
+/// Client settings that are already in memory. There is no `Debug`, because they hold a key.
+#[derive(Default)]
+pub struct InMemory {
+    /// Roots to trust in addition to the system's.
+    pub roots: Vec<CertificateDer<'static>>,
+    /// Accept any server.
+    pub skip_verification: bool,
+    /// The client's certificate chain and key.
+    pub identity: Option<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>)>,
+}
+
+impl InMemory {
+    /// Builds the configuration. It blocks while it reads the system's roots.
+    ///
+    /// # Errors
+    /// When there is no root at all, or the key does not match the certificate.
+    pub fn config(mut self) -> Result<ClientConfig, String> {
+        let verifier: Arc<dyn ServerCertVerifier> = if self.skip_verification {
+            Arc::new(AcceptAny)
+        } else {
+            self.roots.extend(rustls_native_certs::load_native_certs().certs);
+            Arc::new(GivenRoots::new(self.roots).map_err(|error| error.to_string())?)
+        };
+        let builder = builder()?.dangerous().with_custom_certificate_verifier(verifier);
+        match self.identity {
+            Some((chain, key)) => builder.with_client_auth_cert(chain, key).map_err(|error| error.to_string()),
+            None => Ok(builder.with_no_client_auth()),
+        }
+    }
+}
+
+fn builder() -> Result<ConfigBuilder<ClientConfig, WantsVerifier>, String> {
+    ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        .with_safe_default_protocol_versions()
+        .map_err(|error| error.to_string())
 }
 
 fn roots(certificates: Vec<CertificateDer<'static>>) -> RootCertStore {
@@ -98,21 +136,20 @@ fn in_file(file: &Path, error: impl std::fmt::Display) -> String {
 /// `openssl req -x509` marks a self-signed certificate as a CA; Go accepts that from
 /// a server and webpki does not.
 #[derive(Debug)]
-struct FileRoots {
+struct GivenRoots {
     certificates: Vec<CertificateDer<'static>>,
     standard: Arc<WebPkiServerVerifier>,
 }
 
-impl FileRoots {
-    fn read(file: &Path) -> Result<FileRoots, String> {
-        let certificates = certificates(file)?;
+impl GivenRoots {
+    fn new(certificates: Vec<CertificateDer<'static>>) -> Result<GivenRoots, VerifierBuilderError> {
         let (roots, provider) = (roots(certificates.clone()), ring::default_provider());
         let standard = WebPkiServerVerifier::builder_with_provider(roots.into(), provider.into()).build();
-        Ok(FileRoots { certificates, standard: standard.map_err(|error| in_file(file, error))? })
+        Ok(GivenRoots { certificates, standard: standard? })
     }
 }
 
-impl ServerCertVerifier for FileRoots {
+impl ServerCertVerifier for GivenRoots {
     fn verify_server_cert(
         &self,
         leaf: &CertificateDer<'_>,
