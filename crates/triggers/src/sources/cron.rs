@@ -1,0 +1,131 @@
+//! `cron`: a pod count between two cron expressions in a time zone.
+
+use crate::fields::{Fields, invalid};
+use crate::trigger::Invalid;
+use cronexpr::Crontab;
+use jiff::civil::DateTime;
+use jiff::tz::{Offset, TimeZone};
+use jiff::{SignedDuration, Timestamp};
+
+const SECOND: SignedDuration = SignedDuration::from_secs(1);
+
+/// A recurring period of local time.
+#[derive(Clone)]
+pub(crate) struct Window {
+    /// Both expressions are in UTC and get local times, so that they never see a clock change. A start
+    /// or end that the change skips then takes effect at the change, and is not lost for the day.
+    start: Crontab,
+    end: Crontab,
+    zone: TimeZone,
+    /// Whether it starts in every hour, and thus also in a repeated one.
+    hourly: bool,
+    pub(crate) replicas: u32,
+}
+
+impl Window {
+    pub(crate) fn new(fields: Fields<'_>) -> Result<Window, Invalid> {
+        fields.allow(&["timezone", "start", "end", "desiredReplicas"], &[])?;
+        let zone = TimeZone::get(fields.required("timezone")?)
+            .map_err(|_| invalid("timezone", "must be an IANA time zone such as Europe/Berlin or UTC"))?;
+        let (start, end) = (words(fields, "start")?, words(fields, "end")?);
+        if start == end {
+            return Err(invalid("end", "must differ from `start`"));
+        }
+        let replicas = fields.count("desiredReplicas")?.filter(|&replicas| replicas > 0);
+        let replicas = replicas.ok_or_else(|| invalid("desiredReplicas", "is required, and at least 1"))?;
+        let hourly = start[1] == "*";
+        Ok(Window { start: crontab("start", &start)?, end: crontab("end", &end)?, zone, hourly, replicas })
+    }
+
+    /// As in KEDA, the window is open when its next end does not come after its next start.
+    pub(crate) fn contains(&self, now: Timestamp) -> bool {
+        let Ok(local) = Offset::UTC.to_timestamp(self.local_time(now)) else { return false };
+        match (self.start.find_next(local), self.end.find_next(local)) {
+            (Ok(start), Ok(end)) => end <= start,
+            _ => false,
+        }
+    }
+
+    /// Stands still during a repeated hour, so that a window neither closes early nor opens twice.
+    fn local_time(&self, now: Timestamp) -> DateTime {
+        let local = self.zone.to_datetime(now);
+        match self.zone.preceding(now + SECOND).next() {
+            Some(change) if !self.hourly => local.max(self.zone.to_datetime(change.timestamp() - SECOND)),
+            _ => local,
+        }
+    }
+}
+
+fn words(fields: Fields<'_>, key: &str) -> Result<[String; 5], Invalid> {
+    let words: Vec<_> =
+        fields.required(key)?.split_whitespace().map(|word| word.to_uppercase().replace('?', "*")).collect();
+    words.try_into().map_err(|_| invalid(key, "must have five fields: minute, hour, day, month and weekday"))
+}
+
+fn crontab(key: &str, words: &[String]) -> Result<Crontab, Invalid> {
+    let crontab = cronexpr::parse_crontab(&format!("{} UTC", words.join(" ")))
+        .map_err(|_| invalid(key, "must be a cron expression such as `30 8 * * MON-FRI`"))?;
+    crontab.find_next(Timestamp::UNIX_EPOCH).map_err(|_| invalid(key, "names a date that does not exist"))?;
+    Ok(crontab)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::credentials::Resolved;
+
+    /// The minutes of the day after `from` at which the window opens (+) or closes (-), in local time.
+    fn changes(zone: &str, start: &str, end: &str, from: &str) -> String {
+        let entries = [("timezone", zone), ("start", start), ("end", end), ("desiredReplicas", "2")];
+        let metadata = entries.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+        let window = Window::new(Fields { metadata: &metadata, resolved: &Resolved::default() }).unwrap();
+        let from: Timestamp = from.parse().unwrap();
+        let mut changes = Vec::new();
+        for now in (0..24 * 6).map(|step| from + SignedDuration::from_mins(step * 10)) {
+            let open = window.contains(now);
+            if open != window.contains(now - SignedDuration::from_mins(10)) {
+                assert_ne!(open, window.contains(now - SECOND), "the change at {now} is not on the minute");
+                let time = now.to_zoned(window.zone.clone()).strftime("%H:%M%Z").to_string();
+                changes.push(format!("{}{time}", if open { '+' } else { '-' }));
+            }
+        }
+        changes.join(" ")
+    }
+
+    const BERLIN: &str = "Europe/Berlin";
+    /// Noon before 02:00 becomes 03:00.
+    const SPRING: &str = "2026-03-28T12:00+01:00";
+    /// Noon before 03:00 becomes 02:00.
+    const AUTUMN: &str = "2026-10-24T12:00+02:00";
+
+    #[test]
+    fn a_window_spans_midnight() {
+        assert_eq!(changes("Asia/Kolkata", "0 22 * * *", "30 6 * * *", SPRING), "+22:00IST -06:30IST");
+        assert_eq!(changes(BERLIN, "0 22 ? * sat", "0 1 ? * 0", SPRING), "+22:00CET -01:00CET");
+        assert_eq!(changes(BERLIN, "0 22 * * 1-5", "0 1 * * 2-6", SPRING), "");
+    }
+
+    #[test]
+    fn a_skipped_start_or_end_takes_effect_at_the_clock_change() {
+        assert_eq!(changes(BERLIN, "0 22 * * *", "0 6 * * *", SPRING), "+22:00CET -06:00CEST");
+        assert_eq!(changes(BERLIN, "30 2 * * *", "0 6 * * *", SPRING), "+03:00CEST -06:00CEST");
+        assert_eq!(changes(BERLIN, "0 22 * * *", "30 2 * * *", SPRING), "+22:00CET -03:00CEST");
+        // In Santiago the skipped hour is the first of the day.
+        let santiago = changes("America/Santiago", "0 0 * * *", "0 6 * * *", "2026-09-05T12:00-04:00");
+        assert_eq!(santiago, "+01:00-03 -06:00-03");
+    }
+
+    #[test]
+    fn a_repeated_start_or_end_takes_effect_once() {
+        assert_eq!(changes(BERLIN, "0 22 * * *", "0 6 * * *", AUTUMN), "+22:00CEST -06:00CET");
+        assert_eq!(changes(BERLIN, "30 2 * * *", "0 6 * * *", AUTUMN), "+02:30CEST -06:00CET");
+        assert_eq!(changes(BERLIN, "0 22 * * *", "30 2 * * *", AUTUMN), "+22:00CEST -02:30CEST");
+        assert_eq!(changes(BERLIN, "0 22 * * *", "0 3 * * *", AUTUMN), "+22:00CEST -03:00CET");
+    }
+
+    #[test]
+    fn an_hourly_window_also_opens_in_the_repeated_hour() {
+        let changes = changes(BERLIN, "10 * * * *", "20 * * * *", AUTUMN);
+        assert!(changes.contains("+02:10CEST -02:20CEST +02:10CET -02:20CET +03:10CET"), "{changes}");
+    }
+}
