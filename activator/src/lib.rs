@@ -18,6 +18,7 @@ mod revision;
 mod routing;
 pub mod stats;
 mod sync;
+pub mod traffic;
 
 pub use config::{Cluster, Config};
 pub use env::ingress::IngressSettings;

@@ -350,7 +350,8 @@ async fn stream(autoscaler: String, source: StatSource, reach: watch::Sender<Rea
 fn exposition(method: &Method, path: &str, recorder: &PrometheusHandle, activator: &Activator) -> Response<Body> {
     let status = match path {
         "/metrics" if method == Method::GET => None,
-        "/metrics" => Some(StatusCode::METHOD_NOT_ALLOWED),
+        "/status" if method == Method::GET => return traffic(activator),
+        "/metrics" | "/status" => Some(StatusCode::METHOD_NOT_ALLOWED),
         "/readyz" if !activator.is_synced() => Some(StatusCode::SERVICE_UNAVAILABLE),
         "/readyz" | "/livez" => Some(StatusCode::OK),
         _ => return side::not_found(),
@@ -364,6 +365,13 @@ fn exposition(method: &Method, path: &str, recorder: &PrometheusHandle, activato
     let mut response = Response::new(Body::full(Bytes::from(text)));
     let plain = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
     response.headers_mut().insert(CONTENT_TYPE, plain);
+    response
+}
+
+fn traffic(activator: &Activator) -> Response<Body> {
+    let status = serde_json::json!({"version": env!("CARGO_PKG_VERSION"), "traffic": activator.traffic()});
+    let mut response = Response::new(Body::full(Bytes::from(format!("{status}\n"))));
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     response
 }
 

@@ -25,6 +25,9 @@ pub(super) fn response(activator: &Activator, revision: Option<&Revision>, mut r
         *retry_after = revision.retry_after();
     }
     activator.shared.metrics.refused(refusal.reason);
+    if let Some(revision) = revision {
+        revision.events.lock().rejected(refusal.reason);
+    }
     tracing::debug!(reason = %refusal.reason, "refused a request");
     if activator.shared.behavior.knative_responses { as_knative(refusal) } else { refusal.response() }
 }

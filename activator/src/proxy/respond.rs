@@ -26,7 +26,7 @@ pub(super) fn respond(
     let switching = parts.status == StatusCode::SWITCHING_PROTOCOLS;
     headers::to_client(&mut parts.headers, false, switching);
     if let Some(cold_start) = &ctx.cold_start {
-        cold_start.responded(&mut parts.headers, &shared.metrics, &ctx.revision.id, &mut ctx.session.telemetry);
+        cold_start.responded(&mut parts.headers, &shared.metrics, &ctx.revision, &mut ctx.session.telemetry);
     }
     // The upstream's HTTP version must not leak into the client's connection.
     parts.version = Version::HTTP_11;

@@ -24,6 +24,7 @@ use crate::revision::retirement::Retirement;
 use crate::revision::share::Share;
 use crate::revision::start_failure::{StartFailures, Trial};
 use crate::revision::wake::Wake;
+use crate::traffic::Events;
 use arc_swap::ArcSwapOption;
 use observe::Identity;
 use observe::metrics::Series;
@@ -74,6 +75,7 @@ pub(crate) struct Revision {
     reported: AtomicU64,
     start_failures: Arc<StartFailures>,
     wakes: Mutex<Wakes>,
+    pub(crate) events: Mutex<Events>,
     /// It is in the list of revisions to report; changed under that list's lock.
     listed: AtomicBool,
     /// It has been retired.
@@ -160,6 +162,7 @@ impl Revision {
             burst: Burst::default(),
             start_failures: Arc::default(),
             wakes: Mutex::default(),
+            events: Mutex::default(),
             listed: AtomicBool::new(false),
             gone: AtomicBool::new(false),
             removed: CancellationToken::new(),

@@ -1,6 +1,7 @@
 //! The phases of a wake-up from zero, for metrics, logs, traces and response headers.
 
 use crate::metrics::{Metrics, PHASES};
+use crate::revision::Revision;
 use http::header::{HeaderMap, HeaderName, HeaderValue};
 use observe::RequestTelemetry;
 use plumbing::message::headers;
@@ -107,7 +108,7 @@ impl ColdStart {
         &self,
         fields: &mut HeaderMap,
         metrics: &Metrics,
-        revision: &RevisionId,
+        revision: &Revision,
         telemetry: &mut RequestTelemetry,
     ) {
         let phases = self.phases();
@@ -123,10 +124,11 @@ impl ColdStart {
         }
         if !self.wake.logged.swap(true, Ordering::Relaxed) {
             metrics.cold_start(&phases);
+            revision.events.lock().cold_start(phases);
             let [signal, order, start, ready, connect, first_byte] = phases.map(|span| span.as_micros() as u64);
             let app = self.wake.app_start().map(|span| span.as_micros() as u64);
             tracing::info!(
-                %revision, signal, order, start, app, ready, connect, first_byte,
+                revision = %revision.id, signal, order, start, app, ready, connect, first_byte,
                 "cold start, in microseconds"
             );
         }
