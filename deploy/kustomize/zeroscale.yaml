@@ -668,7 +668,7 @@ rules:
   - {apiGroups: [""], resources: [secrets], resourceNames: [zeroscale-webhook], verbs: [get, update]}
 ---
 # Source: zeroscale/templates/rbac.yaml
-# Bind it to those who may run `zeroscale status|why|record --kube`.
+# Bind it to those who may run `zeroscale status|why|record|ui --kube`.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -678,6 +678,7 @@ metadata:
 rules:
   - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [zeroscale-autoscaler], verbs: [get]}
   - {apiGroups: [""], resources: [pods/portforward], verbs: [get, create]}
+  - {apiGroups: [""], resources: [pods], verbs: [list]}
 ---
 # Source: zeroscale/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1

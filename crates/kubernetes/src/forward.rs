@@ -32,11 +32,40 @@ pub async fn replicas(namespace: Option<&str>) -> Result<BTreeSet<(String, Strin
 /// # Errors
 /// What failed, with the API server's message.
 pub async fn connect(namespace: &str, pod: &str) -> Result<impl AsyncRead + AsyncWrite + Unpin + Send + use<>, String> {
+    connect_to(namespace, pod, names::DIAGNOSTICS_PORT).await
+}
+
+/// The names of the running activator pods, Zeroscale's or Knative's.
+///
+/// # Errors
+/// What failed, with the API server's message.
+pub async fn activators(namespace: &str) -> Result<Vec<String>, String> {
+    let running = ListParams::default().fields("status.phase=Running");
+    let pods = Api::<Pod>::namespaced(client().await?, namespace).list(&running).await.map_err(|error| {
+        format!("cannot find the activators (needs to list pods, as in the Role zeroscale-diagnostics): {error}")
+    })?;
+    let is_activator = |pod: &&Pod| {
+        ["app.kubernetes.io/component", "app"]
+            .iter()
+            .any(|key| pod.labels().get(*key).is_some_and(|of| of == "activator"))
+    };
+    Ok(pods.iter().filter(is_activator).map(ResourceExt::name_any).collect())
+}
+
+/// Connects to a port of any pod.
+///
+/// # Errors
+/// What failed, with the API server's message.
+pub async fn connect_to(
+    namespace: &str,
+    pod: &str,
+    port: u16,
+) -> Result<impl AsyncRead + AsyncWrite + Unpin + Send + use<>, String> {
     let pods = Api::<Pod>::namespaced(client().await?, namespace);
-    let mut forwarder = pods.portforward(pod, &[names::DIAGNOSTICS_PORT]).await.map_err(|error| {
+    let mut forwarder = pods.portforward(pod, &[port]).await.map_err(|error| {
         format!("cannot forward a port (needs pods/portforward, as in the Role zeroscale-diagnostics): {error}")
     })?;
-    forwarder.take_stream(names::DIAGNOSTICS_PORT).ok_or_else(|| "the API server forwarded no port".to_owned())
+    forwarder.take_stream(port).ok_or_else(|| "the API server forwarded no port".to_owned())
 }
 
 /// A client for the current context of the user's kubeconfig.

@@ -74,13 +74,14 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: zeroscale-autos
 subjects:
   - {kind: ServiceAccount, name: zeroscale-autoscaler, namespace: {{ quote .Release.Namespace }}}
 ---
-# Bind it to those who may run `zeroscale status|why|record --kube`.
+# Bind it to those who may run `zeroscale status|why|record|ui --kube`.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 {{ include "zeroscale.metadata" (list . "diagnostics") }}
 rules:
   - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [zeroscale-autoscaler], verbs: [get]}
   - {apiGroups: [""], resources: [pods/portforward], verbs: [get, create]}
+  - {apiGroups: [""], resources: [pods], verbs: [list]}
 {{- range $role, $verbs := dict "view" "get, list, watch" "edit" "create, update, patch, delete, deletecollection" }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
