@@ -3,7 +3,7 @@
 
 use autoscaler::Autoscaler;
 use autoscaler::diagnostics::record::answer::{self, Body};
-use autoscaler::diagnostics::status::RevisionStatus;
+use autoscaler::diagnostics::report::RevisionReport;
 use autoscaler::diagnostics::why::api;
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderValue};
@@ -46,7 +46,7 @@ pub(crate) struct Source {
 struct Status {
     version: &'static str,
     snapshot: SnapshotStatus,
-    revisions: Vec<RevisionStatus>,
+    revisions: Vec<RevisionReport>,
 }
 
 #[derive(Serialize)]
@@ -101,7 +101,7 @@ impl Source {
         let mut answer = match (request.method(), request.uri().path()) {
             (_, "/livez") => text(StatusCode::OK, "text/plain; charset=utf-8", "alive\n".to_owned()),
             (_, "/healthz") => self.health(),
-            (_, "/status") => json(StatusCode::OK, &self.status()),
+            (_, "/status") => json(StatusCode::OK, &self.status(request.uri().query().unwrap_or_default())),
             (_, path) if path.starts_with(api::PREFIX) => self.why(request.uri()),
             (_, "/metrics") => text(StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", self.metrics()),
             (_, answer::PATH) => Response::default(),
@@ -128,13 +128,13 @@ impl Source {
         json(code, &Healthy { ok, fault: self.file().and_then(|file| file.fault) })
     }
 
-    fn status(&self) -> Status {
+    fn status(&self, query: &str) -> Status {
         let Health { fault, good, bad } = self.file().unwrap_or_default();
         let version = self.world.borrow().version;
         Status {
             version: env!("CARGO_PKG_VERSION"),
             snapshot: SnapshotStatus { version, fault, good, bad },
-            revisions: self.autoscaler.status(),
+            revisions: self.autoscaler.report(query),
         }
     }
 

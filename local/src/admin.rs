@@ -208,7 +208,7 @@ async fn answer(source: &Source, method: &Method, uri: &Uri) -> Response<Full<By
         return refusal;
     }
     match path {
-        "/status" => json(StatusCode::OK, &source.instance()),
+        "/status" => json(StatusCode::OK, &source.status(uri.query().unwrap_or_default())),
         path if path.starts_with(api::PREFIX) => why(source, uri).await,
         "/metrics" => {
             gauges::set(&source.instance());

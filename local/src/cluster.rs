@@ -2,15 +2,15 @@
 
 use crate::client::{self, Port, Reply};
 use anyhow::{Context, anyhow, bail};
-use autoscaler::diagnostics::status::RevisionStatus;
+use autoscaler::diagnostics::report::RevisionReport;
 use clap::Args;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 /// Includes a credential plugin's login and the port forward.
-const TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub(crate) struct KubeFlags {
     /// Query the cluster of the current kubeconfig context
     #[arg(long)]
@@ -27,7 +27,7 @@ pub(crate) struct KubeFlags {
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Status {
     version: String,
-    pub(crate) revisions: Vec<RevisionStatus>,
+    pub(crate) revisions: Vec<RevisionReport>,
 }
 
 impl KubeFlags {
@@ -58,7 +58,7 @@ impl KubeFlags {
         let mut all = self.statuses(self.ports().await?, names).await?.into_iter().map(|(_, status)| status);
         let mut merged = all.next().context("no autoscaler has responded")?;
         merged.revisions.extend(all.flat_map(|status| status.revisions));
-        merged.revisions.sort_by(|a, b| a.revision.cmp(&b.revision));
+        merged.revisions.sort_by(|a, b| a.status.revision.cmp(&b.status.revision));
         Ok(merged)
     }
 
@@ -71,7 +71,7 @@ impl KubeFlags {
         let Ok([(port, status)]) = <[_; 1]>::try_from(self.statuses(ports, names).await?) else {
             bail!("several autoscalers decide on these revisions; choose one revision with --service");
         };
-        *names = status.revisions.into_iter().map(|status| status.revision).collect();
+        *names = status.revisions.into_iter().map(|report| report.status.revision).collect();
         Ok(port)
     }
 
@@ -87,7 +87,8 @@ impl KubeFlags {
                 Reply::Error(error) => bail!(error),
                 Reply::Gone => bail!("the autoscaler is not running"),
             };
-            status.revisions.retain(|revision| {
+            status.revisions.retain(|report| {
+                let revision = &report.status;
                 let in_scope = self.scope().is_none_or(|scope| revision.revision.split('/').next() == Some(scope));
                 in_scope && (names.is_empty() || names.iter().any(|name| crate::status::is_named(revision, name)))
             });
@@ -108,7 +109,7 @@ impl KubeFlags {
 }
 
 #[cfg(feature = "kube")]
-pub(crate) use kubernetes::forward::{connect, replicas};
+pub(crate) use kubernetes::forward::{activators, connect, connect_to, replicas};
 
 #[cfg(not(feature = "kube"))]
 const NO_KUBE: &str = "this build lacks the feature `kube`";
@@ -120,5 +121,15 @@ async fn replicas(_: Option<&str>) -> Result<Vec<(String, String)>, String> {
 
 #[cfg(not(feature = "kube"))]
 pub(crate) async fn connect(_: &str, _: &str) -> Result<tokio::net::TcpStream, String> {
+    Err(NO_KUBE.to_owned())
+}
+
+#[cfg(not(feature = "kube"))]
+pub(crate) async fn connect_to(_: &str, _: &str, _: u16) -> Result<tokio::net::TcpStream, String> {
+    Err(NO_KUBE.to_owned())
+}
+
+#[cfg(not(feature = "kube"))]
+pub(crate) async fn activators(_: &str) -> Result<Vec<String>, String> {
     Err(NO_KUBE.to_owned())
 }

@@ -4,6 +4,7 @@
 pub mod explain;
 mod exposition;
 pub mod record;
+pub mod report;
 pub mod status;
 pub mod text;
 pub mod why;
@@ -43,7 +44,12 @@ impl Autoscaler {
     /// What was decided for each revision, and why.
     pub fn status(&self) -> Vec<RevisionStatus> {
         let now = clock::now();
-        self.deciders.lock().sorted().into_iter().map(|(id, decider)| status::of(id, decider, now)).collect()
+        self.deciders
+            .lock()
+            .sorted()
+            .into_iter()
+            .map(|(id, decider)| status::of(id, decider, now, status::DECISIONS_SHOWN))
+            .collect()
     }
 
     /// Explains the pod count of a service or revision, now or `at` an earlier time. It may take

@@ -10,7 +10,7 @@ use policy::world::PodPhase;
 use serde::{Deserialize, Serialize};
 
 /// Decisions in a status; `why` has more.
-const DECISIONS_SHOWN: usize = 32;
+pub(crate) const DECISIONS_SHOWN: usize = 32;
 
 /// One revision's status.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -108,7 +108,7 @@ pub struct LimitStatus {
     pub to: i32,
 }
 
-pub(crate) fn of(id: &RevisionId, decider: &Decider, now: Moment) -> RevisionStatus {
+pub(crate) fn of(id: &RevisionId, decider: &Decider, now: Moment, shown: usize) -> RevisionStatus {
     let view = &decider.view;
     let spec = &view.spec;
     let newest = decider.history.newest_first().next().and_then(|record| record.made.as_ref().ok());
@@ -133,7 +133,7 @@ pub(crate) fn of(id: &RevisionId, decider: &Decider, now: Moment) -> RevisionSta
         decisions: decider
             .history
             .newest_first()
-            .take(DECISIONS_SHOWN)
+            .take(shown)
             .map(|record| decision_status(record, spec.scale.metric, now))
             .collect(),
     }

@@ -1,9 +1,10 @@
 //! Collects an instance's status, metrics and health from its components.
 
 use crate::assemble::{Components, Part};
-use activator::{Activator, RevisionLoad};
+use activator::Activator;
+use activator::traffic::{Outcomes, Traffic};
 use autoscaler::Autoscaler;
-use autoscaler::diagnostics::status::RevisionStatus;
+use autoscaler::diagnostics::report::RevisionReport;
 use metrics_exporter_prometheus::PrometheusHandle;
 use plumbing::runtime::clock;
 use policy::moment::Moment;
@@ -32,16 +33,37 @@ pub(crate) struct Instance {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Revision {
     #[serde(flatten)]
-    pub(crate) status: RevisionStatus,
+    pub(crate) report: RevisionReport,
     /// Requests that wait for a pod.
     pub(crate) held: usize,
     /// How long the oldest of them has waited.
     pub(crate) oldest_held_seconds: Option<f64>,
     /// Requests that are at pods.
     pub(crate) in_flight: usize,
+    /// `None` from an instance of release 0.1.
+    #[serde(flatten)]
+    pub(crate) outcomes: Option<Outcomes>,
+}
+
+impl std::ops::Deref for Revision {
+    type Target = RevisionReport;
+
+    fn deref(&self) -> &RevisionReport {
+        &self.report
+    }
 }
 
 impl Revision {
+    pub(crate) fn new(report: RevisionReport, traffic: Option<Traffic>) -> Revision {
+        Revision {
+            report,
+            held: traffic.as_ref().map_or(0, |traffic| traffic.held),
+            oldest_held_seconds: traffic.as_ref().and_then(|traffic| traffic.oldest_held_seconds),
+            in_flight: traffic.as_ref().map_or(0, |traffic| traffic.in_flight),
+            outcomes: traffic.map(|traffic| traffic.outcomes),
+        }
+    }
+
     /// Such as `2 wanted, 1 ready, 1 starting`.
     pub(crate) fn pod_counts(&self) -> String {
         let count = |phase: &str| self.status.pods.iter().filter(|pod| pod.phase == phase).count();
@@ -119,19 +141,17 @@ impl Source {
 
     /// The current status.
     pub(crate) fn instance(&self) -> Instance {
+        self.status("")
+    }
+
+    /// The response to `GET /status` with this query.
+    pub(crate) fn status(&self, query: &str) -> Instance {
         let now = clock::now();
-        let loads: BTreeMap<String, RevisionLoad> =
-            self.activator.load().into_iter().map(|load| (load.revision.to_string(), load)).collect();
-        let revisions = self.autoscaler.status().into_iter().map(|status| {
-            let load = loads.get(&status.revision);
-            Revision {
-                held: load.map_or(0, |load| load.held),
-                oldest_held_seconds: load
-                    .and_then(|load| load.oldest_held_since)
-                    .map(|since| now.since(since).as_secs_f64()),
-                in_flight: load.map_or(0, |load| load.in_flight),
-                status,
-            }
+        let mut traffic: BTreeMap<String, Traffic> =
+            self.activator.traffic().into_iter().map(|traffic| (traffic.revision.clone(), traffic)).collect();
+        let revisions = self.autoscaler.report(query).into_iter().map(|report| {
+            let traffic = traffic.remove(&report.status.revision);
+            Revision::new(report, traffic)
         });
         Instance {
             version: env!("CARGO_PKG_VERSION").to_owned(),

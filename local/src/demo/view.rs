@@ -75,7 +75,7 @@ impl Widget for &View<'_> {
 
 impl View<'_> {
     pub(crate) fn plain_line(&self) -> String {
-        let Revision { status, held, .. } = self.revision;
+        let (status, held) = (&self.revision.status, self.revision.held);
         format!(
             "{:4} s  {:6.0}  {:11.0}  {:4}  {held:4}  {:6}  {:5}  {:6}  {}",
             self.elapsed.as_secs(),
@@ -101,7 +101,7 @@ impl View<'_> {
     }
 
     fn details(&self) -> Text<'static> {
-        let (Revision { status, held, in_flight, .. }, counts) = (self.revision, self.counts);
+        let (Revision { held, in_flight, .. }, status, counts) = (self.revision, &self.revision.status, self.counts);
         let row = |label: &str, value: String| format!(" {label:13}").bold() + value.into();
         let (completed, lost) = (counts.completed, counts.losses());
         let latency = match counts.cold_start {

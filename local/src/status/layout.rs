@@ -12,8 +12,7 @@ pub(super) fn text(instances: &[Instance]) -> String {
 /// An autoscaler does not know how many requests the activators hold.
 pub(super) fn clusters(all: &[crate::cluster::Status]) -> String {
     let revisions = all.iter().flat_map(|cluster| &cluster.revisions).cloned();
-    let blocks =
-        revisions.map(|status| block(&Revision { status, held: 0, oldest_held_seconds: None, in_flight: 0 }, None));
+    let blocks = revisions.map(|report| block(&Revision::new(report, None), None));
     blocks.collect::<Vec<_>>().join("\n")
 }
 
@@ -122,7 +121,7 @@ shop (default/shop-00001)
     #[test]
     fn what_goes_wrong_is_shown() {
         let mut instance = sample();
-        let revision = &mut instance.revisions[0];
+        let revision = &mut instance.revisions[0].report;
         revision.status.no_room = 3;
         revision.status.trouble = Some("no such program".to_owned());
         revision.status.dropped_stats = 2;

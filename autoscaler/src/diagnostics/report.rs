@@ -1,0 +1,58 @@
+//! The revisions of `GET /status`: each one's [`RevisionStatus`] and its current traffic.
+
+use super::status::{self, DECISIONS_SHOWN, RevisionStatus, tidy};
+use crate::Autoscaler;
+use crate::scaler::decider::Decider;
+use plumbing::runtime::clock;
+use policy::moment::Moment;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// Whole seconds that the current traffic is averaged over. A report can fall into the next
+/// second, so one alone would be too noisy.
+const RECENT_SECONDS: i64 = 3;
+
+/// One revision in the status API.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RevisionReport {
+    /// Its pods and decisions.
+    #[serde(flatten)]
+    pub status: RevisionStatus,
+    /// Requests per second, over the last three seconds; `None` while its pods report nothing.
+    pub request_rate: Option<f64>,
+    /// Average concurrency over the same time, held requests included.
+    pub concurrency: Option<f64>,
+}
+
+impl Autoscaler {
+    /// All revisions, sorted by name. With `brief` in the URL `query`, only the services named by
+    /// `log=NAME` have more than their newest decision.
+    pub fn report(&self, query: &str) -> Vec<RevisionReport> {
+        let pairs = form_urlencoded::parse(query.as_bytes());
+        let brief = pairs.clone().any(|(key, _)| key == "brief");
+        let logs: BTreeSet<_> = pairs.filter(|(key, _)| key == "log").map(|(_, service)| service).collect();
+        let now = clock::now();
+        let deciders = self.deciders.lock();
+        let reports = deciders.sorted().into_iter().map(|(id, decider)| {
+            let shown = if brief && !logs.contains(&*decider.view.spec.service) { 1 } else { DECISIONS_SHOWN };
+            let (concurrency, request_rate) = recent_traffic(decider, now).unzip();
+            RevisionReport { status: status::of(id, decider, now, shown), request_rate, concurrency }
+        });
+        reports.collect()
+    }
+}
+
+/// Average concurrency and request rate.
+fn recent_traffic(decider: &Decider, now: Moment) -> Option<(f64, f64)> {
+    if decider.view.pods.is_empty() && decider.ordered.unwrap_or(0) == 0 {
+        return Some((0.0, 0.0));
+    }
+    decider.history.newest_first().next()?.made.as_ref().ok()?;
+    // Reading flushes pending stats into the windows, which only a decision may do.
+    let mut collection = decider.collection.clone();
+    let seconds = (1..=RECENT_SECONDS).filter_map(|ago| collection.second(now.unix_seconds() - ago));
+    let (concurrency, requests) = seconds.fold((0.0, 0.0), |sum, second| (sum.0 + second.0, sum.1 + second.1));
+    let average = |sum: f64| tidy(sum.max(0.0) / RECENT_SECONDS as f64);
+    Some((average(concurrency), average(requests)))
+}
