@@ -6,6 +6,7 @@
 //! | the app | [`sample_app`] |
 //! | scheduling, sending and counting requests | [`schedule`], [`load`], [`tally`] |
 //! | tracking pods | [`pod_history`] |
+//! | `--ui` | [`with_ui`] |
 //! | output | [`view`], [`screen`], [`summary`] |
 
 mod load;
@@ -16,6 +17,7 @@ mod screen;
 mod summary;
 mod tally;
 mod view;
+mod with_ui;
 
 use crate::assemble::{self, Components};
 use crate::cli::{Cli, Command};
@@ -73,6 +75,12 @@ pub(crate) struct DemoFlags {
     /// How long to send requests (1s to 1h)
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = plumbing::duration::parse)]
     pub(crate) load: Duration,
+    /// Show it in the dashboard, and repeat the load until Ctrl-C
+    #[arg(long)]
+    ui: bool,
+    /// Open the dashboard in a browser
+    #[arg(long, requires = "ui")]
+    open: bool,
 }
 
 pub(crate) fn main(flags: &DemoFlags) -> ExitCode {
@@ -81,7 +89,7 @@ pub(crate) fn main(flags: &DemoFlags) -> ExitCode {
         return ExitCode::from(EXIT_USAGE);
     }
     let settings = settings().map_err(|errors| anyhow::anyhow!(errors.join("; ")));
-    match settings.and_then(|settings| run::on_runtime(play(flags.load, settings))) {
+    match settings.and_then(|settings| run::on_runtime(play(flags, settings))) {
         Ok(code) => code,
         Err(error) => {
             report!("{error:#}");
@@ -98,27 +106,44 @@ fn settings() -> Result<Settings, Vec<String>> {
 }
 
 /// Installs no logger, because log lines would overwrite the view.
-async fn play(load: Duration, settings: Settings) -> anyhow::Result<ExitCode> {
-    let mut signals = Signals::new()?;
+async fn play(flags: &DemoFlags, settings: Settings) -> anyhow::Result<ExitCode> {
+    let signals = Signals::new()?;
     let listener = plumbing::net::listen::listen(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)))
         .context("cannot listen on 127.0.0.1")?;
     let (guard, budget) = run::prepare();
-    // Optional: lets `status` and `why` find the demo from another terminal.
-    let socket = admin::open().ok();
+    // Lets `status` and `why` find the demo from another terminal. Only the dashboard needs it.
+    let socket = if flags.ui { Some(admin::open()?) } else { admin::open().ok() };
     let components = assemble::start(settings, listener, guard, budget)?;
     let source = admin::Source::new(&components);
     let admin = socket.map(|socket| socket.serve(source.clone()));
+    let code = if flags.ui {
+        with_ui::play(flags, components, signals).await
+    } else {
+        in_terminal(flags.load, components, &source, signals).await
+    };
+    if let Some(admin) = admin {
+        admin.close().await;
+    }
+    code
+}
+
+async fn in_terminal(
+    load: Duration,
+    components: Components,
+    source: &admin::Source,
+    mut signals: Signals,
+) -> anyhow::Result<ExitCode> {
     let schedule = Schedule::new(load, PEAK_RATE);
     let tally = Arc::new(Tally::new()?);
     let screen = Screen::start(source.clone(), tally.clone(), schedule.peak())?;
     let played = tokio::select! {
-        history = show(&components, schedule, &tally, &screen) => Ok(history),
+        history = show(&components, schedule, &tally, |stage| screen.enter(stage)) => Ok(history),
         error = plumbing::runtime::critical::ended() => Ok(Err(anyhow::Error::msg(error))),
         ending = signals.next() => Err(ending),
     };
     let peak_rates = screen.close();
-    let code = match played {
-        Err(ending) => run::end(components, signals, ending).await,
+    match played {
+        Err(ending) => Ok(run::end(components, signals, ending).await),
         Ok(history) => {
             let decisions = source.decisions();
             let code = run::end(components, signals, Ending::Terminated).await;
@@ -126,13 +151,9 @@ async fn play(load: Duration, settings: Settings) -> anyhow::Result<ExitCode> {
             let text: String = summary.lines().iter().map(|line| format!("{line}\n")).collect();
             // A closed stdout does not fail the demo.
             let _ = std::io::stdout().write_all(format!("\n{text}").as_bytes());
-            if summary.is_good() { code } else { ExitCode::FAILURE }
+            Ok(if summary.is_good() { code } else { ExitCode::FAILURE })
         }
-    };
-    if let Some(admin) = admin {
-        admin.close().await;
     }
-    Ok(code)
 }
 
 /// Runs the load, then waits for the last pod to exit.
@@ -140,11 +161,11 @@ async fn show(
     components: &Components,
     schedule: Schedule,
     tally: &Arc<Tally>,
-    screen: &Screen,
+    enter: impl Fn(Stage),
 ) -> anyhow::Result<PodHistory> {
     let mut world = components.world.clone();
     tokio::time::sleep(IDLE_TIME).await;
-    screen.enter(Stage::Load);
+    enter(Stage::Load);
     let stop = CancellationToken::new();
     // Stops the load if this future is cancelled.
     let _stopping: DropGuard = stop.clone().drop_guard();
@@ -160,7 +181,7 @@ async fn show(
             changed = world.changed() => changed.context("the platform stopped unexpectedly")?,
             over = &mut loading, if limit.is_none() => {
                 over.context("the load generator stopped unexpectedly")?;
-                screen.enter(Stage::ScaleDown);
+                enter(Stage::ScaleDown);
                 limit = Some(Instant::now() + SCALE_DOWN_TIMEOUT);
             }
             () = until(limit) => return Ok(history),

@@ -1,6 +1,7 @@
 //! The all-in-one `zeroscale` program with real child processes.
 
 mod command_line;
+mod dashboard;
 mod hosts;
 mod input;
 mod kills;

@@ -95,6 +95,37 @@ impl LocalReason {
     }
 }
 
+/// Why the dashboard rejected a request. The code goes into the same header.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum DashboardReason {
+    /// `Host` is not a loopback name.
+    ForbiddenHost,
+    /// The token is missing or wrong.
+    BadToken,
+    /// The limit on viewers is reached.
+    ViewersFull,
+}
+
+impl DashboardReason {
+    /// The code in the header.
+    pub fn code(self) -> &'static str {
+        match self {
+            DashboardReason::ForbiddenHost => "forbidden_host",
+            DashboardReason::BadToken => "bad_token",
+            DashboardReason::ViewersFull => "viewers_full",
+        }
+    }
+
+    /// The status that goes with it.
+    pub fn status(self) -> StatusCode {
+        match self {
+            DashboardReason::ForbiddenHost | DashboardReason::BadToken => StatusCode::FORBIDDEN,
+            DashboardReason::ViewersFull => StatusCode::SERVICE_UNAVAILABLE,
+        }
+    }
+}
+
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.code())

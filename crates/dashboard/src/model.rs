@@ -1,0 +1,187 @@
+//! The last status of each source, and the services that they add up to.
+
+use crate::history::History;
+use crate::service::{Details, Row, Service};
+use crate::status::{Status, Traffic};
+use serde::Serialize;
+use std::collections::{BTreeMap, HashMap};
+
+/// How long a source that has gone stays on the page, and a service that has gone keeps its history.
+const LINGER_SECONDS: f64 = 60.0;
+
+#[derive(Default)]
+pub(crate) struct Model {
+    namespace: Option<String>,
+    /// The number and the time of the last update.
+    version: u64,
+    now: f64,
+    sources: BTreeMap<String, Source>,
+    /// By `[LISTEN/]NAMESPACE/SERVICE`.
+    services: BTreeMap<String, Service>,
+    /// By the same key, with the time when the service was last listed.
+    histories: HashMap<String, (f64, History)>,
+}
+
+#[derive(Default)]
+struct Source {
+    /// The last good one, which stays while there is an error.
+    status: Option<Status>,
+    error: Option<String>,
+    removed_at: Option<f64>,
+}
+
+/// What the page gets. `web/src/api.ts` has the same types.
+#[derive(Serialize)]
+struct Update<'a, T> {
+    version: u64,
+    now: f64,
+    sources: Vec<SourceState<'a>>,
+    data: T,
+}
+
+#[derive(Serialize)]
+struct SourceState<'a> {
+    name: &'a str,
+    /// `instance`, `autoscaler` or `activator`; `None` if it has never responded.
+    kind: Option<&'static str>,
+    error: Option<&'a str>,
+    notices: &'a [String],
+}
+
+#[derive(Serialize)]
+struct ServiceView<'a> {
+    #[serde(flatten)]
+    details: Details<'a>,
+    history: &'a History,
+}
+
+impl Model {
+    pub(crate) fn new(namespace: Option<&str>) -> Model {
+        Model { namespace: namespace.map(str::to_owned), ..Model::default() }
+    }
+
+    pub(crate) fn report(&mut self, name: &str, status: Result<Status, String>) {
+        let source = self.sources.entry(name.to_owned()).or_default();
+        source.removed_at = None;
+        match status {
+            Ok(status) => (source.status, source.error) = (Some(status), None),
+            Err(error) => source.error = Some(error),
+        }
+    }
+
+    pub(crate) fn remove(&mut self, name: &str, now: f64) {
+        if let Some(source) = self.sources.get_mut(name) {
+            (source.error, source.removed_at) = (Some("not running".to_owned()), Some(now));
+        }
+    }
+
+    /// Rebuilds the services from the sources, and extends their histories.
+    pub(crate) fn update(&mut self, now: f64) {
+        (self.version, self.now) = (self.version + 1, now);
+        self.services = self.fold(false);
+        let mut lost = self.fold(true);
+        lost.retain(|id, _| !self.services.contains_key(id));
+        // A source that has gone is worth showing only while no other one has its services.
+        self.sources.retain(|_, source| {
+            let is_missed = |status: &Status| ids(status).any(|id| lost.contains_key(&id));
+            source
+                .removed_at
+                .is_none_or(|at| now - at < LINGER_SECONDS && source.status.as_ref().is_some_and(is_missed))
+        });
+        self.services.append(&mut lost);
+        for (id, service) in &self.services {
+            let (listed, history) = self.histories.entry(id.clone()).or_default();
+            *listed = now;
+            history.add(now, service.figures());
+        }
+        self.histories.retain(|_, (listed, history)| {
+            if *listed < now {
+                history.add(now, None);
+            }
+            now - *listed < LINGER_SECONDS
+        });
+    }
+
+    /// The services of the sources that are lost, or of those that are not.
+    fn fold(&self, is_lost: bool) -> BTreeMap<String, Service> {
+        let sources = self.sources.values().filter(|source| source.error.is_some() == is_lost);
+        let statuses = sources.filter_map(|source| source.status.as_ref());
+        let mut at_activators = HashMap::<&str, Vec<&Traffic>>::new();
+        for of in statuses.clone().flat_map(|status| status.traffic.iter().flatten()) {
+            at_activators.entry(&of.revision).or_default().push(&of.traffic);
+        }
+        let mut services = BTreeMap::<String, Service>::new();
+        for status in statuses {
+            for (id, revision) in ids(status).zip(status.revisions.iter().flatten()) {
+                if self.namespace.as_deref().is_some_and(|namespace| namespace != revision.namespace()) {
+                    continue;
+                }
+                let service = services.entry(id).or_insert_with(|| Service {
+                    place: status.listen.as_deref().unwrap_or(revision.namespace()).to_owned(),
+                    is_local: status.listen.is_some(),
+                    is_lost,
+                    ..Service::default()
+                });
+                // Two autoscalers list a revision while it moves from one to the other.
+                let Err(place) = service.revisions.binary_search_by(|of| of.revision.cmp(&revision.revision)) else {
+                    continue;
+                };
+                service.revisions.insert(place, revision.clone());
+                match (&revision.traffic, at_activators.get(revision.revision.as_str())) {
+                    (Some(own), _) => service.traffic.push(own.clone()),
+                    (None, others) => service.traffic.extend(others.into_iter().flatten().copied().cloned()),
+                }
+            }
+        }
+        services
+    }
+
+    pub(crate) fn version(&self) -> u64 {
+        self.version
+    }
+
+    pub(crate) fn service_count(&self) -> usize {
+        self.services.len()
+    }
+
+    /// The name by which the status API knows a service.
+    pub(crate) fn service_name(&self, id: &str) -> Option<String> {
+        Some(self.services.get(id)?.revisions.first()?.service.clone())
+    }
+
+    /// All rows, as JSON.
+    pub(crate) fn overview(&self) -> Vec<u8> {
+        self.json(self.services.iter().map(|(id, service)| service.row(id)).collect::<Vec<Row>>())
+    }
+
+    /// One service's view, as JSON. Its `data` is `null` for an unknown service.
+    pub(crate) fn service(&self, id: &str) -> Vec<u8> {
+        let found = self.services.get(id).zip(self.histories.get(id));
+        self.json(found.map(|(service, (_, history))| ServiceView { details: service.details(id), history }))
+    }
+
+    fn json(&self, data: impl Serialize) -> Vec<u8> {
+        let sources = self.sources.iter().map(|(name, source)| SourceState {
+            name: source.status.as_ref().and_then(|status| status.listen.as_deref()).unwrap_or(name),
+            kind: source.status.as_ref().map(|status| match status {
+                Status { listen: Some(_), .. } => "instance",
+                Status { traffic: Some(_), .. } => "activator",
+                _ => "autoscaler",
+            }),
+            error: source.error.as_deref(),
+            notices: source.status.as_ref().map_or(&[], |status| &status.errors),
+        });
+        let update = Update { version: self.version, now: self.now, sources: sources.collect(), data };
+        serde_json::to_vec(&update).expect("all maps have string keys")
+    }
+}
+
+/// The key of each revision's service.
+fn ids(status: &Status) -> impl Iterator<Item = String> {
+    let instance = status.listen.as_ref().map(|listen| format!("{listen}/")).unwrap_or_default();
+    let revisions = status.revisions.iter().flatten();
+    revisions.map(move |revision| format!("{instance}{}/{}", revision.namespace(), revision.service_name()))
+}
+
+#[cfg(test)]
+mod tests;

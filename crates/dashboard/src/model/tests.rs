@@ -1,0 +1,118 @@
+use super::*;
+use serde_json::{Value, json};
+
+/// A revision of `shop/web` with one ready pod, changed by `changes`.
+fn revision(name: &str, changes: Value) -> Value {
+    let mut revision = json!({
+        "revision": format!("shop/{name}"), "service": "web", "wanted": 1, "ready": 1, "pods": [{"phase": "ready"}],
+        "mode": "stable", "path": "activator", "metric": "concurrency", "target": 7.0, "stable": 2.0, "panic": 3.0,
+        "stable_window_seconds": 60.0, "panic_window_seconds": 6.0, "no_room": 0, "trouble": null, "decisions": [],
+        "request_rate": 10.0, "concurrency": 2.5,
+    });
+    revision.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
+    revision
+}
+
+fn report(model: &mut Model, source: &str, status: Value) {
+    model.report(source, crate::status::parse(status.to_string().as_bytes()));
+}
+
+fn activator(held: u64) -> Value {
+    let traffic = |name| json!({"revision": name, "held": held, "in_flight": 1, "rejections": {"queue_full": 2}});
+    json!({"traffic": [traffic("shop/web-1"), traffic("shop/web-2"), traffic("other/web-1")]})
+}
+
+fn overview(model: &mut Model, now: f64) -> Value {
+    model.update(now);
+    serde_json::from_slice(&model.overview()).unwrap()
+}
+
+fn figures(overview: &Value, keys: &[&str]) -> Value {
+    keys.iter().map(|key| overview["data"][0][key].clone()).collect()
+}
+
+#[test]
+fn revisions_and_activators_add_up_to_one_row() {
+    let mut model = Model::new(None);
+    report(&mut model, "a", json!({"revisions": [revision("web-1", json!({})), revision("web-2", json!({}))]}));
+    report(&mut model, "b", json!({"revisions": [revision("web-2", json!({}))]}));
+    report(&mut model, "c", activator(3));
+    report(&mut model, "d", activator(4));
+    let all = overview(&mut model, 1.0);
+    assert_eq!(figures(&all, &["id", "ready", "held", "in_flight", "rate"]), json!(["shop/web", 2, 14, 4.0, 20.0]));
+    let view: Value = serde_json::from_slice(&model.service("shop/web")).unwrap();
+    assert_eq!(view["data"]["rejections"], json!({"queue_full": 8}));
+    assert_eq!(view["data"]["history"]["samples"][0][1]["target"], 14.0);
+}
+
+#[test]
+fn a_figure_that_no_source_has_is_null() {
+    let keys = ["held", "in_flight", "in_flight_is_average", "rate"];
+    let mut model = Model::new(None);
+    let older = revision("web-1", json!({"request_rate": null, "concurrency": null}));
+    report(&mut model, "a", json!({"revisions": [older]}));
+    assert_eq!(figures(&overview(&mut model, 1.0), &keys), json!([null, null, true, null]));
+    report(&mut model, "a", json!({"revisions": [revision("web-1", json!({"path": "direct"}))]}));
+    report(&mut model, "b", activator(0));
+    assert_eq!(figures(&overview(&mut model, 2.0), &keys), json!([0, 2.5, true, 10.0]));
+    model.report("b", Err("no response".to_owned()));
+    assert_eq!(figures(&overview(&mut model, 3.0), &keys), json!([null, 2.5, true, 10.0]));
+}
+
+#[test]
+fn each_state_follows_from_the_status() {
+    for (changes, state) in [
+        (json!({}), "running"),
+        (json!({"wanted": 0, "ready": 0, "pods": [], "mode": "panic"}), "asleep"),
+        (json!({"wanted": null, "ready": 0, "pods": []}), "asleep"),
+        (json!({"wanted": 0, "ready": 0, "pods": [], "held": 1, "in_flight": 0}), "waking"),
+        (json!({"ready": 0}), "waking"),
+        (json!({"wanted": 3}), "scaling_up"),
+        (json!({"wanted": 3, "mode": "panic"}), "panic"),
+        (json!({"wanted": 0, "ready": 0, "pods": [{"phase": "terminating"}]}), "scaling_down"),
+        (json!({"wanted": 3, "no_room": 2}), "blocked"),
+        (json!({"ready": 0, "trouble": "exited with 1"}), "failing"),
+    ] {
+        let mut model = Model::new(None);
+        report(&mut model, "a", json!({"revisions": [revision("web-1", changes.clone())]}));
+        assert_eq!(overview(&mut model, 1.0)["data"][0]["state"], state, "{changes}");
+    }
+}
+
+#[test]
+fn a_source_that_has_gone_is_shown_until_it_is_replaced_or_a_minute_has_passed() {
+    let instance = json!({"listen": "127.0.0.1:8080", "revisions": [revision("web-1", json!({}))]});
+    let mut model = Model::new(None);
+    report(&mut model, "1.sock", instance.clone());
+    model.remove("1.sock", 1.0);
+    let lost = overview(&mut model, 2.0);
+    assert_eq!(figures(&lost, &["state", "ready", "rate"]), json!(["unknown", null, null]));
+    assert_eq!(
+        lost["sources"],
+        json!([{"name": "127.0.0.1:8080", "kind": "instance", "error": "not running", "notices": []}])
+    );
+
+    report(&mut model, "2.sock", instance);
+    let replaced = overview(&mut model, 3.0);
+    assert_eq!(
+        replaced["sources"],
+        json!([{"name": "127.0.0.1:8080", "kind": "instance", "error": null, "notices": []}])
+    );
+    assert_eq!(replaced["data"][0]["state"], "running");
+
+    model.remove("2.sock", 4.0);
+    for now in [64.0, 65.0, 130.0] {
+        assert_eq!(overview(&mut model, now)["sources"], json!([]));
+    }
+    assert!(model.services.is_empty() && model.histories.is_empty());
+}
+
+#[test]
+fn other_namespaces_are_left_out_and_other_json_is_an_error() {
+    let mut model = Model::new(Some("other"));
+    report(&mut model, "a", json!({"revisions": [revision("web-1", json!({}))]}));
+    report(&mut model, "b", json!({"ok": true}));
+    let all = overview(&mut model, 1.0);
+    assert_eq!(all["data"], json!([]));
+    assert!(all["sources"][1]["error"].as_str().unwrap().starts_with("invalid status"));
+}

@@ -1,0 +1,192 @@
+//! Folds the revisions of a service into the figures that the page shows.
+
+use crate::history::Figures;
+use crate::status::{ColdStart, Decision, Revision, Traffic};
+use serde::Serialize;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// Cold starts in the service view.
+const COLD_STARTS_MAX: usize = 8;
+
+/// One service, as last reported.
+#[derive(Default)]
+pub(crate) struct Service {
+    /// The address of its local instance, or else its namespace.
+    pub(crate) place: String,
+    pub(crate) is_local: bool,
+    /// Its source does not respond, so the figures are out of date.
+    pub(crate) is_lost: bool,
+    /// Sorted by name; never empty.
+    pub(crate) revisions: Vec<Arc<Revision>>,
+    /// One entry per revision and activator.
+    pub(crate) traffic: Vec<Traffic>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+enum State {
+    Unknown,
+    Failing,
+    Blocked,
+    Waking,
+    Panic,
+    ScalingUp,
+    ScalingDown,
+    Running,
+    Asleep,
+}
+
+/// A row of the overview. A figure that no source supplies is `None`.
+#[derive(Serialize)]
+pub(crate) struct Row<'a> {
+    id: &'a str,
+    name: &'a str,
+    place: &'a str,
+    state: State,
+    wanted: Option<u64>,
+    ready: Option<u64>,
+    path: Option<&'a str>,
+    in_flight: Option<f64>,
+    /// `in_flight` is the autoscaler's recent average, not an activator's count.
+    in_flight_is_average: bool,
+    held: Option<u64>,
+    rate: Option<f64>,
+    decision: Option<&'a Decision>,
+    trouble: Option<&'a str>,
+}
+
+/// The service view, apart from its history.
+#[derive(Serialize)]
+pub(crate) struct Details<'a> {
+    #[serde(flatten)]
+    row: Row<'a>,
+    /// The revision whose metric, windows and target label the load chart.
+    lead: &'a str,
+    revisions: &'a [Arc<Revision>],
+    rejections: Option<BTreeMap<&'a str, u64>>,
+    cold_start_count: Option<u64>,
+    cold_starts: Vec<&'a ColdStart>,
+}
+
+impl Service {
+    pub(crate) fn row<'a>(&'a self, id: &'a str) -> Row<'a> {
+        let (lead, known) = (self.lead(), !self.is_lost);
+        let (in_flight, in_flight_is_average) = self.in_flight();
+        Row {
+            id,
+            name: lead.service_name(),
+            place: &self.place,
+            state: self.state(),
+            wanted: self.wanted().filter(|_| known),
+            ready: known.then(|| self.ready()),
+            path: known.then_some(lead.path.as_str()),
+            in_flight: in_flight.filter(|_| known),
+            in_flight_is_average,
+            held: self.sum_traffic(|traffic| Some(traffic.held)).filter(|_| known),
+            rate: self.sum(|revision| revision.request_rate).filter(|_| known),
+            decision: self.last_decision().filter(|_| known),
+            trouble: self.trouble().filter(|_| known),
+        }
+    }
+
+    pub(crate) fn details<'a>(&'a self, id: &'a str) -> Details<'a> {
+        let mut rejections = None::<BTreeMap<&str, u64>>;
+        for counts in self.traffic.iter().filter_map(|traffic| traffic.rejections.as_ref()) {
+            let sums = rejections.get_or_insert_default();
+            counts.iter().for_each(|(reason, count)| *sums.entry(reason).or_default() += count);
+        }
+        let mut cold_starts: Vec<_> = self.traffic.iter().flat_map(|traffic| &traffic.cold_starts).collect();
+        cold_starts.sort_by(|a, b| a.since_seconds.total_cmp(&b.since_seconds));
+        cold_starts.truncate(COLD_STARTS_MAX);
+        Details {
+            row: self.row(id),
+            lead: &self.lead().revision,
+            revisions: &self.revisions,
+            rejections,
+            cold_start_count: self.sum_traffic(|traffic| traffic.cold_start_count),
+            cold_starts,
+        }
+    }
+
+    /// What the charts show of this moment; `None` while the source is lost.
+    pub(crate) fn figures(&self) -> Option<Figures> {
+        // Loads in different units cannot be added.
+        let metric = &self.lead().metric;
+        let load = |of: fn(&Revision) -> Option<f64>| -> Option<f32> {
+            let alike = self.revisions.iter().filter(|revision| revision.metric == *metric);
+            alike.map(|revision| of(revision).map(|load| load as f32)).sum()
+        };
+        (!self.is_lost).then(|| Figures {
+            stable: load(|revision| revision.stable),
+            panic: load(|revision| revision.panic),
+            target: load(|revision| Some(revision.target? * f64::from(revision.ready))),
+            wanted: self.wanted().map(|pods| pods as f32),
+            ready: self.ready() as f32,
+            pods: self.revisions.iter().map(|revision| revision.pods.len() as f32).sum(),
+        })
+    }
+
+    /// The revision with the most ready pods; among equals an active one, then the last by name.
+    fn lead(&self) -> &Revision {
+        let lead = self.revisions.iter().max_by_key(|revision| (revision.ready, revision.is_active()));
+        lead.expect("a service has a revision")
+    }
+
+    fn state(&self) -> State {
+        let any = |holds: fn(&Revision) -> bool| self.revisions.iter().any(|revision| holds(revision));
+        let (wanted, ready) = (self.wanted().unwrap_or(self.ready()), self.ready());
+        let is_held = self.traffic.iter().any(|traffic| traffic.held > 0);
+        match ready {
+            _ if self.is_lost => State::Unknown,
+            _ if self.trouble().is_some() => State::Failing,
+            _ if any(|revision| revision.no_room > 0) => State::Blocked,
+            0 if wanted > 0 || is_held => State::Waking,
+            1.. if any(|revision| revision.mode == "panic") => State::Panic,
+            _ if wanted > ready => State::ScalingUp,
+            _ if wanted < ready || any(is_terminating) => State::ScalingDown,
+            0 => State::Asleep,
+            _ => State::Running,
+        }
+    }
+
+    fn trouble(&self) -> Option<&str> {
+        self.revisions.iter().rev().find_map(|revision| revision.trouble.as_deref())
+    }
+
+    fn wanted(&self) -> Option<u64> {
+        self.revisions.iter().filter_map(|revision| revision.wanted.map(u64::from)).reduce(|a, b| a + b)
+    }
+
+    fn ready(&self) -> u64 {
+        self.revisions.iter().map(|revision| u64::from(revision.ready)).sum()
+    }
+
+    /// In a cluster, requests on the direct path pass no activator, so only the autoscaler knows of them.
+    fn in_flight(&self) -> (Option<f64>, bool) {
+        let bypassed = !self.is_local && self.revisions.iter().any(|revision| revision.path == "direct");
+        match self.sum_traffic(|traffic| Some(traffic.in_flight)) {
+            Some(count) if !bypassed => (Some(count as f64), false),
+            _ => (self.sum(|revision| revision.concurrency), true),
+        }
+    }
+
+    fn last_decision(&self) -> Option<&Decision> {
+        let newest = self.revisions.iter().filter_map(|revision| revision.decisions.first());
+        newest.min_by(|a, b| a.since_seconds.total_cmp(&b.since_seconds))
+    }
+
+    /// `None` if a revision lacks the figure.
+    fn sum(&self, of: fn(&Revision) -> Option<f64>) -> Option<f64> {
+        self.revisions.iter().map(|revision| of(revision)).sum()
+    }
+
+    /// `None` if no activator has the figure.
+    fn sum_traffic(&self, of: fn(&Traffic) -> Option<u64>) -> Option<u64> {
+        self.traffic.iter().filter_map(of).reduce(u64::saturating_add)
+    }
+}
+
+fn is_terminating(revision: &Revision) -> bool {
+    revision.pods.iter().any(|pod| pod.phase == "terminating")
+}

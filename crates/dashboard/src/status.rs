@@ -1,0 +1,110 @@
+//! The parts of the status API that the page shows. Keys that a source or an older release lacks
+//! are `None`, never zero.
+
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// `/status` of a local instance, an autoscaler or an activator.
+#[derive(Debug, Deserialize)]
+pub(crate) struct Status {
+    /// Only a local instance has it.
+    pub(crate) listen: Option<String>,
+    /// Edits of an instance's files that it has not applied.
+    #[serde(default)]
+    pub(crate) errors: Vec<String>,
+    /// From a local instance or an autoscaler.
+    pub(crate) revisions: Option<Vec<Arc<Revision>>>,
+    /// From an activator.
+    pub(crate) traffic: Option<Vec<RevisionTraffic>>,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) struct Revision {
+    /// `namespace/name`.
+    pub(crate) revision: String,
+    pub(crate) service: String,
+    pub(crate) wanted: Option<u32>,
+    pub(crate) ready: u32,
+    pub(crate) pods: Vec<Pod>,
+    pub(crate) mode: String,
+    pub(crate) path: String,
+    pub(crate) metric: String,
+    /// JSON has `null` for a number that is not finite.
+    pub(crate) target: Option<f64>,
+    pub(crate) stable: Option<f64>,
+    pub(crate) stable_window_seconds: f64,
+    pub(crate) panic: Option<f64>,
+    pub(crate) panic_window_seconds: f64,
+    pub(crate) no_room: u32,
+    pub(crate) trouble: Option<String>,
+    pub(crate) decisions: Vec<Decision>,
+    pub(crate) request_rate: Option<f64>,
+    pub(crate) concurrency: Option<f64>,
+    /// Only a local instance has it.
+    #[serde(flatten, skip_serializing)]
+    pub(crate) traffic: Option<Traffic>,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) struct Pod {
+    pub(crate) phase: String,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) struct Decision {
+    pub(crate) since_seconds: f64,
+    times: u32,
+    wanted: Option<u32>,
+    panic_mode: bool,
+    path: String,
+    why: String,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct RevisionTraffic {
+    pub(crate) revision: String,
+    #[serde(flatten)]
+    pub(crate) traffic: Traffic,
+}
+
+/// What one activator knows of one revision.
+#[derive(Clone, Debug, Deserialize)]
+pub(crate) struct Traffic {
+    pub(crate) held: u64,
+    pub(crate) in_flight: u64,
+    pub(crate) rejections: Option<BTreeMap<String, u64>>,
+    pub(crate) cold_start_count: Option<u64>,
+    #[serde(default)]
+    pub(crate) cold_starts: Vec<ColdStart>,
+}
+
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub(crate) struct ColdStart {
+    pub(crate) since_seconds: f64,
+    phase_seconds: BTreeMap<String, f64>,
+}
+
+pub(crate) fn parse(body: &[u8]) -> Result<Status, String> {
+    let status: Status = serde_json::from_slice(body).map_err(|error| format!("invalid status: {error}"))?;
+    if status.revisions.is_none() && status.traffic.is_none() {
+        return Err("invalid status: it has neither `revisions` nor `traffic`".to_owned());
+    }
+    Ok(status)
+}
+
+impl Revision {
+    pub(crate) fn namespace(&self) -> &str {
+        self.revision.split_once('/').map_or("", |(namespace, _)| namespace)
+    }
+
+    /// The name of its service. A Knative revision need not belong to one.
+    pub(crate) fn service_name(&self) -> &str {
+        if self.service.is_empty() { self.revision.rsplit('/').next().unwrap_or_default() } else { &self.service }
+    }
+
+    /// Whether it has or wants a pod.
+    pub(crate) fn is_active(&self) -> bool {
+        !self.pods.is_empty() || self.wanted > Some(0)
+    }
+}

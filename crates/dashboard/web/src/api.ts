@@ -1,0 +1,89 @@
+// The responses of /api/updates. `null` always means that no source supplies the figure.
+
+export interface Update<T> {
+  version: number;
+  /** Unix seconds. */
+  now: number;
+  sources: Source[];
+  data: T;
+}
+
+export interface Source {
+  name: string;
+  kind: "instance" | "autoscaler" | "activator" | null;
+  error: string | null;
+  /** Rejected edits of the files that an instance serves. */
+  notices: string[];
+}
+
+export type State =
+  "unknown" | "failing" | "blocked" | "waking" | "panic" | "scaling_up" | "scaling_down" | "running" | "asleep";
+
+export interface Row {
+  id: string;
+  name: string;
+  place: string;
+  state: State;
+  wanted: number | null;
+  ready: number | null;
+  path: string | null;
+  in_flight: number | null;
+  in_flight_is_average: boolean;
+  held: number | null;
+  rate: number | null;
+  decision: Decision | null;
+  trouble: string | null;
+}
+
+export interface Decision {
+  since_seconds: number;
+  times: number;
+  wanted: number | null;
+  panic_mode: boolean;
+  path: string;
+  why: string;
+}
+
+export interface Service extends Row {
+  lead: string;
+  revisions: Revision[];
+  rejections: Record<string, number> | null;
+  cold_start_count: number | null;
+  cold_starts: ColdStart[];
+  history: History;
+}
+
+export interface Revision {
+  revision: string;
+  wanted: number | null;
+  ready: number;
+  metric: string;
+  target: number | null;
+  stable_window_seconds: number;
+  panic_window_seconds: number;
+  request_rate: number | null;
+  trouble: string | null;
+  decisions: Decision[];
+}
+
+export interface ColdStart {
+  since_seconds: number;
+  phase_seconds: Record<string, number>;
+}
+
+export interface History {
+  /** Oldest first; `null` is a gap. */
+  samples: [number, Figures | null][];
+  observed_seconds: number;
+  pod_seconds: number;
+  peak_pods: number;
+}
+
+export type Figures = Record<"stable" | "panic" | "target" | "wanted" | "ready", number | null>;
+
+const token = new URLSearchParams(location.search).get("token") ?? "";
+
+/** The URL of one of the server's routes. Each of them needs the token. */
+export function url(path: string, query: Record<string, string> = {}): string {
+  return `${path}?${new URLSearchParams({ token, ...query }).toString()}`;
+}

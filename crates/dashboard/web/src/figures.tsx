@@ -1,0 +1,54 @@
+// The small parts that the overview and the service view share.
+
+import type { Row, State } from "./api";
+import { number } from "./format";
+
+export type Group = "problem" | "awake" | "asleep";
+
+export const STATES: Record<State, { label: string; group: Group; tone: string }> = {
+  failing: { label: "Failing", group: "problem", tone: "bad" },
+  blocked: { label: "No room", group: "problem", tone: "warn" },
+  unknown: { label: "Unknown", group: "problem", tone: "warn" },
+  panic: { label: "Panic mode", group: "awake", tone: "panic" },
+  waking: { label: "Waking", group: "awake", tone: "busy" },
+  scaling_up: { label: "Scaling up", group: "awake", tone: "busy" },
+  scaling_down: { label: "Scaling down", group: "awake", tone: "busy" },
+  running: { label: "Running", group: "awake", tone: "good" },
+  asleep: { label: "Asleep", group: "asleep", tone: "idle" },
+};
+
+export function Badge({ state }: { state: State }) {
+  return <span class={`badge ${STATES[state].tone}`}>{STATES[state].label}</span>;
+}
+
+export function Unavailable() {
+  return (
+    <abbr class="muted" title="No source supplies this figure">
+      n/a
+    </abbr>
+  );
+}
+
+export function Figure({ value }: { value: number | null }) {
+  if (value === null) return <Unavailable />;
+  return <span class={value === 0 ? "muted" : undefined}>{number(value)}</span>;
+}
+
+export function InFlight({ row }: { row: Row }) {
+  if (!row.in_flight_is_average || !row.in_flight) return <Figure value={row.in_flight} />;
+  return <abbr title="The autoscaler's average over 3 s, held requests included">≈{number(row.in_flight)}</abbr>;
+}
+
+/** Ready pods, and the desired number if that differs. */
+export function Pods({ ready, wanted }: { ready: number | null; wanted: number | null }) {
+  if (ready === null || wanted === null || wanted === ready) return <Figure value={ready} />;
+  return (
+    <span title={`${ready} ready, ${wanted} desired`}>
+      {number(ready)} <span class="muted">→ {number(wanted)}</span>
+    </span>
+  );
+}
+
+export function PathName({ path }: { path: string | null }) {
+  return path === null ? <Unavailable /> : <>{path === "direct" ? "Direct" : "Activator"}</>;
+}

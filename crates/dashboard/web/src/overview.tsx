@@ -1,0 +1,231 @@
+// One row per service, filtered, sorted and in pages.
+
+import { useEffect, useRef } from "preact/hooks";
+import type { Row } from "./api";
+import { Badge, Figure, InFlight, PathName, Pods, STATES, Unavailable, type Group } from "./figures";
+import { ago, count, number } from "./format";
+import { Frame } from "./frame";
+import { useLive } from "./live";
+
+/** Bounds the work of an update, however many services there are. */
+const PAGE_ROWS = 50;
+const GROUPS: [Group, string][] = [
+  ["problem", "Problems"],
+  ["awake", "Awake"],
+  ["asleep", "Asleep"],
+];
+
+interface Column {
+  label: string;
+  class: string;
+  /** Rows are sorted by this, then by name. */
+  key: (row: Row) => number | string;
+}
+
+const COLUMNS: Column[] = [
+  { label: "Service", class: "name", key: (row) => row.name },
+  // By group, so that a row keeps its place while its service scales.
+  { label: "State", class: "state", key: (row) => GROUPS.findIndex(([group]) => group === STATES[row.state].group) },
+  { label: "Pods", class: "numeric", key: (row) => row.ready ?? -1 },
+  { label: "In flight", class: "numeric", key: (row) => row.in_flight ?? -1 },
+  { label: "Held", class: "numeric", key: (row) => row.held ?? -1 },
+  { label: "Req/s", class: "numeric", key: (row) => row.rate ?? -1 },
+  { label: "Path", class: "path", key: (row) => row.path ?? "" },
+  { label: "Last decision", class: "decision", key: (row) => row.decision?.since_seconds ?? Number.MAX_VALUE },
+];
+
+interface Selection {
+  text: string;
+  group: Group | null;
+  column: number;
+  descending: boolean;
+  page: number;
+}
+
+export const ALL_SERVICES: Selection = { text: "", group: null, column: 1, descending: false, page: 0 };
+
+interface Props {
+  selection: Selection;
+  select: (selection: Selection) => void;
+}
+
+export function Overview(props: Props) {
+  const live = useLive<Row[]>();
+  const rows = live.update?.data;
+  const total = (of: (row: Row) => number | null) => rows?.reduce((sum, row) => sum + (of(row) ?? 0), 0) ?? 0;
+  return (
+    <Frame live={live}>
+      <div class="title">
+        <h1>Services</h1>
+        {rows?.some((row) => row.ready !== null) && (
+          <span class="muted">
+            {count(
+              total((row) => row.ready),
+              "pod",
+            )}{" "}
+            ready
+          </span>
+        )}
+      </div>
+      {rows?.length === 0 && (
+        <p class="card empty">
+          No services yet. Those of <code>zeroscale up</code> and <code>zeroscale run</code> appear here as they start.
+          For a cluster, use <code>zeroscale ui --kube</code>.
+        </p>
+      )}
+      {rows?.[0] && <Filters rows={rows} {...props} />}
+      {rows?.[0] && <Table rows={rows} {...props} />}
+    </Frame>
+  );
+}
+
+function Filters({ rows, selection, select }: Props & { rows: Row[] }) {
+  const input = useRef<HTMLInputElement>(null);
+  useEffect(() => {
+    const focusOnSlash = (event: KeyboardEvent) => {
+      if (event.key !== "/" || event.target === input.current) return;
+      event.preventDefault();
+      input.current?.focus();
+    };
+    addEventListener("keydown", focusOnSlash);
+    return () => removeEventListener("keydown", focusOnSlash);
+  }, []);
+  return (
+    <div class="filters">
+      <input
+        ref={input}
+        type="search"
+        aria-label="Filter services"
+        aria-keyshortcuts="/"
+        placeholder="Filter services (press /)"
+        spellcheck={false}
+        value={selection.text}
+        onInput={(event) => select({ ...selection, text: event.currentTarget.value, page: 0 })}
+      />
+      <div class="segments" role="group" aria-label="State">
+        {[[null, "All"] as const, ...GROUPS].map(([group, label]) => (
+          <button
+            key={label}
+            aria-pressed={selection.group === group}
+            onClick={() => select({ ...selection, group, page: 0 })}
+          >
+            {label} <span class="muted">{number(rows.filter((row) => isIn(group, row)).length)}</span>
+          </button>
+        ))}
+      </div>
+    </div>
+  );
+}
+
+function Table({ rows, selection, select }: Props & { rows: Row[] }) {
+  const matches = matching(rows, selection);
+  const pages = Math.ceil(matches.length / PAGE_ROWS);
+  const page = Math.min(selection.page, pages - 1);
+  const shown = matches.slice(page * PAGE_ROWS, (page + 1) * PAGE_ROWS);
+  const severalPlaces = rows.some((row) => row.place !== rows[0]?.place);
+  const sortBy = (column: number) => {
+    const descending = column === selection.column ? !selection.descending : COLUMNS[column]?.class === "numeric";
+    select({ ...selection, column, descending, page: 0 });
+  };
+  const turnTo = (page: number) => select({ ...selection, page: Math.max(0, Math.min(page, pages - 1)) });
+  const order = selection.descending ? "descending" : "ascending";
+  if (pages === 0) return <p class="card empty">No service matches.</p>;
+  return (
+    <>
+      <div class="card flush">
+        <table class="services">
+          <thead>
+            <tr>
+              {COLUMNS.map((column, index) => (
+                <th
+                  key={index}
+                  scope="col"
+                  class={column.class}
+                  aria-sort={index === selection.column ? order : undefined}
+                >
+                  <button onClick={() => sortBy(index)}>{column.label}</button>
+                </th>
+              ))}
+            </tr>
+          </thead>
+          <tbody>
+            {shown.map((row) => (
+              <ServiceRow key={row.id} row={row} showPlace={severalPlaces} />
+            ))}
+          </tbody>
+        </table>
+      </div>
+      {pages > 1 && (
+        <nav class="pages" aria-label="Pages">
+          <span class="muted">
+            {number(page * PAGE_ROWS + 1)}–{number(page * PAGE_ROWS + shown.length)} of {number(matches.length)}
+          </span>
+          <div class="segments">
+            <button aria-disabled={page === 0} onClick={() => turnTo(page - 1)}>
+              Previous
+            </button>
+            <button aria-disabled={page === pages - 1} onClick={() => turnTo(page + 1)}>
+              Next
+            </button>
+          </div>
+        </nav>
+      )}
+    </>
+  );
+}
+
+function ServiceRow({ row, showPlace }: { row: Row; showPlace: boolean }) {
+  const figures = [
+    <Pods ready={row.ready} wanted={row.wanted} />,
+    <InFlight row={row} />,
+    <Figure value={row.held} />,
+    <Figure value={row.rate} />,
+    <PathName path={row.path} />,
+  ];
+  return (
+    <tr>
+      <th scope="row" class="name" title={row.id}>
+        <a href={`#${new URLSearchParams({ service: row.id }).toString()}`}>{row.name}</a>
+        {showPlace && <small class="muted">{row.place}</small>}
+      </th>
+      <td class="state">
+        <Badge state={row.state} />
+      </td>
+      {COLUMNS.slice(2, -1).map((column, index) => (
+        <td key={column.label} class={column.class} data-label={column.label}>
+          {figures[index]}
+        </td>
+      ))}
+      <td class="decision" title={row.trouble ?? row.decision?.why}>
+        <LastDecision row={row} />
+      </td>
+    </tr>
+  );
+}
+
+function LastDecision({ row: { trouble, decision, state } }: { row: Row }) {
+  if (trouble !== null) return <span class="error">{trouble}</span>;
+  if (decision === null) return state === "unknown" ? <Unavailable /> : <span class="muted">None yet</span>;
+  return (
+    <>
+      <span class="age muted">{ago(decision.since_seconds)}</span> {decision.why}
+    </>
+  );
+}
+
+function isIn(group: Group | null, row: Row): boolean {
+  return group === null || STATES[row.state].group === group;
+}
+
+const COLLATOR = new Intl.Collator("en", { numeric: true });
+
+function matching(rows: Row[], { text, group, column, descending }: Selection): Row[] {
+  const words = text.toLowerCase().split(/\s+/);
+  const searched = (row: Row) => `${row.place}/${row.name} ${STATES[row.state].label}`.toLowerCase();
+  const key = COLUMNS[column]?.key ?? (() => 0);
+  const compare = (a: number | string, b: number | string) =>
+    typeof a === "number" && typeof b === "number" ? a - b : COLLATOR.compare(String(a), String(b));
+  return rows
+    .filter((row) => isIn(group, row) && words.every((word) => searched(row).includes(word)))
+    .sort((a, b) => compare(key(a), key(b)) * (descending ? -1 : 1) || compare(a.name, b.name));
+}

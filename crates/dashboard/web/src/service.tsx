@@ -1,0 +1,129 @@
+// One service: its current figures, its charts and its panels.
+
+import type { ComponentChildren } from "preact";
+import type { History, Service } from "./api";
+import { Chart, type Line } from "./chart";
+import { Badge, Figure, InFlight, PathName, Pods, Unavailable } from "./figures";
+import { count, number, span } from "./format";
+import { Frame } from "./frame";
+import { useLive } from "./live";
+import { Card, ColdStarts, Decisions, Rejections, Revisions } from "./panels";
+
+const LOAD_LINES: Line[] = [
+  { key: "stable", style: "area" },
+  { key: "panic", style: "line" },
+  { key: "target", style: "dashed" },
+];
+const POD_LINES: Line[] = [
+  { key: "ready", style: "area" },
+  { key: "wanted", style: "dashed" },
+];
+const METRICS: Record<string, string> = { concurrency: "Concurrent requests", rps: "Requests per second" };
+
+export function ServiceView({ id }: { id: string }) {
+  const live = useLive<Service | null>(id);
+  const service = live.update?.data;
+  const name = service?.name ?? id.slice(id.lastIndexOf("/") + 1);
+  return (
+    <Frame live={live} name={name}>
+      <div class="title">
+        <h1>{name}</h1>
+        {service && <Badge state={service.state} />}
+        <span class="muted">{service?.place}</span>
+      </div>
+      {service === null && <p class="card empty">No source lists this service.</p>}
+      {service && <Details service={service} />}
+    </Frame>
+  );
+}
+
+function Details({ service }: { service: Service }) {
+  const lead = service.revisions.find(({ revision }) => revision === service.lead);
+  if (!lead) return null;
+  const perPod = lead.target === null ? "" : `, target ${number(lead.target)} per pod`;
+  const { samples } = service.history;
+  return (
+    <>
+      {service.trouble !== null && (
+        <p class="notice bad">
+          <strong>Its pods cannot start.</strong>
+          <samp>{service.trouble}</samp>
+        </p>
+      )}
+      <dl class="card flush tiles">
+        <Tile label="Pods">
+          <Pods ready={service.ready} wanted={service.wanted} />
+        </Tile>
+        <Tile label="In flight">
+          <InFlight row={service} />
+        </Tile>
+        <Tile label="Held">
+          <Figure value={service.held} />
+        </Tile>
+        <Tile label="Requests/s">
+          <Figure value={service.rate} />
+        </Tile>
+        <Tile label="Path">
+          <PathName path={service.path} />
+        </Tile>
+        <Tile label="Pod-seconds saved">
+          <Saved history={service.history} />
+        </Tile>
+      </dl>
+      <div class="grid">
+        <Card title="Load" note={(METRICS[lead.metric] ?? lead.metric) + perPod}>
+          <Chart
+            lines={LOAD_LINES}
+            labels={[
+              `Stable (${span(lead.stable_window_seconds)})`,
+              `Panic (${span(lead.panic_window_seconds)})`,
+              "Target × ready pods",
+            ]}
+            description="The average load in both windows and the target, over time"
+            samples={samples}
+          />
+        </Card>
+        <Card title="Pods">
+          <Chart
+            lines={POD_LINES}
+            labels={["Ready", "Desired"]}
+            description="Ready and desired pods over time"
+            samples={samples}
+            wholeNumbers
+          />
+        </Card>
+        <div class="stack">
+          <ColdStarts service={service} />
+          <Rejections counts={service.rejections} />
+          {service.revisions.length > 1 && <Revisions revisions={service.revisions} />}
+        </div>
+        <Decisions revisions={service.revisions} />
+      </div>
+    </>
+  );
+}
+
+function Tile({ label, children }: { label: string; children: ComponentChildren }) {
+  return (
+    <div>
+      <dt>{label}</dt>
+      <dd>{children}</dd>
+    </div>
+  );
+}
+
+/** The baseline is a fixed number of pods, sized for the peak. */
+function Saved({ history: { observed_seconds, pod_seconds, peak_pods } }: { history: History }) {
+  if (observed_seconds === 0) return <Unavailable />;
+  const fixedPods = Math.max(1, peak_pods);
+  const saved = Math.max(0, fixedPods * observed_seconds - pod_seconds);
+  return (
+    <>
+      {number(Math.round(saved))}{" "}
+      <small class="muted">
+        {Math.round((100 * saved) / (fixedPods * observed_seconds))}% less than {count(fixedPods, "pod")} always on,
+        over {span(observed_seconds)}
+      </small>
+    </>
+  );
+}

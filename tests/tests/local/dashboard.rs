@@ -1,0 +1,174 @@
+//! `zeroscale ui`: its page in Chromium, its guards, and standalone components as its sources.
+
+use serde_json::{Value, json};
+use std::net::SocketAddr;
+use std::os::unix::fs::PermissionsExt;
+use std::time::Duration;
+use tempfile::TempDir;
+use tests::support::binaries;
+use tests::support::filehost::daemon::Daemon;
+use tests::support::filehost::host::{Host, Settings};
+use tests::support::local::instance::run_to_end;
+use tests::support::local::until;
+use tests::support::rig::{read_to_end, send};
+
+/// A command that serves the dashboard, with a private folder for admin sockets and programs.
+struct Ui {
+    daemon: Daemon,
+    address: SocketAddr,
+    token: String,
+    folder: TempDir,
+}
+
+impl Ui {
+    async fn start(arguments: &[&str]) -> Ui {
+        let folder = tempfile::tempdir().unwrap();
+        let opener = folder.path().join("xdg-open");
+        std::fs::write(&opener, "#!/bin/sh\necho \"$1\" > \"$XDG_RUNTIME_DIR/opened\"\n").unwrap();
+        std::fs::set_permissions(&opener, std::fs::Permissions::from_mode(0o700)).unwrap();
+        let path = folder.path().to_str().unwrap();
+        let variables = [("XDG_RUNTIME_DIR", path), ("PATH", path)];
+        let daemon = Daemon::start(&binaries::zeroscale().unwrap(), arguments, &variables);
+        daemon.says("zeroscale: dashboard at http://127.0.0.1:").await;
+        let line = daemon.lines().into_iter().find_map(|line| Some(line.split_once("http://")?.1.to_owned())).unwrap();
+        let (address, token) = line.trim().split_once("/?token=").unwrap();
+        Ui { daemon, address: address.parse().unwrap(), token: token.to_owned(), folder }
+    }
+
+    async fn updates(&self, query: &str) -> String {
+        request(self.address, &format!("GET /api/updates?token={}&{query}", self.token), "localhost").await
+    }
+
+    /// Waits for an update that `holds`.
+    async fn until(&self, what: &str, query: &str, holds: impl Fn(&Value) -> bool) -> Value {
+        let mut update = json!({"version": 0});
+        let waited = until(what, async || {
+            let response = self.updates(&format!("{query}&after={}", update["version"])).await;
+            update = serde_json::from_str(response.split_once("\r\n\r\n").unwrap().1).unwrap();
+            holds(&update)
+        });
+        waited.await.unwrap_or_else(|error| panic!("{error}: {update}"));
+        update
+    }
+}
+
+async fn request(address: SocketAddr, line: &str, host: &str) -> String {
+    let request = format!("{line} HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\n\r\n");
+    read_to_end(&mut send(address, &request).await).await.0
+}
+
+#[track_caller]
+fn assert_rejected(response: &str, status: u16, reason: &str) {
+    assert!(response.starts_with(&format!("HTTP/1.1 {status} ")), "{response}");
+    assert!(response.contains(&format!("x-zeroscale-reason: {reason}\r\n")), "{response}");
+    let page = format!("{}/../docs/reasons/{reason}.md", env!("CARGO_MANIFEST_DIR"));
+    assert!(std::fs::exists(&page).unwrap(), "{page} is missing");
+}
+
+#[tokio::test]
+async fn every_route_needs_the_token_and_a_loopback_host() {
+    let ui = Ui::start(&["ui"]).await;
+    let token = &ui.token;
+    assert_ne!(*token, Ui::start(&["ui"]).await.token);
+    for path in ["/", "/app.js", "/app.css", "/licenses.txt", "/api/updates"] {
+        for query in ["", "?token=", &format!("?token={}", &token[1..]), &format!("?token={token}0")] {
+            assert_rejected(&request(ui.address, &format!("GET {path}{query}"), "localhost").await, 403, "bad_token");
+        }
+        let line = format!("GET {path}?token={token}");
+        for host in ["", "shop.example", "localhost.shop.example", "shop.example@localhost", "localhost\r\nhost: a"] {
+            assert_rejected(&request(ui.address, &line, host).await, 403, "forbidden_host");
+        }
+        for host in [&ui.address.to_string(), "LOCALHOST:9000", "[::1]:9000"] {
+            let response = request(ui.address, &line, host).await;
+            assert!(response.starts_with("HTTP/1.1 200 "), "{response}");
+            assert!(response.contains("content-security-policy: default-src 'none';"), "{response}");
+            assert!(response.contains("referrer-policy: no-referrer\r\n"), "{response}");
+        }
+    }
+    assert_rejected(&request(ui.address, &format!("POST /?token={token}"), "localhost").await, 405, "malformed");
+    assert_rejected(&request(ui.address, &format!("GET /a?token={token}"), "localhost").await, 404, "no_route");
+    assert_eq!(ui.daemon.terminate().await.0, 0);
+}
+
+#[tokio::test]
+async fn viewers_beyond_the_limit_are_rejected_until_others_leave() {
+    let ui = Ui::start(&["ui"]).await;
+    for viewer in 0..32 {
+        assert!(ui.updates(&format!("viewer={viewer}")).await.starts_with("HTTP/1.1 200 "));
+    }
+    assert_rejected(&ui.updates("viewer=late").await, 503, "viewers_full");
+    until("a place", async || ui.updates("viewer=late").await.starts_with("HTTP/1.1 200 ")).await.unwrap();
+}
+
+#[tokio::test]
+async fn it_listens_only_on_loopback() {
+    let ended = run_to_end(&["ui", "--listen", ":0"]).await.unwrap();
+    assert!(ended.code == Some(64) && ended.stderr.contains("not a loopback address"), "{ended:?}");
+}
+
+#[tokio::test]
+async fn the_demo_opens_its_dashboard_and_goes_on_after_the_load() {
+    let ui = Ui::start(&["demo", "--ui", "--open", "--load", "1s"]).await;
+    let url = format!("http://{}/?token={}\n", ui.address, ui.token);
+    let opened = async || std::fs::read_to_string(ui.folder.path().join("opened")).is_ok_and(|text| text == url);
+    until("the browser", opened).await.unwrap();
+    let update = ui.until("a pod", "", |update| update["data"][0]["ready"].as_u64() > Some(0)).await;
+    ui.daemon.says("completed, 0 lost; pods 0 -> ").await;
+    let service = format!("service={}", update["data"][0]["id"].as_str().unwrap());
+    ui.until("a second round", &service, |update| update["data"]["cold_start_count"] == 2).await;
+    assert_eq!(ui.daemon.terminate().await.0, 0);
+}
+
+/// The same responses and the same kept connections as in a cluster, without the port forward.
+#[tokio::test]
+async fn an_autoscaler_and_two_activators_add_up_and_each_loss_shows() {
+    binaries::queue_proxy().and_then(|_| binaries::testapp()).unwrap();
+    let folder = tempfile::tempdir().unwrap();
+    let (snapshots, orders) = (folder.path().join("snapshots.yaml"), folder.path().join("orders.json"));
+    let files = ["--snapshots", snapshots.to_str().unwrap(), "--orders", orders.to_str().unwrap()];
+    let ports = ["ZEROSCALE_STATS_LISTEN", "ZEROSCALE_ADMIN_LISTEN", "ZEROSCALE_WEBSOCKET_LISTEN"];
+    let ports =
+        [&ports.map(|name| (name, "127.0.0.1:0"))[..], &[("PROFILING_PORT", "0"), ("ZEROSCALE_SCRAPE_PORT", "0")]];
+    let mut autoscaler = Daemon::start(&binaries::autoscaler().unwrap(), &files, &ports.concat());
+    let (stats, admin) = (autoscaler.address("listening for stats"), autoscaler.address("listening for admin"));
+    let (platform, stats) = (format!("file:{}", snapshots.display()), format!("grpc://{stats}"));
+    let revision = "  service: web\n  scale: {max: 1}\n".to_owned();
+    let _host = Host::start(Settings { snapshots, orders, revision, work: Duration::ZERO, sidecar: Vec::new() });
+    let [mut first, mut second] = ["activator-1", "activator-2"].map(|name| activator(name, &platform, &stats));
+    let sources = [admin, first.address("name=\"metrics\""), second.address("name=\"metrics\"")];
+    let sources = sources.map(|address| format!("--admin={address}"));
+    let ui = Ui::start(&["ui", &sources[0], &sources[1], &sources[2]]).await;
+    let until = async |what, holds: fn(&Value) -> bool| {
+        ui.until(what, "service=default/web", |update| holds(&update["data"])).await
+    };
+    until("zero", |web| web["state"] == "asleep" && web["held"] == 0).await;
+
+    let doors = [first.address("name=\"http\""), second.address("name=\"http\"")];
+    assert!(request(doors[0], "GET /", "web").await.starts_with("HTTP/1.1 200 "));
+    let slow = "GET /work/60000 HTTP/1.1\r\nhost: web\r\n\r\n";
+    let _requests = [send(doors[0], slow).await, send(doors[1], slow).await];
+    let both = until("both requests", |web| web["in_flight"] == 2.0 && web["rate"].as_f64() > Some(0.0)).await;
+    assert_eq!((&both["data"]["ready"], &both["data"]["in_flight_is_average"]), (&json!(1), &json!(false)));
+    assert!(both["data"]["cold_starts"][0]["phase_seconds"]["start"].is_f64(), "{both}");
+
+    drop((first, second));
+    let lost = until("no activator", |web| web["held"].is_null() && web["rejections"].is_null()).await;
+    let failed = lost["sources"].as_array().unwrap().iter().filter(|source| source["error"].is_string());
+    assert_eq!(failed.map(|source| &source["kind"]).collect::<Vec<_>>(), ["activator"; 2]);
+    drop(autoscaler);
+    until("no autoscaler", |web| web["state"] == "unknown" && web["ready"].is_null()).await;
+}
+
+fn activator(name: &str, platform: &str, autoscaler: &str) -> Daemon {
+    let ports = ["ZEROSCALE_HTTP_PORT", "ZEROSCALE_HTTP2_PORT", "PROFILING_PORT", "METRICS_PROMETHEUS_PORT"];
+    let variables = [
+        ("POD_NAME", name),
+        ("POD_IP", "127.0.0.1"),
+        ("SYSTEM_NAMESPACE", "default"),
+        ("ZEROSCALE_PLATFORM", platform),
+        ("ZEROSCALE_AUTOSCALER", autoscaler),
+        ("ZEROSCALE_BIND", "127.0.0.1"),
+        ("ZEROSCALE_LOG_FORMAT", "text"),
+    ];
+    Daemon::start(&binaries::activator().unwrap(), &[], &[&variables[..], &ports.map(|name| (name, "0"))].concat())
+}
