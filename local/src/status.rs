@@ -92,6 +92,8 @@ fn named(running: Vec<Instance>, name: &str) -> Vec<Instance> {
     let keep = |instance: Instance| {
         let mut instance = instance;
         instance.revisions.retain(|revision| is_named(&revision.status, name));
+        let shown = &instance.revisions;
+        instance.overview.services.retain(|name, _| shown.iter().any(|revision| revision.status.service == *name));
         instance
     };
     running.into_iter().map(keep).filter(|instance| !instance.revisions.is_empty()).collect()

@@ -7,7 +7,7 @@ mod sources;
 
 use crate::client::Port;
 use crate::cluster::KubeFlags;
-use crate::run;
+use crate::{instance, run};
 use anyhow::Context;
 use dashboard::Dashboard;
 use plumbing::net::listen;
@@ -59,7 +59,7 @@ pub(crate) fn main(flags: &UiFlags) -> ExitCode {
     });
     match ending {
         Ok(Ending::Terminated) => ExitCode::SUCCESS,
-        Ok(Ending::Interrupted) => ExitCode::from(run::EXIT_INTERRUPTED),
+        Ok(Ending::Interrupted) => ExitCode::from(instance::EXIT_INTERRUPTED),
         Err(error) => {
             report!("{error:#}");
             ExitCode::FAILURE

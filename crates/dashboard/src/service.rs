@@ -155,7 +155,11 @@ impl Service {
     }
 
     fn wanted(&self) -> Option<u64> {
-        self.revisions.iter().filter_map(|revision| revision.wanted.map(u64::from)).reduce(|a, b| a + b)
+        // Nothing is ordered for a revision that has never had a pod.
+        self.revisions
+            .iter()
+            .map(|revision| revision.wanted.or(revision.pods.is_empty().then_some(0)).map(u64::from))
+            .sum()
     }
 
     fn ready(&self) -> u64 {

@@ -1,6 +1,7 @@
 //! Collects an instance's status, metrics and health from its components.
 
 use crate::assemble::{Components, Part};
+use crate::instance::overview::Overview;
 use activator::Activator;
 use activator::traffic::{Outcomes, Traffic};
 use autoscaler::Autoscaler;
@@ -11,6 +12,7 @@ use policy::moment::Moment;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use tokio::sync::watch;
 
 /// One instance.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -25,6 +27,9 @@ pub(crate) struct Instance {
     pub(crate) up_seconds: f64,
     /// Where it takes requests.
     pub(crate) listen: SocketAddr,
+    /// The routes and errors of `up`.
+    #[serde(flatten)]
+    pub(crate) overview: Overview,
     /// Its revisions.
     pub(crate) revisions: Vec<Revision>,
 }
@@ -67,7 +72,9 @@ impl Revision {
     /// Such as `2 wanted, 1 ready, 1 starting`.
     pub(crate) fn pod_counts(&self) -> String {
         let count = |phase: &str| self.status.pods.iter().filter(|pod| pod.phase == phase).count();
-        let wanted = self.status.wanted.map_or("?".to_owned(), |wanted| wanted.to_string());
+        // Nothing is ordered for a revision that has never had a pod.
+        let wanted = self.status.wanted.or(self.status.pods.is_empty().then_some(0));
+        let wanted = wanted.map_or("?".to_owned(), |wanted| wanted.to_string());
         let mut text = format!("{wanted} wanted, {} ready", self.status.ready);
         let others = [
             (count("starting"), "starting"),
@@ -116,6 +123,7 @@ pub(crate) struct Source {
     autoscaler: Autoscaler,
     recorder: PrometheusHandle,
     parts: Vec<Part>,
+    overview: watch::Receiver<Overview>,
 }
 
 impl Source {
@@ -127,6 +135,7 @@ impl Source {
             autoscaler: components.autoscaler.clone(),
             recorder: components.recorder.clone(),
             parts: components.parts(),
+            overview: components.overview.subscribe(),
         }
     }
 
@@ -159,6 +168,7 @@ impl Source {
             started_unix_seconds: self.started.unix_millis() as f64 / 1000.0,
             up_seconds: now.since(self.started).as_secs_f64(),
             listen: self.address,
+            overview: self.overview.borrow().clone(),
             revisions: revisions.collect(),
         }
     }

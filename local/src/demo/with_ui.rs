@@ -6,7 +6,7 @@ use super::{DemoFlags, PEAK_RATE, show, view};
 use crate::admin::folder;
 use crate::assemble::Components;
 use crate::client::Port;
-use crate::{run, ui};
+use crate::{instance, run, ui};
 use anyhow::Context;
 use plumbing::runtime::critical;
 use plumbing::runtime::signals::{Ending, Signals};
@@ -28,7 +28,7 @@ pub(super) async fn play(flags: &DemoFlags, components: Components, mut signals:
         error = critical::ended() => Err(anyhow::Error::msg(error)),
         ending = signals.next() => Ok(ending),
     };
-    let code = run::end(components, signals, *played.as_ref().unwrap_or(&Ending::Terminated)).await;
+    let code = instance::end(components, signals, *played.as_ref().unwrap_or(&Ending::Terminated)).await;
     played.map(|_| code)
 }
 

@@ -1,6 +1,7 @@
 //! Formats `status` as text, one block per revision.
 
 use crate::admin::report::{Instance, Revision};
+use crate::instance::overview::{ServiceRoute, Share};
 use autoscaler::diagnostics::status::{DecisionStatus, PodStatus};
 use autoscaler::diagnostics::text::Rows;
 use std::fmt::Write;
@@ -12,22 +13,30 @@ pub(super) fn text(instances: &[Instance]) -> String {
 /// An autoscaler does not know how many requests the activators hold.
 pub(super) fn clusters(all: &[crate::cluster::Status]) -> String {
     let revisions = all.iter().flat_map(|cluster| &cluster.revisions).cloned();
-    let blocks = revisions.map(|report| block(&Revision::new(report, None), None));
+    let blocks = revisions.map(|report| block(&Revision::new(report, None), None, None));
     blocks.collect::<Vec<_>>().join("\n")
 }
 
 fn instance(of: &Instance) -> String {
     let up = span(of.up_seconds);
     let mut text = format!("zeroscale {}, pid {}, up {up}, listening on http://{}\n", of.version, of.pid, of.listen);
+    for error in &of.overview.errors {
+        let _ = writeln!(text, "error: {error}");
+    }
     for revision in &of.revisions {
-        let _ = write!(text, "\n{}", block(revision, Some(&requests(revision))));
+        let route = of.overview.services.get(&revision.status.service);
+        let _ = write!(text, "\n{}", block(revision, Some(&requests(revision)), route));
     }
     text
 }
 
-fn block(revision: &Revision, requests: Option<&str>) -> String {
+fn block(revision: &Revision, requests: Option<&str>, route: Option<&ServiceRoute>) -> String {
     let status = &revision.status;
     let mut rows = Rows::new(2, 15);
+    if let Some(route) = route {
+        rows.add("url", &route.url);
+        rows.add("traffic", &traffic(route, &status.revision));
+    }
     rows.add("pods", &revision.pod_counts());
     status.pods.iter().for_each(|of| rows.add("", &pod(of)));
     rows.add("mode", &status.mode);
@@ -48,6 +57,20 @@ fn block(revision: &Revision, requests: Option<&str>) -> String {
         rows.add("stats", &format!("{} dropped as invalid", status.dropped_stats));
     }
     format!("{} ({})\n{}", status.service, status.revision, rows.finish())
+}
+
+/// A revision's share of its service's requests.
+fn traffic(route: &ServiceRoute, revision: &str) -> String {
+    let name = revision.rsplit('/').next().unwrap_or_default();
+    let shares: Vec<&Share> = route.traffic.iter().filter(|share| share.revision == name).collect();
+    let mut text = format!("{} %", shares.iter().map(|share| share.percent).sum::<u32>());
+    for tag in shares.iter().filter_map(|share| share.tag.as_deref()) {
+        let _ = write!(text, ", tag {tag}");
+    }
+    if route.waiting_for.iter().any(|awaited| awaited.rsplit('/').next() == Some(name)) {
+        text.push_str(", until it is ready");
+    }
+    text
 }
 
 fn pod(of: &PodStatus) -> String {
@@ -133,6 +156,17 @@ shop (default/shop-00001)
             "stats        2 dropped",
             "decided      nothing yet",
         ] {
+            assert!(text.contains(part), "{part:?} is not in\n{text}");
+        }
+    }
+
+    #[test]
+    fn routes_and_rejected_edits_are_shown() {
+        let overview = r#"{"errors":["a.yaml:3: unknown field"],"services":{"shop":{"url":"http://shop.localhost:8080",
+            "traffic":[{"revision":"shop-00001","percent":10,"tag":"old"},{"revision":"shop-00002","percent":90}],
+            "waiting_for":[]}}}"#;
+        let text = text(&[Instance { overview: serde_json::from_str(overview).unwrap(), ..sample() }]);
+        for part in ["8080\nerror: a.yaml:3: unknown field\n", "http://shop.localhost:8080\n", " 10 %, tag old\n"] {
             assert!(text.contains(part), "{part:?} is not in\n{text}");
         }
     }
