@@ -7,8 +7,9 @@ use crate::decider::Status;
 use crate::limit::Overrides;
 use crate::moment::Moment;
 use crate::overload::{Capacity, Overload, Second, WishBounds};
-use crate::revision::{Metric, RevisionSpec};
+use crate::revision::{Bounds, Metric, RevisionSpec, ScaleSpec};
 use crate::scale::{self, Decision, Memory, Observed, Ready, Undecided};
+use crate::signal::{Demand, Requests, Signals, Situation};
 use crate::zero::{ZeroInput, ZeroState, ZeroVerdict};
 use std::time::Duration;
 
@@ -63,11 +64,80 @@ pub struct Evaluation {
 pub fn evaluate(
     spec: &RevisionSpec,
     inputs: &ScaleInputs,
-    state: ScalerState<'_>,
+    mut state: ScalerState<'_>,
     compat: Compat,
     now: Moment,
 ) -> Evaluation {
-    let ScalerState { collection, overload, slots, memory, status, zero } = state;
+    let seen = observe(spec, inputs, &mut state, compat, now);
+    let overrides = Overrides { floor: inputs.floor, ceiling: None };
+    let decision = scale::decide(&spec.scale, &seen, &overrides, state.memory, now);
+    conclude(decision, &spec.scale, &spec.bounds, inputs, state, now)
+}
+
+/// Like [`evaluate`], for a revision with signals, which only the default mode has. `ordered` is
+/// the last order's pod count. The decision's limits are those of the request load, and the
+/// [`Demand`] continues from there.
+pub fn evaluate_with_signals(
+    spec: &RevisionSpec,
+    inputs: &ScaleInputs,
+    mut state: ScalerState<'_>,
+    signals: &mut Signals,
+    ordered: Option<u32>,
+    now: Moment,
+) -> (Evaluation, Demand) {
+    const NO_LOAD: Load = Load::Average { stable: 0.0, panic: 0.0 };
+    let requests = signals.spec.requests;
+    let mut seen = observe(spec, inputs, &mut state, Compat::Better, now);
+    let reported = matches!(seen.load, Load::Average { stable, panic } if stable.is_finite() && panic.is_finite());
+    if !reported {
+        seen.load = NO_LOAD;
+    }
+    // The signals' pods would count as request load through the scale-down rate, so `behavior`
+    // replaces that limit.
+    let (mut scale, mut bounds) = (ScaleSpec { max_scale_down_rate: f64::INFINITY, ..spec.scale }, spec.bounds);
+    if requests != Requests::Scale {
+        scale.panic_threshold = f64::INFINITY;
+    }
+    let mut decision = scale::decide(&scale, &seen, &Overrides::NONE, state.memory, now);
+    let most = match requests {
+        Requests::Scale => i32::MAX,
+        Requests::Wake => 1,
+        Requests::Never => 0,
+    };
+    // Without ready pods the activator holds every request and reports it, so silence is no load.
+    let known = reported || inputs.ready == 0 || requests == Requests::Never;
+    let by_requests = decision.ok().filter(|_| known).map(|made| made.desired.clamp(0, most));
+    let current = ordered.unwrap_or(inputs.ready.saturating_add(inputs.starting));
+    let current = i32::try_from(current).unwrap_or(i32::MAX);
+    let demand = signals.demand(&Situation { revision: spec, current, by_requests, floor: inputs.floor }, now);
+    if let Ok(made) = &mut decision {
+        made.desired = demand.pods;
+        for step in std::mem::take(&mut made.why.steps).iter() {
+            made.why.steps.change(step.limit, step.from.min(most), step.to.min(most));
+        }
+        made.panic &= requests == Requests::Scale;
+        if requests == Requests::Never {
+            made.excess_burst_capacity = -1;
+        } else if !known {
+            // An unknown load must not move requests off the activator.
+            made.excess_burst_capacity = state.status.excess_burst_capacity;
+        }
+    }
+    if requests == Requests::Never {
+        // Both periods protect requests. A worker's cooldown takes their place.
+        (scale.stable_window, bounds.grace) = (Duration::ZERO, Duration::ZERO);
+    }
+    (conclude(decision, &scale, &bounds, inputs, state, now), demand)
+}
+
+fn observe(
+    spec: &RevisionSpec,
+    inputs: &ScaleInputs,
+    state: &mut ScalerState<'_>,
+    compat: Compat,
+    now: Moment,
+) -> Observed {
+    let ScalerState { collection, overload, slots, .. } = state;
     let (starting, bounds) = match compat {
         Compat::Strict => (0, None),
         Compat::Better => (inputs.starting, overload_cap(spec, inputs, collection, overload, slots, now)),
@@ -79,16 +149,26 @@ pub fn evaluate(
         Load::NoData if inputs.floor.is_some() && !inputs.pods => Load::Average { stable: 0.0, panic: 0.0 },
         load => load,
     };
-    let seen = Observed { load, ready: Ready::Pods(inputs.ready), starting, bounds };
-    let overrides = Overrides { floor: inputs.floor, ceiling: None };
-    let decision = scale::decide(&spec.scale, &seen, &overrides, memory, now);
+    Observed { load, ready: Ready::Pods(inputs.ready), starting, bounds }
+}
+
+/// Applies the bounds and scale-to-zero to a decision.
+fn conclude(
+    decision: Result<Decision, Undecided>,
+    spec: &ScaleSpec,
+    bounds: &Bounds,
+    inputs: &ScaleInputs,
+    state: ScalerState<'_>,
+    now: Moment,
+) -> Evaluation {
+    let ScalerState { status, zero, .. } = state;
     status.inform(decision.as_ref().ok().map(Status::from));
     let input = ZeroInput {
         desired: status.desired,
         excess_burst_capacity: status.excess_burst_capacity,
         ready: inputs.ready,
-        bounds: &spec.bounds,
-        spec: &spec.scale,
+        bounds,
+        spec,
         path_through_activator_for: inputs.in_path_for,
         probe_ok: true,
     };

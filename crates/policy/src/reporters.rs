@@ -131,6 +131,11 @@ impl Heard {
 }
 
 impl Reporters {
+    /// Requests in flight by the latest report of each reporter, held ones included.
+    pub fn in_flight(&self) -> f64 {
+        self.list.iter().map(|reporter| reporter.concurrency).sum::<f64>().max(0.0)
+    }
+
     /// All that they hold.
     pub fn save(&self) -> SavedReporters {
         let one = |one: &Reporter| {

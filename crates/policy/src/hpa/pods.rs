@@ -189,7 +189,10 @@ impl Pod {
     }
 
     /// The request of the whole pod, or of the named container.
-    pub(super) fn request(&self, resource: Resource, container: Option<&str>) -> Result<i64, String> {
+    ///
+    /// # Errors
+    /// If a container that counts has no request, or the named one does not exist.
+    pub fn request(&self, resource: Resource, container: Option<&str>) -> Result<i64, String> {
         let (pod, name) = (&self.name, resource.as_str());
         let mut running = self.containers.iter().filter(|container| container.kind != ContainerKind::Init);
         let request = |of: &Container| {

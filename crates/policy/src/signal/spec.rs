@@ -79,6 +79,14 @@ pub struct ResourceSpec {
     pub target: ResourceTarget,
 }
 
+impl ResourceSpec {
+    /// Its name in diagnostics: `cpu`, or `cpu/app` for one container.
+    pub fn name(&self) -> String {
+        let resource = self.resource.as_str();
+        self.container.as_ref().map_or(resource.to_owned(), |container| format!("{resource}/{container}"))
+    }
+}
+
 /// A trigger. Its target comes with each reading, because an external scaler can change it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TriggerSpec {

@@ -1,0 +1,191 @@
+//! What each signal asked for in one decision, and how that became the pod count.
+
+use super::Requests;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The signals' part of a decision.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Demand {
+    /// The part that requests play.
+    pub requests: Requests,
+    /// Pods that requests ask for; `None` while the request load is not known.
+    pub by_requests: Option<i32>,
+    /// The resources, then the triggers.
+    pub signals: Vec<SignalDemand>,
+    /// What changed the count, in order, starting from `by_requests`: the rule, and the pods
+    /// before and after it.
+    pub steps: Vec<(Rule, i32, i32)>,
+    /// How much of the cooldown is left, if it is running.
+    pub cooldown: Option<Duration>,
+    /// Desired pods, before bounds.
+    pub pods: i32,
+}
+
+/// One signal in a decision.
+#[derive(Clone, Debug, PartialEq)]
+pub struct SignalDemand {
+    /// The trigger's name, or the resource with its container, as in `cpu` and `cpu/app`.
+    pub name: Arc<str>,
+    /// The trigger's type, or the resource.
+    pub kind: Arc<str>,
+    /// Its state.
+    pub state: State,
+    /// The unit of `value` and `target`.
+    pub unit: Unit,
+    /// Its value, if it has a current one.
+    pub value: Option<f64>,
+    /// Its target, if that is known.
+    pub target: Option<f64>,
+    /// Pods that it asks for. `None` if it fails, or if nothing keeps the revision from zero.
+    pub pods: Option<i32>,
+    /// Failed or missed polls in a row.
+    pub failures: u32,
+    /// Why it has no value.
+    pub error: Option<Arc<str>>,
+}
+
+/// The state of a signal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum State {
+    /// A trigger that wakes the revision.
+    Active,
+    /// A trigger at or below its activation threshold.
+    Inactive,
+    /// A resource with a value.
+    Measured,
+    /// A resource of a revision that is at zero or on its way there.
+    Idle,
+    /// There has been no reading yet.
+    Unread,
+    /// The last reading is too old.
+    Stale,
+    /// The last reading was an error.
+    Failing,
+    /// A trigger whose fallback applies.
+    Fallback,
+}
+
+impl State {
+    /// The name in diagnostics and stored files. It must not change.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            State::Active => "active",
+            State::Inactive => "inactive",
+            State::Measured => "measured",
+            State::Idle => "idle",
+            State::Unread => "unread",
+            State::Stale => "stale",
+            State::Failing => "failing",
+            State::Fallback => "fallback",
+        }
+    }
+
+    pub(super) fn is_unknown(self) -> bool {
+        matches!(self, State::Unread | State::Stale | State::Failing)
+    }
+}
+
+/// The unit of a signal's value and target.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unit {
+    /// Percent of the pods' requests.
+    Percent,
+    /// Cores per pod.
+    Cores,
+    /// Bytes per pod.
+    Bytes,
+    /// A trigger's own unit, with a target per pod.
+    PerPod,
+    /// A trigger's own unit, with a target for the whole value.
+    Total,
+}
+
+impl Unit {
+    /// The name in diagnostics and stored files. It must not change.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Unit::Percent => "percent",
+            Unit::Cores => "cores",
+            Unit::Bytes => "bytes",
+            Unit::PerPod => "per-pod",
+            Unit::Total => "total",
+        }
+    }
+}
+
+/// A rule that can change the count of a revision with signals, in the order in which they apply.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Rule {
+    /// A signal asks for more pods than requests do.
+    Signal,
+    /// A stabilisation window of `behavior`.
+    Stabilization,
+    /// The scale-up policies of `behavior`.
+    ScaleUpPolicy,
+    /// The scale-down policies of `behavior`.
+    ScaleDownPolicy,
+    /// A signal without a current value prevents scaling down.
+    UnknownSignal,
+    /// An active trigger keeps one pod.
+    TriggerActive,
+    /// The cooldown keeps one pod.
+    Cooldown,
+    /// A worker without triggers keeps one pod, because nothing could wake it.
+    NoWakeUp,
+    /// `activation-scale`.
+    ActivationScale,
+    /// A schedule's minimum.
+    Schedule,
+}
+
+impl Rule {
+    /// All of them.
+    pub const ALL: [Rule; 10] = [
+        Rule::Signal,
+        Rule::Stabilization,
+        Rule::ScaleUpPolicy,
+        Rule::ScaleDownPolicy,
+        Rule::UnknownSignal,
+        Rule::TriggerActive,
+        Rule::Cooldown,
+        Rule::NoWakeUp,
+        Rule::ActivationScale,
+        Rule::Schedule,
+    ];
+
+    /// The name in diagnostics and stored files. It must not change.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Rule::Signal => "signal",
+            Rule::Stabilization => "stabilization",
+            Rule::ScaleUpPolicy => "scale-up-policy",
+            Rule::ScaleDownPolicy => "scale-down-policy",
+            Rule::UnknownSignal => "unknown-signal",
+            Rule::TriggerActive => "trigger-active",
+            Rule::Cooldown => "cooldown",
+            Rule::NoWakeUp => "no-wake-up",
+            Rule::ActivationScale => crate::limit::LimitKind::ActivationScale.as_str(),
+            Rule::Schedule => crate::limit::LimitKind::Override.as_str(),
+        }
+    }
+
+    /// The inverse of [`Rule::as_str`].
+    pub fn parse(name: &str) -> Option<Rule> {
+        Rule::ALL.into_iter().find(|rule| rule.as_str() == name)
+    }
+}
+
+impl Demand {
+    /// Sets the count, and notes the rule if that changes it.
+    pub(super) fn apply(&mut self, rule: Rule, pods: i32) {
+        if pods != self.pods {
+            self.steps.push((rule, self.pods, pods));
+            self.pods = pods;
+        }
+    }
+
+    pub(super) fn raise(&mut self, rule: Rule, pods: i32) {
+        self.apply(rule, pods.max(self.pods));
+    }
+}
