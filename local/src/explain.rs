@@ -33,7 +33,13 @@ pub(crate) fn main(flags: &ExplainFlags) -> ExitCode {
         }
     }
     let mut show = Printer::new(flags.json, changes.is_none() && changes.compat.is_none());
-    match explain(flags, Replay::new(changes), &mut show) {
+    let mut replay = Replay::new(changes);
+    match explain(flags, &mut replay, &mut show) {
+        Ok(_) if !replay.unknown_signals().is_empty() => {
+            show.flush();
+            replay.unknown_signals().iter().for_each(|name| report!("--set: the recording has no signal `{name}`"));
+            ExitCode::from(EXIT_USAGE)
+        }
         Ok(unknown) if !unknown.is_empty() => {
             show.flush();
             unknown.iter().for_each(|name| report!("--service: the recording has no decision for `{name}`"));
@@ -50,7 +56,7 @@ pub(crate) fn main(flags: &ExplainFlags) -> ExitCode {
 }
 
 /// Returns the names given with `--service` that no decision matched.
-fn explain(flags: &ExplainFlags, mut replay: Replay, show: &mut Printer) -> anyhow::Result<Vec<String>> {
+fn explain(flags: &ExplainFlags, replay: &mut Replay, show: &mut Printer) -> anyhow::Result<Vec<String>> {
     let mut unknown = flags.service.clone();
     for path in all(&flags.files)? {
         read(&path, |line| {

@@ -8,8 +8,8 @@ use crate::admin::folder;
 use crate::cli::WhyFlags;
 use crate::client::{self, Port, Reply};
 use crate::{EXIT_USAGE, run};
-use autoscaler::diagnostics::why::api::{self, Answers, Fault};
-use autoscaler::diagnostics::why::{Why, time, words};
+use autoscaler::diagnostics::why::api::{self, Explanations, Fault};
+use autoscaler::diagnostics::why::{Explanation, time, words};
 use std::io::Write;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -47,7 +47,7 @@ pub(crate) fn main(flags: &WhyFlags) -> ExitCode {
     };
     let text = match flags.json {
         true => serde_json::to_string_pretty(&answers).map(|text| text + "\n").unwrap_or_default(),
-        false => words::text(&answers, &zone),
+        false => words::explain(&answers, &zone),
     };
     // Ignore a closed pipe, as in `why | head`.
     let _ = std::io::stdout().write_all(text.as_bytes());
@@ -56,11 +56,11 @@ pub(crate) fn main(flags: &WhyFlags) -> ExitCode {
 }
 
 /// Splits replies into explanations and errors. An unknown service is an error only if no instance has it.
-fn partition(replies: Vec<Reply>) -> (Vec<Why>, Vec<String>) {
+fn partition(replies: Vec<Reply>) -> (Vec<Explanation>, Vec<String>) {
     let (mut answers, mut errors, mut unknown) = (Vec::new(), Vec::new(), Vec::new());
     for reply in replies {
         match reply {
-            Reply::Response(code, body) if code.is_success() => match serde_json::from_slice::<Answers>(&body) {
+            Reply::Response(code, body) if code.is_success() => match serde_json::from_slice::<Explanations>(&body) {
                 Ok(found) => answers.extend(found.revisions),
                 Err(error) => errors.push(format!("invalid response from the admin port: {error}")),
             },

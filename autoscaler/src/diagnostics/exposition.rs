@@ -1,10 +1,12 @@
 //! Per-revision metrics, under Knative's names and ours. They are rendered from live state, so a
 //! deleted revision leaves no series.
 
+use super::signals::{SignalReport, SignalsReport};
 use crate::scaler::decider::Decider;
 use crate::stats::scrape::durations::Durations;
 use plumbing::telemetry::prometheus::{self, header, sample};
 use policy::revision::{Metric, RevisionId};
+use policy::signal::State;
 use policy::world::{PodPhase, RevisionView};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,6 +28,7 @@ pub(crate) struct Row {
     requested: Option<i32>,
     decisions: u64,
     durations: Durations,
+    signals: Option<Arc<SignalsReport>>,
 }
 
 impl Row {
@@ -41,6 +44,7 @@ impl Row {
             requested: decider.requested,
             decisions: decider.decisions,
             durations: decider.durations.clone(),
+            signals: decider.signals_report().cloned(),
         }
     }
 }
@@ -65,8 +69,26 @@ const OWN: &[Family] = &[
     ("zeroscale_autoscaler_decisions_total", "Decisions made.", |d| Some(d.decisions as f64)),
 ];
 
-/// Name, help, and a revision's value; without one it has no series.
-type Family = (&'static str, &'static str, fn(&Row) -> Option<f64>);
+/// One series for each resource and trigger.
+const SIGNALS: &[Family<SignalReport>] = &[
+    ("zeroscale_autoscaler_signal_value", "A signal's value at the last decision.", |signal| signal.value),
+    ("zeroscale_autoscaler_signal_target", "A signal's target, in the unit of its value.", |signal| signal.target),
+    ("zeroscale_autoscaler_signal_desired_pods", "Pods that a signal asks for.", |signal| signal.pods.map(f64::from)),
+    ("zeroscale_autoscaler_signal_active", "1 while a trigger is active.", |signal| is(signal, &[State::Active])),
+    ("zeroscale_autoscaler_signal_failing", "1 while a signal fails or its reading is too old.", |signal| {
+        is(signal, &[State::Failing, State::Stale, State::Fallback])
+    }),
+    ("zeroscale_autoscaler_signal_fallback", "1 while a trigger's fallback applies.", |signal| {
+        is(signal, &[State::Fallback])
+    }),
+];
+
+fn is(signal: &SignalReport, states: &[State]) -> Option<f64> {
+    Some(states.iter().any(|state| signal.is(*state)).into())
+}
+
+/// Name, help, and a row's value; without one it has no series.
+type Family<T = Row> = (&'static str, &'static str, fn(&T) -> Option<f64>);
 
 const FAMILIES: &[Family] = &[
     ("kn_revision_pods_desired", "Desired pods, before bounds.", |d| (d.desired >= 0).then_some(f64::from(d.desired))),
@@ -102,7 +124,7 @@ enum Number {
 pub(crate) fn text(rows: &[Row]) -> String {
     let mut out = String::new();
     let labels: Vec<String> = rows.iter().map(|row| labels(row, true)).collect();
-    families(FAMILIES, rows, &labels, &mut out);
+    families(FAMILIES, rows.iter(), &labels, &mut out);
     durations(rows, &mut out);
     out
 }
@@ -111,14 +133,25 @@ pub(crate) fn text(rows: &[Row]) -> String {
 pub(crate) fn own(rows: &[Row]) -> String {
     let mut out = String::new();
     let labels: Vec<String> = rows.iter().map(|row| prometheus::labels([("revision", row.id.to_string())])).collect();
-    families(OWN, rows, &labels, &mut out);
+    families(OWN, rows.iter(), &labels, &mut out);
+    let signals = rows.iter().flat_map(|row| row.signals.iter().flat_map(|of| &of.sources).map(move |of| (row, of)));
+    let labelled = |(row, of): (&Row, &SignalReport)| {
+        prometheus::labels([("revision", &*row.id.to_string()), ("signal", &*of.name), ("type", &*of.kind)])
+    };
+    let labels: Vec<String> = signals.clone().map(labelled).collect();
+    families(SIGNALS, signals.map(|(_, signal)| signal), &labels, &mut out);
     out
 }
 
-fn families(all: &[Family], rows: &[Row], labels: &[String], out: &mut String) {
+fn families<'a, T: 'a>(
+    all: &[Family<T>],
+    rows: impl Iterator<Item = &'a T> + Clone,
+    labels: &[String],
+    out: &mut String,
+) {
     for (name, help, value) in all {
         let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
-        let values = rows.iter().zip(labels).filter_map(|(row, labels)| Some((labels, value(row)?)));
+        let values = rows.clone().zip(labels).filter_map(|(row, labels)| Some((labels, value(row)?)));
         let mut begun = false;
         for (labels, value) in values {
             if !std::mem::replace(&mut begun, true) {

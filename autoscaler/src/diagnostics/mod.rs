@@ -5,6 +5,7 @@ pub mod explain;
 mod exposition;
 pub mod record;
 pub mod report;
+pub mod signals;
 pub mod status;
 pub mod text;
 pub mod why;
@@ -16,8 +17,8 @@ use policy::moment::Moment;
 use policy::revision::RevisionId;
 use record::{Ask, Recording, Refused};
 use status::RevisionStatus;
-use why::Why;
 use why::answer::Inquiry;
+use why::{Explanation, Why};
 
 impl Autoscaler {
     /// Records the scaler's inputs and decisions until the recording is dropped.
@@ -58,6 +59,14 @@ impl Autoscaler {
     /// # Errors
     /// If the name is unknown or the history does not cover that time.
     pub fn why(&self, name: &str, at: Option<Moment>, now: Moment) -> Result<Vec<Why>, why::Refused> {
+        Ok(self.explanations(name, at, now)?.into_iter().map(|explanation| explanation.why).collect())
+    }
+
+    /// Like [`Autoscaler::why`], with what the signals asked for.
+    ///
+    /// # Errors
+    /// As [`Autoscaler::why`].
+    pub fn explanations(&self, name: &str, at: Option<Moment>, now: Moment) -> Result<Vec<Explanation>, why::Refused> {
         if at.is_some_and(|at| at > now) {
             return Err(why::Refused::Future);
         }

@@ -1,9 +1,9 @@
 //! The `/status` view of a revision: its pods and recent decisions.
 
+use super::signals::SignalsReport;
 use super::text::{self, Calculation};
 use crate::scaler::decider::{Decider, path_name, ready};
 use crate::scaler::history::Record;
-use policy::limit::Step;
 use policy::moment::Moment;
 use policy::revision::{Metric, RevisionId};
 use policy::world::PodPhase;
@@ -156,8 +156,7 @@ fn pod_status(pod: &policy::world::Pod, now: Moment) -> PodStatus {
 
 pub(crate) fn decision_status(record: &Record, unit: Metric, now: Moment) -> DecisionStatus {
     let made = record.made.as_ref().ok();
-    let limit = |step: &Step| LimitStatus { limit: step.limit.as_str().to_owned(), from: step.from, to: step.to };
-    let limits: Vec<LimitStatus> = record.steps.iter().map(limit).collect();
+    let limits = record.limits();
     DecisionStatus {
         since_seconds: now.since(record.at).as_secs_f64(),
         last_seconds: now.since(record.last).as_secs_f64(),
@@ -184,6 +183,7 @@ fn sentence(record: &Record, unit: Metric, limits: &[LimitStatus]) -> String {
         }
         Err(reason) => text::no_decision(reason.as_str()),
     };
+    let start = SignalsReport::sentence(record.signals().map(|signals| &**signals), start);
     limits.iter().fold(start, |line, limit| line + ", " + &text::limit(&limit.limit, limit.from, limit.to))
 }
 

@@ -9,6 +9,7 @@ use crate::scaler::history::room::Room;
 use policy::forecast::Beat;
 use policy::moment::Moment;
 use policy::revision::RevisionId;
+use policy::signal::Signals;
 use policy::world::Order;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::time::Duration;
@@ -18,6 +19,8 @@ pub(crate) struct Deciders {
     room: Room,
     /// Histories of revisions that were not seen yet.
     pub(crate) earlier: BTreeMap<RevisionId, History>,
+    /// Signals of revisions without a decider, which may not be listed yet or be another replica's.
+    pub(crate) unclaimed: BTreeMap<RevisionId, Box<Signals>>,
     places: HashMap<RevisionId, usize>,
     all: Vec<Option<Decider>>,
     free: Vec<usize>,
@@ -52,6 +55,7 @@ impl Deciders {
         Deciders {
             room: Room::new(history),
             earlier: BTreeMap::new(),
+            unclaimed: BTreeMap::new(),
             places: HashMap::new(),
             all: Vec::new(),
             free: Vec::new(),
@@ -148,11 +152,14 @@ impl Deciders {
     }
 
     pub(crate) fn retain(&mut self, stays: impl Fn(&RevisionId) -> bool) {
-        let Deciders { places, all, free, past, .. } = self;
+        let Deciders { places, all, free, past, unclaimed, .. } = self;
         places.retain(|id, place| {
             let stays = stays(id);
             if !stays {
-                *past += all[*place].take().map_or(0, |decider| decider.decisions);
+                if let Some(mut decider) = all[*place].take() {
+                    *past += decider.decisions;
+                    unclaimed.extend(decider.release_signals().map(|signals| (id.clone(), signals)));
+                }
                 free.push(*place);
             }
             stays

@@ -9,6 +9,7 @@ pub(crate) mod early;
 pub(crate) mod history;
 mod pace;
 pub mod schedule;
+mod signals;
 pub mod state;
 #[cfg(test)]
 mod tests;
@@ -25,15 +26,16 @@ use parking_lot::Mutex;
 use plumbing::runtime::clock;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::telemetry::stats::StatSource;
+use policy::active::{Active, Activity, Idle};
 use policy::collect::Silence;
 use policy::compat::Compat;
 use policy::moment::Moment;
-use policy::reconciler::Reconciler;
+use policy::reconciler::{Reconciler, Takeover};
 use policy::revision::RevisionId;
 use policy::saved::{self, Saved};
 use policy::scrape::Outcome;
 use policy::stat::StatBatch;
-use policy::world::{Order, Snapshot};
+use policy::world::{Order, Path, Snapshot};
 use schedule::Schedule;
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, Write};
@@ -266,10 +268,13 @@ impl Autoscaler {
                 continue;
             }
             let mut decider = Decider::new(id.clone(), view.clone(), &self.config, now);
+            decider.signals = deciders.unclaimed.remove(id);
             let takeover = self.reconciler.as_ref().and_then(|reconciler| reconciler.takeover(id));
             match (takeover, self.saved.lock().remove(id)) {
                 (Some(takeover), _) => decider.take_over(&takeover, now),
                 (None, Some(saved)) => decider.restore(&saved, now),
+                // A recording gets the signals with the checkpoint before the first input.
+                (None, None) if decider.signals.is_some() => {}
                 (None, None) => self.tap.begun(&decider, now),
             }
             if let Some(earlier) = deciders.earlier.remove(id) {
@@ -278,6 +283,24 @@ impl Autoscaler {
             deciders.insert(id.clone(), decider);
         }
         deciders.make_room();
+    }
+
+    /// Forgets the load of a revision whose pods were stopped by hand, and leaves it idle. Its
+    /// history and its signals stay, so an active trigger wakes it again.
+    pub fn reset(&self, revision: &RevisionId, now: Moment) {
+        let mut deciders = self.deciders.lock();
+        let Some(old) = deciders.get_mut(revision) else { return };
+        // A recording sees this as a removal, followed by the new decider's state.
+        self.tap.gone(revision, now);
+        let mut new = Decider::new(revision.clone(), old.view.clone(), &self.config, now);
+        let bounds = &old.view.spec.bounds;
+        let activity = Activity::restore(Active::No(Idle::NoTraffic), now - bounds.retention.max(bounds.grace), true);
+        new.take_over(&Takeover { activity, path: Path::Activator, replicas: 0 }, now);
+        (new.serial, new.decisions, new.history) = (old.serial, old.decisions, std::mem::take(&mut old.history));
+        (new.signals, new.evaluations) = (old.release_signals(), old.evaluations.take());
+        *old = new;
+        deciders.again(revision);
+        self.some_are_due.notify_one();
     }
 
     /// Records stats, and returns the orders that pokes among them caused.

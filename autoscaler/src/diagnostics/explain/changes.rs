@@ -1,5 +1,6 @@
 //! Setting overrides for a replay (`explain --set` and `--mode`).
 
+use super::signals::{self, SignalChanges};
 use policy::compat::Compat;
 use policy::duration;
 use policy::revision::{Metric, RevisionSpec, ScaleSpec, WindowSpec};
@@ -14,6 +15,7 @@ pub struct Changes {
     /// The mode; `None` = as recorded.
     pub compat: Option<Compat>,
     set: Vec<Set>,
+    pub(super) signals: SignalChanges,
 }
 
 /// One setting of every revision.
@@ -41,7 +43,7 @@ enum Set {
     ProgressDeadline(Duration),
 }
 
-/// The names of all settings, for help and messages.
+/// The names of the request load's settings, for help and messages.
 pub const KEYS: [&str; 19] = [
     "target",
     "total",
@@ -64,7 +66,7 @@ pub const KEYS: [&str; 19] = [
     "progress-deadline",
 ];
 
-const HOUR: Duration = Duration::from_secs(3600);
+pub(super) const HOUR: Duration = Duration::from_secs(3600);
 
 impl Changes {
     /// Adds a `KEY=VALUE` override. Names and ranges are Knative's.
@@ -73,6 +75,9 @@ impl Changes {
     /// What is wrong with it, naming the key.
     pub fn set(&mut self, text: &str) -> Result<(), String> {
         let (key, value) = text.split_once('=').ok_or_else(|| format!("`{text}` is not KEY=VALUE"))?;
+        if self.signals.set(key.trim(), value.trim()).map_err(|why| format!("{key}: {why}"))? {
+            return Ok(());
+        }
         self.set.push(Set::parse(key.trim(), value.trim()).map_err(|why| format!("{key}: {why}"))?);
         // An explicit value wins over one derived from another setting, in any order.
         self.set.sort_by_key(|set| match set {
@@ -86,7 +91,7 @@ impl Changes {
 
     /// True when the settings are those of the recording.
     pub fn is_none(&self) -> bool {
-        self.set.is_empty()
+        self.set.is_empty() && self.signals == SignalChanges::default()
     }
 
     pub(super) fn view(&self, seen: &RevisionView) -> Arc<RevisionView> {
@@ -135,8 +140,9 @@ impl Set {
             "progress-deadline" => Set::ProgressDeadline(span(Duration::from_secs(1)..=24 * HOUR)?),
             _ => {
                 return Err(format!(
-                    "unknown setting; expected one of {}, target-utilization-percentage",
-                    KEYS.join(", ")
+                    "unknown setting; expected one of {}, target-utilization-percentage, {}",
+                    KEYS.join(", "),
+                    signals::KEYS
                 ));
             }
         })
@@ -196,7 +202,7 @@ fn retarget(spec: &mut RevisionSpec, metric: Metric, limit: u32) {
     (scale.total, scale.metric, spec.container_concurrency) = (total, metric, limit);
 }
 
-fn number<N>(text: &str, bounds: RangeInclusive<N>) -> Result<N, String>
+pub(super) fn number<N>(text: &str, bounds: RangeInclusive<N>) -> Result<N, String>
 where
     N: std::str::FromStr + PartialOrd + std::fmt::Display,
 {
@@ -204,7 +210,7 @@ where
     text.parse().ok().filter(|number| bounds.contains(number)).ok_or_else(fault)
 }
 
-fn span(text: &str, bounds: RangeInclusive<Duration>) -> Result<Duration, String> {
+pub(super) fn span(text: &str, bounds: RangeInclusive<Duration>) -> Result<Duration, String> {
     let span = duration::parse(text)?;
     let (least, most) = (duration::text(*bounds.start()), duration::text(*bounds.end()));
     bounds.contains(&span).then_some(span).ok_or_else(|| format!("`{text}` is not between {least} and {most}"))

@@ -5,18 +5,21 @@
 //! they did in the recording.
 
 pub mod changes;
+mod signals;
 mod words;
 
 use crate::Config;
 pub use crate::diagnostics::record::decided::{Decided, Difference, Outcome};
 use crate::diagnostics::record::line::{Begun, FORMAT, Got, Head, Heard, Line};
+use crate::diagnostics::record::signal::RecordedSpec;
 use crate::scaler::decider::{Decider, Input};
 use changes::Changes;
 use policy::moment::Moment;
 use policy::revision::{Metric, RevisionId};
+use policy::signal::{ResourceSpec, SignalSpec};
 use policy::world::RevisionView;
 use serde::Serialize;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,6 +34,8 @@ pub struct Replay {
     /// `None` before the first head.
     config: Option<Config>,
     revisions: HashMap<u32, ReplayedRevision>,
+    /// The names of all signals so far.
+    signals: BTreeSet<String>,
 }
 
 struct ReplayedRevision {
@@ -105,7 +110,12 @@ impl From<String> for Fault {
 impl Replay {
     /// Before the first line.
     pub fn new(changes: Changes) -> Replay {
-        Replay { changes, config: None, revisions: HashMap::new() }
+        Replay { changes, config: None, revisions: HashMap::new(), signals: BTreeSet::new() }
+    }
+
+    /// The names in `target.SIGNAL` overrides that no revision so far has had.
+    pub fn unknown_signals(&self) -> Vec<&str> {
+        self.changes.signals.names().filter(|name| !self.signals.contains(*name)).collect()
     }
 
     /// Replays the next line.
@@ -126,6 +136,7 @@ impl Replay {
             Line::Head(_) => Told::Nothing,
             Line::Revision(begun) => {
                 let (n, known) = self.changes.begin(*begun, config)?;
+                self.signals.extend(known.decider.signals.iter().flat_map(|signals| names(&signals.spec)));
                 self.revisions.insert(n, known);
                 Told::Nothing
             }
@@ -168,6 +179,14 @@ impl Replay {
             Got::Scraped(round) => {
                 decider.take(&Input::Scraped { outcome: &round.outcome(), took: Duration::ZERO }, now)
             }
+            Got::Signals(spec) => {
+                let spec = spec.map(RecordedSpec::spec).transpose()?;
+                self.signals.extend(spec.iter().flat_map(names));
+                decider.take(&Input::Signals(spec.map(|spec| self.changes.signals.spec(spec).into()).as_ref()), now)
+            }
+            Got::Reading(reading) => {
+                decider.take(&Input::Reading(&self.changes.signals.reading(reading.reading())), now)
+            }
             Got::Due => decider.take(&Input::Due, now),
         };
         let made = taken.decided().map(Decided::of);
@@ -185,6 +204,10 @@ impl Replay {
             metric: decider.view.spec.scale.metric,
         })))
     }
+}
+
+fn names(spec: &SignalSpec) -> impl Iterator<Item = String> {
+    spec.resources.iter().map(ResourceSpec::name).chain(spec.triggers.iter().map(|of| of.name.to_string()))
 }
 
 fn difference(recorded: Option<&Decided>, now: Option<&Decided>) -> Option<Difference> {
@@ -219,6 +242,9 @@ impl Changes {
                 decider.hold(held).map_err(|why| format!("`state`: {why}"))?;
                 if !self.is_none() {
                     decider.take(&Input::View(&changed), now);
+                }
+                if let Some(signals) = &mut decider.signals {
+                    self.signals.checkpoint(signals);
                 }
                 decider
             }

@@ -1,7 +1,8 @@
 //! Formats replayed decisions as text.
 
 use super::Step;
-use crate::diagnostics::record::decided::{Decided, Wish};
+use crate::diagnostics::record::decided::{Decided, Limit, Wish};
+use crate::diagnostics::signals::SignalsReport;
 use crate::diagnostics::status;
 use crate::diagnostics::text::{self, Calculation};
 use policy::compat::Compat;
@@ -40,9 +41,12 @@ impl Decided {
             Some(wish) => wish.calculation(metric).to_string(),
             None => text::no_decision(self.undecided.as_deref().unwrap_or("unknown")),
         };
+        let reason = SignalsReport::sentence(self.signals.as_deref(), reason);
         let start = format!("{}: {reason}", text::outcome(self.ordered, self.direct));
-        let limits = self.wish.iter().flat_map(|wish| &wish.limits).chain(&self.bounds);
-        limits.fold(start, |line, (name, from, to)| line + ", " + &text::limit(name, *from, *to))
+        let words = |(name, from, to): &Limit| text::limit(name, *from, *to);
+        let load = self.wish.iter().flat_map(|wish| &wish.limits).map(words);
+        let signals = self.signals.iter().flat_map(|of| &of.limits).map(|of| text::limit(&of.limit, of.from, of.to));
+        load.chain(signals).chain(self.bounds.iter().map(words)).fold(start, |line, limit| line + ", " + &limit)
     }
 }
 

@@ -1,6 +1,7 @@
 //! The recorded form of a decision (inputs, limits and order), and the comparison of two decisions.
 
 use super::number::Number;
+use crate::diagnostics::signals::SignalsReport;
 use crate::scaler::decider::Evaluated;
 use policy::evaluate::Evaluation;
 use policy::limit::Steps;
@@ -20,6 +21,9 @@ pub struct Decided {
     /// Why there was nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) undecided: Option<String>,
+    /// What CPU, memory and triggers asked for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) signals: Option<Arc<SignalsReport>>,
     /// Bounds and the way to zero: the limits that acted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) bounds: Vec<Limit>,
@@ -45,6 +49,7 @@ pub struct Outcome {
     direct: bool,
     in_panic: bool,
     undecided: Option<String>,
+    signal_states: Vec<String>,
 }
 
 /// `Decision` as it is written.
@@ -86,10 +91,11 @@ pub struct Difference {
 
 impl Decided {
     pub(crate) fn of(evaluated: &Evaluated) -> Decided {
-        let Evaluated { evaluation: Evaluation { decision, verdict }, ordered, order, .. } = evaluated;
+        let Evaluated { evaluation: Evaluation { decision, verdict }, signals, ordered, order, .. } = evaluated;
         Decided {
             wish: decision.as_ref().ok().map(Wish::of),
             undecided: decision.as_ref().err().map(|why| why.as_str().to_owned()),
+            signals: signals.clone(),
             bounds: limits(&verdict.steps),
             want: verdict.want,
             ordered: *ordered,
@@ -109,7 +115,15 @@ impl Decided {
     pub fn outcome(&self) -> Outcome {
         let Decided { wish, undecided, want, ordered, direct, .. } = self;
         let in_panic = wish.as_ref().is_some_and(|wish| wish.in_panic);
-        Outcome { ordered: *ordered, want: *want, direct: *direct, in_panic, undecided: undecided.clone() }
+        let signal_states = self.signals.iter().flat_map(|of| &of.sources).map(|of| of.state.clone()).collect();
+        Outcome {
+            ordered: *ordered,
+            want: *want,
+            direct: *direct,
+            in_panic,
+            undecided: undecided.clone(),
+            signal_states,
+        }
     }
 
     /// Where `now` differs first, in the order in which a decision is made.
@@ -135,6 +149,8 @@ impl Decided {
             let words = limits.into_iter().flatten().map(|(name, from, to)| format!("{name} {from}->{to}"));
             words.collect::<Vec<_>>().join(", ")
         };
+        let signals = self.signals.as_deref();
+        let signal_limits = signals.map(|of| of.limits.iter().map(|of| (of.limit.clone(), of.from, of.to)).collect());
         vec![
             ("undecided", self.undecided.clone().unwrap_or_else(|| "no".to_owned())),
             fact("stable", number(|wish| wish.stable)),
@@ -149,6 +165,8 @@ impl Decided {
             fact("by_panic_window", wish.is_some_and(|wish| wish.by_panic_window)),
             ("limits", acted(wish.map(|wish| &wish.limits))),
             fact("max_panic_pods", count(|wish| wish.max_panic_pods.into())),
+            ("signals", signals.map(SignalsReport::lines).unwrap_or_default().join("; ")),
+            ("signal_limits", acted(signal_limits.as_ref())),
             fact("desired", count(|wish| wish.desired.into())),
             fact("excess_burst_capacity", wish.map(|wish| wish.excess_burst_capacity)),
             ("bounds", acted(Some(&self.bounds))),
@@ -158,6 +176,7 @@ impl Decided {
             fact("activators", self.activators),
             fact("changed", self.changed),
             fact("go_first", &self.go_first),
+            fact("signal_details", signals),
         ]
     }
 }

@@ -2,6 +2,7 @@
 
 use super::decided::Decided;
 use super::number::Number;
+use super::signal::{RecordedReading, RecordedSpec};
 use super::view::View;
 use crate::Config;
 use crate::scaler::decider::Decider;
@@ -100,6 +101,8 @@ pub(crate) enum Got {
     View(View),
     Stat(Said),
     Scraped(Round),
+    Signals(Option<RecordedSpec>),
+    Reading(RecordedReading),
     Due,
 }
 
@@ -214,6 +217,8 @@ impl Got {
                 stat: outcome.stat.as_ref().ok().and_then(Option::as_ref).map(Numbers::of),
                 error: outcome.stat.as_ref().err().map(|error| error.as_str().to_owned()),
             }),
+            Input::Signals(spec) => Got::Signals(spec.map(|spec| RecordedSpec::of(spec))),
+            Input::Reading(reading) => Got::Reading(RecordedReading::of(reading)),
             Input::Due => Got::Due,
         }
     }

@@ -1,7 +1,7 @@
 //! Records the scaler's inputs and decisions in order, for [`super::explain`] to replay.
 //!
 //! `tap` captures inputs, [`stream`] buffers them and [`answer()`] serves them over HTTP. `line`,
-//! `view` and `decided` define the format.
+//! `view`, `signal`, `usage` and `decided` define the format.
 //!
 //! The scaler never waits for a reader. Beyond [`stream::UNREAD_MAX`] inputs are dropped, counted
 //! and marked as a gap. Each affected revision then restarts with a checkpoint of its full state,
@@ -11,8 +11,10 @@ pub mod answer;
 pub(crate) mod decided;
 pub(crate) mod line;
 pub(crate) mod number;
+pub(crate) mod signal;
 pub mod stream;
 pub(crate) mod tap;
+mod usage;
 pub(crate) mod view;
 
 pub use answer::answer;

@@ -1,8 +1,8 @@
 //! Builds the explanation for one revision from a copy of its scaler state.
 
-use super::settings::{of as setting_of, what};
-use super::{Change, Changes, Decision, Inputs, Limit, Load, Refused, Setting, Why, Window};
-use crate::diagnostics::status::{metric, tidy};
+use super::settings::{self, what};
+use super::{Change, Changes, Decision, Explanation, Inputs, Limit, Load, Refused, Why, Window};
+use crate::diagnostics::status::{LimitStatus, metric, tidy};
 use crate::diagnostics::text;
 use crate::scaler::decider::{Decider, path_name, ready, starting};
 use crate::scaler::early::EarlyReports;
@@ -14,11 +14,12 @@ use policy::collect::Collection;
 use policy::compat::Compat;
 use policy::decider::Status;
 use policy::forecast::{self, Beat, Course, Edge, When, forecast};
-use policy::limit::Step;
+use policy::limit::LimitKind;
 use policy::moment::Moment;
 use policy::overload::Overload;
-use policy::revision::{RevisionId, RevisionSpec};
+use policy::revision::RevisionId;
 use policy::scale::Memory;
+use policy::signal::{Rule, SignalSpec};
 use policy::world::{Path, PodPhase, RevisionView};
 use policy::zero::ZeroState;
 use std::sync::Arc;
@@ -45,6 +46,7 @@ pub(crate) struct Inquiry {
     pub(crate) schedules: Vec<Schedule>,
     pub(crate) history: History,
     pub(crate) early: EarlyReports,
+    pub(crate) signals: Option<Arc<SignalSpec>>,
 }
 
 impl Inquiry {
@@ -66,39 +68,38 @@ impl Inquiry {
             schedules: decider.schedules.clone(),
             history: decider.history.clone(),
             early: decider.early.clone(),
+            signals: decider.signals.as_ref().map(|signals| signals.spec.clone()),
         }
     }
 
     /// Explains the current decision, with a forecast.
-    pub(crate) fn now(&self, beat: Beat, now: Moment) -> Why {
+    pub(crate) fn now(&self, beat: Beat, now: Moment) -> Explanation {
         let mut records = self.history.newest_first();
         let (newest, before) = (records.next(), records.next());
         let gone = newest.is_some_and(|newest| now.since(newest.last) > down_after(beat));
-        Why {
-            inputs: Some(self.inputs(now)),
-            decision: newest.map(|record| self.decision(record)),
-            undecided: gone,
-            changes: self.changes(beat, now),
-            before: before.map(|record| self.decision(record)),
-            ..self.head(now, now)
-        }
+        // The forecast varies request load alone, so signals would make it wrong.
+        let changes = if self.signals.is_none() { self.changes(beat, now) } else { None };
+        let why = Why { inputs: Some(self.inputs(now)), undecided: gone, changes, ..self.head(now, now) };
+        self.with_decisions(why, [before, newest, None])
     }
 
     /// Explains the decision in effect at a past time.
     ///
     /// # Errors
     /// When nothing is known of it.
-    pub(crate) fn at(&self, at: Moment, beat: Beat, now: Moment) -> Result<Why, Refused> {
+    pub(crate) fn at(&self, at: Moment, beat: Beat, now: Moment) -> Result<Explanation, Refused> {
         let Some((before, stood, after)) = self.history.at(at) else {
             return Err(Refused::TooEarly { revision: self.id.to_string(), since: self.history.since() });
         };
-        Ok(Why {
-            decision: Some(self.decision(stood)),
-            undecided: at.since(stood.last) > down_after(beat),
-            before: before.map(|record| self.decision(record)),
-            after: after.map(|record| self.decision(record)),
-            ..self.head(at, now)
-        })
+        let why = Why { undecided: at.since(stood.last) > down_after(beat), ..self.head(at, now) };
+        Ok(self.with_decisions(why, [before, Some(stood), after]))
+    }
+
+    /// Adds the decision in question, between the one before and the one after it.
+    fn with_decisions(&self, why: Why, records: [Option<&Record>; 3]) -> Explanation {
+        let [before, decision, after] = records.map(|record| record.map(|record| self.decision(record)));
+        let [signals_before, signals, signals_after] = records.map(|record| record?.signals().cloned());
+        Explanation { why: Why { decision, before, after, ..why }, signals, signals_before, signals_after }
     }
 
     fn head(&self, at: Moment, now: Moment) -> Why {
@@ -208,23 +209,24 @@ impl Inquiry {
                 ready: made.ready,
                 starting: made.starting,
             }),
-            limits: record.steps.iter().map(|step| limit_of(step, &self.view.spec)).collect(),
+            limits: record.limits().into_iter().map(|limit| self.limit(limit)).collect(),
             desired: made.ok().map(|made| made.desired),
             wanted: record.ordered,
             path: path_name(record.path).to_owned(),
             excess_burst_capacity: made.ok().map(|made| made.excess_burst_capacity),
         }
     }
-}
 
-fn limit_of(step: &Step, spec: &RevisionSpec) -> Limit {
-    let setting: Option<Setting> = setting_of(step.limit, spec);
-    Limit {
-        limit: step.limit.as_str().to_owned(),
-        from: step.from,
-        to: step.to,
-        what: what(step.limit).to_owned(),
-        setting,
+    fn limit(&self, LimitStatus { limit, from, to }: LimitStatus) -> Limit {
+        let (what, setting) = match (LimitKind::parse(&limit), Rule::parse(&limit)) {
+            (Some(kind), _) => (what(kind), settings::of(kind, &self.view.spec)),
+            (None, Some(rule)) => (
+                settings::what_rule(rule),
+                self.signals.as_ref().and_then(|spec| settings::of_rule(rule, to > from, spec)),
+            ),
+            (None, None) => ("unknown to this version", None),
+        };
+        Limit { limit, from, to, what: what.to_owned(), setting }
     }
 }
 

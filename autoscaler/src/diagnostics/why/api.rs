@@ -1,7 +1,7 @@
 //! Handles `GET /why/NAME[?at=TIME][&format=text]` for `autoscaler` and `zeroscale`. NAME is a
 //! service, a revision or `namespace/revision`.
 
-use super::{Refused, Why, time, words};
+use super::{Explanation, Refused, Why, time, words};
 use crate::Autoscaler;
 use plumbing::runtime::clock;
 use policy::moment::Moment;
@@ -31,6 +31,14 @@ pub struct Answers {
     pub revisions: Vec<Why>,
 }
 
+/// [`Answers`] with the signals, which the endpoint adds where a revision has any.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Explanations {
+    /// One for each revision of the service.
+    pub revisions: Vec<Explanation>,
+}
+
 /// The body of an error response.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Fault {
@@ -55,13 +63,15 @@ pub fn answer(autoscaler: &Autoscaler, path: &str, query: Option<&str>, now: Mom
         Err(error) => return Some(fault(400, "bad_time", error, Vec::new(), None)),
     };
     let asked = if name.len() <= NAME_MAX {
-        autoscaler.why(&name, at.map(clock::from_wall), now)
+        autoscaler.explanations(&name, at.map(clock::from_wall), now)
     } else {
         Err(Refused::Unknown(Vec::new()))
     };
     Some(match asked {
-        Ok(all) if value("format") == Some("text") => Answer { code: 200, json: false, body: words::text(&all, &zone) },
-        Ok(all) => json(200, &Answers { revisions: all }),
+        Ok(all) if value("format") == Some("text") => {
+            Answer { code: 200, json: false, body: words::explain(&all, &zone) }
+        }
+        Ok(all) => json(200, &Explanations { revisions: all }),
         Err(refused) => refuse(&name, at, refused),
     })
 }

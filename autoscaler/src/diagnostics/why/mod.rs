@@ -20,14 +20,40 @@ pub mod time;
 pub mod words;
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
+use super::signals::SignalsReport;
 pub(crate) use near::near;
 use policy::moment::Moment;
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 
 /// The most revisions of one service that are explained.
 pub const REVISIONS_MAX: usize = 16;
+
+/// A [`Why`] with the signals' part of each of its decisions.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Explanation {
+    /// The decisions and the request load.
+    #[serde(flatten)]
+    pub why: Why,
+    /// For [`Why::decision`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub signals: Option<Arc<SignalsReport>>,
+    /// For [`Why::before`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub signals_before: Option<Arc<SignalsReport>>,
+    /// For [`Why::after`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub signals_after: Option<Arc<SignalsReport>>,
+}
+
+impl From<Why> for Explanation {
+    fn from(why: Why) -> Explanation {
+        Explanation { why, signals: None, signals_before: None, signals_after: None }
+    }
+}
 
 /// The explanation for one revision. Times are Unix seconds.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -50,7 +76,7 @@ pub struct Why {
     pub decision: Option<Decision>,
     /// True if the autoscaler was not running at that time; `decision` is then its last earlier one.
     pub undecided: bool,
-    /// The forecast; `None` for a past time.
+    /// The forecast; `None` for a past time, and for a revision with signals.
     pub changes: Option<Changes>,
     /// The decision before it.
     pub before: Option<Decision>,

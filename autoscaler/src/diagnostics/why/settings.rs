@@ -2,8 +2,10 @@
 
 use super::Setting;
 use knative::annotations::keys;
+use policy::hpa::{Policy, PolicyKind, Select, Settings};
 use policy::limit::LimitKind;
 use policy::revision::RevisionSpec;
+use policy::signal::{Rule, SignalSpec};
 use std::time::Duration;
 
 pub(super) fn what(limit: LimitKind) -> &'static str {
@@ -134,6 +136,52 @@ pub(super) fn of(limit: LimitKind, spec: &RevisionSpec) -> Option<Setting> {
         }
     };
     Some(found)
+}
+
+pub(super) fn what_rule(rule: Rule) -> &'static str {
+    match rule {
+        Rule::Signal => "the signal that asks for the most pods wins",
+        Rule::Stabilization => "the signals have not asked for this change for long enough",
+        Rule::ScaleUpPolicy => what(LimitKind::RateUp),
+        Rule::ScaleDownPolicy => what(LimitKind::RateDown),
+        Rule::UnknownSignal => "no scale-down while a signal has no current value",
+        Rule::TriggerActive => "an active trigger keeps one pod",
+        Rule::Cooldown => "the last pod stays until the cooldown ends",
+        Rule::NoWakeUp => "a worker without triggers keeps one pod",
+        Rule::ActivationScale => what(LimitKind::ActivationScale),
+        Rule::Schedule => what(LimitKind::Override),
+    }
+}
+
+/// The setting behind a rule of the signals; `raised` tells whether the rule raised the count.
+pub(super) fn of_rule(rule: Rule, raised: bool, spec: &SignalSpec) -> Option<Setting> {
+    let behavior = &spec.behavior;
+    let (name, value) = match rule {
+        Rule::Stabilization if raised => {
+            let window = behavior.scale_down.stabilization_window.unwrap_or(Settings::KUBERNETES.downscale_window);
+            ("behavior.scaleDown.stabilizationWindowSeconds", span(window))
+        }
+        Rule::Stabilization => ("behavior.scaleUp.stabilizationWindowSeconds", span(behavior.up_window())),
+        Rule::ScaleUpPolicy => {
+            ("behavior.scaleUp.policies", policies(behavior.up_policies(), behavior.scale_up.select))
+        }
+        Rule::ScaleDownPolicy => {
+            ("behavior.scaleDown.policies", policies(behavior.down_policies(), behavior.scale_down.select))
+        }
+        Rule::Cooldown => ("cooldownPeriod", span(spec.cooldown)),
+        _ => return None,
+    };
+    Some(setting(name, value, &Places { flag: "the ScaledService or the --triggers file", ..NONE }))
+}
+
+fn policies(policies: &[Policy], select: Select) -> String {
+    let words = |policy: &Policy| match policy.kind {
+        PolicyKind::Pods => {
+            format!("{} in {}", crate::diagnostics::text::pods(policy.value.into()), span(policy.period))
+        }
+        PolicyKind::Percent => format!("{}% in {}", policy.value, span(policy.period)),
+    };
+    format!("{} (selectPolicy {})", policies.iter().map(words).collect::<Vec<_>>().join(", "), select.as_str())
 }
 
 fn span(span: Duration) -> String {

@@ -16,11 +16,11 @@ fn second(seconds: i64) -> Moment {
     Moment::from_unix_millis(seconds * 1000)
 }
 
-fn id() -> RevisionId {
+pub(crate) fn id() -> RevisionId {
     RevisionId::new("default", "shop-00001")
 }
 
-fn spec(limit: u32, metric: Metric) -> RevisionSpec {
+pub(crate) fn spec(limit: u32, metric: Metric) -> RevisionSpec {
     let stable = Duration::from_secs(60);
     RevisionSpec {
         service: "shop".into(),

@@ -1,7 +1,8 @@
 //! Formats explanations as text, one block per revision.
 
 use super::time::clock;
-use super::{Change, Changes, Decision, Inputs, Limit, Load, Setting, Why, Window};
+use super::{Change, Changes, Decision, Explanation, Inputs, Limit, Load, Setting, Why, Window};
+use crate::diagnostics::signals::SignalsReport;
 use crate::diagnostics::text::{self, Calculation, Rows, pods};
 use jiff::tz::TimeZone;
 use std::fmt::Write;
@@ -12,12 +13,18 @@ const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█']
 const NO_DATA: char = '·';
 
 /// The text that `zeroscale why` prints, with times in `zone`.
+pub fn explain(all: &[Explanation], zone: &TimeZone) -> String {
+    let block = |whole: &Explanation| Block { whole, why: &whole.why, zone, rows: Rows::new(2, 11) }.write();
+    all.iter().map(block).collect::<Vec<_>>().join("\n")
+}
+
+/// Like [`explain`], for revisions without signals.
 pub fn text(all: &[Why], zone: &TimeZone) -> String {
-    let blocks: Vec<String> = all.iter().map(|why| Block { why, zone, rows: Rows::new(2, 11) }.write()).collect();
-    blocks.join("\n")
+    explain(&all.iter().cloned().map(Explanation::from).collect::<Vec<_>>(), zone)
 }
 
 struct Block<'a> {
+    whole: &'a Explanation,
     why: &'a Why,
     zone: &'a TimeZone,
     rows: Rows,
@@ -32,10 +39,11 @@ impl Block<'_> {
         if let Some(changes) = &why.changes {
             self.rows.add("what if", &forecast(changes, &why.metric));
         }
-        for (label, other) in [("before", &why.before), ("after", &why.after)] {
+        let Explanation { signals_before, signals_after, .. } = self.whole;
+        for (label, other, signals) in [("before", &why.before, signals_before), ("after", &why.after, signals_after)] {
             if let Some(other) = other {
-                self.rows
-                    .add(label, &format!("{}: {}\n{}", self.period(other), outcome(other), reason(other, &why.metric)));
+                let reason = reason(other, signals.as_deref(), &why.metric);
+                self.rows.add(label, &format!("{}: {}\n{reason}", self.period(other), outcome(other)));
             }
         }
         if let Some(since) = why.history_since {
@@ -56,10 +64,18 @@ impl Block<'_> {
         if self.why.undecided {
             self.rows.add("", "the autoscaler was not running at the requested time");
         }
-        match (&decision.load, &decision.no_decision) {
-            (Some(load), _) => self.load(load),
-            (None, Some(reason)) => self.rows.add("load", &text::no_decision(reason)),
-            (None, None) => {}
+        let signals = self.whole.signals.as_deref();
+        match (&decision.load, signals.and_then(SignalsReport::instead_of_load), &decision.no_decision) {
+            (Some(load), None, _) => self.load(load),
+            (Some(load), Some(requests), _) => {
+                self.rows.add("requests", requests);
+                self.rows.add("pods", &pod_counts(load, inputs));
+            }
+            (None, _, Some(reason)) => self.rows.add("load", &text::no_decision(reason)),
+            (None, _, None) => {}
+        }
+        if let Some(signals) = signals {
+            self.rows.add("signals", &signals.lines().join("\n"));
         }
         if let Some(error) = inputs.and_then(|inputs| inputs.trouble.as_ref()) {
             self.rows.add("error", error);
@@ -178,7 +194,7 @@ fn outcome(decision: &Decision) -> String {
 }
 
 /// A decision's calculation and limits in one sentence.
-fn reason(decision: &Decision, metric: &str) -> String {
+fn reason(decision: &Decision, signals: Option<&SignalsReport>, metric: &str) -> String {
     let start = match &decision.load {
         Some(seen @ Load { window, target, in_panic, .. }) => {
             let (load, needed) =
@@ -187,6 +203,7 @@ fn reason(decision: &Decision, metric: &str) -> String {
         }
         None => text::no_decision(decision.no_decision.as_deref().unwrap_or("unknown")),
     };
+    let start = SignalsReport::sentence(signals, start);
     decision.limits.iter().fold(start, |line, limit| line + ", " + &text::limit(&limit.limit, limit.from, limit.to))
 }
 

@@ -4,8 +4,10 @@
 
 use super::Decider;
 use crate::diagnostics::record::number::Number;
+use crate::diagnostics::record::signal::RecordedSignals;
 use policy::active::{Active, Activity};
 use policy::collect::{Collection, SavedCollection};
+use policy::compat::Compat;
 use policy::decider::Status;
 use policy::moment::Moment;
 use policy::overload::{self, Jump, Overload, SavedOverload};
@@ -51,6 +53,8 @@ pub(crate) struct Held {
     initialized: bool,
     ordered: Option<u32>,
     direct: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    signals: Option<RecordedSignals>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -118,6 +122,7 @@ impl Decider {
             zero,
             ordered,
             path,
+            signals,
             // Known from the view and the settings.
             view: _,
             id: _,
@@ -132,6 +137,7 @@ impl Decider {
             dropped_stats: _,
             decisions: _,
             serial: _,
+            evaluations: _,
         } = self;
         let SavedCollection { windows, aggregation } = collection.save();
         let SavedReporters { list, gone } = reporters.save();
@@ -153,6 +159,7 @@ impl Decider {
             initialized: activity.initialized(),
             ordered: *ordered,
             direct: *path == Path::Direct,
+            signals: signals.as_deref().map(RecordedSignals::of),
         }
     }
 
@@ -182,6 +189,8 @@ impl Decider {
         let since = Moment::from_unix_nanos(held.active_since);
         self.zero = ZeroState::restore(Activity::restore(active, since, held.initialized), self.path, self.compat);
         self.ordered = held.ordered;
+        let signals = held.signals.map(RecordedSignals::signals).transpose()?;
+        self.signals = signals.filter(|_| self.compat == Compat::Better).map(Box::new);
         Ok(())
     }
 }
@@ -303,7 +312,7 @@ impl Remembered {
         }
     }
 
-    fn memory(self, compat: policy::compat::Compat) -> Result<Memory, String> {
+    fn memory(self, compat: Compat) -> Result<Memory, String> {
         let moment = Moment::from_unix_nanos;
         let (pods, credit, at, since) = self.steady;
         let saved = SavedMemory {

@@ -3,6 +3,7 @@
 mod held;
 
 use crate::Config;
+use crate::diagnostics::signals::SignalsReport;
 use crate::scaler::early::EarlyReports;
 use crate::scaler::history::{Fresh, History};
 use crate::scaler::schedule::Schedule;
@@ -23,11 +24,13 @@ use policy::revision::{Metric, RevisionId};
 use policy::saved::{Saved, SavedLoad, Use};
 use policy::scale::{Memory, SavedMemory};
 use policy::scrape::Outcome;
+use policy::signal::{Reading, Requests, Rule, SignalSpec, Signals};
 use policy::stat::Stat;
 use policy::world::{Order, Path, PodName, PodPhase, RevisionView};
 use policy::zero::ZeroState;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
 
 /// How long a scrape stays current: the one-second interval plus the time that a round may take.
 const SCRAPE_VALID_FOR: Duration = Duration::from_secs(3);
@@ -40,6 +43,10 @@ pub(crate) enum Input<'a> {
     Stat { at: Moment, stat: &'a Stat, urgent: bool },
     /// The result of a scrape round.
     Scraped { outcome: &'a Outcome, took: Duration },
+    /// New settings of its signals, or none.
+    Signals(Option<&'a Arc<SignalSpec>>),
+    /// A reading of one of its signals.
+    Reading(&'a Reading),
     /// A tick.
     Due,
 }
@@ -55,6 +62,7 @@ pub(crate) enum Taken {
 /// One evaluation.
 pub(crate) struct Evaluated {
     pub(crate) evaluation: Evaluation,
+    pub(crate) signals: Option<Arc<SignalsReport>>,
     /// Pods ordered so far; `None` before the first order.
     pub(crate) ordered: Option<u32>,
     pub(crate) order: Option<Order>,
@@ -82,7 +90,7 @@ pub(crate) struct Decider {
     pub(crate) compat: Compat,
     pub(crate) status: Status,
     /// The pods and activators that push stats.
-    reporters: Reporters,
+    pub(crate) reporters: Reporters,
     pub(crate) collection: Collection,
     pub(crate) view: Arc<RevisionView>,
     pub(crate) id: RevisionId,
@@ -107,6 +115,10 @@ pub(crate) struct Decider {
     pub(crate) dropped_stats: u64,
     /// Decisions made; the history may not go back so far.
     pub(crate) decisions: u64,
+    /// Boxed, because most revisions have none.
+    pub(crate) signals: Option<Box<Signals>>,
+    /// Notifies KEDA's streams of each evaluation. The first stream creates it.
+    pub(crate) evaluations: Option<watch::Sender<()>>,
 }
 
 impl Decider {
@@ -137,6 +149,8 @@ impl Decider {
             early: EarlyReports::default(),
             dropped_stats: 0,
             decisions: 0,
+            signals: None,
+            evaluations: None,
             view,
             id,
         }
@@ -196,6 +210,12 @@ impl Decider {
                 }
             }
             Input::Scraped { outcome, took } => self.scraped(outcome, now, took),
+            Input::Signals(spec) => self.set_signals(spec, now),
+            Input::Reading(reading) => {
+                if let Some(signals) = &mut self.signals {
+                    signals.observe(reading, ready(&self.view), now);
+                }
+            }
             Input::Due => return Taken::Decided(self.evaluate(now).into()),
         }
         Taken::Noted
@@ -220,6 +240,25 @@ impl Decider {
         }
         self.collection.set_silence(silence(view, self.silence));
         self.view = view.clone();
+    }
+
+    fn set_signals(&mut self, spec: Option<&Arc<SignalSpec>>, now: Moment) {
+        match (&mut self.signals, spec.filter(|_| self.compat == Compat::Better)) {
+            (Some(signals), Some(spec)) => signals.configure(spec.clone(), now),
+            (signals, spec) => *signals = spec.map(|spec| Signals::new(spec.clone(), now).into()),
+        }
+    }
+
+    /// Hands over the signals' settings and readings for a later decider.
+    pub(crate) fn release_signals(&mut self) -> Option<Box<Signals>> {
+        let mut signals = self.signals.take()?;
+        signals.restart();
+        Some(signals)
+    }
+
+    /// Whether a trigger asks for pods while none are desired.
+    pub(crate) fn is_woken_by_trigger(&self, now: Moment) -> bool {
+        self.status.desired <= 0 && self.signals.as_ref().is_some_and(|signals| signals.wake(now))
     }
 
     /// Adds a pushed stat to the windows.
@@ -289,13 +328,19 @@ impl Decider {
         self.history.newest_first().find_map(|record| record.made.as_ref().ok()).map(|made| made.ready)
     }
 
+    /// What the signals asked for at the last decision.
+    pub(crate) fn signals_report(&self) -> Option<&Arc<SignalsReport>> {
+        self.signals.as_ref().and_then(|_| self.history.newest_first().next()?.signals())
+    }
+
     pub(crate) fn is_in_panic(&self) -> bool {
         self.memory.panic_since().is_some()
     }
 
     /// The ready pods that must be scraped, if any.
     pub(crate) fn target(&self, now: Moment) -> Option<Target> {
-        if only_activators_report(&self.view) {
+        let is_worker = self.signals.as_ref().is_some_and(|signals| signals.spec.requests == Requests::Never);
+        if is_worker || only_activators_report(&self.view) {
             return None;
         }
         let asked = |(_, pod): &(usize, &policy::world::Pod)| {
@@ -361,7 +406,14 @@ impl Decider {
             status: &mut self.status,
             zero: &mut self.zero,
         };
-        let evaluation = evaluate::evaluate(&view.spec, &inputs, state, self.compat, now);
+        let (evaluation, demand) = match &mut self.signals {
+            None => (evaluate::evaluate(&view.spec, &inputs, state, self.compat, now), None),
+            Some(signals) => {
+                let made = evaluate::evaluate_with_signals(&view.spec, &inputs, state, signals, self.ordered, now);
+                (made.0, Some(made.1))
+            }
+        };
+        let signals = demand.as_ref().map(|demand| Arc::new(SignalsReport::of(demand)));
         let Evaluation { decision, verdict } = &evaluation;
         if let Some(pods) = verdict.order {
             self.ordered = Some(pods);
@@ -371,8 +423,8 @@ impl Decider {
         }
         self.path = verdict.path;
         self.decisions += 1;
-        let fresh = Fresh { at: now, decision, verdict, ordered: self.ordered };
-        let reason = short_reason(&fresh);
+        let fresh = Fresh { at: now, decision, verdict, ordered: self.ordered, signals: signals.as_ref() };
+        let reason = short_reason(&fresh, demand.and_then(|demand| demand.steps.last().map(|step| step.0)));
         let before = self.history.bytes();
         if self.history.add(&fresh) {
             tracing::info!(revision = %self.id, wanted = self.ordered, path = path_name(self.path), reason, "decided");
@@ -381,7 +433,10 @@ impl Decider {
             let go_first = self.go_first(&view, wanted, now);
             Order { revision: self.id.clone(), wanted, path: self.path, reason, go_first }
         });
-        Evaluated { evaluation, ordered: self.ordered, order, history: (before, self.history.bytes()) }
+        if let Some(evaluations) = &self.evaluations {
+            evaluations.send_replace(());
+        }
+        Evaluated { evaluation, signals, ordered: self.ordered, order, history: (before, self.history.bytes()) }
     }
 
     /// The pods to remove first when scaling down.
@@ -402,6 +457,7 @@ impl Decider {
             + self.overload.heap_bytes()
             + self.memory.heap_bytes()
             + self.early.heap_bytes()
+            + self.signals.as_ref().map_or(0, |signals| size_of::<Signals>() + signals.heap_bytes())
     }
 
     pub(crate) fn id(&self) -> RevisionId {
@@ -421,8 +477,8 @@ impl Decider {
 }
 
 /// The decision in a few words, for logs.
-fn short_reason(fresh: &Fresh<'_>) -> &'static str {
-    let acted = fresh.verdict.steps.iter().last().map(|step| step.limit.as_str());
+fn short_reason(fresh: &Fresh<'_>, last_rule: Option<Rule>) -> &'static str {
+    let acted = fresh.verdict.steps.iter().last().map(|step| step.limit.as_str()).or(last_rule.map(Rule::as_str));
     match (fresh.decision, acted) {
         (Err(why), _) => why.as_str(),
         (Ok(_), Some(limit)) => limit,

@@ -1,6 +1,7 @@
 //! The history file: one JSON line per revision. Invalid lines are skipped.
 
-use super::{AGE_MAX, BYTES_MAX, History, Made, Record};
+use super::{AGE_MAX, BYTES_MAX, History, Made, Reasons, Record};
+use crate::diagnostics::signals::SignalsReport;
 use policy::limit::{LimitKind, Step};
 use policy::moment::Moment;
 use policy::revision::RevisionId;
@@ -9,6 +10,7 @@ use policy::world::Path;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, Read, Write};
+use std::sync::Arc;
 
 /// The format of the file.
 const VERSION: u32 = 1;
@@ -25,6 +27,9 @@ struct Line {
     revision: String,
     /// The oldest first.
     records: Vec<Row>,
+    /// By the index of their record.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    signals: BTreeMap<usize, Arc<SignalsReport>>,
 }
 
 /// First and last time (milliseconds since 1970), times, ordered, direct,
@@ -39,7 +44,7 @@ struct MadeRow(i32, i32, u32, u32, f64, f64, f64, f64, (f32, f32), (f32, f32), b
 
 impl Row {
     fn of(record: &Record) -> Row {
-        let Record { at, last, times, ordered, path, want, made, steps } = record;
+        let Record { at, last, times, ordered, path, want, made, reasons: _ } = record;
         let made = made.as_ref().map_err(|why| why.as_str().to_owned()).map(|made| {
             let (stable, panic) = (made.stable_range, made.panic_range);
             MadeRow(
@@ -57,13 +62,13 @@ impl Row {
                 made.by_panic_window,
             )
         });
-        let steps = steps.iter().map(|step| (step.limit.as_str().to_owned(), step.from, step.to)).collect();
+        let steps = record.steps().iter().map(|step| (step.limit.as_str().to_owned(), step.from, step.to)).collect();
         let direct = *path == Path::Direct;
         Row(at.unix_millis(), last.unix_millis(), *times, *ordered, direct, *want, made, steps)
     }
 
     /// `None` when it makes no sense.
-    fn record(self) -> Option<Record> {
+    fn record(self, signals: Option<Arc<SignalsReport>>) -> Option<Record> {
         let Row(at, last, times, ordered, direct, want, made, steps) = self;
         let made = match made {
             Ok(row) => Ok(row.made()?),
@@ -79,7 +84,7 @@ impl Row {
             path: if direct { Path::Direct } else { Path::Activator },
             want,
             made,
-            steps: steps.into_iter().map(step).collect::<Option<_>>()?,
+            reasons: Reasons::new(steps.into_iter().map(step).collect::<Option<_>>()?, signals),
         })
     }
 }
@@ -122,8 +127,10 @@ pub(crate) fn begin(to: &mut impl Write) -> io::Result<()> {
 pub(crate) fn put(to: &mut impl Write, revision: &RevisionId, history: &History) -> io::Result<()> {
     // JSON has no word for what is no number, which strict mode may average.
     let sound = |record: &&Record| record.made.as_ref().map_or(true, Made::is_finite);
-    let records = history.newest_first().rev().filter(sound).map(Row::of).collect();
-    serde_json::to_writer(&mut *to, &Line { revision: revision.to_string(), records })?;
+    let kept = || history.newest_first().rev().filter(sound);
+    let records = kept().map(Row::of).collect();
+    let signals = kept().enumerate().filter_map(|(index, record)| Some((index, record.signals()?.clone()))).collect();
+    serde_json::to_writer(&mut *to, &Line { revision: revision.to_string(), records, signals })?;
     to.write_all(b"\n")
 }
 
@@ -151,11 +158,11 @@ pub(crate) fn read(mut from: impl BufRead, now: Moment, most: usize) -> io::Resu
     }
     let (mut all, mut taken) = (BTreeMap::new(), 0);
     while taken <= most && next(&mut line)? {
-        let Ok(Line { revision, records }) = serde_json::from_slice(&line) else { continue };
+        let Ok(Line { revision, records, mut signals }) = serde_json::from_slice(&line) else { continue };
         let Some((namespace, name)) = revision.split_once('/') else { continue };
         let mut history = History::default();
         let mut newest = Moment::MIN;
-        for record in records.into_iter().filter_map(Row::record) {
+        for record in records.into_iter().enumerate().filter_map(|(index, row)| row.record(signals.remove(&index))) {
             let sound = record.at >= newest && record.last <= now + std::time::Duration::from_secs(1);
             if sound && now.since(record.last) <= AGE_MAX {
                 newest = record.last;

@@ -4,12 +4,15 @@
 pub(crate) mod kept;
 pub(crate) mod room;
 
+use crate::diagnostics::signals::SignalsReport;
+use crate::diagnostics::status::LimitStatus;
 use policy::limit::{LimitKind, Step};
 use policy::moment::Moment;
 use policy::scale::{Decision, Undecided};
 use policy::world::Path;
 use policy::zero::ZeroVerdict;
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Bytes of one revision's history.
@@ -35,8 +38,24 @@ pub(crate) struct Record {
     pub(crate) want: i32,
     /// What was decided on; the newest numbers.
     pub(crate) made: Result<Made, Undecided>,
-    /// The limits that acted, in order; of the decision, then of the bounds.
-    pub(crate) steps: Box<[Step]>,
+    pub(crate) reasons: Reasons,
+}
+
+/// The limits that acted, of the decision and then of the bounds, and what the signals asked for.
+/// The second variant fits in the first one's space, so records without signals pay nothing for it.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Reasons {
+    Load(Box<[Step]>),
+    Signals(Box<(Box<[Step]>, Arc<SignalsReport>)>),
+}
+
+impl Reasons {
+    fn new(steps: Box<[Step]>, signals: Option<Arc<SignalsReport>>) -> Reasons {
+        match signals {
+            None => Reasons::Load(steps),
+            Some(signals) => Reasons::Signals(Box::new((steps, signals))),
+        }
+    }
 }
 
 /// Inputs and outcome of a decision.
@@ -107,6 +126,7 @@ pub(crate) struct Fresh<'a> {
     pub(crate) decision: &'a Result<Decision, Undecided>,
     pub(crate) verdict: &'a ZeroVerdict,
     pub(crate) ordered: Option<u32>,
+    pub(crate) signals: Option<&'a Arc<SignalsReport>>,
 }
 
 impl Fresh<'_> {
@@ -128,12 +148,36 @@ impl Fresh<'_> {
             path: self.verdict.path,
             want: self.verdict.want,
             made: self.made(),
-            steps: self.steps().copied().collect(),
+            reasons: Reasons::new(self.steps().copied().collect(), self.signals.cloned()),
         }
     }
 }
 
 impl Record {
+    fn steps(&self) -> &[Step] {
+        match &self.reasons {
+            Reasons::Load(steps) => steps,
+            Reasons::Signals(both) => &both.0,
+        }
+    }
+
+    pub(crate) fn signals(&self) -> Option<&Arc<SignalsReport>> {
+        match &self.reasons {
+            Reasons::Load(_) => None,
+            Reasons::Signals(both) => Some(&both.1),
+        }
+    }
+
+    /// Every limit that acted, in order: of the request load, of the signals, and of the bounds.
+    pub(crate) fn limits(&self) -> Vec<LimitStatus> {
+        let named = |step: &Step| LimitStatus { limit: step.limit.as_str().to_owned(), from: step.from, to: step.to };
+        // `LimitKind` lists the limits in the order in which they apply.
+        let bounds = self.steps().partition_point(|step| step.limit as u8 <= LimitKind::Override as u8);
+        let (load, bounds) = self.steps().split_at(bounds);
+        let signals = self.signals().into_iter().flat_map(|signals| signals.limits.iter().cloned());
+        load.iter().map(named).chain(signals).chain(bounds.iter().map(named)).collect()
+    }
+
     /// The same outcome for the same reasons: only averages may differ, and the
     /// numbers that limits were given by them.
     fn continues_with(&self, fresh: &Fresh<'_>) -> bool {
@@ -141,7 +185,11 @@ impl Record {
         let kind = |step: &Step| -> LimitKind { step.limit };
         (self.ordered, self.path, self.want) == (fresh.ordered, fresh.verdict.path, fresh.verdict.want)
             && reasons(&self.made) == reasons(&fresh.made())
-            && self.steps.iter().map(kind).eq(fresh.steps().map(kind))
+            && self.steps().iter().map(kind).eq(fresh.steps().map(kind))
+            && match (self.signals(), fresh.signals) {
+                (Some(before), Some(now)) => before.has_reasons_of(now),
+                (before, now) => before.is_none() && now.is_none(),
+            }
     }
 
     /// Takes in the next one of the same.
@@ -153,13 +201,16 @@ impl Record {
             made.spread(before);
         }
         self.made = made;
-        // As many of them as before, of the same kinds.
-        self.steps.iter_mut().zip(fresh.steps()).for_each(|(place, step)| *place = *step);
+        match &mut self.reasons {
+            // As many of them as before, of the same kinds.
+            Reasons::Load(steps) => steps.iter_mut().zip(fresh.steps()).for_each(|(place, step)| *place = *step),
+            reasons => *reasons = Reasons::new(fresh.steps().copied().collect(), fresh.signals.cloned()),
+        }
     }
 
     /// Bytes held beside its own size.
     fn heap_bytes(&self) -> usize {
-        size_of_val(&*self.steps)
+        size_of_val(self.steps()) + self.signals().map_or(0, |signals| signals.bytes())
     }
 }
 
@@ -176,7 +227,9 @@ impl History {
     /// Adds a decision. True when it differs from the one before.
     pub(crate) fn add(&mut self, fresh: &Fresh<'_>) -> bool {
         if let Some(last) = self.records.back_mut().filter(|last| last.continues_with(fresh)) {
+            self.heap -= last.heap_bytes();
             last.go_on(fresh);
+            self.heap += last.heap_bytes();
             return false;
         }
         while self.records.front().is_some_and(|oldest| fresh.at.since(oldest.last) > AGE_MAX) {

@@ -58,7 +58,7 @@ fn verdict(want: i32) -> ZeroVerdict {
 
 fn add(history: &mut History, at: i64, made: &Result<Decision, Undecided>, ordered: u32) -> bool {
     let verdict = verdict(i32::try_from(ordered).unwrap());
-    history.add(&Fresh { at: second(at), decision: made, verdict: &verdict, ordered: Some(ordered) })
+    history.add(&Fresh { at: second(at), decision: made, verdict: &verdict, ordered: Some(ordered), signals: None })
 }
 
 #[test]
@@ -96,7 +96,7 @@ fn only_averages_may_differ_in_one_record() {
     // What a limit was given comes from the averages.
     assert!(add(&mut history, 52, &Ok(decision(2, 1.0, &[LimitKind::RateDown])), 2));
     assert!(!add(&mut history, 54, &Ok(decision(2, 0.0, &[LimitKind::RateDown])), 2));
-    assert_eq!(history.newest_first().next().unwrap().steps[0].from, 0);
+    assert_eq!(history.newest_first().next().unwrap().steps()[0].from, 0);
 }
 
 #[test]
