@@ -139,6 +139,8 @@ struct Shared {
     routes: OnceLock<(watch::Receiver<Arc<RouteConfig>>, IpAddr)>,
     ingress: OnceLock<IngressSettings>,
     sockets: keeper::Client,
+    /// See [`Activator::provide_socket`]; by port.
+    provided: parking_lot::Mutex<std::collections::BTreeMap<u16, (tokio::net::TcpListener, bool)>>,
     /// The version of the routes that the table has.
     routes_applied: watch::Sender<u64>,
     roots: OnceLock<Roots>,
@@ -193,6 +195,7 @@ impl Activator {
             routes: OnceLock::new(),
             ingress: OnceLock::new(),
             sockets: keeper::Client::default(),
+            provided: Default::default(),
             routes_applied: watch::Sender::default(),
             tunnels_must_start: AtomicBool::new(false),
             roots: OnceLock::new(),
@@ -214,6 +217,12 @@ impl Activator {
     /// Makes [`run`] follow these routes and listen on `bind` at their ports. Call it before [`run`].
     pub fn serve_routes(&self, routes: watch::Receiver<Arc<RouteConfig>>, bind: IpAddr) {
         let _ = self.shared.routes.set((routes, bind));
+    }
+
+    /// Makes the next ingress port with this socket's number use it instead of binding its own.
+    /// In a drain, an `internal` port stays open until the others' requests, which may need it, have ended.
+    pub fn provide_socket(&self, socket: tokio::net::TcpListener, internal: bool) {
+        self.shared.provided.lock().extend(socket.local_addr().map(|address| (address.port(), (socket, internal))));
     }
 
     /// Replaces the default settings of the ingress ports. Call it before [`run`].

@@ -14,6 +14,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::net::TcpListener;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -29,20 +30,23 @@ pub(crate) struct Ports {
     activator: Activator,
     workers: Workers,
     process: Shutdown,
+    /// Tracks the ingress ports that are not internal.
+    public: Shutdown,
     /// Closes an ingress port; by number and whether it speaks TLS.
     ingress: BTreeMap<(u16, bool), CancellationToken>,
 }
 
 impl Ports {
     pub(crate) fn new(activator: Activator, workers: Workers, process: Shutdown) -> Ports {
-        Ports { activator, workers, process, ingress: BTreeMap::new() }
+        Ports { activator, workers, process, public: Shutdown::new(), ingress: BTreeMap::new() }
     }
 
     /// Serves the revision's port, if it has one, and retires the revision after its removal.
     pub(crate) fn open_revision(&self, revision: &Arc<Revision>) {
         let port = revision.frontend(|frontend| frontend.port);
         let Some(((_, bind), port)) = self.activator.shared.frontends.get().zip(port) else { return };
-        let serving = self.serve((*bind, port).into(), Listener::Revision(revision.clone()), revision.removed.clone());
+        let serving =
+            self.serve((*bind, port).into(), Listener::Revision(revision.clone()), revision.removed.clone(), None);
         let (revision, process) = (revision.clone(), self.process.clone());
         self.process.spawn(async move {
             let connections = serving.await;
@@ -69,9 +73,17 @@ impl Ports {
         for (&port, &routes::Port { tls, .. }) in config.ports.iter().map(|(port, spec)| (port, &**spec)) {
             let removed = old.remove(&(port, tls)).unwrap_or_else(|| {
                 let (removed, process) = (CancellationToken::new(), self.process.clone());
-                let serving = self.serve((bind, port).into(), Listener::Ingress { port, tls }, removed.clone());
-                self.process.spawn(async move { finish(&serving.await, &process).await });
-                tracing::info!(port, tls, "opening an ingress port");
+                let provided = self.activator.shared.provided.lock().remove(&port);
+                let internal = provided.as_ref().is_some_and(|(_, internal)| *internal);
+                let serving =
+                    self.serve((bind, port).into(), Listener::Ingress { port, tls }, removed.clone(), provided);
+                let served = async move { finish(&serving.await, &process).await };
+                if internal {
+                    self.process.spawn(served);
+                } else {
+                    self.process.spawn(self.public.track(served));
+                    tracing::info!(port, tls, "opening an ingress port");
+                }
                 removed
             });
             self.ingress.insert((port, tls), removed);
@@ -85,14 +97,17 @@ impl Ports {
         address: SocketAddr,
         listener: Listener,
         removed: CancellationToken,
+        provided: Option<(TcpListener, bool)>,
     ) -> impl Future<Output = Shutdown> + use<> {
         let shared = Arc::new(Scope { all: self.activator.shared.all.clone(), listener });
         let (mut settings, mut settle) = (shared.config.serve.clone(), REMOVED_SETTLE);
         if shared.is_ingress() {
             (settings.head_timeout, settle) = (shared.ingress().header_timeout, Duration::ZERO);
         }
+        let (socket, internal) = provided.unzip();
+        let outlasts = (internal == Some(true)).then(|| self.public.clone());
         // Bound here, so that the port is open when the activator reports ready.
-        let mut bound = bind(&shared, address);
+        let mut bound = bind(&shared, address, socket);
         let (workers, process, connections) = (self.workers.clone(), self.process.clone(), Shutdown::new());
         async move {
             let port = loop {
@@ -101,7 +116,7 @@ impl Ports {
                     Err(error) => tracing::error!(%address, %error, "cannot listen; retrying"),
                 }
                 tokio::select! {
-                    () = sleep(BIND_RETRY) => bound = bind(&shared, address),
+                    () = sleep(BIND_RETRY) => bound = bind(&shared, address, None),
                     () = removed.cancelled() => return connections,
                     () = process.draining() => return connections,
                 }
@@ -109,7 +124,9 @@ impl Ports {
             let closing = async {
                 tokio::select! {
                     () = removed.cancelled() => sleep(settle).await,
-                    () = process.draining() => {}
+                    () = process.draining() => if let Some(public) = &outlasts {
+                        public.finished().await;
+                    },
                 }
                 connections.drain();
             };
@@ -121,15 +138,16 @@ impl Ports {
     }
 }
 
-fn bind(shared: &Arc<Scope>, address: SocketAddr) -> io::Result<Port> {
-    let Listener::Ingress { port, tls } = shared.listener else { return Ok(shared.sockets.listen(address)?.into()) };
+fn bind(shared: &Arc<Scope>, address: SocketAddr, provided: Option<TcpListener>) -> io::Result<Port> {
+    let socket = || provided.map_or_else(|| shared.sockets.listen(address), Ok);
+    let Listener::Ingress { port, tls } = shared.listener else { return Ok(socket()?.into()) };
     let listener = if tls {
         let all = shared.all.clone();
         let acceptor = Acceptor::by_name(move |name| all.table.load().ports.get(&port)?.certificate(name));
         let acceptor = acceptor.map_err(io::Error::other)?;
-        Port::with_tls(shared.sockets.listen(address)?, acceptor)
+        Port::with_tls(socket()?, acceptor)
     } else {
-        shared.sockets.listen(address)?.into()
+        socket()?.into()
     };
     let settings = shared.ingress();
     Ok(listener.with_idle_timeout(settings.idle_timeout).behind(settings.proxy_protocol_from.clone()))
