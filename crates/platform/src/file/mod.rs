@@ -11,6 +11,7 @@ mod schema;
 mod watch;
 
 pub use orders::{Ordered, orders, pruned_orders, read_orders};
+pub use watch::Watch;
 
 use crate::file::history::History;
 use crate::file::ingress::Ingress;

@@ -1,7 +1,8 @@
-//! Detects changes of a file by watching its directory. The caller also polls the file's
+//! Detects changes of files by watching their directories. The caller also polls the files'
 //! metadata, because network file systems send no events for remote writes.
 
 use notify::{Config, EventKindMask, RecommendedWatcher, RecursiveMode, Watcher};
+use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -13,6 +14,9 @@ const HINT_EVERY: Duration = Duration::from_millis(2);
 
 /// Timestamps are coarse, so a file this young may change again with the same metadata.
 const FRESH: Duration = Duration::from_millis(100);
+
+/// How often a [`Watch`] polls where the kernel may not report changes.
+const POLL_EVERY: Duration = Duration::from_millis(500);
 
 /// The metadata that identifies one version of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,12 +47,57 @@ impl Mark {
     }
 }
 
-/// Watches a file's folder.
+/// Tells when any of several files has changed, been replaced or gone, following symlinks.
+pub struct Watch {
+    eye: Eye,
+    /// Each file's version as of the last [`Watch::settle`].
+    marks: BTreeMap<PathBuf, Option<Mark>>,
+}
+
+impl Watch {
+    /// Starts from the files as they are now.
+    pub fn on(paths: Vec<PathBuf>) -> Watch {
+        Watch { marks: paths.iter().map(|path| (path.clone(), Mark::of(path))).collect(), eye: Eye::on_all(paths) }
+    }
+
+    /// Replaces the files. A new one counts as changed, because it may have been read before.
+    pub fn set(&mut self, paths: Vec<PathBuf>) {
+        self.marks = paths.iter().map(|path| (path.clone(), self.marks.get(path).cloned().flatten())).collect();
+        self.eye.paths = paths;
+    }
+
+    fn differs(&self) -> bool {
+        self.marks.iter().any(|(path, mark)| Mark::of(path) != *mark)
+    }
+
+    /// Waits until a file differs from what [`Watch::settle`] last saw.
+    pub async fn touched(&mut self) {
+        loop {
+            self.eye.follow();
+            if self.differs() {
+                return;
+            }
+            self.eye.hint(if self.eye.sees() { super::LOOK_SELDOM } else { POLL_EVERY }).await;
+            // Apps may write to the same directory all the time.
+            tokio::time::sleep(FRESH / 2).await;
+        }
+    }
+
+    /// Waits until the files have stopped changing, so that a save in several steps is read once.
+    pub async fn settle(&mut self) {
+        while self.differs() {
+            self.marks.iter_mut().for_each(|(path, mark)| *mark = Mark::of(path));
+            tokio::time::sleep(FRESH * 2).await;
+        }
+    }
+}
+
+/// Watches the folders of some files.
 pub(super) struct Eye {
-    path: PathBuf,
-    /// The folders that are watched: the file's own, and the one that it lies
+    paths: Vec<PathBuf>,
+    /// The folders that are watched: a file's own, and the one that it lies
     /// in if it is a link. The same places may be other folders later.
-    folders: [Option<Place>; 2],
+    folders: Vec<Option<Place>>,
     watcher: Option<RecommendedWatcher>,
     /// Coalesces any number of events into one wake-up.
     changed: Arc<Notify>,
@@ -65,7 +114,11 @@ const LOCAL: [u64; 8] =
 impl Eye {
     /// On the folder rather than the file, which may be replaced.
     pub(super) fn on(path: &Path) -> Eye {
-        let mut eye = Eye { path: path.to_owned(), folders: [None, None], watcher: None, changed: Arc::default() };
+        Eye::on_all(vec![path.to_owned()])
+    }
+
+    fn on_all(paths: Vec<PathBuf>) -> Eye {
+        let mut eye = Eye { paths, folders: Vec::new(), watcher: None, changed: Arc::default() };
         eye.follow();
         eye
     }
@@ -73,16 +126,16 @@ impl Eye {
     /// Renews the watches if a directory was replaced or the symlink changed; returns whether it did.
     pub(super) fn follow(&mut self) -> bool {
         let folders = self.places();
-        let now = folders.each_ref().map(|folder| place(folder.as_deref()?));
+        let now: Vec<_> = folders.iter().map(|folder| place(folder)).collect();
         if self.watcher.is_some() && now == self.folders {
             return false;
         }
         // A watcher starts a thread, so do not try on every poll while the directory is missing.
-        if now[0].is_none() {
+        if now.contains(&None) {
             self.watcher = None;
             return true;
         }
-        let watched = watch(folders.iter().flatten().map(|folder| &**folder), self.changed.clone());
+        let watched = watch(folders.iter().map(|folder| &**folder), self.changed.clone());
         if let Err(error) = &watched
             && self.watcher.is_some()
         {
@@ -92,10 +145,9 @@ impl Eye {
         true
     }
 
-    fn places(&self) -> [Option<PathBuf>; 2] {
-        let folder = super::folder(&self.path).to_owned();
-        let linked = self.path.is_symlink().then(|| self.path.canonicalize().ok()).flatten();
-        [Some(folder), linked.and_then(|file| Some(file.parent()?.to_owned()))]
+    fn places(&self) -> BTreeSet<PathBuf> {
+        let linked = self.paths.iter().filter(|path| path.is_symlink()).flat_map(|path| path.canonicalize());
+        self.paths.iter().cloned().chain(linked).map(|file| super::folder(&file).to_owned()).collect()
     }
 
     /// Whether every change of the file produces an event.
@@ -104,7 +156,7 @@ impl Eye {
             let seen = rustix::fs::statfs(folder).ok().and_then(|seen| u64::try_from(seen.f_type).ok());
             seen.is_some_and(|kind| LOCAL.contains(&kind))
         };
-        self.watcher.is_some() && self.places().iter().flatten().all(local)
+        self.watcher.is_some() && self.places().iter().all(local)
     }
 
     /// Ready when something may have changed, at the latest after `longest`.

@@ -31,6 +31,11 @@ impl Signals {
         Ok(Signals { term: signal(SignalKind::terminate())?, interrupt: signal(SignalKind::interrupt())?, hangup })
     }
 
+    /// For a program that gives HUP another meaning.
+    pub fn without_hangup(self) -> Signals {
+        Signals { hangup: None, ..self }
+    }
+
     /// The next signal. HUP counts only as the first: a closing terminal can send
     /// it twice, and a second signal would cut the drain short.
     pub async fn next(&mut self) -> Ending {
