@@ -5,6 +5,7 @@
 //! | the socket directory and its permissions | [`folder`] |
 //! | status, metrics and health | [`mod@report`] |
 //! | gauges computed at scrape time | [`gauges`] |
+//! | logs, and waking, stopping and restarting a service | [`services`] |
 //!
 //! It serves `/status` (JSON), `/why/NAME` (JSON or text), `/metrics` (Prometheus text),
 //! `/healthz` and `/record`, which streams until the client disconnects.
@@ -12,7 +13,9 @@
 pub(crate) mod folder;
 mod gauges;
 pub(crate) mod report;
+mod services;
 
+use crate::instance::actions::Actions;
 use anyhow::Context;
 use autoscaler::Autoscaler;
 use autoscaler::diagnostics::record::answer::{self as recording, Body};
@@ -40,7 +43,7 @@ use tokio::sync::Semaphore;
 
 /// Connections at a time; further ones wait in the socket's backlog.
 const CONNECTIONS_MAX: usize = 64;
-/// Maximum lifetime of a connection, unless it streams a recording.
+/// Maximum lifetime of a connection, unless it streams a recording or waits for an action.
 const CONNECTION_LIFE: Duration = Duration::from_secs(10);
 /// For the head of the request.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(2);
@@ -55,6 +58,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 pub(crate) struct Listener {
     listener: UnixListener,
     file: SocketFile,
+    actions: Option<Actions>,
 }
 
 /// The admin socket while it is served.
@@ -85,7 +89,7 @@ pub(crate) fn open() -> anyhow::Result<Listener> {
     let file = SocketFile(path);
     // The directory is already private; this protects the socket if it is moved.
     std::fs::set_permissions(&file.0, std::fs::Permissions::from_mode(0o600))?;
-    Ok(Listener { listener, file })
+    Ok(Listener { listener, file, actions: None })
 }
 
 /// Removes a stale socket left by an earlier process with the same ID.
@@ -100,11 +104,16 @@ fn clear(path: &Path) -> anyhow::Result<()> {
 }
 
 impl Listener {
+    /// Also serves the routes of [`services`].
+    pub(crate) fn with_actions(self, actions: Actions) -> Listener {
+        Listener { actions: Some(actions), ..self }
+    }
+
     /// Serves requests until the returned handle is closed or dropped.
     pub(crate) fn serve(self, source: Source) -> Admin {
         let shutdown = Shutdown::new();
         let autoscaler = source.autoscaler().clone();
-        let accepting = accept(self.listener, Arc::new(source), shutdown.clone());
+        let accepting = accept(self.listener, Arc::new(source), self.actions, shutdown.clone());
         tokio::spawn(accepting);
         Admin { shutdown, autoscaler, _file: self.file }
     }
@@ -125,7 +134,7 @@ impl Drop for Admin {
     }
 }
 
-async fn accept(listener: UnixListener, source: Arc<Source>, shutdown: Shutdown) {
+async fn accept(listener: UnixListener, source: Arc<Source>, actions: Option<Actions>, shutdown: Shutdown) {
     let free = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
         let Ok(permit) = free.clone().acquire_owned().await else { return };
@@ -137,10 +146,10 @@ async fn accept(listener: UnixListener, source: Arc<Source>, shutdown: Shutdown)
             tokio::time::sleep(ACCEPT_PAUSE).await;
             continue;
         };
-        let (source, ending) = (source.clone(), shutdown.clone());
+        let (source, actions, ending) = (source.clone(), actions.clone(), shutdown.clone());
         shutdown.spawn(async move {
             tokio::select! {
-                () = connection(stream, source, &ending) => {}
+                () = connection(stream, source, actions.as_ref(), &ending) => {}
                 () = ending.stopping() => {}
             }
             drop(permit);
@@ -148,15 +157,21 @@ async fn accept(listener: UnixListener, source: Arc<Source>, shutdown: Shutdown)
     }
 }
 
-async fn connection(stream: UnixStream, source: Arc<Source>, shutdown: &Shutdown) {
-    let is_recording = AtomicBool::new(false);
+async fn connection(stream: UnixStream, source: Arc<Source>, actions: Option<&Actions>, shutdown: &Shutdown) {
+    let is_long = AtomicBool::new(false);
     let service = service_fn(|request: Request<Incoming>| {
         let source = source.clone();
-        let is_recording = &is_recording;
+        let is_long = &is_long;
         async move {
             let uri = request.uri();
+            is_long.store(request.method() == Method::POST, Ordering::Relaxed);
+            if let Some(actions) = actions
+                && let Some(answer) = services::answer(actions, request.method(), uri).await
+            {
+                return Ok(answer.map(Either::Left));
+            }
             let answer: Response<Body> = if uri.path() == recording::PATH && request.method() == Method::GET {
-                is_recording.store(true, Ordering::Relaxed);
+                is_long.store(true, Ordering::Relaxed);
                 recording::answer(source.autoscaler(), uri.query().unwrap_or_default())
             } else {
                 answer(&source, request.method(), uri).await.map(Either::Left)
@@ -188,7 +203,7 @@ async fn connection(stream: UnixStream, source: Arc<Source>, shutdown: &Shutdown
             }
             () = &mut life, if !is_old => {
                 is_old = true;
-                if !is_recording.load(Ordering::Relaxed) {
+                if !is_long.load(Ordering::Relaxed) {
                     return;
                 }
             }

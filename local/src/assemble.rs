@@ -1,5 +1,7 @@
 //! Starts and connects the process platform, sidecars, activator and autoscaler.
 
+use crate::instance::actions::Actions;
+use crate::instance::logs::Logs;
 use crate::instance::overview::Overview;
 use crate::settings::Settings;
 use crate::sidecars::Sidecars;
@@ -7,8 +9,9 @@ use activator::Activator;
 use anyhow::Context;
 use autoscaler::Autoscaler;
 use metrics_exporter_prometheus::PrometheusHandle;
+use parking_lot::Mutex;
 use platform::Platform;
-use platform::process::{self, Control, GuardCommand};
+use platform::process::{self, Control, GuardCommand, Sink};
 use plumbing::config::http1::Http1;
 use plumbing::net::fds::Budget;
 use plumbing::runtime::shutdown::Shutdown;
@@ -18,7 +21,7 @@ use plumbing::telemetry::{metrics, stats};
 use policy::collect::Silence;
 use policy::world::{Holding, Snapshot};
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
@@ -40,8 +43,8 @@ pub(crate) struct Components {
     /// Changes the revisions, and knows their processes.
     pub(crate) pods: Control,
     /// What `up` has made of its files.
-    #[allow(dead_code, reason = "the status report is about to read it")]
     pub(crate) overview: watch::Sender<Overview>,
+    pub(crate) actions: Actions,
     front: Shutdown,
     served: tokio::task::JoinHandle<()>,
     platform_stop: CancellationToken,
@@ -89,9 +92,12 @@ pub(crate) fn start(
     let mut config = process::Config::new(settings.services.clone(), settings.routes.clone(), guard);
     config.max_pods = settings.max_pods;
     config.probing.attempt = settings.readiness_timeout;
+    let (logs, known) = (Arc::<Mutex<Logs>>::default(), Arc::<OnceLock<Control>>::default());
+    config.output.sink = keeping(config.output.sink, logs.clone(), known.clone());
     let (Platform { world, orders, ended }, pods) =
         process::start_controlled(config, settings.processes.clone(), links, platform_stop.clone())
             .context("cannot start the process platform")?;
+    let _ = known.set(pods.clone());
     let sidecars =
         Sidecars { workers: workers.clone(), stats: sink.clone(), pods: pods.clone(), settings: settings.clone() };
     let sidecar_task = critical::spawn("sidecar", sidecars.run(requests)).abort_handle();
@@ -106,18 +112,29 @@ pub(crate) fn start(
         critical::spawn("autoscaler", autoscaler::run(autoscaler.clone(), links, control.clone())).abort_handle();
 
     let front = Shutdown::new();
-    let activator = Activator::new(activator_config(&settings), sink, holding);
+    let activator = Activator::new(activator_config(&settings), sink.clone(), holding);
     let links = activator::Links { world: world.clone(), workers };
     let sockets = activator::Sockets { serving: listener.into_iter().map(Into::into).collect() };
     let served = critical::spawn("activator", activator::run(activator.clone(), sockets, links, front.clone()));
 
+    let overview = watch::Sender::default();
+    let actions = Actions {
+        activator: activator.clone(),
+        autoscaler: autoscaler.clone(),
+        world: world.clone(),
+        overview: overview.subscribe(),
+        pods: pods.clone(),
+        stats: sink,
+        logs,
+    };
     Ok(Components {
         address,
         activator,
         autoscaler,
         world,
         pods,
-        overview: watch::Sender::default(),
+        overview,
+        actions,
         front,
         served,
         platform_stop,
@@ -127,6 +144,16 @@ pub(crate) fn start(
         recorder,
         autoscaler_task,
         sidecar_task,
+    })
+}
+
+/// Also keeps the apps' lines in `logs`, by the service that `pods` names.
+fn keeping(sink: Sink, logs: Arc<Mutex<Logs>>, pods: Arc<OnceLock<Control>>) -> Sink {
+    Arc::new(move |line| {
+        if let Some((service, _)) = pods.get().and_then(|pods| pods.service(line.revision)) {
+            logs.lock().push(service.spec.service.clone(), line);
+        }
+        sink(line);
     })
 }
 

@@ -17,6 +17,20 @@ pub(crate) enum Command {
     /// Run a command as a service that scales with load, down to zero.
     #[command(after_help = crate::run::flags::NOTES)]
     Run(Box<crate::run::flags::RunFlags>),
+    /// Run the Knative Services in YAML files, and follow their edits.
+    #[command(after_help = crate::up::NOTES)]
+    Up(Box<crate::up::UpFlags>),
+    /// Validate files for `up` with the same flags, without running anything.
+    #[command(after_help = "Exit codes: 0 if the files are valid, 1 if not, 64 for invalid usage.")]
+    Check(Box<crate::up::UpFlags>),
+    /// Print the recent output of local services.
+    Logs(crate::daily::LogsFlags),
+    /// Start a local service, and wait until it is ready.
+    Wake(crate::daily::ActionFlags),
+    /// Stop a local service's pods once their requests have finished.
+    Sleep(crate::daily::ActionFlags),
+    /// Replace a local service's pods without losing a request.
+    Restart(crate::daily::ActionFlags),
     /// Watch a built-in app scale up from zero and back down.
     Demo(crate::demo::DemoFlags),
     /// Show the pods, load and requests of running services.

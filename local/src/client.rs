@@ -3,7 +3,7 @@
 use anyhow::Context;
 use bytes::Bytes;
 use http::header::HOST;
-use http::{Request, Response, StatusCode};
+use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Empty, Limited};
 use hyper::body::Incoming;
 use hyper::client::conn::http1;
@@ -75,7 +75,7 @@ pub(crate) async fn get_all(ports: Vec<Port>, path: &str, limit: Duration) -> Ve
 }
 
 pub(crate) async fn get(port: &Port, path: &str, limit: Duration) -> Reply {
-    match tokio::time::timeout(limit, connect_and_get(port, path)).await {
+    match tokio::time::timeout(limit, request(port, Method::GET, path)).await {
         Ok(Ok(Some((code, body)))) => Reply::Response(code, body),
         Ok(Ok(None)) => Reply::Gone,
         Ok(Err(error)) => Reply::Error(format!("{port}: {error:#}")),
@@ -83,16 +83,16 @@ pub(crate) async fn get(port: &Port, path: &str, limit: Duration) -> Reply {
     }
 }
 
-/// Returns `None` for a missing or stale socket, and removes a stale one.
-async fn connect_and_get(port: &Port, path: &str) -> anyhow::Result<Option<(StatusCode, Bytes)>> {
+/// Has no timeout. Returns `None` for a missing or stale socket, and removes a stale one.
+pub(crate) async fn request(port: &Port, method: Method, path: &str) -> anyhow::Result<Option<(StatusCode, Bytes)>> {
     let socket = match port {
         Port::Address(address) => {
             let stream = TcpStream::connect(address).await.context("cannot connect")?;
-            return exchange(stream, address, path).await.map(Some);
+            return exchange(stream, method, address, path).await.map(Some);
         }
         Port::Cluster(namespace, pod) => {
             let stream = crate::cluster::connect(namespace, pod).await.map_err(anyhow::Error::msg)?;
-            let response = exchange(stream, "localhost", path).await;
+            let response = exchange(stream, method, "localhost", path).await;
             return response.map(Some).context("no diagnostics; does it run Zeroscale's image?");
         }
         Port::Socket(socket) => socket,
@@ -109,14 +109,14 @@ async fn connect_and_get(port: &Port, path: &str) -> anyhow::Result<Option<(Stat
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(error.into()),
     };
-    exchange(stream, "zeroscale", path).await.map(Some)
+    exchange(stream, method, "zeroscale", path).await.map(Some)
 }
 
-async fn exchange<S>(stream: S, host: &str, path: &str) -> anyhow::Result<(StatusCode, Bytes)>
+async fn exchange<S>(stream: S, method: Method, host: &str, path: &str) -> anyhow::Result<(StatusCode, Bytes)>
 where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
-    let response = begin(stream, host, path).await?;
+    let response = send(stream, method, host, path).await?;
     Ok((response.status(), read_body(response, BODY_BYTES_MAX).await?))
 }
 
@@ -125,10 +125,17 @@ pub(crate) async fn begin<S>(stream: S, host: &str, path: &str) -> anyhow::Resul
 where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
+    send(stream, Method::GET, host, path).await
+}
+
+async fn send<S>(stream: S, method: Method, host: &str, path: &str) -> anyhow::Result<Response<Incoming>>
+where
+    S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
+{
     let (mut client, connection) = http1::handshake::<_, Empty<Bytes>>(TokioIo::new(stream)).await?;
     // Connection errors surface through the request and the body.
     tokio::spawn(connection);
-    let request = Request::get(path).header(HOST, host).body(Empty::new())?;
+    let request = Request::builder().method(method).uri(path).header(HOST, host).body(Empty::new())?;
     Ok(client.send_request(request).await?)
 }
 

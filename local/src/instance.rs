@@ -1,6 +1,8 @@
 //! The life of an instance, which `run` and `up` share: start, serve until a signal, shut down.
 
+pub(crate) mod actions;
 pub(crate) mod flags;
+pub(crate) mod logs;
 pub(crate) mod overview;
 pub(crate) mod sockets;
 pub(crate) mod state;
@@ -73,7 +75,8 @@ impl Instance {
     /// Serves until a signal arrives or a component fails.
     pub(crate) async fn serve(self, mut signals: Signals) -> ExitCode {
         let Instance { components, socket, state } = self;
-        let admin = socket.map(|socket| socket.serve(admin::Source::new(&components)));
+        let admin =
+            socket.map(|socket| socket.with_actions(components.actions.clone()).serve(admin::Source::new(&components)));
         if components.address.port() != 0 {
             log_writer::stdout().push(format!("zeroscale: listening on http://{}\n", components.address).as_bytes());
         }

@@ -3,6 +3,8 @@
 //! | command | module |
 //! | --- | --- |
 //! | `run` | [`run`]: flags to [`settings`], then an [`instance`] of the components in [`assemble`] |
+//! | `up`, `check` | [`up`] |
+//! | `logs`, `wake`, `sleep`, `restart` | [`daily`], over the admin socket |
 //! | `demo` | [`demo`] |
 //! | `status` | [`status`], over the admin socket (server: [`admin`], client: [`client`]) |
 //! | `why` | [`why`], over the admin socket or an admin port |
@@ -28,6 +30,7 @@ mod assemble;
 mod cli;
 mod client;
 mod cluster;
+mod daily;
 mod demo;
 mod explain;
 mod generate;
@@ -41,10 +44,13 @@ mod sidecars;
 mod simulate;
 mod status;
 mod ui;
+mod up;
 mod why;
 
 use clap::Parser;
 use cli::{Cli, Command};
+use instance::actions::Action;
+use instance::on_runtime;
 use std::process::ExitCode;
 
 /// The command line was wrong (`EX_USAGE`).
@@ -69,10 +75,16 @@ fn main() -> ExitCode {
     };
     match cli.command {
         Command::Run(flags) => run::main(&flags),
+        Command::Up(flags) => up::main(&flags),
+        Command::Check(flags) => up::check(&flags),
+        Command::Logs(flags) => exit_code(on_runtime(daily::logs(&flags))),
+        Command::Wake(flags) => exit_code(on_runtime(daily::act(Action::Wake, &flags))),
+        Command::Sleep(flags) => exit_code(on_runtime(daily::act(Action::Sleep, &flags))),
+        Command::Restart(flags) => exit_code(on_runtime(daily::act(Action::Restart, &flags))),
         Command::Demo(flags) => demo::main(&flags),
         Command::Status(flags) => status::main(&flags),
         Command::Why(flags) => why::main(&flags),
-        Command::Record(flags) => exit_code(run::on_runtime(record::record(&flags))),
+        Command::Record(flags) => exit_code(on_runtime(record::record(&flags))),
         Command::Explain(flags) => explain::main(&flags),
         Command::Simulate(flags) => simulate::main(&flags),
         Command::Ui(flags) => ui::main(&flags),

@@ -9,9 +9,13 @@ use std::io;
 use std::net::SocketAddr;
 use tokio::net::TcpListener;
 
-/// The sockets that were passed in, in order.
 #[derive(Debug)]
-pub(crate) struct Sockets(Vec<std::net::TcpListener>);
+pub(crate) struct Sockets {
+    /// Those that were passed in, in order.
+    passed: Vec<std::net::TcpListener>,
+    /// See [`Sockets::reserve`].
+    reserved: Option<TcpListener>,
+}
 
 impl Sockets {
     /// Takes them, and marks them close-on-exec. Call it before starting the guard.
@@ -28,24 +32,36 @@ impl Sockets {
             socket.set_nonblocking(true)?;
             sockets.push(socket);
         }
-        Ok(Sockets(sockets))
+        Ok(Sockets { passed: sockets, reserved: None })
     }
 
     /// The first socket that was passed in, or else one bound to `--listen`.
     ///
     /// # Errors
     /// If the address is not available.
-    pub(crate) fn main(&self, address: SocketAddr) -> anyhow::Result<TcpListener> {
-        let passed = self.0.first().map(std::net::TcpListener::local_addr).transpose()?;
+    pub(crate) fn main(&mut self, address: SocketAddr) -> anyhow::Result<TcpListener> {
+        let passed = self.passed.first().map(std::net::TcpListener::local_addr).transpose()?;
         self.on(passed.unwrap_or(address)).with_context(|| format!("cannot listen on {address} (--listen)"))
+    }
+
+    /// Opens [`Sockets::main`] for a later [`Sockets::on`], and returns its address.
+    ///
+    /// # Errors
+    /// If the address is not available.
+    pub(crate) fn reserve(&mut self, address: SocketAddr) -> anyhow::Result<SocketAddr> {
+        let socket = self.main(address)?;
+        Ok(self.reserved.insert(socket).local_addr()?)
     }
 
     /// The socket that was passed in for this port, or else one bound to the address.
     ///
     /// # Errors
     /// If the address is not available.
-    pub(crate) fn on(&self, address: SocketAddr) -> io::Result<TcpListener> {
-        match self.0.iter().find(|socket| socket.local_addr().is_ok_and(|own| own.port() == address.port())) {
+    pub(crate) fn on(&mut self, address: SocketAddr) -> io::Result<TcpListener> {
+        if let Some(socket) = self.reserved.take_if(|socket| socket.local_addr().is_ok_and(|own| own == address)) {
+            return Ok(socket);
+        }
+        match self.passed.iter().find(|socket| socket.local_addr().is_ok_and(|own| own.port() == address.port())) {
             Some(socket) => TcpListener::from_std(socket.try_clone()?),
             None => listen(address),
         }

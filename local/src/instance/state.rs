@@ -4,6 +4,7 @@
 use super::flags::InstanceFlags;
 use crate::settings::Settings;
 use autoscaler::Autoscaler;
+use parking_lot::Mutex;
 use plumbing::runtime::clock;
 use std::convert::Infallible;
 use std::fs::{self, DirBuilder, File};
@@ -11,7 +12,7 @@ use std::io::{self, BufReader, BufWriter, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 const HISTORY: &str = "history.jsonl";

@@ -1,0 +1,47 @@
+//! The routes for daily use: `GET /logs[/NAME]`, `GET /services/NAME` and `POST /services/NAME/ACTION`.
+
+use super::{json, plain};
+use crate::instance::actions::{Action, Actions};
+use bytes::Bytes;
+use http::{Method, Response, StatusCode, Uri};
+use http_body_util::Full;
+
+/// `None` for any other request.
+pub(super) async fn answer(actions: &Actions, method: &Method, uri: &Uri) -> Option<Response<Full<Bytes>>> {
+    let path: Vec<&str> = uri.path().split('/').skip(1).collect();
+    let unknown = || plain(StatusCode::NOT_FOUND, "no such service\n");
+    let number = |name: &str| uri.query()?.split('&').find_map(|pair| pair.strip_prefix(name)?.parse::<u64>().ok());
+    let logs = |service| {
+        let tail = number("tail=").and_then(|tail| tail.try_into().ok()).unwrap_or(usize::MAX);
+        let page = actions.logs.lock().page(service, number("after=").unwrap_or(0), tail);
+        json(StatusCode::OK, &page)
+    };
+    let is_service = |name: &str| actions.world.borrow().revisions.values().any(|view| *view.spec.service == *name);
+    Some(match (method, &path[..]) {
+        (&Method::GET, ["logs"]) => logs(None),
+        // A removed service's last lines may say why it was removed.
+        (&Method::GET, ["logs", name]) if is_service(name) || actions.logs.lock().has(name) => logs(Some(name)),
+        (&Method::GET, ["logs", _]) => unknown(),
+        (_, ["services", name, ..]) if actions.named(name).is_empty() => unknown(),
+        (&Method::GET, ["services", name]) => {
+            json(StatusCode::OK, &Vec::from_iter(actions.named(name).into_iter().map(|id| id.name)))
+        }
+        (&Method::POST, ["services", name, action]) => {
+            let action = Action::ALL.into_iter().find(|known| known.name() == *action)?;
+            let had_pods = {
+                let world = actions.world.borrow().clone();
+                actions.named(name).iter().any(|id| world.revisions.get(id).is_some_and(|view| !view.pods.is_empty()))
+            };
+            let state = match action {
+                Action::Wake => "is awake",
+                Action::Restart if had_pods => "has restarted",
+                Action::Sleep | Action::Restart => "is asleep",
+            };
+            match actions.perform(action, name).await {
+                Ok(()) => plain(StatusCode::OK, &format!("{name} {state}\n")),
+                Err(why) => plain(StatusCode::CONFLICT, &format!("{why}\n")),
+            }
+        }
+        _ => return None,
+    })
+}

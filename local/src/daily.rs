@@ -1,0 +1,136 @@
+//! `zeroscale wake`, `sleep`, `restart` and `logs`: clients of the local instances' admin sockets.
+
+use crate::admin::folder;
+use crate::client::{self, Port, Reply};
+use crate::instance::actions::Action;
+use crate::instance::logs::{Entry, Page};
+use anyhow::{anyhow, bail, ensure};
+use http::{Method, StatusCode};
+use std::io::{self, Write};
+use std::time::Duration;
+
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// How often `logs --follow` asks for new lines.
+const FOLLOW_EVERY: Duration = Duration::from_millis(100);
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct ActionFlags {
+    /// Service or revision name
+    #[arg(value_name = "NAME", value_parser = name)]
+    name: String,
+    /// Use this admin socket [default: the local instance that has the service]
+    #[arg(long, value_name = "PATH")]
+    admin: Option<String>,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct LogsFlags {
+    /// Show only this service
+    #[arg(value_name = "NAME", value_parser = name)]
+    name: Option<String>,
+    /// Keep printing new lines until the instance exits
+    #[arg(short, long)]
+    follow: bool,
+    /// Start with this many of each instance's most recent lines
+    #[arg(short = 'n', long, value_name = "N", default_value_t = 1000)]
+    tail: u64,
+    /// Use this admin socket [default: all local instances]
+    #[arg(long, value_name = "PATH")]
+    admin: Option<String>,
+}
+
+/// Accepts a name as `status` shows it, or a service's host name.
+fn name(text: &str) -> Result<String, String> {
+    let name = text.trim_start_matches("default/").trim_end_matches(".localhost").to_ascii_lowercase();
+    let valid = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
+    if valid { Ok(name) } else { Err("a name consists of letters, digits and `-`".into()) }
+}
+
+/// The instances that respond to `path` with 200, and their bodies. There is at least one.
+async fn find(admin: Option<&str>, path: &str, name: Option<&str>) -> anyhow::Result<Vec<(Port, bytes::Bytes)>> {
+    let ports = match admin {
+        Some(admin) => vec![Port::parse(admin)],
+        None => folder::sockets()?.into_iter().map(Port::Socket).collect(),
+    };
+    let (mut found, mut running) = (Vec::new(), false);
+    for (reply, port) in client::get_all(ports.clone(), path, TIMEOUT).await.into_iter().zip(ports) {
+        running |= !matches!(reply, Reply::Gone);
+        match reply {
+            Reply::Response(StatusCode::OK, body) => found.push((port, body)),
+            Reply::Error(error) => report!("{error}"),
+            Reply::Response(..) | Reply::Gone => {}
+        }
+    }
+    match name {
+        _ if !found.is_empty() => Ok(found),
+        Some(name) if running => bail!("no service is named {name}; `zeroscale status` lists them"),
+        _ => bail!("no instance of `zeroscale up` or `zeroscale run` is running"),
+    }
+}
+
+pub(crate) async fn act(action: Action, ActionFlags { name, admin }: &ActionFlags) -> anyhow::Result<()> {
+    let found = find(admin.as_deref(), &format!("/services/{name}"), Some(name)).await?;
+    let ports: Vec<String> = found.iter().map(|(port, _)| port.to_string()).collect();
+    ensure!(ports.len() == 1, "several instances have {name}; choose one with --admin: {}", ports.join(", "));
+    let response = client::request(&found[0].0, Method::POST, &format!("/services/{name}/{}", action.name())).await?;
+    let (status, body) = response.ok_or_else(|| anyhow!("the instance has exited"))?;
+    let text = printable(String::from_utf8_lossy(&body).trim_end());
+    ensure!(status == StatusCode::OK, "cannot {} {name}: {text}", action.name());
+    // The action is done, whether or not anybody reads this.
+    let _ = writeln!(io::stdout(), "{text}");
+    Ok(())
+}
+
+pub(crate) async fn logs(flags: &LogsFlags) -> anyhow::Result<()> {
+    let path = flags.name.as_ref().map_or("/logs".to_owned(), |name| format!("/logs/{name}"));
+    let first = format!("{path}?tail={}", flags.tail);
+    let mut pages = Vec::new();
+    for (port, body) in find(flags.admin.as_deref(), &first, flags.name.as_deref()).await? {
+        pages.push((port, Page { incomplete: false, ..serde_json::from_slice(&body)? }));
+    }
+    while !pages.is_empty() {
+        match print(&pages) {
+            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => break,
+            printed => printed?,
+        }
+        if !flags.follow {
+            break;
+        }
+        tokio::time::sleep(FOLLOW_EVERY).await;
+        for (port, Page { last, .. }) in std::mem::take(&mut pages) {
+            match client::get(&port, &format!("{path}?after={last}"), TIMEOUT).await {
+                Reply::Response(StatusCode::OK, body) => pages.push((port, serde_json::from_slice(&body)?)),
+                Reply::Response(..) | Reply::Gone => {}
+                // An instance that is exiting is gone next time.
+                Reply::Error(_) => pages.push((port, Page { lines: Vec::new(), last, incomplete: false })),
+            }
+        }
+    }
+    Ok(())
+}
+
+fn print(pages: &[(Port, Page)]) -> io::Result<()> {
+    if pages.iter().any(|(_, page)| page.incomplete) {
+        report!("some lines were dropped before they could be shown");
+    }
+    let mut lines: Vec<&Entry> = pages.iter().flat_map(|(_, page)| &page.lines).collect();
+    lines.sort_by_key(|line| line.unix_millis);
+    let (mut out, zone) = (io::BufWriter::new(io::stdout().lock()), jiff::tz::TimeZone::system());
+    for line in lines {
+        let time = jiff::Timestamp::from_millisecond(line.unix_millis).unwrap_or_default().to_zoned(zone.clone());
+        writeln!(out, "{} {} | {}", time.strftime("%b %d %H:%M:%S"), printable(&line.pod), printable(&line.text))?;
+    }
+    out.flush()
+}
+
+/// Escapes control characters, so that an app's or a file's text cannot drive the terminal.
+pub(crate) fn printable(text: &str) -> String {
+    text.chars().fold(String::new(), |mut shown, character| {
+        if character.is_control() && character != '\t' {
+            shown.extend(character.escape_default());
+        } else {
+            shown.push(character);
+        }
+        shown
+    })
+}

@@ -1,0 +1,136 @@
+//! `zeroscale up` serves the Knative Services in some files, and `zeroscale check` validates them.
+//!
+//! | job | module |
+//! | --- | --- |
+//! | reading the files | [`watch`], [`yaml`], [`manifest`], [`template`], [`traffic`], [`annotations`] |
+//! | naming revisions and resolving their settings | [`ledger`], [`revision`] |
+//! | applying an edit | [`rollout`], [`ports`] |
+
+mod annotations;
+mod ledger;
+mod manifest;
+mod ports;
+mod revision;
+mod rollout;
+mod template;
+mod traffic;
+mod watch;
+mod yaml;
+
+use crate::daily::printable;
+use crate::instance::flags::InstanceFlags;
+use crate::instance::sockets::Sockets;
+use crate::instance::state::{self, State};
+use crate::instance::{self, Instance};
+use crate::settings::Settings;
+use activator::IngressSettings;
+use ledger::Ledger;
+use manifest::Manifest;
+use plumbing::config::env::Env;
+use plumbing::runtime::critical;
+use plumbing::runtime::signals::Signals;
+use ports::Ports;
+use revision::Defaults;
+use rollout::Rollout;
+use std::collections::BTreeSet;
+use std::io::Write;
+use std::path::PathBuf;
+use std::process::ExitCode;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::mpsc;
+
+pub(crate) const NOTES: &str = "\
+Each service answers at http://NAME.localhost:PORT. The files are read again when they change, and on SIGHUP.
+
+Exit codes: 0 after SIGTERM, 1 on failure or for an invalid file, 64 for invalid usage, 130 after Ctrl-C.";
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct UpFlags {
+    /// YAML files with Knative Services
+    #[arg(required = true, value_name = "FILE")]
+    files: Vec<PathBuf>,
+    #[command(flatten)]
+    instance: InstanceFlags,
+}
+
+impl UpFlags {
+    /// An instance is known by its files, in any order.
+    fn state(&self) -> Option<PathBuf> {
+        let files: BTreeSet<PathBuf> = self.files.iter().flat_map(std::path::absolute).collect();
+        state::place(self.instance.state_dir.as_deref(), &Vec::from_iter(files))
+    }
+
+    /// Only an edit may leave no service.
+    fn not_empty(&self, manifest: Manifest) -> Result<Manifest, Vec<String>> {
+        let error = |file: &PathBuf| format!("{}: there is no Service of serving.knative.dev/v1", file.display());
+        let is_empty = manifest.services.is_empty() && manifest.listeners.is_empty();
+        if is_empty { Err(self.files.iter().map(error).collect()) } else { Ok(manifest) }
+    }
+}
+
+/// Validates as `up` would with the same flags, without opening ports or starting anything.
+pub(crate) fn check(flags: &UpFlags) -> ExitCode {
+    let (manifest, _) = manifest::read(&flags.files, &Defaults::new(&flags.instance));
+    let checked = manifest.and_then(|manifest| flags.not_empty(manifest)).and_then(|manifest| {
+        manifest.skipped.iter().for_each(|note| report!("{}", printable(note)));
+        Ledger::load(flags.state().as_deref()).with(&manifest, &BTreeSet::new())
+    });
+    let (ledger, traffic) = match checked {
+        Ok(checked) => checked,
+        Err(errors) => return fail(&errors),
+    };
+    let mut text = String::new();
+    for (service, shares) in &traffic {
+        for share in shares {
+            let command = ledger.template(service, &share.revision).map(|template| template.command.join(" "));
+            let tag = share.tag.as_ref().map(|tag| format!(", tag {tag}")).unwrap_or_default();
+            let command = printable(&command.unwrap_or_default());
+            text += &format!("{service}: {}% to {}{tag}: {command}\n", share.percent, share.revision);
+        }
+    }
+    // A closed pipe does not make the files invalid.
+    let _ = std::io::stdout().write_all(text.as_bytes());
+    ExitCode::SUCCESS
+}
+
+fn fail(errors: &[String]) -> ExitCode {
+    errors.iter().for_each(|error| report!("{error}"));
+    ExitCode::FAILURE
+}
+
+pub(crate) fn main(flags: &UpFlags) -> ExitCode {
+    let mut errors = Vec::new();
+    let settings = Settings::new(&flags.instance, &mut errors);
+    let settings = if errors.is_empty() { Ok(settings) } else { Err(errors) };
+    instance::main(&flags.instance, settings, async |settings| serve(flags, settings).await)
+}
+
+async fn serve(flags: &UpFlags, settings: Settings) -> anyhow::Result<ExitCode> {
+    let (signals, hangup) = (Signals::new()?.without_hangup(), signal(SignalKind::hangup())?);
+    let mut sockets = Sockets::inherit()?;
+    let mut env = Env::new(std::env::vars_os());
+    let mut ingress = IngressSettings::read(&mut env);
+    ingress.trust = settings.trust.clone();
+    let ingress = env.finish(ingress).map_err(|errors| anyhow::anyhow!("{errors}"))?;
+
+    let defaults = Defaults::new(&flags.instance);
+    let mut files = watch::Files::new(flags.files.clone(), defaults);
+    let manifest = match files.read().await.and_then(|manifest| flags.not_empty(manifest)) {
+        Ok(manifest) => manifest,
+        Err(errors) => return Ok(fail(&errors)),
+    };
+    let address = sockets.reserve(flags.instance.listen)?;
+    let (state, ledger) = (State::open(flags.state()), Ledger::load(flags.state().as_deref()));
+    let mut instance = Instance::start(settings, None, state.clone())?;
+    instance.components.address = address;
+    instance.components.activator.configure_ingress(ingress);
+    let mut rollout = Rollout::new(&instance.components, defaults, state, ledger, Ports::new(address, sockets));
+    if let Err(errors) = rollout.apply(manifest).await {
+        instance.components.stop().await;
+        return Ok(fail(&errors));
+    }
+    let (edits, edited) = mpsc::channel(1);
+    critical::spawn("file watcher", files.follow(instance.components.overview.subscribe(), hangup, edits));
+    critical::spawn("rollout", rollout.run(edited));
+    Ok(instance.serve(signals).await)
+}

@@ -1,0 +1,67 @@
+//! The annotations of a Service and of its template.
+
+use super::yaml::Field;
+use knative::annotations::{Annotations, keys};
+use routes::ServiceRules;
+
+pub(super) const LOCAL_COMMAND: &str = "zeroscale.dev/local-command";
+pub(super) const SLEEP_AFTER: &str = "zeroscale.dev/sleep-after";
+pub(super) const PORT: &str = "zeroscale.dev/port";
+pub(super) const HOSTS: &str = "zeroscale.dev/hosts";
+const STATIC_RESPONSES: &str = "zeroscale.dev/static-responses";
+const WAITING_PAGE: &str = "zeroscale.dev/waiting-page";
+const AFFINITY: &str = "zeroscale.dev/affinity";
+const OURS: [&str; 7] = [LOCAL_COMMAND, SLEEP_AFTER, PORT, HOSTS, STATIC_RESPONSES, WAITING_PAGE, AFFINITY];
+
+const AUTOSCALING: &str = "autoscaling.knative.dev/";
+
+/// Both places. Ours may be in either, and the template's wins.
+pub(super) struct Own<'a> {
+    service: Field<'a>,
+    template: Field<'a>,
+}
+
+impl<'a> Own<'a> {
+    /// Reports misspelled and misplaced annotations, which would otherwise do nothing.
+    pub(super) fn new(service: Field<'a>, template: Field<'a>) -> Own<'a> {
+        let scaling = || keys::ALL.iter().flat_map(|key| [Some(key.name), key.old]).flatten();
+        for (key, field) in service.entries().chain(template.entries()) {
+            if key.starts_with("zeroscale.dev/") && !OURS.contains(&key) {
+                field.unknown(key, OURS.into_iter());
+            } else if key.starts_with(AUTOSCALING) && !scaling().any(|known| known == key) {
+                field.unknown(key, scaling());
+            }
+        }
+        for (_, field) in service.entries().filter(|(key, _)| key.starts_with(AUTOSCALING)) {
+            field.error("belongs under spec.template.metadata.annotations");
+        }
+        Own { service, template }
+    }
+
+    pub(super) fn get(&self, key: &str) -> Field<'a> {
+        let own = self.template.get(key);
+        if own.exists() { own } else { Some(self.service.get(key)).filter(Field::exists).unwrap_or(own) }
+    }
+
+    /// Those whose change makes a new revision.
+    pub(super) fn of_revision(&self) -> Annotations {
+        let others = self.template.entries().filter(|(key, _)| !OURS.contains(key));
+        let all = others.chain([(SLEEP_AFTER, self.get(SLEEP_AFTER))]);
+        all.filter_map(|(key, field)| Some((key.to_owned(), field.text()?.trim().to_owned()))).collect()
+    }
+
+    /// The wake rules and affinity, written as for the ingress.
+    pub(super) fn rules(&self) -> ServiceRules {
+        let rules = ServiceRules {
+            static_responses: self.get(STATIC_RESPONSES).embedded(|field| field.typed()).unwrap_or_default(),
+            waiting_page: self.get(WAITING_PAGE).embedded(|field| field.typed()),
+            affinity: self.get(AFFINITY).embedded(|field| field.typed()),
+        };
+        if let Err(error) = rules.validate() {
+            let keys = [("static", STATIC_RESPONSES), ("waiting", WAITING_PAGE)];
+            self.get(keys.iter().find(|(start, _)| error.starts_with(start)).map_or(AFFINITY, |key| key.1))
+                .error(error);
+        }
+        rules
+    }
+}

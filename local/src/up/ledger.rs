@@ -1,0 +1,134 @@
+//! Names revisions and remembers their templates, so that `traffic` can refer to earlier ones.
+
+use super::manifest::{Manifest, Service};
+use super::template::Template;
+use super::yaml::Errors;
+use crate::instance::overview::Share;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, BufReader};
+use std::path::Path;
+use std::sync::Arc;
+
+/// In the state directory.
+pub(super) const FILE: &str = "revisions.json";
+/// Revisions remembered per service, beside those in use.
+const KEPT: usize = 10;
+
+/// By service.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Ledger {
+    services: BTreeMap<String, Lineage>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+struct Lineage {
+    /// The number in the last generated name.
+    generation: u32,
+    /// The latest is last.
+    revisions: Vec<(String, Arc<Template>)>,
+}
+
+/// Each service's traffic, with the revisions named.
+pub(super) type Traffic = BTreeMap<String, Vec<Share>>;
+
+impl Ledger {
+    /// Empty if nothing usable was saved.
+    pub(super) fn load(state: Option<&Path>) -> Ledger {
+        let Some(path) = state.map(|folder| folder.join(FILE)) else { return Ledger::default() };
+        let read = std::fs::File::open(&path).and_then(|file| Ok(serde_json::from_reader(BufReader::new(file))?));
+        read.unwrap_or_else(|error| {
+            if error.kind() != io::ErrorKind::NotFound {
+                tracing::warn!(file = %path.display(), %error, "cannot read the earlier revisions; starting without them");
+            }
+            Ledger::default()
+        })
+    }
+
+    pub(super) fn template(&self, service: &str, revision: &str) -> Option<&Arc<Template>> {
+        self.services.get(service)?.find(revision)
+    }
+
+    /// The ledger with the manifest's templates in it. The `running` revisions cannot change.
+    pub(super) fn with(
+        &self,
+        manifest: &Manifest,
+        running: &BTreeSet<String>,
+    ) -> Result<(Ledger, Traffic), Vec<String>> {
+        let (mut next, mut traffic, errors) = (self.clone(), Traffic::new(), Errors::default());
+        next.services.retain(|name, lineage| {
+            manifest.services.contains_key(name) || lineage.revisions.iter().any(|(name, _)| running.contains(name))
+        });
+        let mut taken: BTreeSet<String> =
+            next.services.values().flat_map(|lineage| &lineage.revisions).map(|(name, _)| name.clone()).collect();
+        for (name, service) in &manifest.services {
+            let lineage = next.services.entry(name.clone()).or_default();
+            let latest = lineage.add(name, service, running, &mut taken, &errors);
+            let shares = lineage.shares(service, &latest, &errors);
+            let in_use = |name: &String| running.contains(name) || shares.iter().any(|share| share.revision == *name);
+            let old: Vec<_> = lineage.revisions.drain(..lineage.revisions.len().saturating_sub(KEPT)).collect();
+            lineage.revisions.splice(..0, old.into_iter().filter(|(name, _)| in_use(name)));
+            traffic.insert(name.clone(), shares);
+        }
+        errors.or((next, traffic))
+    }
+}
+
+impl Lineage {
+    fn find(&self, revision: &str) -> Option<&Arc<Template>> {
+        self.revisions.iter().find(|(name, _)| name == revision).map(|(_, template)| template)
+    }
+
+    /// Returns the name of the latest revision. An unnamed template that it knows keeps its
+    /// revision, so undoing a bad edit restarts nothing.
+    fn add(
+        &mut self,
+        name: &str,
+        service: &Service,
+        running: &BTreeSet<String>,
+        taken: &mut BTreeSet<String>,
+        errors: &Errors,
+    ) -> String {
+        let mut latest = String::new();
+        for (given, template) in &service.templates {
+            let same = self.revisions.iter().rfind(|(_, known)| known == template);
+            latest = match (given, same) {
+                (Some((given, place)), _) => {
+                    match self.find(given) {
+                        None if !taken.insert(given.clone()) => {
+                            errors.add(format_args!("{place}: another service has a revision {given}"));
+                        }
+                        Some(known) if known != template && running.contains(given) => {
+                            errors.add(format_args!("{place}: {given} runs another template; change the name too"));
+                        }
+                        _ => {}
+                    }
+                    given.clone()
+                }
+                (None, Some((same, _))) => same.clone(),
+                (None, None) => loop {
+                    self.generation = self.generation.wrapping_add(1);
+                    let generated = format!("{name}-{:05}", self.generation);
+                    if taken.insert(generated.clone()) {
+                        break generated;
+                    }
+                },
+            };
+            self.revisions.retain(|(name, _)| *name != latest);
+            self.revisions.push((latest.clone(), template.clone()));
+        }
+        latest
+    }
+
+    fn shares(&self, service: &Service, latest: &str, errors: &Errors) -> Vec<Share> {
+        let shares = service.traffic.iter().map(|target| {
+            if let Some((name, place)) = target.revision.as_ref().filter(|(name, _)| self.find(name).is_none()) {
+                let known: Vec<&str> = self.revisions.iter().map(|(name, _)| name.as_str()).collect();
+                errors.add(format_args!("{place}: there is no revision {name}, only {}", known.join(", ")));
+            }
+            let revision = target.revision.as_ref().map_or(latest, |(name, _)| name).to_owned();
+            Share { revision, percent: target.percent, tag: target.tag.clone() }
+        });
+        shares.collect()
+    }
+}

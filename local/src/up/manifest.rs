@@ -1,0 +1,222 @@
+//! Reads all files into one [`Manifest`]: Knative Services, lists of them, and `ingress` documents.
+
+use super::annotations::{HOSTS, Own, PORT};
+use super::revision::{self, Defaults};
+use super::template::{self, Template};
+use super::traffic::{self, Target};
+use super::yaml::{self, Errors, Field};
+use crate::settings::NAME_MAX;
+use routes::{Certificate, Host, ServiceRules};
+use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU16;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// Of all `NAME_URL` variables, which the guard takes in one message with a pod's command.
+const URL_BYTES_MAX: usize = 92 << 10;
+/// What one of them takes beside the name.
+const URL_BYTES: usize = 42;
+
+/// What the files say.
+#[derive(Default)]
+pub(super) struct Manifest {
+    pub(super) services: BTreeMap<String, Service>,
+    /// Further ports that serve all services by host.
+    pub(super) listeners: BTreeMap<u16, Listener>,
+    /// Documents of other kinds.
+    pub(super) skipped: Vec<String>,
+}
+
+pub(super) struct Service {
+    /// Where its name is written, as the start of an error.
+    pub(super) place: String,
+    /// The last is the latest. Those before it have names.
+    pub(super) templates: Vec<(Option<Name>, Arc<Template>)>,
+    pub(super) traffic: Vec<Target>,
+    /// Beside `NAME.localhost`.
+    pub(super) hosts: Vec<Host>,
+    pub(super) port: Option<(u16, String)>,
+    pub(super) rules: Option<Arc<ServiceRules>>,
+}
+
+/// A name and its place.
+pub(super) type Name = (String, String);
+
+pub(super) struct Listener {
+    pub(super) place: String,
+    pub(super) public_port: Option<u16>,
+    /// `None` without TLS.
+    pub(super) certificates: Option<Vec<(Host, Arc<Certificate>)>>,
+}
+
+struct Reader<'a> {
+    manifest: Manifest,
+    defaults: &'a Defaults,
+    /// The certificate and key files that were named.
+    pem_files: Vec<PathBuf>,
+}
+
+/// The manifest or its errors, and the further files that it depends on.
+pub(super) fn read(files: &[PathBuf], defaults: &Defaults) -> (Result<Manifest, Vec<String>>, Vec<PathBuf>) {
+    let errors = Errors::default();
+    let mut reader = Reader { manifest: Manifest::default(), defaults, pem_files: Vec::new() };
+    for file in files {
+        let folder =
+            std::path::absolute(file).ok().and_then(|file| Some(file.parent()?.to_owned())).unwrap_or_default();
+        for document in yaml::read(file).map_err(|error| errors.add(error)).unwrap_or_default() {
+            reader.document(&Field::root(&document, file, &errors), &folder);
+        }
+    }
+    reader.manifest.check_conflicts(&errors);
+    (errors.or(reader.manifest), reader.pem_files)
+}
+
+impl Reader<'_> {
+    fn document(&mut self, document: &Field<'_>, folder: &Path) {
+        let (kind, version) = (document.get("kind"), document.get("apiVersion"));
+        match (kind.text(), version.text()) {
+            (None, None) if document.get("ingress").exists() => {
+                let listeners = document.clone().only("ingress").get("ingress").only("listeners").get("listeners");
+                listeners.items().into_iter().for_each(|listener| self.listener(listener, folder));
+            }
+            (Some("List" | "ServiceList"), _) => {
+                document.get("items").items().iter().for_each(|item| self.document(item, folder));
+            }
+            (Some("Service"), Some("serving.knative.dev/v1")) => self.service(document, folder),
+            (Some("Service"), other) if other != Some("v1") => version.error("must be serving.knative.dev/v1"),
+            (Some(other), Some(group)) if !group.starts_with("serving.knative.dev") || other == "DomainMapping" => {
+                self.manifest.skipped.push(format!("{}: skipping {other} of {group}", kind.place()));
+            }
+            _ => kind.error("must be Service, with apiVersion serving.knative.dev/v1"),
+        }
+    }
+
+    fn service(&mut self, document: &Field<'_>, folder: &Path) {
+        let document = document.clone().only("apiVersion kind metadata spec status");
+        let (metadata, spec) = (metadata(&document), document.get("spec").only("template traffic"));
+        let field = spec.get("template").required().only("metadata spec");
+        let own = Own::new(metadata.get("annotations"), self::metadata(&field).get("annotations"));
+        let template = template::read(&field, &own, folder);
+        for (key, problem) in revision::check(&template, self.defaults) {
+            own.get(&key).error(problem);
+        }
+        let Some((name, place)) = label(&metadata.get("name").required(), NAME_MAX) else { return };
+        // A pod's name is six characters longer.
+        let revision = label(&field.get("metadata").get("name"), 57);
+        if revision.as_ref().is_some_and(|(revision, _)| !revision.starts_with(&format!("{name}-"))) {
+            field.get("metadata").get("name").error(format_args!("must start with `{name}-`"));
+        }
+        let earlier = self.manifest.services.remove(&name);
+        let is_distinct =
+            |(other, _): &(Option<Name>, _)| other.as_ref().zip(revision.as_ref()).is_some_and(|(a, b)| a.0 != b.0);
+        if let Some(earlier) = earlier.as_ref().filter(|earlier| !earlier.templates.iter().all(is_distinct)) {
+            metadata.get("name").error(format_args!("{name} is already defined at {}", earlier.place));
+        }
+        let mut templates = earlier.map(|earlier| earlier.templates).unwrap_or_default();
+        templates.push((revision, Arc::new(template)));
+        let saved_as = document.get("status").get("latestCreatedRevisionName").text();
+        let service = Service {
+            place,
+            templates,
+            traffic: traffic::read(&spec.get("traffic"), saved_as),
+            hosts: hosts(&own.get(HOSTS)),
+            port: port(&own.get(PORT)).map(|port| (port, own.get(PORT).place())),
+            rules: Some(own.rules()).filter(|rules| *rules != ServiceRules::default()).map(Arc::new),
+        };
+        self.manifest.services.insert(name, service);
+    }
+
+    fn listener(&mut self, listener: Field<'_>, folder: &Path) {
+        let listener = listener.only("port publicPort certificates");
+        let list = listener.get("certificates");
+        let certificates = list.items().into_iter().filter_map(|entry| self.certificate(entry, folder)).flatten();
+        let certificates = Some(certificates.collect()).filter(|_| list.exists());
+        let (field, public_port) = (listener.get("port").required(), port(&listener.get("publicPort")));
+        let Some(port) = port(&field) else { return };
+        let listener = Listener { place: field.place(), public_port, certificates };
+        if self.manifest.listeners.insert(port, listener).is_some() {
+            field.error("another listener has this port");
+        }
+    }
+
+    fn certificate(&mut self, entry: Field<'_>, folder: &Path) -> Option<Vec<(Host, Arc<Certificate>)>> {
+        let entry = entry.only("certificate key hosts");
+        let [chain, key] = ["certificate", "key"].map(|name| {
+            let field = entry.get(name).required();
+            let path = folder.join(field.text()?);
+            self.pem_files.push(path.clone());
+            let bytes = yaml::bytes(&path).map_err(|error| field.error(format_args!("{}: {error}", path.display())));
+            Some((path, bytes.ok()?))
+        });
+        let ((path, chain), (_, key)) = chain.zip(key)?;
+        plumbing::net::tls::certified_key(&chain, &key).map_err(|error| entry.error(error)).ok()?;
+        let pair = Arc::new(Certificate { name: path.to_string_lossy().into(), chain, key });
+        let hosts = Some(hosts(&entry.get("hosts"))).filter(|hosts| !hosts.is_empty()).unwrap_or(vec![Host::Any]);
+        Some(hosts.into_iter().map(|host| (host, pair.clone())).collect())
+    }
+}
+
+impl Manifest {
+    fn check_conflicts(&self, errors: &Errors) {
+        let mut ports: BTreeSet<u16> = self.listeners.keys().copied().collect();
+        let (mut owners, mut url_bytes) = (BTreeMap::new(), 0);
+        for (name, service) in &self.services {
+            if let Some((port, place)) = service.port.as_ref().filter(|(port, _)| !ports.insert(*port)) {
+                errors.add(format_args!("{place}: another service or listener has port {port}"));
+            }
+            let tags = service.traffic.iter().filter_map(|target| target.tag.as_deref());
+            let local = tags.map(Some).chain([None]).map(|tag| local_host(name, tag));
+            for host in local.chain(service.hosts.iter().cloned()) {
+                if let Some(other) = owners.insert(host.clone(), name).filter(|other| *other != name) {
+                    let (Host::Exact(text) | Host::Subdomains(text) | Host::OneLabel(text)) = host else {
+                        errors.add(format_args!("{}: {other} has the host * too", service.place));
+                        continue;
+                    };
+                    errors.add(format_args!("{}: {other} has the host {text} too", service.place));
+                }
+            }
+            url_bytes += name.len() + URL_BYTES;
+            if url_bytes > URL_BYTES_MAX {
+                return errors.add(format_args!("{}: too many services; their URLs exceed 92 KiB", service.place));
+            }
+        }
+    }
+}
+
+/// `NAME.localhost`, or with Knative's pattern `TAG-NAME.localhost`.
+pub(super) fn local_host(service: &str, tag: Option<&str>) -> Host {
+    Host::Exact(tag.map_or_else(|| format!("{service}.localhost"), |tag| format!("{tag}-{service}.localhost")).into())
+}
+
+fn metadata<'a>(object: &Field<'a>) -> Field<'a> {
+    object.get("metadata").only(
+        "name annotations labels namespace creationTimestamp deletionGracePeriodSeconds deletionTimestamp finalizers
+        generateName generation managedFields ownerReferences resourceVersion selfLink uid",
+    )
+}
+
+/// A name that can be part of a host name and of a variable's name.
+pub(super) fn label(field: &Field<'_>, length_max: usize) -> Option<Name> {
+    let name = field.text()?;
+    let legal = name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-');
+    if legal && name.len() <= length_max && name.starts_with(char::is_alphabetic) && !name.ends_with('-') {
+        return Some((name.to_owned(), field.place()));
+    }
+    field.invalid(format_args!(
+        "{name:?} must be up to {length_max} lowercase letters, digits or `-`, start with a letter and not end with `-`"
+    ))
+}
+
+fn port(field: &Field<'_>) -> Option<u16> {
+    field.parse("a port number").map(NonZeroU16::get)
+}
+
+fn hosts(field: &Field<'_>) -> Vec<Host> {
+    let parse = |field: &Field<'_>| {
+        let hosts = field.words().into_iter().map(|host| host.parse().map_err(|error| field.error(error)));
+        Some(hosts.flatten().collect())
+    };
+    // `*.example` is not valid YAML, so only a JSON array is parsed again.
+    let is_array = field.words().first().is_some_and(|first| first.starts_with("[\""));
+    if is_array { field.embedded(parse) } else { parse(field) }.unwrap_or_default()
+}

@@ -1,0 +1,146 @@
+//! Turns a template into what the process platform and the autoscaler need.
+
+use super::annotations::SLEEP_AFTER;
+use super::template::Template;
+use crate::instance::flags::{CompatFlag, InstanceFlags, idle_time};
+use crate::settings::sleep_after;
+use knative::annotations::{self, Reachability, Wish, class, keys, metric};
+use knative::config::AutoscalerConfig;
+use platform::process::{Extras, Probing, Readiness, Service};
+use policy::compat::Compat;
+use policy::revision::{RevisionId, RevisionSpec, Timeouts};
+use policy::world::Protocol;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Knative's default for `timeoutSeconds`.
+const TIMEOUT: Duration = Duration::from_secs(300);
+
+/// The flags that apply where a template is silent.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Defaults {
+    compat: Compat,
+    max_pods: u32,
+    sleep_after: Option<Duration>,
+    start_timeout: Duration,
+    stop_timeout: Duration,
+    readiness_timeout: Duration,
+}
+
+impl Defaults {
+    pub(super) fn new(flags: &InstanceFlags) -> Defaults {
+        let InstanceFlags { max_pods, sleep_after, start_timeout, stop_timeout, readiness_timeout, .. } = *flags;
+        let compat = if flags.compat == CompatFlag::Strict { Compat::Strict } else { Compat::Better };
+        Defaults { compat, max_pods, sleep_after, start_timeout, stop_timeout, readiness_timeout }
+    }
+}
+
+/// Knative's defaults, except for those that `run` changes too.
+fn config() -> AutoscalerConfig {
+    AutoscalerConfig {
+        allow_zero_initial_scale: true,
+        initial_scale: 0,
+        max_scale: 10,
+        scale_to_zero_grace_period: Duration::ZERO,
+        ..AutoscalerConfig::default()
+    }
+}
+
+pub(super) fn id(revision: &str) -> RevisionId {
+    RevisionId::new("default", revision)
+}
+
+/// What is wrong with its annotations: each one's key and problem.
+pub(super) fn check(template: &Template, defaults: &Defaults) -> Vec<(String, String)> {
+    let refusals = annotations::admit(&template.annotations, &config(), defaults.compat);
+    let mut errors = Vec::new();
+    for refusal in refusals {
+        errors.extend(refusal.paths.into_iter().map(|key| (key, refusal.message.clone())));
+    }
+    if errors.is_empty() {
+        spec("", template, defaults, &mut |key, problem| errors.push((key.to_owned(), problem)));
+    }
+    errors
+}
+
+fn spec(service: &str, template: &Template, defaults: &Defaults, error: &mut dyn FnMut(&str, String)) -> RevisionSpec {
+    let (annotations, limit) = (&template.annotations, template.concurrency);
+    let wish = Wish { annotations, container_concurrency: limit, reachability: Reachability::Reachable };
+    let resolved = annotations::resolve(&wish, &config(), defaults.start_timeout, defaults.compat);
+    let total = seconds(template.timeout).unwrap_or(TIMEOUT);
+    let (response_start, idle) = (seconds(template.response_start_timeout), seconds(template.idle_timeout));
+    let mut spec = RevisionSpec {
+        service: service.into(),
+        configuration: service.into(),
+        container_concurrency: limit,
+        timeouts: Timeouts { total, response_start, idle, upgrade: Some(total) },
+        scale: resolved.scale,
+        windows: resolved.windows,
+        bounds: resolved.bounds,
+    };
+    if resolved.class != class::KPA {
+        error(keys::CLASS.name, "only Knative's own autoscaler, with concurrency or rps, is supported here".into());
+    }
+    let target = keys::TARGET.find(annotations).and_then(|(_, target)| target.parse::<f64>().ok());
+    let is_lowered = resolved.metric == metric::CONCURRENCY && target.is_some_and(|target| target > spec.scale.total);
+    if is_lowered && defaults.compat == Compat::Better {
+        error(keys::TARGET.name, format!("is above containerConcurrency, which is {limit}"));
+    }
+    if let Some((key, _)) = keys::MIN_SCALE.find(annotations)
+        && (1..spec.bounds.min_scale.unsigned_abs()).contains(&defaults.max_pods)
+    {
+        error(key, format!("is above --max-pods {}", defaults.max_pods));
+    }
+    if let Some((key, text)) = keys::PROGRESS_DEADLINE.find(annotations)
+        && !knative::text::duration(text).is_ok_and(|nanos| nanos > 0)
+    {
+        error(key, format!("{text:?} is not a duration such as 90s or 10m"));
+    }
+    let [has_window, has_retention] = [keys::WINDOW, keys::RETENTION].map(|key| key.find(annotations).is_some());
+    match (annotations.get(SLEEP_AFTER), defaults.sleep_after) {
+        (Some(_), _) if has_retention => {
+            error(SLEEP_AFTER, format!("cannot be combined with {}", keys::RETENTION.name))
+        }
+        (Some(text), _) => {
+            if let Err(problem) = idle_time(text).and_then(|time| sleep_after(&mut spec, time, has_window)) {
+                error(SLEEP_AFTER, problem);
+            }
+        }
+        // The flag is only a default, so a service's longer window wins.
+        (None, Some(time)) if !has_retention => drop(sleep_after(&mut spec, time, has_window)),
+        (None, _) => {}
+    }
+    spec
+}
+
+/// For a template that has passed [`check`].
+pub(super) fn resolve(service: &str, revision: &str, template: &Template, defaults: &Defaults) -> (Service, Extras) {
+    let spec = spec(service, template, defaults, &mut |_, _| {});
+    let (probe, usual) = (&template.probe, Probing::default());
+    let mut extras = Extras::default();
+    extras.expand = true;
+    extras.protocol = template.h2c.map(|h2c| if h2c { Protocol::H2c } else { Protocol::Http1 });
+    extras.probe_headers =
+        probe.headers.iter().filter_map(|(name, value)| name.parse().ok().zip(value.parse().ok())).collect();
+    extras.probing = Some(Probing {
+        attempt: seconds(probe.timeout).unwrap_or(defaults.readiness_timeout),
+        period: seconds(probe.period).unwrap_or(usual.period),
+        failures: if probe.failures == 0 { usual.failures } else { probe.failures },
+    });
+    let service = Service {
+        revision: id(revision),
+        command: template.command.iter().map(Into::into).collect(),
+        cwd: Some(template.directory.clone()),
+        env: template.env.iter().map(|(name, value)| (name.into(), value.into())).collect(),
+        readiness: probe.path.clone().map_or(Readiness::Tcp, Readiness::Http),
+        start_timeout: spec.bounds.progress_deadline,
+        stop_timeout: template.stop_timeout.map_or(defaults.stop_timeout, |time| Duration::from_secs(time.into())),
+        initial: spec.bounds.min_scale.max(spec.scale.initial_scale).unsigned_abs(),
+        spec: Arc::new(spec),
+    };
+    (service, extras)
+}
+
+fn seconds(count: u32) -> Option<Duration> {
+    (count > 0).then(|| Duration::from_secs(count.into()))
+}

@@ -1,0 +1,223 @@
+//! Applies each new manifest to the running instance.
+//!
+//! A service's traffic moves once every revision that gains a share has had a ready pod. A revision
+//! that no route names stays until its last request has ended, so the autoscaler still serves its queue.
+
+use super::ledger::{self, Ledger, Traffic};
+use super::manifest::Manifest;
+use super::ports::Ports;
+use super::revision::{self, Defaults};
+use crate::assemble::Components;
+use crate::instance::actions::{Action, Actions};
+use crate::instance::overview::{Overview, ServiceRoute, Share};
+use crate::instance::state::State;
+use routes::RouteConfig;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{mpsc, watch};
+use tokio::task::{AbortHandle, Id, JoinSet};
+use tokio::time::{Instant, sleep_until};
+use tracing::{error, info};
+
+/// How often revisions without a route are checked for requests. The first check comes this long
+/// after the routes changed, for requests that were routed but not yet counted.
+const RETIRE_EVERY: Duration = Duration::from_millis(500);
+
+pub(super) struct Rollout {
+    actions: Actions,
+    defaults: Defaults,
+    state: State,
+    ports: Ports,
+    manifest: Manifest,
+    ledger: Ledger,
+    /// What the routes say.
+    serving: Traffic,
+    /// By service.
+    pending: BTreeMap<String, Pending>,
+    starts: JoinSet<Result<(), String>>,
+    /// The revisions that the platform has.
+    running: BTreeSet<String>,
+    /// When to check for revisions to remove.
+    retire_at: Option<Instant>,
+    /// Why the files were last rejected.
+    rejected: Vec<String>,
+    /// Why a service's traffic has not moved.
+    failed: BTreeMap<String, String>,
+    routes: watch::Sender<Arc<RouteConfig>>,
+    overview: watch::Sender<Overview>,
+}
+
+/// Traffic that waits for revisions to start.
+struct Pending {
+    shares: Vec<Share>,
+    waiting_for: Vec<String>,
+    start: AbortHandle,
+}
+
+impl Drop for Pending {
+    fn drop(&mut self) {
+        self.start.abort();
+    }
+}
+
+impl Rollout {
+    /// Makes the activator follow its routes, so it must be called before that runs.
+    pub(super) fn new(
+        components: &Components,
+        defaults: Defaults,
+        state: State,
+        ledger: Ledger,
+        ports: Ports,
+    ) -> Rollout {
+        let routes = watch::Sender::default();
+        components.activator.serve_routes(routes.subscribe(), components.address.ip());
+        Rollout {
+            actions: components.actions.clone(),
+            defaults,
+            state,
+            ports,
+            manifest: Manifest::default(),
+            ledger,
+            serving: Traffic::new(),
+            pending: BTreeMap::new(),
+            starts: JoinSet::new(),
+            running: BTreeSet::new(),
+            retire_at: None,
+            rejected: Vec::new(),
+            failed: BTreeMap::new(),
+            routes,
+            overview: components.overview.clone(),
+        }
+    }
+
+    pub(super) async fn run(mut self, mut edits: mpsc::Receiver<Result<Manifest, Vec<String>>>) {
+        loop {
+            tokio::select! {
+                Some(edit) = edits.recv() => {
+                    let applied = match edit {
+                        Ok(manifest) => self.apply(manifest).await,
+                        Err(errors) => Err(errors),
+                    };
+                    self.rejected = applied.err().unwrap_or_default();
+                    self.rejected.iter().for_each(|error| error!("{error}; the running services are unchanged"));
+                    self.describe();
+                }
+                Some(ended) = self.starts.join_next_with_id() => {
+                    // An aborted start has been superseded.
+                    if let Ok((task, started)) = ended {
+                        self.conclude(task, started);
+                    }
+                }
+                () = sleep_until(self.retire_at.unwrap_or_else(Instant::now)), if self.retire_at.is_some() => {
+                    self.retire().await;
+                }
+                else => return,
+            }
+        }
+    }
+
+    /// Changes nothing if it fails.
+    pub(super) async fn apply(&mut self, manifest: Manifest) -> Result<(), Vec<String>> {
+        let (ledger, traffic) = self.ledger.with(&manifest, &self.running)?;
+        self.ports.open(&manifest, &self.actions.activator)?;
+        self.actions.pods.set_environment(self.ports.variables());
+        let mut added = Vec::new();
+        for (service, shares) in &traffic {
+            for Share { revision, .. } in shares.iter().filter(|share| self.running.insert(share.revision.clone())) {
+                let template = ledger.template(service, revision);
+                added.extend(template.map(|template| revision::resolve(service, revision, template, &self.defaults)));
+            }
+        }
+        // This fails only during the shutdown.
+        let _ = self.actions.pods.update(added, Vec::new()).await;
+        for removed in self.serving.extract_if(.., |service, _| !traffic.contains_key(service)) {
+            info!(service = removed.0, "service removed");
+        }
+        self.pending.retain(|service, pending| traffic.get(service) == Some(&pending.shares));
+        self.failed.clear();
+        traffic.into_iter().for_each(|(service, shares)| self.shift(service, shares));
+        manifest.skipped.iter().for_each(|note| info!("{}", crate::daily::printable(note)));
+        self.manifest = manifest;
+        self.publish();
+        if ledger != self.ledger {
+            self.ledger = ledger.clone();
+            self.state.write(ledger::FILE, move |to| Ok(serde_json::to_writer(to, &ledger)?)).await;
+        }
+        Ok(())
+    }
+
+    /// Moves a service's traffic now, or starts the revisions that it must wait for.
+    fn shift(&mut self, service: String, shares: Vec<Share>) {
+        // A new service has nothing to lose, and starts with its first request.
+        let Some(serving) = self.serving.get(&service) else {
+            info!(service, url = self.ports.url(&service), "service added");
+            self.serving.insert(service, shares);
+            return;
+        };
+        if *serving == shares || self.pending.contains_key(&service) {
+            return;
+        }
+        let waiting_for: Vec<String> = with_traffic(&shares).difference(&with_traffic(serving)).cloned().collect();
+        if waiting_for.is_empty() {
+            return self.switch(service, shares);
+        }
+        info!(service, revisions = waiting_for.join(", "), "traffic will move once these are ready");
+        let (actions, ids) = (self.actions.clone(), waiting_for.iter().map(|name| revision::id(name)).collect());
+        let start = self.starts.spawn(async move { actions.each(Action::Wake, ids).await });
+        self.pending.insert(service, Pending { shares, waiting_for, start });
+    }
+
+    fn conclude(&mut self, task: Id, started: Result<(), String>) {
+        let found = self.pending.extract_if(.., |_, pending| pending.start.id() == task).next();
+        let Some((service, pending)) = found else { return };
+        match started {
+            Ok(()) => self.switch(service, pending.shares.clone()),
+            Err(why) => {
+                let revisions = pending.waiting_for.join(" or ");
+                let error = crate::daily::printable(&format!("{revisions} did not become ready: {why}"));
+                error!(service, "{error}; the traffic stays where it is");
+                self.failed.insert(service, error);
+            }
+        }
+        self.publish();
+    }
+
+    fn switch(&mut self, service: String, shares: Vec<Share>) {
+        let to: Vec<String> = shares.iter().map(|share| format!("{} {}%", share.revision, share.percent)).collect();
+        info!(service, to = to.join(", "), "traffic moved");
+        self.serving.insert(service, shares);
+    }
+
+    fn publish(&mut self) {
+        let version = self.routes.borrow().version + 1;
+        self.routes.send_replace(Arc::new(self.ports.routes(&self.manifest, &self.serving, version)));
+        self.retire_at = Some(Instant::now() + RETIRE_EVERY);
+        self.describe();
+    }
+
+    fn describe(&self) {
+        let services = self.serving.iter().map(|(service, shares)| {
+            let waiting_for = self.pending.get(service).map(|pending| pending.waiting_for.clone()).unwrap_or_default();
+            (service.clone(), ServiceRoute { url: self.ports.url(service), traffic: shares.clone(), waiting_for })
+        });
+        let errors = self.rejected.iter().chain(self.failed.values()).cloned().collect();
+        self.overview.send_replace(Overview { errors, services: services.collect() });
+    }
+
+    /// Removes the revisions that have neither a route nor a request.
+    async fn retire(&mut self) {
+        let shares = self.serving.values().chain(self.pending.values().map(|pending| &pending.shares)).flatten();
+        let mut unused = self.running.clone();
+        shares.for_each(|share| _ = unused.remove(&share.revision));
+        let busy = self.actions.activator.load().into_iter().filter(|load| load.held + load.in_flight > 0);
+        let draining = busy.filter(|load| unused.remove(&*load.revision.name)).count();
+        self.retire_at = (draining > 0).then(|| Instant::now() + RETIRE_EVERY);
+        self.running.retain(|name| !unused.contains(name));
+        let _ = self.actions.pods.update(Vec::new(), unused.iter().map(|name| revision::id(name)).collect()).await;
+    }
+}
+
+fn with_traffic(shares: &[Share]) -> BTreeSet<String> {
+    shares.iter().filter(|share| share.percent > 0).map(|share| share.revision.clone()).collect()
+}

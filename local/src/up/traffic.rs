@@ -1,0 +1,51 @@
+//! Reads a Service's `spec.traffic`.
+
+use super::manifest::{Name, label};
+use super::yaml::Field;
+use std::collections::BTreeSet;
+
+/// As many as a rule of the ingress has backends.
+const TARGETS_MAX: usize = 64;
+
+/// One entry.
+pub(super) struct Target {
+    /// `None` for the latest revision.
+    pub(super) revision: Option<Name>,
+    pub(super) percent: u32,
+    pub(super) tag: Option<String>,
+}
+
+/// `saved_as` is the name that a cluster gave the document's template, which is its latest revision here too.
+pub(super) fn read(list: &Field<'_>, saved_as: Option<&str>) -> Vec<Target> {
+    let entries = list.items();
+    if entries.is_empty() {
+        return vec![Target { revision: None, percent: 100, tag: None }];
+    }
+    let mut tags = BTreeSet::new();
+    let mut targets = Vec::new();
+    for entry in entries.into_iter().map(|entry| entry.only("revisionName latestRevision percent tag url")) {
+        let (name, latest) = (entry.get("revisionName"), entry.get("latestRevision"));
+        let is_latest = latest.text().and_then(|text| match text.to_ascii_lowercase().as_str() {
+            "true" | "yes" | "on" => Some(true),
+            "false" | "no" | "off" => Some(false),
+            _ => latest.invalid(format_args!("{text:?} is neither true nor false")),
+        });
+        if is_latest == Some(name.exists()) {
+            latest.error("set either `latestRevision: true` or revisionName");
+        }
+        let tag = label(&entry.get("tag"), 63).map(|(tag, _)| tag);
+        if tag.as_ref().is_some_and(|tag| !tags.insert(tag.clone())) {
+            entry.get("tag").error("an earlier entry has this tag");
+        }
+        let revision = name.text().filter(|name| Some(*name) != saved_as).map(|text| (text.to_owned(), name.place()));
+        targets.push(Target { revision, percent: entry.get("percent").count().unwrap_or(0), tag });
+    }
+    let sum: u64 = targets.iter().map(|target| u64::from(target.percent)).sum();
+    if sum != 100 {
+        list.error(format_args!("the percentages add up to {sum}, not 100"));
+    }
+    if targets.len() > TARGETS_MAX {
+        list.error(format_args!("{} entries; the limit is {TARGETS_MAX}", targets.len()));
+    }
+    targets
+}
