@@ -17,6 +17,7 @@ mod kills;
 mod leavers;
 mod leaving;
 mod loads;
+mod many_services;
 mod pod_end;
 mod report;
 mod reuse;
@@ -54,6 +55,7 @@ pub const ALL: &[Campaign] = &[
     Campaign { name: "start-failures", about: start_failures::ABOUT, run: start_failures::run },
     Campaign { name: "kills", about: kills::ABOUT, run: kills::run },
     Campaign { name: "held", about: held::ABOUT, run: held::run },
+    Campaign { name: "many-services", about: many_services::ABOUT, run: many_services::run },
     Campaign { name: "loads", about: loads::ABOUT, run: loads::run },
     Campaign { name: "leaving", about: leaving::ABOUT, run: leaving::run },
     Campaign { name: "wake-signal", about: wake_signal::ABOUT, run: wake_signal::run },

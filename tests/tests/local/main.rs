@@ -9,4 +9,5 @@ mod package;
 mod processes;
 mod start_failures;
 mod support;
+mod up;
 mod zero_and_back;

@@ -5,6 +5,7 @@ pub mod cold_start;
 pub mod crashes;
 pub mod kills;
 pub mod leavers;
+pub mod many_services;
 pub mod orphans;
 pub mod start_failures;
 pub mod zero_and_back;

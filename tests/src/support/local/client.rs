@@ -10,6 +10,7 @@ use tokio::net::TcpStream;
 
 /// Longest wait for an answer.
 const ANSWER_MAX: Duration = Duration::from_secs(120);
+const HOST: &str = "floor.example";
 
 /// What is asked.
 #[derive(Clone, Debug)]
@@ -54,9 +55,17 @@ impl Ask {
     /// # Errors
     /// When there is no connection, or no answer in time.
     pub async fn send(&self, address: SocketAddr) -> io::Result<Answer> {
+        self.send_to(HOST, address).await
+    }
+
+    /// Like [`Ask::send`], with this `Host`.
+    ///
+    /// # Errors
+    /// When there is no connection, or no answer in time.
+    pub async fn send_to(&self, host: &str, address: SocketAddr) -> io::Result<Answer> {
         let exchange = async {
             let mut stream = TcpStream::connect(address).await?;
-            let sent = stream.write_all(self.head().as_bytes()).await;
+            let sent = stream.write_all(self.head(host).as_bytes()).await;
             let sent = match self.body_bytes {
                 Some(bytes) if sent.is_ok() => stream.write_all(&vec![b'x'; bytes]).await,
                 _ => sent,
@@ -75,7 +84,7 @@ impl Ask {
     /// wherever it is then. True when the head did go out.
     pub async fn leave_after(&self, address: SocketAddr, patience: Duration) -> bool {
         let Ok(mut stream) = TcpStream::connect(address).await else { return false };
-        if stream.write_all(self.head().as_bytes()).await.is_err() {
+        if stream.write_all(self.head(HOST).as_bytes()).await.is_err() {
             return false;
         }
         let rest = async {
@@ -86,11 +95,11 @@ impl Ask {
         true
     }
 
-    fn head(&self) -> String {
+    fn head(&self, host: &str) -> String {
         let Ask { path, id, body_bytes } = self;
         let method = if body_bytes.is_some() { "POST" } else { "GET" };
         let length = body_bytes.map_or(String::new(), |bytes| format!("content-length: {bytes}\r\n"));
-        format!("{method} {path} HTTP/1.1\r\nhost: floor.example\r\nx-id: {id}\r\nconnection: close\r\n{length}\r\n")
+        format!("{method} {path} HTTP/1.1\r\nhost: {host}\r\nx-id: {id}\r\nconnection: close\r\n{length}\r\n")
     }
 
     /// Sends it from a thread of its own and waits for the first byte only:
@@ -100,7 +109,7 @@ impl Ask {
     /// # Errors
     /// When there is no connection or no answer.
     pub async fn first_byte(&self, address: SocketAddr) -> anyhow::Result<(u64, u64)> {
-        let head = self.head();
+        let head = self.head(HOST);
         let asked = tokio::task::spawn_blocking(move || -> io::Result<(u64, u64)> {
             let sent = monotonic_ns();
             let mut stream = std::net::TcpStream::connect(address)?;

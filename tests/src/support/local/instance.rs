@@ -152,6 +152,45 @@ impl Instance {
     }
 }
 
+impl Instance {
+    /// Starts `zeroscale up FLAGS FILE` on a free port.
+    ///
+    /// # Errors
+    /// When it ends instead, with what it said.
+    pub async fn up(flags: &str, file: &Path) -> anyhow::Result<Instance> {
+        let mut up = zeroscale(["up", "--listen", "127.0.0.1:0"])?;
+        Instance::launch(up.args(flags.split_ascii_whitespace()).arg(file)).await
+    }
+
+    /// Starts a command that becomes `zeroscale`, and waits for its line.
+    ///
+    /// # Errors
+    /// When it ends instead, with what it said.
+    pub async fn launch(command: &mut Command) -> anyhow::Result<Instance> {
+        let (folder, mark) = (tempfile::tempdir()?, new_mark());
+        command
+            .envs([("XDG_RUNTIME_DIR", folder.path()), ("XDG_STATE_HOME", &folder.path().join("state"))])
+            .env(MARK, &mark);
+        let child = command.stdout(Stdio::piped()).stderr(File::create(folder.path().join("stderr"))?).spawn()?;
+        let mut instance = Instance { address: ([0, 0, 0, 0], 0).into(), child, mark, folder };
+        let line = tokio::time::timeout(PATIENCE, lines_of(&mut instance.child)?.recv()).await.ok().flatten();
+        let address = line.as_deref().and_then(|line| line.strip_prefix(LISTENING));
+        instance.address =
+            address.with_context(|| format!("no start: {}", stderr_of(instance.folder.path())))?.parse()?;
+        Ok(instance)
+    }
+}
+
+/// The program with these arguments, and without input.
+///
+/// # Errors
+/// When it is not built.
+pub fn zeroscale(arguments: impl IntoIterator<Item: AsRef<std::ffi::OsStr>>) -> anyhow::Result<Command> {
+    let mut command = Command::new(binaries::zeroscale()?);
+    command.args(arguments).stdin(Stdio::null());
+    Ok(command)
+}
+
 impl Drop for Instance {
     fn drop(&mut self) {
         if std::thread::panicking() {
