@@ -1,0 +1,25 @@
+# A server that opens its port at once and then takes minutes to load a model.
+# GET /health must fail until it has, as llama.cpp's server does.
+apiVersion: serving.knative.dev/v1
+kind: Service
+metadata:
+  name: model
+  annotations:
+    zeroscale.dev/sleep-after: 1h
+    zeroscale.dev/waiting-page: '{"title": "Loading the model"}'
+spec:
+  template:
+    metadata:
+      annotations:
+        # Only one copy fits in memory. An edit starts a second, so run `zeroscale sleep model` first.
+        autoscaling.knative.dev/max-scale: "1"
+        # For a start of over 5 minutes, also raise --wait-limit.
+        serving.knative.dev/progress-deadline: 10m
+    spec:
+      containerConcurrency: 1
+      timeoutSeconds: 600
+      containers:
+      - command: [llama-server, --model, model.gguf, --parallel, "1", --port, $(PORT)]
+        readinessProbe:
+          httpGet: {path: /health}
+          periodSeconds: 10
