@@ -10,6 +10,7 @@ use serde_saphyr::Spanned;
 use std::cell::RefCell;
 use std::fmt::{self, Display};
 use std::io::{self, Read};
+use std::ops::Range;
 use std::path::Path;
 
 const BYTES_MAX: u64 = 4 << 20;
@@ -49,6 +50,8 @@ enum Value {
     Null,
     /// Any scalar, as it was written: `1.10`, `007` and `on` stay what they are.
     Text(String),
+    /// Only while parsing: where a number or a boolean is in the source. The parser does not give its text.
+    Interpreted(Range<usize>),
     List(Vec<Node>),
     Map(Vec<(String, Node)>),
 }
@@ -100,86 +103,93 @@ pub(super) fn parse(text: &str) -> Result<Vec<Node>, (u64, String)> {
             enforce_alias_anchor_ratio: false,
         },
     };
-    let documents: Vec<Spanned<Parsed>> =
-        serde_saphyr::from_str_multiple_with_options(text, options).map_err(|error| {
-            let message = error.render_with_formatter(&serde_saphyr::UserMessageFormatter);
-            let line = error.location().map_or(1, |location| location.line().max(1));
-            (line, format!("invalid YAML: {}", message.lines().next().unwrap_or_default()))
-        })?;
-    Ok(documents.into_iter().map(|document| node(document, text)).collect())
+    let mut documents: Vec<Node> = serde_saphyr::from_str_multiple_with_options(text, options).map_err(|error| {
+        let message = error.render_with_formatter(&serde_saphyr::UserMessageFormatter);
+        let line = error.location().map_or(1, |location| location.line().max(1));
+        (line, format!("invalid YAML: {}", message.lines().next().unwrap_or_default()))
+    })?;
+    for document in &mut documents {
+        document.visit(&|node| {
+            if let Value::Interpreted(range) = &node.value {
+                node.value = Value::Text(text.get(range.clone()).unwrap_or_default().trim_matches(['"', '\'']).into());
+            }
+        });
+    }
+    Ok(documents)
 }
 
-/// What the parser yields. It interprets numbers and booleans, so their text is taken from the source.
-enum Parsed {
-    Null,
-    Interpreted,
-    Text(String),
-    List(Vec<Spanned<Parsed>>),
-    Map(Vec<(Spanned<String>, Spanned<Parsed>)>),
-}
-
-fn node(parsed: Spanned<Parsed>, source: &str) -> Node {
-    let value = match parsed.value {
-        Parsed::Null => Value::Null,
-        Parsed::Text(text) => Value::Text(text),
-        Parsed::Interpreted => {
-            let span = parsed.defined.span();
-            let [start, length] = [span.byte_offset(), span.byte_len()].map(|bytes| bytes.unwrap_or(0) as usize);
-            Value::Text(source.get(start..start + length).unwrap_or_default().trim_matches(['"', '\'']).to_owned())
+impl Node {
+    /// Applies `change` to it and to everything in it.
+    fn visit(&mut self, change: &impl Fn(&mut Node)) {
+        change(self);
+        match &mut self.value {
+            Value::List(items) => items.iter_mut().for_each(|item| item.visit(change)),
+            Value::Map(entries) => entries.iter_mut().for_each(|(_, entry)| entry.visit(change)),
+            _ => {}
         }
-        Parsed::List(items) => Value::List(items.into_iter().map(|item| node(item, source)).collect()),
-        Parsed::Map(entries) => {
-            let entry = |(key, value): (Spanned<String>, _)| {
-                (key.value, Node { line: key.defined.line(), ..node(value, source) })
-            };
-            Value::Map(entries.into_iter().map(entry).collect())
-        }
-    };
-    Node { line: parsed.defined.line(), value }
-}
-
-impl<'de> Deserialize<'de> for Parsed {
-    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Parsed, D::Error> {
-        input.deserialize_any(Parsed::Null)
     }
 }
 
-impl<'de> Visitor<'de> for Parsed {
-    type Value = Parsed;
+impl<'de> Deserialize<'de> for Node {
+    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Node, D::Error> {
+        let Spanned { mut value, defined, .. } = Spanned::deserialize(input)?;
+        if let Value::Interpreted(range) = &mut value {
+            let span = defined.span();
+            let [start, length] = [span.byte_offset(), span.byte_len()].map(|bytes| bytes.unwrap_or(0) as usize);
+            *range = start..start + length;
+        }
+        Ok(Node { line: defined.line(), value })
+    }
+}
+
+impl<'de> Deserialize<'de> for Value {
+    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Value, D::Error> {
+        input.deserialize_any(AnyValue)
+    }
+}
+
+struct AnyValue;
+
+impl<'de> Visitor<'de> for AnyValue {
+    type Value = Value;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("a YAML value")
     }
 
-    fn visit_unit<E>(self) -> Result<Parsed, E> {
-        Ok(Parsed::Null)
+    fn visit_unit<E>(self) -> Result<Value, E> {
+        Ok(Value::Null)
     }
 
-    fn visit_bool<E>(self, _: bool) -> Result<Parsed, E> {
-        Ok(Parsed::Interpreted)
+    fn visit_bool<E>(self, _: bool) -> Result<Value, E> {
+        Ok(Value::Interpreted(0..0))
     }
 
-    fn visit_i64<E>(self, _: i64) -> Result<Parsed, E> {
-        Ok(Parsed::Interpreted)
+    fn visit_i64<E>(self, _: i64) -> Result<Value, E> {
+        Ok(Value::Interpreted(0..0))
     }
 
-    fn visit_u64<E>(self, _: u64) -> Result<Parsed, E> {
-        Ok(Parsed::Interpreted)
+    fn visit_u64<E>(self, _: u64) -> Result<Value, E> {
+        Ok(Value::Interpreted(0..0))
     }
 
-    fn visit_f64<E>(self, _: f64) -> Result<Parsed, E> {
-        Ok(Parsed::Interpreted)
+    fn visit_f64<E>(self, _: f64) -> Result<Value, E> {
+        Ok(Value::Interpreted(0..0))
     }
 
-    fn visit_str<E>(self, text: &str) -> Result<Parsed, E> {
-        Ok(Parsed::Text(text.to_owned()))
+    fn visit_str<E>(self, text: &str) -> Result<Value, E> {
+        Ok(Value::Text(text.to_owned()))
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Parsed, A::Error> {
-        std::iter::from_fn(|| items.next_element().transpose()).collect::<Result<_, _>>().map(Parsed::List)
+    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Value, A::Error> {
+        std::iter::from_fn(|| items.next_element().transpose()).collect::<Result<_, _>>().map(Value::List)
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Parsed, A::Error> {
-        std::iter::from_fn(|| entries.next_entry().transpose()).collect::<Result<_, _>>().map(Parsed::Map)
+    fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Value, A::Error> {
+        // The key's line, because a nested value starts on the next one.
+        let entry = |(key, node): (Spanned<String>, Node)| (key.value, Node { line: key.defined.line(), ..node });
+        std::iter::from_fn(|| entries.next_entry().map(|next| next.map(entry)).transpose())
+            .collect::<Result<_, _>>()
+            .map(Value::Map)
     }
 }

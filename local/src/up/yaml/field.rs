@@ -55,6 +55,10 @@ impl<'a> Field<'a> {
         Field { value, line, path: format!("{}{step}", self.path), ..*self }
     }
 
+    fn entry(&self, key: &str, node: Option<&'a Node>) -> Field<'a> {
+        self.child(if key.contains('.') { format!("[{key}]") } else { format!(".{key}") }, node)
+    }
+
     fn map(&self) -> &'a [(String, Node)] {
         match self.value {
             Value::Map(entries) => entries,
@@ -64,15 +68,11 @@ impl<'a> Field<'a> {
     }
 
     pub(in crate::up) fn get(&self, key: &str) -> Field<'a> {
-        let node = self.map().iter().find(|(own, _)| own == key).map(|(_, node)| node);
-        self.child(if key.contains('.') { format!("[{key}]") } else { format!(".{key}") }, node)
+        self.entry(key, self.map().iter().find(|(own, _)| own == key).map(|(_, node)| node))
     }
 
     pub(in crate::up) fn entries(&self) -> impl Iterator<Item = (&'a str, Field<'a>)> {
-        self.map().iter().map(|(key, node)| {
-            let step = if key.contains('.') { format!("[{key}]") } else { format!(".{key}") };
-            (key.as_str(), self.child(step, Some(node)))
-        })
+        self.map().iter().map(|(key, node)| (key.as_str(), self.entry(key, Some(node))))
     }
 
     pub(in crate::up) fn items(&self) -> Vec<Field<'a>> {
@@ -105,7 +105,7 @@ impl<'a> Field<'a> {
         match self.value {
             Value::Text(text) if text.contains('\0') => self.invalid("must not contain a NUL character"),
             Value::Text(text) => Some(text),
-            Value::Null => None,
+            Value::Null | Value::Interpreted(_) => None,
             Value::List(_) => self.invalid("must be a single value, not a list"),
             Value::Map(_) => self.invalid("must be a single value; put it in quotes if it has `{` or `: `"),
         }
@@ -132,7 +132,7 @@ impl<'a> Field<'a> {
     pub(in crate::up) fn embedded<T>(&self, read: impl FnOnce(&Field<'_>) -> Option<T>) -> Option<T> {
         let Value::Text(text) = self.value else { return self.exists().then(|| read(self)).flatten() };
         let mut documents = super::parse(text).map_err(|(_, error)| self.error(error)).ok()?;
-        documents.iter_mut().for_each(|document| document.set_line(self.line));
+        documents.iter_mut().for_each(|document| document.visit(&|node| node.line = self.line));
         read(&self.child("", documents.first()))
     }
 
@@ -143,22 +143,11 @@ impl<'a> Field<'a> {
     }
 }
 
-impl Node {
-    fn set_line(&mut self, line: u64) {
-        self.line = line;
-        match &mut self.value {
-            Value::List(items) => items.iter_mut().for_each(|item| item.set_line(line)),
-            Value::Map(entries) => entries.iter_mut().for_each(|(_, entry)| entry.set_line(line)),
-            Value::Null | Value::Text(_) => {}
-        }
-    }
-}
-
 impl Value {
     /// `status` is the only number in the wake rules.
     fn json(&self, key: &str) -> serde_json::Value {
         match self {
-            Value::Null => serde_json::Value::Null,
+            Value::Null | Value::Interpreted(_) => serde_json::Value::Null,
             Value::Text(text) => match text.parse::<u16>() {
                 Ok(status) if key == "status" => status.into(),
                 _ => text.as_str().into(),
