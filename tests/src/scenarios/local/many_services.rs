@@ -3,6 +3,7 @@
 use crate::support::local::client::Ask;
 use crate::support::local::{Instance, TestApp, processes};
 use crate::support::report::{Report, show};
+use anyhow::Context;
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
@@ -36,7 +37,7 @@ pub async fn run(Size { services, idle }: Size) -> anyhow::Result<Report> {
     let file = folder.path().join("services.yaml");
     std::fs::write(&file, (0..services).map(document).collect::<String>())?;
     let instance = Instance::up("", &file).await?;
-    let own = [Some(instance.pid()), instance.guard()].into_iter().flatten().collect::<Vec<_>>();
+    let own = [instance.pid(), instance.guard().context("no guard")?];
 
     if let Some((time, mib_max)) = idle {
         let cpu = || own.iter().map(|pid| processes::cpu_time(*pid)).sum::<Duration>();
@@ -50,9 +51,11 @@ pub async fn run(Size { services, idle }: Size) -> anyhow::Result<Report> {
             percent < CPU_PERCENT_MAX,
             format!("{percent:.3} %"),
         );
-        let kib: Vec<u64> = own.iter().map(|pid| processes::resident_bytes(*pid).unwrap_or(u64::MAX) >> 10).collect();
-        report.tell("resident KiB of zeroscale and of its guard", format!("{kib:?}"));
-        report.at_most("resident KiB at zero, both together", kib.iter().sum(), mib_max << 10);
+        let resident = processes::resident_bytes(instance.pid()).context("zeroscale has exited")? >> 10;
+        // The guard is the same program, so its other pages are among those of `zeroscale`.
+        let [anonymous, guard] = own.map(|pid| anonymous_kib(pid).unwrap_or(u64::MAX >> 1));
+        report.tell("resident KiB of zeroscale, and the anonymous part", format!("{resident}, {anonymous}"));
+        report.at_most("resident KiB with the guard's anonymous memory", resident + guard, mib_max << 10);
     }
     let status = instance.status().await?;
     report.count("revisions", status.revisions.len(), services);
@@ -67,4 +70,9 @@ pub async fn run(Size { services, idle }: Size) -> anyhow::Result<Report> {
     report.count("good responses", responses.iter().flatten().filter(|response| response.is_good()).count(), WOKEN);
     report.count("ready pods", instance.status().await?.pods("ready"), WOKEN);
     Ok(report)
+}
+
+fn anonymous_kib(pid: i32) -> Option<u64> {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+    status.split_once("RssAnon:")?.1.split_whitespace().next()?.parse().ok()
 }
