@@ -1,5 +1,6 @@
 //! The revisions of `GET /status`: each one's [`RevisionStatus`] and its current traffic.
 
+use super::signals::SignalsReport;
 use super::status::{self, DECISIONS_SHOWN, RevisionStatus, tidy};
 use crate::Autoscaler;
 use crate::scaler::decider::Decider;
@@ -7,6 +8,7 @@ use plumbing::runtime::clock;
 use policy::moment::Moment;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 /// Whole seconds that the current traffic is averaged over. A report can fall into the next
 /// second, so one alone would be too noisy.
@@ -23,6 +25,9 @@ pub struct RevisionReport {
     pub request_rate: Option<f64>,
     /// Average concurrency over the same time, held requests included.
     pub concurrency: Option<f64>,
+    /// What its CPU, memory and triggers asked for at the last decision, if it scales on any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub signals: Option<Arc<SignalsReport>>,
 }
 
 impl Autoscaler {
@@ -37,7 +42,8 @@ impl Autoscaler {
         let reports = deciders.sorted().into_iter().map(|(id, decider)| {
             let shown = if brief && !logs.contains(&*decider.view.spec.service) { 1 } else { DECISIONS_SHOWN };
             let (concurrency, request_rate) = recent_traffic(decider, now).unzip();
-            RevisionReport { status: status::of(id, decider, now, shown), request_rate, concurrency }
+            let signals = decider.signals_report().cloned();
+            RevisionReport { status: status::of(id, decider, now, shown), request_rate, concurrency, signals }
         });
         reports.collect()
     }

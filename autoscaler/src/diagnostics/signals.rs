@@ -67,6 +67,11 @@ impl SignalsReport {
         self.sources.iter().map(SignalReport::to_string).chain(cooldown).collect()
     }
 
+    /// Whether request load and its target set a pod count.
+    pub fn scales_on_requests(&self) -> bool {
+        self.requests == Requests::Scale.as_str()
+    }
+
     /// What requests contribute, unless the usual calculation of the load applies.
     pub(super) fn instead_of_load(&self) -> Option<&'static str> {
         match (Requests::parse(&self.requests), self.request_pods) {

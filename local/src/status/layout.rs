@@ -41,7 +41,10 @@ fn block(revision: &Revision, requests: Option<&str>, route: Option<&ServiceRout
     status.pods.iter().for_each(|of| rows.add("", &pod(of)));
     rows.add("mode", &status.mode);
     rows.add("path", &revision.path());
-    rows.add(&status.metric, &revision.load_averages());
+    if revision.signals.as_ref().is_none_or(|signals| signals.scales_on_requests()) {
+        rows.add(&status.metric, &revision.load_averages());
+    }
+    revision.signals.iter().for_each(|signals| rows.add("signals", &signals.lines().join("\n")));
     requests.into_iter().for_each(|requests| rows.add("requests", requests));
     match status.decisions.first() {
         Some(latest) => {

@@ -270,6 +270,8 @@ fn diagnostics_show_each_signal_now_and_in_a_stored_history() {
     assert!(!text.contains("what if") && !text.contains('\x1b'), "{text}");
     let working = "jobs (redis) active, 20 / target 5 per pod = 4 pods";
     assert_has(&rig.autoscaler.status()[0].decisions[1].why, &[working, "signal 0 -> 4"]);
+    let status = serde_json::to_value(rig.autoscaler.report("")).unwrap();
+    assert_eq!(status[0]["signals"]["sources"][0]["state"], "failing");
     let series = r#"signal_failing{revision="default/shop-00001",signal="jobs",type="redis"} 1"#;
     assert_has(&rig.autoscaler.own_exposition(), &[series]);
 
