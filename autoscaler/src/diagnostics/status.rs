@@ -4,6 +4,7 @@ use super::signals::SignalsReport;
 use super::text::{self, Calculation};
 use crate::scaler::decider::{Decider, path_name, ready};
 use crate::scaler::history::Record;
+use policy::limit::{LimitKind, Step};
 use policy::moment::Moment;
 use policy::revision::{Metric, RevisionId};
 use policy::world::PodPhase;
@@ -156,7 +157,7 @@ fn pod_status(pod: &policy::world::Pod, now: Moment) -> PodStatus {
 
 pub(crate) fn decision_status(record: &Record, unit: Metric, now: Moment) -> DecisionStatus {
     let made = record.made.as_ref().ok();
-    let limits = record.limits();
+    let limits = limits(record);
     DecisionStatus {
         since_seconds: now.since(record.at).as_secs_f64(),
         last_seconds: now.since(record.last).as_secs_f64(),
@@ -171,6 +172,16 @@ pub(crate) fn decision_status(record: &Record, unit: Metric, now: Moment) -> Dec
         why: sentence(record, unit, &limits),
         limits,
     }
+}
+
+/// Every limit that acted, in order: of the request load, of the signals, and of the bounds.
+pub(super) fn limits(record: &Record) -> Vec<LimitStatus> {
+    let named = |step: &Step| LimitStatus { limit: step.limit.as_str().to_owned(), from: step.from, to: step.to };
+    // `LimitKind` lists the limits in the order in which they apply.
+    let bounds = record.steps().partition_point(|step| step.limit as u8 <= LimitKind::Override as u8);
+    let (load, bounds) = record.steps().split_at(bounds);
+    let signals = record.signals().into_iter().flat_map(|signals| signals.limits.iter().cloned());
+    load.iter().map(named).chain(signals).chain(bounds.iter().map(named)).collect()
 }
 
 /// The decision in one sentence, with its numbers.

@@ -2,7 +2,7 @@
 
 use super::settings::{self, what};
 use super::{Change, Changes, Decision, Explanation, Inputs, Limit, Load, Refused, Why, Window};
-use crate::diagnostics::status::{LimitStatus, metric, tidy};
+use crate::diagnostics::status::{LimitStatus, limits, metric, tidy};
 use crate::diagnostics::text;
 use crate::scaler::decider::{Decider, path_name, ready, starting};
 use crate::scaler::early::EarlyReports;
@@ -209,7 +209,7 @@ impl Inquiry {
                 ready: made.ready,
                 starting: made.starting,
             }),
-            limits: record.limits().into_iter().map(|limit| self.limit(limit)).collect(),
+            limits: limits(record).into_iter().map(|limit| self.limit(limit)).collect(),
             desired: made.ok().map(|made| made.desired),
             wanted: record.ordered,
             path: path_name(record.path).to_owned(),

@@ -5,7 +5,6 @@ pub(crate) mod kept;
 pub(crate) mod room;
 
 use crate::diagnostics::signals::SignalsReport;
-use crate::diagnostics::status::LimitStatus;
 use policy::limit::{LimitKind, Step};
 use policy::moment::Moment;
 use policy::scale::{Decision, Undecided};
@@ -154,7 +153,7 @@ impl Fresh<'_> {
 }
 
 impl Record {
-    fn steps(&self) -> &[Step] {
+    pub(crate) fn steps(&self) -> &[Step] {
         match &self.reasons {
             Reasons::Load(steps) => steps,
             Reasons::Signals(both) => &both.0,
@@ -166,16 +165,6 @@ impl Record {
             Reasons::Load(_) => None,
             Reasons::Signals(both) => Some(&both.1),
         }
-    }
-
-    /// Every limit that acted, in order: of the request load, of the signals, and of the bounds.
-    pub(crate) fn limits(&self) -> Vec<LimitStatus> {
-        let named = |step: &Step| LimitStatus { limit: step.limit.as_str().to_owned(), from: step.from, to: step.to };
-        // `LimitKind` lists the limits in the order in which they apply.
-        let bounds = self.steps().partition_point(|step| step.limit as u8 <= LimitKind::Override as u8);
-        let (load, bounds) = self.steps().split_at(bounds);
-        let signals = self.signals().into_iter().flat_map(|signals| signals.limits.iter().cloned());
-        load.iter().map(named).chain(signals).chain(bounds.iter().map(named)).collect()
     }
 
     /// The same outcome for the same reasons: only averages may differ, and the

@@ -1,8 +1,6 @@
 //! How the sources of CPU, memory and trigger readings reach the deciders.
 
 #[cfg(test)]
-mod rig;
-#[cfg(test)]
 mod tests;
 
 use super::Autoscaler;

@@ -1,6 +1,7 @@
 //! Scaling on triggers and CPU, through the autoscaler's public methods.
 
-use super::rig::{Rig, queue};
+mod rig;
+
 use crate::diagnostics::why::tests::id;
 use crate::diagnostics::why::words;
 use crate::{Autoscaler, Config, Links, run};
@@ -15,6 +16,7 @@ use policy::signal::{
     Fallback, FallbackBehavior, MetricType, Reading, Requests, ResourceSpec, SignalSpec, TriggerSpec, TriggerValue,
 };
 use policy::world::Snapshot;
+use rig::{Rig, queue};
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 
