@@ -9,6 +9,7 @@ use crate::moment::Moment;
 use std::collections::BTreeMap;
 
 const NO_PODS: &str = "there are no pods";
+const NO_SAMPLES: &str = "no ready pod has a sample";
 
 /// A value per pod name.
 type Values<'a> = BTreeMap<&'a str, i64>;
@@ -44,6 +45,13 @@ pub fn total(series: &[i64]) -> Result<i64, &'static str> {
     series.iter().copied().reduce(i64::saturating_add).ok_or("the metric has no series")
 }
 
+impl MetricError {
+    /// Whether the source responded, but had no sample that counts.
+    pub fn lacks_samples(&self) -> bool {
+        self.message == NO_PODS || self.message == NO_SAMPLES
+    }
+}
+
 struct Calculator<'a> {
     scale: &'a Scale,
     settings: &'a Settings,
@@ -71,7 +79,7 @@ impl Calculator<'_> {
             values.remove(name);
         }
         if values.is_empty() {
-            return Err("no ready pod has a sample".to_owned());
+            return Err(NO_SAMPLES.to_owned());
         }
         let mut requests = Values::new();
         if let (Some((resource, container)), ResourceTarget::Utilization(_)) = (resource, target) {

@@ -115,7 +115,7 @@ fn run_hpa(
     let hpa = hpa::Spec { min, max, metrics: &metrics, behavior: Some(&spec.behavior) };
     let synced = controller.sync(&hpa, &Settings::KUBERNETES, Ok(Scale::of(current)), |_| Ok(()), now);
 
-    sources.iter_mut().zip(&synced.proposals).for_each(|(source, proposal)| source.note(proposal));
+    sources.iter_mut().zip(&synced.proposals).for_each(|(source, proposal)| source.note(proposal, now));
     demand.raise(Rule::Signal, sources.iter().filter_map(|source| source.shown.pods).max().unwrap_or(0));
     let Some(made) = synced.recommendation else { return demand.raise(Rule::UnknownSignal, situation.current) };
     let by_requests = by_requests.unwrap_or(0);

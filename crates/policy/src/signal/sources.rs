@@ -3,8 +3,13 @@
 use super::demand::{SignalDemand, State, Unit};
 use super::state::{TriggerState, UsageState};
 use super::{MetricType, ResourceSpec, SignalSpec, TriggerSpec, TriggerValue};
-use crate::hpa::{Metric, MetricError, Proposal, Reason, Resource, ResourceTarget, TotalKind, TotalTarget};
+use crate::hpa::{Metric, MetricError, Pod, Proposal, Reason, Resource, ResourceTarget, TotalKind, TotalTarget};
 use crate::moment::Moment;
+use std::time::Duration;
+
+/// How long after a pod's start the lack of a sample is normal: two of metrics-server's longest
+/// usual intervals.
+const FIRST_SAMPLE_WITHIN: Duration = Duration::from_secs(120);
 
 /// Stands for a signal without a value, which blocks scaling down.
 pub(super) const UNKNOWN: Metric<'static> =
@@ -86,11 +91,14 @@ impl<'a> Source<'a> {
     }
 
     /// Adds what the HPA made of the metric.
-    pub(super) fn note(&mut self, proposal: &Result<Proposal, MetricError>) {
+    pub(super) fn note(&mut self, proposal: &Result<Proposal, MetricError>, now: Moment) {
+        let is_new = |pod: &Pod| pod.started.is_none_or(|started| now.since(started) < FIRST_SAMPLE_WITHIN);
+        let all_new = matches!(self.metric, Metric::Resource { pods, .. } if pods.iter().all(is_new));
         let shown = &mut self.shown;
         shown.pods = proposal.as_ref().ok().map(|made| made.replicas.max(0));
         match (proposal, shown.state) {
             (Ok(made), State::Measured) => shown.value = Some(made.utilization.map_or(whole(made.usage), f64::from)),
+            (Err(error), State::Measured) if all_new && error.lacks_samples() => shown.state = State::Unread,
             (Err(error), State::Measured) => {
                 (shown.state, shown.error) = (State::Failing, Some((*error.message).into()))
             }

@@ -14,6 +14,7 @@ use policy::hpa::{Behavior, Policy, PolicyKind, Resource, ResourceTarget, Rules,
 use policy::moment::Moment;
 use policy::signal::{
     Fallback, FallbackBehavior, MetricType, Reading, Requests, ResourceSpec, SignalSpec, TriggerSpec, TriggerValue,
+    Usage,
 };
 use policy::world::Snapshot;
 use rig::{Rig, queue};
@@ -196,6 +197,19 @@ fn cpu_sets_the_count_and_requests_decide_on_zero() {
     rig.end_requests();
     assert_eq!(rig.run(58), [2]);
     assert_eq!(rig.run(4), [2, 0]);
+}
+
+#[test]
+fn missing_samples_are_a_failure_only_once_the_pods_are_old_enough() {
+    let mut rig = Rig::new(on_cpu());
+    rig.requests = 1.0;
+    for (seconds, expected) in [(10, "cpu not read yet"), (120, "cpu failing [no ready pod has a sample]")] {
+        rig.run(seconds);
+        let usage = Usage { metrics: Vec::new(), ..rig.usage(0.0) };
+        rig.autoscaler.observe(&id(), &Reading::Usage(Ok(usage.into())), rig.now);
+        rig.run(2);
+        assert_has(&why(&rig, None), &[&format!("signals {expected}")]);
+    }
 }
 
 #[test]

@@ -149,7 +149,7 @@ impl Rig {
         self.obey(&orders);
     }
 
-    fn usage(&self, cores: f64) -> Usage {
+    pub(super) fn usage(&self, cores: f64) -> Usage {
         let cpu = |cores: f64| Quantities { cpu: Some((cores * 1000.0) as i64), memory: None };
         let pod = |(number, &since)| hpa::Pod {
             name: name(number),
