@@ -134,10 +134,10 @@ impl Decided {
         let differ = |(recorded, now): (Fact, Fact)| {
             (recorded != now).then_some(Difference { what: recorded.0, recorded: recorded.1, now: now.1 })
         };
-        self.facts().into_iter().zip(now.facts()).find_map(differ)
+        self.facts(now).into_iter().zip(now.facts(self)).find_map(differ)
     }
 
-    fn facts(&self) -> Vec<Fact> {
+    fn facts(&self, other: &Decided) -> Vec<Fact> {
         // In full, so that it shows where only the last digit differs.
         fn fact(what: &'static str, value: impl Debug) -> Fact {
             (what, format!("{value:?}"))
@@ -150,6 +150,8 @@ impl Decided {
             words.collect::<Vec<_>>().join(", ")
         };
         let signals = self.signals.as_deref();
+        let others = other.signals.as_deref().map(SignalsReport::lines).unwrap_or_default();
+        let own_line = signals.into_iter().flat_map(SignalsReport::lines).find(|line| !others.contains(line));
         let signal_limits = signals.map(|of| of.limits.iter().map(|of| (of.limit.clone(), of.from, of.to)).collect());
         vec![
             ("undecided", self.undecided.clone().unwrap_or_else(|| "no".to_owned())),
@@ -165,7 +167,7 @@ impl Decided {
             fact("by_panic_window", wish.is_some_and(|wish| wish.by_panic_window)),
             ("limits", acted(wish.map(|wish| &wish.limits))),
             fact("max_panic_pods", count(|wish| wish.max_panic_pods.into())),
-            ("signals", signals.map(SignalsReport::lines).unwrap_or_default().join("; ")),
+            ("signals", own_line.unwrap_or_default()),
             ("signal_limits", acted(signal_limits.as_ref())),
             fact("desired", count(|wish| wish.desired.into())),
             fact("excess_burst_capacity", wish.map(|wish| wish.excess_burst_capacity)),
