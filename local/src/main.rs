@@ -41,6 +41,7 @@ mod record;
 mod run;
 mod settings;
 mod sidecars;
+mod signals;
 mod simulate;
 mod status;
 mod ui;

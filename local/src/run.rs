@@ -2,24 +2,40 @@
 
 pub(crate) mod flags;
 pub(crate) mod service;
+mod signals;
 
 use crate::instance::sockets::Sockets;
 use crate::instance::state::State;
 use crate::instance::{self, Instance};
 pub(crate) use crate::instance::{end, on_runtime, prepare};
 use crate::settings::Settings;
+use crate::signals::Links;
 use flags::RunFlags;
 use plumbing::runtime::signals::Signals;
 use std::process::ExitCode;
 
 pub(crate) fn main(flags: &RunFlags) -> ExitCode {
-    instance::main(&flags.instance, service::from_flags(flags), async |settings| serve(flags, settings).await)
+    let (settings, scaling) = match service::with_signals(flags) {
+        Ok((settings, scaling)) => (Ok(settings), scaling),
+        Err(errors) => (Err(errors), None),
+    };
+    instance::main(&flags.instance, settings, async |settings| serve(flags, settings, scaling).await)
 }
 
-async fn serve(flags: &RunFlags, settings: Settings) -> anyhow::Result<ExitCode> {
+async fn serve(
+    flags: &RunFlags,
+    settings: Settings,
+    scaling: Option<crate::signals::Signals>,
+) -> anyhow::Result<ExitCode> {
     let signals = Signals::new()?;
-    let listener = Sockets::inherit()?.main(flags.instance.listen)?;
+    let mut sockets = Sockets::inherit()?;
+    let listener = if flags.worker { None } else { Some(sockets.main(flags.instance.listen)?) };
     let state = State::of_run(&flags.instance, &settings);
-    let instance = Instance::start(settings, Some(listener), state)?;
+    let revision = settings.services[0].revision.clone();
+    let instance = Instance::start(settings, listener, state)?;
+    let _running = scaling.map(|scaling| scaling.start(revision, Links::new(&instance.components)));
+    if flags.worker {
+        tracing::info!("the worker is set up; it opens no port");
+    }
     Ok(instance.serve(signals).await)
 }

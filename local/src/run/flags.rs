@@ -4,6 +4,7 @@ use crate::cli::duration;
 use crate::instance::flags::InstanceFlags;
 use clap::{Args, ValueEnum};
 use std::ffi::OsString;
+use std::path::PathBuf;
 use std::time::Duration;
 
 pub(crate) const NOTES: &str = "\
@@ -12,6 +13,9 @@ Durations are written as 300ms, 60s, 1m30s or 1.5h.
 Exit codes: 0 after SIGTERM or SIGHUP, 1 on failure, 64 for invalid usage, 130 after Ctrl-C.
 
 Example: zeroscale run --container-concurrency 10 -- ./server --port {port}";
+
+/// One megabyte, in thousandths of a byte. Less is a mistake in the unit, like Docker's `512m`.
+pub(super) const MEMORY_MIN: i64 = 1_000_000_000;
 
 #[derive(Debug, Args)]
 pub(crate) struct RunFlags {
@@ -22,25 +26,35 @@ pub(crate) struct RunFlags {
     /// Maximum concurrent requests per pod; 0 = no limit
     #[arg(long, value_name = "N", default_value_t = 0, help_heading = "Scaling")]
     pub(crate) container_concurrency: u32,
-    /// Load that one pod can handle [default: the container concurrency, else 100; 200 for rps]
-    #[arg(long, value_name = "N", help_heading = "Scaling")]
-    pub(crate) target: Option<f64>,
-    /// Percentage of --target to aim for
+    /// Load that one pod can handle; for cpu and memory, a percentage of the request or an amount such as 500m or 200Mi
+    /// [default: the container concurrency, else 100; 200 for rps; 80% for cpu]
+    #[arg(long, value_name = "N", value_parser = target, help_heading = "Scaling")]
+    pub(crate) target: Option<Target>,
+    /// Percentage of a concurrency or rps --target to aim for
     #[arg(long, value_name = "PERCENT", value_parser = policy::percent::parse, default_value_t = 70.0, help_heading = "Scaling")]
     pub(crate) target_utilization_percentage: f64,
     /// Metric to scale on
     #[arg(long, value_enum, ignore_case = true, default_value_t = MetricFlag::Concurrency, help_heading = "Scaling")]
     pub(crate) metric: MetricFlag,
-    /// Minimum number of pods
-    #[arg(long, value_name = "N", default_value_t = 0, help_heading = "Scaling")]
-    pub(crate) min_scale: u32,
+    /// Also scale on these KEDA triggers: a YAML list of them, or a ScaledObject
+    #[arg(long, value_name = "FILE", help_heading = "Scaling")]
+    pub(crate) triggers: Option<PathBuf>,
+    /// CPU that counts as 100% of a pod, such as 250m or 2 [default: 1]
+    #[arg(long, value_name = "CORES", value_parser = quantity, help_heading = "Scaling")]
+    pub(crate) cpu_request: Option<i64>,
+    /// Memory that counts as 100% of a pod, such as 512Mi
+    #[arg(long, value_name = "BYTES", value_parser = memory, help_heading = "Scaling")]
+    pub(crate) memory_request: Option<i64>,
+    /// Minimum number of pods [default: 0]
+    #[arg(long, value_name = "N", help_heading = "Scaling")]
+    pub(crate) min_scale: Option<u32>,
     /// Maximum number of pods, including terminating ones; 0 = no limit [default: 10; 1 with --app-port]
-    #[arg(long, value_name = "N", default_value_t = 10, hide_default_value = true, help_heading = "Scaling")]
+    #[arg(long, value_name = "N", help_heading = "Scaling")]
     #[arg(default_value_if("app_port", clap::builder::ArgPredicate::IsPresent, "1"))]
-    pub(crate) max_scale: u32,
-    /// Minimum number of pods while the service has load
-    #[arg(long, value_name = "N", default_value_t = 1, help_heading = "Scaling")]
-    pub(crate) activation_scale: u32,
+    pub(crate) max_scale: Option<u32>,
+    /// Minimum number of pods while the service has load [default: 1]
+    #[arg(long, value_name = "N", help_heading = "Scaling")]
+    pub(crate) activation_scale: Option<u32>,
     /// Stable window: the period over which load is averaged (6s to 1h) [default: 60s, or a shorter --sleep-after]
     #[arg(long, value_name = "DURATION", value_parser = duration, help_heading = "Scaling")]
     pub(crate) window: Option<Duration>,
@@ -64,6 +78,9 @@ pub(crate) struct RunFlags {
     #[arg(conflicts_with = "sleep_after")]
     pub(crate) retention: Duration,
 
+    /// The command serves no HTTP, like a queue consumer: no port is opened, and a pod is ready once started
+    #[arg(long, conflicts_with_all = ["app_port", "readiness_path"], help_heading = "Pods")]
+    pub(crate) worker: bool,
     /// Port of an app that ignores $PORT; limits the service to one pod [default: a free port]
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..), help_heading = "Pods")]
     pub(crate) app_port: Option<u16>,
@@ -87,7 +104,7 @@ pub(crate) struct RunFlags {
     #[command(flatten)]
     pub(crate) instance: InstanceFlags,
 
-    /// Command that serves HTTP on the port in $PORT, or on {port} in its arguments
+    /// Command that serves HTTP on the port in $PORT, or on {port} in its arguments; any command with --worker
     #[arg(last = true, required = true, value_name = "COMMAND")]
     pub(crate) command: Vec<OsString>,
 }
@@ -99,4 +116,38 @@ pub(crate) enum MetricFlag {
     Concurrency,
     /// Requests per second.
     Rps,
+    /// CPU usage. Requests still wake the service.
+    Cpu,
+    /// Memory usage. Requests still wake the service.
+    Memory,
+}
+
+/// `--target` as it was written.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Target {
+    Number(f64),
+    Percent(f64),
+    /// With a Kubernetes suffix, in thousandths.
+    Quantity(i64),
+}
+
+fn target(text: &str) -> Result<Target, String> {
+    if text.ends_with('%') {
+        return policy::percent::parse(text).map(Target::Percent);
+    }
+    let target = text.parse().map(Target::Number).or_else(|_| quantity(text).map(Target::Quantity));
+    target.map_err(|_| "expected a number, a percentage, or a quantity such as 500m or 200Mi".to_owned())
+}
+
+/// A positive quantity, in thousandths.
+fn quantity(text: &str) -> Result<i64, &'static str> {
+    let milli = triggers::quantity::parse(text).map(|units| (units * 1000.0).round() as i64);
+    milli.filter(|&milli| milli > 0).ok_or("expected a positive quantity such as 2, 250m or 512Mi")
+}
+
+fn memory(text: &str) -> Result<i64, &'static str> {
+    quantity(text)
+        .ok()
+        .filter(|&milli| milli >= MEMORY_MIN)
+        .ok_or("expected at least 1M, with a unit as in 512Mi or 2G")
 }

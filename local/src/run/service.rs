@@ -1,11 +1,12 @@
 //! Validates the flags of `run` and converts them to settings. All errors are reported
 //! together.
 
-use super::flags::{MetricFlag, RunFlags};
+use super::flags::{MetricFlag, RunFlags, Target};
 use crate::instance::flags::CompatFlag;
 use crate::settings::{NAME_MAX, Settings, sleep_after};
+use crate::signals::Signals;
 use ::knative::config::{TARGET_LOWEST, WINDOW_LONGEST, WINDOW_SHORTEST};
-use platform::process::{Readiness, Service};
+use platform::process::{Extras, Readiness, Service};
 use policy::revision::{Aggregation, Bounds, Metric, RevisionId, RevisionSpec, ScaleSpec, Timeouts, WindowSpec};
 use std::path::Path;
 use std::sync::Arc;
@@ -13,33 +14,64 @@ use std::time::Duration;
 
 /// Knative's `requests-per-second-target-default`.
 const TOTAL_RPS: f64 = 200.0;
+const MAX_SCALE: u32 = 10;
+
+/// The pod counts of the flags, else of the triggers file, else the defaults.
+#[derive(Clone, Copy)]
+struct Pods {
+    min: u32,
+    max: u32,
+    activation: u32,
+}
+
+/// Resolves the flags of a service that scales on requests alone.
+///
+/// # Errors
+/// Those of [`with_signals`].
+pub(crate) fn from_flags(flags: &RunFlags) -> Result<Settings, Vec<String>> {
+    with_signals(flags).map(|(settings, _)| settings)
+}
 
 /// Resolves `run`'s flags.
 ///
 /// # Errors
 /// Every error, each naming its flag.
-pub(crate) fn from_flags(flags: &RunFlags) -> Result<Settings, Vec<String>> {
+pub(super) fn with_signals(flags: &RunFlags) -> Result<(Settings, Option<Signals>), Vec<String>> {
     let mut errors = Vec::new();
-    check_scale(flags, &mut errors);
+    let name = service_name(flags, &mut errors);
+    let (signals, implied) =
+        super::signals::from_flags(flags, &name).map_err(|error| errors.push(error)).unwrap_or_default();
+    let pods = Pods {
+        min: flags.min_scale.or(implied.min).unwrap_or(0),
+        max: flags.max_scale.or(implied.max).unwrap_or(MAX_SCALE),
+        activation: flags.activation_scale.or(implied.activation).unwrap_or(1),
+    };
+    check_scale(flags, pods, &mut errors);
     check_times(flags, &mut errors);
     let mut settings = Settings::new(&flags.instance, &mut errors);
-    let name = service_name(flags, &mut errors);
-    let service = service(flags, &name, &mut errors);
-    settings.routes.fallback = Some(service.revision.clone());
+    let service = service(flags, pods, &name, &mut errors);
+    if flags.worker {
+        let mut extras = Extras::default();
+        extras.worker = true;
+        settings.processes.extras.insert(service.revision.clone(), extras);
+    } else {
+        settings.routes.fallback = Some(service.revision.clone());
+    }
     settings.processes.fixed_ports.extend(flags.app_port.map(|port| (service.revision.clone(), port)));
+    let signals = signals.map(|signals| Signals { window: service.spec.windows.stable, ..signals });
     settings.services.push(service);
-    if errors.is_empty() { Ok(settings) } else { Err(errors) }
+    if errors.is_empty() { Ok((settings, signals)) } else { Err(errors) }
 }
 
-fn service(flags: &RunFlags, name: &str, errors: &mut Vec<String>) -> Service {
+fn service(flags: &RunFlags, pods: Pods, name: &str, errors: &mut Vec<String>) -> Service {
     let mut spec = RevisionSpec {
         service: name.into(),
         configuration: name.into(),
         container_concurrency: flags.container_concurrency,
         timeouts: timeouts(flags),
-        scale: scale(flags),
+        scale: scale(flags, pods),
         windows: windows(flags),
-        bounds: bounds(flags),
+        bounds: bounds(flags, pods),
     };
     if let Some(time) = flags.instance.sleep_after {
         errors.extend(
@@ -51,7 +83,7 @@ fn service(flags: &RunFlags, name: &str, errors: &mut Vec<String>) -> Service {
         readiness: flags.readiness_path.clone().map_or(Readiness::Tcp, Readiness::Http),
         start_timeout: flags.instance.start_timeout,
         stop_timeout: flags.instance.stop_timeout,
-        initial: flags.min_scale,
+        initial: pods.min,
         ..Service::new(revision, Arc::new(spec), flags.command.clone())
     }
 }
@@ -65,11 +97,11 @@ fn timeouts(flags: &RunFlags) -> Timeouts {
     }
 }
 
-fn scale(flags: &RunFlags) -> ScaleSpec {
+fn scale(flags: &RunFlags, pods: Pods) -> ScaleSpec {
     let total = total(flags);
     ScaleSpec {
         metric: match flags.metric {
-            MetricFlag::Concurrency => Metric::Concurrency,
+            MetricFlag::Concurrency | MetricFlag::Cpu | MetricFlag::Memory => Metric::Concurrency,
             MetricFlag::Rps => Metric::Rps,
         },
         target: (total * flags.target_utilization_percentage / 100.0).max(TARGET_LOWEST),
@@ -78,8 +110,8 @@ fn scale(flags: &RunFlags) -> ScaleSpec {
         panic_threshold: flags.panic_threshold_percentage / 100.0,
         stable_window: window(flags),
         scale_down_delay: flags.scale_down_delay,
-        initial_scale: count(flags.min_scale),
-        activation_scale: count(flags.activation_scale),
+        initial_scale: count(pods.min),
+        activation_scale: count(pods.activation),
         ..ScaleSpec::KNATIVE
     }
 }
@@ -87,12 +119,20 @@ fn scale(flags: &RunFlags) -> ScaleSpec {
 /// The load that one pod can handle.
 fn total(flags: &RunFlags) -> f64 {
     let limit = f64::from(flags.container_concurrency);
-    match (flags.metric, flags.target) {
+    match (flags.metric, request_target(flags)) {
         (MetricFlag::Rps, target) => target.unwrap_or(TOTAL_RPS),
-        (MetricFlag::Concurrency, Some(target)) if flags.container_concurrency > 0 => target.min(limit),
-        (MetricFlag::Concurrency, Some(target)) => target,
-        (MetricFlag::Concurrency, None) if flags.container_concurrency > 0 => limit,
-        (MetricFlag::Concurrency, None) => ScaleSpec::KNATIVE.total,
+        (_, Some(target)) if flags.container_concurrency > 0 => target.min(limit),
+        (_, Some(target)) => target,
+        (_, None) if flags.container_concurrency > 0 => limit,
+        (_, None) => ScaleSpec::KNATIVE.total,
+    }
+}
+
+/// `--target`, unless it is one for CPU or memory.
+fn request_target(flags: &RunFlags) -> Option<f64> {
+    match (flags.metric, flags.target?) {
+        (MetricFlag::Concurrency | MetricFlag::Rps, Target::Number(target)) => Some(target),
+        _ => None,
     }
 }
 
@@ -105,10 +145,10 @@ fn windows(flags: &RunFlags) -> WindowSpec {
     WindowSpec { stable: window(flags), panic, aggregation: Aggregation::Linear }
 }
 
-fn bounds(flags: &RunFlags) -> Bounds {
+fn bounds(flags: &RunFlags, pods: Pods) -> Bounds {
     Bounds {
-        min_scale: count(flags.min_scale),
-        max_scale: count(flags.max_scale),
+        min_scale: count(pods.min),
+        max_scale: count(pods.max),
         scale_to_zero: true,
         grace: flags.grace,
         retention: flags.retention,
@@ -120,7 +160,7 @@ fn count(pods: u32) -> i32 {
     i32::try_from(pods).unwrap_or(i32::MAX)
 }
 
-fn check_scale(flags: &RunFlags, errors: &mut Vec<String>) {
+fn check_scale(flags: &RunFlags, pods: Pods, errors: &mut Vec<String>) {
     let strict = flags.instance.compat == CompatFlag::Strict;
     let mut range = |flag: &str, value: f64, low: f64, high: f64| {
         if !(low..=high).contains(&value) {
@@ -130,7 +170,7 @@ fn check_scale(flags: &RunFlags, errors: &mut Vec<String>) {
     range("target-utilization-percentage", flags.target_utilization_percentage, 1.0, 100.0);
     range("panic-window-percentage", flags.panic_window_percentage, 1.0, 100.0);
     range("panic-threshold-percentage", flags.panic_threshold_percentage, 110.0, 1000.0);
-    if let Some(target) = flags.target {
+    if let Some(target) = request_target(flags) {
         range("target", target, TARGET_LOWEST, f64::from(i32::MAX));
         let limit = f64::from(flags.container_concurrency);
         // Knative silently lowers the target to the limit.
@@ -142,20 +182,20 @@ fn check_scale(flags: &RunFlags, errors: &mut Vec<String>) {
     if !(burst == -1.0 || (0.0..=f64::from(i32::MAX)).contains(&burst)) {
         errors.push(format!("--target-burst-capacity: must be -1 or between 0 and 2147483647, not {burst}"));
     }
-    if !strict && flags.max_scale > 0 && flags.min_scale > flags.max_scale {
-        errors.push(format!("--min-scale: {} is above --max-scale {}", flags.min_scale, flags.max_scale));
+    if !strict && pods.max > 0 && pods.min > pods.max {
+        errors.push(format!("--min-scale: {} is above --max-scale {}", pods.min, pods.max));
     }
-    if flags.max_scale > 0 && flags.activation_scale > flags.max_scale {
-        errors.push(format!("--activation-scale: {} is above --max-scale {}", flags.activation_scale, flags.max_scale));
+    if pods.max > 0 && pods.activation > pods.max {
+        errors.push(format!("--activation-scale: {} is above --max-scale {}", pods.activation, pods.max));
     }
-    if flags.app_port.is_some() && flags.max_scale != 1 {
+    if flags.app_port.is_some() && pods.max != 1 {
         errors.push("--max-scale: must be 1 with --app-port, because only one process can have the port".to_owned());
     }
     if flags.app_port == Some(flags.instance.listen.port()) {
         errors.push(format!("--app-port: zeroscale itself listens on {}; change --listen", flags.instance.listen));
     }
-    if flags.instance.max_pods > 0 && flags.min_scale > flags.instance.max_pods {
-        errors.push(format!("--min-scale: {} is above --max-pods {}", flags.min_scale, flags.instance.max_pods));
+    if flags.instance.max_pods > 0 && pods.min > flags.instance.max_pods {
+        errors.push(format!("--min-scale: {} is above --max-pods {}", pods.min, flags.instance.max_pods));
     }
 }
 

@@ -1,0 +1,125 @@
+//! Measures the CPU and memory usage of each pod's process tree through /proc, as metrics-server does
+//! for a cluster.
+
+use platform::process::{Control, PodProcess};
+use plumbing::runtime::clock;
+use policy::hpa::{self, Container, ContainerKind, ContainerUsage, Phase, PodMetrics, Quantities, Readiness};
+use policy::moment::Moment;
+use policy::revision::RevisionId;
+use policy::signal::{Reading, Usage};
+use policy::world::{Pod, PodName, PodPhase, Snapshot};
+use procfs::WithCurrentSystemInfo;
+use procfs::process::Process;
+use std::collections::{BTreeMap, VecDeque};
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+
+const CONTAINER: &str = "app";
+/// CPU usage is averaged over this many periods: half the window, and at most metrics-server's 15 s.
+const PERIODS: usize = 3;
+const PERIOD_MIN: Duration = Duration::from_secs(1);
+const PERIOD_MAX: Duration = Duration::from_secs(5);
+
+pub(super) struct Sampler {
+    pub(super) revision: RevisionId,
+    pub(super) pods: Control,
+    pub(super) world: watch::Receiver<Arc<Snapshot>>,
+    pub(super) requests: Quantities,
+    /// Whether to measure memory, for which the kernel walks the page tables.
+    pub(super) memory: bool,
+}
+
+/// A process tree's counters at one moment.
+#[derive(Clone, Copy)]
+struct Counters {
+    at: Moment,
+    cpu_ticks: u64,
+    bytes: Option<u64>,
+}
+
+/// The latest counters of each pod. The key has the pid because a restarted process counts from zero.
+type Histories = BTreeMap<(PodName, u32), VecDeque<Counters>>;
+
+impl Sampler {
+    pub(super) async fn run(mut self, window: Duration, report: impl Fn(Reading)) -> Infallible {
+        let period = (window / (2 * PERIODS as u32)).clamp(PERIOD_MIN, PERIOD_MAX);
+        let mut histories = Histories::new();
+        loop {
+            let view = self.world.borrow_and_update().revisions.get(&self.revision).cloned();
+            let pods: Vec<_> = view.iter().flat_map(|view| &view.pods).map(|pod| self.describe(pod)).collect();
+            let at_zero = pods.is_empty();
+            let (processes, memory) = (self.pods.processes(&self.revision), self.memory);
+            let advanced = tokio::task::spawn_blocking(move || advance(histories, processes, memory)).await;
+            histories = advanced.unwrap_or_default();
+            let metrics = histories.iter().filter_map(|((pod, _), history)| metrics(pod, history)).collect();
+            report(Reading::Usage(Ok(Arc::new(Usage { pods, metrics }))));
+            // At zero there is nothing to measure until the snapshot changes.
+            if !at_zero || self.world.changed().await.is_err() {
+                tokio::time::sleep(period).await;
+            }
+        }
+    }
+
+    fn describe(&self, pod: &Pod) -> hpa::Pod {
+        hpa::Pod {
+            name: pod.name.clone(),
+            phase: if pod.phase == PodPhase::Starting { Phase::Pending } else { Phase::Running },
+            deleting: pod.phase == PodPhase::Terminating,
+            started: Some(pod.since - pod.start_took.unwrap_or_default()),
+            ready: Some(Readiness { status: Some(pod.phase == PodPhase::Ready), since: pod.since }),
+            containers: vec![Container { name: CONTAINER.into(), kind: ContainerKind::App, requests: self.requests }],
+            requests: Quantities::default(),
+        }
+    }
+}
+
+/// Adds the current counters to each history, and forgets the processes that are gone.
+fn advance(mut histories: Histories, processes: Vec<PodProcess>, memory: bool) -> Histories {
+    let advanced = processes.into_iter().filter_map(|process| {
+        let counters = read(&process.tree(), memory)?;
+        let key = (process.pod, process.pid);
+        let mut history = histories.remove(&key).unwrap_or_default();
+        if history.len() > PERIODS {
+            history.pop_front();
+        }
+        history.push_back(counters);
+        Some((key, history))
+    });
+    advanced.collect()
+}
+
+/// `None` if no process can be read, so that the pod counts as missing and not as idle.
+fn read(pids: &[u32], memory: bool) -> Option<Counters> {
+    let each = pids.iter().filter_map(|&pid| {
+        let process = Process::new(pid.cast_signed()).ok()?;
+        let stat = process.stat().ok()?;
+        // Children that have exited and were waited for count through their parent.
+        let ticks = stat.utime + stat.stime + stat.cutime.unsigned_abs() + stat.cstime.unsigned_abs();
+        let bytes = if memory { proportional_size(&process).unwrap_or_else(|| stat.rss_bytes().get()) } else { 0 };
+        Some((ticks, bytes))
+    });
+    let (cpu_ticks, bytes) = each.reduce(|sum, one| (sum.0 + one.0, sum.1 + one.1))?;
+    Some(Counters { at: clock::now(), cpu_ticks, bytes: memory.then_some(bytes) })
+}
+
+/// Unlike the resident size, this counts the pages that forked workers share only once.
+fn proportional_size(process: &Process) -> Option<u64> {
+    process.smaps_rollup().ok()?.memory_map_rollup.0.first()?.extension.map.get("Pss").copied()
+}
+
+/// Waits for a full history. After a scale-up, the old pods' averages then no longer include the load
+/// that the new pod has taken over.
+fn metrics(pod: &PodName, history: &VecDeque<Counters>) -> Option<PodMetrics> {
+    let (first, last) = (history.front()?, history.get(PERIODS)?);
+    let window = last.at.since(first.at);
+    // The sum drops when a process leaves the tree without being waited for.
+    let steps = history.iter().zip(history.iter().skip(1));
+    let ticks: u64 = steps.map(|(before, after)| after.cpu_ticks.saturating_sub(before.cpu_ticks)).sum();
+    let cores = ticks as f64 / procfs::ticks_per_second() as f64 / window.as_secs_f64();
+    let memory = last.bytes.map(|bytes| bytes.cast_signed().saturating_mul(1000));
+    let usage = Quantities { cpu: Some((cores * 1000.0).round() as i64), memory };
+    let containers = vec![ContainerUsage { name: CONTAINER.into(), usage }];
+    Some(PodMetrics { name: pod.clone(), at: last.at, window, containers })
+}
