@@ -7,6 +7,7 @@ mod input;
 mod kills;
 mod package;
 mod processes;
+mod signals;
 mod start_failures;
 mod support;
 mod up;

@@ -70,6 +70,23 @@ impl Instance {
         Ok(Instance { address, child, mark, folder })
     }
 
+    /// Starts `zeroscale run --worker FLAGS -- COMMAND` with these variables, and waits for its admin socket.
+    ///
+    /// # Errors
+    /// When it does not respond, with its log.
+    pub async fn worker(flags: &str, command: &[OsString], variables: &[(&str, &str)]) -> anyhow::Result<Instance> {
+        let (folder, mark) = (tempfile::tempdir()?, new_mark());
+        let flags = format!("run --worker {flags} --");
+        let arguments = flags.split_ascii_whitespace().map(OsString::from).chain(command.iter().cloned());
+        let mut program = program(arguments, folder.path(), &mark)?;
+        let child =
+            program.envs(variables.iter().copied()).stdout(File::create(folder.path().join("stdout"))?).spawn()?;
+        let instance = Instance { address: ([0, 0, 0, 0], 0).into(), child, mark, folder };
+        let started = instance.until_status("the admin socket responds", |_| true).await;
+        started.with_context(|| stderr_of(instance.folder.path()))?;
+        Ok(instance)
+    }
+
     /// Its process number.
     pub fn pid(&self) -> i32 {
         self.child.id().cast_signed()
@@ -229,15 +246,20 @@ pub fn kill(pid: i32, signal: Signal) -> anyhow::Result<()> {
 }
 
 fn spawn(arguments: impl Iterator<Item = OsString>, folder: &Path, mark: &str) -> anyhow::Result<Child> {
-    let child = Command::new(binaries::zeroscale()?)
+    Ok(program(arguments, folder, mark)?.spawn()?)
+}
+
+fn program(arguments: impl Iterator<Item = OsString>, folder: &Path, mark: &str) -> anyhow::Result<Command> {
+    let mut command = Command::new(binaries::zeroscale()?);
+    command
         .args(arguments)
         .env("XDG_RUNTIME_DIR", folder)
+        .env("XDG_STATE_HOME", folder.join("state"))
         .env(MARK, mark)
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
-        .stderr(File::create(folder.join("stderr"))?)
-        .spawn()?;
-    Ok(child)
+        .stderr(File::create(folder.join("stderr"))?);
+    Ok(command)
 }
 
 fn stderr_of(folder: &Path) -> String {
