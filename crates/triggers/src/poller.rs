@@ -109,7 +109,7 @@ impl Task {
                 _ => {}
             }
             failing = result.is_err();
-            let idle = result.as_ref().is_ok_and(|sample| !sample.active);
+            let active = result.as_ref().is_ok_and(|sample| sample.active);
             let value = result.map_err(Arc::from).map(|Sample { value, target, active }| TriggerValue {
                 value,
                 target,
@@ -118,10 +118,10 @@ impl Task {
             });
             let next = self.next_poll(started);
             (self.report)(Reading::Trigger { name: name.clone(), value });
-            // A push ends the wait of an idle trigger, so that the pod count follows without delay.
+            // A push ends the wait of an idle or failing trigger, so that the pod count follows without delay.
             tokio::select! {
                 () = sleep_until(next) => {}
-                () = self.pushed.notified(), if idle => sleep_until(started + PUSH_SPACING).await,
+                () = self.pushed.notified(), if !active => sleep_until(started + PUSH_SPACING).await,
             }
         }
     }
@@ -185,7 +185,7 @@ impl Task {
             if message.result && reported.is_none_or(|at| at.elapsed() >= PUSH_SPACING / 10) {
                 reported = Some(Instant::now());
                 (self.report)(Reading::Activated { name: self.poll.name.clone() });
-                self.pushed.notify_waiters();
+                self.pushed.notify_one();
             }
         }
         Ok(())
