@@ -16,6 +16,7 @@ use plumbing::net::fds::{self, Budget};
 use plumbing::runtime::critical;
 use plumbing::runtime::signals::{Ending, Signals};
 use plumbing::telemetry::{self, Format, log_writer};
+use policy::revision::RevisionId;
 use sd_notify::NotifyState;
 use state::State;
 use std::process::ExitCode;
@@ -57,6 +58,8 @@ pub(crate) struct Instance {
     pub(crate) components: Components,
     socket: Option<admin::Listener>,
     state: State,
+    /// Those of the settings.
+    revisions: Vec<RevisionId>,
 }
 
 impl Instance {
@@ -69,12 +72,14 @@ impl Instance {
         });
         let components = assemble::start(settings, listener, guard, budget)?;
         state.restore_history(&components.autoscaler);
-        Ok(Instance { components, socket: socket.ok(), state })
+        let revisions = components.world.borrow().revisions.keys().cloned().collect();
+        Ok(Instance { components, socket: socket.ok(), state, revisions })
     }
 
     /// Serves until a signal arrives or a component fails.
     pub(crate) async fn serve(self, mut signals: Signals) -> ExitCode {
-        let Instance { components, socket, state } = self;
+        let Instance { components, socket, state, revisions } = self;
+        components.actions.begin_asleep(&revisions);
         let admin =
             socket.map(|socket| socket.with_actions(components.actions.clone()).serve(admin::Source::new(&components)));
         if components.address.port() != 0 {

@@ -74,7 +74,14 @@ impl Actions {
             revisions.retain(|id| route.traffic.iter().any(|share| share.percent > 0 && share.revision == *id.name));
         }
         let this = self.clone();
-        let performed = tokio::spawn(async move { this.each(action, revisions).await });
+        let performed = tokio::spawn(async move {
+            tokio::select! {
+                done = this.each(action, revisions.clone()) => done,
+                true = this.blocked(&revisions), if action == Action::Wake => {
+                    Err("--max-pods is reached; it starts when another pod stops".into())
+                }
+            }
+        });
         performed.await.unwrap_or_else(|error| Err(error.to_string()))
     }
 
@@ -95,6 +102,25 @@ impl Actions {
             });
         }
         tasks.join_all().await.into_iter().collect()
+    }
+
+    /// Tells the autoscaler that these new revisions have no pod to retain. It would otherwise
+    /// report no decision until their retention period has passed.
+    pub(crate) fn begin_asleep(&self, revisions: &[RevisionId]) {
+        let (snapshot, now) = (self.world.borrow().clone(), clock::now());
+        self.autoscaler.follow(&snapshot, now);
+        for (id, (service, _)) in revisions.iter().filter_map(|id| Some((id, self.pods.service(id)?))) {
+            if service.initial == 0 && !service.spec.bounds.retention.is_zero() {
+                self.autoscaler.reset(id, now);
+            }
+        }
+    }
+
+    /// Waits until `--max-pods` keeps one of these revisions from having any pod.
+    async fn blocked(&self, revisions: &[RevisionId]) -> bool {
+        let is_blocked = |view: &Arc<RevisionView>| view.pods.is_empty() && view.without_room > 0;
+        let any = |world: &Arc<Snapshot>| revisions.iter().filter_map(|id| world.revisions.get(id)).any(is_blocked);
+        self.world.clone().wait_for(any).await.is_ok()
     }
 
     fn view(&self, id: &RevisionId) -> Result<Arc<RevisionView>, String> {

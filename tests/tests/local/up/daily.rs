@@ -18,6 +18,7 @@ async fn a_service_wakes_and_sleeps_on_command() {
     let app = TestApp::new("").unwrap();
     let instance =
         Instance::start("--name web --container-concurrency 1 --sleep-after 1h", &app.command).await.unwrap();
+    assert_eq!(instance.status().await.unwrap().revisions[0].wanted, Some(0));
     assert_eq!(output(&instance, "restart web").await, "web is asleep\n");
     assert_eq!(output(&instance, "wake web").await, "web is awake\n");
     assert_eq!((instance.status().await.unwrap().pods("ready"), pids(&instance).len(), served(&app)), (1, 1, 0));
@@ -41,6 +42,17 @@ async fn a_service_wakes_and_sleeps_on_command() {
     until_served(&app).await;
     load.finish().await;
     assert!(error(&instance, "wake wep").await.contains("no service is named wep"));
+}
+
+#[tokio::test]
+async fn wake_says_why_it_cannot() {
+    let [good, bad] = ["", "--exit 3"].map(|options| TestApp::new(options).unwrap());
+    let [one, two] = ["one", "two"].map(|name| service(name, &good.command));
+    let file = File::with(yaml(&[&one, &two, &service("bad", &bad.command)]));
+    let instance = file.up("--max-pods 2").await;
+    assert!(error(&instance, "wake bad").await.contains("exited with code 3"));
+    output(&instance, "wake one").await;
+    assert!(error(&instance, "wake two").await.contains("--max-pods is reached"));
 }
 
 #[tokio::test]
