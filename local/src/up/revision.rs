@@ -4,10 +4,12 @@ use super::annotations::SLEEP_AFTER;
 use super::template::Template;
 use crate::instance::flags::{CompatFlag, InstanceFlags, idle_time};
 use crate::settings::sleep_after;
+use crate::signals::{self, Signals};
 use knative::annotations::{self, Reachability, Wish, class, keys, metric};
 use knative::config::AutoscalerConfig;
 use platform::process::{Extras, Probing, Readiness, Service};
 use policy::compat::Compat;
+use policy::hpa::{Quantities, Resource, ResourceTarget};
 use policy::revision::{RevisionId, RevisionSpec, Timeouts};
 use policy::world::Protocol;
 use std::sync::Arc;
@@ -52,7 +54,10 @@ pub(super) fn id(revision: &str) -> RevisionId {
 
 /// What is wrong with its annotations: each one's key and problem.
 pub(super) fn check(template: &Template, defaults: &Defaults) -> Vec<(String, String)> {
-    let refusals = annotations::admit(&template.annotations, &config(), defaults.compat);
+    // There is only one autoscaler here, so `cpu` and `memory` need no class.
+    let class = if resource(template).is_some() { class::HPA } else { class::KPA };
+    let config = AutoscalerConfig { pod_autoscaler_class: class.into(), ..config() };
+    let refusals = annotations::admit(&template.annotations, &config, defaults.compat);
     let mut errors = Vec::new();
     for refusal in refusals {
         errors.extend(refusal.paths.into_iter().map(|key| (key, refusal.message.clone())));
@@ -63,8 +68,35 @@ pub(super) fn check(template: &Template, defaults: &Defaults) -> Vec<(String, St
     errors
 }
 
+/// The resource that it scales on in place of request load, and the target if it has one.
+fn resource(template: &Template) -> Option<(Resource, Option<ResourceTarget>)> {
+    let annotations = &template.annotations;
+    let target = keys::TARGET.find(annotations).and_then(|(_, target)| knative::text::float(target).ok());
+    match (Wish { annotations, container_concurrency: 0, reachability: Reachability::Reachable }).metric() {
+        metric::CPU => Some((
+            Resource::Cpu,
+            Some(ResourceTarget::Utilization(target.unwrap_or(signals::CPU_PERCENT).ceil() as i32)),
+        )),
+        metric::MEMORY => Some((Resource::Memory, target.map(signals::mebibytes))),
+        _ => None,
+    }
+}
+
+/// What samples its CPU or memory usage, if it scales on that.
+pub(super) fn signals(template: &Template, spec: &RevisionSpec) -> Option<Signals> {
+    let (resource, target) = resource(template)?;
+    let mut signals = Signals::new(Quantities { cpu: template.millicores, memory: None }, spec.windows.stable);
+    signals.scale_on(resource, target?);
+    Some(signals)
+}
+
 fn spec(service: &str, template: &Template, defaults: &Defaults, error: &mut dyn FnMut(&str, String)) -> RevisionSpec {
-    let (annotations, limit) = (&template.annotations, template.concurrency);
+    let (mut annotations, limit, resource) = (template.annotations.clone(), template.concurrency, resource(template));
+    if resource.is_some() {
+        // It is not a number of requests.
+        annotations.remove(keys::TARGET.name);
+    }
+    let annotations = &annotations;
     let wish = Wish { annotations, container_concurrency: limit, reachability: Reachability::Reachable };
     let resolved = annotations::resolve(&wish, &config(), defaults.start_timeout, defaults.compat);
     let total = seconds(template.timeout).unwrap_or(TIMEOUT);
@@ -78,8 +110,14 @@ fn spec(service: &str, template: &Template, defaults: &Defaults, error: &mut dyn
         windows: resolved.windows,
         bounds: resolved.bounds,
     };
-    if resolved.class != class::KPA {
-        error(keys::CLASS.name, "only Knative's own autoscaler, with concurrency or rps, is supported here".into());
+    match (resolved.class.as_str(), resource) {
+        (class::KPA | class::HPA, Some(_)) if defaults.compat == Compat::Strict => {
+            error(keys::METRIC.name, "--compat strict scales on requests only".into());
+        }
+        (class::KPA | class::HPA, Some((_, None))) => error(keys::TARGET.name, "is required for memory, in MiB".into()),
+        (class::KPA, _) | (class::HPA, Some(_)) => {}
+        (class::HPA, None) => error(keys::METRIC.name, "must be cpu or memory; custom metrics need a cluster".into()),
+        _ => error(keys::CLASS.name, format!("must be {} or {}", class::KPA, class::HPA)),
     }
     let target = keys::TARGET.find(annotations).and_then(|(_, target)| target.parse::<f64>().ok());
     let is_lowered = resolved.metric == metric::CONCURRENCY && target.is_some_and(|target| target > spec.scale.total);

@@ -11,6 +11,7 @@ use crate::assemble::Components;
 use crate::instance::actions::{Action, Actions};
 use crate::instance::overview::{Overview, ServiceRoute, Share};
 use crate::instance::state::State;
+use crate::signals;
 use routes::RouteConfig;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -38,6 +39,9 @@ pub(super) struct Rollout {
     starts: JoinSet<Result<(), String>>,
     /// The revisions that the platform has.
     running: BTreeSet<String>,
+    /// Of those that scale on CPU or memory.
+    samplers: BTreeMap<String, signals::Running>,
+    links: signals::Links,
     /// When to check for revisions to remove.
     retire_at: Option<Instant>,
     /// Why the files were last rejected.
@@ -83,6 +87,8 @@ impl Rollout {
             pending: BTreeMap::new(),
             starts: JoinSet::new(),
             running: BTreeSet::new(),
+            samplers: BTreeMap::new(),
+            links: signals::Links::new(components),
             retire_at: None,
             rejected: Vec::new(),
             failed: BTreeMap::new(),
@@ -122,15 +128,7 @@ impl Rollout {
         let (ledger, traffic) = self.ledger.with(&manifest, &self.running)?;
         self.ports.open(&manifest, &self.actions.activator)?;
         self.actions.pods.set_environment(self.ports.variables());
-        let mut added = Vec::new();
-        for (service, shares) in &traffic {
-            for Share { revision, .. } in shares.iter().filter(|share| self.running.insert(share.revision.clone())) {
-                let template = ledger.template(service, revision);
-                added.extend(template.map(|template| revision::resolve(service, revision, template, &self.defaults)));
-            }
-        }
-        // This fails only during the shutdown.
-        let _ = self.actions.pods.update(added, Vec::new()).await;
+        self.add_revisions(&ledger, &traffic).await;
         for removed in self.serving.extract_if(.., |service, _| !traffic.contains_key(service)) {
             info!(service = removed.0, "service removed");
         }
@@ -145,6 +143,24 @@ impl Rollout {
             self.state.write(ledger::FILE, move |to| Ok(serde_json::to_writer(to, &ledger)?)).await;
         }
         Ok(())
+    }
+
+    async fn add_revisions(&mut self, ledger: &Ledger, traffic: &Traffic) {
+        let mut added = Vec::new();
+        for (name, shares) in traffic {
+            for Share { revision, .. } in shares.iter().filter(|share| self.running.insert(share.revision.clone())) {
+                let Some(template) = ledger.template(name, revision) else { continue };
+                let (service, extras) = revision::resolve(name, revision, template, &self.defaults);
+                if let Some(signals) = revision::signals(template, &service.spec) {
+                    self.samplers.insert(revision.clone(), signals.start(service.revision.clone(), self.links.clone()));
+                }
+                added.push((service, extras));
+            }
+        }
+        let ids: Vec<_> = added.iter().map(|(service, _)| service.revision.clone()).collect();
+        // This fails only during the shutdown.
+        let _ = self.actions.pods.update(added, Vec::new()).await;
+        self.actions.begin_asleep(&ids);
     }
 
     /// Moves a service's traffic now, or starts the revisions that it must wait for.
@@ -214,6 +230,7 @@ impl Rollout {
         let draining = busy.filter(|load| unused.remove(&*load.revision.name)).count();
         self.retire_at = (draining > 0).then(|| Instant::now() + RETIRE_EVERY);
         self.running.retain(|name| !unused.contains(name));
+        self.samplers.retain(|name, _| !unused.contains(name));
         let _ = self.actions.pods.update(Vec::new(), unused.iter().map(|name| revision::id(name)).collect()).await;
     }
 }

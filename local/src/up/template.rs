@@ -38,6 +38,8 @@ pub(super) struct Template {
     /// The port's name says `h2c` or `http1`.
     pub(super) h2c: Option<bool>,
     pub(super) probe: Probe,
+    /// The CPU request, of which a CPU target is a percentage.
+    pub(super) millicores: Option<i64>,
 }
 
 /// Numbers are 0 for the default.
@@ -85,6 +87,7 @@ pub(super) fn read(template: &Field<'_>, own: &Own<'_>, folder: &Path) -> Templa
         idle_timeout: pod.get("idleTimeoutSeconds").count().unwrap_or(0),
         stop_timeout: pod.get("terminationGracePeriodSeconds").count(),
         h2c,
+        millicores: millicores(&container.get("resources").get("requests").get("cpu")),
         probe: probe(&container.get("readinessProbe").only(PROBE), &ports),
     };
     let texts = template.command.iter().chain(template.env.iter().flat_map(|(name, value)| [name, value]));
@@ -108,6 +111,13 @@ fn command(container: &Field<'_>, local: &Field<'_>) -> Vec<String> {
     }
     command.extend(list(&container.get("args")));
     command
+}
+
+fn millicores(field: &Field<'_>) -> Option<i64> {
+    let text = field.text()?;
+    let cores = triggers::quantity::parse(text).filter(|cores| *cores >= 0.0);
+    let cores = cores.or_else(|| field.invalid(format_args!("{text:?} is not a quantity such as 250m")))?;
+    Some((cores * 1000.0).ceil() as i64).filter(|millicores| *millicores > 0)
 }
 
 fn variable(entry: Field<'_>) -> Option<(String, String)> {

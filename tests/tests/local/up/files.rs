@@ -73,6 +73,7 @@ fn an_error_names_its_file_line_and_field() {
             annotated("zeroscale.dev/static-responses: '[{path: x}]'"),
             "staticResponses[0].path: \"x\" must start".into(),
         ),
+        (annotated("autoscaling.knative.dev/metric: memory"), "/target]: is required for memory".into()),
         (extended("        env: [{name: A, valueFrom: {}}]"), format!("14: {container}.env[0].valueFrom: needs a")),
         (extended("      timeoutSeconds: 1m"), "14: spec.template.spec.timeoutSeconds: \"1m\" is not".into()),
         (extended("  traffic:\n  - percent: 90"), "14: spec.traffic: the percentages add up to 90".into()),

@@ -88,6 +88,17 @@ h.HTTPServer(('127.0.0.1', PORT), App).serve_forever()";
 }
 
 #[tokio::test]
+async fn a_service_scales_on_its_memory() {
+    // Python alone needs several times the target.
+    let annotations = [("metric", "memory"), ("target", "1"), ("max-scale", "2")];
+    let annotations = annotations.map(|(key, value)| (format!("autoscaling.knative.dev/{key}"), Value::from(value)));
+    let file = File::with(yaml(&[&annotated(evaluator("web"), annotations.into_iter().collect())]));
+    let instance = file.up("").await;
+    output(&instance, "wake web").await;
+    instance.until_status("a second pod is ready", |status| status.pods("ready") == 2).await.unwrap();
+}
+
+#[tokio::test]
 async fn tls_and_wake_rules_work_as_in_the_ingress() {
     let (app, port) = (TestApp::new("--open-when /no/such/file").unwrap(), free_port());
     let rules = json!({
