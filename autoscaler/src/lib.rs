@@ -1,9 +1,11 @@
 //! Decides how many pods each revision needs and whether its requests go through the activator.
 //!
 //! [`stats`] receives load reports. [`scaler`] evaluates each revision every two seconds, or at
-//! once on a poke, and emits a [`policy::world::Order`]. [`diagnostics`] explains the decisions.
+//! once on a poke, and emits a [`policy::world::Order`]. [`diagnostics`] explains the decisions,
+//! and [`keda`] serves the load to KEDA.
 
 pub mod diagnostics;
+pub mod keda;
 mod metrics;
 mod released;
 pub mod scaler;

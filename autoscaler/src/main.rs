@@ -15,8 +15,8 @@ mod on_kubernetes;
 mod settings;
 mod transports;
 
-use autoscaler::Autoscaler;
 use autoscaler::scaler::state;
+use autoscaler::{Autoscaler, keda};
 use plumbing::net::fds::Budget;
 use plumbing::net::{fds, listen};
 use plumbing::runtime::shutdown::Shutdown;
@@ -25,12 +25,15 @@ use plumbing::runtime::{clock, critical};
 use plumbing::telemetry;
 use plumbing::telemetry::log_writer::FlushGuard;
 use plumbing::telemetry::metrics;
+use policy::world::Snapshot;
 use settings::{Action, Platform, Settings};
 use std::io::Write;
 use std::net::SocketAddr;
 use std::process::ExitCode;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
@@ -71,6 +74,7 @@ fn startup_failed(error: &str) -> ExitCode {
 /// An autoscaler that is wired to its platform.
 struct Running {
     autoscaler: Autoscaler,
+    world: watch::Receiver<Arc<Snapshot>>,
     /// Ends after the platform's last write.
     platform: JoinHandle<()>,
 }
@@ -85,7 +89,7 @@ async fn serve(settings: Settings) -> Result<ExitCode, String> {
     let platform_stop = CancellationToken::new();
     let stop = platform_stop.clone();
     tokio::spawn(metrics::upkeep(recorder.clone(), shutdown.clone()));
-    let Running { autoscaler, platform } = match &settings.platform {
+    let Running { autoscaler, world, platform } = match &settings.platform {
         Platform::Files(options) => on_files::start(&settings, options, recorder, budget, &shutdown, stop)?,
         #[cfg(feature = "kube")]
         Platform::Kubernetes(options) => on_kubernetes::start(&settings, options, recorder, &shutdown, stop)?,
@@ -96,6 +100,10 @@ async fn serve(settings: Settings) -> Result<ExitCode, String> {
         },
     };
     let written = critical::spawn("platform", platform);
+    if let Some((address, served)) = settings.keda {
+        let listener = open("KEDA", settings::KEDA, address)?;
+        critical::spawn("KEDA port", keda::serve(listener, autoscaler.clone(), world, served, shutdown.clone()));
+    }
     // No task has run yet: they share this thread.
     let keeping = settings.state.map(|path| {
         state::restore(&autoscaler, &path);

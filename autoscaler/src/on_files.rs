@@ -70,13 +70,13 @@ pub(crate) fn start(
     critical::spawn("snapshot file", snapshots.ended);
     let source = admin::Source {
         autoscaler: autoscaler.clone(),
-        world: snapshots.world,
+        world: snapshots.world.clone(),
         file: Some(snapshots.health),
         ready: None,
         recorder,
     };
     source.serve(admin, diagnostics, shutdown);
-    Ok(Running { autoscaler, platform: written })
+    Ok(Running { autoscaler, world: snapshots.world, platform: written })
 }
 
 /// Where stats go: straight to the decisions, or by way of who owns them.

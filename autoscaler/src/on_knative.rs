@@ -96,10 +96,15 @@ pub(crate) async fn start(
     let served = websocket::Settings { limits: settings.transports.limits, compat, owners };
     critical::spawn("websocket port", websocket::serve(websockets, sinks, served, shutdown.clone()));
     tokio::spawn(side::serve(profiling, shutdown.clone(), |_| async { side::not_found() }));
-    let source =
-        admin::Source { autoscaler: autoscaler.clone(), world: platform.world, file: None, ready: None, recorder };
+    let source = admin::Source {
+        autoscaler: autoscaler.clone(),
+        world: platform.world.clone(),
+        file: None,
+        ready: None,
+        recorder,
+    };
     source.serve(public, Some(private), shutdown);
-    Ok(Running { autoscaler, platform: platform.ended })
+    Ok(Running { autoscaler, world: platform.world, platform: platform.ended })
 }
 
 fn follow_owners(mut buckets: watch::Receiver<Buckets>) -> watch::Receiver<Arc<Owners>> {

@@ -82,12 +82,12 @@ pub(crate) fn start(
     let intake = Intake::Decisions(autoscaler.clone(), platform.orders.clone());
     critical::spawn("stats port", grpc::serve_with(reports, intake, settings.limits, access, shutdown.clone()));
     let (unused, stats) = stats::link();
-    let links = Links { world: platform.world, orders: platform.orders, stats };
+    let links = Links { world: platform.world.clone(), orders: platform.orders, stats };
     let deciding = autoscaler::run(autoscaler.clone(), links, shutdown.clone());
     critical::spawn("decision", async move {
         // The decisions would end with the link's last sender.
         let _open = unused;
         deciding.await;
     });
-    Ok(Running { autoscaler, platform: platform.ended })
+    Ok(Running { autoscaler, world: platform.world, platform: platform.ended })
 }

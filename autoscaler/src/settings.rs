@@ -1,7 +1,9 @@
 //! Reads settings from flags and environment variables. A flag overrides its variable.
 
 use crate::transports::{self, Transports};
+use autoscaler::keda::{self, Tls, TlsFiles};
 use autoscaler::scaler::schedule;
+use autoscaler::stats::forward::Owners;
 use autoscaler::stats::grpc::Limits;
 use autoscaler::{AFTER_ANSWERS, Config};
 use plumbing::config::env::Env;
@@ -28,6 +30,11 @@ const CONNECTIONS: &str = "ZEROSCALE_STATS_CONNECTIONS_MAX";
 const STREAMS: &str = "ZEROSCALE_STATS_STREAMS_MAX";
 const MESSAGE_BYTES: &str = "ZEROSCALE_STATS_MESSAGE_BYTES_MAX";
 const RATE: &str = "ZEROSCALE_STATS_RATE_MAX";
+pub(crate) const KEDA: &str = "ZEROSCALE_KEDA_LISTEN";
+const KEDA_CERT: &str = "ZEROSCALE_KEDA_TLS_CERT";
+const KEDA_KEY: &str = "ZEROSCALE_KEDA_TLS_KEY";
+const KEDA_CLIENT_CA: &str = "ZEROSCALE_KEDA_TLS_CLIENT_CA";
+const KEDA_STREAMS: &str = "ZEROSCALE_KEDA_STREAMS_MAX";
 const COMPAT: &str = "ZEROSCALE_COMPAT";
 const LOG_FORMAT: &str = "ZEROSCALE_LOG_FORMAT";
 const LOG_LEVEL: &str = "ZEROSCALE_LOG_LEVEL";
@@ -62,6 +69,11 @@ const FLAGS: &[(&str, &str, &str, &str)] = &[
     ("--scrape-max", "N", transports::SCRAPE_MAX, "Maximum concurrent scrapes [default: 512]"),
     ("--mesh-mode", "MODE", transports::MESH, "Service mesh mode: auto, enabled or disabled [default: auto]"),
     ("--buckets", "N", transports::BUCKETS, "Number of replicas that share the revisions [default: 1]"),
+    ("--keda-listen", "ADDR", KEDA, "Serve KEDA's external scaler at this address [default: off]"),
+    ("--keda-tls-cert", "FILE", KEDA_CERT, "Serve KEDA over TLS with this PEM certificate"),
+    ("--keda-tls-key", "FILE", KEDA_KEY, "The PEM key of that certificate"),
+    ("--keda-tls-client-ca", "FILE", KEDA_CLIENT_CA, "Require a client certificate from one of these authorities"),
+    ("--keda-streams-max", "N", KEDA_STREAMS, "Maximum open streams of KEDA [default: 30000]"),
     ("--state", "FILE", STATE, "Keep windows and decision history across restarts"),
     ("--history-mib-max", "MIB", HISTORY, "Size limit of the history of all revisions [default: 64]"),
     ("--schedules", "FILE", SCHEDULES, "Schedules that raise the minimum scale at set times"),
@@ -95,6 +107,7 @@ pub(crate) struct Settings {
     pub(crate) diagnostics: Option<SocketAddr>,
     pub(crate) limits: Limits,
     pub(crate) transports: Transports,
+    pub(crate) keda: Option<(SocketAddr, keda::Settings)>,
     pub(crate) config: Config,
     pub(crate) log: (Format, tracing::Level),
 }
@@ -168,6 +181,7 @@ fn settings(env: &mut Env) -> Settings {
         _ => Format::Text,
     };
     Settings {
+        keda: keda(env, &platform, &transports),
         platform,
         diagnostics: env.listen_address(DIAGNOSTICS),
         state: Some(env.text(STATE)).filter(|path| !path.is_empty()).map(PathBuf::from),
@@ -181,6 +195,33 @@ fn settings(env: &mut Env) -> Settings {
             env.own_form(LOG_LEVEL, "log level").unwrap_or(tracing::Level::INFO),
         ),
     }
+}
+
+fn keda(env: &mut Env, platform: &Platform, transports: &Transports) -> Option<(SocketAddr, keda::Settings)> {
+    let streams_max = positive(env, KEDA_STREAMS).unwrap_or(keda::STREAMS_MAX);
+    let files = [KEDA_CERT, KEDA_KEY, KEDA_CLIENT_CA].map(|name| env.own(name, |path| Ok(PathBuf::from(path))));
+    if env.text(KEDA).is_empty() && files.iter().any(Option::is_some) {
+        env.fault(format!("{KEDA}: required with TLS files for KEDA"));
+    }
+    let tls = match files {
+        [None, None, None] => Ok(None),
+        [Some(certificate), Some(key), client_ca] => Tls::new(TlsFiles { certificate, key, client_ca })
+            .map(Some)
+            .map_err(|error| format!("cannot serve KEDA over TLS: {error}")),
+        [None, ..] => Err(format!("{KEDA_CERT}: required with a key or a client CA")),
+        [_, None, _] => Err(format!("{KEDA_KEY}: required with a certificate")),
+    };
+    let tls = tls.map_err(|error| env.fault(error)).ok()?;
+    let address = env.listen_address(KEDA)?;
+    let has_buckets = match platform {
+        #[cfg(feature = "kube")]
+        Platform::Knative(_) => true,
+        _ => transports.owners != Owners::default(),
+    };
+    if has_buckets {
+        env.fault(format!("{KEDA}: not available in Knative or with buckets, where no replica has all stats"));
+    }
+    Some((address, keda::Settings { tls, streams_max }))
 }
 
 fn platform(env: &mut Env) -> Platform {
@@ -308,6 +349,21 @@ mod tests {
         assert!(matches!(platform(&[]), Platform::Knative(_)));
         assert!(matches!(platform(&["--snapshots=a", "--orders=b"]), Platform::Files(_)));
         assert!(read(&[], &knative[..3]).unwrap_err().to_string().contains("POD_IP"));
+    }
+
+    #[test]
+    fn keda_is_off_by_default_and_never_falls_back_to_clear_text() {
+        let files = [(SNAPSHOTS, "a"), (ORDERS, "b")];
+        assert!(matches!(read(&[], &files), Ok(Action::Run(settings)) if settings.keda.is_none()));
+        for (flags, named) in [
+            (&["--keda-listen=9092", "--keda-tls-client-ca=ca.pem"][..], KEDA_CERT),
+            (&["--keda-listen=9092", "--keda-tls-cert=tls.crt"], KEDA_KEY),
+            (&["--keda-listen=9092", "--keda-tls-cert=missing.crt", "--keda-tls-key=missing.key"], "missing.crt"),
+            (&["--keda-tls-key=tls.key"], KEDA),
+        ] {
+            let errors = read(flags, &files).unwrap_err().to_string();
+            assert!(errors.contains(named), "{named}: {errors}");
+        }
     }
 
     #[test]

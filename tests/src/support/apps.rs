@@ -114,6 +114,13 @@ pub fn grpc_client(address: SocketAddr, scenario: &str) -> Option<Command> {
     Some(command)
 }
 
+/// A client of KEDA's external scaler protocol; see `keda_client.py`.
+pub fn keda_client(address: SocketAddr) -> Option<Command> {
+    let mut command = python(&["grpc"])?;
+    command.arg(folder().join("keda_client.py")).arg(address.to_string());
+    Some(command)
+}
+
 fn folder() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("apps")
 }

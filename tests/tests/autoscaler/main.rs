@@ -2,6 +2,7 @@
 
 mod file_platform;
 mod hung_activator;
+mod keda;
 mod program;
 mod record;
 mod scrape;

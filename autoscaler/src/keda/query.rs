@@ -1,0 +1,103 @@
+//! What a trigger's metadata asks for.
+
+use policy::revision::{Metric, RevisionId, ScaleSpec};
+use proto::externalscaler::ScaledObjectRef;
+use std::ops::RangeInclusive;
+use tonic::Status;
+
+/// KEDA reads these itself, and passes them on with the rest.
+const KEDA_KEYS: [&str; 7] =
+    ["scalerAddress", "enableTLS", "unsafeSsl", "caCert", "tlsCertFile", "tlsClientCert", "tlsClientKey"];
+/// KEDA rounds a target to thousandths, and creates no HPA for a target of 0.
+const TARGETS: RangeInclusive<f64> = 0.001..=1e9;
+
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Query {
+    /// Always in the ScaledObject's namespace, so that one tenant cannot read another's load.
+    pub(super) revision: RevisionId,
+    metric: Option<Metric>,
+    target: Option<f64>,
+    /// Whether to average over the panic window instead of the stable one.
+    pub(super) panic_window: bool,
+}
+
+impl Query {
+    pub(super) fn parse(object: &ScaledObjectRef) -> Result<Query, Status> {
+        let revision = RevisionId::new(object.namespace.as_str(), object.name.as_str());
+        let mut query = Query { revision, metric: None, target: None, panic_window: false };
+        for (key, value) in &object.scaler_metadata {
+            let value = value.trim();
+            let invalid = |what| Status::invalid_argument(format!("metadata.{key}: `{value:.64}` is not {what}"));
+            match key.as_str() {
+                _ if value.is_empty() || KEDA_KEYS.contains(&key.as_str()) => {}
+                "service" => query.revision.name = value.into(),
+                "metric" => query.metric = Some(metric_named(value).ok_or_else(|| invalid("concurrency or rps"))?),
+                "target" | "targetValue" => {
+                    let target = value.parse().ok().filter(|target| TARGETS.contains(target));
+                    query.target = Some(target.ok_or_else(|| invalid("a number from 0.001 to 1000000000"))?);
+                }
+                "window" if value.eq_ignore_ascii_case("stable") => {}
+                "window" if value.eq_ignore_ascii_case("panic") => query.panic_window = true,
+                "window" => return Err(invalid("stable or panic")),
+                _ => {
+                    let problem = format!("metadata.{key:.64}: unknown key; use service, metric, target or window");
+                    return Err(Status::invalid_argument(problem));
+                }
+            }
+        }
+        Ok(query)
+    }
+
+    pub(super) fn metric(&self, spec: &ScaleSpec) -> Metric {
+        self.metric.unwrap_or(spec.metric)
+    }
+
+    /// The load that one pod should carry.
+    pub(super) fn target(&self, spec: &ScaleSpec) -> Result<f64, Status> {
+        let own = (self.metric(spec) == spec.metric).then_some(spec.target.max(*TARGETS.start()));
+        self.target.or(own).ok_or_else(|| {
+            let metric = name_of(spec.metric);
+            Status::invalid_argument(format!("metadata.target: required, since the service's target is for {metric}"))
+        })
+    }
+}
+
+pub(super) fn metric_named(name: &str) -> Option<Metric> {
+    [Metric::Concurrency, Metric::Rps].into_iter().find(|metric| name_of(*metric).eq_ignore_ascii_case(name))
+}
+
+pub(super) fn name_of(metric: Metric) -> &'static str {
+    match metric {
+        Metric::Concurrency => "concurrency",
+        Metric::Rps => "rps",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(metadata: &[(&str, &str)]) -> Result<Query, Status> {
+        let scaler_metadata = metadata.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
+        Query::parse(&ScaledObjectRef { name: "web".into(), namespace: "shop".into(), scaler_metadata })
+    }
+
+    #[test]
+    fn the_defaults_are_the_objects_name_and_the_services_settings() {
+        let query = parse(&[("scalerAddress", "autoscaler:9092"), ("target", "")]).unwrap();
+        assert_eq!(query.revision, RevisionId::new("shop", "web"));
+        assert_eq!(query.target(&ScaleSpec::KNATIVE).unwrap(), 70.0);
+        let query = parse(&[("service", "api"), ("metric", "RPS"), ("target", " 2.5 ")]).unwrap();
+        assert_eq!(query.revision, RevisionId::new("shop", "api"));
+        assert_eq!((query.metric(&ScaleSpec::KNATIVE), query.target(&ScaleSpec::KNATIVE).unwrap()), (Metric::Rps, 2.5));
+    }
+
+    #[test]
+    fn errors_name_the_key() {
+        let bad = [("target", "0"), ("target", "NaN"), ("metric", "cpu"), ("window", "1m"), ("namespace", "other")];
+        for (key, value) in bad {
+            assert!(parse(&[(key, value)]).unwrap_err().message().starts_with(&format!("metadata.{key}: ")));
+        }
+        assert!(parse(&[("metric", "rps")]).unwrap().target(&ScaleSpec::KNATIVE).is_err());
+    }
+}
