@@ -13,13 +13,17 @@ use kubernetes::cluster::Cluster;
 use kubernetes::controller;
 use kubernetes::inject::Injector;
 use kubernetes::names::{DIAGNOSTICS_PORT, INGRESS_VARIABLE, WEBHOOK_PORT};
+use kubernetes::signals::Sink;
 use metrics_exporter_prometheus::PrometheusHandle;
 use plumbing::config::env::Env;
-use plumbing::runtime::critical;
 use plumbing::runtime::shutdown::Shutdown;
+use plumbing::runtime::{clock, critical};
 use plumbing::telemetry::stats;
 use policy::collect::Silence;
+use policy::revision::RevisionId;
+use policy::signal::{Reading, SignalSpec};
 use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -43,6 +47,18 @@ impl Options {
     }
 }
 
+struct Signals(Autoscaler);
+
+impl Sink for Signals {
+    fn set_signals(&self, revision: &RevisionId, spec: Option<Arc<SignalSpec>>) {
+        self.0.set_signals(revision, spec, clock::now());
+    }
+
+    fn observe(&self, revision: &RevisionId, reading: &Reading) {
+        self.0.observe(revision, reading, clock::now());
+    }
+}
+
 pub(crate) fn start(
     settings: &Settings,
     options: &Options,
@@ -59,18 +75,20 @@ pub(crate) fn start(
     let webhook = open("webhook", settings::ADMIN, SocketAddr::new(settings.admin.ip(), WEBHOOK_PORT))?;
     let access = Access::Tokens(Authenticator::start(cluster.clone(), &mut tasks));
     let ready = CancellationToken::new();
+    // An idle pod without a sidecar has nobody who reports for it.
+    let config = Config { silence: Silence::Idle, after_reports: AFTER_ANSWERS, ..settings.config.clone() };
+    let autoscaler = Autoscaler::new(config);
     let config = controller::Config {
         pod: options.pod.clone(),
         injector: options.injector.clone(),
         ingress: options.ingress,
+        compat: settings.config.compat,
+        sink: Arc::new(Signals(autoscaler.clone())),
         webhook,
         ready: ready.clone(),
     };
     let platform = controller::start(cluster, config, tasks, platform_stop);
 
-    // An idle pod without a sidecar has nobody who reports for it.
-    let config = Config { silence: Silence::Idle, after_reports: AFTER_ANSWERS, ..settings.config.clone() };
-    let autoscaler = Autoscaler::new(config);
     let source = admin::Source {
         autoscaler: autoscaler.clone(),
         world: platform.world.clone(),

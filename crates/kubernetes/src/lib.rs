@@ -9,6 +9,7 @@
 //! | service account tokens | [`auth`] | both |
 //! | readiness announced by sidecars | [`announce`] | activator |
 //! | replicas, EndpointSlices and status from orders | [`controller`] | autoscaler |
+//! | triggers and resource usage | [`signals`] | autoscaler |
 //! | sidecar injection | [`inject`] | autoscaler, CLI |
 //! | running in Knative's Deployments | [`mod@knative`] | both |
 //! | port forwarding to the admin port | [`forward`] | CLI |
@@ -24,5 +25,6 @@ pub mod inject;
 pub mod knative;
 pub mod names;
 mod server;
+pub mod signals;
 pub mod snapshots;
 mod view;

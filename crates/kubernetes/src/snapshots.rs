@@ -3,6 +3,7 @@
 
 use crate::announce::Announcements;
 use crate::cluster::{Cluster, Name};
+use crate::signals::Sources;
 use crate::view::{self, Inputs, Stall};
 use k8s_openapi::jiff::Timestamp;
 use plumbing::runtime::clock;
@@ -26,8 +27,8 @@ const RECHECK: Duration = Duration::from_secs(1);
 pub enum Reader {
     /// An activator, with the announcements that it has received.
     Activator(Arc<Announcements>),
-    /// An autoscaler.
-    Autoscaler,
+    /// An autoscaler, whose signals follow the same services.
+    Autoscaler(Arc<Sources>),
 }
 
 /// The published state.
@@ -91,8 +92,13 @@ impl Publisher {
 
     fn update(&mut self, name: Name) {
         let scaled = self.cluster.scaled.get(&name);
-        let Some((scaled, binding)) = scaled.as_ref().and_then(|scaled| Some((scaled, scaled.binding.as_ref()?)))
-        else {
+        if let Reader::Autoscaler(sources) = &self.reader {
+            sources.update(&name, scaled.as_deref());
+        }
+        let Some(scaled) = scaled.as_ref().filter(|scaled| match self.reader {
+            Reader::Activator(_) => scaled.route().is_some(),
+            Reader::Autoscaler(_) => scaled.binding.is_some(),
+        }) else {
             if self.frontends.contains_key(&name) {
                 Arc::make_mut(&mut self.frontends).remove(&name);
                 Arc::make_mut(&mut self.world).revisions.remove(&name);
@@ -107,17 +113,16 @@ impl Publisher {
         let stall = view::stall(&pods, scaled.settings.revision.bounds.progress_deadline, Timestamp::now());
         let inputs = Inputs {
             scaled,
-            binding,
             pods: &pods,
             activators: &self.cluster.activators_of(scaled),
             announced: &|pod| match &self.reader {
                 Reader::Activator(announcements) => announcements.address_of(&pod.uid),
-                Reader::Autoscaler => None,
+                Reader::Autoscaler(_) => None,
             },
             trouble: match (stall, &self.reader) {
                 (Some(Stall::Failed(kind, text)), _) => Some((kind, text)),
                 // An autoscaler only shows trouble in `why`; an activator would reject requests.
-                (Some(Stall::Unschedulable(text)), Reader::Autoscaler) => Some((TroubleKind::StartTimeout, text)),
+                (Some(Stall::Unschedulable(text)), Reader::Autoscaler(_)) => Some((TroubleKind::StartTimeout, text)),
                 _ => None,
             },
         };

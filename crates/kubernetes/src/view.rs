@@ -1,6 +1,6 @@
 //! From a ScaledService and its pods to a revision's view. No I/O.
 
-use crate::api::{self, Binding, RequestPath};
+use crate::api::{self, RequestPath};
 use crate::cluster::pod::PodInfo;
 use crate::cluster::scaled::Scaled;
 use k8s_openapi::jiff::Timestamp;
@@ -43,7 +43,6 @@ pub(crate) fn stall(pods: &[Arc<PodInfo>], start_timeout: Duration, now: Timesta
 /// What a view is made from.
 pub(crate) struct Inputs<'a> {
     pub(crate) scaled: &'a Scaled,
-    pub(crate) binding: &'a Binding,
     /// Oldest first.
     pub(crate) pods: &'a [Arc<PodInfo>],
     pub(crate) activators: &'a [Arc<PodInfo>],
@@ -53,13 +52,15 @@ pub(crate) struct Inputs<'a> {
 }
 
 impl Inputs<'_> {
+    /// A worker's has port 0, and is not shown to activators.
     pub(crate) fn frontend(&self) -> Frontend {
+        let route = self.scaled.route();
         let without_sidecar = self.pods.iter().filter(|pod| pod.sidecar.is_none() && !pod.terminating);
         Frontend {
             uid: self.scaled.uid.clone(),
-            port: self.binding.activator_port,
+            port: route.map_or(0, |route| route.activator_port),
             wait_limit: self.scaled.settings.wait,
-            protocol: api::protocol(&self.binding.port),
+            protocol: route.and_then(|route| api::protocol(&route.port)),
             without_sidecar: without_sidecar.map(|pod| pod.name.name.clone()).collect(),
         }
     }
@@ -70,7 +71,9 @@ impl Inputs<'_> {
         // pods that it finds for a whole window, and not take them for idle.
         let running = i32::from(self.pods.iter().any(|pod| !pod.terminating));
         spec.scale.initial_scale = previous.map_or(running, |previous| previous.spec.scale.initial_scale);
-        let path = if self.scaled.path == Some(RequestPath::Activator) { Path::Activator } else { Path::Direct };
+        let is_worker = self.scaled.route().is_none();
+        let path =
+            if is_worker || self.scaled.path == Some(RequestPath::Activator) { Path::Activator } else { Path::Direct };
         let trouble = self.trouble.as_ref().map(|(kind, text)| {
             let same = previous.and_then(|previous| previous.trouble.as_ref()).filter(|known| known.kind == *kind);
             Trouble { kind: *kind, text: text.as_str().into(), since: same.map_or(now, |known| known.since) }
@@ -91,9 +94,11 @@ impl Inputs<'_> {
         let early = pod.may_serve_early();
         let announced = (self.announced)(pod).filter(|ip| early && (pod.ips.is_empty() || pod.ips.contains(ip)));
         let ip = pod.ips.first().copied().or(announced);
-        let address = ip.zip(pod.serving_port(&self.binding.port.target_port)).map(SocketAddr::from);
+        let route = self.scaled.route();
+        let address = ip.zip(route.and_then(|route| pod.serving_port(&route.port.target_port))).map(SocketAddr::from);
         let (phase, address) = match address {
             _ if pod.terminating => (PodPhase::Terminating, address.unwrap_or(NO_ADDRESS)),
+            _ if route.is_none() && pod.ready => (PodPhase::Ready, NO_ADDRESS),
             Some(address) if pod.ready || announced.is_some() => (PodPhase::Ready, address),
             // Activators probe a starting pod that has an address.
             Some(address) if early => (PodPhase::Starting, address),

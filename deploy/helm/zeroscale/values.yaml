@@ -23,6 +23,23 @@ scaleTargets:
   - apiGroup: apps
     resources: [deployments, statefulsets, replicasets]
 
+triggers:
+  # Where the autoscalers may read triggers' credentials: get (not list) on Secrets,
+  # ConfigMaps, TriggerAuthentications and the scaleTargets. The namespaces must
+  # exist. A RoleBinding of your own to the ClusterRole zeroscale-credentials does the same.
+  credentials:
+    namespaces: []
+    allNamespaces: false
+
+# The autoscalers serve KEDA's external scaler at zeroscale-keda.NAMESPACE.svc:9092.
+keda:
+  enabled: false
+  tls:
+    # A Secret with tls.crt and tls.key in the release's namespace. Empty: clear text.
+    secretName: ""
+    # Requires a client certificate from the authority in that Secret's ca.crt.
+    verifyClients: false
+
 # The activators serve Ingresses of class zeroscale and the Gateway API.
 ingress:
   # Lets both programs read the Secrets of all namespaces.
@@ -79,6 +96,10 @@ networkPolicy:
   callers: []
   # Peers that may reach Ingresses and Gateways. Empty: all.
   ingressClients: []
+  # Peers that may call the external scaler, which shows the load of every service.
+  keda:
+    - namespaceSelector:
+        matchLabels: {kubernetes.io/metadata.name: keda}
   # Peers that may read /metrics.
   monitoring:
     - namespaceSelector:

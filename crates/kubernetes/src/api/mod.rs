@@ -1,13 +1,17 @@
 //! The `ScaledService` resource. Doc comments of its fields are also the text
 //! of `kubectl explain`.
 
+mod metric;
 mod port;
 mod settings;
+mod signals;
 mod spec;
 mod status;
 
+pub use metric::*;
 pub(crate) use port::{is_encrypted, protocol, protocol_named, scaled_port};
 pub(crate) use settings::Settings;
+pub(crate) use signals::Signals;
 pub use spec::*;
 pub use status::*;
 
@@ -16,12 +20,12 @@ pub use status::*;
 #[error("{field}: {problem}")]
 pub(crate) struct Invalid {
     pub(crate) reason: &'static str,
-    pub(crate) field: &'static str,
+    pub(crate) field: String,
     pub(crate) problem: String,
 }
 
 impl Invalid {
-    pub(crate) fn new(reason: &'static str, field: &'static str, problem: impl Into<String>) -> Invalid {
-        Invalid { reason, field, problem: problem.into() }
+    pub(crate) fn new(reason: &'static str, field: impl Into<String>, problem: impl Into<String>) -> Invalid {
+        Invalid { reason, field: field.into(), problem: problem.into() }
     }
 }

@@ -1,6 +1,6 @@
 //! From a spec to the values that the components work with.
 
-use super::{GoDuration, Invalid, Metric, ScaledServiceSpec, Scaling};
+use super::{GoDuration, Invalid, Metric, ScaledServiceSpec, Scaling, Signals};
 use policy::duration;
 use policy::revision::{self, Aggregation, Bounds, RevisionSpec, ScaleSpec, Timeouts, WindowSpec};
 use routes::ServiceRules;
@@ -24,6 +24,8 @@ pub(crate) struct Settings {
     pub(crate) stop: Duration,
     /// `None` if there are none, or if they are invalid.
     pub(crate) rules: Option<Arc<ServiceRules>>,
+    /// `None` for a service that scales on requests alone.
+    pub(crate) signals: Result<Option<Arc<Signals>>, Invalid>,
     /// The first value out of range. It was clamped, so that a bad edit does
     /// not take a running service down. The schema bounds all other fields.
     pub(crate) invalid: Option<Invalid>,
@@ -34,7 +36,7 @@ impl Settings {
         let (scaling, timeouts) = (&spec.scaling, &spec.timeouts);
         let mut invalid = (spec.container_concurrency < 0)
             .then(|| Invalid::new("InvalidSpec", "spec.containerConcurrency", "must not be negative"));
-        let mut read = |field, GoDuration(text): &GoDuration, range: RangeInclusive<Duration>| {
+        let mut read = |field: &str, GoDuration(text): &GoDuration, range: RangeInclusive<Duration>| {
             let value = duration::parse(text).unwrap_or(Duration::MAX);
             if !range.contains(&value) {
                 let (least, most) = (duration::text(*range.start()), duration::text(*range.end()));
@@ -49,7 +51,7 @@ impl Settings {
         let delay = read("spec.scaling.scaleDownDelay", &scaling.scale_down_delay, Duration::ZERO..=HOUR);
         let upgrade = timeouts.upgrade.as_ref().unwrap_or(&timeouts.total);
         let mut revision = RevisionSpec {
-            service: spec.service.name.as_str().into(),
+            service: spec.service_name().unwrap_or(&spec.scale_target_ref.name).into(),
             configuration: spec.scale_target_ref.name.as_str().into(),
             container_concurrency: spec.container_concurrency.try_into().unwrap_or(0),
             timeouts: Timeouts {
@@ -88,18 +90,29 @@ impl Settings {
         if !rules.static_responses.is_empty() || rules.affinity.is_some() {
             revision.scale.target_burst_capacity = -1.0;
         }
+        // KEDA may remove the last pod at any moment, and a worker gets no requests.
+        if spec.is_scaled_by_keda() || spec.service.is_none() {
+            revision.scale.target_burst_capacity = -1.0;
+        }
+        if spec.service.is_none() {
+            revision.bounds.grace = Duration::ZERO;
+        }
         let rules = (rules != ServiceRules::default()).then(|| Arc::new(rules));
-        Settings { revision, wait, stop, rules, invalid }
+        let signals = Signals::new(spec).map(|signals| signals.map(Arc::new));
+        let invalid = invalid.or_else(|| signals.as_ref().err().cloned());
+        Settings { revision, wait, stop, rules, signals, invalid }
     }
 }
 
 fn scale(scaling: &Scaling, limit: i32, stable_window: Duration, scale_down_delay: Duration) -> ScaleSpec {
     let (metric, default_total) = match scaling.metric {
         Metric::Rps => (revision::Metric::Rps, DEFAULT_RPS),
-        Metric::Concurrency if limit > 0 => (revision::Metric::Concurrency, f64::from(limit)),
-        Metric::Concurrency => (revision::Metric::Concurrency, ScaleSpec::KNATIVE.total),
+        _ if limit > 0 => (revision::Metric::Concurrency, f64::from(limit)),
+        _ => (revision::Metric::Concurrency, ScaleSpec::KNATIVE.total),
     };
-    let total = scaling.target.unwrap_or(default_total);
+    // With CPU or memory, concurrency still decides the request path.
+    let total =
+        scaling.target.filter(|_| matches!(scaling.metric, Metric::Concurrency | Metric::Rps)).unwrap_or(default_total);
     ScaleSpec {
         metric,
         target: total * scaling.target_utilization_percentage / 100.0,

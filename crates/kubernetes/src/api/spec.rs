@@ -2,7 +2,7 @@
 #![allow(missing_docs, reason = "the CustomResource derive generates undocumented fields")]
 #![allow(clippy::duplicated_attributes, reason = "printer columns share types")]
 
-use super::ScaledServiceStatus;
+use super::{MetricSpec, ScaledServiceStatus};
 use kube::CustomResource;
 use routes::{Affinity, StaticResponse, WaitingPage};
 use schemars::transform::RecursiveTransform;
@@ -10,6 +10,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::fmt;
+use triggers::{Behavior, Fallback, Trigger};
 
 /// Names end up in API paths, so they must not contain a slash or be `..`.
 const NAME: &str = "^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$";
@@ -17,7 +18,10 @@ const NAME: &str = "^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$";
 /// The workload, its Service, and how to scale it.
 #[derive(CustomResource, JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(group = "zeroscale.dev", version = "v1alpha1", kind = "ScaledService", namespaced, shortname = "zs")]
-#[kube(status = "ScaledServiceStatus", doc = "Scales a workload, down to zero, by the requests to its Service.")]
+#[kube(
+    status = "ScaledServiceStatus",
+    doc = "Scales a workload, down to zero, by its requests, resource usage or triggers."
+)]
 #[kube(
     annotation("helm.sh/resource-policy", "keep"),
     printcolumn(name = "Target", type_ = "string", json_path = ".spec.scaleTargetRef.name"),
@@ -29,7 +33,7 @@ const NAME: &str = "^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$";
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
 #[schemars(extend("x-kubernetes-validations" = [{
-    "rule": "self.containerConcurrency == 0 || self.scaling.metric == 'rps' || !has(self.scaling.target) \
+    "rule": "self.containerConcurrency == 0 || self.scaling.metric != 'concurrency' || !has(self.scaling.target) \
              || self.scaling.target <= double(self.containerConcurrency)",
     "message": "scaling.target must not exceed containerConcurrency"
 }]))]
@@ -38,8 +42,12 @@ const NAME: &str = "^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$";
 pub struct ScaledServiceSpec {
     /// The workload to scale. It must have a scale subresource with a selector.
     pub scale_target_ref: TargetRef,
-    /// The Service that callers use.
-    pub service: ServiceRef,
+    /// The Service that callers use. Without one the workload is a worker, which scales by its triggers or metrics.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub service: Option<ServiceRef>,
+    /// Who writes the replicas. With keda, a ScaledObject does, and Zeroscale only holds and counts requests.
+    #[serde(default)]
+    pub scaled_by: ScaledBy,
     /// Most requests that one pod gets at a time. 0 means no limit.
     #[serde(default)]
     #[schemars(range(min = 0, max = 1_000_000))]
@@ -50,6 +58,20 @@ pub struct ScaledServiceSpec {
     /// How the number of pods is decided.
     #[serde(default)]
     pub scaling: Scaling,
+    /// Event sources, in the form of KEDA's triggers. Any of them wakes the workload, and the largest demand wins.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 32))]
+    pub triggers: Vec<Trigger>,
+    /// Seconds between two polls of a trigger. Default: 30.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 86_400))]
+    pub polling_interval: Option<u32>,
+    /// Seconds that all triggers must be inactive before the last pod is removed. Default: 300.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cooldown_period: Option<u32>,
+    /// The pods to run while a trigger keeps failing. Without it the current pods stay.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fallback: Option<Fallback>,
     /// Timeouts of requests and pods.
     #[serde(default)]
     pub timeouts: Timeouts,
@@ -63,6 +85,26 @@ pub struct ScaledServiceSpec {
     /// Sends requests with the same header or cookie to the same pod while it has a free slot.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub affinity: Option<Affinity>,
+}
+
+impl ScaledServiceSpec {
+    /// The name of the Service, unless the workload is a worker.
+    pub(crate) fn service_name(&self) -> Option<&str> {
+        self.service.as_ref().map(|service| service.name.as_str())
+    }
+
+    pub(crate) fn is_scaled_by_keda(&self) -> bool {
+        self.scaled_by == ScaledBy::Keda
+    }
+}
+
+/// Who writes the replicas.
+#[derive(JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ScaledBy {
+    #[default]
+    Zeroscale,
+    Keda,
 }
 
 /// A workload in the same namespace.
@@ -113,13 +155,21 @@ pub struct Scaling {
     /// Pods to start when the service wakes.
     #[schemars(range(min = 1, max = 100_000))]
     pub activation_scale: i32,
-    /// What load is measured in.
+    /// What load is measured in. With cpu and memory, requests only wake the workload and keep it from zero.
     pub metric: Metric,
     /// Load that one pod can carry. Default: containerConcurrency, else 100; 200 for rps.
+    /// For cpu, the percentage of the request to aim for (default 80); for memory, MiB per pod.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0.01, max = 1_000_000_000))]
     pub target: Option<f64>,
-    /// Share of the target to aim for.
+    /// Further CPU and memory targets, as in a HorizontalPodAutoscaler. The largest demand wins.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16))]
+    pub metrics: Vec<MetricSpec>,
+    /// How fast CPU, memory and triggers may change the number of pods, as in a HorizontalPodAutoscaler.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub behavior: Option<Behavior>,
+    /// Share of the target to aim for, with concurrency and rps.
     #[schemars(range(min = 1, max = 100))]
     pub target_utilization_percentage: f64,
     /// Spare capacity needed before requests bypass the activators. 0: as soon as a pod is ready. -1: never.
@@ -153,6 +203,8 @@ impl Default for Scaling {
             activation_scale: 1,
             metric: Metric::Concurrency,
             target: None,
+            metrics: Vec::new(),
+            behavior: None,
             target_utilization_percentage: 70.0,
             target_burst_capacity: 211,
             window: "60s".into(),
@@ -171,6 +223,8 @@ impl Default for Scaling {
 pub enum Metric {
     Concurrency,
     Rps,
+    Cpu,
+    Memory,
 }
 
 /// Timeouts of requests and pods.
@@ -254,10 +308,16 @@ impl fmt::Display for TargetRef {
     }
 }
 
-/// Removes what the API server rejects or warns about in the schemas of the `routes` types.
+/// Removes what the API server rejects or warns about in the schemas of other crates' types, and bounds
+/// their integers, since one object that does not decode would stop the watch of all of them.
 fn structural(schema: &mut Schema) {
     schema.remove("additionalProperties");
-    if schema.get("format").is_some_and(|format| format == "uint16") {
+    let format = schema.get("format").and_then(|format| format.as_str()).unwrap_or_default().to_owned();
+    if matches!(format.as_str(), "int32" | "uint32") {
+        schema.ensure_object().entry("minimum").or_insert(i32::MIN.into());
+        schema.ensure_object().entry("maximum").or_insert(i32::MAX.into());
+    }
+    if matches!(format.as_str(), "uint16" | "uint32") {
         schema.remove("format");
     }
 }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub struct ScaledServiceStatus {
     /// The generation that this status describes.
     pub observed_generation: i64,
-    /// Ready, Active and SidecarInjected.
+    /// Ready, Active, SidecarInjected and SignalsHealthy.
     pub conditions: Vec<Condition>,
     /// Pods that take requests.
     pub ready_replicas: i64,
@@ -78,6 +78,22 @@ pub struct Binding {
     pub selector: String,
     /// The workload's replicas before it was taken over.
     pub original_replicas: i64,
+    /// Absent for a worker.
+    #[serde(flatten)]
+    pub route: Option<Route>,
+}
+
+impl Binding {
+    /// The name of the Service, unless the workload is a worker.
+    pub(crate) fn service(&self) -> Option<&str> {
+        self.route.as_ref().map(|route| route.service.as_str())
+    }
+}
+
+/// The Service that leads to a workload.
+#[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Route {
     /// Name of the Service.
     pub service: String,
     /// The Service port that is scaled by.

@@ -3,6 +3,7 @@
 use super::Name;
 use super::cache::{Entry, Key};
 use crate::api::PortRef;
+use crate::signals::usage::Resources;
 use crate::{inject, names};
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use k8s_openapi::jiff::Timestamp;
@@ -38,6 +39,7 @@ pub(crate) struct PodInfo {
     pub(crate) failure: Option<String>,
     /// The scheduler's explanation, while no node fits.
     pub(crate) unschedulable: Option<String>,
+    pub(crate) resources: Resources,
 }
 
 pub(crate) const DELETION_COST: &str = "controller.kubernetes.io/pod-deletion-cost";
@@ -57,6 +59,7 @@ impl Entry for PodInfo {
         let ports = containers.flat_map(|container| container.ports.iter().flatten());
         PodInfo {
             name,
+            resources: Resources::new(&spec, &status),
             workload: workload(&meta),
             ips: status.pod_ips.iter().flatten().filter_map(|address| address.ip.parse().ok()).collect(),
             named_ports: ports.filter_map(|port| Some((port.name.clone()?, port.container_port))).collect(),

@@ -3,7 +3,7 @@
 use super::cache::{Entry, Key};
 use super::pod::PodInfo;
 use super::{Name, selector};
-use crate::api::{Binding, RequestPath, ScaledService, ScaledServiceSpec, Settings, TargetRef};
+use crate::api::{Binding, RequestPath, Route, ScaledService, ScaledServiceSpec, Settings, TargetRef};
 use kube::core::{Expression, SelectorExt};
 use std::sync::Arc;
 
@@ -37,8 +37,13 @@ impl Entry for Scaled {
     }
 
     fn keys(&self) -> Vec<Key> {
-        let wanted = [self.service_key(&self.spec.service.name), self.target_key(&self.spec.scale_target_ref)];
-        wanted.into_iter().chain(self.held_keys()).chain(self.pod_key()).collect()
+        let service = self.spec.service_name().map(|name| self.service_key(name));
+        service
+            .into_iter()
+            .chain([self.target_key(&self.spec.scale_target_ref)])
+            .chain(self.held_keys())
+            .chain(self.pod_key())
+            .collect()
     }
 }
 
@@ -53,9 +58,13 @@ impl Scaled {
 
     /// The Service, workload and activator port that it has taken over.
     pub(crate) fn held_keys(&self) -> impl Iterator<Item = Key> {
-        self.binding.iter().flat_map(|binding| {
-            [self.service_key(&binding.service), self.target_key(&binding.target), Key::new(binding.activator_port)]
-        })
+        let routed = self.route().map(|route| [self.service_key(&route.service), Key::new(route.activator_port)]);
+        self.binding.iter().map(|binding| self.target_key(&binding.target)).chain(routed.into_iter().flatten())
+    }
+
+    /// `None` for a worker, and before the first binding.
+    pub(crate) fn route(&self) -> Option<&Route> {
+        self.binding.as_ref()?.route.as_ref()
     }
 
     /// A key that all its pods have. A label whose value is part of the

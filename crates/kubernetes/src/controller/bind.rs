@@ -1,12 +1,13 @@
 //! Resolves a spec to the objects that it takes over, or says why it cannot.
 
 use super::{Context, code, found, scale};
-use crate::api::{self, Binding, Invalid, TargetRef};
+use crate::api::{self, Binding, Invalid, Route, TargetRef};
 use crate::cluster::Name;
 use crate::cluster::cache::Key;
 use crate::cluster::scaled::Scaled;
 use crate::names::SERVICE_PORTS;
 use parking_lot::Mutex;
+use policy::compat::Compat;
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
 use std::time::{Duration, Instant};
@@ -32,11 +33,23 @@ pub(super) async fn resolve(context: &Context, scaled: &Scaled) -> Result<(Bindi
     if let Some(invalid) = &scaled.settings.invalid {
         return Err(invalid.clone().into());
     }
-    let (target, wanted) = (&scaled.spec.scale_target_ref, &scaled.spec.service);
-    let missing = || Invalid::new("ServiceNotFound", SERVICE, format!("Service {} does not exist", wanted.name));
-    let port = api::scaled_port(wanted, &context.service(&scaled.name, &wanted.name).ok_or_else(missing)?.spec)?;
-    if let Some(hpa) = context.hpas.find(scaled.target_key(target)).first() {
-        let problem = format!("{target} is already scaled by the HorizontalPodAutoscaler (HPA) {}", hpa.name.name);
+    if context.compat == Compat::Strict && scaled.settings.signals != Ok(None) {
+        let problem = "triggers, CPU and memory need an autoscaler without ZEROSCALE_COMPAT=strict";
+        return Err(Invalid::new("InvalidSpec", "spec", problem).into());
+    }
+    let target = &scaled.spec.scale_target_ref;
+    let service = scaled.spec.service.as_ref().map(|wanted| {
+        let missing = || Invalid::new("ServiceNotFound", SERVICE, format!("Service {} does not exist", wanted.name));
+        let port = api::scaled_port(wanted, &context.service(&scaled.name, &wanted.name).ok_or_else(missing)?.spec)?;
+        Ok::<_, Invalid>((wanted.name.clone(), port))
+    });
+    let service = service.transpose()?;
+    if let Some(hpa) = context.hpas.find(scaled.target_key(target)).first().filter(|_| !scaled.spec.is_scaled_by_keda())
+    {
+        let hint =
+            if hpa.name.name.starts_with("keda-hpa-") { "; to leave it to KEDA, set spec.scaledBy: keda" } else { "" };
+        let problem =
+            format!("{target} is already scaled by the HorizontalPodAutoscaler (HPA) {}{hint}", hpa.name.name);
         return Err(Invalid::new("TargetHasHPA", TARGET, problem).into());
     }
     let previous = scaled.binding.as_ref().filter(|binding| binding.target == *target);
@@ -50,9 +63,11 @@ pub(super) async fn resolve(context: &Context, scaled: &Scaled) -> Result<(Bindi
         resource,
         selector,
         original_replicas: previous.map_or(replicas, |binding| binding.original_replicas),
-        service: wanted.name.clone(),
-        port,
-        activator_port: claim(context, scaled)?,
+        route: claim(context, scaled)?.zip(service).map(|(activator_port, (service, port))| Route {
+            service,
+            port,
+            activator_port,
+        }),
     };
     Ok((binding, replicas))
 }
@@ -86,8 +101,8 @@ async fn read_target(context: &Context, scaled: &Scaled, resource: &str) -> Resu
     Err(invalid.into())
 }
 
-/// Reserves the Service, the workload and an activator port, which it returns.
-fn claim(context: &Context, scaled: &Scaled) -> Result<u16, Invalid> {
+/// Reserves the Service, the workload and an activator port, which it returns. A worker needs no port.
+fn claim(context: &Context, scaled: &Scaled) -> Result<Option<u16>, Invalid> {
     let mut claims = context.claims.lock();
     let holds = |who: &Scaled, key| who.held_keys().any(|held| held == key);
     let rival = |key: Key| {
@@ -99,23 +114,23 @@ fn claim(context: &Context, scaled: &Scaled) -> Result<u16, Invalid> {
         // Two can hold one key after a restore from a backup: the first by name keeps it.
         holders.find(|other| if holds(scaled, key) { *other < scaled.name } else { *other != scaled.name })
     };
-    let service = scaled.service_key(&scaled.spec.service.name);
+    let service = scaled.spec.service_name().map(|name| scaled.service_key(name));
     let target = scaled.target_key(&scaled.spec.scale_target_ref);
-    for (key, field) in [(service, SERVICE), (target, TARGET)] {
-        if let Some(other) = rival(key) {
+    for (key, field) in [(service, SERVICE), (Some(target), TARGET)] {
+        if let Some(other) = key.and_then(rival) {
             return Err(Invalid::new("Conflict", field, format!("already used by ScaledService {}", other.name)));
         }
     }
     // A random start makes it unlikely that a port is reused while a stale
     // proxy still sends another service's requests to it.
     let start = RandomState::new().hash_one(&scaled.uid) as usize % SERVICE_PORTS.len();
-    let current = scaled.binding.iter().map(|binding| binding.activator_port);
+    let current = scaled.route().into_iter().map(|route| route.activator_port);
     let mut ports = current.chain(SERVICE_PORTS.skip(start)).chain(SERVICE_PORTS);
-    let port = ports.find(|port| rival(Key::new(port)).is_none()).ok_or_else(|| {
-        Invalid::new("TooManyServices", SERVICE, format!("all {} activator ports are in use", SERVICE_PORTS.len()))
-    })?;
+    let full =
+        || Invalid::new("TooManyServices", SERVICE, format!("all {} activator ports are in use", SERVICE_PORTS.len()));
+    let port = service.map(|_| ports.find(|port| rival(Key::new(port)).is_none()).ok_or_else(full)).transpose()?;
     let now = Instant::now();
-    for key in [service, target, Key::new(port)].into_iter().filter(|key| !holds(scaled, *key)) {
+    for key in [service, Some(target), port.map(Key::new)].into_iter().flatten().filter(|key| !holds(scaled, *key)) {
         claims.retain(|_, (_, at)| now - *at < CLAIM_LIFETIME);
         claims.insert(key, (scaled.name.clone(), now));
     }

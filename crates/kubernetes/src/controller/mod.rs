@@ -21,6 +21,7 @@ use crate::cluster::{Changes, Cluster, Name, name_of};
 use crate::ingress::sources::Sources;
 use crate::inject::{self, Injector};
 use crate::names;
+use crate::signals::{self, Sink};
 use crate::snapshots::{self, Reader};
 use futures::{StreamExt, stream};
 use kube::api::{Patch, PatchParams, PostParams};
@@ -33,6 +34,7 @@ use kube::{Api, Resource};
 use objects::{HpaInfo, ServiceInfo, SliceInfo};
 use parking_lot::Mutex;
 use platform::Platform;
+use policy::compat::Compat;
 use policy::world::Order;
 use serde::de::DeserializeOwned;
 use std::collections::HashMap;
@@ -61,6 +63,10 @@ pub struct Config {
     pub injector: Injector,
     /// Whether to manage Ingresses and the Gateway API.
     pub ingress: bool,
+    /// Strict mode has no signals, so services with any are refused.
+    pub compat: Compat,
+    /// Gets the signals and their readings.
+    pub sink: Arc<dyn Sink>,
     /// The webhook's port.
     pub webhook: TcpListener,
     /// Cancelled by the controller once the webhook can be called.
@@ -72,6 +78,8 @@ pub(crate) struct Context {
     pub(crate) services: Cache<ServiceInfo>,
     slices: Cache<SliceInfo>,
     pub(crate) hpas: Cache<HpaInfo>,
+    compat: Compat,
+    signals: Arc<signals::Sources>,
     changes: Arc<Changes>,
     leading: AtomicBool,
     progress: Mutex<HashMap<Name, Progress>>,
@@ -97,12 +105,15 @@ struct Progress {
 pub fn start(cluster: Arc<Cluster>, config: Config, mut tasks: JoinSet<()>, stop: CancellationToken) -> Platform {
     metrics::describe_counter!(ERRORS, "Reconciles that failed and will be retried.");
     metrics::counter!(ERRORS).increment(0);
-    let world = snapshots::start(cluster.clone(), Reader::Autoscaler, &mut tasks).world;
+    let signals = Arc::new(signals::Sources::new(cluster.clone(), config.sink));
+    let world = snapshots::start(cluster.clone(), Reader::Autoscaler(signals.clone()), &mut tasks).world;
     let reporter = Reporter { controller: names::AUTOSCALER.to_owned(), instance: Some(config.pod.clone()) };
     let context = Arc::new(Context {
         services: Cache::default(),
         slices: Cache::default(),
         hpas: Cache::default(),
+        compat: config.compat,
+        signals,
         changes: cluster.subscribe(),
         leading: AtomicBool::new(false),
         progress: Mutex::default(),

@@ -4,7 +4,7 @@
 
 use super::status::{self, Observed};
 use super::{Context, adopt, bind, code, release, scale, slices};
-use crate::api::{Binding, Invalid, RequestPath, ScaledService};
+use crate::api::{Binding, Invalid, RequestPath, Route, ScaledService};
 use crate::cluster::cache::Entry;
 use crate::cluster::name_of;
 use crate::cluster::pod::PodInfo;
@@ -64,7 +64,10 @@ impl Pass<'_> {
         // After a bad edit the last valid binding keeps the service running.
         if let Some(binding) = &self.scaled.binding {
             // A failure to route must not keep held requests from getting their pods.
-            let routed = self.route(binding).await;
+            let routed = match &binding.route {
+                Some(route) => self.route(route).await,
+                None => Ok(None),
+            };
             let scaled = self.scale(binding, replicas).await;
             observed.path = routed.as_ref().map_or(self.scaled.path, |path| *path);
             match routed.and(scaled) {
@@ -78,7 +81,7 @@ impl Pass<'_> {
         }
         if observed.invalid.is_some() || self.pods.iter().any(|pod| pod.started.is_some() && !pod.was_ready) {
             next = next.min(SLOW_POLL);
-        } else if observed.path.is_none() {
+        } else if observed.path.is_none() && self.scaled.route().is_some() {
             next = FAST_POLL;
         }
         status::report(self, &observed).await?;
@@ -93,7 +96,7 @@ impl Pass<'_> {
         }
         let mut status = self.object.status.clone().unwrap_or_default();
         match &self.scaled.binding {
-            Some(old) if old.service != binding.service => {
+            Some(old) if old.route.is_some() && old.service() != binding.service() => {
                 if !release::step(self, old).await? {
                     return Ok(());
                 }
@@ -130,18 +133,20 @@ impl Pass<'_> {
     }
 
     /// Points the Service at the activators or the pods. `None` until it has been taken over.
-    async fn route(&self, binding: &Binding) -> kube::Result<Option<RequestPath>> {
+    async fn route(&self, route: &Route) -> kube::Result<Option<RequestPath>> {
         let Pass { context, scaled, .. } = *self;
         let proxied_since = context.progress(&scaled.name, |progress| progress.proxied_since.take());
-        let service = context.service(&scaled.name, &binding.service);
+        let service = context.service(&scaled.name, &route.service);
         let Some(service) = service.filter(|service| service.has_cluster_ip()) else { return Ok(None) };
-        if scaled.path.is_none() && proxied_since.is_none() && !self.activators_listen(binding).await {
+        if scaled.path.is_none() && proxied_since.is_none() && !self.activators_listen(route).await {
             return Ok(None);
         }
         let unchanged = if scaled.path == Some(RequestPath::Direct) { Path::Direct } else { Path::Activator };
         let ordered = context.progress(&scaled.name, |progress| progress.order.as_ref().map(|order| order.path));
-        let path = slices::path(ordered.unwrap_or(unchanged), self.pods, self.activators);
-        slices::apply(context, &service, &slices::desired(&service, binding, path, self.pods, self.activators)).await?;
+        // Not left to the next order: KEDA may already be removing the pods.
+        let wanted = if scaled.spec.is_scaled_by_keda() { Path::Activator } else { ordered.unwrap_or(unchanged) };
+        let path = slices::path(wanted, self.pods, self.activators);
+        slices::apply(context, &service, &slices::desired(&service, route, path, self.pods, self.activators)).await?;
         if !adopt::take_over(context, &service).await? {
             return Ok(scaled.path.and(Some(path)));
         }
@@ -160,6 +165,9 @@ impl Pass<'_> {
     /// taken here, where it is known whether requests really reach an activator.
     async fn scale(&self, binding: &Binding, current: Option<i64>) -> kube::Result<Duration> {
         let Pass { context, scaled, .. } = *self;
+        if scaled.spec.is_scaled_by_keda() {
+            return Ok(RESYNC);
+        }
         let current = match current {
             Some(replicas) => Some(replicas),
             None => scale::read(context, &scaled.name, &binding.target, &binding.resource).await?.map(|read| read.0),
@@ -174,16 +182,16 @@ impl Pass<'_> {
         if wanted == current {
             return Ok(RESYNC);
         }
-        if wanted == 0 {
+        if let Some(route) = binding.route.as_ref().filter(|_| wanted == 0) {
             let grace = scaled.settings.revision.bounds.grace.max(PROXY_DELAY);
             let left = progress.proxied_since.map_or(SLOW_POLL, |since| grace.saturating_sub(since.elapsed()));
             if !left.is_zero() {
                 return Ok(left);
             }
-            if !self.activators_listen(binding).await {
+            if !self.activators_listen(route).await {
                 return Ok(SLOW_POLL);
             }
-        } else if wanted < current {
+        } else if wanted < current && binding.route.is_some() {
             scale::mark_idle(context, &order, self.pods).await;
         }
         scale::write(context, &scaled.name, binding, wanted).await?;
@@ -191,9 +199,9 @@ impl Pass<'_> {
     }
 
     /// Whether each of the service's activators has opened its port.
-    async fn activators_listen(&self, binding: &Binding) -> bool {
+    async fn activators_listen(&self, route: &Route) -> bool {
         let addresses = self.activators.iter().filter_map(|pod| pod.ips.first());
-        let probes: Vec<_> = addresses.map(|ip| TcpStream::connect((*ip, binding.activator_port))).collect();
+        let probes: Vec<_> = addresses.map(|ip| TcpStream::connect((*ip, route.activator_port))).collect();
         let connected = tokio::time::timeout(PROBE_TIMEOUT, futures::future::try_join_all(probes)).await;
         matches!(connected, Ok(Ok(all)) if !all.is_empty())
     }

@@ -16,9 +16,10 @@ pub(super) async fn step(pass: &Pass<'_>, binding: &Binding) -> kube::Result<boo
     let Pass { context, scaled, pods, .. } = *pass;
     let since = context.progress(&scaled.name, |progress| *progress.releasing_since.get_or_insert_with(Instant::now));
     let exists = restore_replicas(pass, binding).await?;
-    if let Some(service) = context.service(&scaled.name, &binding.service) {
+    if let Some(service) = binding.service().and_then(|name| context.service(&scaled.name, name)) {
         let is_broken = !pods.is_empty() && pods.iter().all(|pod| pod.failure.is_some());
-        let may_wait = exists && !is_broken && since.elapsed() < WAIT_MAX;
+        let stays_at_zero = scaled.spec.is_scaled_by_keda() && pods.is_empty();
+        let may_wait = exists && !is_broken && !stays_at_zero && since.elapsed() < WAIT_MAX;
         if may_wait && !pods.iter().any(|pod| pod.is_serving()) {
             return Ok(false);
         }
@@ -27,7 +28,7 @@ pub(super) async fn step(pass: &Pass<'_>, binding: &Binding) -> kube::Result<boo
         }
         let slices = context.slices.find(service.key());
         if service.selector().is_none() {
-            let note = format!("Service {} has no selector, so it is left without endpoints", binding.service);
+            let note = format!("Service {} has no selector, so it is left without endpoints", service.name.name);
             status::publish(pass, EventType::Warning, "NoSelector", &note).await;
         } else if may_wait && !slices.iter().any(|slice| slice.manager == Manager::Selector && slice.has_ready) {
             return Ok(false);
@@ -45,13 +46,14 @@ pub(super) async fn step(pass: &Pass<'_>, binding: &Binding) -> kube::Result<boo
 }
 
 /// Restores at least one replica, because nothing would wake the workload
-/// again. False if it no longer exists.
+/// again, unless KEDA scales it. False if it no longer exists.
 pub(super) async fn restore_replicas(pass: &Pass<'_>, binding: &Binding) -> kube::Result<bool> {
     let Pass { context, scaled, .. } = *pass;
     let original = binding.original_replicas.max(1);
     let has_hpa = !context.hpas.find(scaled.target_key(&binding.target)).is_empty();
     match scale::read(context, &scaled.name, &binding.target, &binding.resource).await? {
         None => Ok(false),
+        Some(_) if scaled.spec.is_scaled_by_keda() => Ok(true),
         Some((current, _)) if current == original || (has_hpa && current > 0) => Ok(true),
         Some(_) => scale::write(context, &scaled.name, binding, original).await,
     }

@@ -2,7 +2,7 @@
 
 use super::objects::{MANAGER_LABEL, Manager, SERVICE_LABEL, ServiceInfo, fingerprint};
 use super::{Context, patch_params};
-use crate::api::{Binding, RequestPath, ScaledPort};
+use crate::api::{RequestPath, Route, ScaledPort};
 use crate::cluster::pod::PodInfo;
 use crate::names;
 use k8s_openapi::api::core::v1::{ObjectReference, ServicePort};
@@ -31,7 +31,7 @@ pub(super) fn path(ordered: Path, pods: &[Arc<PodInfo>], activators: &[Arc<PodIn
 /// a name does not depend on the path, so a path switch is one atomic write.
 pub(super) fn desired(
     service: &ServiceInfo,
-    binding: &Binding,
+    route: &Route,
     path: RequestPath,
     pods: &[Arc<PodInfo>],
     activators: &[Arc<PodInfo>],
@@ -40,10 +40,8 @@ pub(super) fn desired(
     for port in service.spec.ports.iter().flatten() {
         let ScaledPort { name, target_port, .. } = port.into();
         let serving = pods.iter().filter(|pod| pod.is_serving());
-        let backends: Vec<(Option<u16>, &Arc<PodInfo>)> = match (name == binding.port.name, path) {
-            (true, RequestPath::Activator) => {
-                activators.iter().map(|pod| (Some(binding.activator_port), pod)).collect()
-            }
+        let backends: Vec<(Option<u16>, &Arc<PodInfo>)> = match (name == route.port.name, path) {
+            (true, RequestPath::Activator) => activators.iter().map(|pod| (Some(route.activator_port), pod)).collect(),
             (true, RequestPath::Direct) => serving.map(|pod| (pod.serving_port(&target_port), pod)).collect(),
             (false, _) => serving.map(|pod| (pod.app_port(&target_port), pod)).collect(),
         };

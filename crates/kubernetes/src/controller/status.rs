@@ -4,6 +4,7 @@ use super::reconcile::Pass;
 use super::{Context, code, post_params};
 use crate::api::{Condition, Decision, Invalid, RequestPath, ScaledService, ScaledServiceStatus};
 use crate::inject;
+use crate::signals::Health;
 use crate::view::{self, Stall};
 use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::jiff::Timestamp;
@@ -42,7 +43,9 @@ pub(super) async fn report(pass: &Pass<'_>, observed: &Observed) -> kube::Result
     for condition in new.conditions.iter().filter(|new| old.conditions.iter().all(|old| old.reason != new.reason)) {
         let kind = match (condition.r#type.as_str(), condition.status.as_str(), condition.reason.as_str()) {
             ("Ready", "True", _) => EventType::Normal,
-            ("Ready", "False", _) | (_, _, "StartFailed" | "StartTimeout" | "Unschedulable") => EventType::Warning,
+            ("Ready", "False", _) | (_, _, "SignalFailed" | "StartFailed" | "StartTimeout" | "Unschedulable") => {
+                EventType::Warning
+            }
             _ => continue,
         };
         publish(pass, kind, &condition.reason, &condition.message).await;
@@ -80,11 +83,15 @@ pub(super) async fn record(context: &Context, object: &ObjectReference, event: &
 fn build(pass: &Pass<'_>, observed: &Observed, old: &ScaledServiceStatus, now: Timestamp) -> ScaledServiceStatus {
     let time = format!("{now:.0}");
     let observed_generation = pass.object.metadata.generation.unwrap_or_default();
-    let mut states = vec![("Ready", ready(observed))];
-    if let Some(binding) = &old.binding {
-        let expected = inject::summary(&pass.scaled.name.name, &pass.scaled.settings, &binding.port);
-        states.extend([("Active", active(pass, observed, now)), ("SidecarInjected", sidecar(pass, &expected))]);
+    let mut states = vec![("Ready", ready(pass, observed))];
+    if old.binding.is_some() {
+        states.push(("Active", active(pass, observed, now)));
     }
+    if let Some(route) = pass.scaled.route() {
+        let expected = inject::summary(&pass.scaled.name.name, &pass.scaled.settings, &route.port);
+        states.push(("SidecarInjected", sidecar(pass, &expected)));
+    }
+    states.extend(pass.context.signals.health(&pass.scaled.name).map(|health| ("SignalsHealthy", signals(health))));
     let conditions = states.into_iter().map(|(kind, (status, reason, message))| {
         let same = old.conditions.iter().find(|old| old.r#type == kind && old.status == status);
         Condition {
@@ -107,28 +114,44 @@ fn build(pass: &Pass<'_>, observed: &Observed, old: &ScaledServiceStatus, now: T
         conditions: conditions.collect(),
         ready_replicas: pass.pods.iter().map(|pod| i64::from(pod.is_serving())).sum(),
         path: observed.path,
-        last_decision: decision.or_else(|| old.last_decision.clone()),
+        last_decision: decision.or_else(|| old.last_decision.clone()).filter(|_| !pass.scaled.spec.is_scaled_by_keda()),
         binding: old.binding.clone(),
     }
 }
 
-fn ready(observed: &Observed) -> State {
+fn ready(pass: &Pass<'_>, observed: &Observed) -> State {
     match (&observed.invalid, observed.path) {
         (Some(invalid), _) => ("False", invalid.reason, invalid.to_string()),
+        (None, _) if pass.scaled.route().is_none() => ("True", "Managed", "Signals scale the workload".to_owned()),
         (None, None) => ("Unknown", "Pending", "Waiting for the activators to take over the Service".to_owned()),
+        (None, Some(_)) if pass.scaled.spec.is_scaled_by_keda() => {
+            ("True", "Managed", "Requests are held and counted; KEDA scales the workload".to_owned())
+        }
         (None, Some(_)) => ("True", "Managed", "Requests to the Service scale the workload".to_owned()),
     }
 }
 
 fn active(pass: &Pass<'_>, observed: &Observed, now: Timestamp) -> State {
+    let is_worker = pass.scaled.route().is_none();
     let is_idle = observed.order.as_ref().map_or(pass.pods.is_empty(), |order| order.wanted == 0);
     match view::stall(pass.pods, pass.scaled.settings.revision.bounds.progress_deadline, now) {
         Some(Stall::Failed(TroubleKind::StartFailed, text)) => ("False", "StartFailed", text),
         Some(Stall::Failed(TroubleKind::StartTimeout, text)) => ("False", "StartTimeout", text),
         Some(Stall::Unschedulable(text)) => ("Unknown", "Unschedulable", text),
         None if pass.pods.iter().any(|pod| pod.is_serving()) => ("True", "Serving", "Pods are ready".to_owned()),
+        None if is_idle && is_worker => ("False", "Idle", "Scaled to zero until a trigger is active".to_owned()),
+        None if is_worker => ("Unknown", "Starting", "No pod is ready yet".to_owned()),
         None if is_idle => ("False", "Idle", "Scaled to zero until the next request".to_owned()),
         None => ("Unknown", "Starting", "Requests wait for the first ready pod".to_owned()),
+    }
+}
+
+fn signals((health, is_complete): (Health, bool)) -> State {
+    let failures = health.iter().filter_map(|(signal, error)| Some(format!("{signal}: {}", error.as_ref()?)));
+    match failures.collect::<Vec<_>>().join("; ") {
+        failures if !failures.is_empty() => ("False", "SignalFailed", failures),
+        _ if is_complete => ("True", "Read", "The last reading of every signal succeeded".to_owned()),
+        _ => ("Unknown", "NotReadYet", "Some signals have not been read yet".to_owned()),
     }
 }
 

@@ -73,7 +73,7 @@ impl Publisher {
             let began = Instant::now();
             pending.extend(changes.take());
             pending.retain(|name| {
-                let scaled = cluster.scaled.get(name).filter(|scaled| scaled.binding.is_some());
+                let scaled = cluster.scaled.get(name).filter(|scaled| scaled.route().is_some());
                 let awaits_snapshot = scaled.is_some() && !world.borrow().revisions.contains_key(name);
                 self.set_scaled(name, scaled.as_deref().filter(|_| !awaits_snapshot));
                 awaits_snapshot
@@ -104,10 +104,10 @@ impl Publisher {
             services.extend(rules.map(|rules| (name.clone(), rules.clone())));
         }
         let new = scaled.filter(|_| self.ingress).and_then(|scaled| {
-            let binding = scaled.binding.as_ref()?;
-            let releasing = scaled.deleting || scaled.spec.service.name != binding.service;
-            let cover = Cover { revision: name.clone(), port: binding.port.name.clone(), releasing };
-            Some((Name::new(name.namespace.clone(), binding.service.as_str()), cover))
+            let route = scaled.route()?;
+            let releasing = scaled.deleting || scaled.spec.service_name() != Some(&route.service);
+            let cover = Cover { revision: name.clone(), port: route.port.name.clone(), releasing };
+            Some((Name::new(name.namespace.clone(), route.service.as_str()), cover))
         });
         let covers = &mut self.local.covers;
         // Another ScaledService may have taken the Service since.

@@ -52,9 +52,7 @@ fn inject_target(objects: &mut [Value], scaled: &Value, name: &str, injector: &I
     if let Some(invalid) = &settings.invalid {
         return Err(invalid.to_string());
     }
-    if !spec.sidecar {
-        return Ok(());
-    }
+    let Some(wanted) = spec.service.as_ref().filter(|_| spec.sidecar) else { return Ok(()) };
     let find = |kind: &str, name: &str| {
         let named = || {
             objects
@@ -71,13 +69,13 @@ fn inject_target(objects: &mut [Value], scaled: &Value, name: &str, injector: &I
     let (index, workload) =
         find(&target.kind, &target.name).ok_or_else(|| format!("spec.scaleTargetRef: {target} is not in the input"))?;
     let template = &workload["spec"]["template"];
-    let port = match find("Service", &spec.service.name) {
+    let port = match find("Service", &wanted.name) {
         Some((_, service)) => {
-            let service = spec_of(service).map_err(|error| format!("Service {}: {error}", spec.service.name))?;
-            api::scaled_port(&spec.service, &service).map_err(|invalid| invalid.to_string())?
+            let service = spec_of(service).map_err(|error| format!("Service {}: {error}", wanted.name))?;
+            api::scaled_port(wanted, &service).map_err(|invalid| invalid.to_string())?
         }
         None => only_port(template)
-            .ok_or_else(|| format!("spec.service.name: Service {} is not in the input", spec.service.name))?,
+            .ok_or_else(|| format!("spec.service.name: Service {} is not in the input", wanted.name))?,
     };
     let injected = injector.inject(template, name, &settings, &port);
     objects[index]["spec"]["template"] = injected.map_err(|error| format!("{target}: spec.template.{error}"))?;

@@ -96,13 +96,16 @@ impl Webhook {
 
     fn pod(&self, name: Name, object: &Value) -> Result<Option<Value>, BoxError> {
         let (context, pod) = (&self.context, PodInfo::new(name, Deserialize::deserialize(object)?, None));
-        let bound = context.cluster.services_of(&pod).find_map(|scaled| Some((scaled.binding.clone()?.port, scaled)));
+        let bound = context.cluster.services_of(&pod).find_map(|scaled| Some((scaled.route()?.port.clone(), scaled)));
         // A workload that is applied with its ScaledService creates pods before the two are bound.
         let unbound = || {
             let key = pod.workload.as_ref().map(|(kind, name)| Key::workload(&pod.name.namespace, kind, name))?;
-            let scaled = context.cluster.scaled.find(key).pop().filter(|_| context.hpas.find(key).is_empty())?;
-            let service = context.service(&scaled.name, &scaled.spec.service.name)?;
-            Some((api::scaled_port(&scaled.spec.service, &service.spec).ok()?, scaled))
+            let scaled = context.cluster.scaled.find(key).pop();
+            let scaled =
+                scaled.filter(|scaled| scaled.spec.is_scaled_by_keda() || context.hpas.find(key).is_empty())?;
+            let wanted = scaled.spec.service.as_ref()?;
+            let service = context.service(&scaled.name, &wanted.name)?;
+            Some((api::scaled_port(wanted, &service.spec).ok()?, scaled))
         };
         match bound.or_else(unbound) {
             Some((port, scaled)) if scaled.spec.sidecar && !scaled.deleting && pod.sidecar.is_none() => {

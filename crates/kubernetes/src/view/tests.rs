@@ -57,7 +57,6 @@ fn an_announcement_counts_until_the_api_says_otherwise() {
     ] {
         let inputs = Inputs {
             scaled: &scaled,
-            binding: scaled.binding.as_ref().unwrap(),
             pods: &[pod(&changes)],
             activators: &[],
             announced: &|_| "10.0.0.1".parse().ok(),

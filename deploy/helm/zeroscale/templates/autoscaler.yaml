@@ -16,7 +16,23 @@
 {{- if .Values.ingress.enabled -}}
 {{- $_ := set $env "ZEROSCALE_KUBERNETES_INGRESS" "true" -}}
 {{- end -}}
+{{- $tlsSecret := and .Values.keda.enabled .Values.keda.tls.secretName -}}
+{{- if .Values.keda.enabled -}}
+{{- $_ := set $env "ZEROSCALE_KEDA_LISTEN" "[::]:9092" -}}
+{{- if .Values.keda.tls.verifyClients -}}
+{{- $_ := required "keda.tls.verifyClients needs keda.tls.secretName" .Values.keda.tls.secretName -}}
+{{- $_ := set $env "ZEROSCALE_KEDA_TLS_CLIENT_CA" "/etc/keda-tls/ca.crt" -}}
+{{- end -}}
+{{- end -}}
+{{- if $tlsSecret -}}
+{{- $_ := set $env "ZEROSCALE_KEDA_TLS_CERT" "/etc/keda-tls/tls.crt" -}}
+{{- $_ := set $env "ZEROSCALE_KEDA_TLS_KEY" "/etc/keda-tls/tls.key" -}}
+{{- end -}}
 {{ include "zeroscale.deployment" $this }}
+      {{- with $tlsSecret }}
+      volumes:
+        - {name: keda-tls, secret: {secretName: {{ quote . }}}}
+      {{- end }}
       containers:
         - name: autoscaler
           {{- include "zeroscale.container" $this | nindent 10 }}
@@ -26,6 +42,13 @@
             - {name: stats, containerPort: 8081}
             - {name: webhook, containerPort: 8443}
             - {name: metrics, containerPort: 9090}
+            {{- if .Values.keda.enabled }}
+            - {name: keda, containerPort: 9092}
+            {{- end }}
+          {{- if $tlsSecret }}
+          volumeMounts:
+            - {name: keda-tls, mountPath: /etc/keda-tls, readOnly: true}
+          {{- end }}
           readinessProbe:
             httpGet: {path: /healthz, port: metrics}
             periodSeconds: 2

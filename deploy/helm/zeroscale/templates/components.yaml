@@ -46,6 +46,10 @@ spec:
     {{- if eq $component "autoscaler" }}
     # No selector can name the API server.
     - ports: [{port: 8443}]
+    {{- with and $.Values.keda.enabled $.Values.networkPolicy.keda }}
+    - ports: [{port: 9092}]
+      from: {{ toJson . }}
+    {{- end }}
     {{- else }}
     {{- if $.Values.ingress.enabled }}
     - ports: [{port: 8080}, {port: 8443}, {port: 10000, endPort: 19999}]

@@ -40,7 +40,7 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: Scales a workload, down to zero, by the requests to its Service.
+        description: Scales a workload, down to zero, by its requests, resource usage or triggers.
         properties:
           spec:
             description: The workload, its Service, and how to scale it.
@@ -67,6 +67,42 @@ spec:
                 maximum: 1000000.0
                 minimum: 0.0
                 type: integer
+              cooldownPeriod:
+                description: "Seconds that all triggers must be inactive before the last pod is removed. Default: 300."
+                maximum: 2147483647.0
+                minimum: 0.0
+                nullable: true
+                type: integer
+              fallback:
+                description: The pods to run while a trigger keeps failing. Without it the current pods stay.
+                nullable: true
+                properties:
+                  behavior:
+                    description: >-
+                      static (the default), currentReplicas, currentReplicasIfHigher or
+                      currentReplicasIfLower.
+                    nullable: true
+                    type: string
+                  failureThreshold:
+                    description: The fallback applies after more than this many failed polls in a row.
+                    maximum: 1000000.0
+                    minimum: 0.0
+                    type: integer
+                  replicas:
+                    description: The pods that the failing trigger asks for.
+                    maximum: 100000.0
+                    minimum: 0.0
+                    type: integer
+                required:
+                - failureThreshold
+                - replicas
+                type: object
+              pollingInterval:
+                description: "Seconds between two polls of a trigger. Default: 30."
+                maximum: 86400.0
+                minimum: 1.0
+                nullable: true
+                type: integer
               scaleTargetRef:
                 description: The workload to scale. It must have a scale subresource with a selector.
                 properties:
@@ -90,6 +126,15 @@ spec:
                 required:
                 - name
                 type: object
+              scaledBy:
+                default: zeroscale
+                description: >-
+                  Who writes the replicas. With keda, a ScaledObject does, and Zeroscale only
+                  holds and counts requests.
+                enum:
+                - zeroscale
+                - keda
+                type: string
               scaling:
                 default:
                   activationScale: 1
@@ -113,6 +158,97 @@ spec:
                     maximum: 100000.0
                     minimum: 1.0
                     type: integer
+                  behavior:
+                    description: >-
+                      How fast CPU, memory and triggers may change the number of pods, as in a
+                      HorizontalPodAutoscaler.
+                    nullable: true
+                    properties:
+                      scaleDown:
+                        description: Rules for removing pods.
+                        nullable: true
+                        properties:
+                          policies:
+                            description: The largest changes per period.
+                            items:
+                              properties:
+                                periodSeconds:
+                                  description: The length of the period.
+                                  maximum: 1800.0
+                                  minimum: 1.0
+                                  type: integer
+                                type:
+                                  description: Pods or Percent.
+                                  type: string
+                                value:
+                                  description: The size of the change.
+                                  format: int32
+                                  maximum: 1000000.0
+                                  minimum: 1.0
+                                  type: integer
+                              required:
+                              - periodSeconds
+                              - type
+                              - value
+                              type: object
+                            type: array
+                          selectPolicy:
+                            description: Max (the default), Min or Disabled.
+                            nullable: true
+                            type: string
+                          stabilizationWindowSeconds:
+                            description: How long a recommendation must hold before it applies.
+                            maximum: 3600.0
+                            minimum: 0.0
+                            nullable: true
+                            type: integer
+                          tolerance:
+                            description: The relative deviation from the target that changes nothing. Defaults to 0.1.
+                            x-kubernetes-preserve-unknown-fields: true
+                        type: object
+                      scaleUp:
+                        description: Rules for adding pods.
+                        nullable: true
+                        properties:
+                          policies:
+                            description: The largest changes per period.
+                            items:
+                              properties:
+                                periodSeconds:
+                                  description: The length of the period.
+                                  maximum: 1800.0
+                                  minimum: 1.0
+                                  type: integer
+                                type:
+                                  description: Pods or Percent.
+                                  type: string
+                                value:
+                                  description: The size of the change.
+                                  format: int32
+                                  maximum: 1000000.0
+                                  minimum: 1.0
+                                  type: integer
+                              required:
+                              - periodSeconds
+                              - type
+                              - value
+                              type: object
+                            type: array
+                          selectPolicy:
+                            description: Max (the default), Min or Disabled.
+                            nullable: true
+                            type: string
+                          stabilizationWindowSeconds:
+                            description: How long a recommendation must hold before it applies.
+                            maximum: 3600.0
+                            minimum: 0.0
+                            nullable: true
+                            type: integer
+                          tolerance:
+                            description: The relative deviation from the target that changes nothing. Defaults to 0.1.
+                            x-kubernetes-preserve-unknown-fields: true
+                        type: object
+                    type: object
                   grace:
                     default: 30s
                     description: How long the activators must be in the path before the last pod is removed.
@@ -128,11 +264,117 @@ spec:
                     type: integer
                   metric:
                     default: concurrency
-                    description: What load is measured in.
+                    description: >-
+                      What load is measured in. With cpu and memory, requests only wake the workload
+                      and keep it from zero.
                     enum:
                     - concurrency
                     - rps
+                    - cpu
+                    - memory
                     type: string
+                  metrics:
+                    description: >-
+                      Further CPU and memory targets, as in a HorizontalPodAutoscaler. The largest
+                      demand wins.
+                    items:
+                      description: A target for CPU or memory.
+                      properties:
+                        containerResource:
+                          description: The usage of one container.
+                          nullable: true
+                          properties:
+                            container:
+                              description: The container's name, in a containerResource.
+                              maxLength: 63
+                              minLength: 1
+                              nullable: true
+                              type: string
+                            name:
+                              description: The resource.
+                              enum:
+                              - cpu
+                              - memory
+                              type: string
+                            target:
+                              description: The usage to aim for.
+                              properties:
+                                averageUtilization:
+                                  description: Percent of the request.
+                                  format: int32
+                                  maximum: 2147483647.0
+                                  minimum: 1.0
+                                  nullable: true
+                                  type: integer
+                                averageValue:
+                                  description: Usage per pod, such as 500m or 200Mi.
+                                  x-kubernetes-preserve-unknown-fields: true
+                                type:
+                                  description: Which of the two other fields is set.
+                                  enum:
+                                  - Utilization
+                                  - AverageValue
+                                  type: string
+                              required:
+                              - type
+                              type: object
+                          required:
+                          - name
+                          - target
+                          type: object
+                        resource:
+                          description: The usage of the whole pod, without Zeroscale's sidecar.
+                          nullable: true
+                          properties:
+                            container:
+                              description: The container's name, in a containerResource.
+                              maxLength: 63
+                              minLength: 1
+                              nullable: true
+                              type: string
+                            name:
+                              description: The resource.
+                              enum:
+                              - cpu
+                              - memory
+                              type: string
+                            target:
+                              description: The usage to aim for.
+                              properties:
+                                averageUtilization:
+                                  description: Percent of the request.
+                                  format: int32
+                                  maximum: 2147483647.0
+                                  minimum: 1.0
+                                  nullable: true
+                                  type: integer
+                                averageValue:
+                                  description: Usage per pod, such as 500m or 200Mi.
+                                  x-kubernetes-preserve-unknown-fields: true
+                                type:
+                                  description: Which of the two other fields is set.
+                                  enum:
+                                  - Utilization
+                                  - AverageValue
+                                  type: string
+                              required:
+                              - type
+                              type: object
+                          required:
+                          - name
+                          - target
+                          type: object
+                        type:
+                          description: Which of the two other fields is set.
+                          enum:
+                          - Resource
+                          - ContainerResource
+                          type: string
+                      required:
+                      - type
+                      type: object
+                    maxItems: 16
+                    type: array
                   minScale:
                     default: 0
                     description: Pods that always run.
@@ -167,7 +409,9 @@ spec:
                     pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
                     type: string
                   target:
-                    description: "Load that one pod can carry. Default: containerConcurrency, else 100; 200 for rps."
+                    description: |-
+                      Load that one pod can carry. Default: containerConcurrency, else 100; 200 for rps.
+                      For cpu, the percentage of the request to aim for (default 80); for memory, MiB per pod.
                     format: double
                     maximum: 1000000000.0
                     minimum: 0.01
@@ -182,7 +426,7 @@ spec:
                     type: integer
                   targetUtilizationPercentage:
                     default: 70.0
-                    description: Share of the target to aim for.
+                    description: Share of the target to aim for, with concurrency and rps.
                     format: double
                     maximum: 100.0
                     minimum: 1.0
@@ -203,7 +447,10 @@ spec:
                 - message: activationScale must not exceed maxScale
                   rule: self.maxScale == 0 || self.activationScale <= self.maxScale
               service:
-                description: The Service that callers use.
+                description: >-
+                  The Service that callers use. Without one the workload is a worker, which
+                  scales by its triggers or metrics.
+                nullable: true
                 properties:
                   name:
                     description: Name of the Service.
@@ -305,6 +552,58 @@ spec:
                     pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
                     type: string
                 type: object
+              triggers:
+                description: >-
+                  Event sources, in the form of KEDA's triggers. Any of them wakes the workload,
+                  and the largest demand wins.
+                items:
+                  description: An event source to scale on, in the form of a KEDA trigger.
+                  properties:
+                    authenticationRef:
+                      description: Where the credentials are.
+                      nullable: true
+                      properties:
+                        kind:
+                          description: >-
+                            Secret or TriggerAuthentication. By default a TriggerAuthentication if one has
+                            this name.
+                          nullable: true
+                          type: string
+                        name:
+                          description: Name of an object in the service's namespace.
+                          type: string
+                      required:
+                      - name
+                      type: object
+                    metadata:
+                      default: {}
+                      description: The settings of this type, under KEDA's keys.
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    metricType:
+                      description: >-
+                        AverageValue (the default) or Value; for cpu and memory, Utilization or
+                        AverageValue.
+                      nullable: true
+                      type: string
+                    name:
+                      description: Identifies the trigger in status, logs and `why`. Defaults to its type.
+                      nullable: true
+                      type: string
+                    type:
+                      description: >-
+                        One of prometheus, redis, redis-streams, cron, metrics-api, external,
+                        external-push, cpu and memory.
+                      type: string
+                    useCachedMetrics:
+                      description: Accepted for compatibility. Decisions always use the latest poll.
+                      nullable: true
+                      type: boolean
+                  required:
+                  - type
+                  type: object
+                maxItems: 32
+                type: array
               waitingPage:
                 description: A page that browsers get while the service starts. Other clients are held.
                 nullable: true
@@ -320,12 +619,11 @@ spec:
                 type: object
             required:
             - scaleTargetRef
-            - service
             type: object
             x-kubernetes-validations:
             - message: scaling.target must not exceed containerConcurrency
               rule: >-
-                self.containerConcurrency == 0 || self.scaling.metric == 'rps' ||
+                self.containerConcurrency == 0 || self.scaling.metric != 'concurrency' ||
                 !has(self.scaling.target) || self.scaling.target <= double(self.containerConcurrency)
           status:
             description: The observed state.
@@ -398,17 +696,14 @@ spec:
                     - name
                     type: object
                 required:
-                - activatorPort
                 - originalReplicas
-                - port
                 - resource
                 - selector
-                - service
                 - target
                 type: object
               conditions:
                 default: []
-                description: Ready, Active and SidecarInjected.
+                description: Ready, Active, SidecarInjected and SignalsHealthy.
                 items:
                   description: One aspect of the state.
                   properties:

@@ -11,6 +11,7 @@ mod services {
     mod lifecycle;
     mod routing;
     mod scaling;
+    mod signals;
     mod start_failures;
     mod trust;
     mod wake_rules;

@@ -6,7 +6,13 @@ use crate::support::*;
 fn the_chart_passes_lint_and_rejects_bad_values() {
     sh("helm lint --strict deploy/helm/zeroscale");
     sh("helm lint --strict deploy/helm/zeroscale --set ingress.enabled=true");
-    for (setting, named) in [("activator.replicas=0", "replicas"), ("activator.replica=3", "replica")] {
+    sh("helm lint --strict deploy/helm/zeroscale --set keda.enabled=true,keda.tls.secretName=tls \
+        --set keda.tls.verifyClients=true,triggers.credentials.allNamespaces=true");
+    for (setting, named) in [
+        ("activator.replicas=0", "replicas"),
+        ("activator.replica=3", "replica"),
+        ("keda.enabled=true,keda.tls.verifyClients=true", "secretName"),
+    ] {
         assert_contains(
             &try_sh(&format!("helm template deploy/helm/zeroscale --set {setting}"), b"").unwrap_err(),
             named,

@@ -102,9 +102,11 @@ fn the_schema_fills_in_defaults_and_rejects_contradictions() {
     let ns = Namespace::new("schema");
     let spec = &parse(&ns.kubectl("create -f deploy/examples/web.yaml --dry-run=server -o json"))["spec"];
     assert_eq!((text(&spec["scaleTargetRef"]["kind"]), text(&spec["timeouts"]["total"])), ("Deployment", "300s"));
+    ns.kubectl("create -f deploy/examples/cpu.yaml -f deploy/examples/worker.yaml --dry-run=server");
     let create = |spec| ns.create("scaledservices?dryRun=All", &App::new("web").scaled(spec).scaled);
     create(json!({"scaling": null, "containerConcurrency": null})).unwrap();
     create(json!({"scaling": {"target": 2.5, "window": "1m30s"}})).unwrap();
+    create(json!({"scaling": {"metric": "cpu", "target": 50, "behavior": {"scaleUp": {"tolerance": 0.05}}}})).unwrap();
     for (spec, field) in [
         (json!({"scaling": {"minScale": 4}}), "minScale"),
         (json!({"scaling": {"target": 11}}), "scaling.target"),

@@ -110,6 +110,9 @@ fn diagnostics_need_the_users_own_permission() {
     assert_eq!(items(&parse(&as_user("status --json").unwrap())[0]["revisions"]).len(), 1);
     assert_contains(&as_user("status").unwrap(), &id);
     assert_contains(&as_user("why web").unwrap(), &id);
+    let update = dashboard(&format!("KUBECONFIG={folder}/config zeroscale ui --kube -n {}", ns.0));
+    assert_eq!(items(&update["data"]).iter().map(|row| text(&row["id"])).collect::<Vec<_>>(), [&id]);
+    assert!(items(&update["sources"]).iter().all(|source| source["error"].is_null()), "{update}");
     as_user(&format!("record --for 5s --out {folder}/recording")).unwrap();
     assert_contains(&sh(&format!("zeroscale explain {folder}/recording")), &id);
 }

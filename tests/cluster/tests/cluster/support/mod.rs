@@ -61,6 +61,15 @@ pub(crate) fn sh(command: &str) -> String {
     try_sh(command, b"").expect(command)
 }
 
+/// Runs a `zeroscale ui` command until an activator has reported, and returns that update of the page.
+pub(crate) fn dashboard(command: &str) -> Value {
+    parse(&sh(&format!(
+        r#"out=$(mktemp); {command} >$out & trap "kill $!; rm $out" EXIT
+        update() {{ curl -s --noproxy '*' "$(sed 's/.* //; s/?/api\/updates?/' $out)"; }}
+        for _ in $(seq 60); do sleep 0.5; update | grep '"held":0' && exit; done; update; exit 1"#
+    )))
+}
+
 pub(crate) fn merged(mut base: Value, patch: Value) -> Value {
     json_patch::merge(&mut base, &patch);
     base

@@ -178,13 +178,20 @@ impl Namespace {
     }
 
     pub(crate) fn under_load_at(&self, host: &str, event: impl FnOnce()) -> Value {
+        self.during_load(host, || {
+            self.curl(&format!("{host}/500"));
+            event();
+            self.curl(&format!("{host}/1500"));
+        })
+    }
+
+    /// Like [`Namespace::under_load_at`], but `event` begins before any request has been served.
+    pub(crate) fn during_load(&self, host: &str, event: impl FnOnce()) -> Value {
         // Detached, because `kubectl exec` does not survive the API server.
         self.exec(&format!(
             "busybox sh -c 'busybox setsid fixture load http://{host}/10 >/tmp/report 2>&1 </dev/null &'"
         ));
-        self.curl(&format!("{host}/500"));
         event();
-        self.curl(&format!("{host}/1500"));
         self.exec("busybox touch /tmp/stop");
         until("the load's report", || self.try_exec("busybox test -s /tmp/report", b"").is_ok());
         parse(&self.exec("busybox cat /tmp/report"))

@@ -1,0 +1,14 @@
+# Runs one pod of the Deployment mailer for every 20 entries in a Redis list.
+# The Secret redis has the key `password`; see the chart value triggers.credentials.
+apiVersion: zeroscale.dev/v1alpha1
+kind: ScaledService
+metadata: {name: mailer}
+spec:
+  scaleTargetRef: {name: mailer}
+  pollingInterval: 5
+  cooldownPeriod: 60
+  fallback: {failureThreshold: 3, replicas: 2}
+  triggers:
+    - type: redis
+      metadata: {address: "redis.default.svc:6379", listName: mail, listLength: "20"}
+      authenticationRef: {name: redis}
