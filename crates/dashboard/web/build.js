@@ -10,6 +10,8 @@ const common = { bundle: true, minify: true, format: "iife", target: "es2022", l
 const license = (name) => `${name}\n\n${readFileSync(`node_modules/${name}/LICENSE`, "utf8").trim()}\n`;
 
 const notice = "/*! Includes Preact and uPlot, under the MIT license: see licenses.txt */";
+// The simulator's report is one file, so it carries the whole licence.
+const reportNotice = `/*! Includes ${license("uplot")}*/`;
 
 /** @type {import("esbuild").BuildOptions[]} */
 const builds = [
@@ -19,6 +21,7 @@ const builds = [
     outdir: "../assets",
     loader: { ".html": "copy", ".svg": "copy" },
   },
+  { entryPoints: { report: "report/main.ts" }, outdir: "../../simulator/assets", banner: { js: reportNotice } },
 ];
 
 const files = [{ path: "../assets/licenses.txt", text: ["preact", "uplot"].map(license).join("\n\n") }];

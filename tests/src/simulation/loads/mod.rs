@@ -1,86 +1,28 @@
-//! Load over time, and what the shipped decisions make of it.
+//! Compares the default and the strict mode on one load, using the `simulator` crate.
 //!
-//! A [`Load`] says for each second how much concurrency is offered and how
-//! long a pod takes to start. [`run`] drives the autoscaler itself with it
-//! (`autoscaler::Autoscaler`: collection, windows, decisions, the way to
-//! zero), in simulated time and without a socket, against a model of requests
-//! (`traffic`) and of pods (`pods`). The same load and settings always give
-//! the same [`Figures`].
-//!
-//! What the model does, for each twentieth of a second:
-//!
-//! * Requests arrive at `offered / service` a second and need `service`
-//!   seconds at a pod each, so that `offered` is the concurrency that is there
-//!   when nobody has to wait. A pod serves `total` at a time. What is beyond
-//!   that waits, at the activator or, on the direct path, in the sidecars, and
-//!   counts. With [`Clients::Closed`] there are `offered` clients instead,
-//!   each of which sends its next request when the last one was answered.
-//! * An order takes effect at once: missing pods start and are ready after the
-//!   second's start time; of too many those named in the order go first, then
-//!   those that start, then the youngest. They go at once, or stay for `drain` seconds without new work.
-//! * With the beginning of each second the activator and every ready pod
-//!   report the second before; 0.1 s later, every other second, the autoscaler
-//!   decides. The first request of an idle revision is told at once.
-//! * A restart takes the autoscaler away for [`DOWNTIME`] seconds: nothing is
-//!   decided, reports are lost. Then a new one begins, in the better mode with
-//!   what the old one had saved.
+//! The comparison is of the decision rules alone. So requests are a fluid with no wait limit, and
+//! the activator reports no bursts in either mode.
 
+mod figures;
 mod file;
-mod pods;
 mod shapes;
-mod traffic;
-mod world;
 
+pub use figures::{record, run};
 pub use file::read;
 pub use shapes::{Shape, all as shapes};
-pub use world::{DOWNTIME, record, run};
+pub use simulator::load::{Load, Second};
+pub use simulator::model::{DOWNTIME, due};
+pub use simulator::scenario::Clients;
 
-use autoscaler::Autoscaler;
+use policy::collect::Silence;
 use policy::compat::Compat;
-use policy::moment::Moment;
-use policy::revision::{Aggregation, Bounds, Metric, RevisionSpec, ScaleSpec, Timeouts, WindowSpec};
-use policy::world::Order;
+use policy::revision::{Aggregation, Bounds, Metric, NO_LIMIT, RevisionSpec, ScaleSpec, Timeouts, WindowSpec};
+use simulator::load::Demand;
+use simulator::scenario::{Arrivals, Hpa, Pods, Policy, Requests, Scenario};
 use std::time::Duration;
-
-/// Decides on all that is due.
-pub fn due(autoscaler: &Autoscaler, now: Moment) -> Vec<Order> {
-    let mut orders = Vec::new();
-    autoscaler.decide(usize::MAX, now, |order| orders.push(order));
-    orders
-}
 
 /// Start time of pods where a load does not say.
 pub const START: f64 = 2.0;
-
-/// One second of a load.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Second {
-    /// Concurrency that is offered.
-    pub offered: f64,
-    /// How long a pod takes to start that is ordered now, in seconds.
-    pub start: f64,
-}
-
-/// A load over time.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Load {
-    /// For people.
-    pub name: String,
-    /// One entry a second.
-    pub seconds: Vec<Second>,
-    /// The autoscaler is killed at the beginning of these seconds.
-    pub restarts: Vec<usize>,
-}
-
-/// Who sends the requests.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Clients {
-    /// A great many, who do not wait for each other: what is not served is
-    /// left over, and adds up.
-    Open,
-    /// So many as concurrency is offered, each with one request at a time.
-    Closed,
-}
 
 /// The revision, and the model's own settings.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -129,6 +71,26 @@ impl Setting {
         // `as` takes the nearest that fits. Less than a thousandth of a pod
         // over is a fault of arithmetic.
         (load / self.target - 1e-3).ceil().max(0.0) as u32
+    }
+
+    fn scenario(&self, load: &Load, compat: Compat) -> Scenario {
+        Scenario {
+            load: load.clone(),
+            demand: Demand::Concurrency,
+            requests: Requests {
+                duration: self.service,
+                cores: 0.0,
+                clients: self.clients,
+                arrivals: Arrivals::Fluid,
+                wait_limit: NO_LIMIT,
+                held_max: f64::INFINITY,
+            },
+            policy: Policy::Zeroscale { compat, silence: Silence::Unknown, burst_reports: false },
+            revision: self.revision(),
+            pods: Pods { initial: self.pods, stop: Duration::from_secs_f64(self.drain), ..Pods::default() },
+            hpa: Hpa::default(),
+            nodes: None,
+        }
     }
 
     fn revision(&self) -> RevisionSpec {

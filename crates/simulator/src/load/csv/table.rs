@@ -1,0 +1,232 @@
+//! Finds the delimiter, the header, and the time and value columns.
+
+use super::{Cell, Error, numbers, times};
+use crate::load::Unit;
+use crate::text::quote;
+
+/// Lines that are examined for the delimiter and the header.
+const SAMPLE: usize = 100;
+/// Delimits nothing: a file with one column may have unquoted decimal commas.
+const NO_DELIMITER: u8 = 0;
+
+/// The two columns of interest.
+pub(super) struct Table {
+    pub(super) delimiter: u8,
+    /// The time column's name, which may be empty, and its cells.
+    pub(super) times: Option<(String, Vec<Cell>)>,
+    pub(super) value_name: Option<String>,
+    pub(super) values: Vec<Cell>,
+}
+
+struct Record {
+    line: u64,
+    cells: Vec<String>,
+}
+
+impl Table {
+    pub(super) fn read(text: &str, column: Option<&str>) -> Result<Table, Error> {
+        let delimiter = delimiter(text)?;
+        let mut records = records(text, delimiter);
+        let mut sample: Vec<Record> = records.by_ref().take(SAMPLE).collect();
+        let Some(first) = first_data_row(&sample) else {
+            return Err(Error::new("found no rows of numbers; expected a time column and a column of load"));
+        };
+        let above: Vec<Record> = sample.drain(..first).collect();
+        let header = header(&above, &sample);
+        let time = time_columns(header, &sample, column);
+        let value = value_column(header, &sample, &time, column)?;
+        let width = header.or(sample.first()).map_or(0, |record| record.cells.len());
+        let name = |index: usize| header.map(|header| header.cell(index).to_owned()).filter(|name| !name.is_empty());
+
+        let (mut times, mut values) = (Vec::new(), Vec::new());
+        for record in sample.into_iter().chain(records) {
+            let line = record.line;
+            if record.is_total() || header.is_some_and(|header| header.cells == record.cells) {
+                continue;
+            }
+            if record.cells.iter().skip(width).any(|cell| !cell.is_empty()) {
+                return Err(Error::at(line, format!("more than {width} fields; quote numbers that contain a comma")));
+            }
+            if !time.is_empty() {
+                let parts: Vec<&str> = time.iter().map(|index| record.cell(*index)).collect();
+                times.push(Cell { line, text: parts.join(" ").into() });
+            }
+            values.push(Cell { line, text: record.cell(value).into() });
+        }
+        let times = time.first().map(|index| (name(*index).unwrap_or_default(), times));
+        Ok(Table { delimiter, times, value_name: name(value), values })
+    }
+}
+
+impl Record {
+    fn cell(&self, index: usize) -> &str {
+        self.cells.get(index).map_or("", String::as_str)
+    }
+
+    fn filled(&self) -> impl Iterator<Item = &str> {
+        self.cells.iter().map(String::as_str).filter(|cell| !numbers::is_missing(cell))
+    }
+
+    /// Series may be named by numbers, as in `Time,200,500`, so one number does not make a data row.
+    fn is_data(&self) -> bool {
+        let (mut stamps, mut numbers, mut words) = (0, 0, 0);
+        for cell in self.filled() {
+            match cell {
+                _ if times::is_timestamp(cell) => stamps += 1,
+                _ if numbers::is_number(cell) => numbers += 1,
+                _ if times::is_time_name(cell) => return false,
+                _ => words += 1,
+            }
+        }
+        let starts_with_time = self.cells.len() > 1 && times::is_timestamp(self.cell(0));
+        starts_with_time || stamps + numbers >= 2 || (numbers == 1 && words == 0)
+    }
+
+    /// A spreadsheet's errors, such as `#REF!`, are not comments.
+    fn is_comment(&self) -> bool {
+        let is_error = |name: &str| name.len() > 2 && !name.contains(|c: char| c == ' ' || c.is_lowercase());
+        self.cell(0).strip_prefix('#').is_some_and(|rest| !is_error(rest) || rest.starts_with(['#', '-', '=']))
+    }
+
+    /// A spreadsheet's summary row.
+    fn is_total(&self) -> bool {
+        let label = self.filled().next().unwrap_or_default().trim_end_matches(':');
+        ["total", "totals", "grand total", "sum", "average", "mean"].iter().any(|word| label.eq_ignore_ascii_case(word))
+    }
+}
+
+/// The records that are neither blank nor comments, with trimmed cells.
+fn records(text: &str, delimiter: u8) -> impl Iterator<Item = Record> {
+    let mut builder = csv::ReaderBuilder::new();
+    builder.delimiter(delimiter).has_headers(false).flexible(true);
+    // A record's position precedes the blank lines that the reader skips.
+    let line = move |position: &csv::Position| {
+        let blank = text.as_bytes().iter().skip(position.byte() as usize).take_while(|byte| **byte == b'\n');
+        position.line() + blank.count() as u64
+    };
+    // A flexible reader of valid UTF-8 in memory has no errors.
+    let records = builder.from_reader(text.as_bytes()).into_records().flatten().map(move |record| {
+        let cells = record.iter().filter(|cell| delimiter != b' ' || !cell.is_empty());
+        // Spreadsheets protect text as `="12"` or `'12`.
+        let cells = cells.map(|cell| cell.trim().trim_start_matches(['=', '\'']).trim_matches('"').trim().to_owned());
+        Record { line: record.position().map_or(0, line), cells: cells.collect() }
+    });
+    records.filter(|record| record.cells.iter().any(|cell| !cell.is_empty()) && !record.is_comment())
+}
+
+fn delimiter(text: &str) -> Result<u8, Error> {
+    let first = text.lines().next().unwrap_or_default().trim_start_matches('"').to_ascii_lowercase();
+    if let Some(&[declared @ 0..=0x7f, ..]) = first.strip_prefix("sep=").map(str::as_bytes) {
+        return Ok(declared);
+    }
+    let sample = |delimiter| records(text, delimiter).take(SAMPLE).collect::<Vec<_>>();
+    let splits = |delimiter: &u8| {
+        let sample = sample(*delimiter);
+        let data = sample.iter().filter(|record| record.is_data());
+        let (split, whole): (Vec<_>, Vec<_>) = data.partition(|record| record.cells.len() > 1);
+        split.len() > whole.len()
+    };
+    // The comma comes last, because it may be the decimal mark.
+    if let Some(delimiter) = [b'\t', b';', b'|'].into_iter().find(splits) {
+        return Ok(delimiter);
+    }
+    let lines = sample(NO_DELIMITER);
+    let (above, rows) = lines.split_at(lines.iter().position(Record::is_data).unwrap_or(lines.len()));
+    let all_numbers = !rows.is_empty() && rows.iter().all(|row| row.filled().all(numbers::is_number));
+    let has_comma = |record: &Record| record.cell(0).contains(',');
+    if all_numbers && rows.iter().any(has_comma) && !above.last().is_some_and(has_comma) {
+        // `1,5` is a decimal number, or a time and a value.
+        let times: Option<Vec<u64>> = rows.iter().map(|row| row.cell(0).split_once(',')?.0.parse().ok()).collect();
+        return match (times.is_some_and(|times| times.is_sorted_by(|a, b| a < b)), above.last()) {
+            (false, _) => Ok(NO_DELIMITER),
+            (true, None) => Ok(b','),
+            (true, Some(title)) => Err(Error::at(
+                title.line,
+                "one column name, but the rows could have two columns; name both, or start the file with `sep=;`",
+            )),
+        };
+    }
+    Ok(if !all_numbers && !splits(&b',') && splits(&b' ') { b' ' } else { b',' })
+}
+
+/// Damaged rows below a header count as data, so that they are reported rather than skipped.
+fn first_data_row(sample: &[Record]) -> Option<usize> {
+    let first = sample.iter().position(Record::is_data)?;
+    let width = sample[first].filled().count();
+    let is_damaged = |row: &Record| row.filled().any(numbers::is_number) && !row.filled().any(times::is_time_name);
+    let header = sample[..first].iter().rposition(|row| !is_damaged(row));
+    Some(header.filter(|header| sample[*header].filled().count() >= width.max(2)).map_or(first, |header| header + 1))
+}
+
+/// The fullest row above the data, unless it is only a title.
+fn header<'a>(above: &'a [Record], data: &[Record]) -> Option<&'a Record> {
+    let width = data.first().map_or(0, |record| record.filled().count());
+    let candidates = above.iter().filter(|record| !record.cell(0).to_ascii_lowercase().starts_with("sep="));
+    let fullest = candidates.max_by_key(|record| record.filled().count().min(width));
+    fullest.filter(|record| record.filled().count() >= width.min(2) || record.cell(0).is_empty())
+}
+
+/// The first value of each column.
+fn first_values(data: &[Record]) -> Vec<&str> {
+    let width = data.iter().map(|record| record.cells.len()).max().unwrap_or(0);
+    let first = |index| data.iter().map(|record| record.cell(index)).find(|cell| !numbers::is_missing(cell));
+    (0..width).map(|index| first(index).unwrap_or_default()).collect()
+}
+
+/// No column, one, or a date column and a time column.
+fn time_columns(header: Option<&Record>, data: &[Record], value: Option<&str>) -> Vec<usize> {
+    let cells = first_values(data);
+    if let Some(index) = cells.iter().position(|cell| times::is_timestamp(cell)) {
+        let joined = cells.get(index + 1).map(|next| format!("{} {next}", cells[index]));
+        let has_clock = joined.is_some_and(|joined| joined.contains(':') && times::is_timestamp(&joined));
+        return if has_clock && !cells[index].contains(':') { vec![index, index + 1] } else { vec![index] };
+    }
+    let name = |index| header.map_or("", |header| header.cell(index));
+    let filled: Vec<usize> = (0..cells.len()).filter(|index| !cells[*index].is_empty()).collect();
+    let [first, _, ..] = filled[..] else {
+        return filled.into_iter().filter(|index| *index == 0 && times::is_time_name(name(0))).collect();
+    };
+    let is_value =
+        value.is_some_and(|value| is_named(name(first), first, value)) || Unit::of_column(name(first)).is_some();
+    let unnamed = (!is_value).then_some(first);
+    filled.into_iter().find(|index| times::is_time_name(name(*index))).or(unnamed).into_iter().collect()
+}
+
+fn is_named(name: &str, index: usize, wanted: &str) -> bool {
+    name.to_lowercase() == wanted.to_lowercase() || (name.is_empty() && wanted.parse() == Ok(index + 1))
+}
+
+fn value_column(
+    header: Option<&Record>,
+    data: &[Record],
+    time: &[usize],
+    wanted: Option<&str>,
+) -> Result<usize, Error> {
+    let cells = first_values(data);
+    let name = |index| header.map_or("", |header| header.cell(index));
+    let width = header.map_or(0, |header| header.cells.len()).max(cells.len());
+    let others: Vec<usize> = (0..width).filter(|index| !time.contains(index)).collect();
+    let list = |columns: &[usize]| {
+        let label = |index: &usize| if name(*index).is_empty() { (index + 1).to_string() } else { quote(name(*index)) };
+        columns.iter().take(20).map(label).collect::<Vec<_>>().join(", ")
+    };
+    if let Some(wanted) = wanted {
+        let by_position = wanted.parse().ok().and_then(|position: usize| position.checked_sub(1));
+        let found = others.iter().copied().find(|index| is_named(name(*index), *index, wanted));
+        return found
+            .or(by_position.filter(|index| others.contains(index)))
+            .ok_or_else(|| Error::new(format!("no column {}; the file has {}", quote(wanted), list(&others))));
+    }
+    // A nameless column under a header is a row index or padding. A named one may start with gaps.
+    let is_candidate = |index: &usize| match cells.get(*index).copied().unwrap_or_default() {
+        _ if header.is_some() && name(*index).is_empty() => false,
+        "" => header.is_some() && data.len() + 10 >= SAMPLE,
+        cell => numbers::is_number(cell),
+    };
+    match others.iter().copied().filter(is_candidate).collect::<Vec<_>>()[..] {
+        [only] => Ok(only),
+        [] if others.len() == 1 => Ok(others[0]),
+        [] => Err(Error::new("found no column of load beside the times")),
+        ref several => Err(Error::new(format!("choose a column with --column or load.column: {}", list(several)))),
+    }
+}

@@ -1,0 +1,94 @@
+//! The offered load: from shapes, a CSV file or a recording.
+
+mod csv;
+mod recording;
+mod shapes;
+mod unit;
+
+pub use unit::Demand;
+pub(crate) use unit::Unit;
+
+use crate::scenario::document::Document;
+use crate::scenario::values;
+use crate::text;
+use std::path::Path;
+use std::time::Duration;
+
+/// The longest run: 31 days.
+pub(crate) const SECONDS_MAX: usize = 31 * 86_400;
+/// The highest load in any unit.
+pub(crate) const VALUE_MAX: f64 = 1e9;
+
+/// One second of a load.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Second {
+    /// The concurrency that the load causes when no request waits.
+    pub offered: f64,
+    /// Start time in seconds of a pod that is scheduled in this second.
+    pub start: f64,
+}
+
+/// A load over time.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Load {
+    /// The name shown in reports.
+    pub name: String,
+    /// One entry per second.
+    pub seconds: Vec<Second>,
+    /// The autoscaler is killed at the beginning of these seconds.
+    pub restarts: Vec<usize>,
+}
+
+/// The load as the user gave it. All runs of a sweep share it.
+#[derive(Debug)]
+pub(crate) struct Profile {
+    /// One value per second, in the base unit of the demand.
+    pub(crate) values: Vec<f64>,
+    pub(crate) unit: Unit,
+    /// What a recording has measured.
+    pub(crate) request_duration: Option<Duration>,
+    pub(crate) pod_start: Option<Duration>,
+    /// How the input was interpreted.
+    pub(crate) notes: Vec<String>,
+}
+
+impl Profile {
+    fn new(values: Vec<f64>, unit: Unit) -> Profile {
+        Profile { values, unit, request_duration: None, pod_start: None, notes: Vec::new() }
+    }
+
+    /// Adds up the trace and the shapes. `fallback` applies if neither the scenario nor the trace
+    /// names a unit.
+    pub(crate) fn read(document: &Document, trace: Option<&Path>, fallback: Unit) -> Result<Profile, String> {
+        let unit = document.get("load.unit", Unit::parse)?;
+        let mut profile = match trace {
+            Some(path) if recording::is_recording(path) => recording::read(path, document, unit)?,
+            Some(path) => {
+                let options = csv::Options::read(document, unit, fallback)?;
+                csv::parse(&text::read(path, csv::MIB_MAX)?, &options).map_err(|error| error.in_file(path))?
+            }
+            None => Profile::new(Vec::new(), unit.unwrap_or(fallback)),
+        };
+        let shapes = shapes::read(document, profile.unit)?;
+        if trace.is_none() && shapes.is_empty() {
+            let choices = "constant, steps, ramp, sine, bursts or trace";
+            return Err(document.error("load", format!("missing; give {choices}, or use --trace")));
+        }
+        let longest = Duration::from_secs(SECONDS_MAX as u64);
+        let seconds = match document.get("duration", values::whole_seconds(Duration::from_secs(1), longest))? {
+            Some(duration) => duration.as_secs() as usize,
+            None if trace.is_some() => profile.values.len(),
+            None => return Err(document.error("duration", "missing; say how long to simulate, such as 1h")),
+        };
+        if trace.is_some() && seconds != profile.values.len() {
+            let length = text::duration(Duration::from_secs(profile.values.len() as u64));
+            let effect = if seconds < profile.values.len() { "the rest is ignored" } else { "then its load is zero" };
+            profile.notes.push(format!("The trace lasts {length}, which differs from `duration`: {effect}."));
+        }
+        profile.values.resize(seconds, 0.0);
+        for (second, value) in profile.values.iter_mut().enumerate() {
+            *value += shapes.iter().map(|shape| shape.at(second as f64)).sum::<f64>();
+        }
+        Ok(profile)
+    }
+}

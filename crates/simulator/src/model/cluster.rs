@@ -1,0 +1,192 @@
+//! The service's pods: their creation, scheduling, start and deletion.
+
+use super::events::{EventKind, Events};
+use super::nodes::Nodes;
+use super::{BEGINS, STEPS, State, elapsed, steps};
+use crate::scenario::{self, NodeGroup, PODS_MAX};
+use policy::moment::Moment;
+use policy::world::PodName;
+use std::collections::HashSet;
+use std::time::Duration;
+
+/// The age of the initial pods, which is beyond any initialisation period.
+const INITIAL_AGE: Duration = Duration::from_secs(7 * 86_400);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Phase {
+    Pending,
+    Starting,
+    Ready,
+    Terminating,
+}
+
+#[derive(Debug)]
+pub(super) struct Pod {
+    number: u32,
+    pub(super) name: PodName,
+    pub(super) phase: Phase,
+    /// When it entered its phase.
+    pub(super) since: Moment,
+    /// When it was bound, and when it is ready.
+    pub(super) started: (Moment, Moment),
+    node: Option<u32>,
+    /// The step at which it stops starting or terminating.
+    until: u64,
+}
+
+/// The pods in each phase.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Counts {
+    pub(super) pending: u32,
+    pub(super) starting: u32,
+    pub(super) ready: u32,
+    terminating: u32,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Cluster {
+    /// The current time.
+    pub(super) step: u64,
+    /// Steps that a pod needs to start if it is bound now.
+    pub(super) pod_start: u64,
+    pod_stop: u64,
+    /// The oldest first.
+    pub(super) pods: Vec<Pod>,
+    pub(super) counts: Counts,
+    pub(super) nodes: Option<Nodes>,
+    pub(super) events: Events,
+    pub(super) wanted: u32,
+    pub(super) peak: u32,
+    pub(super) scale_changes: u32,
+    pub(super) pod_starts: u32,
+    /// Grows whenever a pod changes.
+    pub(super) version: u64,
+    created: u32,
+    /// The earliest `until` of the pods.
+    next: u64,
+}
+
+impl Cluster {
+    pub(super) fn new(pods: &scenario::Pods, group: Option<NodeGroup>) -> Cluster {
+        let nodes = group.map(|group| Nodes::new(group, pods.cpu_request));
+        let mut cluster = Cluster { pod_stop: steps(pods.stop.as_secs_f64()), nodes, ..Cluster::default() };
+        cluster.scale(pods.initial, &[]);
+        for pod in &mut cluster.pods {
+            pod.started = (BEGINS - INITIAL_AGE, BEGINS - INITIAL_AGE);
+        }
+        Cluster { events: Events::default(), scale_changes: 0, pod_starts: 0, ..cluster }
+    }
+
+    pub(super) fn now(&self) -> Moment {
+        BEGINS + elapsed(self.step)
+    }
+
+    pub(super) fn state(&self, waiting: f64) -> State {
+        let Counts { pending, starting, ready, terminating } = self.counts;
+        let (ready_nodes, nodes) = self.nodes.as_ref().map_or((0, 0), Nodes::counts);
+        State { wanted: self.wanted, pending, starting, ready, terminating, nodes, ready_nodes, waiting }
+    }
+
+    /// Creates or deletes pods. Pending pods go first, then those named, then starting ones, then
+    /// the youngest.
+    pub(super) fn scale(&mut self, wanted: u32, go_first: &[PodName]) {
+        let (before, wanted, now) = (self.wanted, wanted.min(PODS_MAX), self.now());
+        if wanted == before {
+            return;
+        }
+        self.events.push(self.step, EventKind::Scaled(before, wanted));
+        (self.wanted, self.peak, self.scale_changes) = (wanted, self.peak.max(wanted), self.scale_changes + 1);
+        for _ in before..wanted {
+            self.created += 1;
+            let (number, name) = (self.created, format!("pod-{}", self.created).into());
+            self.pods.push(Pod {
+                number,
+                name,
+                phase: Phase::Pending,
+                since: now,
+                started: (now, now),
+                node: None,
+                until: 0,
+            });
+        }
+        let named: HashSet<&PodName> = go_first.iter().collect();
+        let mut staying: Vec<&mut Pod> = self.pods.iter_mut().filter(|pod| pod.phase != Phase::Terminating).collect();
+        staying.sort_by_key(|pod| {
+            (pod.phase == Phase::Pending, named.contains(&pod.name), pod.phase == Phase::Starting, pod.number)
+        });
+        for pod in staying.into_iter().skip(wanted as usize).rev() {
+            self.events.push(self.step, EventKind::PodDeleted(pod.number));
+            pod.until = self.step + if pod.phase == Phase::Pending { 0 } else { self.pod_stop };
+            (pod.phase, pod.since) = (Phase::Terminating, now);
+        }
+        self.update();
+    }
+
+    /// Makes started pods ready and removes terminated ones.
+    pub(super) fn advance_pods(&mut self) {
+        if self.next <= self.step {
+            self.update();
+        }
+    }
+
+    /// Makes booted nodes ready and schedules pending pods on them.
+    pub(super) fn boot_nodes(&mut self) {
+        if self.nodes.as_mut().is_some_and(|nodes| nodes.boot(self.step / STEPS, &mut self.events)) {
+            self.update();
+        }
+    }
+
+    /// Removes drained nodes and runs the Cluster Autoscaler's scan, if one is due.
+    pub(super) fn autoscale_nodes(&mut self) {
+        let Some(nodes) = &mut self.nodes else { return };
+        let Some(drained) = nodes.autoscale(self.step / STEPS, self.counts.pending, &mut self.events) else { return };
+        let now = self.now();
+        for pod in self.pods.iter_mut().filter(|pod| pod.node == Some(drained)) {
+            pod.node = None;
+            if pod.phase != Phase::Terminating {
+                (pod.phase, pod.since) = (Phase::Pending, now);
+            }
+        }
+        self.update();
+    }
+
+    fn update(&mut self) {
+        let (step, now) = (self.step, self.now());
+        for pod in self.pods.extract_if(.., |pod| pod.phase == Phase::Terminating && pod.until <= step) {
+            if let (Some(nodes), Some(node)) = (&mut self.nodes, pod.node) {
+                nodes.release(node);
+            }
+        }
+        self.schedule();
+        (self.counts, self.next, self.version) = (Counts::default(), u64::MAX, self.version + 1);
+        for pod in &mut self.pods {
+            if pod.phase == Phase::Starting && pod.until <= step {
+                (pod.phase, pod.since) = (Phase::Ready, now);
+                self.events.push(step, EventKind::PodReady(pod.number));
+            }
+            *match pod.phase {
+                Phase::Pending => &mut self.counts.pending,
+                Phase::Starting => &mut self.counts.starting,
+                Phase::Ready => &mut self.counts.ready,
+                Phase::Terminating => &mut self.counts.terminating,
+            } += 1;
+            if matches!(pod.phase, Phase::Starting | Phase::Terminating) {
+                self.next = self.next.min(pod.until);
+            }
+        }
+    }
+
+    fn schedule(&mut self) {
+        let now = self.now();
+        for pod in self.pods.iter_mut().filter(|pod| pod.phase == Phase::Pending) {
+            if let Some(nodes) = &mut self.nodes {
+                let Some(node) = nodes.bind() else { return };
+                pod.node = Some(node);
+                self.events.push(self.step, EventKind::PodBound(pod.number, node));
+            }
+            (pod.phase, pod.until) = (Phase::Starting, self.step + self.pod_start);
+            pod.started = (now, now + elapsed(self.pod_start));
+            self.pod_starts += 1;
+        }
+    }
+}

@@ -1,0 +1,153 @@
+//! The model of requests, pods and nodes around the real decision code.
+//!
+//! Time advances in steps of 50 ms. Nodes, the scheduler and the HPA act on whole seconds, in the
+//! order of [`Simulation::step`].
+
+mod cluster;
+mod events;
+mod hpa;
+mod nodes;
+mod outcome;
+mod queue;
+#[cfg(test)]
+mod tests;
+mod traffic;
+mod zeroscale;
+
+pub use events::{Event, EventKind};
+pub use hpa::HpaSync;
+pub use outcome::{Outcome, State, Summary};
+pub use zeroscale::{DOWNTIME, due};
+
+use crate::scenario::{Policy, Scenario};
+use cluster::Cluster;
+use hpa::{Hpa, Meter};
+use outcome::Totals;
+use policy::moment::Moment;
+use std::time::Duration;
+use traffic::Traffic;
+use zeroscale::Zeroscale;
+
+/// Steps in a second.
+pub const STEPS: u64 = 20;
+const STEP_SECONDS: f64 = 1.0 / STEPS as f64;
+/// The time at which every run begins.
+const BEGINS: Moment = Moment::from_unix_millis(1_700_000_000_000);
+
+/// One run in progress.
+pub struct Simulation<'a> {
+    scenario: &'a Scenario,
+    step: u64,
+    scaler: Scaler<'a>,
+    cluster: Cluster,
+    traffic: Traffic,
+    meter: Meter<'a>,
+    totals: Totals,
+}
+
+enum Scaler<'a> {
+    Zeroscale(Box<Zeroscale<'a>>),
+    Hpa(Box<Hpa<'a>>),
+    Fixed(u32),
+}
+
+impl<'a> Simulation<'a> {
+    /// A run before its first step.
+    pub fn new(scenario: &'a Scenario) -> Simulation<'a> {
+        let scaler = match scenario.policy {
+            Policy::Zeroscale { compat, silence, burst_reports } => {
+                let config = autoscaler::Config { compat, silence, ..autoscaler::Config::default() };
+                Scaler::Zeroscale(Zeroscale::new(scenario, config, burst_reports).into())
+            }
+            Policy::Hpa => Scaler::Hpa(Hpa::new(scenario).into()),
+            Policy::Fixed(replicas) => Scaler::Fixed(replicas),
+        };
+        Simulation {
+            scenario,
+            step: 0,
+            scaler,
+            cluster: Cluster::new(&scenario.pods, scenario.nodes),
+            traffic: Traffic::new(scenario.requests),
+            meter: Meter::new(scenario),
+            totals: Totals::default(),
+        }
+    }
+
+    /// Also records the autoscaler, as `zeroscale record` does. Call it before the first step.
+    pub fn record(&mut self) {
+        if let Scaler::Zeroscale(zeroscale) = &mut self.scaler {
+            zeroscale.record();
+        }
+    }
+
+    /// Advances by one step, or returns false at the end of the load.
+    pub fn step(&mut self) -> bool {
+        let Simulation { scenario, step, scaler, cluster, traffic, meter, totals } = self;
+        let Some(second) = scenario.load.seconds.get((*step / STEPS) as usize) else { return false };
+        let second_begins = step.is_multiple_of(STEPS);
+        cluster.step = *step;
+        if second_begins {
+            cluster.pod_start = steps(second.start);
+            let ended = traffic.take_second();
+            meter.add(&ended, second.offered, cluster.counts.ready);
+            if let Scaler::Zeroscale(zeroscale) = scaler {
+                zeroscale.begin_second(&ended, traffic.inside(), cluster);
+            }
+            cluster.boot_nodes();
+        }
+        cluster.advance_pods();
+        match scaler {
+            Scaler::Zeroscale(zeroscale) => zeroscale.decide(meter, cluster),
+            Scaler::Hpa(hpa) => hpa.sync(meter, cluster),
+            Scaler::Fixed(replicas) => cluster.scale(*replicas, &[]),
+        }
+        if second_begins {
+            cluster.autoscale_nodes();
+        }
+        let slots = match (cluster.counts.ready, scenario.revision.container_concurrency) {
+            (1.., 0) => f64::INFINITY,
+            (ready, limit) => f64::from(ready) * f64::from(limit),
+        };
+        let arrived = traffic.step(*step, second.offered, slots);
+        if let Scaler::Zeroscale(zeroscale) = scaler
+            && arrived > 0.0
+        {
+            zeroscale.announce(traffic, cluster);
+        }
+        *step += 1;
+        totals.add(cluster.state(traffic.queue.len()), step.is_multiple_of(STEPS));
+        true
+    }
+
+    /// The pods, nodes and waiting requests after the last step.
+    pub fn state(&self) -> State {
+        self.cluster.state(self.traffic.queue.len())
+    }
+
+    /// The latest sync of [`Policy::Hpa`].
+    pub fn last_sync(&self) -> Option<&HpaSync> {
+        match &self.scaler {
+            Scaler::Hpa(hpa) => hpa.last.as_ref(),
+            _ => None,
+        }
+    }
+
+    /// Runs the remaining steps and sums them up.
+    pub fn finish(mut self) -> Outcome {
+        while self.step() {}
+        let recording = match self.scaler {
+            Scaler::Zeroscale(zeroscale) => zeroscale.into_recording(),
+            _ => Vec::new(),
+        };
+        let summary = self.totals.summary(&self.cluster, &self.traffic.queue.finish(self.step));
+        Outcome { summary, timeline: self.totals.timeline, events: self.cluster.events.into_list(), recording }
+    }
+}
+
+fn steps(seconds: f64) -> u64 {
+    (seconds * STEPS as f64).round() as u64
+}
+
+fn elapsed(step: u64) -> Duration {
+    Duration::from_millis(step * 1000 / STEPS)
+}

@@ -1,0 +1,256 @@
+//! Drives the real autoscaler. It gets the stats that the activator and the sidecars would send, and
+//! its orders take effect at once.
+
+use super::STEPS;
+use super::cluster::{self, Cluster, Phase};
+use super::hpa::Meter;
+use super::traffic::{Sums, Traffic};
+use crate::scenario::Scenario;
+use autoscaler::diagnostics::record::{Ask, Recording};
+use autoscaler::{Autoscaler, Config};
+use policy::hpa::Resource;
+use policy::moment::Moment;
+use policy::revision::{Metric, RevisionId, RevisionSpec};
+use policy::saved::Saved;
+use policy::signal::{Reading, Requests, ResourceSpec, SignalSpec};
+use policy::stat::{Stat, StatBatch};
+use policy::world::{Network, Order, Path, Pod, PodName, PodPhase, RevisionView, Snapshot};
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+
+/// Seconds for which a restarted autoscaler is away. Reports are lost meanwhile.
+pub const DOWNTIME: usize = 3;
+/// The shortest time between two reports of a burst, in steps.
+const BURST_INTERVAL: u64 = 2;
+
+pub(super) struct Zeroscale<'a> {
+    scenario: &'a Scenario,
+    config: Config,
+    /// Steps between decisions, and their offset after the reports.
+    tick: (u64, u64),
+    spec: Arc<RevisionSpec>,
+    id: RevisionId,
+    /// `None` before the first step and during a restart.
+    autoscaler: Option<Autoscaler>,
+    saved: BTreeMap<RevisionId, Saved>,
+    path: Path,
+    path_since: Moment,
+    /// The cluster's version in the last snapshot.
+    published: u64,
+    activator: Activator,
+    recording: Option<Recording>,
+    recorded: Option<Vec<u8>>,
+}
+
+/// What the activator has told the autoscaler.
+#[derive(Default)]
+struct Activator {
+    name: PodName,
+    reports_bursts: bool,
+    /// Whether it reports every second.
+    tracked: bool,
+    /// The concurrency and the arrivals that it has announced within this second.
+    announced: (f64, f64),
+    /// The concurrency at the last report of a burst, and the earliest step for the next.
+    burst: (f64, u64),
+}
+
+/// Evaluates every revision that is due.
+pub fn due(autoscaler: &Autoscaler, now: Moment) -> Vec<Order> {
+    let mut orders = Vec::new();
+    autoscaler.decide(usize::MAX, now, |order| orders.push(order));
+    orders
+}
+
+impl<'a> Zeroscale<'a> {
+    pub(super) fn new(scenario: &'a Scenario, config: Config, reports_bursts: bool) -> Zeroscale<'a> {
+        Zeroscale {
+            scenario,
+            tick: (super::steps(config.tick.as_secs_f64()), super::steps(config.after_reports.as_secs_f64())),
+            config,
+            spec: Arc::new(scenario.revision.clone()),
+            id: RevisionId::new("default", "load"),
+            autoscaler: None,
+            saved: BTreeMap::new(),
+            path: Path::Activator,
+            path_since: super::BEGINS,
+            published: 0,
+            activator: Activator { name: "activator".into(), reports_bursts, ..Activator::default() },
+            recording: None,
+            recorded: None,
+        }
+    }
+
+    pub(super) fn record(&mut self) {
+        self.recorded = Some(Vec::new());
+    }
+
+    pub(super) fn into_recording(mut self) -> Vec<u8> {
+        self.read_recording();
+        self.recorded.unwrap_or_default()
+    }
+
+    fn read_recording(&mut self) {
+        if let (Some(recording), Some(recorded)) = (&mut self.recording, &mut self.recorded) {
+            recorded.extend(recording.read());
+        }
+    }
+
+    /// Starts or kills the autoscaler, and sends the reports of the second that has ended.
+    pub(super) fn begin_second(&mut self, ended: &Sums, inside: f64, cluster: &mut Cluster) {
+        self.read_recording();
+        let (second, restarts) = ((cluster.step / STEPS) as usize, &self.scenario.load.restarts);
+        if second == 0 {
+            self.start(cluster);
+        }
+        if restarts.contains(&second) {
+            self.saved = self.autoscaler.take().map(|old| old.save(cluster.now())).unwrap_or_default();
+        }
+        if self.autoscaler.is_none() && restarts.iter().any(|at| at + DOWNTIME == second) {
+            self.start(cluster);
+        }
+        if second > 0 {
+            self.report(ended, inside, cluster);
+        }
+    }
+
+    fn start(&mut self, cluster: &mut Cluster) {
+        let autoscaler = Autoscaler::new(self.config.clone());
+        autoscaler.restore(std::mem::take(&mut self.saved));
+        if self.recorded.is_some() {
+            self.recording = autoscaler.record_from(Ask::default(), cluster.now()).ok();
+        }
+        if let Some(target) = self.scenario.pods.cpu_target {
+            let signals = SignalSpec {
+                requests: Requests::Wake,
+                resources: vec![ResourceSpec { resource: Resource::Cpu, container: None, target }],
+                behavior: self.scenario.hpa.behavior.clone().unwrap_or_default(),
+                ..SignalSpec::default()
+            };
+            autoscaler.set_signals(&self.id, Some(signals.into()), cluster.now());
+        }
+        self.autoscaler = Some(autoscaler);
+        self.publish(cluster);
+    }
+
+    fn report(&mut self, ended: &Sums, inside: f64, cluster: &mut Cluster) {
+        let (activator, proxied) = (&mut self.activator, self.path == Path::Activator);
+        let mut stats = Vec::with_capacity(cluster.counts.ready as usize + 1);
+        if activator.tracked {
+            let announced = std::mem::take(&mut activator.announced);
+            // On the direct path the activator reports zero once.
+            let (load, arrived) = if proxied { (ended.inside, ended.arrived) } else { (0.0, 0.0) };
+            let stat = stat(&activator.name, (load - announced.0).max(0.0), arrived - announced.1, false);
+            stats.push((self.id.clone(), stat));
+            activator.tracked = proxied && (load > 0.0 || inside > 0.0);
+            activator.burst.0 = activator.burst.0.min(inside.round());
+        }
+        let share = 1.0 / f64::from(cluster.counts.ready.max(1));
+        let (load, arrived) = (if proxied { ended.served } else { ended.inside } * share, ended.arrived * share);
+        let ready = cluster.pods.iter().filter(|pod| pod.phase == Phase::Ready);
+        stats.extend(ready.map(|pod| (self.id.clone(), stat(&pod.name, load, arrived, proxied))));
+        self.send(stats, false, cluster);
+    }
+
+    /// Follows changes of the pods, and decides if it is time.
+    pub(super) fn decide(&mut self, meter: &Meter<'_>, cluster: &mut Cluster) {
+        if self.published != cluster.version {
+            self.publish(cluster);
+        }
+        let Some(autoscaler) = self.autoscaler.as_ref().filter(|_| cluster.step % self.tick.0 == self.tick.1) else {
+            return;
+        };
+        if self.scenario.pods.cpu_target.is_some() {
+            autoscaler.observe(&self.id, &Reading::Usage(Ok(meter.usage(cluster).into())), cluster.now());
+        }
+        autoscaler.tick();
+        self.apply(due(autoscaler, cluster.now()), cluster);
+    }
+
+    /// Requests have arrived. The activator reports the first one at once, and also a burst that is
+    /// too much for the pods.
+    pub(super) fn announce(&mut self, traffic: &Traffic, cluster: &mut Cluster) {
+        if self.path != Path::Activator {
+            return;
+        }
+        if !self.activator.tracked {
+            self.activator.tracked = true;
+            self.poke((1.0, 1.0), cluster);
+        }
+        let RevisionSpec { scale, bounds, .. } = &*self.spec;
+        let Activator { reports_bursts, announced, burst: (level, earliest), .. } = self.activator;
+        let can_grow = bounds.max_scale == 0 || cluster.wanted < bounds.max_scale.unsigned_abs();
+        if !reports_bursts || scale.metric != Metric::Concurrency || !can_grow || cluster.step < earliest {
+            return;
+        }
+        let (inside, capacity) = (traffic.inside().round(), f64::from(cluster.wanted.max(1)) * scale.target.max(1.0));
+        if inside > capacity.max(level).max(announced.0) {
+            self.activator.burst = (inside, cluster.step + BURST_INTERVAL);
+            self.poke((inside, traffic.sums.arrived.max(announced.1)), cluster);
+        }
+    }
+
+    fn poke(&mut self, announced: (f64, f64), cluster: &mut Cluster) {
+        let before = std::mem::replace(&mut self.activator.announced, announced);
+        let stat = stat(&self.activator.name, announced.0 - before.0, announced.1 - before.1, false);
+        self.send(vec![(self.id.clone(), stat)], true, cluster);
+    }
+
+    fn send(&mut self, stats: Vec<(RevisionId, Stat)>, poke: bool, cluster: &mut Cluster) {
+        if let Some(autoscaler) = &self.autoscaler {
+            let orders = autoscaler.ingest(&StatBatch { at: cluster.now(), stats, poke }, cluster.now());
+            self.apply(orders, cluster);
+        }
+    }
+
+    fn apply(&mut self, orders: Vec<Order>, cluster: &mut Cluster) {
+        let path = self.path;
+        for order in orders {
+            if order.path != self.path {
+                (self.path, self.path_since) = (order.path, cluster.now());
+            }
+            cluster.scale(order.wanted, &order.go_first);
+        }
+        if self.path != path || self.published != cluster.version {
+            self.publish(cluster);
+        }
+    }
+
+    fn publish(&mut self, cluster: &mut Cluster) {
+        self.published = cluster.version;
+        let Some(autoscaler) = &self.autoscaler else { return };
+        let view = RevisionView {
+            spec: self.spec.clone(),
+            pods: cluster.pods.iter().map(pod).collect(),
+            path: self.path,
+            path_since: self.path_since,
+            trouble: None,
+            without_room: 0,
+            network: Network::default(),
+        };
+        let revisions = BTreeMap::from([(self.id.clone(), Arc::new(view))]);
+        autoscaler.follow(&Snapshot { version: cluster.step, revisions, ..Snapshot::default() }, cluster.now());
+        self.apply(due(autoscaler, cluster.now()), cluster);
+    }
+}
+
+fn pod(pod: &cluster::Pod) -> Pod {
+    let phase = match pod.phase {
+        Phase::Pending | Phase::Starting => PodPhase::Starting,
+        Phase::Ready => PodPhase::Ready,
+        Phase::Terminating => PodPhase::Terminating,
+    };
+    let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
+    Pod { name: pod.name.clone(), address, phase, since: pod.since, start_took: None }
+}
+
+fn stat(name: &PodName, concurrency: f64, requests: f64, proxied: bool) -> Stat {
+    Stat {
+        pod_name: name.clone(),
+        average_concurrency: concurrency,
+        average_proxied_concurrency: if proxied { concurrency } else { 0.0 },
+        request_count: requests,
+        proxied_request_count: if proxied { requests } else { 0.0 },
+    }
+}

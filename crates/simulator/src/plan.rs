@@ -1,0 +1,162 @@
+//! Combines a scenario file with the command line into a list of runs.
+
+use crate::load::{Profile, Unit};
+use crate::model::{STEPS, Simulation};
+use crate::report::Report;
+use crate::scenario::document::Document;
+use crate::scenario::{Scenario, scaling, values};
+use crate::text::{self, printable, quote};
+use std::path::{Path, PathBuf};
+
+const SCENARIO_MIB_MAX: u64 = 1;
+const RUNS_MAX: usize = 64;
+/// Simulated seconds between calls of the progress callback.
+const PROGRESS_EVERY: u64 = 60;
+
+/// What the command line says.
+#[derive(Clone, Debug, Default)]
+pub struct Input {
+    /// The scenario file.
+    pub scenario: Option<PathBuf>,
+    /// A CSV file or a recording that replaces the scenario's load.
+    pub trace: Option<PathBuf>,
+    /// Overrides, each as the flag that gave it and `KEY=VALUE`.
+    pub set: Vec<(&'static str, String)>,
+    /// Each is `KEY=A,B,C`. Every combination is run.
+    pub sweep: Vec<String>,
+}
+
+/// The validated runs.
+#[derive(Debug)]
+pub struct Plan {
+    name: String,
+    /// Each run's label and settings.
+    runs: Vec<(String, Document)>,
+    /// Each run's length in seconds.
+    lengths: Vec<usize>,
+    source: Source,
+    /// The load of the first run, and of all if no key of the load is swept.
+    profile: Profile,
+    load_varies: bool,
+}
+
+/// Where the load comes from.
+#[derive(Debug)]
+struct Source {
+    /// The scenario's folder, to which `load.trace` is relative.
+    folder: PathBuf,
+    trace: Option<PathBuf>,
+    fallback_unit: Unit,
+}
+
+impl Plan {
+    /// Reads the files and validates every run.
+    ///
+    /// # Errors
+    /// A message that starts with the file and line, or with the flag, that is at fault.
+    pub fn read(input: &Input) -> Result<Plan, String> {
+        let mut document = match &input.scenario {
+            Some(path) => Document::parse(&path.display().to_string(), &text::read(path, SCENARIO_MIB_MAX)?)?,
+            None => Document::default(),
+        };
+        let replaced_unit = if input.trace.is_some() { remove_load(&mut document)? } else { None };
+        for (flag, setting) in &input.set {
+            let (key, value) =
+                setting.split_once('=').ok_or_else(|| format!("{flag}: {} is not KEY=VALUE", quote(setting)))?;
+            document.set(key, value, flag)?;
+        }
+        let source = Source {
+            folder: input.scenario.as_deref().and_then(Path::parent).unwrap_or(Path::new("")).to_owned(),
+            trace: input.trace.clone(),
+            fallback_unit: replaced_unit.map_or_else(|| scaling::default_unit(&document), Ok)?,
+        };
+        let file = input.scenario.as_ref().or(input.trace.as_ref()).and_then(|path| path.file_stem());
+        let name =
+            document.or("name", file.unwrap_or("scenario".as_ref()).to_string_lossy().into_owned(), values::text)?;
+        let runs = input.sweep.iter().try_fold(vec![(String::new(), document)], |runs, sweep| expand(&runs, sweep))?;
+        let first = &runs[0].1;
+        let differs = |section| runs.iter().any(|(_, run)| !run.agrees_with(first, section));
+        let load_varies = differs("load") || differs("duration");
+        let profile = source.read(first)?;
+        let mut plan = Plan { name: printable(&name), runs, lengths: Vec::new(), source, profile, load_varies };
+        let lengths = plan.runs.iter().map(|(_, run)| Ok(plan.scenario(run)?.load.seconds.len()));
+        plan.lengths = lengths.collect::<Result<_, String>>()?;
+        Ok(plan)
+    }
+
+    /// The simulated seconds of all runs.
+    pub fn seconds(&self) -> u64 {
+        self.lengths.iter().sum::<usize>() as u64
+    }
+
+    /// Simulates every run. `progress` gets the seconds simulated so far.
+    ///
+    /// # Errors
+    /// If a swept trace can no longer be read.
+    pub fn run(&self, mut progress: impl FnMut(u64)) -> Result<Report, String> {
+        let longest = self.lengths.iter().copied().max().unwrap_or(0);
+        let mut report = Report::new(&self.name, longest, self.profile.notes.clone());
+        let mut steps: u64 = 0;
+        for (label, document) in &self.runs {
+            let scenario = self.scenario(document)?;
+            let mut simulation = Simulation::new(&scenario);
+            while simulation.step() {
+                steps += 1;
+                if steps.is_multiple_of(PROGRESS_EVERY * STEPS) {
+                    progress(steps / STEPS);
+                }
+            }
+            report.add(label, document.values(), &scenario, simulation.finish());
+        }
+        Ok(report)
+    }
+
+    fn scenario(&self, document: &Document) -> Result<Scenario, String> {
+        let own = self.load_varies.then(|| self.source.read(document)).transpose()?;
+        Scenario::read(document, own.as_ref().unwrap_or(&self.profile))
+    }
+}
+
+impl Source {
+    fn read(&self, document: &Document) -> Result<Profile, String> {
+        let named = document.get("load.trace", values::text)?.map(|path| self.folder.join(path));
+        Profile::read(document, named.as_deref().or(self.trace.as_deref()), self.fallback_unit)
+    }
+}
+
+/// Makes room for `--trace`. The duration and the unit of a removed load do not describe the trace,
+/// so the unit is only returned as a fallback.
+fn remove_load(document: &mut Document) -> Result<Option<Unit>, String> {
+    let sources = ["constant", "steps", "ramp", "sine", "bursts", "trace"];
+    if !sources.map(|source| document.remove(&format!("load.{source}"))).contains(&true) {
+        return Ok(None);
+    }
+    let unit = document.get("load.unit", Unit::parse)?;
+    document.remove("duration");
+    document.remove("load.unit");
+    Ok(unit)
+}
+
+/// Multiplies the runs by the values of one sweep.
+fn expand(runs: &[(String, Document)], sweep: &str) -> Result<Vec<(String, Document)>, String> {
+    let parts =
+        sweep.split_once('=').map(|(key, list)| (key.trim(), list.split(',').map(str::trim).collect::<Vec<_>>()));
+    let Some((key, list)) = parts.filter(|(_, list)| !list.contains(&"")) else {
+        return Err(format!("--sweep: {} is not KEY=A,B,C", quote(sweep)));
+    };
+    if runs.len() * list.len() > RUNS_MAX {
+        return Err(format!("--sweep: more than {RUNS_MAX} combinations"));
+    }
+    if runs[0].1.origin(key) == Some("--sweep") {
+        return Err(format!("--sweep: {} is swept twice", quote(key)));
+    }
+    let mut expanded = Vec::new();
+    for (label, document) in runs {
+        for value in &list {
+            let mut document = document.clone();
+            document.set(key, value, "--sweep")?;
+            expanded.push((printable(format!("{label} {key}={value}").trim_start()), document));
+        }
+    }
+    Ok(expanded)
+}

@@ -1,0 +1,106 @@
+//! Validates a scenario's keys and applies their defaults.
+
+use super::document::Document;
+use super::values::{self, choice, count, cpu, duration, whole_seconds};
+use super::{Arrivals, Clients, NodeGroup, PODS_MAX, Pods, Policy, Requests, Scenario, scaling};
+use crate::load::{Demand, Load, Profile, Second};
+use std::time::Duration;
+
+const NODES_MAX: u32 = 5000;
+/// Millicores of a pod or a node.
+pub(super) const CPU_MAX: i64 = 10_000_000;
+const MILLISECOND: Duration = Duration::from_millis(1);
+pub(super) const SECOND: Duration = Duration::from_secs(1);
+pub(super) const HOUR: Duration = Duration::from_secs(3600);
+pub(super) const DAY: Duration = Duration::from_secs(86_400);
+
+impl Scenario {
+    /// Reads a scenario whose load consists of shapes.
+    ///
+    /// # Errors
+    /// A message that names the line and the key.
+    pub fn parse(yaml: &str) -> Result<Scenario, String> {
+        let document = Document::parse("scenario", yaml)?;
+        Scenario::read(&document, &Profile::read(&document, None, scaling::default_unit(&document)?)?)
+    }
+
+    pub(crate) fn read(document: &Document, profile: &Profile) -> Result<Scenario, String> {
+        let demand = profile.unit.demand();
+        let scaling::Scaling { policy, revision, cpu_target, hpa } = scaling::read(document)?;
+        let requests = requests(document, profile, cpu_target.is_some())?;
+        let at_least = revision.bounds.min_scale.unsigned_abs();
+        let initial = match policy {
+            Policy::Zeroscale { .. } => at_least,
+            Policy::Hpa => at_least.max(1),
+            Policy::Fixed(replicas) => replicas,
+        };
+        let pods = Pods {
+            // At zero the HPA is switched off.
+            initial: document.or("initial-pods", initial, count(0, PODS_MAX))?.max((policy == Policy::Hpa).into()),
+            stop: document.or("pod-stop", Duration::ZERO, duration(Duration::ZERO, HOUR))?,
+            cpu_request: document.or("cpu-request", 1000, cpu(1, CPU_MAX))?,
+            cpu_target,
+        };
+        let start = profile.pod_start.unwrap_or(2 * SECOND);
+        let start = document.or("pod-start", start, duration(Duration::ZERO, HOUR))?.as_secs_f64();
+        let factor = document.or("load.scale", 1.0, values::number(0.0, 1e6))? * requests.concurrency_per(demand);
+        let load = Load {
+            name: document.or("name", String::new(), values::text)?,
+            seconds: profile.values.iter().map(|value| Second { offered: value * factor, start }).collect(),
+            restarts: Vec::new(),
+        };
+        let nodes = document.has("nodes").then(|| nodes(document, &pods)).transpose()?;
+        Ok(Scenario { load, demand, requests, policy, revision, pods, hpa, nodes })
+    }
+}
+
+fn requests(document: &Document, profile: &Profile, scales_on_cpu: bool) -> Result<Requests, String> {
+    let demand = profile.unit.demand();
+    let at_pod = profile.request_duration.unwrap_or(100 * MILLISECOND);
+    let at_pod = document.or("request-duration", at_pod, duration(MILLISECOND, HOUR))?;
+    let cpu_time = document.get("cpu-per-request", duration(Duration::from_micros(1), DAY))?;
+    if scales_on_cpu && demand != Demand::Cpu && cpu_time.is_none() {
+        let problem = "missing; `metric: cpu` needs the CPU time of a request, such as 20ms, or a load in cores";
+        return Err(document.error("cpu-per-request", problem));
+    }
+    let clients =
+        document.or("clients", Clients::Open, choice(&[("open", Clients::Open), ("closed", Clients::Closed)]))?;
+    if clients == Clients::Closed && demand != Demand::Concurrency {
+        return Err(document.error("clients", "`closed` needs a load whose unit is concurrency"));
+    }
+    let poisson = Arrivals::Poisson(document.or("seed", 0, count(0, u32::MAX))?.into());
+    let arrivals = [("even", Arrivals::Even), ("poisson", poisson), ("fluid", Arrivals::Fluid)];
+    Ok(Requests {
+        duration: at_pod.as_secs_f64(),
+        cores: cpu_time.unwrap_or(at_pod).div_duration_f64(at_pod),
+        clients,
+        arrivals: document.or("arrivals", Arrivals::Even, choice(&arrivals))?,
+        wait_limit: document.or("wait-limit", 300 * SECOND, duration(MILLISECOND, DAY))?,
+        held_max: document.or("held-max", 10_000, count(0, u32::MAX))?.into(),
+    })
+}
+
+fn nodes(document: &Document, pods: &Pods) -> Result<NodeGroup, String> {
+    let cpu = document.require("nodes.cpu", cpu(1, CPU_MAX))?;
+    if cpu < pods.cpu_request {
+        return Err(
+            document.error("nodes.cpu", format!("a pod with cpu-request {}m fits on no node", pods.cpu_request))
+        );
+    }
+    let min = document.or("nodes.min", 1, count(0, NODES_MAX))?;
+    let max = document.or("nodes.max", NODES_MAX, count(min.max(1), NODES_MAX))?;
+    let enough = pods.initial.div_ceil((cpu / pods.cpu_request) as u32).clamp(min, max);
+    let seconds = |key, default: u32| document.or(key, default * SECOND, whole_seconds(Duration::ZERO, DAY));
+    Ok(NodeGroup {
+        cpu,
+        initial: document.or("nodes.initial", enough, count(0, NODES_MAX))?,
+        min,
+        max,
+        boot: seconds("nodes.boot", 60)?,
+        scan_interval: document.or("nodes.scan-interval", 10 * SECOND, whole_seconds(SECOND, DAY))?,
+        utilization_threshold: document.or("nodes.scale-down-utilization-threshold", 0.5, values::fraction)?,
+        unneeded_time: seconds("nodes.scale-down-unneeded-time", 600)?,
+        delay_after_add: seconds("nodes.scale-down-delay-after-add", 600)?,
+        delete_delay: seconds("nodes.delete-delay", 5)?,
+    })
+}

@@ -1,0 +1,166 @@
+//! `zeroscale simulate`, run as a user runs it.
+
+use policy::compat::Compat;
+use serde_json::Value;
+use std::fs;
+use std::process::{Command, Output};
+use tempfile::TempDir;
+use tests::simulation::loads::{self, Load, Second, Setting};
+use tests::support::binaries;
+
+const SCENARIO: &str = "duration: 10m\ncontainer-concurrency: 10\nrequest-duration: 500ms\nnodes: {cpu: 4}\n\
+    load:\n  unit: rps\n  steps: {0s: 0, 1m: 20, 2m: 50.5, 3m: 0}\n";
+
+/// A working directory with `s.yaml`.
+struct Folder(TempDir);
+
+impl Folder {
+    fn new() -> Folder {
+        let folder = Folder(tempfile::tempdir().unwrap());
+        folder.write("s.yaml", SCENARIO);
+        folder
+    }
+
+    fn write(&self, name: &str, content: impl AsRef<[u8]>) {
+        fs::write(self.0.path().join(name), content).unwrap();
+    }
+
+    fn run(&self, arguments: &str) -> Output {
+        let mut command = Command::new(binaries::zeroscale().unwrap());
+        command.arg("simulate").args(arguments.split(' ')).current_dir(&self.0).output().unwrap()
+    }
+
+    fn runs(&self, arguments: &str) -> Vec<Value> {
+        let output = self.run(&format!("{arguments} --json"));
+        assert!(output.status.success(), "{output:?}");
+        serde_json::from_slice::<Value>(&output.stdout).unwrap()["runs"].as_array().unwrap().clone()
+    }
+}
+
+#[test]
+fn the_same_input_gives_the_same_bytes() {
+    let folder = Folder::new();
+    let [first, second] = [(); 2].map(|()| {
+        let output =
+            folder.run("s.yaml --set arrivals=poisson --sweep policy=zeroscale,knative,hpa --events --html r.html");
+        (output, fs::read(folder.0.path().join("r.html")).unwrap())
+    });
+    assert!(first == second);
+    let text = String::from_utf8(first.0.stdout).unwrap();
+    assert!(
+        ["pod-seconds", "node-seconds", "cold starts", "mean wait"].iter().all(|name| text.contains(name)),
+        "{text}"
+    );
+}
+
+#[test]
+fn sweeps_run_every_combination() {
+    let runs = Folder::new().runs("s.yaml --sweep min-scale=0,1 --sweep load.scale=1,2");
+    let figures: Vec<_> =
+        runs.iter().map(|run| format!("{} {} {}", run["label"], run["cold_starts"], run["requests"])).collect();
+    let expected = [
+        r#""min-scale=0 load.scale=1" 1 4230.0"#,
+        r#""min-scale=0 load.scale=2" 1 8460.0"#,
+        r#""min-scale=1 load.scale=1" 0 4230.0"#,
+        r#""min-scale=1 load.scale=2" 0 8460.0"#,
+    ];
+    assert_eq!(figures, expected);
+    assert!(runs[0]["pod_seconds"].as_f64() < runs[2]["pod_seconds"].as_f64());
+}
+
+#[test]
+fn a_spreadsheets_export_gives_the_same_result_as_the_shape() {
+    let folder = Folder::new();
+    let row = |minute| format!("04.05.2026 09:0{minute};{}\r\n", ["0", "20", "50,5"].get(minute).unwrap_or(&"0"));
+    folder.write("load.csv", format!("\u{feff}Shop;\r\nZeit;Last\r\n{}", (0..10).map(row).collect::<String>()));
+    let [mut shape, mut trace] =
+        ["s.yaml", "s.yaml --trace load.csv"].map(|arguments| folder.runs(arguments).remove(0));
+    assert_ne!(shape["settings"].take(), trace["settings"].take());
+    assert_eq!(shape, trace);
+}
+
+#[test]
+fn a_recording_gives_its_requests_and_their_duration() {
+    let folder = Folder::new();
+    let seconds = (0..200).map(|second| Second { offered: if second < 100 { 20.0 } else { 0.0 }, start: 2.0 });
+    let load = Load { name: String::new(), seconds: seconds.collect(), restarts: Vec::new() };
+    let setting = Setting { target: 7.0, total: 10, service: 0.5, ..Setting::default() };
+    let recording = loads::record(&load, &setting, Compat::Better);
+    fs::create_dir(folder.0.path().join("recording")).unwrap();
+    folder.write("recording/000001.jsonl", &recording[..recording.len() - 20]);
+
+    let run = folder.runs("--trace recording --set container-concurrency=10").remove(0);
+    let recorded = loads::run(&load, &setting, Compat::Better).pod_seconds;
+    assert!(
+        run["requests"] == 4000.0 && (run["pod_seconds"].as_f64().unwrap() / recorded - 1.0).abs() < 0.2,
+        "{run} {recorded}"
+    );
+    let error = String::from_utf8(folder.run("--trace recording --service blog").stderr).unwrap();
+    assert!(error.contains("the recording has `default/load`"), "{error}");
+}
+
+#[test]
+fn errors_name_their_cause_and_leave_the_inputs_alone() {
+    let folder = Folder::new();
+    folder.write("bad.csv", "time,rps\n0,1\n60,\u{1b}[2J\n");
+    folder.write("bad.yaml", format!("{SCENARIO}max-scal: 3\n"));
+    for (arguments, code, message) in [
+        ("bad.yaml", 1, "bad.yaml:8: max-scal: unknown key; did you mean `max-scale`?"),
+        ("missing.yaml", 1, "cannot read missing.yaml"),
+        ("s.yaml --trace bad.csv", 1, "bad.csv:3: `\u{fffd}[2J` is not a number"),
+        ("s.yaml --sweep window=60s,1s", 64, "--sweep: window: `1s` is not between 6s and 1h"),
+        ("s.yaml --sweep window", 64, "--sweep: `window` is not KEY=A,B,C"),
+        ("s.yaml --html ./s.yaml", 64, "--html: the report would overwrite an input file"),
+    ] {
+        let output = folder.run(arguments);
+        let error = String::from_utf8(output.stderr).unwrap();
+        assert!(output.status.code() == Some(code) && error.contains(message), "{arguments}: {error}");
+    }
+    assert_eq!(fs::read_to_string(folder.0.path().join("s.yaml")).unwrap(), SCENARIO);
+}
+
+#[test]
+fn the_example_with_a_csv_file_runs_a_whole_day() {
+    let folder = Folder::new();
+    for name in ["shop.yaml", "shop.csv"] {
+        folder.write(
+            name,
+            fs::read(format!("{}/../deploy/examples/simulator/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap(),
+        );
+    }
+    let run = folder.runs("shop.yaml").remove(0);
+    assert!(run["cold_starts"].as_u64() > Some(50) && run["node_seconds"].as_f64() > Some(86_400.0), "{run}");
+}
+
+#[test]
+fn in_chromium_the_report_draws_its_charts_and_keeps_markup_as_text() {
+    if Command::new("chromium").arg("--version").output().is_err() {
+        return tests::skip("chromium is not installed");
+    }
+    let folder = Folder::new();
+    let markup = "</script><!--<script><b>x</b>";
+    folder.write("load.csv", format!("time,{markup}\n0,1\n60,30\n120,0\n"));
+    folder.runs(&format!("s.yaml --trace load.csv --sweep name=a,{markup} --set name=</title>{markup} --html r.html"));
+    let browser = Command::new("timeout")
+        .args([
+            "120",
+            "chromium",
+            "--headless",
+            "--no-sandbox",
+            "--disable-gpu",
+            "--disable-dev-shm-usage",
+            "--dump-dom",
+        ])
+        .args(["--no-proxy-server", "--disable-background-networking", "--host-resolver-rules=MAP * ~NOTFOUND"])
+        .args(["--enable-logging=stderr", "--user-data-dir=profile"])
+        .arg(format!("file://{}/r.html", folder.0.path().display()))
+        .current_dir(&folder.0)
+        .output()
+        .unwrap();
+    let (page, log) = (String::from_utf8_lossy(&browser.stdout), String::from_utf8_lossy(&browser.stderr));
+    assert!(browser.status.success() && !log.contains(":CONSOLE"), "{log}");
+    assert_eq!(page.matches("<canvas").count(), 4, "{page}");
+    let escaped = "&lt;/script&gt;&lt;!--&lt;script&gt;&lt;b&gt;x&lt;/b&gt;";
+    assert!(!page.contains("<b>") && page.contains(&format!("<h1>&lt;/title&gt;{escaped}</h1>")), "{page}");
+    assert!(page.contains(&format!("<div class=\"u-label\">name={escaped}</div>")), "{page}");
+}
