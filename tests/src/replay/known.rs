@@ -2,9 +2,9 @@
 
 use super::row::Verdict;
 use super::{
-    Options, Tally, breaker, capacity, cases, collection, config, decider_init, delay_window, forwarder, hash, hpa,
-    http, lb, metric_status, pipeline, probe, reconcile, reporter, scale, scale_to_zero, serverless_service, sks,
-    stat_server, stat_wire, weighted_coeff, windows,
+    Options, Tally, breaker, capacity, cases, cluster_sim, collection, config, decider_init, delay_window, forwarder,
+    hash, hpa, http, lb, metric_status, pipeline, probe, reconcile, reporter, scale, scale_to_zero, serverless_service,
+    sks, stat_server, stat_wire, weighted_coeff, windows,
 };
 use policy::compat::Compat;
 use serde_json::Value;
@@ -14,7 +14,7 @@ use std::path::Path;
 /// Judges one row in one mode.
 pub type Judge = fn(&Value, Compat) -> Verdict;
 
-/// Drives a whole component through all rows of a file, over sockets.
+/// Checks a whole file at once: against a component over sockets, or in the simulator.
 pub type Driver = fn(&Path, &Options, &mut dyn Write) -> io::Result<Tally>;
 
 /// Folder, file, and what drives its rows.
@@ -62,6 +62,9 @@ pub fn judge(folder: &str, file: &str) -> Option<Judge> {
 
 /// The driver of a file, if there is one.
 pub fn driver(folder: &str, file: &str) -> Option<Driver> {
+    if folder == "cluster-sim" && file.ends_with(".json") {
+        return Some(cluster_sim::drive);
+    }
     let mut all = DRIVEN.iter();
     all.find(|(f, name, _)| *f == folder && *name == file).map(|(_, _, driver)| *driver)
 }

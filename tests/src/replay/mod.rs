@@ -17,6 +17,7 @@
 mod breaker;
 mod capacity;
 pub mod cases;
+mod cluster_sim;
 mod collection;
 mod conditions;
 mod config;
