@@ -11,6 +11,7 @@ mod cold_start;
 mod cost;
 mod differential;
 mod early_answers;
+mod fidelity;
 mod fuzz;
 mod held;
 mod kills;
@@ -57,6 +58,7 @@ pub const ALL: &[Campaign] = &[
     Campaign { name: "held", about: held::ABOUT, run: held::run },
     Campaign { name: "many-services", about: many_services::ABOUT, run: many_services::run },
     Campaign { name: "loads", about: loads::ABOUT, run: loads::run },
+    Campaign { name: "fidelity", about: fidelity::ABOUT, run: fidelity::run },
     Campaign { name: "leaving", about: leaving::ABOUT, run: leaving::run },
     Campaign { name: "wake-signal", about: wake_signal::ABOUT, run: wake_signal::run },
     Campaign { name: "pod-end", about: pod_end::ABOUT, run: pod_end::run },

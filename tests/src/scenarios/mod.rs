@@ -2,6 +2,7 @@
 
 pub mod cost;
 pub mod early_answer;
+pub mod fidelity;
 pub mod floods;
 pub mod held;
 pub mod leaving;

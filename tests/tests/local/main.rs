@@ -2,6 +2,7 @@
 
 mod command_line;
 mod dashboard;
+mod fidelity;
 mod hosts;
 mod input;
 mod kills;
