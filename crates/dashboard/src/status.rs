@@ -8,8 +8,10 @@ use std::sync::Arc;
 /// `/status` of a local instance, an autoscaler or an activator.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Status {
-    /// Only a local instance has it.
+    /// Only a local instance has it, and is known by it. [`parse`] gives a worker its process ID instead.
     pub(crate) listen: Option<String>,
+    #[serde(default)]
+    pid: u32,
     /// Edits of an instance's files that it has not applied.
     #[serde(default)]
     pub(crate) errors: Vec<String>,
@@ -86,9 +88,12 @@ pub(crate) struct ColdStart {
 }
 
 pub(crate) fn parse(body: &[u8]) -> Result<Status, String> {
-    let status: Status = serde_json::from_slice(body).map_err(|error| format!("invalid status: {error}"))?;
+    let mut status: Status = serde_json::from_slice(body).map_err(|error| format!("invalid status: {error}"))?;
     if status.revisions.is_none() && status.traffic.is_none() {
         return Err("invalid status: it has neither `revisions` nor `traffic`".to_owned());
+    }
+    if let Some(unused) = status.listen.as_mut().filter(|listen| listen.ends_with(":0")) {
+        *unused = format!("pid {}", status.pid);
     }
     Ok(status)
 }

@@ -19,7 +19,9 @@ pub(super) fn clusters(all: &[crate::cluster::Status]) -> String {
 
 fn instance(of: &Instance) -> String {
     let up = span(of.up_seconds);
-    let mut text = format!("zeroscale {}, pid {}, up {up}, listening on http://{}\n", of.version, of.pid, of.listen);
+    // A worker takes no requests.
+    let listening = if of.listen.port() == 0 { String::new() } else { format!(", listening on http://{}", of.listen) };
+    let mut text = format!("zeroscale {}, pid {}, up {up}{listening}\n", of.version, of.pid);
     for error in &of.overview.errors {
         let _ = writeln!(text, "error: {error}");
     }

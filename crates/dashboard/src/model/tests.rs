@@ -108,6 +108,17 @@ fn a_source_that_has_gone_is_shown_until_it_is_replaced_or_a_minute_has_passed()
 }
 
 #[test]
+fn workers_of_the_same_name_have_a_row_each() {
+    let mut model = Model::new(None);
+    for pid in [7, 8] {
+        let worker = json!({"listen": "127.0.0.1:0", "pid": pid, "revisions": [revision("web-1", json!({}))]});
+        report(&mut model, &format!("{pid}.sock"), worker);
+    }
+    let rows = &overview(&mut model, 1.0)["data"];
+    assert_eq!([&rows[0]["place"], &rows[1]["place"]], ["pid 7", "pid 8"]);
+}
+
+#[test]
 fn other_namespaces_are_left_out_and_other_json_is_an_error() {
     let mut model = Model::new(Some("other"));
     report(&mut model, "a", json!({"revisions": [revision("web-1", json!({}))]}));
