@@ -14,7 +14,7 @@ const demo = spawn(program, ["demo", "--ui"], { stdio: ["ignore", "pipe", "inher
 try {
   const lines = createInterface(demo.stdout);
   const [first] = await once(lines, "line");
-  const page = await browser.newPage({ viewport: { width: 1200, height: 840 }, deviceScaleFactor: 1.5 });
+  const page = await browser.newPage({ viewport: { width: 1200, height: 820 }, deviceScaleFactor: 1.5 });
   await page.goto(String(first).replace(/.* /, ""));
   await page.getByRole("link", { name: "sample" }).click();
   // The demo prints a line after each round, and the next one peaks from 16 s to 25 s later.

@@ -94,7 +94,7 @@ function options(element: Element, lines: Line[], whole: boolean, point: (at: nu
       {
         ...axis,
         size: 26,
-        space: 90,
+        space: 64,
         grid: { show: false },
         values: (plot, ticks) => ticks.map((at) => (isClear(plot, at) ? clock(at) : "")),
       },
@@ -110,7 +110,7 @@ function options(element: Element, lines: Line[], whole: boolean, point: (at: nu
       {},
       ...lines.map(({ key, style }) => ({
         stroke: color(key),
-        width: style === "dashed" ? 1.5 : 2,
+        width: 2,
         points: { show: false },
         paths: uPlot.paths.stepped?.({ align: 1 }),
         ...(style === "area" && { fill: color(key, "22") }),

@@ -11,11 +11,16 @@ export function count(value: number, noun: string): string {
   return `${number(value)} ${noun}${value === 1 ? "" : "s"}`;
 }
 
+/** The pods that a decision asks for. */
+export function outcome(wanted: number | null): string {
+  return wanted === null ? "No change" : count(wanted, "pod");
+}
+
 /** A measured time, such as a phase of a cold start. */
 export function duration(seconds: number): string {
-  return seconds < 1
-    ? `${TENTHS.format(seconds < 0.01 ? seconds * 1000 : Math.round(seconds * 1000))} ms`
-    : `${TENTHS.format(seconds)} s`;
+  if (seconds < 0.0001) return "<0.1 ms";
+  if (seconds < 0.01) return `${TENTHS.format(seconds * 1000)} ms`;
+  return seconds < 1 ? `${WHOLE.format(seconds * 1000)} ms` : `${TENTHS.format(seconds)} s`;
 }
 
 /** A length of time, rounded down to its largest unit. */

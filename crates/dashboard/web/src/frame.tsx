@@ -27,7 +27,7 @@ export function Frame({ live: { update, problem }, name, children }: Props) {
   // The link that led here is gone, so the keyboard's position would be lost.
   useEffect(() => main.current?.focus({ preventScroll: true }), []);
   const sources = update?.sources ?? [];
-  const [tone, connection] = problem ? ["bad", "Disconnected"] : update ? ["good", "Live"] : ["idle", "Connecting"];
+  const [tone, connection] = condition({ update, problem });
   return (
     <>
       <header class="top">
@@ -38,7 +38,7 @@ export function Frame({ live: { update, problem }, name, children }: Props) {
           </a>
           {name && (
             <a class="crumb" href="#">
-              All services
+              <span aria-hidden="true">← </span>All services
             </a>
           )}
         </nav>
@@ -80,6 +80,12 @@ function Notices({ source: { name, kind, error, notices } }: { source: Source })
       <samp>{notices.join("\n")}</samp>
     </p>
   );
+}
+
+function condition({ update, problem }: Live<unknown>): [tone: string, label: string] {
+  if (problem) return ["bad", "Disconnected"];
+  if (!update) return ["idle", "Connecting"];
+  return update.sources.some(({ error }) => error !== null) ? ["warn", "Source lost"] : ["good", "Live"];
 }
 
 /** Such as `1 autoscaler, 2 activators`. */

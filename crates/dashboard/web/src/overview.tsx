@@ -3,7 +3,7 @@
 import { useEffect, useRef } from "preact/hooks";
 import type { Row } from "./api";
 import { Badge, Figure, InFlight, PathName, Pods, STATES, Unavailable, type Group } from "./figures";
-import { ago, count, number } from "./format";
+import { ago, count, number, outcome } from "./format";
 import { Frame } from "./frame";
 import { useLive } from "./live";
 
@@ -204,11 +204,14 @@ function ServiceRow({ row, showPlace }: { row: Row; showPlace: boolean }) {
 }
 
 function LastDecision({ row: { trouble, decision, state } }: { row: Row }) {
-  if (trouble !== null) return <span class="error">{trouble}</span>;
+  if (trouble !== null) return <p class="error">{trouble}</p>;
   if (decision === null) return state === "unknown" ? <Unavailable /> : <span class="muted">None yet</span>;
   return (
     <>
-      <span class="age muted">{ago(decision.since_seconds)}</span> {decision.why}
+      <p>
+        {outcome(decision.wanted)} <span class="muted">· {ago(decision.since_seconds)}</span>
+      </p>
+      <p class="muted">{decision.why}</p>
     </>
   );
 }

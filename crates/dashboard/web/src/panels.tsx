@@ -3,7 +3,7 @@
 import type { ComponentChildren } from "preact";
 import type { ColdStart, Revision, Service } from "./api";
 import { Figure, PathName, Pods } from "./figures";
-import { ago, count, duration, number, shortName } from "./format";
+import { ago, duration, number, outcome, shortName } from "./format";
 
 /** In order. The keys are those of the status API, and name colours in the style sheet. */
 const PHASES = Object.entries({
@@ -43,7 +43,7 @@ export function ColdStarts({ service: { cold_starts, cold_start_count } }: { ser
     PHASES.map(([phase, label]) => `${label} ${duration(seconds(start, phase))}`).join(", ");
   const longest = Math.max(...cold_starts.map(total));
   return (
-    <Card title="Cold starts" note={`${number(cold_start_count)} in all`}>
+    <Card title="Cold starts" note={`${number(cold_start_count)} in all, with the newest one's phases`}>
       <ul class="bars">
         {cold_starts.map((start, index) => (
           <li key={index}>
@@ -146,7 +146,7 @@ export function Decisions({ revisions }: { revisions: Revision[] }) {
           <li key={index}>
             <span class="muted">{ago(since_seconds)}</span>
             <div>
-              <strong>{wanted === null ? "No change" : count(wanted, "pod")}</strong>
+              <strong>{outcome(wanted)}</strong>
               <span class="muted">
                 {" · "}
                 <PathName path={path} />

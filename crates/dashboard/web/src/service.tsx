@@ -15,8 +15,9 @@ const LOAD_LINES: Line[] = [
   { key: "target", style: "dashed" },
 ];
 const POD_LINES: Line[] = [
-  { key: "ready", style: "area" },
+  // Drawn first, so that it shows only where it differs.
   { key: "wanted", style: "dashed" },
+  { key: "ready", style: "area" },
 ];
 const METRICS: Record<string, string> = { concurrency: "Concurrent requests", rps: "Requests per second" };
 
@@ -86,7 +87,7 @@ function Details({ service }: { service: Service }) {
         <Card title="Pods">
           <Chart
             lines={POD_LINES}
-            labels={["Ready", "Desired"]}
+            labels={["Desired", "Ready"]}
             description="Ready and desired pods over time"
             samples={samples}
             wholeNumbers
