@@ -3,14 +3,38 @@
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
+use std::process::Command;
 use std::time::Duration;
 use tempfile::TempDir;
-use tests::support::binaries;
 use tests::support::filehost::daemon::Daemon;
 use tests::support::filehost::host::{Host, Settings};
 use tests::support::local::instance::run_to_end;
 use tests::support::local::until;
 use tests::support::rig::{read_to_end, send};
+use tests::support::{binaries, cpu};
+
+/// Runs one of the Playwright scripts in `crates/dashboard/web/test/`.
+fn in_chromium(script: &str) {
+    let missing = ["chromium", "npm"].into_iter().find(|name| Command::new(name).arg("--version").output().is_err());
+    if let Some(name) = missing {
+        return tests::skip(&format!("{name} is not installed"));
+    }
+    let programs = [binaries::zeroscale().unwrap(), binaries::testapp().unwrap()];
+    let _cpu = cpu::reserve();
+    let run = concat!(env!("CARGO_MANIFEST_DIR"), "/../crates/dashboard/web/run");
+    // The output is not captured, so the measured times appear in CI's log.
+    assert!(Command::new(run).args(["test", script]).args(programs).status().unwrap().success());
+}
+
+#[test]
+fn in_chromium_the_page_follows_services_under_load() {
+    in_chromium("live");
+}
+
+#[test]
+fn in_chromium_the_page_is_usable_with_1000_services_and_stalled_viewers() {
+    in_chromium("scale");
+}
 
 /// A command that serves the dashboard, with a private folder for admin sockets and programs.
 struct Ui {
