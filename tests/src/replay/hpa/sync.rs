@@ -12,6 +12,41 @@ use regex::Regex;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
+const KINDS: [ConditionKind; 4] = [
+    ConditionKind::AbleToScale,
+    ConditionKind::ScalingActive,
+    ConditionKind::ScalingLimited,
+    ConditionKind::ScaledToZero,
+];
+
+/// The reasons that a condition can have.
+const REASONS: [Reason; 24] = [
+    Reason::SucceededGetScale,
+    Reason::FailedGetScale,
+    Reason::ReadyForNewScale,
+    Reason::ScaleUpStabilized,
+    Reason::ScaleDownStabilized,
+    Reason::SucceededRescale,
+    Reason::FailedUpdateScale,
+    Reason::ValidMetricFound,
+    Reason::ScalingDisabled,
+    Reason::InvalidSelector,
+    Reason::AmbiguousSelector,
+    Reason::FailedGetResourceMetric,
+    Reason::FailedGetContainerResourceMetric,
+    Reason::FailedGetPodsMetric,
+    Reason::FailedGetObjectMetric,
+    Reason::FailedGetExternalMetric,
+    Reason::InvalidMetricSourceType,
+    Reason::DesiredWithinRange,
+    Reason::TooFewReplicas,
+    Reason::TooManyReplicas,
+    Reason::ScaleUpLimit,
+    Reason::ScaleDownLimit,
+    Reason::ScaledToZero,
+    Reason::NotScaledToZero,
+];
+
 pub(in crate::replay) fn syncs(row: &Value, _: Compat) -> Verdict {
     let (hpa, settings) = (&row["hpa_spec"], input::settings(row)?);
     let behavior = input::block(&hpa["behavior"])?;
@@ -46,14 +81,19 @@ fn prior(row: &Value) -> Verdict<Status> {
     let desired = optional(&row["prior_desired_replicas"], part)?.unwrap_or(0);
     let mut status = Status { desired, ..Status::default() };
     for condition in parts::<Value>(&row["prior_conditions"])? {
-        if condition["type"] != "ScaledToZero" {
-            return differs(format!("malformed row: unsupported prior condition {condition}"));
-        }
-        let holds = condition["status"] == "True";
-        let reason = if holds { Reason::ScaledToZero } else { Reason::NotScaledToZero };
-        status.set(ConditionKind::ScaledToZero, holds, reason, String::new(), at(-1));
+        let (kind, reason) = (named(&condition["type"], &KINDS)?, named(&condition["reason"], &REASONS)?);
+        let message = condition["message"].as_str().unwrap_or_default().to_owned();
+        status.set(kind, condition["status"] == "True", reason, message, at(-1));
     }
     Ok(status)
+}
+
+/// The variant with this name in the API.
+fn named<T: Copy + std::fmt::Debug>(name: &Value, all: &[T]) -> Verdict<T> {
+    match all.iter().find(|variant| *name == format!("{variant:?}")) {
+        Some(variant) => Ok(*variant),
+        None => differs(format!("malformed row: unknown name {name} in a prior condition")),
+    }
 }
 
 /// What the API server would return for the target's scale.
