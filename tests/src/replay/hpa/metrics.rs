@@ -75,8 +75,11 @@ pub(super) fn same_events(expected: &Value, got: impl Iterator<Item = Reason>) -
     same("events", parts(expected)?.iter().map(start).collect::<Vec<_>>(), got.map(named).collect())
 }
 
-/// The usage and utilisation of each metric status.
-pub(super) fn statuses(list: &Value) -> Verdict<Vec<Option<(i64, Option<i32>)>>> {
+/// A metric's usage and utilisation.
+type Current = (i64, Option<i32>);
+
+/// The current value of each metric status.
+pub(super) fn statuses(list: &Value) -> Verdict<Vec<Option<Current>>> {
     let read = |status: &Value| {
         optional(&body(status)["current"], |current| {
             let usage = current.get("averageValue").unwrap_or(&current["value"]);
