@@ -381,11 +381,11 @@ impl Revision {
         self.burst.begins(in_flight, self.state.read().capacity)
     }
 
-    /// The requests not yet reported, and the total in flight.
-    pub(crate) fn announce(&self) -> Option<(MeterReport, u32)> {
+    /// The requests of a burst that are not reported yet.
+    pub(crate) fn announce(&self) -> Option<MeterReport> {
         let mut meter = self.meter.lock();
-        let report = meter.announce(clock::now())?;
-        Some((report, meter.in_progress()))
+        self.burst.announced(meter.in_progress());
+        meter.announce_beyond(f64::from_bits(self.reported.load(Ordering::Relaxed)), clock::now())
     }
 
     /// The report for the past second, if there was activity.

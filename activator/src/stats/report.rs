@@ -84,8 +84,7 @@ pub(crate) fn follow_burst(activator: &Activator, revision: &Arc<Revision>, work
     worker.spawn(async move {
         loop {
             wheel.sleep(BURST_DELAY).await;
-            if let Some((announcement, in_flight)) = revision.announce() {
-                revision.burst.announced(in_flight);
+            if let Some(announcement) = revision.announce() {
                 announce(&activator, &revision, &announcement);
             }
             wheel.sleep(BURST_INTERVAL).await;

@@ -249,9 +249,16 @@ impl Meter {
     /// What is in progress beyond what was announced since the last tick, to
     /// be told before the next one; `None` when all is known.
     pub fn announce(&mut self, now: Moment) -> Option<MeterReport> {
+        self.announce_beyond(0.0, now)
+    }
+
+    /// Like [`Meter::announce`], less the concurrency that the last tick `reported`. The autoscaler
+    /// adds both to the same second, which would otherwise count a steady load twice.
+    pub fn announce_beyond(&mut self, reported: f64, now: Moment) -> Option<MeterReport> {
         let tracked = self.tracked.as_mut()?;
         tracked.timeline.advance(now);
-        let all = Announced { inside: tracked.timeline.in_progress(), arrived: tracked.timeline.all.arrived };
+        let inside = tracked.timeline.in_progress().saturating_sub(reported.round() as u32);
+        let all = Announced { inside, arrived: tracked.timeline.all.arrived };
         let before = tracked.announced;
         if all.inside <= before.inside {
             return None;
@@ -288,6 +295,21 @@ mod tests {
 
     fn ms(millis: i64) -> Moment {
         Moment::from_unix_millis(millis)
+    }
+
+    #[test]
+    fn a_second_with_a_burst_report_adds_up_to_the_requests_in_flight() {
+        for (steady, burst) in [(0, 20), (28, 1), (28, 30), (300, 5)] {
+            let mut meter = Meter::new();
+            (0..steady).for_each(|_| _ = meter.enter(ms(0)));
+            meter.tick(ms(1000));
+            let reported = meter.tick(ms(2000)).map_or(0.0, |report| report.average_concurrency);
+            let first = (0..burst).filter(|_| meter.enter(ms(2000))).count() as f64;
+            let announced = first + meter.announce_beyond(reported, ms(2005)).unwrap().average_concurrency;
+            let in_flight = f64::from(steady + burst);
+            assert_eq!(reported + announced, in_flight);
+            assert_eq!(announced + meter.tick(ms(3000)).unwrap().average_concurrency, in_flight);
+        }
     }
 
     #[test]

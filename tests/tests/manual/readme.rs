@@ -28,7 +28,8 @@ fn the_local_commands_work_as_pasted() {
 
     let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert!(output.status.success(), "{}\n{stdout}\n{stderr}", output.status);
-    for expected in [" requests, 0 lost", "Hello from zero", "default/hello-00001", "Hello from front-", "pod-seconds"] {
+    for expected in [" requests, 0 lost", "Hello from zero", "default/hello-00001", "Hello from front-", "pod-seconds"]
+    {
         assert!(stdout.contains(expected), "no {expected:?} in:\n{stdout}\n{stderr}");
     }
 }

@@ -118,3 +118,16 @@ fn random_scenarios_keep_the_invariants() {
         assert_eq!(run(&yaml), outcome, "{yaml}");
     }
 }
+
+#[test]
+fn burst_reports_do_not_make_the_count_flap_near_a_pod_boundary() {
+    for rate in [52, 54] {
+        let outcome = run(&format!(
+            "duration: 10m\ncontainer-concurrency: 10\nwindow: 20s\nrequest-duration: 500ms\n\
+             load: {{unit: rps, constant: {rate}, bursts: {{value: 6, every: 5s, for: 1s}}}}"
+        ));
+        let settled = &outcome.timeline[outcome.timeline.len() / 2..];
+        let changes = settled.windows(2).filter(|pair| pair[0].ready != pair[1].ready).count();
+        assert!(changes <= 2, "{rate} requests/s: {changes} changes");
+    }
+}

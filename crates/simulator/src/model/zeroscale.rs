@@ -52,6 +52,8 @@ struct Activator {
     tracked: bool,
     /// The concurrency and the arrivals that it has announced within this second.
     announced: (f64, f64),
+    /// The concurrency in the last regular report.
+    reported: f64,
     /// The concurrency at the last report of a burst, and the earliest step for the next.
     burst: (f64, u64),
 }
@@ -141,7 +143,8 @@ impl<'a> Zeroscale<'a> {
             let announced = std::mem::take(&mut activator.announced);
             // On the direct path the activator reports zero once.
             let (load, arrived) = if proxied { (ended.inside, ended.arrived) } else { (0.0, 0.0) };
-            let stat = stat(&activator.name, (load - announced.0).max(0.0), arrived - announced.1, false);
+            activator.reported = (load - announced.0).max(0.0);
+            let stat = stat(&activator.name, activator.reported, arrived - announced.1, false);
             stats.push((self.id.clone(), stat));
             activator.tracked = proxied && (load > 0.0 || inside > 0.0);
             activator.burst.0 = activator.burst.0.min(inside.round());
@@ -179,15 +182,18 @@ impl<'a> Zeroscale<'a> {
             self.poke((1.0, 1.0), cluster);
         }
         let RevisionSpec { scale, bounds, .. } = &*self.spec;
-        let Activator { reports_bursts, announced, burst: (level, earliest), .. } = self.activator;
+        let Activator { reports_bursts, announced, reported, burst: (level, earliest), .. } = self.activator;
         let can_grow = bounds.max_scale == 0 || cluster.wanted < bounds.max_scale.unsigned_abs();
         if !reports_bursts || scale.metric != Metric::Concurrency || !can_grow || cluster.step < earliest {
             return;
         }
         let (inside, capacity) = (traffic.inside().round(), f64::from(cluster.wanted.max(1)) * scale.target.max(1.0));
-        if inside > capacity.max(level).max(announced.0) {
+        if inside > capacity.max(level) {
             self.activator.burst = (inside, cluster.step + BURST_INTERVAL);
-            self.poke((inside, traffic.sums.arrived.max(announced.1)), cluster);
+            let beyond = inside - reported.round();
+            if beyond > announced.0 {
+                self.poke((beyond, traffic.sums.arrived.max(announced.1)), cluster);
+            }
         }
     }
 
