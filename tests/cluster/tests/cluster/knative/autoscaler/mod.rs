@@ -40,6 +40,8 @@ fn the_objects_at_rest_are_the_recorded_ones() {
     let services: Vec<&str> = status.iter().map(|revision| text(&revision["service"])).collect();
     assert_eq!(services, ["h2c", "hard", "plain", "serve"]);
     assert_contains(&knative.cli(&ns, "why hard"), "hard-00001");
+    let update = dashboard(&format!("zeroscale ui --kube --system-namespace {} -n {}", knative.system.0, ns.0));
+    assert!(items(&update["data"]).iter().any(|row| text(&row["id"]).ends_with("/hard")), "{update}");
 
     // One pod with a limit of 1 and a burst of 211 need 212 / capacity activators.
     let activators = || ns.get("serverlessservices/hard-00001")["spec"]["numActivators"].take();
