@@ -3,6 +3,7 @@
 
 use parking_lot::Mutex;
 use policy::revision::{Metric, RevisionSpec};
+use policy::scale::burst_threshold;
 
 /// The burst reports of one revision.
 #[derive(Debug, Default)]
@@ -49,13 +50,13 @@ pub(crate) struct Capacity(f64);
 
 impl Capacity {
     /// `pods` counts the starting and the ready ones.
-    pub(crate) fn new(pods: u32, spec: &RevisionSpec) -> Capacity {
+    pub(crate) fn new(pods: u32, ready: u32, spec: &RevisionSpec) -> Capacity {
         let bound = u32::try_from(spec.bounds.max_scale).unwrap_or(0);
         let can_grow = bound == 0 || pods < bound;
         if spec.scale.metric != Metric::Concurrency || !can_grow {
             return Capacity(f64::INFINITY);
         }
-        Capacity(f64::from(pods.max(1)) * spec.scale.target.max(1.0))
+        Capacity(burst_threshold(&spec.scale, pods, ready))
     }
 }
 
@@ -89,7 +90,7 @@ mod tests {
     fn a_crowd_is_told_when_it_grows_beyond_what_is_made_and_may_be_made() {
         let one_each = spec(0.7, 3);
         let begins_by =
-            |in_flight, pods, spec: &RevisionSpec| Burst::default().begins(in_flight, Capacity::new(pods, spec));
+            |in_flight, pods, spec: &RevisionSpec| Burst::default().begins(in_flight, Capacity::new(pods, 0, spec));
         let begins = |in_flight, pods| begins_by(in_flight, pods, &one_each);
         assert!(!begins(1, 0) && begins(2, 1) && begins(9, 2) && !begins(2, 2));
         assert!(!begins(9, 3), "no more may be made");
@@ -99,8 +100,14 @@ mod tests {
     }
 
     #[test]
+    fn a_peak_at_ready_pods_is_a_burst_only_above_the_panic_threshold() {
+        let begins = |in_flight, ready| Burst::default().begins(in_flight, Capacity::new(4, ready, &spec(7.0, 0)));
+        assert!(begins(29, 0) && !begins(56, 4) && begins(57, 4));
+    }
+
+    #[test]
     fn it_is_told_once_for_each_height_it_reaches() {
-        let (burst, capacity) = (Burst::default(), Capacity::new(1, &spec(1.0, 0)));
+        let (burst, capacity) = (Burst::default(), Capacity::new(1, 0, &spec(1.0, 0)));
         assert!(burst.begins(5, capacity) && !burst.begins(6, capacity), "one task at a time");
         burst.announced(6);
         burst.finish();

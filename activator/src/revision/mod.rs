@@ -139,7 +139,7 @@ impl Revision {
             path: view.path,
             without_room: false,
             some_ready: false,
-            capacity: Capacity::new(0, &spec),
+            capacity: Capacity::new(0, 0, &spec),
             spec,
             identity,
             frontend: None,
@@ -182,8 +182,9 @@ impl Revision {
             state.path = view.path;
             state.without_room = view.without_room > 0;
             let made = view.pods.iter().filter(|pod| pod.phase != PodPhase::Terminating).count();
-            state.capacity = Capacity::new(u32::try_from(made).unwrap_or(u32::MAX), &view.spec);
-            state.some_ready = view.ready_pods().next().is_some();
+            let [made, ready] = [made, view.ready_pods().count()].map(|pods| u32::try_from(pods).unwrap_or(u32::MAX));
+            state.capacity = Capacity::new(made, ready, &view.spec);
+            state.some_ready = ready > 0;
         }
         if let Some(readiness) = &self.readiness {
             return readiness.listed(view, frontend.map(Arc::as_ref), self.selector());

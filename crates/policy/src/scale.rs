@@ -51,6 +51,13 @@ impl Observed {
     }
 }
 
+/// The concurrency above which an activator reports a burst at once, given the pods that exist and
+/// those of them that are ready. Ready pods get the panic threshold as headroom: a lower peak is
+/// ordinary noise, and deciding on it would make the count flap.
+pub fn burst_threshold(spec: &ScaleSpec, pods: u32, ready: u32) -> f64 {
+    (f64::from(pods.max(1)) * spec.target.max(1.0)).max(f64::from(ready) * spec.target * spec.panic_threshold)
+}
+
 /// Why no decision was made. The previous one remains in force.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Undecided {

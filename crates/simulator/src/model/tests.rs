@@ -120,14 +120,16 @@ fn random_scenarios_keep_the_invariants() {
 }
 
 #[test]
-fn burst_reports_do_not_make_the_count_flap_near_a_pod_boundary() {
-    for rate in [52, 54] {
-        let outcome = run(&format!(
-            "duration: 10m\ncontainer-concurrency: 10\nwindow: 20s\nrequest-duration: 500ms\n\
-             load: {{unit: rps, constant: {rate}, bursts: {{value: 6, every: 5s, for: 1s}}}}"
-        ));
-        let settled = &outcome.timeline[outcome.timeline.len() / 2..];
-        let changes = settled.windows(2).filter(|pair| pair[0].ready != pair[1].ready).count();
-        assert!(changes <= 2, "{rate} requests/s: {changes} changes");
+fn near_a_pod_boundary_the_count_changes_no_more_often_than_in_knative() {
+    for (rate, arrivals) in [(52, "even"), (54, "even"), (52, "poisson"), (54, "poisson")] {
+        let [ours, knative] = ["zeroscale", "knative"].map(|policy| {
+            let yaml = format!(
+                "duration: 10m\ncontainer-concurrency: 10\nwindow: 20s\nrequest-duration: 500ms\npolicy: {policy}\n\
+                 arrivals: {arrivals}\nload: {{unit: rps, constant: {rate}, bursts: {{value: 8, every: 5s, for: 1s}}}}"
+            );
+            let settled = |event: &&Event| event.at.as_secs() >= 30 && event.kind.to_string().contains("replicas");
+            run(&yaml).events.iter().filter(settled).count()
+        });
+        assert!(ours <= knative, "{rate} requests/s, {arrivals}: {ours} changes against {knative}");
     }
 }

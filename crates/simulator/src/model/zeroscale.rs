@@ -12,6 +12,7 @@ use policy::hpa::Resource;
 use policy::moment::Moment;
 use policy::revision::{Metric, RevisionId, RevisionSpec};
 use policy::saved::Saved;
+use policy::scale::burst_threshold;
 use policy::signal::{Reading, Requests, ResourceSpec, SignalSpec};
 use policy::stat::{Stat, StatBatch};
 use policy::world::{Network, Order, Path, Pod, PodName, PodPhase, RevisionView, Snapshot};
@@ -187,7 +188,8 @@ impl<'a> Zeroscale<'a> {
         if !reports_bursts || scale.metric != Metric::Concurrency || !can_grow || cluster.step < earliest {
             return;
         }
-        let (inside, capacity) = (traffic.inside().round(), f64::from(cluster.wanted.max(1)) * scale.target.max(1.0));
+        let (inside, capacity) =
+            (traffic.inside().round(), burst_threshold(scale, cluster.wanted, cluster.counts.ready));
         if inside > capacity.max(level) {
             self.activator.burst = (inside, cluster.step + BURST_INTERVAL);
             let beyond = inside - reported.round();
