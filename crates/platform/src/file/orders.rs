@@ -231,6 +231,8 @@ impl Desk {
         self.differs |= self.failing;
         self.not_before = Instant::now() + if self.failing { PAUSE } else { done.took * REST };
         self.book = Some(done.book);
+        // `look` skips a write in progress, whose file may have been deleted since its rename.
+        self.look();
     }
 }
 
@@ -314,4 +316,32 @@ struct Line {
 enum Way {
     Activator,
     Direct,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_deleted_file_is_rewritten_whether_the_next_order_precedes_or_follows_the_end_of_a_write() {
+        for order_first in [true, false] {
+            let folder = tempfile::tempdir().unwrap();
+            let path = folder.path().join("orders.yaml");
+            let mut desk = Desk::new(path.clone());
+            let revision = RevisionId::new("default", "a");
+            desk.note(Order { revision, wanted: 1, path: Path::Direct, reason: "", go_first: Vec::new() });
+            let written = desk.write().unwrap().await.unwrap();
+            if order_first {
+                std::fs::remove_file(&path).unwrap();
+                desk.look();
+                desk.note_end(written);
+            } else {
+                desk.note_end(written);
+                assert!(!desk.has_news());
+                std::fs::remove_file(&path).unwrap();
+                desk.look();
+            }
+            assert!(desk.has_news(), "order first: {order_first}");
+        }
+    }
 }
