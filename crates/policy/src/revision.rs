@@ -73,6 +73,18 @@ pub enum Metric {
     Rps,
 }
 
+impl Metric {
+    /// The load that one pod can carry unless a target is set. A `limit` of 0 is no concurrency limit.
+    pub fn default_total(self, limit: u32) -> f64 {
+        match (self, limit) {
+            // Knative's `requests-per-second-target-default`.
+            (Metric::Rps, _) => 200.0,
+            (Metric::Concurrency, 0) => ScaleSpec::KNATIVE.total,
+            (Metric::Concurrency, limit) => limit.into(),
+        }
+    }
+}
+
 /// Input of the scale decision, resolved from settings and annotations
 /// (Knative's decider spec).
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -12,8 +12,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Knative's `requests-per-second-target-default`.
-const TOTAL_RPS: f64 = 200.0;
 const MAX_SCALE: u32 = 10;
 
 /// The pod counts of the flags, else of the triggers file, else the defaults.
@@ -98,12 +96,14 @@ fn timeouts(flags: &RunFlags) -> Timeouts {
 }
 
 fn scale(flags: &RunFlags, pods: Pods) -> ScaleSpec {
-    let total = total(flags);
+    let metric = if flags.metric == MetricFlag::Rps { Metric::Rps } else { Metric::Concurrency };
+    let limit = flags.container_concurrency;
+    let total = match request_target(flags) {
+        Some(target) if metric == Metric::Concurrency && limit > 0 => target.min(limit.into()),
+        target => target.unwrap_or(metric.default_total(limit)),
+    };
     ScaleSpec {
-        metric: match flags.metric {
-            MetricFlag::Concurrency | MetricFlag::Cpu | MetricFlag::Memory => Metric::Concurrency,
-            MetricFlag::Rps => Metric::Rps,
-        },
+        metric,
         target: (total * flags.target_utilization_percentage / 100.0).max(TARGET_LOWEST),
         total,
         target_burst_capacity: flags.target_burst_capacity,
@@ -113,18 +113,6 @@ fn scale(flags: &RunFlags, pods: Pods) -> ScaleSpec {
         initial_scale: count(pods.min),
         activation_scale: count(pods.activation),
         ..ScaleSpec::KNATIVE
-    }
-}
-
-/// The load that one pod can handle.
-fn total(flags: &RunFlags) -> f64 {
-    let limit = f64::from(flags.container_concurrency);
-    match (flags.metric, request_target(flags)) {
-        (MetricFlag::Rps, target) => target.unwrap_or(TOTAL_RPS),
-        (_, Some(target)) if flags.container_concurrency > 0 => target.min(limit),
-        (_, Some(target)) => target,
-        (_, None) if flags.container_concurrency > 0 => limit,
-        (_, None) => ScaleSpec::KNATIVE.total,
     }
 }
 

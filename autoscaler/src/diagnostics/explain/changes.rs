@@ -3,7 +3,7 @@
 use super::signals::{self, SignalChanges};
 use policy::compat::Compat;
 use policy::duration;
-use policy::revision::{Metric, RevisionSpec, ScaleSpec, WindowSpec};
+use policy::revision::{Metric, RevisionSpec, WindowSpec};
 use policy::world::RevisionView;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -183,16 +183,9 @@ impl Set {
 /// Sets the metric and the limit, and derives the target from them as a real run
 /// would. A recorded capacity other than the default counts as set explicitly.
 fn retarget(spec: &mut RevisionSpec, metric: Metric, limit: u32) {
-    /// Knative's `requests-per-second-target-default`.
-    const TOTAL_RPS: f64 = 200.0;
-    let default = |metric, limit| match (metric, limit) {
-        (Metric::Rps, _) => TOTAL_RPS,
-        (Metric::Concurrency, 0) => ScaleSpec::KNATIVE.total,
-        (Metric::Concurrency, limit) => f64::from(limit),
-    };
     let scale = &mut spec.scale;
     let total = match scale.total {
-        total if total == default(scale.metric, spec.container_concurrency) => default(metric, limit),
+        total if total == scale.metric.default_total(spec.container_concurrency) => metric.default_total(limit),
         total if metric == Metric::Concurrency && limit > 0 => total.min(limit.into()),
         total => total,
     };

@@ -13,8 +13,6 @@ const YEAR: Duration = Duration::from_secs(365 * 86_400);
 const ANY: RangeInclusive<Duration> = Duration::ZERO..=YEAR;
 const POSITIVE: RangeInclusive<Duration> = Duration::from_secs(1)..=YEAR;
 const WINDOW: RangeInclusive<Duration> = Duration::from_secs(6)..=HOUR;
-/// Knative's `requests-per-second-target-default`.
-const DEFAULT_RPS: f64 = 200.0;
 
 /// A parsed spec.
 #[derive(Clone, Debug, PartialEq)]
@@ -105,11 +103,8 @@ impl Settings {
 }
 
 fn scale(scaling: &Scaling, limit: i32, stable_window: Duration, scale_down_delay: Duration) -> ScaleSpec {
-    let (metric, default_total) = match scaling.metric {
-        Metric::Rps => (revision::Metric::Rps, DEFAULT_RPS),
-        _ if limit > 0 => (revision::Metric::Concurrency, f64::from(limit)),
-        _ => (revision::Metric::Concurrency, ScaleSpec::KNATIVE.total),
-    };
+    let metric = if scaling.metric == Metric::Rps { revision::Metric::Rps } else { revision::Metric::Concurrency };
+    let default_total = metric.default_total(limit.try_into().unwrap_or(0));
     // With CPU or memory, concurrency still decides the request path.
     let total =
         scaling.target.filter(|_| matches!(scaling.metric, Metric::Concurrency | Metric::Rps)).unwrap_or(default_total);

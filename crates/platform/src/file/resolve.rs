@@ -12,8 +12,6 @@ use std::time::Duration;
 
 /// Shortest and longest window (`stable-window`).
 const WINDOW: (Duration, Duration) = (Duration::from_secs(6), Duration::from_secs(3600));
-/// `requests-per-second-target-default`.
-const TOTAL_RPS: f64 = 200.0;
 /// The lowest target there may be.
 const TARGET_MIN: f64 = 0.01;
 /// Faults that are told of one file.
@@ -177,19 +175,15 @@ fn timeouts(given: &schema::Timeouts, faults: &mut Faults) -> Timeouts {
 }
 
 fn scale(given: &schema::Scale, limit: u32, faults: &mut Faults) -> ScaleSpec {
-    let limit = f64::from(limit);
-    let wished = faults.number("scale.target", given.target, TARGET_MIN, 1e9);
-    let (metric, total) = match (given.metric, wished) {
-        (schema::Metric::Rps, target) => (Metric::Rps, target.unwrap_or(TOTAL_RPS)),
-        (schema::Metric::Concurrency, target) => {
-            let most = if limit > 0.0 { limit } else { f64::INFINITY };
-            let default = if limit > 0.0 { limit } else { ScaleSpec::KNATIVE.total };
-            if target.is_some_and(|target| target > most) {
-                faults.add("scale.target: it is above containerConcurrency".to_owned());
-            }
-            (Metric::Concurrency, target.unwrap_or(default))
-        }
+    let target = faults.number("scale.target", given.target, TARGET_MIN, 1e9);
+    let metric = match given.metric {
+        schema::Metric::Rps => Metric::Rps,
+        schema::Metric::Concurrency => Metric::Concurrency,
     };
+    let total = target.unwrap_or(metric.default_total(limit));
+    if metric == Metric::Concurrency && limit > 0 && total > limit.into() {
+        faults.add("scale.target: it is above containerConcurrency".to_owned());
+    }
     let percent = "scale.targetUtilizationPercentage";
     let share = faults.number(percent, given.target_utilization_percentage.map(f64::from), 1.0, 100.0).unwrap_or(70.0);
     let burst = faults.number("scale.targetBurstCapacity", given.target_burst_capacity, -1.0, 1e9);

@@ -12,8 +12,6 @@ use policy::hpa::{self, Behavior, PolicyKind, ResourceTarget, Rules, Select};
 use policy::revision::{Aggregation, Bounds, Metric, NO_LIMIT, RevisionSpec, ScaleSpec, Timeouts, WindowSpec};
 use std::time::Duration;
 
-/// Knative's `requests-per-second-target-default`.
-const TOTAL_RPS: f64 = 200.0;
 const CPU_TARGET: ResourceTarget = ResourceTarget::Utilization(80);
 const INT_MAX: u32 = i32::MAX.unsigned_abs();
 
@@ -68,9 +66,17 @@ pub(super) fn read(document: &Document) -> Result<Scaling, String> {
     Ok(Scaling { policy, revision, cpu_target, hpa })
 }
 
-fn revision(document: &Document, metric: Unit) -> Result<RevisionSpec, String> {
+fn revision(document: &Document, unit: Unit) -> Result<RevisionSpec, String> {
     let limit = document.or("container-concurrency", 0, count(0, INT_MAX))?;
-    let total = total(document, metric, limit)?;
+    let metric = if unit == Unit::Rps { Metric::Rps } else { Metric::Concurrency };
+    let target = match unit {
+        Unit::Cores => None,
+        _ => document.get("target", number(TARGET_LOWEST, INT_MAX.into()))?,
+    };
+    let total = target.unwrap_or(metric.default_total(limit));
+    if metric == Metric::Concurrency && limit > 0 && total > limit.into() {
+        return Err(document.error("target", format!("{total} is above container-concurrency {limit}")));
+    }
     let stable = document.or("window", 60 * SECOND, whole_seconds(WINDOW_SHORTEST, WINDOW_LONGEST))?;
     let max_scale = document.or("max-scale", 10, count(0, PODS_MAX))?;
     let within_max = |key, default| match document.or(key, default, count(0, PODS_MAX))? {
@@ -90,7 +96,7 @@ fn revision(document: &Document, metric: Unit) -> Result<RevisionSpec, String> {
         container_concurrency: limit,
         timeouts: Timeouts { total: NO_LIMIT, response_start: None, idle: None, upgrade: None },
         scale: ScaleSpec {
-            metric: if metric == Unit::Rps { Metric::Rps } else { Metric::Concurrency },
+            metric,
             target: (total * utilization / 100.0).max(TARGET_LOWEST),
             total,
             target_burst_capacity: document.or(
@@ -120,22 +126,6 @@ fn revision(document: &Document, metric: Unit) -> Result<RevisionSpec, String> {
             progress_deadline: document.or("start-timeout", 600 * SECOND, duration(SECOND, DAY))?,
         },
     })
-}
-
-/// The request load that one pod can handle.
-fn total(document: &Document, metric: Unit, limit: u32) -> Result<f64, String> {
-    let target = match metric {
-        Unit::Cores => None,
-        _ => document.get("target", number(TARGET_LOWEST, INT_MAX.into()))?,
-    };
-    match (metric, target) {
-        (Unit::Rps, target) => Ok(target.unwrap_or(TOTAL_RPS)),
-        (_, Some(target)) if limit > 0 && target > limit.into() => {
-            Err(document.error("target", format!("{target} is above container-concurrency {limit}")))
-        }
-        (_, None) if limit > 0 => Ok(limit.into()),
-        (_, target) => Ok(target.unwrap_or(ScaleSpec::KNATIVE.total)),
-    }
 }
 
 /// A percentage of the request, or an amount such as `500m`.

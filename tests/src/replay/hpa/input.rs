@@ -26,23 +26,9 @@ pub(super) fn ago(age: &Value, now: Moment) -> Verdict<Moment> {
 /// A Kubernetes quantity, in thousandths.
 pub(super) fn quantity(value: &Value) -> Verdict<i64> {
     let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-    let number = text.trim_end_matches(char::is_alphabetic);
-    let power =
-        |suffixes: [&str; 6]| suffixes.iter().zip(1..).find(|(of, _)| **of == &text[number.len()..]).map(|of| of.1);
-    let unit = match (
-        &text[number.len()..],
-        power(["k", "M", "G", "T", "P", "E"]),
-        power(["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"]),
-    ) {
-        ("m", ..) => Some(1),
-        ("", ..) => Some(1000),
-        (_, Some(power), _) => Some(1000 * 1000_i128.pow(power)),
-        (.., power) => power.map(|power| 1000 * 1024_i128.pow(power)),
-    };
-    match (unit, number.parse::<i64>(), number.parse::<f64>()) {
-        (Some(unit), Ok(whole), _) => Ok(i64::try_from(unit.saturating_mul(whole.into())).unwrap_or(i64::MAX)),
-        (Some(unit), _, Ok(number)) => Ok((number * unit as f64).round() as i64),
-        _ => differs(format!("malformed row: {value} is no quantity")),
+    match triggers::quantity::parse(&text) {
+        Some(units) => Ok((units * 1000.0).round() as i64),
+        None => differs(format!("malformed row: {value} is no quantity")),
     }
 }
 
