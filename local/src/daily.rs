@@ -6,6 +6,7 @@ use crate::instance::actions::Action;
 use crate::instance::logs::{Entry, Page};
 use anyhow::{anyhow, bail, ensure};
 use http::{Method, StatusCode};
+use input::printable;
 use std::io::{self, Write};
 use std::time::Duration;
 
@@ -121,16 +122,4 @@ fn print(pages: &[(Port, Page)]) -> io::Result<()> {
         writeln!(out, "{} {} | {}", time.strftime("%b %d %H:%M:%S"), printable(&line.pod), printable(&line.text))?;
     }
     out.flush()
-}
-
-/// Escapes control characters, so that an app's or a file's text cannot drive the terminal.
-pub(crate) fn printable(text: &str) -> String {
-    text.chars().fold(String::new(), |mut shown, character| {
-        if character.is_control() && character != '\t' {
-            shown.extend(character.escape_default());
-        } else {
-            shown.push(character);
-        }
-        shown
-    })
 }

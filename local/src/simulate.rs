@@ -2,7 +2,8 @@
 
 use crate::EXIT_USAGE;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use simulator::{Input, Plan, Report, printable};
+use input::printable;
+use simulator::{Input, Plan, Report};
 use std::io::{ErrorKind, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;

@@ -17,13 +17,13 @@ mod traffic;
 mod watch;
 mod yaml;
 
-use crate::daily::printable;
 use crate::instance::flags::InstanceFlags;
 use crate::instance::sockets::Sockets;
 use crate::instance::state::{self, State};
 use crate::instance::{self, Instance};
 use crate::settings::Settings;
 use activator::IngressSettings;
+use input::printable;
 use ledger::Ledger;
 use manifest::Manifest;
 use plumbing::config::env::Env;

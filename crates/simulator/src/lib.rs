@@ -15,4 +15,3 @@ pub use model::Simulation;
 pub use plan::{Input, Plan};
 pub use report::Report;
 pub use scenario::Scenario;
-pub use text::printable;

@@ -5,7 +5,8 @@ use crate::model::{STEPS, Simulation};
 use crate::report::Report;
 use crate::scenario::document::Document;
 use crate::scenario::{Scenario, scaling, values};
-use crate::text::{self, printable, quote};
+use crate::text::{self, quote};
+use input::printable;
 use std::path::{Path, PathBuf};
 
 const SCENARIO_MIB_MAX: u64 = 1;

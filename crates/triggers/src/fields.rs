@@ -103,8 +103,7 @@ impl<'a> Fields<'a> {
         let Some(unknown) = self.metadata.keys().find(|key| !known.contains(key)) else { return Ok(()) };
         // A missing space in `{password:secret}` makes the secret part of the key.
         let word = unknown.split(|c: char| !c.is_alphanumeric() && c != '_' && c != '-').next().unwrap_or_default();
-        let distance = |key: &&String| strsim::damerau_levenshtein(&key.to_lowercase(), &word.to_lowercase());
-        Err(match known.iter().min_by_key(distance).filter(|key| distance(key) <= 2) {
+        Err(match input::closest(word, known.iter().map(String::as_str)) {
             Some(_) if word != unknown => invalid(word, "must be followed by a colon and a space"),
             Some(near) => invalid(word, format!("unknown key; did you mean `{near}`?")),
             None => invalid(word, "unknown or unsupported key; docs/signals.md lists the keys of each type"),

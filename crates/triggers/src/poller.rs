@@ -25,7 +25,7 @@ const RECONNECT_MAX: Duration = Duration::from_secs(60);
 
 /// Reads the triggers of one service.
 pub struct Poller {
-    /// The service's namespace, which external scalers are told.
+    /// The service's namespace, which is sent to external scalers.
     pub namespace: String,
     /// The service's name.
     pub name: String,

@@ -8,11 +8,10 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use std::io::Read;
 use std::path::Path;
 use triggers::{Authentication, Behavior, Config, Credentials, Fallback, Lookup, Trigger};
 
-const BYTES_MAX: u64 = 1 << 20;
+const MIB_MAX: u64 = 1;
 
 /// The content of a triggers file.
 pub(crate) struct File {
@@ -77,18 +76,12 @@ struct HpaConfig {
 /// # Errors
 /// What is wrong, with the line or the field but never a value.
 pub(crate) fn read(path: &Path) -> Result<File, String> {
-    let mut bytes = Vec::new();
-    let file = std::fs::File::open(path).map_err(|error| error.to_string())?;
-    file.take(BYTES_MAX + 1).read_to_end(&mut bytes).map_err(|error| error.to_string())?;
-    if bytes.len() as u64 > BYTES_MAX {
-        return Err(format!("the file is larger than {} MiB", BYTES_MAX >> 20));
-    }
-    parse(str::from_utf8(&bytes).map_err(|_| "the file is not UTF-8 text; save it as UTF-8")?)
+    parse(&input::file::unicode(&input::file::read(path, MIB_MAX)?)?)
 }
 
 fn parse(text: &str) -> Result<File, String> {
     let (mut found, mut credentials) = (Vec::new(), LocalCredentials::default());
-    for mut document in yaml::documents(text.trim_start_matches('\u{feff}'))? {
+    for mut document in yaml::documents(text)? {
         let name = document["metadata"]["name"].as_str().unwrap_or_default().to_owned();
         match document["kind"].as_str() {
             Some("Secret") => {
@@ -209,7 +202,7 @@ mod tests {
         let object = format!(
             "kind: Deployment\nspec: {{replicas: 1}}\n---\nkind: ScaledObject\nspec:\n  triggers:\n  - {TRIGGER}"
         );
-        for text in [format!("- {TRIGGER}"), format!("\u{feff}---\r\ntriggers: [{TRIGGER}]\r\n---\r\n"), object] {
+        for text in [format!("- {TRIGGER}"), format!("---\r\ntriggers: [{TRIGGER}]\r\n---\r\n"), object] {
             let config = parse(&text).unwrap().config;
             assert_eq!(Vec::from_iter(config.triggers[0].metadata.values()), ["r", "no", "1.10", "0x1F"], "{text}");
             assert_eq!(config.spec().unwrap().triggers.len(), 1);

@@ -135,7 +135,7 @@ impl Rollout {
         self.pending.retain(|service, pending| traffic.get(service) == Some(&pending.shares));
         self.failed.clear();
         traffic.into_iter().for_each(|(service, shares)| self.shift(service, shares));
-        manifest.skipped.iter().for_each(|note| info!("{}", crate::daily::printable(note)));
+        manifest.skipped.iter().for_each(|note| info!("{}", input::printable(note)));
         self.manifest = manifest;
         self.publish();
         if ledger != self.ledger {
@@ -191,7 +191,7 @@ impl Rollout {
             Ok(()) => self.switch(service, pending.shares.clone()),
             Err(why) => {
                 let revisions = pending.waiting_for.join(" or ");
-                let error = crate::daily::printable(&format!("{revisions} did not become ready: {why}"));
+                let error = input::printable(&format!("{revisions} did not become ready: {why}"));
                 error!(service, "{error}; the traffic stays where it is");
                 self.failed.insert(service, error);
             }

@@ -107,7 +107,7 @@ fn errors_name_their_cause_and_leave_the_inputs_alone() {
     for (arguments, code, message) in [
         ("bad.yaml", 1, "bad.yaml:8: max-scal: unknown key; did you mean `max-scale`?"),
         ("missing.yaml", 1, "cannot read missing.yaml"),
-        ("s.yaml --trace bad.csv", 1, "bad.csv:3: `\u{fffd}[2J` is not a number"),
+        ("s.yaml --trace bad.csv", 1, "bad.csv:3: `\\u{1b}[2J` is not a number"),
         ("s.yaml --sweep window=60s,1s", 64, "--sweep: window: `1s` is not between 6s and 1h"),
         ("s.yaml --sweep window", 64, "--sweep: `window` is not KEY=A,B,C"),
         ("s.yaml --html ./s.yaml", 64, "--html: the report would overwrite an input file"),

@@ -44,7 +44,7 @@ pub(super) struct Zeroscale<'a> {
     recorded: Option<Vec<u8>>,
 }
 
-/// What the activator has told the autoscaler.
+/// What the activator has reported to the autoscaler.
 #[derive(Default)]
 struct Activator {
     name: PodName,

@@ -85,5 +85,5 @@ fn details(run: &Run) -> String {
 
 /// For the content of an element.
 fn escape(text: &str) -> String {
-    text::printable(text).replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
+    input::printable(text).replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }

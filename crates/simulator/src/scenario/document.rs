@@ -4,11 +4,11 @@
 //! can name the origin of its value.
 
 use super::keys;
-use crate::text::{printable, quote};
-use serde::de::{self, Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
-use serde_saphyr::Spanned;
+use crate::text::quote;
+use input::printable;
+use input::yaml::{self, Node, Value};
 use std::collections::BTreeMap;
-use std::fmt::{self, Display};
+use std::fmt::Display;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Document {
@@ -25,44 +25,47 @@ struct Entry {
 }
 
 impl Document {
-    pub(crate) fn parse(file: &str, yaml: &str) -> Result<Document, String> {
-        let options = serde_saphyr::options! { strict_booleans: true, with_snippet: false };
-        let root = serde_saphyr::from_str_with_options(yaml, options).map_err(|error| format!("{file}: {error}"))?;
+    pub(crate) fn parse(file: &str, text: &str) -> Result<Document, String> {
+        let mut roots = yaml::parse(text).map_err(|(line, error)| format!("{file}:{line}: {error}"))?.into_iter();
         let mut document = Document { file: file.to_owned(), entries: BTreeMap::new() };
-        match root {
-            Node::Map(_) | Node::Null => document.flatten("", root, 1)?,
-            _ => {
+        match (roots.next(), roots.next()) {
+            (_, Some(second)) => return Err(format!("{file}:{}: a scenario is a single YAML document", second.line)),
+            (Some(root @ Node { value: Value::Map(_), .. }), _) => document.flatten("", root)?,
+            (Some(_), _) => {
                 return Err(format!(
                     "{file}: expected a scenario of `key: value` lines; a CSV file goes after --trace"
                 ));
             }
+            (None, _) => {}
         }
         Ok(document)
     }
 
-    fn flatten(&mut self, key: &str, node: Node, line: u64) -> Result<(), String> {
-        let origin = format!("{}:{line}", self.file);
-        let children = match node {
-            Node::Null if key.is_empty() => return Ok(()),
-            Node::Null => return keys::check(key).map(drop).map_err(|problem| located(&origin, key, problem)),
-            Node::Scalar(text) => {
+    fn flatten(&mut self, key: &str, node: Node) -> Result<(), String> {
+        let origin = format!("{}:{}", self.file, node.line);
+        let children = match node.value {
+            Value::Null | Value::Interpreted(_) => {
+                return keys::check(key).map(drop).map_err(|problem| located(&origin, key, problem));
+            }
+            Value::Text(text) => {
                 if let Some(earlier) = self.entries.get(key) {
                     return Err(located(&origin, key, format!("already set at {}", earlier.origin)));
                 }
                 return self.set(key, &text, &origin);
             }
-            Node::List(_) if !keys::is_list(key) => {
+            Value::List(_) if !keys::is_list(key) => {
                 let problem = keys::check(key).map_or_else(|problem| problem, |kind| kind.expectation(key));
                 return Err(located(&origin, key, problem));
             }
-            Node::Map(children) | Node::List(children) => children,
+            Value::List(items) => (0..).map(|index: u32| index.to_string()).zip(items).collect(),
+            Value::Map(entries) => entries,
         };
         if !key.is_empty() {
             self.insert(key, None, &origin)?;
         }
-        for (name, line, child) in children {
+        for (name, child) in children {
             let name = keys::normalize(&name);
-            self.flatten(&if key.is_empty() { name } else { format!("{key}.{name}") }, child, line)?;
+            self.flatten(&if key.is_empty() { name } else { format!("{key}.{name}") }, child)?;
         }
         Ok(())
     }
@@ -138,63 +141,4 @@ impl Document {
 fn located(origin: &str, key: &str, problem: impl Display) -> String {
     let key = if key.len() > 80 || key.contains(' ') { quote(key) } else { printable(key) };
     if origin.is_empty() { format!("{key}: {problem}") } else { format!("{origin}: {key}: {problem}") }
-}
-
-/// Any YAML value. Children have a name or an index, and a line.
-enum Node {
-    Null,
-    Scalar(String),
-    List(Vec<(String, u64, Node)>),
-    Map(Vec<(String, u64, Node)>),
-}
-
-impl<'de> Deserialize<'de> for Node {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Node, D::Error> {
-        deserializer.deserialize_any(NodeVisitor)
-    }
-}
-
-struct NodeVisitor;
-
-macro_rules! visit_scalars {
-    ($($method:ident: $kind:ty),*) => {
-        $(fn $method<E: de::Error>(self, value: $kind) -> Result<Node, E> {
-            Ok(Node::Scalar(value.to_string()))
-        })*
-    };
-}
-
-impl<'de> Visitor<'de> for NodeVisitor {
-    type Value = Node;
-
-    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("a value, a list or a mapping")
-    }
-
-    visit_scalars!(visit_bool: bool, visit_i64: i64, visit_u64: u64, visit_f64: f64, visit_str: &str);
-
-    fn visit_unit<E: de::Error>(self) -> Result<Node, E> {
-        Ok(Node::Null)
-    }
-
-    fn visit_none<E: de::Error>(self) -> Result<Node, E> {
-        Ok(Node::Null)
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Node, A::Error> {
-        let mut items = Vec::new();
-        while let Some(item) = list.next_element::<Spanned<Node>>()? {
-            items.push((items.len().to_string(), item.referenced.line(), item.value));
-        }
-        Ok(Node::List(items))
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Node, A::Error> {
-        let mut entries = Vec::new();
-        while let Some((key, value)) = map.next_entry::<Spanned<Node>, Node>()? {
-            let Node::Scalar(name) = key.value else { return Err(de::Error::custom("a key must be text")) };
-            entries.push((name, key.referenced.line(), value));
-        }
-        Ok(Node::Map(entries))
-    }
 }

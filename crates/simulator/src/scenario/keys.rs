@@ -135,15 +135,12 @@ pub(super) fn check(key: &str) -> Result<Kind, String> {
     if KEYS.iter().any(|known| below(known, &pattern).is_some()) {
         return Ok(Kind::Section);
     }
-    let similarity = |known: &str| {
-        let last = |key: &str| key.rsplit('.').next().unwrap_or_default().to_owned();
-        // The right name may be in the wrong section.
-        strsim::normalized_damerau_levenshtein(key, known).max(if last(key) == last(known) { 0.7 } else { 0.0 })
-    };
     let sections = KEYS.iter().filter_map(|known| Some(known.trim_end_matches(".*").rsplit_once('.')?.0));
-    let known = KEYS.iter().map(|known| known.trim_end_matches(".*")).chain(sections).filter(|_| key.len() < 100);
-    Err(match known.map(|known| (similarity(known), known)).max_by(|a, b| a.0.total_cmp(&b.0)) {
-        Some((0.6.., closest)) => format!("unknown key; did you mean `{closest}`?"),
+    let mut known = KEYS.iter().map(|known| known.trim_end_matches(".*")).chain(sections);
+    // The right name may be in the wrong section.
+    let is_misplaced = |known: &&str| known.rsplit('.').next() == key.rsplit('.').next();
+    Err(match input::closest(key, known.clone()).or_else(|| known.find(is_misplaced)) {
+        Some(closest) => format!("unknown key; did you mean `{closest}`?"),
         _ => "unknown key; docs/simulator.md lists them".to_owned(),
     })
 }

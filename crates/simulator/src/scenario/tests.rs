@@ -43,11 +43,12 @@ fn errors_name_the_line_and_the_key() {
         ("load.steps:\n  1m: 1\n  60s: 2", "scenario:5: load.steps.60s: the same time as load.steps.1m"),
         ("load.ramp:\n  soon: 1", "scenario:4: load.ramp.soon: `soon` is not a duration"),
         ("min-scale: 1\nminScale: 2", "scenario:4: min-scale: already set at scenario:3"),
+        ("---\nmin-scale: 1", "scenario:4: a scenario is a single YAML document"),
         ("metric: cpu\nload.unit: rps", "scenario: cpu-per-request: missing"),
     ] {
         let error = Scenario::parse(&format!("{BASE}{yaml}")).unwrap_err();
         assert!(error.starts_with(expected), "{yaml}: {error}");
     }
     assert!(Scenario::parse("duration: 32d\nload: {constant: 1}").unwrap_err().contains("not between 1s and 744h"));
-    assert!(Scenario::parse("a: [\n").unwrap_err().contains("line "));
+    assert!(Scenario::parse("a: [\n").unwrap_err().starts_with("scenario:1: invalid YAML"));
 }

@@ -1,7 +1,8 @@
 //! Walks a tree so that each error names its file, line and field. A value of the wrong kind is
 //! reported and then treated as absent, so one pass finds all errors.
 
-use super::{Errors, Node, Value};
+use super::Errors;
+use input::yaml::{self, Node, Value};
 use serde::de::DeserializeOwned;
 use std::fmt::Display;
 use std::path::Path;
@@ -94,9 +95,8 @@ impl<'a> Field<'a> {
     }
 
     pub(in crate::up) fn unknown<'k>(&self, key: &str, known: impl Iterator<Item = &'k str>) {
-        let closest = known.map(|known| (strsim::osa_distance(key, known), known)).min();
-        match closest.filter(|(distance, _)| *distance <= 3.min(key.len() / 2)) {
-            Some((_, known)) => self.error(format_args!("unknown field; did you mean {known}?")),
+        match input::closest(key, known) {
+            Some(known) => self.error(format_args!("unknown field; did you mean {known}?")),
             None => self.error("unknown field"),
         }
     }
@@ -131,29 +131,27 @@ impl<'a> Field<'a> {
     /// Reads a structured annotation. Kubernetes requires text, so text is parsed as JSON or YAML.
     pub(in crate::up) fn embedded<T>(&self, read: impl FnOnce(&Field<'_>) -> Option<T>) -> Option<T> {
         let Value::Text(text) = self.value else { return self.exists().then(|| read(self)).flatten() };
-        let mut documents = super::parse(text).map_err(|(_, error)| self.error(error)).ok()?;
+        let mut documents = yaml::parse(text).map_err(|(_, error)| self.error(error)).ok()?;
         documents.iter_mut().for_each(|document| document.visit(&|node| node.line = self.line));
         read(&self.child("", documents.first()))
     }
 
     /// Converts it to one of the ingress's types.
     pub(in crate::up) fn typed<T: DeserializeOwned>(&self) -> Option<T> {
-        let typed = serde_path_to_error::deserialize(self.value.json(""));
+        let typed = serde_path_to_error::deserialize(json(self.value, ""));
         typed.map_err(|error| self.error(error.to_string().trim_start_matches(".: "))).ok()
     }
 }
 
-impl Value {
-    /// `status` is the only number in the wake rules.
-    fn json(&self, key: &str) -> serde_json::Value {
-        match self {
-            Value::Null | Value::Interpreted(_) => serde_json::Value::Null,
-            Value::Text(text) => match text.parse::<u16>() {
-                Ok(status) if key == "status" => status.into(),
-                _ => text.as_str().into(),
-            },
-            Value::List(items) => items.iter().map(|item| item.value.json("")).collect(),
-            Value::Map(entries) => entries.iter().map(|(key, node)| (key.clone(), node.value.json(key))).collect(),
-        }
+/// `status` is the only number in the wake rules.
+fn json(value: &Value, key: &str) -> serde_json::Value {
+    match value {
+        Value::Null | Value::Interpreted(_) => serde_json::Value::Null,
+        Value::Text(text) => match text.parse::<u16>() {
+            Ok(status) if key == "status" => status.into(),
+            _ => text.as_str().into(),
+        },
+        Value::List(items) => items.iter().map(|item| json(&item.value, "")).collect(),
+        Value::Map(entries) => entries.iter().map(|(key, node)| (key.clone(), json(&node.value, key))).collect(),
     }
 }
