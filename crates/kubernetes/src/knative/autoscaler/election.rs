@@ -216,8 +216,10 @@ impl Election {
     async fn try_release(&self, bucket: &str) -> kube::Result<()> {
         let Some(mut lease) = self.api().get_opt(bucket).await? else { return Ok(()) };
         let spec = lease.spec.get_or_insert_default();
-        if spec.holder_identity.as_ref() == Some(&self.identity) {
+        // A free Lease is written too, so that an acquisition that was cut off gets a conflict.
+        if spec.holder_identity.as_ref().is_none_or(|holder| holder.is_empty() || *holder == self.identity) {
             (spec.holder_identity, spec.lease_duration_seconds) = (Some(String::new()), Some(1));
+            spec.renew_time = Some(MicroTime(Timestamp::now()));
             self.api().replace(bucket, &post_params(), &lease).await?;
         }
         Ok(())
