@@ -1,5 +1,6 @@
 //! The autoscaler program: Knative's ports, and shutdown.
 
+use crate::FREE;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
@@ -10,13 +11,6 @@ use tests::support::filehost::world::{self, Line};
 use tests::support::rig::{PATIENCE, read_to_end, send};
 use tests::support::websocket::{BINARY, CLOSE, Socket};
 use tokio::time::{sleep, timeout};
-
-const FREE: [(&str, &str); 4] = [
-    ("ZEROSCALE_STATS_LISTEN", "127.0.0.1:0"),
-    ("ZEROSCALE_ADMIN_LISTEN", "127.0.0.1:0"),
-    ("ZEROSCALE_WEBSOCKET_LISTEN", "127.0.0.1:0"),
-    ("PROFILING_PORT", "0"),
-];
 
 fn start(folder: &Path, changes: &[(&str, &str)]) -> Daemon {
     let (snapshots, orders) = (folder.join("world.yaml"), folder.join("orders.yaml"));

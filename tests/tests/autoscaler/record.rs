@@ -1,5 +1,6 @@
 //! Recording the autoscaler across scrapes, pushed stats, snapshot changes and a restart.
 
+use crate::FREE;
 use std::path::Path;
 use std::process::{Command, Output};
 use std::time::{Duration, Instant};
@@ -9,13 +10,6 @@ use tests::support::filehost::daemon::Daemon;
 use tests::support::filehost::world::{self, Line};
 use tests::support::websocket::{BINARY, Socket};
 use tokio::time::sleep;
-
-const FREE: [(&str, &str); 4] = [
-    ("ZEROSCALE_STATS_LISTEN", "127.0.0.1:0"),
-    ("ZEROSCALE_ADMIN_LISTEN", "127.0.0.1:0"),
-    ("ZEROSCALE_WEBSOCKET_LISTEN", "127.0.0.1:0"),
-    ("PROFILING_PORT", "0"),
-];
 
 /// Whatever takes longer than this is broken.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -47,8 +41,12 @@ async fn a_recording_of_the_program_is_decided_alike_before_and_after_a_restart(
     let here = tempfile::tempdir().unwrap();
     let path = |name: &str| here.path().join(name).to_str().unwrap().to_owned();
     let (world_file, schedules) = (path("world.yaml"), path("schedules.json"));
-    let floor = r#"{"revision":"default/rev","from":"0 0 1 1 *","to":"0 0 31 12 *","zone":"Europe/Berlin","pods":9}"#;
-    std::fs::write(&schedules, format!("{{\"schedules\":[{floor}]}}")).unwrap();
+    // Together they cover every day of the year.
+    let floors = [("1 1", "31 12"), ("1 7", "30 6")].map(|(from, to)| {
+        let (from, to) = (format!("0 0 {from} *"), format!("0 0 {to} *"));
+        serde_json::json!({"revision": "default/rev", "from": from, "to": to, "zone": "Europe/Berlin", "pods": 9})
+    });
+    std::fs::write(&schedules, serde_json::json!({"schedules": floors}).to_string()).unwrap();
     let pods = Pods::start();
     pods.carry(3.0);
     let pod = |n: u8| Line { name: format!("well-{n}"), address: (well(n.into()), 8012).into(), phase: "ready" };

@@ -1,5 +1,6 @@
 //! Restoring saved state after a restart, and reporting an invalid state file.
 
+use crate::FREE;
 use autoscaler::scaler::state;
 use policy::active::{Active, Activity};
 use policy::decider::Status;
@@ -16,8 +17,6 @@ use tests::support::filehost::world::{self, Line};
 use tests::support::rig::send;
 
 const PATIENCE: Duration = Duration::from_secs(30);
-
-const FREE: [(&str, &str); 2] = [("ZEROSCALE_STATS_LISTEN", "127.0.0.1:0"), ("ZEROSCALE_ADMIN_LISTEN", "127.0.0.1:0")];
 
 async fn status(admin: SocketAddr) -> String {
     let request = "GET /status HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n";

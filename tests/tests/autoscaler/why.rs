@@ -1,5 +1,6 @@
 //! `why` against the autoscaler program: current and past decisions, also after a restart.
 
+use crate::FREE;
 use autoscaler::diagnostics::why::time::rfc3339;
 use autoscaler::scaler::state;
 use policy::active::{Active, Activity};
@@ -20,8 +21,6 @@ use tests::support::filehost::daemon::Daemon;
 use tests::support::filehost::world::{Line, put, text};
 
 const PATIENCE: Duration = Duration::from_secs(60);
-
-const FREE: [(&str, &str); 2] = [("ZEROSCALE_STATS_LISTEN", "127.0.0.1:0"), ("ZEROSCALE_ADMIN_LISTEN", "127.0.0.1:0")];
 
 /// `zeroscale why ARGUMENTS --admin ADDRESS`: exit code, and both outputs.
 fn why(admin: SocketAddr, arguments: &[&str]) -> (Option<i32>, String, String) {

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::process::Command;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
@@ -131,8 +131,8 @@ impl Ingress {
     pub(crate) async fn start(file: &File, variables: &[(&str, &str)]) -> Ingress {
         // An address of its own, so that no other test takes the ports before the activator does.
         let ip = Ipv4Addr::new(127, fastrand::u8(100..200), fastrand::u8(..), fastrand::u8(1..255));
-        let listeners = [(); 2].map(|()| TcpListener::bind((Ipv4Addr::new(127, 0, 17, 1), 0)).unwrap());
-        let [http, second] = listeners.map(|listener| SocketAddr::from((ip, listener.local_addr().unwrap().port())));
+        // Below the range from which the kernel assigns the activator's other ports.
+        let [http, second] = [1997, 1998].map(|port| SocketAddr::from((ip, port)));
         let folder = tempfile::tempdir().unwrap();
         let (platform, bind) = (format!("file:{}/world.yaml", folder.path().display()), ip.to_string());
         let mut all = vec![

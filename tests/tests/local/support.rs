@@ -1,6 +1,8 @@
 //! Python apps and requests that these tests share.
 
 use std::ffi::OsString;
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicU16, Ordering};
 use tests::support::local::Instance;
 use tests::support::local::client::{Answer, Ask};
 
@@ -32,6 +34,8 @@ pub(crate) async fn until_logged(instance: &Instance, text: &str) {
 
 /// A free port below the range that the kernel and `zeroscale` assign from.
 pub(crate) fn free_port() -> u16 {
-    let mut ports = std::iter::repeat_with(|| fastrand::u16(2000..8000));
+    // Counted up, because another test may not have bound its port yet.
+    static NEXT: LazyLock<AtomicU16> = LazyLock::new(|| AtomicU16::new(fastrand::u16(2000..7000)));
+    let mut ports = std::iter::repeat_with(|| NEXT.fetch_add(1, Ordering::Relaxed));
     ports.find(|port| std::net::TcpListener::bind(("127.0.0.1", *port)).is_ok()).unwrap()
 }
