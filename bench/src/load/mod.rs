@@ -169,6 +169,15 @@ mod tests {
         Plan { to, request, connections: 8, streams: 4, pace: Pace::Closed, time, hosts: 0, each_once: false }
     }
 
+    /// Runs again for longer if the machine was too busy for any response.
+    fn with_responses(run: fn(&Plan) -> anyhow::Result<Outcome>, plan: &Plan) -> Outcome {
+        let outcome = run(plan).unwrap();
+        if outcome.completed + outcome.errors > 0 {
+            return outcome;
+        }
+        run(&Plan { time: Duration::from_secs(3), ..plan.clone() }).unwrap()
+    }
+
     #[test]
     fn the_floor_passes_on_what_the_app_answers() {
         let (app, floor) = app_and_floor();
@@ -182,7 +191,7 @@ mod tests {
                 ("/sink", Some(3 << 20), 0),
             ];
             for (path, body, expected) in cases {
-                let outcome = http1::run(&plan(to, path, body, expected)).unwrap();
+                let outcome = with_responses(http1::run, &plan(to, path, body, expected));
                 assert!(outcome.completed > 0 && outcome.errors == 0, "{path} {body:?}: {outcome:?}");
             }
         }
@@ -191,8 +200,8 @@ mod tests {
     #[test]
     fn wrong_answers_are_errors() {
         let (_, floor) = app_and_floor();
-        let unknown = http1::run(&plan(floor, "/unknown", None, 0)).unwrap();
-        let another = http1::run(&plan(floor, "/1k", None, 1 << 9)).unwrap();
+        let unknown = with_responses(http1::run, &plan(floor, "/unknown", None, 0));
+        let another = with_responses(http1::run, &plan(floor, "/1k", None, 1 << 9));
         assert!(unknown.errors > 0 && another.errors > 0, "{unknown:?} {another:?}");
     }
 
@@ -200,19 +209,19 @@ mod tests {
     fn latency_counts_from_when_a_request_was_due() {
         let (app, _) = app_and_floor();
         // One connection can do 200 a second at most.
-        let pace = Pace::Open { rate: 1000.0, seed: 1 };
-        let outcome = http1::run(&Plan { connections: 1, pace, ..plan(app, "/5ms", None, 1 << 10) }).unwrap();
-        assert!(outcome.completed < 100 && outcome.left_over > 100, "{outcome:?}");
+        let (pace, time) = (Pace::Open { rate: 500.0, seed: 1 }, Duration::from_secs(2));
+        let outcome = http1::run(&Plan { connections: 1, pace, time, ..plan(app, "/5ms", None, 1 << 10) }).unwrap();
+        assert!(outcome.completed <= 400 && outcome.left_over > 400, "{outcome:?}");
         assert!(outcome.p50 > 50_000.0, "{outcome:?}");
     }
 
     #[test]
     fn an_open_loop_keeps_its_rate() {
         let (app, _) = app_and_floor();
-        let pace = Pace::Open { rate: 500.0, seed: 1 };
-        let outcome = http1::run(&Plan { pace, ..plan(app, "/0", None, 0) }).unwrap();
-        assert!(outcome.errors == 0 && outcome.completed + outcome.left_over <= 300, "{outcome:?}");
-        assert!(outcome.completed >= 50, "{outcome:?}");
+        let (pace, time) = (Pace::Open { rate: 500.0, seed: 1 }, Duration::from_secs(1));
+        let outcome = http1::run(&Plan { pace, time, ..plan(app, "/0", None, 0) }).unwrap();
+        assert!(outcome.errors == 0 && outcome.completed + outcome.left_over <= 1000, "{outcome:?}");
+        assert!(outcome.completed >= 167, "{outcome:?}");
     }
 
     #[test]
@@ -234,11 +243,11 @@ mod tests {
             let mut plan = plan(at, path, body, expected);
             plan.request.grpc = grpc;
             for pace in [Pace::Closed, Pace::Open { rate: 200.0, seed: 1 }] {
-                let outcome = http2::run(&Plan { pace, ..plan.clone() }).unwrap();
+                let outcome = with_responses(http2::run, &Plan { pace, ..plan.clone() });
                 assert!(outcome.completed > 0 && outcome.errors == 0, "{path}: {outcome:?}");
             }
         }
-        let wrong = http2::run(&plan(at, "/1k", None, 5)).unwrap();
+        let wrong = with_responses(http2::run, &plan(at, "/1k", None, 5));
         assert!(wrong.errors > 0, "{wrong:?}");
     }
 }

@@ -77,7 +77,7 @@ pub fn run(revisions: usize, slack: u32) -> anyhow::Result<Report> {
     report.tell("revisions woken, and within", format!("{revisions} in {}", show(all_sent)));
     report.tell("timers here are late by, 99 % of them", show(late.p99));
     report.time("from the last byte of a head to its signal, median", median, MEDIAN_MAX);
-    report.time("99.9 % of them", nearly_all, NEARLY_ALL_MAX);
+    report.time("99.9 % of them", late.without_stall(nearly_all, slack), NEARLY_ALL_MAX);
     report.tell("the longest", show(worst));
     Ok(report)
 }

@@ -16,17 +16,20 @@ use tokio::time::{Instant, sleep, timeout};
 /// The seconds, a fifth as long.
 const SECOND: Duration = Duration::from_millis(200);
 
-/// An app that takes 2 s to answer; its sidecar's first-byte limit is 3 s.
+/// The margin between the app's response and the timeout. A stall of the machine must not use it up.
+const STEP: Duration = Duration::from_millis(600);
+
+/// An app that takes two steps to respond; its sidecar's first-byte timeout is three.
 async fn slow_pod(compat: Compat) -> Running {
     let slow = app(|mut stream| async move {
         if !read_head(&mut stream).await.is_empty() {
-            sleep(2 * SECOND).await;
+            sleep(2 * STEP).await;
             let _ = stream.write_all(OK).await;
         }
     })
     .await;
     let mut config = sidecar_config(slow, 1);
-    config.timeouts.response_start = Some(3 * SECOND);
+    config.timeouts.response_start = Some(3 * STEP);
     config.compat = compat;
     sidecar(config).await
 }
@@ -34,12 +37,12 @@ async fn slow_pod(compat: Compat) -> Running {
 async fn started_late(change: impl FnOnce(&mut activator::Config), compat: Compat) -> (String, Duration, Bench) {
     let pod = slow_pod(compat).await;
     let mut bench = bench(1, change).await;
-    bench.spec.timeouts.response_start = Some(3 * SECOND);
+    bench.spec.timeouts.response_start = Some(3 * STEP);
     bench.publish(&[], Path::Activator, None).await;
     let began = Instant::now();
     let mut client = send(bench.address, GET).await;
     until("it is held", || bench.held() == 1).await;
-    sleep(2 * SECOND).await;
+    sleep(2 * STEP).await;
     bench.ready(&[("p", pod.address)]).await;
     let answer = read_until(&mut client, "\r\n\r\n").await;
     (answer, began.elapsed(), bench)
@@ -50,7 +53,7 @@ async fn the_wait_for_a_start_is_not_charged_to_the_apps_limits() {
     let _cpu = cpu::reserve();
     let (answer, took, _bench) = started_late(|_| {}, Compat::Better).await;
     assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
-    assert!(took >= 4 * SECOND, "{took:?}");
+    assert!(took >= 4 * STEP, "{took:?}");
     let timing = answer.lines().find_map(|line| line.strip_prefix("server-timing: ")).expect("phases are shown");
     let phases: Vec<(&str, f64)> = timing
         .split(", ")
@@ -60,7 +63,7 @@ async fn the_wait_for_a_start_is_not_charged_to_the_apps_limits() {
     let all = ["wake_signal", "wake_order", "wake_start", "wake_ready", "wake_connect", "wake_first_byte"];
     assert_eq!(names, all);
     let answered = phases[5].1;
-    assert!((2.0 * 200.0..2.0 * 200.0 + 5000.0).contains(&answered), "the app took two seconds: {timing}");
+    assert!((1200.0..6200.0).contains(&answered), "the app took two steps: {timing}");
     let total: f64 = phases.iter().map(|phase| phase.1).sum();
     assert!(total / 1000.0 <= took.as_secs_f64(), "no more than the client saw: {timing}, {took:?}");
 }
@@ -73,7 +76,7 @@ async fn in_strict_mode_or_by_its_own_setting_the_wait_is_charged_and_the_limit_
     for (answer, took, _bench) in [&strict, &alone] {
         assert!(answer.starts_with("HTTP/1.1 504"), "{answer}");
         assert!(answer.contains("x-zeroscale-reason: first_byte_timeout"), "{answer}");
-        assert!(*took >= 3 * SECOND, "{took:?}");
+        assert!(*took >= 3 * STEP, "{took:?}");
     }
     assert!(read_to_text(&strict.0).is_some_and(|text| text.starts_with("activator request timeout")), "{}", strict.0);
 }

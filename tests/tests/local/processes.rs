@@ -47,6 +47,7 @@ async fn a_command_that_cannot_run_is_reported_before_any_request() {
 
 #[tokio::test]
 async fn a_port_forwarder_is_not_ready_before_the_app_behind_it() {
+    let _cpu = tests::support::cpu::reserve();
     let script = "server = listen()\nfor _ in range(3): server.accept()[0].close()\nserve(server)";
     body(&run("", script).await, "/").await;
 }

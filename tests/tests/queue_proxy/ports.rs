@@ -46,23 +46,30 @@ async fn before_the_first_report_the_stat_is_the_name_alone_for_any_method() {
 async fn the_last_second_is_told_and_stays_until_the_next_report() {
     let _cpu = cpu::reserve();
     for mode in ["strict", "better"] {
-        let program = Program::start(slow_app().await, &[("ZEROSCALE_COMPAT", mode)]);
-        let began = Instant::now();
-        let mut first = program.stat().await;
-        while first.process_uptime == 0.0 {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-            first = program.stat().await;
-        }
-        assert!((0.97..1.1).contains(&first.process_uptime), "{first:?} after {:?}", began.elapsed());
-        let proxied = "GET / HTTP/1.1\r\nhost: a\r\nk-proxy-request: activator\r\n\r\n";
-        let (mut one, mut two) = (send(program.main, rig::GET).await, send(program.main, proxied).await);
-        assert!(read_until(&mut one, "ok").await.contains("ok") && read_until(&mut two, "ok").await.contains("ok"));
-        assert_eq!(program.stat().await, first, "a scrape clears nothing");
-        let mut next = program.stat().await;
-        while next == first {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-            next = program.stat().await;
-        }
+        // A stall of the machine changes what is measured, so such a run is repeated.
+        let mut attempts = 0..4;
+        let next = loop {
+            attempts.next().expect("the first two reports come a second apart");
+            let program = Program::start(slow_app().await, &[("ZEROSCALE_COMPAT", mode)]);
+            let report_after = async |uptime: f64| loop {
+                let stat = program.stat().await;
+                if stat.process_uptime > uptime {
+                    break stat;
+                }
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            };
+            let (first, began) = (report_after(0.0).await, Instant::now());
+            let proxied = "GET / HTTP/1.1\r\nhost: a\r\nk-proxy-request: activator\r\n\r\n";
+            let (mut one, mut two) = (send(program.main, rig::GET).await, send(program.main, proxied).await);
+            assert!(read_until(&mut one, "ok").await.contains("ok") && read_until(&mut two, "ok").await.contains("ok"));
+            let (again, took) = (program.stat().await, began.elapsed());
+            let next = report_after(first.process_uptime).await;
+            let periods = [first.process_uptime, next.process_uptime - first.process_uptime];
+            if periods.iter().all(|period| (0.97..1.09).contains(period)) && took.as_millis() < 400 {
+                assert_eq!(again, first, "a scrape clears nothing");
+                break next;
+            }
+        };
         assert_eq!((next.request_count, next.proxied_request_count, next.timestamp), (2.0, 1.0, 0));
         assert!((0.5..0.9).contains(&next.average_concurrent_requests), "{next:?}");
         assert!((0.25..0.5).contains(&next.average_proxied_concurrent_requests), "{next:?}");

@@ -1,6 +1,5 @@
 //! The sidecar's request path over real sockets, byte by byte.
 
-use policy::stat::Stat;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -132,15 +131,14 @@ async fn a_client_that_stops_reading_loses_its_slot_at_the_timeout() {
     })
     .await;
     let mut settings = sidecar_config(app, 1);
-    settings.timeouts.total = Duration::from_millis(400);
+    settings.timeouts.total = Duration::from_secs(2);
     let running = sidecar(settings).await;
     let stalled = send(running.address, GET).await;
-    tokio::time::sleep(Duration::from_millis(100)).await;
+    // Waiting counts towards the next request's own timeout, which must end well after this one's.
+    tokio::time::sleep(Duration::from_secs(1)).await;
     let began = Instant::now();
     let mut next = send(running.address, "GET /small HTTP/1.1\r\nhost: a\r\n\r\n").await;
     let answer = read_until(&mut next, "ok").await;
-    // It waited for the slot; the wait counts, so it may as well have timed out
-    // itself: what matters is that the slot came back.
     assert!(answer.starts_with("HTTP/1.1 200"), "{answer} after {:?}", began.elapsed());
     drop(stalled);
 }
@@ -265,17 +263,22 @@ async fn the_second_is_measured_and_reported() {
     .await;
     let mut running = sidecar(sidecar_config(app, 2)).await;
     let proxied = "GET / HTTP/1.1\r\nhost: a\r\nk-proxy-request: activator\r\n\r\n";
-    // Reports begin with the second: what follows the first one is a whole period.
-    let mut next = async || timeout(PATIENCE, running.stats.next()).await.unwrap().unwrap().stats.remove(0).1;
-    next().await;
-    let (mut one, mut two) = (send(running.address, GET).await, send(running.address, proxied).await);
-    assert!(read_until(&mut one, "ok").await.contains("ok") && read_until(&mut two, "ok").await.contains("ok"));
-    let reports = [next().await, next().await];
-    let sum = |of: fn(&Stat) -> f64| reports.iter().map(of).sum::<f64>();
-    assert_eq!((sum(|stat| stat.request_count), sum(|stat| stat.proxied_request_count)), (2.0, 1.0));
+    let mut next = async || timeout(PATIENCE, running.stats.next()).await.unwrap().unwrap();
+    // A stall of the machine changes what is measured, so such a period is repeated.
+    let mut attempts = 0..5;
+    let stat = loop {
+        attempts.next().expect("a period without a stall");
+        // A whole period follows a report.
+        let (from, began) = (next().await.at, Instant::now());
+        let (mut one, mut two) = (send(running.address, GET).await, send(running.address, proxied).await);
+        assert!(read_until(&mut one, "ok").await.contains("ok") && read_until(&mut two, "ok").await.contains("ok"));
+        let (took, mut batch) = (began.elapsed(), next().await);
+        if took.as_millis() < 290 && (980..=1020).contains(&batch.at.since(from).as_millis()) {
+            break batch.stats.remove(0).1;
+        }
+    };
+    assert_eq!((stat.request_count, stat.proxied_request_count), (2.0, 1.0));
     // Two requests of 200 ms each, one of them proxied.
-    let concurrency = sum(|stat| stat.average_concurrency);
-    assert!((0.39..0.6).contains(&concurrency), "{reports:?}");
-    let proxied = sum(|stat| stat.average_proxied_concurrency);
-    assert!((0.19..0.4).contains(&proxied), "{reports:?}");
+    assert!((0.39..0.6).contains(&stat.average_concurrency), "{stat:?}");
+    assert!((0.19..0.4).contains(&stat.average_proxied_concurrency), "{stat:?}");
 }

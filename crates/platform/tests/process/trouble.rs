@@ -109,14 +109,14 @@ async fn an_app_that_never_listens_is_stopped_and_tried_again() {
         apps::python(r#"note_pid("pid"); print("still warming up", file=sys.stderr, flush=True); time.sleep(1000)"#);
     let floor = Floor::with(app, |config| {
         quick(config);
-        config.services[0].start_timeout = Duration::from_millis(300);
+        config.services[0].start_timeout = Duration::from_secs(2);
     });
     floor.want(1).await;
     let pid = floor.pid_in("pid").await;
     let trouble = trouble(&floor).await;
     println!("{}", trouble.text);
     assert_eq!(trouble.kind, TroubleKind::StartTimeout);
-    for part in ["did not open port", "within 300ms", "refused", "still warming up"] {
+    for part in ["did not open port", "within 2s", "refused", "still warming up"] {
         assert!(trouble.text.contains(part), "{part} not in {}", trouble.text);
     }
     apps::until_gone(&[pid]).await;

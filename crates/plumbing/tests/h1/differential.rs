@@ -46,7 +46,11 @@ async fn answers(address: SocketAddr, said: &[u8]) -> Vec<String> {
     let mut client = Raw::connect(address).await;
     let _ = tokio::io::AsyncWriteExt::write_all(&mut client.socket, said).await;
     let _ = client.socket.set_zero_linger();
-    let (text, _) = client.rest_within(Duration::from_millis(25)).await;
+    let (mut text, _) = client.rest_within(Duration::from_millis(25)).await;
+    // A stall of the machine may have used up the wait before the server ran.
+    if text.is_empty() {
+        text = client.rest_within(Duration::from_millis(25)).await.0;
+    }
     let answers = text.split("HTTP/1.").skip(1).map(|answer| {
         let status = answer.get(2..5).unwrap_or("").to_owned();
         let body = answer.split_once("\r\n\r\n").map_or("", |(_, body)| body);

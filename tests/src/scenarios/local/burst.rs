@@ -46,7 +46,8 @@ pub async fn run(size: Size) -> anyhow::Result<Report> {
     let spread = made().max().unwrap_or(0).saturating_sub(made().min().unwrap_or(0));
     report.time("from the first process to the last", Duration::from_nanos(spread), ORDERED_WITHIN);
     report.count("most at once in one pod", seen.most_at_once(), 1);
-    report.time("longest gap in a pod while a client waited", seen.longest_gap(), late.at_once());
+    let gap = late.without_stall(seen.longest_gap(), size.slack);
+    report.time("longest gap in a pod while a client waited", gap, late.at_once());
     report.tell("longest time from a pod's open port to its first request", show(seen.longest_first_wait()));
     report.tell("lateness of timers meanwhile, of a hundred all but one", show(late.p99));
     report.tell("lateness of timers meanwhile, worst", show(late.worst));

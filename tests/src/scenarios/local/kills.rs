@@ -28,8 +28,10 @@ pub async fn app(in_hands: usize, held: usize, slack: u32) -> anyhow::Result<Rep
     let mut clients = JoinSet::new();
     let mut ask = |id: String| {
         let address = instance.address;
+        let path = if id.starts_with("in-hands") { "/work/60000" } else { "/" };
         // With a body: one without, whose repetition does no harm, would be asked again.
-        clients.spawn(async move { (id.clone(), Ask::get(id).body(10).send(address).await.unwrap_or_default()) });
+        let request = Ask::get(id.clone()).path(path).body(10);
+        clients.spawn(async move { (id, request.send(address).await.unwrap_or_default()) });
     };
     (0..in_hands).for_each(|n| ask(format!("in-hands-{n}")));
     until("the app has its hands full", async || app.sightings().of("begin").count() == in_hands).await?;

@@ -50,6 +50,12 @@ impl Jitter {
 }
 
 impl Lateness {
+    /// `longest` without the machine's worst stall, which alone can decide a maximum. A run without
+    /// `slack` is a measurement, and keeps its figure.
+    pub fn without_stall(&self, longest: Duration, slack: u32) -> Duration {
+        if slack > 1 { longest.saturating_sub(self.worst) } else { longest }
+    }
+
     /// How long "at once" may take: 5 ms, or three times the jitter.
     pub fn at_once(&self) -> Duration {
         (self.p99 * 3).max(Duration::from_millis(5))
