@@ -228,6 +228,12 @@ pub fn lateness() -> Duration {
     Duration::from_micros(WORST_US.load(Ordering::Relaxed))
 }
 
+/// Waits until a dropped listener's address can be bound. A process that another test is starting
+/// holds a copy of the listener until its `exec`.
+pub async fn until_free(address: SocketAddr) {
+    until("the address is free", || std::net::TcpStream::connect(address).is_err()).await;
+}
+
 /// Waits until a condition holds.
 pub async fn until(what: &str, mut holds: impl FnMut() -> bool) {
     let began = Instant::now();

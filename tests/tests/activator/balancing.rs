@@ -10,7 +10,7 @@ use std::time::Duration;
 use tests::support::bench::bench;
 use tests::support::rig::{
     GET, Gate, OK, PATIENCE, Running, app, closed_address, gated_app, read_head, read_until, send, sidecar,
-    sidecar_config, until,
+    sidecar_config, until, until_free,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
@@ -59,6 +59,7 @@ async fn what_a_pod_did_not_get_goes_to_another_whatever_it_is_and_the_pod_is_pa
     bench.ready(&[("gone", gone.address), ("there", pod.address)]).await;
     gone.shutdown.stop();
     gone.ended.await.unwrap();
+    until_free(gone.address).await;
     for n in 1..=20 {
         let answer = read_until(&mut send(bench.address, POST).await, "\r\n\r\nok").await;
         assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");

@@ -13,7 +13,7 @@ use std::time::Duration;
 use tests::support::bench::{Bench, EPOCH, bench};
 use tests::support::cpu;
 use tests::support::rig::{
-    Gate, closed_address, gated_app, lateness, read_until, send, sidecar, sidecar_config, until,
+    Gate, closed_address, gated_app, lateness, read_until, send, sidecar, sidecar_config, until, until_free,
 };
 use tests::support::stock::Stock;
 use tokio::net::{TcpListener, TcpStream};
@@ -272,7 +272,7 @@ async fn a_pod_that_stops_answering_leaves_and_its_share_goes_to_those_that_do()
     ask(&fleet[0], "a", 20).await;
     assert_eq!(pods[1].requests()["a"], 20);
     // Somebody listens there again.
-    until("the address is free", || std::net::TcpStream::connect(address).is_err()).await;
+    until_free(address).await;
     let back = Stock::at(TcpListener::bind(address).await.unwrap(), QUICK);
     until("it is asked", || back.probes() > 0).await;
     // Its answer is taken in.

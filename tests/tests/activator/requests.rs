@@ -9,7 +9,7 @@ use std::time::Duration;
 use tests::support::bench::{EPOCH, bench};
 use tests::support::rig::{
     GET, Gate, OK, PATIENCE, app, closed_address, gated_app, read_head, read_to_end, read_until, send, sidecar,
-    sidecar_config, until,
+    sidecar_config, until, until_free,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -235,6 +235,7 @@ async fn what_comes_to_an_app_while_it_dies_is_not_lost() {
     let (mut connection, _) = timeout(PATIENCE, listener.accept()).await.unwrap().unwrap();
     read_head(&mut connection).await;
     drop((connection, listener));
+    until_free(address).await;
     let seen = Arc::new(AtomicUsize::new(0));
     back_at(address, &seen).await;
     for client in &mut held {
@@ -292,8 +293,18 @@ async fn on_the_direct_path_requests_are_neither_held_nor_counted_here() {
     gate.open.notify_one();
     assert!(read_until(&mut client, "\r\n\r\nok").await.starts_with("HTTP/1.1 200"));
     let mut pods = pod.stats;
-    let stat = timeout(PATIENCE, pods.next()).await.unwrap().unwrap().stats.remove(0).1;
-    assert_eq!((stat.request_count, stat.proxied_request_count), (1.0, 0.0));
+    // A period may have ended before the request arrived.
+    let counted = async {
+        loop {
+            let stat = pods.next().await.unwrap().stats.remove(0).1;
+            if stat.request_count > 0.0 {
+                break stat;
+            }
+        }
+    };
+    let stat = timeout(PATIENCE, counted).await.unwrap();
+    // The count is per second, so a late report scales it.
+    assert_eq!((stat.request_count.round(), stat.proxied_request_count), (1.0, 0.0));
     let told = timeout(Duration::from_millis(1200), bench.stats.next()).await;
     assert!(told.is_err(), "{told:?}");
 }

@@ -159,6 +159,7 @@ async fn a_poke_that_was_on_its_way_when_the_link_broke_is_sent_again() {
     };
     assert!(!timeout(PATIENCE, heard).await.unwrap().is_empty());
     drop((connection, body, deaf));
+    tests::support::rig::until_free(address).await;
     let mut ingest = Ingest::start(&address.to_string(), Limits::default()).await;
     let got = ingest.next().await;
     assert_eq!((counts(&got), got.poke), (vec![1.0], true));

@@ -171,8 +171,10 @@ async fn an_autoscaler_and_two_activators_add_up_and_each_loss_shows() {
     assert!(request(doors[0], "GET /", "web").await.starts_with("HTTP/1.1 200 "));
     let slow = "GET /work/60000 HTTP/1.1\r\nhost: web\r\n\r\n";
     let _requests = [send(doors[0], slow).await, send(doors[1], slow).await];
-    let both = until("both requests", |web| web["in_flight"] == 2.0 && web["rate"].as_f64() > Some(0.0)).await;
-    assert_eq!((&both["data"]["ready"], &both["data"]["in_flight_is_average"]), (&json!(1), &json!(false)));
+    let both =
+        until("both requests", |web| web["ready"] == 1 && web["in_flight"] == 2.0 && web["rate"].as_f64() > Some(0.0))
+            .await;
+    assert_eq!(both["data"]["in_flight_is_average"], false);
     assert!(both["data"]["cold_starts"][0]["phase_seconds"]["start"].is_f64(), "{both}");
 
     drop((first, second));

@@ -99,15 +99,16 @@ impl Instance {
 
     /// Its guard, if one runs.
     pub fn guard(&self) -> Option<i32> {
-        let is_guard = |process: &Process| process.arguments.get(1).is_some_and(|first| first == "__guard");
-        self.processes().into_iter().find(is_guard).map(|guard| guard.pid)
+        guard_among(&self.processes())
     }
 
     /// What runs for the service: all but itself and its guard.
     pub fn apps(&self) -> Vec<Process> {
-        let guard = self.guard();
-        let is_app = |process: &Process| process.pid != self.pid() && Some(process.pid) != guard;
-        self.processes().into_iter().filter(is_app).collect()
+        // One scan, or a guard that starts between two would count as an app.
+        let mut all = self.processes();
+        let guard = guard_among(&all);
+        all.retain(|process| process.pid != self.pid() && Some(process.pid) != guard);
+        all
     }
 
     /// Its own folder, for files of the test.
@@ -335,4 +336,9 @@ impl TestApp {
     pub fn sightings(&self) -> super::sightings::Sightings {
         super::sightings::Sightings::read(self.journal.path())
     }
+}
+
+fn guard_among(processes: &[Process]) -> Option<i32> {
+    let is_guard = |process: &&Process| process.arguments.get(1).is_some_and(|first| first == "__guard");
+    processes.iter().find(is_guard).map(|guard| guard.pid)
 }

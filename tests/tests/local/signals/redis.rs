@@ -42,7 +42,7 @@ async fn a_list_scales_from_zero_and_back_and_the_run_replays_without_its_passwo
     until_pods(&instance, 0).await;
     execute(&server, "RPUSH jobs a b c d e; -n 3 SADD mail a");
     until_pods(&instance, 3).await;
-    assert_eq!(instance.apps().len(), 3);
+    tests::support::local::until("three processes run", async || instance.apps().len() == 3).await.unwrap();
     // The other trigger's demand is now the largest.
     execute(&server, "DEL jobs");
     until_pods(&instance, 1).await;

@@ -65,6 +65,11 @@ fn plain(ns: &Namespace) {
 
 fn serve(knative: &Installation, ns: &Namespace, controller: &Controller) {
     Recording::load("serve.1-serve").deploy(ns).until_at_rest(ns);
+    // The autoscaler's status can be ahead of the controller.
+    until("the Service to lead to the pod", || {
+        let sks = ns.get("serverlessservices/serve-00001");
+        sks["status"]["observedGeneration"] == sks["metadata"]["generation"]
+    });
     controller.paused("serve-00001", || {
         // The Service still leads to the pod, so the pod must outlast its grace period.
         knative.until_logged(&format!("the probe of serve-00001.{}.svc:80 reached no activator", ns.0));
