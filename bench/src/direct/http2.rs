@@ -14,9 +14,15 @@ const WINDOW: u32 = 1 << 20;
 
 /// Serves for ever.
 pub(crate) fn run(listen: SocketAddr) -> anyhow::Result<()> {
+    serve(std::net::TcpListener::bind(listen).with_context(|| format!("listening at {listen}"))?)
+}
+
+/// The same on a listener that is already bound.
+pub(crate) fn serve(listener: std::net::TcpListener) -> anyhow::Result<()> {
+    listener.set_nonblocking(true)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     LocalSet::new().block_on(&runtime, async {
-        let listener = TcpListener::bind(listen).await.with_context(|| format!("listening at {listen}"))?;
+        let listener = TcpListener::from_std(listener)?;
         let mebibyte = Bytes::from(vec![b'x'; 1 << 20]);
         loop {
             let (socket, _) = listener.accept().await?;

@@ -226,13 +226,8 @@ mod tests {
 
     #[test]
     fn http2_and_grpc() {
-        let (unused, at) = listener();
-        drop(unused);
-        thread::spawn(move || direct::http2::run(at));
-        let began = Instant::now();
-        while std::net::TcpStream::connect(at).is_err() && began.elapsed() < Duration::from_secs(10) {
-            thread::sleep(Duration::from_millis(2));
-        }
+        let (listener, at) = listener();
+        thread::spawn(move || direct::http2::serve(listener));
         let cases = [
             ("/64k", None, 64 << 10, false),
             ("/1k", Some(128), 1 << 10, false),
