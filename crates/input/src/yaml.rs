@@ -56,7 +56,10 @@ pub fn parse(text: &str) -> Result<Vec<Node>, (u64, String)> {
     let mut documents: Vec<Node> = serde_saphyr::from_str_multiple_with_options(text, options).map_err(|error| {
         let message = error.render_with_formatter(&serde_saphyr::UserMessageFormatter);
         let line = error.location().map_or(1, |location| location.line().max(1));
-        (line, format!("invalid YAML: {}", message.lines().next().unwrap_or_default()))
+        // The parser notices a no-break space, which looks like a plain one, only on a later line.
+        let is_pasted = text.lines().take(line as usize).any(|line| line.contains('\u{a0}'));
+        let hint = if is_pasted { "; replace the file's no-break spaces (U+00A0) with plain ones" } else { "" };
+        (line, format!("invalid YAML: {}{hint}", message.lines().next().unwrap_or_default()))
     })?;
     for document in &mut documents {
         document.visit(&|node| {
@@ -141,5 +144,16 @@ impl<'de> Visitor<'de> for AnyValue {
         std::iter::from_fn(|| entries.next_entry().map(|next| next.map(entry)).transpose())
             .collect::<Result<_, _>>()
             .map(Value::Map)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_syntax_error_names_a_no_break_space_only_if_there_is_one() {
+        assert!(parse("a:\u{a0}1\nb: 2\n").unwrap_err().1.contains("U+00A0"));
+        assert!(!parse("a 1\nb: 2\n").unwrap_err().1.contains("U+00A0"));
     }
 }
