@@ -23,6 +23,17 @@ pub fn next_report(previous: Moment) -> Moment {
     if past <= REPORT_PERIOD / 2 { due - past.min(SLEW_MAX) } else { due + (REPORT_PERIOD - past).min(SLEW_MAX) }
 }
 
+/// How far a reporter's clock may be ahead of the autoscaler's.
+const CLOCK_SKEW_MAX: Duration = Duration::from_millis(50);
+
+/// The time for which a periodic report that was `made` by the receiver's clock counts.
+///
+/// Reports are made as the reporter's second begins. If its clock is slightly ahead, they would fall
+/// into the previous bucket, and each decision would find the current one without that reporter's load.
+pub fn report_time(made: Moment) -> Moment {
+    made.max((made + CLOCK_SKEW_MAX).truncated_to_second())
+}
+
 /// Up to this share of a period a report is on time: timers are not exact, and
 /// counts should be whole numbers.
 const SLIP_MAX: f64 = 0.1;
@@ -295,6 +306,14 @@ mod tests {
 
     fn ms(millis: i64) -> Moment {
         Moment::from_unix_millis(millis)
+    }
+
+    #[test]
+    fn a_report_counts_for_the_reporters_second_despite_clock_skew() {
+        for skew in -50..=900 {
+            assert_eq!(report_time(ms(7000 + skew)), ms(7000 + skew.max(0)));
+        }
+        assert_eq!(report_time(ms(6949)), ms(6949));
     }
 
     #[test]

@@ -166,6 +166,18 @@ async fn a_poke_that_was_on_its_way_when_the_link_broke_is_sent_again() {
 }
 
 #[tokio::test]
+async fn a_report_from_a_clock_that_is_slightly_ahead_counts_for_its_own_second() {
+    let mut ingest = Ingest::start("127.0.0.1:0", Limits::default()).await;
+    let mut uplink = Uplink::start(ingest.address);
+    uplink.connected(true).await;
+    let second = clock::now().truncated_to_second();
+    for ahead in [1, 10, 50] {
+        uplink.sink.send(StatBatch { at: second - Duration::from_millis(ahead), ..batch(1.0, "a", false) });
+        assert_eq!(ingest.next().await.at.truncated_to_second(), second, "{ahead} ms ahead");
+    }
+}
+
+#[tokio::test]
 async fn at_its_end_an_activator_says_what_is_left() {
     let mut ingest = Ingest::start("127.0.0.1:0", Limits::default()).await;
     let mut uplink = Uplink::start(ingest.address);

@@ -7,6 +7,7 @@ use super::{Slot, refused};
 use http::Request;
 use plumbing::runtime::clock;
 use policy::stat::StatBatch;
+use policy::timeline::report_time;
 use proto::push::{PUSH, PushReply};
 use proto::report::{REPORT, Receipt};
 use std::convert::Infallible;
@@ -78,7 +79,8 @@ impl Caller {
             return Err(Status::resource_exhausted(format!("more than {limit} messages a second on one connection")));
         }
         self.scope.check(&decoded.stats)?;
-        let at = clock::now() - Duration::from_millis(decoded.head.age_millis).min(AGE_MAX);
+        let made = clock::now() - Duration::from_millis(decoded.head.age_millis).min(AGE_MAX);
+        let at = if decoded.head.poke { made } else { report_time(made) };
         let taken = match decoded.stats {
             Stats::Each(stats) => self.peer.shared.intake.take(StatBatch { at, stats, poke: decoded.head.poke }),
             Stats::Rows(mut rows) => {

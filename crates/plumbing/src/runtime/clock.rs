@@ -20,7 +20,21 @@ const STEP_MIN: Duration = Duration::from_millis(100);
 #[inline]
 fn anchor() -> &'static Anchor {
     static ANCHOR: OnceLock<Anchor> = OnceLock::new();
-    ANCHOR.get_or_init(|| Anchor { wall: system_time(), runtime: Instant::now(), monotonic: std::time::Instant::now() })
+    ANCHOR.get_or_init(read_clocks)
+}
+
+/// Keeps the quickest of three readings. Preemption within one would shift this process's seconds
+/// against those of the others for as long as it runs.
+#[cold]
+fn read_clocks() -> Anchor {
+    let mut readings = [(); 3].map(|()| {
+        let monotonic = std::time::Instant::now();
+        let anchor = Anchor { monotonic, wall: system_time(), runtime: Instant::now() };
+        (monotonic.elapsed(), anchor)
+    });
+    readings.sort_unstable_by_key(|(took, _)| *took);
+    let [(_, quickest), ..] = readings;
+    quickest
 }
 
 fn system_time() -> Moment {
