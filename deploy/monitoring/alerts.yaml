@@ -33,6 +33,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Calls to the API server keep failing, so scaling and endpoints may be stale.
+      - alert: ZeroscaleObjectsSkipped
+        expr: sum by (kind) (increase(zeroscale_kubernetes_undecodable_objects_total[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A {{ $labels.kind }} does not decode, so its changes are ignored. The log names it."
       - alert: ZeroscaleTokensRejected
         expr: sum by (reason) (rate(zeroscale_auth_rejections_total[5m])) > 0.5
         for: 15m

@@ -1,12 +1,15 @@
 //! Reaches the autoscalers' diagnostics ports through the API server,
 //! which checks the user's own `pods/portforward` permission.
 
+use crate::cluster::decode::Decoded;
+use crate::cluster::errors::message;
+use crate::cluster::transport::{self, CALL_DEADLINE};
 use crate::names;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::ListParams;
-use kube::{Api, Client, ResourceExt};
+use kube::{Api, Client, Config, ResourceExt};
 use policy::own;
 use std::collections::BTreeSet;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -41,15 +44,16 @@ pub async fn connect(namespace: &str, pod: &str) -> Result<impl AsyncRead + Asyn
 /// What failed, with the API server's message.
 pub async fn activators(namespace: &str) -> Result<Vec<String>, String> {
     let running = ListParams::default().fields("status.phase=Running");
-    let pods = Api::<Pod>::namespaced(client().await?, namespace).list(&running).await.map_err(|error| {
+    let pods = Api::<Decoded<Pod>>::namespaced(client().await?, namespace).list(&running).await.map_err(|error| {
+        let error = message(&error);
         format!("cannot find the activators (needs to list pods, as in the Role zeroscale-diagnostics): {error}")
     })?;
-    let is_activator = |pod: &&Pod| {
+    let is_activator = |pod: &Pod| {
         ["app.kubernetes.io/component", "app"]
             .iter()
             .any(|key| pod.labels().get(*key).is_some_and(|of| of == "activator"))
     };
-    Ok(pods.iter().filter(is_activator).map(ResourceExt::name_any).collect())
+    Ok(pods.into_iter().filter_map(Decoded::ok).filter(is_activator).map(|pod| pod.name_any()).collect())
 }
 
 /// Connects to a port of any pod.
@@ -63,6 +67,7 @@ pub async fn connect_to(
 ) -> Result<impl AsyncRead + AsyncWrite + Unpin + Send + use<>, String> {
     let pods = Api::<Pod>::namespaced(client().await?, namespace);
     let mut forwarder = pods.portforward(pod, &[port]).await.map_err(|error| {
+        let error = message(&error);
         format!("cannot forward a port (needs pods/portforward, as in the Role zeroscale-diagnostics): {error}")
     })?;
     forwarder.take_stream(port).ok_or_else(|| "the API server forwarded no port".to_owned())
@@ -70,7 +75,10 @@ pub async fn connect_to(
 
 /// A client for the current context of the user's kubeconfig.
 async fn client() -> Result<Client, String> {
-    Client::try_default().await.map_err(|error| format!("cannot load a kubeconfig: {error}"))
+    let config = Config::infer().await.map_err(kube::Error::InferConfig);
+    config
+        .and_then(|config| transport::client(config, CALL_DEADLINE))
+        .map_err(|error| format!("cannot load a kubeconfig: {error}"))
 }
 
 /// The autoscaler Leases of one namespace.
@@ -83,9 +91,9 @@ async fn installation(client: &Client, given: Option<&str>) -> Result<Vec<Lease>
         match api.get(names::AUTOSCALER).await {
             Ok(lease) => return Ok(vec![lease]),
             Err(kube::Error::Api(status)) => first_error = first_error.or(Some(status.message)),
-            Err(error) => return Err(format!("cannot reach the API server: {error}")),
+            Err(error) => return Err(format!("cannot reach the API server: {}", message(&error))),
         }
-        let buckets = list(&api).await;
+        let buckets = list(&Api::namespaced(client.clone(), namespace)).await;
         if !buckets.is_empty() {
             return Ok(buckets);
         }
@@ -101,8 +109,9 @@ async fn installation(client: &Client, given: Option<&str>) -> Result<Vec<Lease>
 }
 
 /// Empty if the user may not list Leases.
-async fn list(api: &Api<Lease>) -> Vec<Lease> {
-    let mut leases = api.list(&ListParams::default()).await.map(|list| list.items).unwrap_or_default();
+async fn list(api: &Api<Decoded<Lease>>) -> Vec<Lease> {
+    let listed = api.list(&ListParams::default()).await.map(|list| list.items).unwrap_or_default();
+    let mut leases: Vec<Lease> = listed.into_iter().filter_map(Decoded::ok).collect();
     leases.retain(|lease| lease.name_any() == names::AUTOSCALER || own::is_bucket_host(&lease.name_any()));
     leases
 }

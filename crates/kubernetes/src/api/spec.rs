@@ -20,6 +20,7 @@ const NAME: &str = "^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$";
 #[kube(group = "zeroscale.dev", version = "v1alpha1", kind = "ScaledService", namespaced, shortname = "zs")]
 #[kube(
     status = "ScaledServiceStatus",
+    derive = "PartialEq",
     doc = "Scales a workload, down to zero, by its requests, resource usage or triggers."
 )]
 #[kube(

@@ -3,6 +3,8 @@
 //! A reflector's store keeps whole objects and has no index. With every pod of
 //! a cluster in it, that would cost kilobytes per pod and a scan per lookup.
 
+use super::decode::{Decoded, UNDECODABLE};
+use super::errors::message;
 use super::{Name, name_of};
 use futures::StreamExt;
 use kube::runtime::watcher::{self, Event};
@@ -90,10 +92,6 @@ impl<T> Default for Cache<T> {
     }
 }
 
-pub(crate) fn watcher_config() -> watcher::Config {
-    watcher::Config::default().timeout(WATCH_SECONDS).page_size(PAGE)
-}
-
 impl<T: Entry> Cache<T> {
     pub(crate) fn get(&self, name: &Name) -> Option<Arc<T>> {
         self.state.read().entries.get(name).cloned()
@@ -117,7 +115,8 @@ impl<T: Entry> Cache<T> {
     }
 
     /// Follows the API server. `changed` gets both the old and the new entry of
-    /// each change. While the server is unreachable the entries stay.
+    /// each change. While the server is unreachable the entries stay. So does the
+    /// entry of an object that no longer decodes, until its deletion begins.
     pub(crate) async fn watch(&self, client: Client, changed: impl Fn(&T))
     where
         T::Object: Resource<DynamicType = ()>,
@@ -126,41 +125,57 @@ impl<T: Entry> Cache<T> {
     }
 
     /// Like [`Cache::watch`], also for a resource that is named at run time.
-    pub(crate) async fn follow(&self, api: Api<T::Object>, kind: &str, changed: impl Fn(&Name, &T)) {
+    pub(crate) async fn follow(&self, api: Api<Decoded<T::Object>>, kind: &str, changed: impl Fn(&Name, &T)) {
         let errors = metrics::counter!(super::WATCH_ERRORS, "kind" => kind.to_owned());
+        metrics::counter!(UNDECODABLE, "kind" => kind.to_owned()).increment(0);
         let config = watcher::Config {
             field_selector: T::FIELDS.map(str::to_owned),
             label_selector: T::LABELS.map(str::to_owned),
-            ..watcher_config()
+            ..watcher::Config::default().timeout(WATCH_SECONDS).page_size(PAGE)
         };
         let mut events = watcher::watcher(api.clone(), config.clone()).boxed();
         let mut unlisted = HashSet::new();
+        // The UID of each entry. After a relist, a name may belong to another object.
+        let mut uids = HashMap::new();
         while let Some(event) = events.next().await {
+            let mut remove = |name: &Name| {
+                uids.remove(name);
+                self.set(name, None, &changed);
+            };
             match event {
                 Ok(Event::Init) => unlisted = self.names().into_iter().collect(),
-                Ok(Event::InitApply(object) | Event::Apply(object)) => {
-                    let name = name_of(&object);
+                Ok(Event::InitApply(decoded) | Event::Apply(decoded)) => {
+                    let (name, uid) = (name_of(&decoded), Key::new(&decoded.meta().uid));
+                    let is_leaving = matches!(decoded, Decoded::Undecodable { deleting: true, .. });
                     unlisted.remove(&name);
-                    let entry = T::new(name.clone(), object, self.get(&name).as_deref());
-                    self.set(&name, Some(entry), &changed);
+                    if let Some(object) = decoded.or_skip(kind) {
+                        let entry = T::new(name.clone(), object, self.get(&name).as_deref());
+                        self.set(&name, Some(entry), &changed);
+                        uids.insert(name, uid);
+                    } else if is_leaving || uids.get(&name) != Some(&uid) {
+                        uids.remove(&name);
+                        self.set(&name, None, &changed);
+                    }
                 }
-                Ok(Event::Delete(object)) => self.set(&name_of(&object), None, &changed),
+                Ok(Event::Delete(decoded)) => remove(&name_of(&decoded)),
                 Ok(Event::InitDone) => {
-                    std::mem::take(&mut unlisted).iter().for_each(|name| self.set(name, None, &changed));
+                    std::mem::take(&mut unlisted).iter().for_each(remove);
                     self.synced.cancel();
                 }
-                Err(error) if T::OPTIONAL && code(&error) == Some(404) => {
-                    // After a failed watch this is empty, and the list that follows decides.
-                    std::mem::take(&mut unlisted).iter().for_each(|name| self.set(name, None, &changed));
-                    self.synced.cancel();
-                    tokio::time::sleep(DISCOVER).await;
-                    events = watcher::watcher(api.clone(), config.clone()).boxed();
-                }
-                Err(error) => {
-                    errors.increment(1);
-                    tracing::warn!(kind, %error, "watch failed; serving from the last known state");
-                    tokio::time::sleep(RETRY).await;
-                }
+                Err(error) => match describe(&error) {
+                    (Some(404), _) if T::OPTIONAL => {
+                        // After a failed watch this is empty, and the list that follows decides.
+                        std::mem::take(&mut unlisted).iter().for_each(remove);
+                        self.synced.cancel();
+                        tokio::time::sleep(DISCOVER).await;
+                        events = watcher::watcher(api.clone(), config.clone()).boxed();
+                    }
+                    (_, error) => {
+                        errors.increment(1);
+                        tracing::warn!(kind, error, "watch failed; serving from the last known state");
+                        tokio::time::sleep(RETRY).await;
+                    }
+                },
             }
         }
     }
@@ -188,11 +203,14 @@ impl<T: Entry> Cache<T> {
     }
 }
 
-fn code(error: &watcher::Error) -> Option<u16> {
+/// The status code, and a text for the log.
+fn describe(error: &watcher::Error) -> (Option<u16>, String) {
     use watcher::Error::{InitialListFailed, WatchError, WatchFailed, WatchStartFailed};
     match error {
-        InitialListFailed(error) | WatchStartFailed(error) | WatchFailed(error) => crate::controller::code(error),
-        WatchError(status) => Some(status.code),
-        watcher::Error::NoResourceVersion => None,
+        InitialListFailed(error) | WatchStartFailed(error) | WatchFailed(error) => {
+            (crate::controller::code(error), message(error))
+        }
+        WatchError(status) => (Some(status.code), status.message.clone()),
+        watcher::Error::NoResourceVersion => (None, error.to_string()),
     }
 }

@@ -1,17 +1,18 @@
 //! The clients of the API server.
 
+use super::decode::UNDECODABLE;
+use super::transport::{self, CALL_DEADLINE};
 use super::{WATCH_ERRORS, cache};
 use kube::{Client, Config};
 use std::time::Duration;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Clients that act as the pod's service account.
 #[derive(Clone)]
 pub(crate) struct Clients {
     pub(crate) client: Client,
-    /// Has a longer read timeout than `client`.
+    /// For lists and watches. It has a longer deadline than `client`.
     pub(crate) watch_client: Client,
     /// The pod's namespace.
     pub(crate) namespace: String,
@@ -24,15 +25,16 @@ impl Clients {
             Config::incluster().map_err(|error| format!("{needed_by} needs a pod's service account: {error}"))?;
         config.connect_timeout = Some(CONNECT_TIMEOUT);
         config.reset_reader_on_write = true;
-        let client = |read_timeout| {
+        let client = |deadline| {
             let mut config = config.clone();
-            config.read_timeout = Some(read_timeout);
-            Client::try_from(config).map_err(|error| format!("cannot create the Kubernetes client: {error}"))
+            config.read_timeout = Some(deadline);
+            transport::client(config, deadline).map_err(|error| format!("cannot create the Kubernetes client: {error}"))
         };
         metrics::describe_counter!(WATCH_ERRORS, "Failed lists and watches of the API server.");
+        metrics::describe_counter!(UNDECODABLE, "Times that an object was skipped because it does not decode.");
         Ok(Clients {
-            client: client(REQUEST_TIMEOUT)?,
-            watch_client: client(REQUEST_TIMEOUT + Duration::from_secs(cache::WATCH_SECONDS.into()))?,
+            client: client(CALL_DEADLINE)?,
+            watch_client: client(CALL_DEADLINE + Duration::from_secs(cache::WATCH_SECONDS.into()))?,
             namespace: config.default_namespace,
         })
     }

@@ -2,9 +2,14 @@
 
 pub(crate) mod cache;
 pub(crate) mod clients;
+pub(crate) mod decode;
+pub(crate) mod errors;
 pub(crate) mod pod;
 pub(crate) mod scaled;
 mod selector;
+#[cfg(test)]
+mod tests;
+pub(crate) mod transport;
 
 use crate::names;
 use cache::{Cache, Key};
@@ -32,7 +37,7 @@ pub(crate) fn name_of(object: &impl ResourceExt) -> Name {
 /// ScaledServices and pods, as last seen.
 pub struct Cluster {
     pub(crate) client: Client,
-    /// Has a longer read timeout than `client`.
+    /// For lists and watches. It has a longer deadline than `client`.
     pub(crate) watch_client: Client,
     /// The namespace of the activators and autoscalers.
     pub(crate) namespace: String,
@@ -65,7 +70,7 @@ impl Cluster {
 
     async fn watch(self: Arc<Self>) {
         tokio::select! {
-            () = self.scaled.watch(self.watch_client.clone(), |scaled| self.notify(&scaled.name)) => {}
+            () = self.scaled.watch(self.watch_client.clone(), |scaled| self.scaled_changed(scaled)) => {}
             () = self.pods.watch(self.watch_client.clone(), |pod| self.pod_changed(pod)) => {}
         }
     }
@@ -92,8 +97,16 @@ impl Cluster {
         self.subscribers.lock().iter().for_each(|changes| changes.add(service));
     }
 
+    fn scaled_changed(&self, scaled: &Scaled) {
+        self.notify(&scaled.name);
+        // Another ScaledService may have been refused what this one held.
+        scaled.held_keys().flat_map(|key| self.scaled.find(key)).for_each(|rival| self.notify(&rival.name));
+    }
+
     fn pod_changed(&self, pod: &PodInfo) {
-        self.services_of(pod).for_each(|scaled| self.notify(&scaled.name));
+        // Workloads are not watched, so a pod is the first sign that a missing one has been created.
+        let targeting = pod.workload_key().into_iter().flat_map(|key| self.scaled.find(key));
+        self.services_of(pod).chain(targeting).for_each(|scaled| self.notify(&scaled.name));
         if self.runs_as(pod, names::ACTIVATOR) {
             self.scaled.names().iter().for_each(|name| self.notify(name));
         } else if self.runs_as(pod, names::AUTOSCALER) {

@@ -100,6 +100,10 @@ impl PodInfo {
         labels.chain([None]).map(|label| Key::label(&self.name.namespace, label))
     }
 
+    pub(crate) fn workload_key(&self) -> Option<Key> {
+        self.workload.as_ref().map(|(kind, name)| Key::workload(&self.name.namespace, kind, name))
+    }
+
     pub(crate) fn is_serving(&self) -> bool {
         self.ready && !self.terminating && !self.ips.is_empty()
     }

@@ -12,6 +12,7 @@ use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
 use std::time::{Duration, Instant};
 
+pub(super) const UNAVAILABLE: &str = "TargetUnavailable";
 const TARGET: &str = "spec.scaleTargetRef";
 const SERVICE: &str = "spec.service.name";
 /// Far longer than a status write takes to come back through the watch.
@@ -79,7 +80,11 @@ async fn discover(context: &Context, target: &TargetRef) -> Result<String, Error
         true => client.list_api_group_resources(api_version).await,
         false => client.list_core_api_resources(api_version).await,
     };
-    let resources = found(listed)?.unwrap_or_default().resources;
+    let resources = match found(listed) {
+        Ok(listed) => listed.unwrap_or_default().resources,
+        Err(error) if code(&error) == Some(429) => return Err(error.into()),
+        Err(_) => return Err(unavailable(target).into()),
+    };
     let scalable = |name: &str| resources.iter().any(|resource| resource.name.strip_suffix("/scale") == Some(name));
     let resource = resources.iter().find(|resource| resource.kind == *kind && scalable(&resource.name));
     let problem = format!("{api_version} has no kind {kind} with a scale subresource");
@@ -96,9 +101,16 @@ async fn read_target(context: &Context, scaled: &Scaled, resource: &str) -> Resu
             let problem = format!("no permission to scale {resource}; add it to the chart value scaleTargets");
             Invalid::new("TargetForbidden", TARGET, problem)
         }
+        Err(error) if code(&error) == Some(503) => unavailable(target),
         Err(error) => return Err(error.into()),
     };
     Err(invalid.into())
+}
+
+/// Leaves out the error's text. That can differ each time, and each new status causes another pass.
+fn unavailable(target: &TargetRef) -> Invalid {
+    let problem = format!("the API {} is unavailable; see `kubectl get apiservices`", target.api_version);
+    Invalid::new(UNAVAILABLE, "spec.scaleTargetRef.apiVersion", problem)
 }
 
 /// Reserves the Service, the workload and an activator port, which it returns. A worker needs no port.

@@ -2,8 +2,9 @@
 
 use super::Context;
 use crate::cluster::cache::RETRY;
+use crate::cluster::errors::message;
 use crate::names;
-use kube_lease_manager::{LeaseManager, LeaseManagerBuilder, Result};
+use kube_lease_manager::{LeaseManager, LeaseManagerBuilder, LeaseManagerError, Result};
 use std::convert::Infallible;
 use std::sync::atomic::Ordering;
 
@@ -22,7 +23,7 @@ pub(super) async fn campaign(context: &Context, identity: &str) {
         let Err(error) = follow(context, identity).await;
         // Another replica may have taken over unseen.
         set_leading(context, false);
-        tracing::warn!(%error, "cannot read or renew the Lease");
+        tracing::warn!(error = describe(&error), "cannot read or renew the Lease");
         tokio::time::sleep(RETRY).await;
     }
 }
@@ -38,7 +39,7 @@ pub(super) async fn resign(context: &Context, identity: &str) {
     if context.leading.swap(false, Ordering::Relaxed)
         && let Err(error) = async { manager(context, identity).await?.release().await }.await
     {
-        tracing::warn!(%error, "cannot release the Lease; it will expire");
+        tracing::warn!(error = describe(&error), "cannot release the Lease; it will expire");
     }
 }
 
@@ -50,6 +51,10 @@ async fn manager(context: &Context, identity: &str) -> Result<LeaseManager> {
         .with_grace(RENEW_AHEAD_SECONDS)
         .build()
         .await
+}
+
+fn describe(error: &LeaseManagerError) -> String {
+    if let LeaseManagerError::KubeError(error) = error { message(error) } else { error.to_string() }
 }
 
 fn set_leading(context: &Context, leading: bool) {

@@ -14,22 +14,19 @@ mod release;
 mod scale;
 mod slices;
 mod status;
+mod workers;
 
 use crate::api::ScaledService;
-use crate::cluster::cache::{self, Cache, Key};
+use crate::cluster::cache::{Cache, Key};
 use crate::cluster::{Changes, Cluster, Name, name_of};
 use crate::ingress::sources::Sources;
 use crate::inject::{self, Injector};
 use crate::names;
 use crate::signals::{self, Sink};
 use crate::snapshots::{self, Reader};
-use futures::{StreamExt, stream};
 use kube::api::{Patch, PatchParams, PostParams};
 use kube::core::NamespaceResourceScope;
-use kube::runtime::controller::{self, Action, Controller};
 use kube::runtime::events::{Recorder, Reporter};
-use kube::runtime::reflector::{self, ObjectRef};
-use kube::runtime::{WatchStreamExt, watcher};
 use kube::{Api, Resource};
 use objects::{HpaInfo, ServiceInfo, SliceInfo};
 use parking_lot::Mutex;
@@ -50,10 +47,12 @@ use tokio_util::sync::CancellationToken;
 pub(crate) const ERRORS: &str = "zeroscale_kubernetes_reconcile_errors_total";
 /// Orders on their way from the autoscaler, which waits when they are not taken.
 const ORDERS_MAX: usize = 1024;
-/// Services that are reconciled at a time.
-const CONCURRENCY: u16 = 8;
-/// A conflict only means that a cache was a moment behind.
-const CONFLICT_RETRY: Duration = Duration::from_millis(200);
+/// Objects that are reconciled at a time.
+const CONCURRENCY: usize = 8;
+/// For all calls of one pass over one object. The next pass continues where it stopped.
+pub(crate) const PASS_DEADLINE: Duration = Duration::from_secs(30);
+/// The least and the most time until an object that was refused is checked again.
+const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
 
 /// What the controller is started with.
 pub struct Config {
@@ -75,6 +74,8 @@ pub struct Config {
 
 pub(crate) struct Context {
     pub(crate) cluster: Arc<Cluster>,
+    /// Whole, because a status write sends the object back.
+    objects: Cache<ScaledService>,
     pub(crate) services: Cache<ServiceInfo>,
     slices: Cache<SliceInfo>,
     pub(crate) hpas: Cache<HpaInfo>,
@@ -109,6 +110,7 @@ pub fn start(cluster: Arc<Cluster>, config: Config, mut tasks: JoinSet<()>, stop
     let world = snapshots::start(cluster.clone(), Reader::Autoscaler(signals.clone()), &mut tasks).world;
     let reporter = Reporter { controller: names::AUTOSCALER.to_owned(), instance: Some(config.pod.clone()) };
     let context = Arc::new(Context {
+        objects: Cache::default(),
         services: Cache::default(),
         slices: Cache::default(),
         hpas: Cache::default(),
@@ -124,7 +126,7 @@ pub fn start(cluster: Arc<Cluster>, config: Config, mut tasks: JoinSet<()>, stop
     let (orders, received) = mpsc::channel(ORDERS_MAX);
     tasks.spawn(context.clone().watch());
     tasks.spawn(scale::take_orders(context.clone(), received));
-    tasks.spawn(run(context.clone()));
+    tasks.spawn(workers::run(context.clone()));
     if config.ingress {
         let sources = Sources::watch(&context.cluster, &mut tasks);
         tasks.spawn(ingress::run(context.clone(), sources));
@@ -142,43 +144,10 @@ pub fn start(cluster: Arc<Cluster>, config: Config, mut tasks: JoinSet<()>, stop
     Platform { world, orders, ended }
 }
 
-async fn run(context: Arc<Context>) {
-    let (store, writer) = reflector::store();
-    let objects = watcher(Api::<ScaledService>::all(context.cluster.watch_client.clone()), cache::watcher_config())
-        .then(|event| async {
-            if event.is_err() {
-                tokio::time::sleep(cache::RETRY).await;
-            }
-            event
-        })
-        .modify(|object| object.metadata.managed_fields = None)
-        .reflect(writer)
-        .applied_objects()
-        // The controller would back off all its triggers after an error, orders included.
-        .filter(|object| std::future::ready(object.is_ok()));
-    let triggers = stream::unfold(context.clone(), |context| async move {
-        context.changes.wait().await;
-        let names = context.changes.take();
-        for deleted in names.iter().filter(|name| context.cluster.scaled.get(name).is_none()) {
-            context.progress.lock().remove(deleted);
-        }
-        Some((stream::iter(names), context))
-    });
-    Controller::for_stream(objects, store)
-        .with_config(controller::Config::default().concurrency(CONCURRENCY))
-        .reconcile_on(triggers.flatten().map(|name| ObjectRef::new(&name.name).within(&name.namespace)))
-        .run(reconcile::reconcile, retry, context)
-        .for_each(|_| std::future::ready(()))
-        .await;
-}
-
-fn retry(object: Arc<ScaledService>, error: &kube::Error, _: Arc<Context>) -> Action {
-    if matches!(code(error), Some(404 | 409)) {
-        return Action::requeue(CONFLICT_RETRY);
-    }
-    metrics::counter!(ERRORS).increment(1);
-    tracing::warn!(service = %name_of(&*object), %error, "reconcile failed");
-    Action::requeue(cache::RETRY)
+/// The pause for an object that has been failing `since` then. It doubles with each retry, and
+/// passes that other changes cause do not lengthen it.
+fn backoff(since: tokio::time::Instant) -> Duration {
+    since.elapsed().clamp(BACKOFF.0, BACKOFF.1)
 }
 
 impl Context {
@@ -186,6 +155,7 @@ impl Context {
         let client = || self.cluster.watch_client.clone();
         let changed = |key: Key| self.cluster.scaled.find(key).iter().for_each(|scaled| self.changes.add(&scaled.name));
         tokio::select! {
+            () = self.objects.watch(client(), |object| self.changes.add(&name_of(object))) => {}
             () = self.services.watch(client(), |service| changed(service.key())) => {}
             () = self.slices.watch(client(), |slice| changed(slice.service)) => {}
             () = self.hpas.watch(client(), |hpa| changed(hpa.target)) => {}
@@ -193,7 +163,8 @@ impl Context {
     }
 
     pub(crate) async fn synced(&self) {
-        tokio::join!(self.cluster.synced(), self.services.synced(), self.slices.synced(), self.hpas.synced());
+        let Context { cluster, objects, services, slices, hpas, .. } = self;
+        tokio::join!(cluster.synced(), objects.synced(), services.synced(), slices.synced(), hpas.synced());
     }
 
     fn is_leading(&self) -> bool {

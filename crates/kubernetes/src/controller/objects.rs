@@ -1,5 +1,6 @@
-//! What is kept of Services, EndpointSlices and HorizontalPodAutoscalers.
+//! What is kept of ScaledServices, Services, EndpointSlices and HorizontalPodAutoscalers.
 
+use crate::api::ScaledService;
 use crate::cluster::Name;
 use crate::cluster::cache::{Entry, Key};
 use crate::names;
@@ -13,6 +14,14 @@ pub(crate) const SERVICE_LABEL: &str = "kubernetes.io/service-name";
 pub(crate) const MANAGER_LABEL: &str = "endpointslice.kubernetes.io/managed-by";
 
 pub(super) type Labels = BTreeMap<String, String>;
+
+impl Entry for ScaledService {
+    type Object = ScaledService;
+
+    fn new(_: Name, object: ScaledService, _: Option<&ScaledService>) -> ScaledService {
+        object
+    }
+}
 
 #[derive(Debug, PartialEq)]
 pub(crate) struct ServiceInfo {

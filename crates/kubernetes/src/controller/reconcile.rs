@@ -6,12 +6,12 @@ use super::status::{self, Observed};
 use super::{Context, adopt, bind, code, release, scale, slices};
 use crate::api::{Binding, Invalid, RequestPath, Route, ScaledService};
 use crate::cluster::cache::Entry;
+use crate::cluster::errors::message;
 use crate::cluster::name_of;
 use crate::cluster::pod::PodInfo;
 use crate::cluster::scaled::Scaled;
 use crate::names::FINALIZER;
 use kube::ResourceExt;
-use kube::runtime::controller::Action;
 use policy::world::Path;
 use serde_json::json;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use tokio::net::TcpStream;
 
 /// Catches what no watch reports, such as a workload that is deleted at zero.
 const RESYNC: Duration = Duration::from_secs(600);
-/// Rechecks an invalid object, and pods that are not ready.
+/// Rechecks pods that are not ready.
 const SLOW_POLL: Duration = Duration::from_secs(3);
 /// Rechecks a handover that is under way.
 const FAST_POLL: Duration = Duration::from_secs(1);
@@ -28,15 +28,20 @@ const FAST_POLL: Duration = Duration::from_secs(1);
 pub(super) const PROXY_DELAY: Duration = Duration::from_secs(2);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
-pub(super) async fn reconcile(object: Arc<ScaledService>, context: Arc<Context>) -> kube::Result<Action> {
-    if !context.is_leading() {
-        return Ok(Action::await_change());
-    }
-    let scaled = Scaled::new(name_of(&*object), ScaledService::clone(&object), None);
+/// How a pass ended.
+#[derive(Clone, Copy)]
+pub(super) struct Outcome {
+    /// The longest time until the next pass.
+    pub(super) next: Duration,
+    /// The reason of `Ready=False`. Not every cause is watched, so the object must be checked again.
+    pub(super) refusal: Option<&'static str>,
+}
+
+pub(super) async fn reconcile(object: &ScaledService, context: &Context) -> kube::Result<Outcome> {
+    let scaled = Scaled::new(name_of(object), object.clone(), None);
     let (pods, activators) = (context.cluster.pods_of(&scaled), context.cluster.activators_of(&scaled));
-    let pass = Pass { context: &context, object: &object, scaled: &scaled, pods: &pods, activators: &activators };
-    let next = if scaled.deleting { pass.finalize().await } else { pass.apply().await };
-    next.map(Action::requeue)
+    let pass = Pass { context, object, scaled: &scaled, pods: &pods, activators: &activators };
+    if scaled.deleting { pass.finalize().await.map(|next| Outcome { next, refusal: None }) } else { pass.apply().await }
 }
 
 /// The inputs of one pass.
@@ -49,16 +54,16 @@ pub(super) struct Pass<'a> {
 }
 
 impl Pass<'_> {
-    /// Returns the time until the next pass.
-    async fn apply(&self) -> kube::Result<Duration> {
+    async fn apply(&self) -> kube::Result<Outcome> {
         let (replicas, invalid) = match bind::resolve(self.context, self.scaled).await {
             Ok((binding, replicas)) if self.scaled.binding.as_ref() == Some(&binding) && self.has_finalizer() => {
                 (Some(replicas), None)
             }
-            Ok((binding, _)) => return self.rebind(binding).await.map(|()| FAST_POLL),
+            Ok((binding, _)) => return self.rebind(binding).await.map(|()| Outcome { next: FAST_POLL, refusal: None }),
             Err(bind::Error::Invalid(invalid)) => (None, Some(invalid)),
             Err(bind::Error::Api(error)) => return Err(error),
         };
+        let is_unavailable = invalid.as_ref().is_some_and(|invalid| invalid.reason == bind::UNAVAILABLE);
         let mut observed = Observed { invalid, ..Observed::default() };
         let mut next = RESYNC;
         // After a bad edit the last valid binding keeps the service running.
@@ -73,19 +78,21 @@ impl Pass<'_> {
             match routed.and(scaled) {
                 Ok(wait) => next = wait,
                 Err(error) if matches!(code(&error), Some(400 | 403 | 422)) => {
-                    observed.invalid.get_or_insert(Invalid::new("WriteDenied", "spec", error.to_string()));
+                    observed.invalid.get_or_insert(Invalid::new("WriteDenied", "spec", message(&error)));
                 }
+                // The status must be written, and it names this cause.
+                Err(error) if code(&error) == Some(503) && is_unavailable => {}
                 Err(error) => return Err(error),
             }
             observed.order = self.context.progress(&self.scaled.name, |progress| progress.order.clone());
         }
-        if observed.invalid.is_some() || self.pods.iter().any(|pod| pod.started.is_some() && !pod.was_ready) {
+        if self.pods.iter().any(|pod| pod.started.is_some() && !pod.was_ready) {
             next = next.min(SLOW_POLL);
-        } else if observed.path.is_none() && self.scaled.route().is_some() {
+        } else if observed.invalid.is_none() && observed.path.is_none() && self.scaled.route().is_some() {
             next = FAST_POLL;
         }
         status::report(self, &observed).await?;
-        Ok(next)
+        Ok(Outcome { next, refusal: observed.invalid.map(|invalid| invalid.reason) })
     }
 
     /// Records a new binding. Nothing of the user's is changed before the

@@ -3,6 +3,7 @@
 use super::{Context, found, patch_params};
 use crate::api::{Binding, TargetRef};
 use crate::cluster::Name;
+use crate::cluster::errors::message;
 use crate::cluster::pod::{DELETION_COST, PodInfo};
 use crate::cluster::scaled::Scaled;
 use k8s_openapi::api::core::v1::Pod;
@@ -51,7 +52,7 @@ async fn wake(context: &Context, scaled: &Scaled, wanted: u32) {
     if let Some(binding) = &scaled.binding
         && let Err(error) = write(context, &scaled.name, binding, wanted.into()).await
     {
-        tracing::warn!(service = %scaled.name, %error, "wake-up failed; retrying");
+        tracing::warn!(service = %scaled.name, error = message(&error), "wake-up failed; retrying");
     }
     // The reconcile repeats a failed write, and corrects one that overtook a newer order.
     context.changes.add(&scaled.name);
@@ -96,7 +97,7 @@ pub(super) async fn mark_idle(context: &Context, order: &Order, pods: &[Arc<PodI
         let patch = json!({"metadata": {"annotations": {DELETION_COST: cost}}});
         // Any pod drains before it goes, so a failure must not hold up scaling.
         if let Err(error) = context.patch::<Pod>(&pod.name, patch).await {
-            tracing::warn!(pod = %pod.name, %error, "cannot set the deletion cost");
+            tracing::warn!(pod = %pod.name, error = message(&error), "cannot set the deletion cost");
         }
     }
 }

@@ -3,6 +3,7 @@
 use super::reconcile::Pass;
 use super::{Context, code, post_params};
 use crate::api::{Condition, Decision, Invalid, RequestPath, ScaledService, ScaledServiceStatus};
+use crate::cluster::errors;
 use crate::inject;
 use crate::signals::Health;
 use crate::view::{self, Stall};
@@ -76,7 +77,12 @@ pub(super) async fn record(context: &Context, object: &ObjectReference, event: &
     if let Err(error) = context.events.publish(event, object).await
         && code(&error) != Some(403)
     {
-        tracing::warn!(namespace = object.namespace, name = object.name, %error, "cannot publish an Event");
+        tracing::warn!(
+            namespace = object.namespace,
+            name = object.name,
+            error = errors::message(&error),
+            "cannot publish an Event"
+        );
     }
 }
 
@@ -134,11 +140,16 @@ fn ready(pass: &Pass<'_>, observed: &Observed) -> State {
 fn active(pass: &Pass<'_>, observed: &Observed, now: Timestamp) -> State {
     let is_worker = pass.scaled.route().is_none();
     let is_idle = observed.order.as_ref().map_or(pass.pods.is_empty(), |order| order.wanted == 0);
+    let is_stateful = pass.scaled.binding.as_ref().is_some_and(|binding| binding.target.kind == "StatefulSet");
+    let old_pod = pass.pods.iter().find(|pod| pod.terminating).filter(|_| is_stateful && !is_idle);
     match view::stall(pass.pods, pass.scaled.settings.revision.bounds.progress_deadline, now) {
         Some(Stall::Failed(TroubleKind::StartFailed, text)) => ("False", "StartFailed", text),
         Some(Stall::Failed(TroubleKind::StartTimeout, text)) => ("False", "StartTimeout", text),
         Some(Stall::Unschedulable(text)) => ("Unknown", "Unschedulable", text),
         None if pass.pods.iter().any(|pod| pod.is_serving()) => ("True", "Serving", "Pods are ready".to_owned()),
+        None if let Some(pod) = old_pod => {
+            ("Unknown", "Starting", format!("The StatefulSet waits until its old pod {} has stopped", pod.name.name))
+        }
         None if is_idle && is_worker => ("False", "Idle", "Scaled to zero until a trigger is active".to_owned()),
         None if is_worker => ("Unknown", "Starting", "No pod is ready yet".to_owned()),
         None if is_idle => ("False", "Idle", "Scaled to zero until the next request".to_owned()),

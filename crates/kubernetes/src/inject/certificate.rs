@@ -4,6 +4,7 @@
 //! which is served until every API server has had time to see the bundle.
 
 use crate::cluster::Cluster;
+use crate::cluster::errors::message;
 use crate::controller::post_params;
 use crate::names::WEBHOOK;
 use k8s_openapi::ByteString;
@@ -65,7 +66,8 @@ pub(super) async fn maintain(cluster: &Cluster, serve_with: impl Fn(TlsAcceptor)
         let pause = match sync(cluster).await.map(&serve_with) {
             Ok(()) => CHECK_EVERY,
             Err(error) => {
-                tracing::warn!(%error, "cannot update the webhook certificate");
+                let error = error.downcast_ref().map_or_else(|| error.to_string(), message);
+                tracing::warn!(error, "cannot update the webhook certificate");
                 RETRY
             }
         };

@@ -5,7 +5,9 @@
 use super::{Injector, certificate};
 use crate::api;
 use crate::cluster::Name;
-use crate::cluster::cache::{Entry, Key};
+use crate::cluster::cache::Entry;
+use crate::cluster::decode::without_managed_fields;
+use crate::cluster::errors::without_values;
 use crate::cluster::pod::PodInfo;
 use crate::controller::objects::ServiceInfo;
 use crate::controller::{Context, adopt};
@@ -20,7 +22,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use kube::api::DynamicObject;
 use kube::core::admission::{AdmissionRequest, AdmissionResponse, AdmissionReview};
-use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::sync::Arc;
 use tokio::net::TcpListener;
@@ -74,7 +76,7 @@ impl Webhook {
 
     fn review(&self, body: &[u8]) -> Result<Vec<u8>, BoxError> {
         let request: AdmissionRequest<DynamicObject> =
-            serde_json::from_slice::<AdmissionReview<_>>(body)?.try_into()?;
+            serde_json::from_str::<AdmissionReview<_>>(&without_managed_fields(body))?.try_into()?;
         let name = Name::new(request.namespace.as_deref().unwrap_or_default(), request.name.as_str());
         let object = serde_json::to_value(&request.object)?;
         let mutated = match request.kind.kind.as_str() {
@@ -95,11 +97,11 @@ impl Webhook {
     }
 
     fn pod(&self, name: Name, object: &Value) -> Result<Option<Value>, BoxError> {
-        let (context, pod) = (&self.context, PodInfo::new(name, Deserialize::deserialize(object)?, None));
+        let (context, pod) = (&self.context, PodInfo::new(name, decode(object)?, None));
         let bound = context.cluster.services_of(&pod).find_map(|scaled| Some((scaled.route()?.port.clone(), scaled)));
         // A workload that is applied with its ScaledService creates pods before the two are bound.
         let unbound = || {
-            let key = pod.workload.as_ref().map(|(kind, name)| Key::workload(&pod.name.namespace, kind, name))?;
+            let key = pod.workload_key()?;
             let scaled = context.cluster.scaled.find(key).pop();
             let scaled =
                 scaled.filter(|scaled| scaled.spec.is_scaled_by_keda() || context.hpas.find(key).is_empty())?;
@@ -116,7 +118,7 @@ impl Webhook {
     }
 
     fn service(&self, name: Name, object: &Value) -> Result<Option<Value>, BoxError> {
-        let service = ServiceInfo::new(name, Deserialize::deserialize(object)?, None);
+        let service = ServiceInfo::new(name, decode(object)?, None);
         let users = self.context.cluster.scaled.find(service.key());
         let is_managed =
             users.iter().any(|scaled| !scaled.deleting && scaled.held_keys().any(|key| key == service.key()));
@@ -126,4 +128,8 @@ impl Webhook {
             object
         }))
     }
+}
+
+fn decode<K: DeserializeOwned>(object: &Value) -> Result<K, String> {
+    K::deserialize(object).map_err(|error| format!("it does not decode: {}", without_values(&error)))
 }

@@ -1,9 +1,10 @@
 //! Triggers' credentials. All come from the ScaledService's own namespace.
 
 use crate::api::Binding;
+use crate::cluster::errors::message;
 use crate::controller::code;
 use crate::names;
-use k8s_openapi::api::core::v1::{ConfigMap, Container, EnvVar, PodTemplateSpec, Secret};
+use k8s_openapi::api::core::v1::{ConfigMap, Container, EnvVar, PodSpec, Secret};
 use kube::Client;
 use kube::api::GetParams;
 use kube::core::Request;
@@ -29,8 +30,7 @@ struct Object<T> {
 
 #[derive(Deserialize)]
 struct Workload {
-    #[serde(default)]
-    template: PodTemplateSpec,
+    template: Option<Object<Option<PodSpec>>>,
 }
 
 enum Error {
@@ -56,14 +56,13 @@ impl InNamespace {
         let (namespace, prefix) = (&self.namespace, if api.contains('/') { "apis" } else { "api" });
         let request = Request::new(format!("/{prefix}/{api}/namespaces/{namespace}/{resource}"));
         let request = request.get(name, &GetParams::default()).map_err(|error| failed(&error))?;
-        // Decoded here, because the client logs a body that it cannot decode.
-        match self.client.request_text(request).await {
-            Ok(json) => serde_json::from_str(&json).map(Some).map_err(|error| failed(&error)),
+        match self.client.request(request).await {
+            Ok(object) => Ok(Some(object)),
             Err(error) if code(&error) == Some(404) => Ok(None),
             Err(error) if code(&error) == Some(403) => Err(Error::Forbidden(format!(
                 "no permission to read {resource}/{name}; add {namespace} to the chart value triggers.credentials.namespaces"
             ))),
-            Err(error) => Err(failed(&error)),
+            Err(error) => Err(failed(&message(&error))),
         }
     }
 
@@ -117,7 +116,7 @@ impl Credentials for InNamespace {
         Box::pin(async move {
             let Binding { target, resource, .. } = &self.binding;
             let workload = self.get::<Object<Workload>>(&target.api_version, resource, &target.name).await?;
-            let pod = workload.and_then(|workload| workload.spec.template.spec).unwrap_or_default();
+            let pod = workload.and_then(|workload| workload.spec.template?.spec).unwrap_or_default();
             for container in pod.containers.iter().filter(|container| container.name != names::SIDECAR) {
                 if let Some(value) = self.variable_of(container, name).await? {
                     return Ok(Some(value));

@@ -1,6 +1,8 @@
 //! CPU and memory usage from the resource metrics API.
 
 use crate::api::thousandths;
+use crate::cluster::decode::Decoded;
+use crate::cluster::errors::message;
 use crate::cluster::pod::PodInfo;
 use crate::controller::code;
 use crate::names;
@@ -63,7 +65,7 @@ impl Resources {
 
 #[derive(Deserialize)]
 struct List {
-    items: Option<Vec<Item>>,
+    items: Option<Vec<Decoded<Item>>>,
 }
 
 #[derive(Deserialize)]
@@ -89,7 +91,7 @@ pub(super) async fn read(client: &Client, selector: &str, pods: &[Arc<PodInfo>])
     match client.request::<List>(request).await {
         Ok(list) => Ok(usage(pods, list)),
         Err(error) if code(&error) == Some(404) => Err("the cluster has no metrics API; install metrics-server".into()),
-        Err(error) => Err(format!("cannot read the metrics API: {error}")),
+        Err(error) => Err(format!("cannot read the metrics API: {}", message(&error))),
     }
 }
 
@@ -98,6 +100,7 @@ fn usage(pods: &[Arc<PodInfo>], list: List) -> Usage {
     let counts = |pod: &PodInfo, container: &str| pod.sidecar.is_none() || container != names::SIDECAR;
     let by_name: HashMap<&str, &PodInfo> = pods.iter().map(|pod| (&*pod.name.name, &**pod)).collect();
     let metrics = list.items.into_iter().flatten().filter_map(|item| {
+        let item = item.or_skip("PodMetrics")?;
         let pod = by_name.get(item.metadata.name.as_deref()?)?;
         let containers = item.containers.into_iter().flatten().filter(|container| counts(pod, &container.name));
         Some(PodMetrics {
@@ -154,8 +157,11 @@ mod tests {
             let containers = [used("app"), used("queue-proxy")];
             json!({"metadata": {"name": name}, "timestamp": "2026-01-01T00:00:00Z", "window": "15.012s", "containers": containers})
         };
-        let Usage { pods, metrics } =
-            usage(&[pod], from_value(json!({"items": [item("web-1"), item("canary")]})).unwrap());
+        let Usage { pods, metrics } = usage(
+            &[pod],
+            from_value(json!({"items": [{"timestamp": "9999-12-31T23:59:59Z"}, item("web-1"), item("canary")]}))
+                .unwrap(),
+        );
         assert_eq!(pods[0].request(hpa::Resource::Cpu, None), Ok(500));
         assert_eq!((pods[0].phase, pods[0].ready.unwrap().status), (Phase::Running, Some(true)));
         let usage = Quantities { cpu: Some(250), memory: Some(2_048_000) };

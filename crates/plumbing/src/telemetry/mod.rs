@@ -9,12 +9,12 @@ pub mod trace_context;
 use std::io::IsTerminal;
 use std::sync::OnceLock;
 pub use tracing::Level;
-use tracing_subscriber::filter::LevelFilter;
+use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Registry, fmt, reload};
 
-static LEVEL: OnceLock<reload::Handle<LevelFilter, Registry>> = OnceLock::new();
+static LEVEL: OnceLock<reload::Handle<Targets, Registry>> = OnceLock::new();
 
 /// How lines are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,7 +43,7 @@ pub fn install(format: Format, level: Level) {
     // Colours only for a person's eyes.
     let colours = std::io::stderr().is_terminal();
     let lines = fmt::layer().with_ansi(colours).with_writer(log_writer::stderr).with_target(false);
-    let (filter, handle) = reload::Layer::new(LevelFilter::from_level(level));
+    let (filter, handle) = reload::Layer::new(filter(level));
     let registry = tracing_subscriber::registry().with(filter);
     let installed = match format {
         Format::Text => registry.with(lines).try_init(),
@@ -57,6 +57,26 @@ pub fn install(format: Format, level: Level) {
 /// Changes the level of the log that [`install`] set up.
 pub fn set_level(level: Level) {
     if let Some(handle) = LEVEL.get() {
-        let _ = handle.reload(LevelFilter::from_level(level));
+        let _ = handle.reload(filter(level));
+    }
+}
+
+/// The kube crates log whole response bodies, which may hold Secrets, so they are silent at every
+/// level. Their errors reach our own code, which logs them.
+fn filter(level: Level) -> Targets {
+    Targets::new().with_default(level).with_target("kube_", LevelFilter::OFF)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_level_lets_the_kubernetes_client_log() {
+        let filter = filter(Level::TRACE);
+        for target in ["kube_client::client", "kube_runtime::watcher", "kube_lease_manager::state"] {
+            assert!(!filter.would_enable(target, &Level::ERROR), "{target}");
+        }
+        assert!(filter.would_enable("kubernetes::cluster", &Level::TRACE));
     }
 }

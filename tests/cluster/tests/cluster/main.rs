@@ -22,5 +22,6 @@ mod system {
     mod disruption;
     mod ingress;
     mod install;
+    mod isolation;
     mod size;
 }

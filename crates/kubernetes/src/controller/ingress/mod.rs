@@ -5,9 +5,10 @@ mod services;
 mod status;
 
 use super::status::{event, record};
-use super::{CONCURRENCY, Context, ERRORS, code, found, patch_params};
-use crate::cluster::Name;
+use super::{CONCURRENCY, Context, ERRORS, PASS_DEADLINE, backoff, code, found, patch_params};
 use crate::cluster::cache::{Key, RETRY};
+use crate::cluster::transport::within;
+use crate::cluster::{Name, errors};
 use crate::ingress::sources::{Id, Kind, Sources};
 use crate::ingress::table::{Table, Update};
 use crate::ingress::{ListenerId, Problem, fingerprint};
@@ -21,8 +22,8 @@ use serde_json::json;
 use status::Report;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
-use tokio::time::{MissedTickBehavior, interval, sleep};
+use std::time::Duration;
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
 /// Objects that are written before the table is updated again.
 const BATCH: usize = 64;
@@ -69,7 +70,7 @@ fn shared_service(sources: &Sources) -> Name {
 #[derive(Default)]
 struct Writer {
     queue: HashSet<Id>,
-    failed: HashSet<Id>,
+    failures: Failures,
     /// A hash of the problems that were last published as Events.
     warned: HashMap<Id, Key>,
     attached: HashMap<ListenerId, usize>,
@@ -80,7 +81,7 @@ struct Writer {
 impl Writer {
     fn enqueue(&mut self, sources: &Sources, table: &Table, update: Update, retry: bool) {
         if retry {
-            self.queue.extend(self.failed.drain());
+            self.queue.extend(self.failures.due());
         }
         if update.touched.contains(&Kind::Service.id(&shared_service(sources))) {
             self.queue.extend(sources.classes.names().iter().map(|name| Kind::GatewayClass.id(name)));
@@ -103,7 +104,9 @@ impl Writer {
         // Gateways go first, because their traffic waits for their Services.
         for id in self.queue.extract_if(|id| id.kind == Kind::Gateway).take(BATCH).collect::<Vec<_>>() {
             let error = self.services.apply(context, sources, &id.name, table.gateway(&id.name)).await.err();
-            self.failed.extend(error.as_ref().map(|_| id.clone()));
+            if error.is_some() {
+                self.failures.add(id.clone());
+            }
             let report =
                 table.gateway(&id.name).map(|gateway| status::gateway(&id.name, gateway, &self.attached, error));
             reports.extend(news(&mut self.warned, id, report));
@@ -123,15 +126,32 @@ impl Writer {
             news(&mut self.warned, id, report)
         });
         reports.extend(others.take(BATCH));
-        let writes = stream::iter(reports).map(|(id, report)| async move { (write(context, &id, report).await, id) });
-        let mut writes = writes.buffer_unordered(CONCURRENCY.into());
+        let writes = stream::iter(reports)
+            .map(|(id, report)| async move { (within(PASS_DEADLINE, write(context, &id, report)).await, id) });
+        let mut writes = writes.buffer_unordered(CONCURRENCY);
         while let Some((result, id)) = writes.next().await {
             if let Err(error) = result {
                 failed(&id.to_string(), &error);
                 self.warned.remove(&id);
-                self.failed.insert(id);
+                self.failures.add(id);
             }
         }
+        self.failures.0.retain(|id, (_, due)| due.is_some() || self.queue.contains(id));
+    }
+}
+
+/// Since when each object's writes have failed, and when to retry it, unless it is queued already.
+#[derive(Default)]
+struct Failures(HashMap<Id, (Instant, Option<Instant>)>);
+
+impl Failures {
+    fn add(&mut self, id: Id) {
+        let (since, due) = self.0.entry(id).or_insert((Instant::now(), None));
+        *due = Some(Instant::now() + backoff(*since));
+    }
+
+    fn due(&mut self) -> impl Iterator<Item = Id> {
+        self.0.iter_mut().filter_map(|(id, (_, due))| due.take_if(|due| *due <= Instant::now()).map(|_| id.clone()))
     }
 }
 
@@ -184,6 +204,6 @@ async fn write(context: &Context, id: &Id, report: Report) -> kube::Result<()> {
 fn failed(object: &str, error: &kube::Error) {
     if !matches!(code(error), Some(404 | 409)) {
         metrics::counter!(ERRORS).increment(1);
-        tracing::warn!(object, %error, "reconcile failed");
+        tracing::warn!(object, error = errors::message(error), "reconcile failed");
     }
 }

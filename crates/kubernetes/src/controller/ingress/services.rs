@@ -3,6 +3,7 @@
 use super::{failed, shared_service};
 use crate::cluster::Name;
 use crate::cluster::cache::Key;
+use crate::cluster::errors::message;
 use crate::controller::{Context, patch_params};
 use crate::ingress::Problem;
 use crate::ingress::gateway::Gateway;
@@ -59,8 +60,7 @@ impl Services {
         let api = context.api::<Service>(&gateway.service);
         if let Err(error) = api.patch(&gateway.service.name, &patch_params().force(), &Patch::Apply(desired)).await {
             failed(&format!("Service {}", gateway.service), &error);
-            let cause = if let kube::Error::Api(status) = &error { status.message.clone() } else { error.to_string() };
-            return Err(problem(format!("cannot write Service {}: {cause}", gateway.service)));
+            return Err(problem(format!("cannot write Service {}: {}", gateway.service, message(&error))));
         }
         self.0.insert(name.clone(), written);
         Ok(())

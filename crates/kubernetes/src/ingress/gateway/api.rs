@@ -1,8 +1,8 @@
 //! The fields of the Gateway API that we read.
 //!
 //! The `gateway-api` crate is built on an older `kube`. Here every field has a
-//! default and enumerations are strings, because one object from a newer
-//! release that did not decode would stop the watch of all of them.
+//! default and enumerations are strings, so that an object from a newer
+//! release gets a status instead of being skipped.
 
 use crate::cluster::Name;
 use crate::ingress::sources::Kind;

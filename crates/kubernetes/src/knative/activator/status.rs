@@ -4,6 +4,7 @@
 use super::{Config, replicas};
 use crate::cluster::Name;
 use crate::cluster::clients::Clients;
+use crate::cluster::errors::message;
 use crate::ingress::knative::publish::{Progress, States};
 use crate::ingress::sources::Kind;
 use crate::ingress::{Origin, fingerprint};
@@ -104,7 +105,7 @@ impl Writer {
             api.patch_status(&name.name, &PatchParams::default(), &patch)
                 .await
                 .map(drop)
-                .map_err(|error| error.to_string())
+                .map_err(|error| message(&error))
         };
         (name, written.await)
     }

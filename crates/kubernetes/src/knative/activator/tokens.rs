@@ -2,6 +2,7 @@
 //! activator allows no TokenReview, but every service account may read those keys.
 
 use crate::auth::Rejection;
+use crate::cluster::errors::message;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use kube::Client;
@@ -93,7 +94,10 @@ impl Issuer {
         *request.uri_mut() = http::Uri::from_static("/openid/v1/jwks");
         match self.client.request(request).await {
             Ok(keys) => *self.keys.write() = keys,
-            Err(error) => tracing::warn!(%error, "cannot read /openid/v1/jwks, which announcements are verified with"),
+            Err(error) => tracing::warn!(
+                error = message(&error),
+                "cannot read /openid/v1/jwks, which announcements are verified with"
+            ),
         }
     }
 }

@@ -3,11 +3,11 @@
 //! `kube-lease-manager` cannot share a Lease with client-go: it takes a released Lease for a held
 //! one, and writes without a resource version.
 
-use super::write::message;
 use super::{Config, address};
 use crate::cluster::Name;
 use crate::cluster::cache::{Cache, Entry, RETRY};
 use crate::cluster::clients::Clients;
+use crate::cluster::errors::message;
 use crate::controller::{code, post_params};
 use futures::future::join_all;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};

@@ -25,7 +25,7 @@ pub(super) const SERVICE_LABEL: &str = "serving.knative.dev/service";
 pub(super) const CONFIGURATION_LABEL: &str = "serving.knative.dev/configuration";
 pub(super) const REVISION_LABEL: &str = "serving.knative.dev/revision";
 
-/// One of Knative's objects. Any JSON is accepted, so an invalid object does not fail the watch.
+/// One of Knative's objects. An invalid one is kept with its error, so that it is not taken for missing.
 #[derive(PartialEq)]
 pub(super) struct Stored<T> {
     pub(super) parsed: Result<T, String>,
@@ -39,8 +39,7 @@ pub(super) struct Stored<T> {
 impl<T: Resource> Entry for Stored<T> {
     type Object = DynamicObject;
 
-    fn new(_: Name, mut object: DynamicObject, _: Option<&Self>) -> Self {
-        object.metadata.managed_fields = None;
+    fn new(_: Name, object: DynamicObject, _: Option<&Self>) -> Self {
         let mut owners = object.metadata.owner_references.iter().flatten();
         Stored {
             parsed: T::parse(&object).map_err(|error| format!("invalid {}: {error}", T::KIND.name)),

@@ -2,6 +2,7 @@
 
 use super::objects::{REVISION_LABEL, revision_key, target_key};
 use crate::cluster::cache::Key;
+use crate::cluster::errors::without_values;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use knative::annotations::{Reachability, keys};
 use knative::conditions::{Condition, Conditions, Truth};
@@ -174,7 +175,8 @@ impl From<Reference> for ObjectRef {
 }
 
 fn fields(object: &DynamicObject) -> Result<Fields, String> {
-    serde_path_to_error::deserialize(&object.data).map_err(|error| error.to_string())
+    serde_path_to_error::deserialize(&object.data)
+        .map_err(|error| format!("{}: {}", error.path(), without_values(error.inner())))
 }
 
 fn meta(object: &DynamicObject) -> Meta {

@@ -3,10 +3,12 @@
 
 use super::objects::{Family, Workload};
 use super::plan::{Inputs, Plan, plan};
-use super::write::{Writer, message};
+use super::write::Writer;
 use super::{Context, probe};
 use crate::cluster::Name;
-use crate::controller::{ERRORS, code};
+use crate::cluster::errors::message;
+use crate::cluster::transport::within;
+use crate::controller::{ERRORS, PASS_DEADLINE, code};
 use knative::pa::Write;
 use parking_lot::Mutex;
 use plumbing::runtime::clock;
@@ -151,7 +153,7 @@ impl Worker {
                 () = inbox.changed.notified() => {}
             }
         };
-        self.apply(&family, &plan).await?;
+        within(PASS_DEADLINE, self.apply(&family, &plan)).await?;
         drop(permit);
         if self.awaited.is_some() {
             return Ok(Some(CACHE_LAG_MAX));
@@ -254,7 +256,7 @@ impl Worker {
             return Ok(Some(PROBE_INTERVAL));
         }
         let Some((family, plan)) = self.plan(true) else { return Ok(None) };
-        self.apply(&family, &plan).await?;
+        within(PASS_DEADLINE, self.apply(&family, &plan)).await?;
         Ok(plan.recheck_after)
     }
 

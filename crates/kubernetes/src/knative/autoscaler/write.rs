@@ -2,6 +2,7 @@
 
 use super::objects::{Family, Stored, api_resource};
 use super::parse::Resource;
+use crate::cluster::decode::Decoded;
 use crate::controller::{code, post_params};
 use crate::names;
 use k8s_openapi::api::apps::v1::Deployment;
@@ -35,7 +36,7 @@ impl Writer<'_> {
             Write::Scale(_) => {
                 let patch = Patch::<()>::Json(serde_json::from_value(write.body(pa)).map_err(kube::Error::SerdeError)?);
                 let params = PatchParams { field_manager: Some(names::MANAGER.to_owned()), ..PatchParams::default() };
-                let api = Api::<Deployment>::namespaced(self.client.clone(), &pa.meta.namespace);
+                let api = Api::<Decoded<Deployment>>::namespaced(self.client.clone(), &pa.meta.namespace);
                 match api.patch_scale(&pa.spec.target.name, &params, &patch).await {
                     // Older releases grant access to the Deployment, but not to its scale.
                     Err(error) if code(&error) == Some(403) => {
@@ -72,9 +73,4 @@ impl Writer<'_> {
     fn api(&self, kind: Kind) -> Api<DynamicObject> {
         Api::namespaced_with(self.client.clone(), &self.family.pa().meta.namespace, &api_resource(kind))
     }
-}
-
-/// An error for the log. kube's own text repeats the API server's message in a dump of its status.
-pub(super) fn message(error: &kube::Error) -> String {
-    if let kube::Error::Api(status) = error { status.message.clone() } else { error.to_string() }
 }
