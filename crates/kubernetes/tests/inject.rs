@@ -52,6 +52,30 @@ fn readiness_is_announced_only_if_the_sidecar_can_check_it() {
 }
 
 #[test]
+fn liveness_and_startup_probes_keep_the_pods_original_grace_period() {
+    let probes = "          livenessProbe: {exec: {command: [x]}}
+          startupProbe: {exec: {command: [x]}, terminationGracePeriodSeconds: 7}
+      initContainers: [{name: helper, restartPolicy: Always, startupProbe: {exec: {command: [x]}}}]";
+    for (given, of_pod, of_probe) in [("null", 120, 30), ("30", 120, 30), ("5", 20, 5), ("0", 20, 1), ("120", 120, 120)]
+    {
+        let added = format!("{probes}\n      terminationGracePeriodSeconds: {given}\n      volumes:");
+        let text = SAMPLE.replace("      volumes:", &added);
+        let injected = pod(&text);
+        let grace = |path: &str| injected.pointer(&format!("{path}/terminationGracePeriodSeconds"))?.as_i64();
+        assert_eq!(grace(""), Some(of_pod));
+        assert_eq!(
+            [grace("/containers/1/livenessProbe"), grace("/initContainers/0/startupProbe")],
+            [Some(of_probe); 2]
+        );
+        assert_eq!(grace("/containers/1/startupProbe"), Some(7));
+        assert_eq!([grace("/containers/1/readinessProbe"), grace("/containers/0/startupProbe")], [None; 2]);
+        assert_eq!(pod(&inject(text.as_bytes()).unwrap()), injected);
+    }
+    let added_later = inject(SAMPLE.as_bytes()).unwrap().replace("readinessProbe", "livenessProbe");
+    assert_eq!(pod(&added_later)["containers"][1]["livenessProbe"]["terminationGracePeriodSeconds"], 30);
+}
+
+#[test]
 fn errors_name_the_field() {
     for (from, to, expected) in [
         ("containerConcurrency: 4", "containerConcurrency: four", "spec.containerConcurrency"),

@@ -124,12 +124,12 @@ impl Injector {
         containers.insert(0, self.container(self.env(&spec, app_port, service, settings, port)));
         let token = json!({"audience": names::AUDIENCE, "expirationSeconds": 86_400, "path": "token"});
         volumes.push(json!({"name": TOKEN_VOLUME, "projected": {"sources": [{"serviceAccountToken": token}]}}));
-        let grace = match spec.termination_grace_period_seconds {
-            None | Some(DEFAULT_GRACE_SECONDS) => {
-                (settings.revision.timeouts.total + settings.stop).as_secs().cast_signed()
-            }
-            Some(chosen) => chosen,
+        let extended = (settings.revision.timeouts.total + settings.stop).as_secs().cast_signed();
+        let original = match spec.termination_grace_period_seconds {
+            Some(ours) if is_injected(pod) && ours == extended => DEFAULT_GRACE_SECONDS,
+            given => given.unwrap_or(DEFAULT_GRACE_SECONDS),
         };
+        let grace = if original == DEFAULT_GRACE_SECONDS { extended } else { original };
         let changes = json!({
             "metadata": {"annotations": {
                 names::SIDECAR_ANNOTATION: summary(service, settings, port),
@@ -143,6 +143,7 @@ impl Injector {
         });
         let mut pod = pod.clone();
         json_patch::merge(&mut pod, &changes);
+        set_probe_grace(&mut pod["spec"], original);
         Ok(pod)
     }
 
@@ -215,6 +216,25 @@ impl Injector {
             },
             "volumeMounts": [{"name": TOKEN_VOLUME, "mountPath": TOKEN_FOLDER, "readOnly": true}],
         })
+    }
+}
+
+/// Gives the app's liveness and startup probes a grace period of their own. The kubelet would
+/// otherwise wait for the pod's, which we extend, before it restarts an app that hangs.
+fn set_probe_grace(spec: &mut Value, seconds: i64) {
+    for list in ["initContainers", "containers"] {
+        let containers = spec.get_mut(list).and_then(Value::as_array_mut).into_iter().flatten();
+        for container in containers.filter(|container| container["name"] != names::SIDECAR) {
+            for kind in ["livenessProbe", "startupProbe"] {
+                let probe = container.get_mut(kind).filter(|probe| probe.is_object());
+                if let Some(grace) = probe.map(|probe| &mut probe["terminationGracePeriodSeconds"])
+                    && grace.is_null()
+                {
+                    // A pod's may be 0, but the API server rejects that in a probe.
+                    *grace = seconds.max(1).into();
+                }
+            }
+        }
     }
 }
 

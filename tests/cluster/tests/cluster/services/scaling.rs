@@ -49,6 +49,26 @@ fn a_stateful_set_scales_too() {
 }
 
 #[test]
+fn an_app_that_ignores_term_keeps_its_probes_grace_period_and_is_named_while_it_blocks_a_stateful_set() {
+    let ns = Namespace::new("stubborn");
+    let probe = json!({"exec": {"command": ["busybox", "true"]}});
+    let mut app = App::new("web")
+        .container(json!({"command": ["busybox", "sleep", "1000"], "livenessProbe": probe}))
+        .workload(json!({"template": {"spec": {"terminationGracePeriodSeconds": 0}}}))
+        .scaled(json!({"scaleTargetRef": {"kind": "StatefulSet"}, "scaling": {"minScale": 1}}));
+    app.workload["kind"] = "StatefulSet".into();
+    ns.apply(&app.yaml());
+    until("the pod", || ns.pods("web").iter().any(|pod| pod["status"]["phase"] == "Running"));
+    let spec = ns.get("pods/web-0")["spec"].take();
+    assert_eq!(spec["terminationGracePeriodSeconds"], 20);
+    assert_eq!(spec["containers"][1]["livenessProbe"]["terminationGracePeriodSeconds"], 1);
+    request("DELETE", &path(&ns.0, "pods/web-0"), "").unwrap();
+    until("the old pod's name", || condition(&ns.get("scaledservices/web"), "Active").to_string().contains("web-0"));
+    // The namespace would outlast the test by the grace period.
+    ns.kubectl("delete statefulset/web pod/web-0 --force --grace-period 0 --ignore-not-found");
+}
+
+#[test]
 fn etcd_scales_by_its_grpc_calls() {
     let ns = Namespace::new("grpc");
     let urls = "--listen-client-urls=http://0.0.0.0:8080 --advertise-client-urls=http://web:80";
