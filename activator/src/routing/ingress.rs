@@ -1,15 +1,16 @@
 //! The routes and certificates of the ingress ports, compiled for lookup.
 
-use super::hosts::{HostMap, Names};
+use super::certificates::Certificates;
+use super::hosts::HostMap;
 use super::path;
 use super::rules::{LiveRule, RuleIndex};
 use http::StatusCode;
 use plumbing::message::head::bare_host;
 use plumbing::message::reason::Reason;
 use plumbing::message::view::RequestHead;
-use plumbing::net::tls::{self, CertifiedKey};
+use plumbing::net::tls::CertifiedKey;
 use plumbing::server::refuse::Refusal;
-use routes::{Certificate, Host, Listener, Port};
+use routes::{Host, Listener, Port};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -22,10 +23,8 @@ type LiveRules = HashMap<usize, Vec<Arc<LiveRule>>, foldhash::fast::RandomState>
 pub(crate) struct PortTable {
     pub(crate) spec: Arc<Port>,
     listeners: HostMap<HostMap<RuleIndex>>,
-    certificates: HostMap<Arc<CertifiedKey>>,
+    certificates: Certificates,
     rules: LiveRules,
-    /// By name: the pair seen last, and the last one that was valid.
-    keys: Names<(Arc<Certificate>, Option<Arc<CertifiedKey>>)>,
 }
 
 /// Compiles the ports that have changed.
@@ -48,29 +47,12 @@ impl PortTable {
         let mut rules = LiveRules::default();
         let listeners =
             spec.listeners.iter().map(|it| (it.host.clone(), index(it, &previous.rules, &mut rules))).collect();
-        let mut keys = Names::default();
-        let certificates = spec.certificates.iter().filter_map(|(host, pair)| {
-            let (_, key) = keys.entry(pair.name.clone()).or_insert_with(|| (pair.clone(), previous.load(pair)));
-            Some((host.clone(), key.clone()?))
-        });
-        PortTable { spec: spec.clone(), listeners, certificates: certificates.collect(), rules, keys }
-    }
-
-    /// Parses a changed pair, and falls back on this table's version of it.
-    fn load(&self, pair: &Arc<Certificate>) -> Option<Arc<CertifiedKey>> {
-        let (seen, valid) = self.keys.get(&pair.name).cloned().unzip();
-        let valid = valid.flatten();
-        if seen.as_ref() == Some(pair) {
-            return valid;
-        }
-        let parsed = tls::certified_key(&pair.chain, &pair.key).inspect_err(|error| {
-            tracing::error!(certificate = %pair.name, error, keeping_previous = valid.is_some(), "invalid certificate");
-        });
-        parsed.ok().or(valid)
+        let certificates = Certificates::new(&spec.certificates, &previous.certificates);
+        PortTable { spec: spec.clone(), listeners, certificates, rules }
     }
 
     pub(crate) fn certificate(&self, server_name: &str) -> Option<Arc<CertifiedKey>> {
-        self.certificates.covering(server_name.trim_end_matches('.')).next().cloned()
+        self.certificates.get(server_name.trim_end_matches('.'))
     }
 
     /// [`PortTable::find`] for a request that another port has passed on, under `host` if given.
@@ -100,7 +82,8 @@ impl PortTable {
         let listener = self.listeners.covering(host).next().ok_or_else(not_found)?;
         // Browsers reuse a connection for all hosts in its certificate; 421 makes them open another.
         if let Some(name) = server_name.map(|name| name.trim_end_matches('.')).filter(|name| *name != host)
-            && !self.listeners.covering(name).next().is_some_and(|other| std::ptr::eq(other, listener))
+            && (!self.listeners.covering(name).next().is_some_and(|other| std::ptr::eq(other, listener))
+                || self.certificates.is_misdirected(name, host))
         {
             let refusal = Refusal::because(Reason::NoRoute, "this connection was opened for another host");
             return Err(Box::new(refusal.with_status(StatusCode::MISDIRECTED_REQUEST)));

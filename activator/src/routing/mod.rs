@@ -1,5 +1,6 @@
 //! Finds where a request goes, in the route [`table`].
 
+mod certificates;
 pub(crate) mod filters;
 mod hosts;
 mod ingress;

@@ -5,6 +5,7 @@ pub mod client;
 mod current;
 pub mod names;
 mod pair;
+mod pem;
 mod plain;
 mod sni;
 #[cfg(test)]
@@ -12,7 +13,13 @@ mod tests;
 pub mod upstream;
 pub mod variables;
 
-pub use pair::certified_key;
+/// For the other crates of this workspace.
+#[doc(hidden)]
+pub mod internal {
+    pub use super::pem::dns_names;
+}
+
+pub use pem::certified_key;
 pub use rustls::sign::CertifiedKey;
 
 use crate::runtime::wheel::Wheel;

@@ -1,8 +1,6 @@
-//! Reads and parses a certificate and its key.
+//! Reads the files of a certificate and its key.
 
-use rustls::crypto::ring;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use super::certified_key;
 use rustls::sign::CertifiedKey;
 use std::fs::{self, Metadata};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -90,27 +88,6 @@ impl Files {
     pub(super) fn parse(self) -> Result<Arc<CertifiedKey>, String> {
         self.content.and_then(|(chain, key)| certified_key(&chain, &key))
     }
-}
-
-/// Parses a PEM certificate chain and its private key.
-///
-/// # Errors
-/// When either cannot be parsed, or they do not belong together.
-pub fn certified_key(chain: &[u8], key: &[u8]) -> Result<Arc<CertifiedKey>, String> {
-    if let Some((part, _)) = [("certificate", chain), ("key", key)].into_iter().find(|(_, pem)| pem.is_empty()) {
-        return Err(format!("there is no {part}: it is empty, missing or unreadable"));
-    }
-    let [chain, key] = [chain, key].map(|pem| pem.strip_prefix("\u{feff}".as_bytes()).unwrap_or(pem));
-    let chain: Vec<_> = CertificateDer::pem_slice_iter(chain)
-        .collect::<Result<_, _>>()
-        .map_err(|error| format!("the certificate cannot be read: {error}"))?;
-    if chain.is_empty() {
-        return Err("there is no certificate in its file".to_owned());
-    }
-    let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| format!("the key cannot be read: {error}"))?;
-    CertifiedKey::from_der(chain, key, &ring::default_provider())
-        .map(Arc::new)
-        .map_err(|error| format!("certificate and key do not make a pair: {error}"))
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, String> {
