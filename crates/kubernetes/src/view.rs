@@ -26,7 +26,9 @@ pub(crate) enum Stall {
 /// `None` while any pod may still become ready by itself.
 pub(crate) fn stall(pods: &[Arc<PodInfo>], start_timeout: Duration, now: Timestamp) -> Option<Stall> {
     let of_pod = |pod: &Arc<PodInfo>| {
-        let overdue = pod.started.is_some_and(|started| started + start_timeout < now);
+        // Adding the timeout to the start time would panic for one near the end of the range.
+        let age = pod.started.and_then(|started| Duration::try_from(now.duration_since(started)).ok());
+        let overdue = age > Some(start_timeout);
         if let Some(message) = &pod.unschedulable {
             Some(Stall::Unschedulable(format!("pod {} is unschedulable, requests wait: {message}", pod.name.name)))
         } else if let Some(failure) = pod.failure.as_ref().filter(|_| !pod.ready) {

@@ -80,6 +80,7 @@ fn requests_are_rejected_only_when_no_pod_can_start() {
     let cause = "container app cannot start: ImagePullBackOff".to_owned();
     assert_eq!(stall(&[&failing]), Some(Stall::Failed(TroubleKind::StartFailed, cause)));
     assert!(matches!(stall(&[&late]), Some(Stall::Failed(TroubleKind::StartTimeout, _))));
+    assert_eq!(stall(&[&json!({"status": {"startTime": "9999-12-30T22:00:00Z"}})]), None);
     assert!(matches!(stall(&[&pending]), Some(Stall::Unschedulable(_))));
     assert_eq!((stall(&[]), stall(&[&failing, &creating])), (None, None));
 }
