@@ -10,6 +10,8 @@ pub mod admission;
 pub mod body;
 pub mod client;
 pub mod config;
+#[doc(hidden)]
+pub mod internal;
 pub mod message;
 pub mod net;
 pub mod protocol;

@@ -1,5 +1,6 @@
 //! A request's total, first-byte and idle timeouts.
 
+use crate::body::upload::Upload;
 use crate::message::reason::Reason;
 use crate::runtime::wheel::{Sleep, Wheel};
 use policy::revision::Timeouts;
@@ -15,6 +16,8 @@ pub struct Deadlines {
     first_byte: Option<Instant>,
     idle: Option<std::time::Duration>,
     last_write: Instant,
+    /// Its progress restarts the idle timeout too.
+    pub(super) upload: Option<Upload>,
     sleep: Box<Sleep>,
 }
 
@@ -38,6 +41,7 @@ impl Deadlines {
             first_byte: timeouts.response_start.map(|span| began + span),
             idle: timeouts.idle,
             last_write: began,
+            upload: None,
             // The first poll moves it to the earliest deadline.
             sleep: timer.unwrap_or_else(|| Box::new(wheel.sleep_until(total))),
         }
@@ -79,7 +83,9 @@ impl Deadlines {
             if Pin::new(&mut *self.sleep).poll(cx).is_pending() {
                 return Poll::Pending;
             }
-            if due <= Instant::now() {
+            if let Some(read) = self.upload.as_ref().and_then(Upload::last_read).filter(|at| *at > self.last_write) {
+                self.last_write = read;
+            } else if due <= Instant::now() {
                 return Poll::Ready(reason);
             }
             self.sleep.reset(due);

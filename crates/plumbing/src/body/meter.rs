@@ -29,6 +29,10 @@ pub trait Meter: Send {
     /// The body's trailers have passed.
     fn trailers(&mut self, _fields: &HeaderMap) {}
 
+    /// Called before the end if the send timeout has passed.
+    #[doc(hidden)]
+    fn stalled(&mut self) {}
+
     /// Called once, when the body ends.
     fn ended(&mut self, how: Ended, at: Instant);
 }
@@ -43,6 +47,11 @@ impl<A: Meter, B: Meter + ?Sized> Meter for (A, Option<Box<B>>) {
     fn trailers(&mut self, fields: &HeaderMap) {
         self.0.trailers(fields);
         self.1.iter_mut().for_each(|second| second.trailers(fields));
+    }
+
+    fn stalled(&mut self) {
+        self.0.stalled();
+        self.1.iter_mut().for_each(|second| second.stalled());
     }
 
     fn ended(&mut self, how: Ended, at: Instant) {
@@ -85,6 +94,10 @@ impl Metered {
             Some(Err(_)) => self.end(Ended::Broken),
             None => self.end(Ended::Whole),
         }
+    }
+
+    pub(crate) fn stalled(&mut self) {
+        self.0.iter_mut().for_each(|meter| meter.stalled());
     }
 
     pub(crate) fn end(&mut self, how: Ended) {

@@ -1,19 +1,23 @@
 //! One body type for all requests and responses, with timeouts, metering and replay.
 
 pub mod deadline;
+pub(crate) mod held;
 pub mod incoming;
 pub mod meter;
 pub mod replay;
+pub(crate) mod upload;
 
 use crate::body::deadline::Deadlines;
 use crate::body::incoming::Incoming;
 use crate::body::meter::{Ended, Meter, Metered};
 use crate::body::replay::{ReplayBody, View};
+use crate::body::upload::Watched;
 use crate::client::Received;
 use crate::message::headers;
 use crate::message::reason::Reason;
 use crate::protocol::h1;
 use crate::protocol::http2;
+use crate::server::blocked_write::{BlockedWrite, Progress};
 use crate::server::downstream::Busy;
 use crate::server::grpc_status;
 use bytes::Bytes;
@@ -60,6 +64,7 @@ enum Kind {
     Empty,
     Full(Option<Bytes>),
     Incoming(Incoming),
+    Upload(Box<Watched>),
     Replay(View),
     Carried(Arc<Carried>),
 }
@@ -94,6 +99,30 @@ impl Body {
             None if self.is_end_stream() => Ended::Whole,
             None => Ended::Left,
         }
+    }
+
+    /// Called instead of polling the body while its last frame cannot be written. Ready when the
+    /// response must be abandoned: at the send timeout, or after one of the request's timeouts.
+    pub(crate) fn poll_blocked(
+        &mut self,
+        write: &mut BlockedWrite,
+        progress: Progress<'_>,
+        cx: &mut Context<'_>,
+    ) -> Poll<()> {
+        let client = self.busy.as_ref().map(|busy| &*busy.0);
+        if let (Kind::Carried(carried), Some(client)) = (&self.kind, client)
+            && carried.poll_cut(cx).is_ready()
+        {
+            return write.poll_overdue(client, cx);
+        }
+        std::task::ready!(write.poll_stalled(client, progress, cx));
+        self.meter.stalled();
+        Poll::Ready(())
+    }
+
+    /// True for the body of a response that we generated.
+    pub(crate) fn is_in_memory(&self) -> bool {
+        matches!(self.kind, Kind::Full(_))
     }
 
     /// An empty body.
@@ -233,6 +262,16 @@ impl Carried {
         }
     }
 
+    /// Ready once a timeout has cut the body off.
+    fn poll_cut(&self, cx: &Context<'_>) -> Poll<()> {
+        let mut state = self.state.lock();
+        if state.cut.is_some() {
+            return Poll::Ready(());
+        }
+        state.reader = Some(cx.waker().clone());
+        Poll::Pending
+    }
+
     /// The reader is gone.
     fn abandon(&self) {
         let load = self.state.lock().load.take();
@@ -259,6 +298,7 @@ impl HttpBody for Body {
             Kind::Empty => Poll::Ready(None),
             Kind::Full(bytes) => Poll::Ready(bytes.take().map(|bytes| Ok(Frame::data(bytes)))),
             Kind::Incoming(incoming) => Pin::new(incoming).poll_frame(cx),
+            Kind::Upload(upload) => upload.poll_frame(cx),
             Kind::Replay(view) => view.poll_frame(cx),
             Kind::Carried(carried) => carried.poll_frame(cx),
         };
@@ -274,6 +314,7 @@ impl HttpBody for Body {
             Kind::Empty => true,
             Kind::Full(bytes) => bytes.is_none(),
             Kind::Incoming(incoming) => incoming.is_end_stream(),
+            Kind::Upload(upload) => upload.incoming.is_end_stream(),
             Kind::Replay(view) => view.is_end_stream(),
             Kind::Carried(carried) => {
                 let state = carried.state.lock();
@@ -287,6 +328,7 @@ impl HttpBody for Body {
             Kind::Empty => SizeHint::with_exact(0),
             Kind::Full(bytes) => SizeHint::with_exact(bytes.as_ref().map_or(0, |bytes| bytes.len() as u64)),
             Kind::Incoming(incoming) => incoming.size_hint(),
+            Kind::Upload(upload) => upload.incoming.size_hint(),
             Kind::Replay(view) => view.size_hint(),
             Kind::Carried(carried) => {
                 let state = carried.state.lock();

@@ -3,14 +3,16 @@
 //! The body is also read while the request is queued, because on HTTP/1 only reading reveals a
 //! disconnect.
 
+use crate::admission::budget::Budget;
+use crate::admission::memory;
 use crate::body::incoming::Incoming;
 use crate::body::{Body, BodyError};
+use crate::protocol::h1;
 use bytes::Bytes;
 use http::HeaderMap;
 use http_body::{Body as HttpBody, Frame, SizeHint};
 use parking_lot::Mutex;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::task::{Context, Poll};
 
@@ -27,44 +29,22 @@ static RETRY_BUDGET: LazyLock<PrefixBudget> = LazyLock::new(|| PrefixBudget::new
 
 /// A memory budget for buffered bodies. Clones share it.
 #[derive(Clone, Debug)]
-pub struct PrefixBudget {
-    used: Arc<AtomicUsize>,
-    bytes_max: usize,
-    /// The parent budget.
-    whole: Option<Arc<PrefixBudget>>,
-}
+pub struct PrefixBudget(pub(crate) Arc<Budget>);
 
 impl PrefixBudget {
     /// A budget of `bytes_max` bytes.
     pub fn new(bytes_max: usize) -> PrefixBudget {
-        PrefixBudget { used: Arc::default(), bytes_max, whole: None }
+        PrefixBudget(Arc::new(Budget::new(bytes_max)))
     }
 
     /// A child budget, whose usage also counts against this one.
     pub fn part(&self, bytes_max: usize) -> PrefixBudget {
-        PrefixBudget { used: Arc::default(), bytes_max, whole: Some(Arc::new(self.clone())) }
+        PrefixBudget(self.0.part(bytes_max))
     }
 
     /// Bytes in use.
     pub fn used(&self) -> usize {
-        self.used.load(Ordering::Relaxed)
-    }
-
-    fn take(&self, bytes: usize) -> bool {
-        let before = self.used.fetch_add(bytes, Ordering::Relaxed);
-        let fits = before.saturating_add(bytes) <= self.bytes_max;
-        if fits && self.whole.as_ref().is_none_or(|whole| whole.take(bytes)) {
-            return true;
-        }
-        self.used.fetch_sub(bytes, Ordering::Relaxed);
-        false
-    }
-
-    fn give(&self, bytes: usize) {
-        self.used.fetch_sub(bytes, Ordering::Relaxed);
-        if let Some(whole) = &self.whole {
-            whole.give(bytes);
-        }
+        self.0.used()
     }
 }
 
@@ -93,16 +73,18 @@ struct State {
     bytes_max: usize,
     trailers: Option<HeaderMap>,
     ended: bool,
+    /// The source failed. Polling it again might report a normal end.
+    failed: bool,
     /// Unbuffered data has been sent, so replay is impossible.
     spilled: bool,
-    /// The body is complete but exceeds the budget, so the request must not queue.
+    /// The buffered data exceeds the budget, so the request must not queue.
     unpaid: bool,
     /// Identifies the only view that may read.
     turn: u64,
     /// The frame that this view reads next.
     next: usize,
     hint: SizeHint,
-    budget: PrefixBudget,
+    budget: Arc<Budget>,
 }
 
 impl Drop for State {
@@ -114,15 +96,19 @@ impl Drop for State {
 impl ReplayBody {
     /// Keeps the beginning of `source`.
     pub fn new(source: Incoming, budget: &PrefixBudget) -> ReplayBody {
+        ReplayBody::within(Body::incoming(source), &budget.0)
+    }
+
+    pub(crate) fn within(source: Body, budget: &Arc<Budget>) -> ReplayBody {
         let mut state = State::empty(budget);
-        (state.hint, state.source) = (source.size_hint(), Some(Body::incoming(source)));
+        (state.hint, state.source) = (source.size_hint(), Some(source));
         ReplayBody::of(state)
     }
 
     /// Buffers up to `bytes_max` of a body as it is sent. `None` if it is empty.
     pub fn for_retry(source: Body, bytes_max: usize) -> Option<ReplayBody> {
         (!source.is_end_stream()).then(|| {
-            let mut state = State::empty(&RETRY_BUDGET);
+            let mut state = State::empty(&RETRY_BUDGET.0);
             (state.hint, state.source, state.bytes_max) = (source.size_hint(), Some(source), bytes_max);
             ReplayBody::of(state)
         })
@@ -135,9 +121,9 @@ impl ReplayBody {
 
     /// From a complete body that fits the prefix.
     pub fn whole(bytes: Bytes, budget: &PrefixBudget) -> ReplayBody {
-        let mut state = State::empty(budget);
+        let mut state = State::empty(&budget.0);
         (state.hint, state.ended) = (SizeHint::with_exact(bytes.len() as u64), true);
-        state.unpaid = !state.keep(bytes);
+        state.keep(&bytes, 0);
         ReplayBody::of(state)
     }
 
@@ -150,35 +136,42 @@ impl ReplayBody {
         let mut state = self.shared.lock();
         debug_assert_eq!(state.kept_bytes, 0, "nothing is kept yet");
         if state.kept_bytes == 0 {
-            state.budget = budget.clone();
+            state.budget = budget.0.clone();
         }
     }
 
     /// Reads ahead. Ready once nothing more is to be read for now; an error
     /// means that the client is gone.
     pub fn poll_fill(&self, cx: &mut Context<'_>) -> Poll<Result<Filled, BodyError>> {
+        self.poll_fill_within(cx, |_| {})
+    }
+
+    /// [`ReplayBody::poll_fill`], which tells `limit_reads` before each read how much more it wants.
+    pub(super) fn poll_fill_within(
+        &self,
+        cx: &mut Context<'_>,
+        limit_reads: impl Fn(usize),
+    ) -> Poll<Result<Filled, BodyError>> {
         let mut state = self.shared.lock();
         if state.unpaid {
             return Poll::Ready(Ok(Filled::NoMemory));
         }
-        loop {
-            if state.ended {
-                return Poll::Ready(Ok(Filled::Whole));
+        // Copied and joined, because each frame would pin a read buffer and may hold a single byte.
+        let (mut read, had_trailers) = (Vec::new(), state.trailers.is_some());
+        let filled = loop {
+            let wanted = PREFIX_BYTES_MAX.saturating_sub(state.kept_bytes + read.len());
+            if state.ended || wanted == 0 {
+                break Poll::Ready(Ok(if state.ended { Filled::Whole } else { Filled::Prefix }));
             }
-            if state.kept_bytes >= PREFIX_BYTES_MAX {
-                return Poll::Ready(Ok(Filled::Prefix));
+            limit_reads(wanted);
+            match state.poll_source(cx) {
+                Poll::Pending => break Poll::Pending,
+                Poll::Ready(frame) => read.extend_from_slice(&frame?.unwrap_or_default()),
             }
-            let frame = match state.poll_source(cx) {
-                Poll::Pending => return Poll::Pending,
-                Poll::Ready(frame) => frame?,
-            };
-            // Copy, so that the much larger read buffer is not pinned.
-            if let Some(bytes) = frame
-                && !state.keep(Bytes::copy_from_slice(&bytes))
-            {
-                return Poll::Ready(Ok(Filled::NoMemory));
-            }
-        }
+        };
+        let trailers = state.trailers.as_ref().filter(|_| !had_trailers).map_or(0, memory::of_fields);
+        state.keep(&read, trailers);
+        if state.unpaid { Poll::Ready(Ok(Filled::NoMemory)) } else { filled }
     }
 
     /// True if the whole body is known to fit the prefix.
@@ -201,7 +194,7 @@ impl ReplayBody {
 }
 
 impl State {
-    fn empty(budget: &PrefixBudget) -> State {
+    fn empty(budget: &Arc<Budget>) -> State {
         State {
             source: None,
             frames: Vec::new(),
@@ -210,6 +203,7 @@ impl State {
             next: 0,
             trailers: None,
             ended: false,
+            failed: false,
             spilled: false,
             unpaid: false,
             turn: 0,
@@ -220,6 +214,9 @@ impl State {
 
     /// The next data of the source; `None` at its end.
     fn poll_source(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Bytes>, BodyError>> {
+        if self.failed {
+            return Poll::Ready(Err(h1::BodyError::Truncated.into()));
+        }
         loop {
             let Some(source) = &mut self.source else {
                 self.ended = true;
@@ -227,7 +224,10 @@ impl State {
             };
             match Pin::new(source).poll_frame(cx) {
                 Poll::Pending => return Poll::Pending,
-                Poll::Ready(Some(Err(error))) => return Poll::Ready(Err(error)),
+                Poll::Ready(Some(Err(error))) => {
+                    self.failed = true;
+                    return Poll::Ready(Err(error));
+                }
                 Poll::Ready(None) => self.source = None,
                 Poll::Ready(Some(Ok(frame))) => match frame.into_data() {
                     Ok(bytes) => {
@@ -243,15 +243,18 @@ impl State {
         }
     }
 
-    fn keep(&mut self, bytes: Bytes) -> bool {
-        if !self.budget.take(bytes.len()) {
-            // The data has been read, so keep it and report the exhausted budget.
-            self.frames.push(bytes);
-            return false;
+    /// Buffers data that no view has read, and pays for it and for `more` bytes.
+    fn keep(&mut self, data: &[u8], more: usize) {
+        if !data.is_empty() {
+            let unread = if self.frames.len() > self.next { self.frames.pop() } else { None };
+            self.frames.push([unread.as_deref().unwrap_or_default(), data].concat().into());
         }
-        self.kept_bytes += bytes.len();
-        self.frames.push(bytes);
-        true
+        match data.len() + more {
+            0 => {}
+            bytes if self.budget.take(bytes) => self.kept_bytes += bytes,
+            // The data has been read, so it is kept although the budget is used up.
+            _ => self.unpaid = true,
+        }
     }
 
     /// Buffers a frame that is being sent, or gives up on replay.
@@ -297,10 +300,7 @@ impl View {
         }
         let frame = if state.ended { Ok(None) } else { std::task::ready!(state.poll_source(cx)) };
         match frame {
-            Err(error) => {
-                self.done = true;
-                Poll::Ready(Some(Err(error)))
-            }
+            Err(error) => Poll::Ready(Some(Err(error))),
             Ok(Some(bytes)) => {
                 state.record(&bytes);
                 Poll::Ready(Some(Ok(Frame::data(bytes))))
@@ -325,18 +325,6 @@ impl View {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_part_counts_in_the_whole_and_neither_goes_beyond_its_limit() {
-        let whole = PrefixBudget::new(10);
-        let (a, b) = (whole.part(6), whole.part(6));
-        assert!(a.take(6) && !a.take(1), "the part is used up");
-        assert!(!b.take(5) && b.take(4), "so is the whole");
-        assert_eq!((a.used(), b.used(), whole.used()), (6, 4, 10));
-        a.give(6);
-        b.give(4);
-        assert_eq!((a.used(), b.used(), whole.used()), (0, 0, 0));
-    }
 
     #[tokio::test]
     async fn a_body_beyond_the_budget_is_sent_exactly_once() {

@@ -15,8 +15,9 @@ use http::{HeaderMap, Request, Response, StatusCode, Version};
 use http_body::Body as _;
 use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::future::Future;
+use std::future::{Future, poll_fn};
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::sync::{Arc, Weak};
 use std::task::{Wake, Waker};
 use std::time::Duration;
@@ -111,8 +112,14 @@ impl Http1 {
     ) -> Result<Response<Received>, SendError> {
         *request.version_mut() = Version::HTTP_11;
         let is_empty = request.body().is_end_stream();
+        let most = request.body().size_hint().upper();
+        if !is_empty && most == Some(0) {
+            // The head alone would be a complete request, but its HTTP/2 stream may still fail.
+            let end = poll_fn(|cx| Pin::new(request.body_mut()).poll_frame(cx)).await;
+            end.transpose().map_err(|error| SendError::Broken { error: error.to_string(), at: Break::RequestBody })?;
+        }
         let expects = request.headers().contains_key(EXPECT);
-        let is_short = request.body().size_hint().upper().is_some_and(|bytes| bytes <= PREFIX_BYTES_MAX as u64);
+        let is_short = most.is_some_and(|bytes| bytes <= PREFIX_BYTES_MAX as u64);
         let may_fill_window = !address.ip().is_loopback() && (!is_short || request.headers().contains_key(UPGRADE));
         let tls = request.extensions().get::<Arc<UpstreamTls>>().cloned();
         let mut outgoing = Outgoing::from(request);

@@ -7,14 +7,14 @@ use crate::body::Body;
 use crate::body::replay::ReplayBody;
 use crate::protocol::h1::limits::{HEAD_TOO_LARGE, INTERIM_MAX};
 use crate::protocol::h1::{Break, Hold};
-use crate::protocol::http2::{Error, Incoming, Pipe, Reason, Receiving, Unprocessed, for_server};
+use crate::protocol::http2::{Error, Incoming, Pipe, Reason, Receiving, Stopped, Unprocessed, for_server};
 use crate::server::grpc_status;
 use http::header::{CONTENT_LENGTH, EXPECT};
 use http::{Method, Request, Response, StatusCode, Version, request};
 use http_body::Body as _;
 use std::future::poll_fn;
 use std::net::SocketAddr;
-use std::pin::Pin;
+use std::task::Poll;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -63,7 +63,8 @@ impl Http2 {
                             body.iter().for_each(ReplayBody::commit);
                             return Ok(response.map(|body| Received::http2(body, stream)));
                         }
-                        Err(failed) => failed,
+                        Err(Failure::Body) => return Err(broken("the request body failed", Break::RequestBody)),
+                        Err(Failure::Stream(error, unprocessed)) => (error, unprocessed),
                     }
                 }
                 Err(error) => {
@@ -99,6 +100,13 @@ fn broken(error: impl ToString, at: Break) -> SendError {
     SendError::Broken { error: error.to_string(), at }
 }
 
+/// Why a stream got no response.
+enum Failure {
+    /// The request body failed, which is not the server's fault.
+    Body,
+    Stream(Error, Option<Unprocessed>),
+}
+
 /// Sends the body and waits for the response head. The rest of the body, if
 /// any, is sent by a task of its own.
 async fn response(
@@ -106,7 +114,7 @@ async fn response(
     mut pipe: Option<Pipe>,
     request: &request::Parts,
     send_options: &mut SendOptions,
-) -> Result<Response<Incoming>, (Error, Option<Unprocessed>)> {
+) -> Result<Response<Incoming>, Failure> {
     let mut interims = 0;
     let head = poll_fn(|cx| {
         let head = receiving.poll_response(cx);
@@ -119,13 +127,18 @@ async fn response(
                 pass_on(client, request.headers.contains_key(EXPECT), interim.status, interim.fields);
             }
         }
-        if head.is_pending() && !send_options.hold.is_held(cx) {
-            pipe.take_if(|pipe| Pin::new(pipe).poll(cx).is_ready());
+        if head.is_pending()
+            && !send_options.hold.is_held(cx)
+            && let Some(Poll::Ready(sent)) = pipe.as_mut().map(|pipe| pipe.poll_all(cx))
+        {
+            pipe = None;
+            if matches!(sent, Err(Stopped::Body(_))) {
+                return Poll::Ready(Err(Failure::Body));
+            }
         }
-        head
+        head.map_err(|error| Failure::Stream(error, receiving.unprocessed()))
     })
-    .await;
-    let head = head.map_err(|error| (error, receiving.unprocessed()))?;
+    .await?;
     // A held body stays unread if the server has turned the request down.
     if let Some(pipe) = pipe.filter(|_| matches!(send_options.hold, Hold::No) || head.status.is_success()) {
         tokio::spawn(pipe);

@@ -1,5 +1,6 @@
 //! Flags for the headers that matter to a proxy. One pass over a head replaces some forty hash lookups.
 
+use super::spelling;
 use http::header::HeaderMap;
 
 /// The kinds of significant header in a head.
@@ -31,6 +32,8 @@ impl HeaderFlags {
     pub const EXPECT: HeaderFlags = HeaderFlags(1 << 9);
     /// `TE`.
     pub const TE: HeaderFlags = HeaderFlags(1 << 10);
+    /// A forwarding header spelled with an underscore.
+    pub(crate) const DISGUISED: HeaderFlags = HeaderFlags(1 << 11);
 
     /// Looks at each field once.
     pub fn of(fields: &HeaderMap) -> HeaderFlags {
@@ -117,5 +120,9 @@ pub(crate) fn mark(name: &[u8]) -> HeaderFlags {
         29 => &[(b"knative-serving-default-route", HeaderFlags::ROUTE.0)],
         _ => &[],
     };
-    group.iter().find(|(known, _)| is(known, name)).map_or(HeaderFlags::NONE, |(_, mark)| HeaderFlags(*mark))
+    match group.iter().find(|(known, _)| is(known, name)) {
+        Some((_, mark)) => HeaderFlags(*mark),
+        None if spelling::is_disguised(name) => HeaderFlags::DISGUISED,
+        None => HeaderFlags::NONE,
+    }
 }

@@ -1,8 +1,9 @@
 //! Header names, and how headers change at each hop. [`receive`] enforces header trust.
 
 use crate::message::flags::HeaderFlags;
-use crate::message::forwarded;
 use crate::message::trust::Trust;
+use crate::message::view::Headers;
+use crate::message::{forwarded, spelling};
 use bytes::Bytes;
 use http::header::{self, HeaderMap, HeaderName, HeaderValue};
 use http_body::Frame;
@@ -96,6 +97,9 @@ pub fn receive(fields: &mut HeaderMap, peer: IpAddr, trust: &Trust) -> HeaderFla
         for name in [&X_FORWARDED_FOR, &X_FORWARDED_HOST, &X_FORWARDED_PROTO, &X_FORWARDED_BY, &header::FORWARDED] {
             fields.remove(name);
         }
+    }
+    if marks.have(HeaderFlags::DISGUISED) {
+        fields.remove_headers(spelling::is_disguised);
     }
     marks
 }
@@ -218,6 +222,16 @@ fn has_token(value: &HeaderValue, token: &str) -> bool {
 /// The sidecar's changes towards the app. [`crate::message::target::to_app`] restores the host. `marks`
 /// must be a superset of the head's flags.
 pub fn to_app(fields: &mut HeaderMap, marks: HeaderFlags, peer: IpAddr, compat: Compat) {
+    to_app_without_peer(fields, marks, compat);
+    match (marks.have(HeaderFlags::ORIGIN), peer_line(peer)) {
+        (false, Some(line)) => _ = fields.append(X_FORWARDED_FOR, line),
+        _ => forwarded_for(fields, peer),
+    }
+}
+
+/// [`to_app`] without adding the peer to `X-Forwarded-For`.
+#[inline]
+pub(crate) fn to_app_without_peer(fields: &mut HeaderMap, marks: HeaderFlags, compat: Compat) {
     if marks.have(HeaderFlags::ORIGIN) {
         forwarded::add(fields, compat);
     }
@@ -232,10 +246,6 @@ pub fn to_app(fields: &mut HeaderMap, marks: HeaderFlags, peer: IpAddr, compat: 
         fields.remove(SERVING_NAMESPACE);
     }
     strip(fields, marks);
-    match (marks.have(HeaderFlags::ORIGIN), peer_line(peer)) {
-        (false, Some(line)) => _ = fields.append(X_FORWARDED_FOR, line),
-        _ => forwarded_for(fields, peer),
-    }
 }
 
 /// What the activator changes on the way to a pod.
@@ -259,6 +269,8 @@ pub fn before_routing(fields: &mut HeaderMap, peer: IpAddr, host: Option<HeaderV
         fields.remove(OFFER);
         fields.remove(HANDBACK);
     }
+    // First, so that `Connection` cannot name a header that we add.
+    strip(fields, marks);
     if fields.get(ORIGINAL_HOST).is_none_or(|host| host.is_empty()) {
         // Set even if it is empty, as in Knative.
         fields.insert(ORIGINAL_HOST, host.unwrap_or(HeaderValue::from_static("")));
@@ -267,7 +279,6 @@ pub fn before_routing(fields: &mut HeaderMap, peer: IpAddr, host: Option<HeaderV
     if marks.have(HeaderFlags::EXPECT) {
         fields.remove(header::EXPECT);
     }
-    strip(fields, marks);
     forwarded_for(fields, peer);
     fields.insert(PROXY_REQUEST, HeaderValue::from_static("activator"));
 }

@@ -1,5 +1,6 @@
 //! Where a request goes on the next hop: request target, host, version.
 
+use crate::admission::memory::HeadCharge;
 use crate::message::headers::ORIGINAL_HOST;
 use bytes::Bytes;
 use http::header::{COOKIE, HOST, HeaderMap, HeaderValue};
@@ -20,12 +21,18 @@ impl AsItCame {
         parts.extensions.get::<AsItCame>().and_then(|target| std::str::from_utf8(&target.0).ok())
     }
 
-    /// Leaves nothing else among the extensions: they are of this connection.
+    /// Removes the extensions that belong to the client's connection.
     pub fn alone(parts: &mut Parts) {
-        let kept = parts.extensions.remove::<AsItCame>();
+        if parts.extensions.is_empty() {
+            return;
+        }
+        let (target, charge) = (parts.extensions.remove::<AsItCame>(), parts.extensions.remove::<HeadCharge>());
         parts.extensions.clear();
-        if let Some(kept) = kept {
-            parts.extensions.insert(kept);
+        if let Some(target) = target {
+            parts.extensions.insert(target);
+        }
+        if let Some(charge) = charge {
+            parts.extensions.insert(charge);
         }
     }
 }
@@ -44,8 +51,10 @@ pub(crate) fn path_and_query(raw: Bytes) -> Option<(PathAndQuery, Option<AsItCam
     if let Ok(path) = PathAndQuery::from_maybe_shared(raw.clone()) {
         return Some((path, None));
     }
+    // The URI drops a fragment, so the app must not get what routing has not seen.
+    let raw = raw.split(|byte| *byte == b'#').next()?;
     let escaped: String = raw.iter().map(|byte| escaped(*byte)).collect::<Option<_>>()?;
-    Some((escaped.parse().ok()?, Some(AsItCame(raw))))
+    Some((escaped.parse().ok()?, Some(AsItCame(Bytes::copy_from_slice(raw)))))
 }
 
 /// What browsers and Go escape, or leave: `None` for what no target may hold.
@@ -136,10 +145,12 @@ fn point(parts: &mut Parts, host: Option<HeaderValue>) {
     if http2 {
         uri.scheme = Some(Scheme::HTTP);
         uri.authority = host.as_ref().and_then(|host| host.as_bytes().try_into().ok());
+        parts.headers.remove(HOST);
         if uri.authority.is_none() {
             uri.scheme = None;
+            // A valid host that a `Uri` cannot hold, such as one with an escape.
+            parts.headers.extend(host.map(|host| (HOST, host)));
         }
-        parts.headers.remove(HOST);
     } else if let Some(host) = host {
         parts.headers.insert(HOST, host);
     }

@@ -17,6 +17,7 @@ const IPPROTO_TCP: u8 = 6;
 /// Where the inode stands in a response: after the header, four bytes, the
 /// socket's identity (48) and four numbers.
 const INODE_AT: usize = HEADER_BYTES + 4 + 48 + 16;
+const UID_AT: usize = INODE_AT - 4;
 
 /// Whether a client whose connection is silent is still there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,28 +39,32 @@ pub(crate) struct Sockets {
 impl Sockets {
     /// Whether a process still holds the peer's end of a loopback connection.
     pub(crate) fn guess(&self, peer: SocketAddr, local: SocketAddr) -> Guess {
+        self.look_up(peer, local, |answer| Some(parse(answer))).unwrap_or(Guess::Unknown)
+    }
+
+    /// The user whose process holds that end.
+    pub(crate) fn owner(&self, peer: SocketAddr, local: SocketAddr) -> Option<u32> {
+        self.look_up(peer, local, |answer| word(answer, UID_AT).filter(|_| parse(answer) == Guess::Here))
+    }
+
+    fn look_up<T>(&self, peer: SocketAddr, local: SocketAddr, read: impl FnOnce(&[u8]) -> Option<T>) -> Option<T> {
         let (peer, local) = (canonical(peer), canonical(local));
         if !peer.ip().is_loopback() {
-            return Guess::Unknown;
+            return None;
         }
         let mut netlink = self.netlink.lock();
         let socket = match &mut *netlink {
             Some(socket) => socket,
-            none => match open() {
-                Ok(socket) => none.insert(socket),
-                Err(_) => return Guess::Unknown,
-            },
+            none => none.insert(open().ok()?),
         };
         let mut answer = [0u8; 512];
-        if net::send(&*socket, &request(peer, local), SendFlags::empty()).is_err() {
-            return Guess::Unknown;
-        }
+        net::send(&*socket, &request(peer, local), SendFlags::empty()).ok()?;
         // The kernel answers such a request before `send` returns.
         match net::recv(&*socket, &mut answer, RecvFlags::DONTWAIT) {
-            Ok((length, _)) => parse(&answer[..length.min(answer.len())]),
+            Ok((length, _)) => read(&answer[..length.min(answer.len())]),
             Err(_) => {
                 *netlink = None;
-                Guess::Unknown
+                None
             }
         }
     }

@@ -8,12 +8,18 @@ use tokio::net::TcpStream;
 
 /// Largest header, extensions included.
 const HEADER_MAX: usize = 2048;
+/// Version 2's signature and the command for a load balancer's own connection. The family follows.
+const LOCAL: &[u8] = b"\r\n\r\n\0\r\nQUIT\n\x20";
 
 /// Consumes the header and nothing after it. Returns `None` for the load balancer's own connections.
 pub(crate) async fn read_client(stream: &mut TcpStream) -> io::Result<Option<SocketAddr>> {
     let (mut buffer, mut consumed) = (vec![0; HEADER_MAX], 0);
     while consumed < HEADER_MAX {
         let available = consumed + stream.peek(&mut buffer[consumed..]).await?;
+        // The family of a LOCAL header is to be ignored, but the parser would require its addresses.
+        if buffer.starts_with(LOCAL) {
+            buffer[LOCAL.len()] = 0;
+        }
         match ProxyHeader::parse(&buffer[..available], ParseConfig::default()) {
             Ok((header, length)) => {
                 let client = header.proxied_address().map(|addresses| addresses.source);

@@ -5,5 +5,6 @@ pub mod clock;
 pub mod critical;
 pub mod shutdown;
 pub mod signals;
+pub(crate) mod stall;
 pub(crate) mod waker_set;
 pub mod wheel;

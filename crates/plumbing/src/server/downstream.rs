@@ -5,6 +5,7 @@ use crate::server::worker::Worker;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 /// The client's side of a connection, as request tasks see it.
 pub struct Downstream {
@@ -22,6 +23,8 @@ pub struct Downstream {
     /// All requests so far; wraps.
     begun: AtomicU32,
     pub(crate) server_name: OnceLock<Box<str>>,
+    /// See [`super::client_timeouts::ClientTimeouts::millis`].
+    timeouts: [AtomicU32; 2],
 }
 
 impl Downstream {
@@ -41,7 +44,25 @@ impl Downstream {
             requests: AtomicU32::new(0),
             begun: AtomicU32::new(0),
             server_name: OnceLock::new(),
+            timeouts: Default::default(),
         }
+    }
+
+    #[inline]
+    pub(crate) fn set_timeouts(&self, millis: [u32; 2]) {
+        self.timeouts.iter().zip(millis).for_each(|(place, millis)| place.store(millis, Ordering::Relaxed));
+    }
+
+    pub(crate) fn body_timeout(&self) -> Option<Duration> {
+        self.timeout(0)
+    }
+
+    pub(crate) fn send_timeout(&self) -> Option<Duration> {
+        self.timeout(1)
+    }
+
+    fn timeout(&self, index: usize) -> Option<Duration> {
+        Some(Duration::from_millis(self.timeouts[index].load(Ordering::Relaxed).into())).filter(|span| !span.is_zero())
     }
 
     /// A dummy for tests.
@@ -76,6 +97,12 @@ impl Downstream {
         self.peer.ip().to_canonical()
     }
 
+    /// True if the peer is a process of our own user on this machine.
+    pub(crate) fn is_own_user(&self) -> bool {
+        let owner = self.local.and_then(|local| self.worker.sockets().owner(self.peer, local));
+        owner == Some(rustix::process::geteuid().as_raw())
+    }
+
     /// Asks the kernel whether a client on this machine has closed its socket.
     pub(crate) fn guess(&self, _: Doubt) -> Guess {
         self.local.map_or(Guess::Unknown, |local| self.worker.sockets().guess(self.peer, local))
@@ -83,7 +110,7 @@ impl Downstream {
 }
 
 /// Counts a request until its response has ended.
-pub(crate) struct Busy(Arc<Downstream>);
+pub(crate) struct Busy(pub(crate) Arc<Downstream>);
 
 impl Drop for Busy {
     fn drop(&mut self) {

@@ -1,5 +1,7 @@
 //! Downstream connections, their workers, and the responses that we generate.
 
+pub(crate) mod blocked_write;
+pub(crate) mod client_timeouts;
 pub mod downstream;
 pub mod graceful_close;
 pub mod grpc_status;

@@ -14,6 +14,9 @@ use std::time::Duration;
 /// The text of [`Refusal::unprocessed`].
 pub(crate) const UNPROCESSED: &str = "the app did not process the request; it is safe to retry";
 
+/// The text of [`Reason::HeldBytesFull`] when the codec refuses a head.
+pub(crate) const NO_MEMORY_FOR_HEAD: &str = "no memory left for large request heads";
+
 /// Why a request gets a response of ours instead of the app's.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
@@ -115,7 +118,7 @@ pub(crate) fn default_text(reason: Reason) -> &'static str {
     match reason {
         Reason::NoRoute => "no service matches this host",
         Reason::QueueFull => "pending request queue full",
-        Reason::HeldBytesFull => "no memory left for bodies of waiting requests",
+        Reason::HeldBytesFull => "no memory left for waiting requests",
         Reason::WaitTimeout => "no instance had a free slot within the wait limit",
         Reason::FirstByteTimeout | Reason::IdleTimeout | Reason::TotalTimeout => "request timeout",
         Reason::StartFailed => "the service cannot be started",
@@ -166,7 +169,8 @@ mod tests {
     #[test]
     fn each_reason_has_its_page() {
         let local = crate::message::reason::LocalReason::ALL.iter().map(|reason| reason.code());
-        for code in Reason::ALL.iter().map(|reason| reason.code()).chain(local) {
+        let others = [crate::internal::BODY_TIMEOUT, crate::internal::SEND_TIMEOUT];
+        for code in Reason::ALL.iter().map(|reason| reason.code()).chain(local).chain(others) {
             let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reasons/");
             let page = std::path::Path::new(page).join(format!("{code}.md"));
             assert!(page.is_file(), "{} is missing", page.display());

@@ -191,11 +191,11 @@ async fn http10_is_answered_as_such() {
         client.until("HTTP/1.0 ").await;
     }
     client.silent(100).await;
-    // A coding is ignored; what would be its chunks is never a request.
+    // A coding is refused; what would be its chunks is never a request.
     client.say("POST / HTTP/1.0\r\nConnection: keep-alive\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\nGET /s HTTP/1.1\r\nHost: h\r\n\r\n").await;
     let (text, ended) = client.rest().await;
     assert_eq!(
-        (text.matches("HTTP/1.0 200 OK").count(), text.contains("/s"), ended),
+        (text.matches("400 Bad Request\r\n").count(), text.contains("/s"), ended),
         (1, false, Ended::Closed),
         "{text}"
     );

@@ -5,6 +5,7 @@ pub mod keepalive;
 use bytes::BufMut;
 use rustix::net::{RecvFlags, SendFlags, Shutdown};
 use std::io::{self, IoSlice};
+use std::os::fd::AsFd;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
@@ -83,6 +84,11 @@ impl Socket {
         matches!(rustix::net::recv(self.tcp(), &mut [0; 1], flags), Ok((1.., _)))
     }
 
+    /// Makes the close a reset, which shows that a response is incomplete and frees its unsent data.
+    pub(crate) fn reset_on_close(&self) {
+        let _ = self.tcp().set_zero_linger();
+    }
+
     /// True if no input is known, without a system call.
     pub(crate) fn is_silent(&self) -> bool {
         !self.has_decrypted() && !self.has_input()
@@ -93,6 +99,13 @@ impl Socket {
     pub(crate) fn has_input(&self) -> bool {
         self.tcp().try_io(Interest::READABLE, || Ok(())).is_ok()
     }
+}
+
+/// Limits what the kernel queues for a client that is not reading, which is otherwise several MiB.
+/// Data in flight does not count, so throughput is unaffected. Accepted sockets inherit the option.
+pub(crate) fn limit_unsent(listener: &impl AsFd) {
+    const UNSENT_BYTES_MAX: u32 = 256 << 10;
+    let _ = socket2::SockRef::from(listener).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
 }
 
 /// Tries to write `length` bytes without polling for readiness. `None` if the socket is full;

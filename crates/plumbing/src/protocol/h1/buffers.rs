@@ -1,6 +1,7 @@
 //! A per-thread pool of read and write buffers. An idle connection holds none.
 
 use super::limits::{BUFFER_BYTES, BUFFERS_KEPT, BUFFERS_LENT};
+use crate::admission::memory;
 use bytes::BytesMut;
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -16,9 +17,13 @@ thread_local! {
     static KEPT: RefCell<Kept> = RefCell::default();
 }
 
-/// An empty buffer of at least the size of `class`.
+/// An empty buffer of the size of `class`, or a smaller one while many transfers are blocked.
 pub(super) fn take(class: usize) -> BytesMut {
-    let class = class.min(BUFFER_BYTES.len() - 1);
+    let class = match memory::transfer_limit() {
+        None => class.min(BUFFER_BYTES.len() - 1),
+        Some(limit) if limit < BUFFER_BYTES[0] => return BytesMut::with_capacity(limit),
+        Some(_) => 0,
+    };
     let kept = KEPT.try_with(|kept| kept.borrow_mut().take(class)).ok().flatten();
     kept.unwrap_or_else(|| BytesMut::with_capacity(BUFFER_BYTES[class]))
 }
@@ -55,7 +60,11 @@ impl Kept {
         let reclaimed = likely.or_else(any);
         match reclaimed {
             Some(class) if self.free[class].len() < BUFFERS_KEPT[class] => self.free[class].push(buffer),
-            None if self.lent.len() < BUFFERS_LENT && buffer.capacity() <= BUFFER_BYTES[0] => {
+            None if buffer.capacity() <= BUFFER_BYTES[0] => {
+                // The oldest makes way, because one that is too small never comes back.
+                if self.lent.len() == BUFFERS_LENT {
+                    self.lent.pop_front();
+                }
                 self.lent.push_back(buffer);
             }
             _ => {}

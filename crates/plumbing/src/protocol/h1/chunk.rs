@@ -4,8 +4,9 @@
 //! smuggling.
 
 use super::limits::{CHUNK_DIGITS_MAX, CHUNK_LINE_BYTES_MAX, TRAILER_BYTES_MAX, TRAILERS_MAX};
+use crate::message::trailers::is_forbidden;
 use bytes::{Buf, Bytes, BytesMut};
-use http::header::{self, HeaderMap, HeaderName, HeaderValue};
+use http::header::{HeaderMap, HeaderName, HeaderValue};
 
 /// Knative's message for an invalid size.
 const BAD_SIZE: &str = "invalid byte in chunk length";
@@ -162,7 +163,7 @@ fn trailers(input: &mut BytesMut) -> Result<Option<HeaderMap>, &'static str> {
     for field in fields {
         let name = HeaderName::from_bytes(field.name.as_bytes()).map_err(|_| "invalid trailer")?;
         let value = HeaderValue::from_bytes(field.value).map_err(|_| "invalid trailer")?;
-        if !is_forbidden(&name) {
+        if !is_forbidden(name.as_ref()) {
             trailers.try_append(name, value).map_err(|_| "trailers too large")?;
         }
     }
@@ -172,24 +173,6 @@ fn trailers(input: &mut BytesMut) -> Result<Option<HeaderMap>, &'static str> {
 
 fn has_bare_lf(bytes: &[u8]) -> bool {
     bytes.iter().enumerate().any(|(at, byte)| *byte == b'\n' && (at == 0 || bytes[at - 1] != b'\r'))
-}
-
-/// Framing, routing and authorization headers are not allowed as trailers, and are dropped.
-fn is_forbidden(name: &HeaderName) -> bool {
-    const FORBIDDEN: [HeaderName; 11] = [
-        header::TRANSFER_ENCODING,
-        header::CONTENT_LENGTH,
-        header::HOST,
-        header::CONNECTION,
-        header::TRAILER,
-        header::TE,
-        header::UPGRADE,
-        header::EXPECT,
-        header::AUTHORIZATION,
-        header::PROXY_AUTHORIZATION,
-        header::CONTENT_ENCODING,
-    ];
-    FORBIDDEN.contains(name)
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use super::received::Received;
 use super::reply::{self, Head};
 use super::response::with_scratch;
 use super::start::{Start, Started};
+use crate::admission::memory::Blocked;
 use crate::net::socket::Socket;
 use crate::net::unacked;
 use crate::protocol::http2;
@@ -35,6 +36,8 @@ pub(super) struct Wire<B> {
     write_failed: bool,
     /// The whole body went into the first write. It is kept for a retry until the response starts.
     spent: bool,
+    /// Set while the upstream does not take the request body.
+    blocked: Option<Blocked>,
     /// A request's body, until it has been sent.
     pub(super) feed: Option<Feed<B>>,
     pub(super) hold: Hold,
@@ -52,7 +55,8 @@ where
 
     pub(crate) fn over(socket: Socket) -> Connection<B> {
         let (inbox, out) = (Inbox::default(), Outbox::default());
-        Connection(Box::new(Wire { socket, inbox, out, write_failed: false, spent: false, feed: None, hold: Hold::No }))
+        let (blocked, feed, hold) = (None, None, Hold::No);
+        Connection(Box::new(Wire { socket, inbox, out, write_failed: false, spent: false, blocked, feed, hold }))
     }
 
     pub(crate) fn socket(&self) -> &TcpStream {
@@ -108,6 +112,7 @@ where
                     wire.spent = wire.feed.as_ref().is_some_and(Feed::is_whole);
                 }
                 Some(Started::Waits) | None => {}
+                Some(Started::BodyFailed(error)) => return Poll::Ready(Err(broken(&error, Break::RequestBody))),
                 Some(Started::Failed(error)) => {
                     *hold = std::mem::take(&mut wire.hold);
                     let failed = start.take().map(|start| start.failed(wire, error));
@@ -202,7 +207,9 @@ where
                 Some(_) => Fed::Waiting,
                 None => Fed::Whole,
             };
-            match (self.out.poll_flush(&mut self.socket, cx), fed) {
+            let flushed = self.out.poll_flush(&mut self.socket, cx);
+            Blocked::set(&mut self.blocked, flushed.is_pending());
+            match (flushed, fed) {
                 (Poll::Ready(Err(_)), _) => {
                     // The upstream may have responded before closing.
                     self.write_failed = true;

@@ -7,18 +7,22 @@ use super::chunk::Piece;
 use super::exchange::After;
 use super::limits::{DRAIN_TIME_MAX, LINGER_QUIET_MAX, LINGER_TIME_MAX};
 use super::link::{Link, State};
-use super::malformed::Malformed;
 use super::outbox::Outbox;
 use crate::runtime::wheel::Wheel;
 use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
 
-/// Responds to a malformed request and closes the connection.
-pub(super) async fn refuse(link: &Link, wheel: &Wheel, what: Malformed) -> After {
+/// Sends an encoded refusal and closes the connection.
+pub(super) async fn refuse(link: &Link, wheel: &Wheel, response: Vec<u8>) -> After {
     let mut out = Outbox::default();
-    out.flat(&what.answer());
-    link.state().begin_response();
+    out.flat(&response);
+    {
+        let mut state = link.state();
+        state.begin_response();
+        // Frees what may be a large head.
+        state.inbox.bytes = bytes::BytesMut::new();
+    }
     let mut late = pin!(wheel.sleep(LINGER_TIME_MAX));
     let written = poll_fn(|cx| {
         if late.as_mut().poll(cx).is_ready() {

@@ -13,6 +13,7 @@ use super::response::{self, Plan, RequestTraits};
 use super::server::{Conditions, Drain, Handler};
 use super::upgrade::Upgraded;
 use super::withheld::Withheld;
+use crate::server::blocked_write::BlockedWrite;
 use bytes::Bytes;
 use http::{Request, Response, StatusCode};
 use http_body::Body;
@@ -20,7 +21,7 @@ use std::fmt::Display;
 use std::future::{Future, poll_fn};
 use std::pin::pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 /// What happens to the connection after an exchange.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,7 +59,7 @@ where
 }
 
 /// Sends the handler's result.
-pub(super) async fn answered<B, G, D>(
+pub(super) async fn answered<H: Handler<B>, B, G, D>(
     link: &Arc<Link>,
     conditions: &Conditions<'_, G>,
     drain: &mut Drain<D>,
@@ -73,14 +74,14 @@ where
     let Done { asked, mut presence, handled } = done;
     let response = match handled {
         Handled::Answer(response) => response,
-        Handled::Malformed(what) => return closing::refuse(link, conditions.wheel, what).await,
+        Handled::Malformed(what) => return closing::refuse(link, conditions.wheel, what.answer(asked.is_head)).await,
         Handled::ClientGone => return After::Closed,
     };
-    respond(link, conditions, drain, asked, response, &mut presence).await
+    respond::<H, _, _, _>(link, conditions, drain, asked, response, &mut presence).await
 }
 
 /// Sends a response that the handler gave.
-pub(super) async fn respond<B, G, D>(
+pub(super) async fn respond<H: Handler<B>, B, G, D>(
     link: &Arc<Link>,
     conditions: &Conditions<'_, G>,
     drain: &mut Drain<D>,
@@ -96,16 +97,14 @@ where
 {
     let draining = poll_fn(|cx| Poll::Ready(drain.poll(cx))).await;
     asked.keep_alive &= !draining;
-    let (plan, sent) = answer(link, asked, response, presence).await;
+    let (plan, sent) = answer::<H, _, _>(link, asked, response, presence).await;
     match sent {
         Sent::Whole if plan.upgrade => hand_over(link),
         Sent::Whole => after(link, conditions, plan.keep_alive).await,
         Sent::Cut => {
             // For a close-delimited body, only a reset shows that it is truncated.
-            if plan.encoder == Encoder::UntilClose
-                && let Some(socket) = &link.state().socket
-            {
-                let _ = socket.tcp().set_zero_linger();
+            if plan.encoder == Encoder::UntilClose {
+                link.state().reset_on_close();
             }
             After::Closed
         }
@@ -125,6 +124,9 @@ fn request(link: &Arc<Link>, head: Box<Head>, upgrade: bool) -> Request<Incoming
     *request.headers_mut() = head.fields;
     if let Some(target) = head.as_it_came {
         request.extensions_mut().insert(target);
+    }
+    if let Some(charge) = head.charge {
+        request.extensions_mut().insert(charge);
     }
     request
 }
@@ -166,7 +168,7 @@ pub(super) enum Sent {
 }
 
 /// Writes a response without buffering.
-async fn answer<B, G>(
+async fn answer<H: Handler<B>, B, G>(
     link: &Link,
     mut asked: RequestTraits,
     response: Response<B>,
@@ -203,11 +205,11 @@ where
     let withheld = parts.extensions.get::<Withheld>().map(|_| out.len());
     drop(parts);
     let mut sending = match Feed::new(body, plan.encoder, &mut out) {
-        Ok(feed) => Sending { feed, out, failed: false, withheld },
+        Ok(feed) => Sending { feed, out, failed: false, withheld, blocked: BlockedWrite::default() },
         Err(_) => return (plan, Sent::Cut),
     };
     let sent = poll_fn(|cx| {
-        let sent = sending.poll(link, cx);
+        let sent = sending.poll::<H>(link, cx);
         if sent.is_pending() { presence.poll_gone(cx).map(|()| Sent::ClientGone) } else { sent }
     });
     (plan, sent.await)
@@ -219,6 +221,7 @@ struct Sending<B> {
     failed: bool,
     /// The head's length, while the response is being withheld.
     withheld: Option<usize>,
+    blocked: BlockedWrite,
 }
 
 impl<B> Sending<B>
@@ -226,7 +229,7 @@ where
     B: Body<Data = Bytes> + Unpin,
     B::Error: Display,
 {
-    fn poll(&mut self, link: &Link, cx: &mut Context<'_>) -> Poll<Sent> {
+    fn poll<H: Handler<B>>(&mut self, link: &Link, cx: &mut Context<'_>) -> Poll<Sent> {
         loop {
             link.enter(cx);
             let fed = if self.failed { Ok(Fed::Whole) } else { self.feed.poll(&mut self.out, cx) };
@@ -247,9 +250,15 @@ where
             }
             // Bytes received before an error are still delivered.
             match state.poll_flush_all(&mut self.out, cx) {
-                Poll::Pending => return Poll::Pending,
+                Poll::Pending => {
+                    let written = self.out.written;
+                    let progress = &mut || state.write_progress(written);
+                    ready!(H::poll_blocked(self.feed.body(), &mut self.blocked, progress, cx));
+                    state.reset_on_close();
+                    return Poll::Ready(Sent::Cut);
+                }
                 Poll::Ready(Err(_)) => return Poll::Ready(Sent::ClientGone),
-                Poll::Ready(Ok(())) => {}
+                Poll::Ready(Ok(())) => self.blocked.clear(),
             }
             match fed {
                 Fed::Whole if self.failed => return Poll::Ready(Sent::Cut),

@@ -3,6 +3,7 @@
 use super::encode::Encoder;
 use super::limits::QUEUED_BYTES_MAX;
 use super::outbox::Outbox;
+use crate::admission::memory;
 use bytes::Bytes;
 use http::HeaderMap;
 use http_body::Body;
@@ -57,7 +58,7 @@ where
             if self.whole {
                 return Ok(Fed::Whole);
             }
-            if out.len() >= QUEUED_BYTES_MAX {
+            if out.len() >= memory::transfer_limit().unwrap_or(QUEUED_BYTES_MAX) {
                 return Ok(Fed::Full);
             }
             if self.poll_one(out, cx)?.is_pending() {
@@ -99,6 +100,10 @@ where
         self.encoder.end(self.trailers.as_ref(), out).map_err(|error| error.to_string())?;
         self.whole = true;
         Ok(())
+    }
+
+    pub(super) fn body(&mut self) -> &mut B {
+        &mut self.body
     }
 
     /// The rest of the body.

@@ -1,5 +1,6 @@
 //! Parses the framing and connection headers of requests and responses.
 
+use crate::message::host;
 use http::header::{self, HeaderName, HeaderValue};
 
 /// A summary of those headers.
@@ -48,7 +49,7 @@ impl Framing {
             self.upgrade |= has_token(value, b"upgrade");
         } else if *name == header::HOST {
             self.hosts += 1;
-            self.bad_host |= !value.as_bytes().iter().all(|byte| is_host_byte(*byte));
+            self.bad_host |= !host::is_valid(value.as_bytes());
         } else if *name == header::UPGRADE {
             self.has_upgrade = true;
         } else if *name == header::EXPECT && !value.is_empty() {
@@ -83,29 +84,6 @@ pub(super) fn length(value: &[u8]) -> Option<u64> {
 /// True if a list of tokens holds `token`.
 pub(super) fn has_token(value: &HeaderValue, token: &[u8]) -> bool {
     value.as_bytes().split(|byte| *byte == b',').any(|part| part.trim_ascii().eq_ignore_ascii_case(token))
-}
-
-/// Bytes that Knative allows in `Host`.
-const HOST_BYTES: [bool; 256] = table(b"!$%&'()*+,-.:;=[]_~");
-
-pub(super) fn is_host_byte(byte: u8) -> bool {
-    HOST_BYTES[usize::from(byte)]
-}
-
-/// A lookup table that allows letters, digits and `others`.
-pub(super) const fn table(others: &[u8]) -> [bool; 256] {
-    let mut table = [false; 256];
-    let mut byte = 0;
-    while byte < 256 {
-        table[byte] = (byte as u8).is_ascii_alphanumeric();
-        byte += 1;
-    }
-    let mut at = 0;
-    while at < others.len() {
-        table[others[at] as usize] = true;
-        at += 1;
-    }
-    table
 }
 
 #[cfg(test)]

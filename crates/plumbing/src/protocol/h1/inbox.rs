@@ -1,7 +1,7 @@
 //! A socket's read buffer.
 
 use super::buffers;
-use super::limits::BUFFER_BYTES;
+use super::limits::{BUFFER_BYTES, HELD_READ_BYTES};
 use crate::net::socket::Socket;
 use bytes::{BufMut, BytesMut};
 use std::future::Future;
@@ -19,6 +19,8 @@ pub(super) struct Inbox {
     pub(super) waits: bool,
     /// Size class of the next buffer.
     class: usize,
+    /// The size of each read while a request is held, or 0.
+    held_read: u16,
 }
 
 impl Inbox {
@@ -34,10 +36,7 @@ impl Inbox {
             self.release();
             return Poll::Pending;
         }
-        if self.bytes.capacity() - self.bytes.len() < BUFFER_BYTES[self.class] / 2 {
-            self.reserve();
-        }
-        let spare = self.bytes.capacity() - self.bytes.len();
+        let spare = self.make_room();
         let read = match socket.try_read(&mut (&mut self.bytes).limit(spare), spare) {
             Some(read) => Poll::Ready(read),
             None => {
@@ -48,7 +47,9 @@ impl Inbox {
         };
         match read {
             Poll::Ready(Ok(0)) => self.ended = true,
-            Poll::Ready(Ok(count)) if count == spare => self.class = (self.class + 1).min(BUFFER_BYTES.len() - 1),
+            Poll::Ready(Ok(count)) if count == spare && !self.is_held() => {
+                self.class = (self.class + 1).min(BUFFER_BYTES.len() - 1);
+            }
             Poll::Ready(Ok(count)) if count < BUFFER_BYTES[0] / 2 => self.class = 0,
             Poll::Pending => self.release(),
             Poll::Ready(_) => {}
@@ -59,6 +60,45 @@ impl Inbox {
     /// The last read filled its buffer: there may be more.
     pub(super) fn was_filled(&self) -> bool {
         self.class > 0
+    }
+
+    /// Returns the size of the next read.
+    #[inline]
+    fn make_room(&mut self) -> usize {
+        if self.is_held() {
+            self.bytes.reserve(self.held_read.into());
+            return self.held_read.into();
+        }
+        if self.bytes.capacity() - self.bytes.len() < BUFFER_BYTES[self.class] / 2 {
+            self.reserve();
+        }
+        self.bytes.capacity() - self.bytes.len()
+    }
+
+    pub(super) fn is_held(&self) -> bool {
+        self.held_read > 0
+    }
+
+    /// `None` ends the limit.
+    pub(super) fn limit_reads(&mut self, bytes: Option<usize>) {
+        self.held_read = bytes.map_or(0, |bytes| bytes.clamp(HELD_READ_BYTES, BUFFER_BYTES[0]) as u16);
+    }
+
+    /// Limits the reads and shrinks the buffer for a held request. Returns the bytes in it.
+    pub(super) fn hold(&mut self) -> usize {
+        if !self.is_held() {
+            self.limit_reads(Some(0));
+        }
+        self.shrink();
+        self.bytes.len()
+    }
+
+    /// Moves a short remainder out of its read buffer, before a wait that may be long.
+    pub(super) fn shrink(&mut self) {
+        if self.bytes.len() <= BUFFER_BYTES[1] {
+            let exact = BytesMut::from(&self.bytes[..]);
+            buffers::give(std::mem::replace(&mut self.bytes, exact));
+        }
     }
 
     fn reserve(&mut self) {

@@ -5,6 +5,7 @@ use super::error::BodyError;
 use super::link::Link;
 use super::malformed::Malformed;
 use super::upgrade::OnUpgrade;
+use crate::message::trailers;
 use crate::protocol::http2;
 use bytes::Bytes;
 use http::{HeaderMap, StatusCode};
@@ -22,12 +23,14 @@ pub struct Incoming {
     upgrade: bool,
     hint: SizeHint,
     ended: bool,
+    /// Every later poll fails too, so that the body cannot be taken for complete.
+    failed: bool,
 }
 
 impl Incoming {
     pub(super) fn new(link: Arc<Link>, turn: u64, hint: SizeHint, upgrade: bool) -> Incoming {
         let ended = hint.exact() == Some(0);
-        Incoming { link, turn, upgrade, hint, ended }
+        Incoming { link, turn, upgrade, hint, ended, failed: false }
     }
 
     /// A sender of 1xx responses, which may outlive the body.
@@ -96,13 +99,19 @@ impl Body for Incoming {
         if self.ended {
             return Poll::Ready(None);
         }
+        if self.failed {
+            return Poll::Ready(Some(Err(BodyError::Truncated)));
+        }
         match self.poll_piece(cx) {
             Poll::Pending => Poll::Pending,
             Poll::Ready(Ok(Piece::Data(data))) => Poll::Ready(Some(Ok(Frame::data(data)))),
-            Poll::Ready(Ok(Piece::Trailers(trailers))) => Poll::Ready(Some(Ok(Frame::trailers(trailers)))),
+            Poll::Ready(Ok(Piece::Trailers(mut fields))) => {
+                trailers::filter_request(&mut fields);
+                Poll::Ready((!fields.is_empty()).then(|| Ok(Frame::trailers(fields))))
+            }
             Poll::Ready(Ok(Piece::End | Piece::More)) => Poll::Ready(None),
             Poll::Ready(Err(error)) => {
-                self.ended = true;
+                self.failed = true;
                 self.hint = SizeHint::default();
                 Poll::Ready(Some(Err(error)))
             }
@@ -150,6 +159,22 @@ impl Interim {
 
     pub(crate) fn http2(link: http2::Link, stream: u32) -> Interim {
         Interim(Client::Http2(link, stream))
+    }
+
+    /// Limits each read from an HTTP/1 client, while its request waits. HTTP/2 has flow control instead.
+    pub(crate) fn limit_reads(&self, bytes: Option<usize>) {
+        if let Client::Http1(link, _) = &self.0 {
+            link.state().inbox.limit_reads(bytes);
+        }
+    }
+
+    /// Returns the bytes received for a waiting request and not read yet, after freeing the spare
+    /// buffer around them. Over HTTP/2, further input wakes the task.
+    pub(crate) fn hold_input(&self, cx: &Context<'_>) -> usize {
+        match &self.0 {
+            Client::Http1(link, _) => link.state().inbox.hold(),
+            Client::Http2(link, stream) => link.poll_unread(*stream, cx),
+        }
     }
 
     /// Returns false if the final response has started, the client speaks HTTP/1.0, or the status

@@ -39,6 +39,8 @@ pub const SPLICED_BYTES_MAX: usize = 2 * BUFFER_BYTES[2];
 
 /// Bytes read ahead of the handler, to notice a disconnect after a pipelined request.
 pub const READ_AHEAD_BYTES_MAX: usize = 16 << 10;
+/// The same while the request is held, and the smallest read then.
+pub(super) const HELD_READ_BYTES: usize = 512;
 /// Available body bytes gathered into one write.
 pub const QUEUED_BYTES_MAX: usize = 64 << 10;
 /// A request up to this size fits one segment. If the upstream's FIN does not acknowledge it, none

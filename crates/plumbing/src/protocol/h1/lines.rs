@@ -11,8 +11,8 @@ impl Scan {
     /// Length of the head, its empty line included, once that is there.
     pub(super) fn end(&mut self, input: &[u8]) -> Option<usize> {
         let from = self.looked.min(input.len());
-        let end = (from..input.len())
-            .find(|at| input[*at] == b'\n' && (input[..*at].ends_with(b"\n") || input[..*at].ends_with(b"\n\r")));
+        let mut line_ends = memchr::memchr_iter(b'\n', &input[from..]).map(|at| from + at);
+        let end = line_ends.find(|at| input[..*at].ends_with(b"\n") || input[..*at].ends_with(b"\n\r"));
         self.looked = input.len();
         end.map(|at| at + 1)
     }

@@ -6,13 +6,14 @@
 use super::decode::Decoder;
 use super::encode;
 use super::inbox::Inbox;
-use super::limits::{DRAIN_BYTES_MAX, READ_AHEAD_BYTES_MAX};
+use super::limits::{DRAIN_BYTES_MAX, HELD_READ_BYTES, READ_AHEAD_BYTES_MAX};
 use super::malformed::Malformed;
 use super::outbox::Outbox;
 use super::presence::{Doubt, Seen};
 use super::request::Head;
 use super::upgrade::Upgraded;
 use crate::net::socket::Socket;
+use crate::net::unacked;
 use http::{HeaderMap, StatusCode, Version};
 use parking_lot::{Mutex, MutexGuard};
 use std::future::Future;
@@ -253,6 +254,17 @@ impl State {
         out.poll_flush(socket, cx)
     }
 
+    /// The progress of a blocked write, given the bytes that the kernel has accepted. The kernel
+    /// wakes a writer only in large steps, so its queue is measured too.
+    pub(super) fn write_progress(&self, written: u64) -> Option<u64> {
+        Some(written << 32 | unacked::bytes(self.socket.as_ref()?.tcp()))
+    }
+
+    /// See [`Socket::reset_on_close`].
+    pub(super) fn reset_on_close(&self) {
+        self.socket.iter().for_each(Socket::reset_on_close);
+    }
+
     /// True if the rest of the request body is long, or of unknown length.
     pub(super) fn has_long_remainder(&self) -> bool {
         !self.decoder.is_done()
@@ -310,7 +322,9 @@ impl State {
             // The body's reader is applying backpressure. Leave input in the socket, for larger
             // reads later.
             let busy = self.reader.is_none() && self.asked && !self.decoder.is_done();
-            if busy || self.inbox.bytes.len() >= READ_AHEAD_BYTES_MAX {
+            let ahead =
+                if self.inbox.is_held() && self.reader.is_none() { HELD_READ_BYTES } else { READ_AHEAD_BYTES_MAX };
+            if busy || self.inbox.bytes.len() >= ahead {
                 return Poll::Ready(Seen::Doubt(Doubt::Backlog { ended: false }));
             }
             if self.poll_fill(cx).is_pending() {

@@ -2,6 +2,7 @@
 
 use crate::message::headers;
 use crate::message::reason::Reason;
+use crate::server::refuse::NO_MEMORY_FOR_HEAD;
 use http::StatusCode;
 use std::fmt;
 
@@ -52,19 +53,29 @@ impl Malformed {
         }
     }
 
-    /// The encoded response. The connection closes after it, since its framing is lost.
-    pub(super) fn answer(self) -> Vec<u8> {
-        let (status, text) = (self.status(), self.text());
-        let plain = if text.is_empty() { "" } else { "Content-Type: text/plain; charset=utf-8\r\n" };
-        let (name, reason) = (headers::REASON, Reason::Malformed.code());
-        let length = text.len();
-        format!(
-            "HTTP/1.1 {} {}\r\n{plain}{name}: {reason}\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{text}",
-            status.as_str(),
-            status.canonical_reason().unwrap_or("")
-        )
-        .into_bytes()
+    /// The encoded response.
+    pub(super) fn answer(self, head_only: bool) -> Vec<u8> {
+        encode(self.status(), Reason::Malformed, &self.text(), head_only)
     }
+}
+
+/// The response to a head for which there is no memory.
+pub(super) fn no_memory(head_only: bool) -> Vec<u8> {
+    let reason = Reason::HeldBytesFull;
+    encode(reason.status(), reason, &format!("{NO_MEMORY_FOR_HEAD}\n"), head_only)
+}
+
+/// The connection closes after such a response, since its framing is lost.
+fn encode(status: StatusCode, reason: Reason, text: &str, head_only: bool) -> Vec<u8> {
+    let plain = if text.is_empty() { "" } else { "Content-Type: text/plain; charset=utf-8\r\n" };
+    let retry = if status == StatusCode::SERVICE_UNAVAILABLE { "Retry-After: 1\r\n" } else { "" };
+    let (name, length, body) = (headers::REASON, text.len(), if head_only { "" } else { text });
+    format!(
+        "HTTP/1.1 {} {}\r\n{plain}{name}: {reason}\r\n{retry}Content-Length: {length}\r\nConnection: close\r\n\r\n{body}",
+        status.as_str(),
+        status.canonical_reason().unwrap_or("")
+    )
+    .into_bytes()
 }
 
 impl fmt::Display for Malformed {

@@ -5,9 +5,11 @@ use super::lines::{Scan, empty_lines};
 use super::malformed::Malformed;
 use super::parse::{self, Kind, ParseError, Raw};
 use super::{chunk::Chunked, decode::Decoder};
+use crate::admission::memory::{self, HeadCharge};
+use crate::message::host;
 use crate::message::target::{self, AsItCame};
 use bytes::{Buf, Bytes, BytesMut};
-use http::header::{CONTENT_LENGTH, HOST, HeaderMap, HeaderValue, TRANSFER_ENCODING};
+use http::header::{CONTENT_LENGTH, HOST, HeaderMap, HeaderValue, UPGRADE};
 use http::uri::Uri;
 use http::{Method, Version};
 
@@ -24,6 +26,9 @@ pub(super) struct Head {
     pub(super) keep_alive: bool,
     pub(super) expects_continue: bool,
     pub(super) upgrade: bool,
+    /// The memory that it takes.
+    pub(super) bytes: usize,
+    pub(super) charge: Option<HeadCharge>,
 }
 
 impl Head {
@@ -50,7 +55,7 @@ pub(super) fn head(input: &mut BytesMut, scan: &mut Scan, bytes_max: usize) -> R
     let before = input.len();
     match parse::head(Kind::Request, input, scan) {
         Ok(Some(_)) if before - input.len() > bytes_max => Err(Malformed::HeadTooLarge),
-        Ok(Some(raw)) => check(raw).map(Some),
+        Ok(Some(raw)) => check(raw, before - input.len()).map(Some),
         Ok(None) if before >= bytes_max => Err(Malformed::HeadTooLarge),
         Ok(None) => Ok(None),
         Err(ParseError::Byte) => Err(Malformed::Request("")),
@@ -75,7 +80,7 @@ fn version_error(input: &[u8]) -> Result<Option<Head>, Malformed> {
     }
 }
 
-fn check(raw: Raw) -> Result<Head, Malformed> {
+fn check(raw: Raw, length: usize) -> Result<Head, Malformed> {
     let Raw { first, second, minor_version, mut fields, framing } = raw;
     let version = if minor_version == 0 { Version::HTTP_10 } else { Version::HTTP_11 };
     let modern = version == Version::HTTP_11;
@@ -89,23 +94,24 @@ fn check(raw: Raw) -> Result<Head, Malformed> {
     if framing.bad_host {
         return Err(Malformed::Request("malformed Host header"));
     }
-    let mut keep_alive = if modern { !framing.close } else { framing.keep_alive && !framing.close };
+    let keep_alive = if modern { !framing.close } else { framing.keep_alive && !framing.close };
     let decoder = match (framing.coding, framing.length) {
         (Some(Coding::Other), _) if modern => return Err(Malformed::TransferEncoding),
         (Some(Coding::Chunked), _) if modern => Decoder::Chunked(Chunked::Size),
-        // HTTP/1.0 has no transfer codings, so the following bytes are never read.
-        (Some(_), _) => {
-            fields.remove(TRANSFER_ENCODING);
-            keep_alive = false;
-            Decoder::EMPTY
-        }
+        (Some(_), _) => return Err(Malformed::Request("HTTP/1.0 has no transfer codings")),
         (None, length) => Decoder::Length(length.unwrap_or(0)),
     };
     if framing.expect == Some(Expect::Other) {
         return Err(Malformed::Expectation);
     }
+    if !modern {
+        // HTTP/1.0 cannot switch protocols, and the request goes on as HTTP/1.1.
+        fields.remove(UPGRADE);
+    }
     let (uri, as_it_came) = target_of(&method, second, &mut fields)?;
     Ok(Head {
+        bytes: memory::of_head(length, fields.len()),
+        charge: None,
         method,
         uri,
         as_it_came,
@@ -131,14 +137,15 @@ fn target_of(method: &Method, raw: Bytes, fields: &mut HeaderMap) -> Result<(Uri
     let uri = Uri::from_maybe_shared(raw).map_err(bad)?;
     let uri = match (uri.scheme(), uri.authority()) {
         (None, None) if uri.path() == "*" && uri.query().is_none() => Ok(uri),
-        (None, Some(_)) if method == Method::CONNECT => Ok(uri),
+        (None, Some(to)) if method == Method::CONNECT && host::is_valid(to.as_str().as_bytes()) => Ok(uri),
         (Some(_), Some(authority)) => {
             let host = authority.as_str();
             let host = host.rsplit_once('@').map_or(host, |(_, host)| host);
-            fields.insert(HOST, HeaderValue::from_str(host).map_err(|_| Malformed::Request(""))?);
-            // An empty path means the root.
-            let path = uri.path_and_query().filter(|path| path.as_str() != "/").cloned();
-            Ok(path.map_or(Uri::from_static("/"), Uri::from))
+            let host = HeaderValue::from_str(host).ok().filter(|host| host::is_valid(host.as_bytes()));
+            fields.insert(HOST, host.ok_or(Malformed::Request("malformed Host header"))?);
+            // An empty path means the root, also before a query.
+            let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
+            Uri::try_from([uri.path(), &query].concat()).map_err(bad)
         }
         _ => Err(Malformed::Request("")),
     }?;

@@ -46,10 +46,6 @@ fn valid_heads_are_read_the_same_however_they_are_cut() {
             "POST / HTTP/1.1 Chunked(Size) true [host=h&transfer-encoding=Chunked]",
         ),
         (
-            "POST / HTTP/1.0\r\nTransfer-Encoding: chunked\r\nConnection: keep-alive\r\n\r\n5\r\n",
-            "POST / HTTP/1.0 Length(0) false [connection=keep-alive]",
-        ),
-        (
             "GET http://other.example.com:81/abs?q=1 HTTP/1.1\r\nHost: h.example.com\r\n\r\n",
             "GET /abs?q=1 HTTP/1.1 Length(0) true [host=other.example.com:81]",
         ),

@@ -5,14 +5,16 @@ use super::exchange::{After, answered, handled};
 use super::fast::{self, Answered, Answering, Exchanged, FastRequest, Held, Rewritten, Rules};
 use super::incoming::Incoming;
 use super::limits::BUFFER_BYTES;
-use super::lines::Scan;
+use super::lines::{Scan, empty_lines};
 use super::link::{Link, State};
-use super::malformed::Malformed;
+use super::malformed;
 use super::presence::{Doubt, Guess};
 use super::request::{self, Head};
 use super::upgrade::Upgraded;
+use crate::admission::memory::HeadCharge;
 use crate::net::socket::Socket;
 use crate::runtime::wheel::{Sleep, Wheel};
+use crate::server::blocked_write::{BlockedWrite, Progress};
 use bytes::Bytes;
 use http::{Request, Response};
 use http_body::Body;
@@ -72,6 +74,12 @@ pub trait Handler<B> {
     fn plain(&self, request: FastRequest) -> impl Future<Output = Option<Answered<B>>> {
         drop(request);
         std::future::ready(None)
+    }
+
+    /// Called while a response cannot be written. Ready to abandon it.
+    #[doc(hidden)]
+    fn poll_blocked(_: &mut B, _: &mut BlockedWrite, _: Progress<'_>, _: &mut Context<'_>) -> Poll<()> {
+        Poll::Pending
     }
 }
 
@@ -163,30 +171,37 @@ where
             let next = if let Some(answering) = held.take() {
                 Next::Answering(answering)
             } else {
-                let mut waiting = Waiting { link, conditions: &conditions, since, timer: None, scan: Scan::default() };
+                let scan = Scan::default();
+                let mut waiting = Waiting { link, conditions: &conditions, since, timer: None, scan, charge: None };
                 std::future::poll_fn(|cx| waiting.poll(&mut drain, cx)).await
             };
             // Each exchange is boxed, so that an idle connection's future stays small.
             let after = match next {
                 Next::Ended => return End::Closed,
                 Next::Http2 => return preface(link),
-                Next::Malformed(what) => Box::pin(closing::refuse(link, conditions.wheel, what)).await,
+                Next::Refused(response) => Box::pin(closing::refuse(link, conditions.wheel, response)).await,
                 Next::Fast(found, turn) => {
                     let begin = |timer| handler.plain(FastRequest::new(found, link.clone(), turn, timer));
-                    match Box::pin(fast::exchange(link, &conditions, &mut drain, &mut timer, begin)).await {
+                    match Box::pin(fast::exchange::<H, _, _, _, _>(link, &conditions, &mut drain, &mut timer, begin))
+                        .await
+                    {
                         Exchanged::Over(after) => after,
                         Exchanged::Held(turn) => return End::Held(Held::new(open, turn)),
                     }
                 }
                 Next::Answering(answering) => {
-                    match Box::pin(fast::exchange(link, &conditions, &mut drain, &mut timer, |_| answering)).await {
+                    match Box::pin(fast::exchange::<H, _, _, _, _>(link, &conditions, &mut drain, &mut timer, |_| {
+                        answering
+                    }))
+                    .await
+                    {
                         Exchanged::Over(after) => after,
                         Exchanged::Held(turn) => return End::Held(Held::new(open, turn)),
                     }
                 }
                 Next::Request(head) => {
                     let handled = Box::pin(handled(link, &conditions, head, &handler)).await;
-                    Box::pin(answered(link, &conditions, &mut drain, handled)).await
+                    Box::pin(answered::<H, _, _, _>(link, &conditions, &mut drain, handled)).await
                 }
             };
             match after {
@@ -246,7 +261,8 @@ enum Next<B> {
     /// With the request's sequence number.
     Fast(Box<Rewritten>, u64),
     Answering(Answering<B>),
-    Malformed(Malformed),
+    /// With the encoded response.
+    Refused(Vec<u8>),
     Http2,
     Ended,
 }
@@ -260,6 +276,8 @@ struct Waiting<'a, G> {
     /// Boxed: most heads come in one piece, and there are many connections.
     timer: Option<Box<Sleep>>,
     scan: Scan,
+    /// Pays for the part of a large head that has arrived.
+    charge: Option<HeadCharge>,
 }
 
 impl<G> Waiting<'_, G> {
@@ -291,6 +309,9 @@ impl<G> Waiting<'_, G> {
         }
         state.inbox.rest();
         let idle = state.inbox.bytes.is_empty();
+        if !idle {
+            state.inbox.shrink();
+        }
         drop(state);
         if idle && self.since.is_none() {
             return Poll::Pending;
@@ -317,10 +338,18 @@ impl<G> Waiting<'_, G> {
             state.close_requested = !found.keep_alive;
             return Some(Next::Fast(found, state.begin_fast()));
         }
-        match request::head(&mut state.inbox.bytes, &mut self.scan, settings.head_bytes_max) {
-            Ok(head) => head.map(|head| Next::Request(Box::new(head))),
-            Err(what) => Some(Next::Malformed(what)),
+        let input = &mut state.inbox.bytes;
+        let head_only = input[empty_lines(input)..].starts_with(b"HEAD ");
+        let head = match request::head(input, &mut self.scan, settings.head_bytes_max) {
+            Ok(head) => head,
+            Err(what) => return Some(Next::Refused(what.answer(head_only))),
+        };
+        if HeadCharge::renew(&mut self.charge, head.as_ref().map_or(input.len(), |head| head.bytes)).is_err() {
+            return Some(Next::Refused(malformed::no_memory(head_only)));
         }
+        let mut head = Box::new(head?);
+        head.charge = self.charge.take();
+        Some(Next::Request(head))
     }
 }
 

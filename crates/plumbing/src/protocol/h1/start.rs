@@ -23,6 +23,8 @@ pub(super) enum Started {
     Sent,
     Waits,
     Failed(String),
+    /// The body failed before anything was written.
+    BodyFailed(String),
 }
 
 impl Start {
@@ -43,8 +45,7 @@ impl Start {
                 match feed.poll_one(&mut wire.out, cx) {
                     Ok(Poll::Ready(data)) => self.begun = data,
                     Ok(Poll::Pending) => {}
-                    // Polling the body again gives the same result.
-                    Err(_) => self.unrecoverable = true,
+                    Err(error) => return Started::BodyFailed(error),
                 }
                 self.unrecoverable |= feed.has_trailers();
             }

@@ -26,6 +26,10 @@ pub(crate) struct Driver {
     link: Link,
     /// Nothing more is to be written.
     closing: bool,
+    /// As of the last turn: the socket does not take our output.
+    pub(super) write_blocked: bool,
+    /// As of the last turn: see [`Connection::unfinished_head`].
+    pub(super) unfinished_head: bool,
     wakes: Vec<Waker>,
 }
 
@@ -38,6 +42,9 @@ pub(crate) enum Fault {
     /// The socket failed.
     #[error("{0}")]
     Socket(#[from] io::Error),
+    /// The client stopped reading, or did not finish a head.
+    #[error("the client stalled")]
+    Stalled,
 }
 
 thread_local! {
@@ -58,11 +65,15 @@ impl Driver {
     }
 
     fn new(socket: Socket, early: Bytes, link: Link) -> Driver {
-        Driver { socket, early, link, closing: false, wakes: Vec::new() }
+        Driver { socket, early, link, closing: false, write_blocked: false, unfinished_head: false, wakes: Vec::new() }
     }
 
     pub(crate) fn link(&self) -> &Link {
         &self.link
+    }
+
+    pub(super) fn socket(&self) -> &Socket {
+        &self.socket
     }
 
     /// Runs one turn. Ready when the connection has ended.
@@ -145,6 +156,8 @@ impl Driver {
             let mut connection = self.link.lock();
             let could_read = connection.may_read();
             let written = write_out(&mut self.socket, &mut connection, cx);
+            (self.write_blocked, connection.write_blocked) = (written.is_pending(), written.is_pending());
+            self.unfinished_head = connection.unfinished_head().is_some();
             if let Poll::Ready(Err(_)) = written {
                 read_remainder(&self.socket, &mut connection);
                 connection.closed();
@@ -162,6 +175,7 @@ impl Driver {
             }
             self.closing = true;
         }
+        self.write_blocked = true;
         // A failure to shut down does not matter.
         let _ = ready!(Pin::new(&mut self.socket).poll_shutdown(cx));
         match self.link.lock().end() {

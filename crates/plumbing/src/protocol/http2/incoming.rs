@@ -30,6 +30,11 @@ impl Incoming {
         Incoming { stream, length: if ended { Some(0) } else { length }, ended, interim: None, expects_continue: false }
     }
 
+    /// A number that changes when data arrives; `None` while we keep the client from sending.
+    pub(crate) fn progress(&self) -> Option<u64> {
+        self.stream.as_ref()?.progress()
+    }
+
     /// An empty body for CONNECT, which is not tunnelled over HTTP/2.
     pub(crate) fn shut(stream: Option<Receiving>) -> Incoming {
         Incoming { stream, length: Some(0), ended: true, interim: None, expects_continue: false }

@@ -73,6 +73,11 @@ impl Link {
         self.with(|connection| connection.send_interim(id, status, fields))
     }
 
+    /// The memory of what a stream has received and nobody has read. More input wakes the task.
+    pub(crate) fn poll_unread(&self, id: u32, cx: &Context<'_>) -> usize {
+        self.0.lock().poll_unread(id, cx)
+    }
+
     /// Opens a stream. Returns its receiver, and its sender if the request has a body.
     pub(crate) fn poll_open(
         &self,
@@ -112,6 +117,11 @@ impl Receiving {
     /// The next piece, and whether it was the last.
     pub(super) fn poll_piece(&mut self, cx: &Context<'_>) -> Poll<(Option<Result<Piece, Error>>, bool)> {
         self.link.with(|connection| connection.poll_piece(self.key, cx))
+    }
+
+    /// See [`Connection::receive_progress`].
+    pub(super) fn progress(&self) -> Option<u64> {
+        self.link.0.lock().receive_progress(self.key)
     }
 
     /// True if the message has been read to its end.
@@ -157,6 +167,11 @@ impl Sending {
     /// Ready when what was sent has gone out.
     pub(super) fn poll_sent(&mut self, cx: &Context<'_>) -> Poll<Result<(), Error>> {
         self.link.0.lock().poll_sent(self.key, cx)
+    }
+
+    /// See [`Connection::send_progress`].
+    pub(super) fn progress(&self) -> Option<u64> {
+        self.link.0.lock().send_progress(self.key)
     }
 
     /// Ready when the peer resets the stream.

@@ -1,7 +1,10 @@
 //! Builds a message head from decoded headers and validates it (RFC 9113, section 8).
 
 use super::hpack::Line;
+use crate::admission::memory::{self, HeadCharge};
 use crate::message::target::AsItCame;
+use crate::message::{host, trailers};
+use http::header::HOST;
 use http::uri::{Authority, PathAndQuery, Scheme};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri};
 
@@ -26,6 +29,10 @@ pub(super) struct Message {
     length: Option<u64>,
     /// The head is malformed.
     wrong: bool,
+    /// It is malformed as a request. Apps' responses are not held to these rules.
+    wrong_request: bool,
+    /// It was discarded for lack of memory.
+    no_memory: bool,
     /// The header list's size.
     bytes: usize,
     bytes_max: usize,
@@ -41,6 +48,7 @@ pub(super) struct RequestHead {
     pub(super) fields: HeaderMap,
     /// The declared content length.
     pub(super) length: Option<u64>,
+    pub(super) charge: Option<HeadCharge>,
 }
 
 /// The head of a response.
@@ -56,6 +64,7 @@ pub(crate) struct ResponseHead {
 pub(super) enum InvalidHead {
     Malformed,
     TooLarge,
+    NoMemory,
 }
 
 impl Message {
@@ -63,9 +72,14 @@ impl Message {
         Message { bytes_max, ..Message::default() }
     }
 
-    /// Stands for a head that was discarded for its size.
-    pub(super) fn oversized() -> Message {
-        Message { bytes: usize::MAX, ..Message::default() }
+    /// Stands for a head that was discarded: for its size, or else for lack of memory.
+    pub(super) fn discarded(oversized: bool) -> Message {
+        Message { bytes: usize::MAX, no_memory: !oversized, ..Message::default() }
+    }
+
+    /// True for a HEAD request.
+    pub(super) fn is_head_only(&self) -> bool {
+        self.method == Some(Method::HEAD)
     }
 
     /// The first header present that HTTP/2 forbids, spelled as Go does.
@@ -105,8 +119,11 @@ impl Message {
             "connection" | "keep-alive" | "proxy-connection" | "transfer-encoding" | "upgrade" => self.wrong = true,
             "expect" => self.expects_continue = value.as_bytes().eq_ignore_ascii_case(b"100-continue"),
             "te" => self.wrong |= value != "trailers",
+            "host" => self.wrong_request |= self.fields.contains_key(HOST) || !host::is_valid(value.as_bytes()),
             _ => {}
         }
+        // An HTTP/1 app would trim the blanks, and so read another value than routing did.
+        self.wrong_request |= matches!(value.as_bytes(), [b' ' | b'\t', ..] | [.., b' ' | b'\t']);
         if self.fields.is_empty() {
             self.fields.reserve(LINES_USUAL);
         }
@@ -118,6 +135,7 @@ impl Message {
 
     fn fits(&self, right: bool) -> Result<(), InvalidHead> {
         match (self.bytes > self.bytes_max, right && !self.wrong) {
+            (true, _) if self.no_memory => Err(InvalidHead::NoMemory),
             (true, _) => Err(InvalidHead::TooLarge),
             (false, true) => Ok(()),
             (false, false) => Err(InvalidHead::Malformed),
@@ -125,13 +143,17 @@ impl Message {
     }
 
     pub(super) fn into_request(self) -> Result<RequestHead, InvalidHead> {
-        self.fits(self.status.is_none())?;
+        self.fits(self.status.is_none() && !self.wrong_request)?;
+        let charge = self.charge()?;
         let method = self.method.ok_or(InvalidHead::Malformed)?;
         let connect = method == Method::CONNECT;
         if connect != self.scheme.is_none() || connect != self.path.is_none() {
             return Err(InvalidHead::Malformed);
         }
         let authority = self.authority.flatten();
+        if authority.is_none() && !self.fields.contains_key(HOST) {
+            return Err(InvalidHead::Malformed);
+        }
         let mut parts = http::uri::Parts::default();
         // A `Uri` cannot have a scheme without an authority.
         parts.scheme = if authority.is_some() { self.scheme } else { None };
@@ -139,7 +161,7 @@ impl Message {
         parts.path_and_query = self.path;
         let uri = Uri::from_parts(parts).map_err(|_| InvalidHead::Malformed)?;
         let Message { raw_path, expects_continue, fields, length, .. } = self;
-        Ok(RequestHead { method, uri, raw_path, expects_continue, fields, length })
+        Ok(RequestHead { method, uri, raw_path, expects_continue, fields, length, charge })
     }
 
     pub(super) fn into_answer(self) -> Result<ResponseHead, InvalidHead> {
@@ -151,6 +173,19 @@ impl Message {
     pub(super) fn into_trailers(self) -> Result<HeaderMap, InvalidHead> {
         self.fits(!self.is_request() && self.status.is_none())?;
         Ok(self.fields)
+    }
+
+    /// Filters them as HTTP/1 does, and pays for large ones as for a head.
+    pub(super) fn into_request_trailers(self) -> Result<(HeaderMap, Option<HeadCharge>), InvalidHead> {
+        self.fits(!self.wrong_request)?;
+        let charge = self.charge()?;
+        let mut fields = self.into_trailers()?;
+        trailers::filter_request(&mut fields);
+        Ok((fields, charge))
+    }
+
+    fn charge(&self) -> Result<Option<HeadCharge>, InvalidHead> {
+        HeadCharge::new(memory::of_head(self.bytes, self.fields.len())).map_err(|_| InvalidHead::NoMemory)
     }
 
     fn is_request(&self) -> bool {
@@ -215,6 +250,8 @@ mod tests {
         }
         let mut lines = get();
         lines.remove(2);
+        assert_eq!(message(&lines).into_request().err(), Some(InvalidHead::Malformed), "no host");
+        lines.push(field("host", "shop.example"));
         assert_eq!(message(&lines).into_request().ok().unwrap().uri.to_string(), "/a?b");
         lines.insert(0, Line::Status(StatusCode::OK));
         assert_eq!(message(&lines).into_request().err(), Some(InvalidHead::Malformed));

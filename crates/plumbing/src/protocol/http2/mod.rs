@@ -34,7 +34,7 @@ pub(crate) use frame::{HEAD_BYTES as FRAME_HEAD_BYTES, begins_with_settings};
 pub(crate) use heads::for_server;
 pub use incoming::Incoming;
 pub(crate) use link::{Link, Receiving};
-pub(crate) use pipe::Pipe;
+pub(crate) use pipe::{Pipe, Stopped};
 pub use reason::{Error, Reason};
 pub(crate) use reason::{RefuseStream, Unprocessed};
 pub(crate) use server::{Limits, serve};
@@ -46,10 +46,17 @@ const WINDOW_BYTES: u32 = 1 << 20;
 /// It cannot be lower, since a client may send this much before our SETTINGS.
 const UNREAD_WINDOW_BYTES: u32 = 65_535;
 
-/// A response's window. It bounds what a stalled client buffers and takes from the shared upstream
+/// A response's window in our SETTINGS. It grows with the request's head, as memory allows.
+const ANSWER_WINDOW_BYTES_MIN: u32 = 4 << 10;
+
+/// A response's full window. It bounds what a stalled client buffers and takes from the shared upstream
 /// connection.
 const ANSWER_WINDOW_BYTES: u32 = 96 << 10;
 
 /// The connection closes when the peer's stream errors outnumber its completed streams by this
 /// many.
 const FAULTY_STREAMS_MAX: usize = 1024;
+
+/// Unfinished streams that a client may cancel on one connection, which is then retired. A cancel
+/// frees a slot while the app may still be working, so unlimited cancels would defeat its limit.
+const CANCELS_MAX: usize = 1024;

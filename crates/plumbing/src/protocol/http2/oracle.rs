@@ -111,9 +111,10 @@ async fn ours() -> (TcpStream, oneshot::Sender<()>) {
             };
             (answer, caller.begin())
         };
-        let limits = Limits { streams_max: 250, head_bytes_max: 1 << 16, strict: false };
+        let head_timeout = std::time::Duration::from_secs(60);
+        let limits = Limits { streams_max: 250, head_bytes_max: 1 << 16, head_timeout, strict: false };
         let drain = async { stopped.await.unwrap_or_default() };
-        serve(Upgraded::new(Socket::Plain(socket), Bytes::new()), limits, drain, begin).await.unwrap();
+        serve(Upgraded::new(Socket::Plain(socket), Bytes::new()), &caller, limits, drain, begin).await.unwrap();
         assert!(!caller.is_busy());
     });
     (client, stop)

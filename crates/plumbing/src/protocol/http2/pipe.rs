@@ -3,6 +3,7 @@
 use super::link::Sending;
 use super::reason::{Error, Reason};
 use crate::body::{Body, BodyError};
+use crate::server::blocked_write::BlockedWrite;
 use bytes::Bytes;
 use http_body::Body as _;
 use std::future::Future;
@@ -15,27 +16,36 @@ pub(crate) struct Pipe {
     body: Body,
     /// Its last piece is on its way.
     ended: bool,
+    write: BlockedWrite,
 }
 
 /// Why a body did not go out in full.
 #[derive(Debug, thiserror::Error)]
-enum Stopped {
+pub(crate) enum Stopped {
     /// The peer reset the stream or disconnected.
     #[error("{0}")]
     Peer(#[from] Error),
     /// The body failed.
     #[error("{0}")]
     Body(#[from] BodyError),
+    /// The client did not take it in time.
+    #[error("the client stopped reading")]
+    Blocked,
 }
 
 impl Pipe {
     pub(crate) fn new(stream: Sending, body: Body) -> Pipe {
-        Pipe { stream, body, ended: false }
+        Pipe { stream, body, ended: false, write: BlockedWrite::default() }
     }
 
-    fn poll_all(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Stopped>> {
+    pub(crate) fn poll_all(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Stopped>> {
         loop {
-            ready!(self.stream.poll_sent(cx))?;
+            if self.stream.poll_sent(cx)?.is_pending() {
+                ready!(self.body.poll_blocked(&mut self.write, &mut || self.stream.progress(), cx));
+                self.stream.send_reset(Reason::CANCEL);
+                return Poll::Ready(Err(Stopped::Blocked));
+            }
+            self.write.clear();
             if self.ended {
                 return Poll::Ready(Ok(()));
             }

@@ -5,11 +5,16 @@ use super::connection;
 use super::drive::{Driver, Fault};
 use super::streams::Streams;
 use crate::body::Body;
+use crate::net::unacked;
 use crate::protocol::h1::Upgraded;
-use crate::server::downstream::Busy;
+use crate::runtime::stall::StallTimer;
+use crate::server::blocked_write::BlockedWrite;
+use crate::server::downstream::{Busy, Downstream};
 use http::{Request, Response};
 use std::future::{Future, poll_fn};
 use std::pin::pin;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 /// Limits of a connection.
 pub(crate) struct Limits {
@@ -17,6 +22,8 @@ pub(crate) struct Limits {
     pub(crate) streams_max: u32,
     /// Largest head, in bytes.
     pub(crate) head_bytes_max: usize,
+    /// Time from a head's first frame to its last.
+    pub(crate) head_timeout: Duration,
     /// See [`crate::server::serve::Service::is_strict`].
     pub(crate) strict: bool,
 }
@@ -28,6 +35,7 @@ pub(crate) struct Limits {
 /// When it does not end as it should.
 pub(crate) async fn serve<A, F>(
     socket: Upgraded,
+    client: &Downstream,
     limits: Limits,
     drain: impl Future<Output = ()>,
     begin: A,
@@ -37,18 +45,55 @@ where
     F: Future<Output = Response<Body>> + 'static,
 {
     let (socket, early) = socket.into_socket();
-    let Limits { streams_max, head_bytes_max, strict } = limits;
+    let Limits { streams_max, head_bytes_max, head_timeout, strict } = limits;
     let mut driver = Driver::of_client(socket, early, connection::Limits { streams_max, head_bytes_max });
     driver.link().lock().strict = strict;
     let mut drain = pin!(drain);
     let mut draining = false;
     let mut streams = Streams::new();
+    let mut timers = Timers { head_timeout, head: None, write: BlockedWrite::default() };
     poll_fn(|cx| {
+        if let Poll::Ready(ended) = streams.poll_turn(cx, &mut driver, &begin) {
+            return Poll::Ready(ended);
+        }
+        // After the turn, because a request may start the drain.
         if !draining && drain.as_mut().poll(cx).is_ready() {
             draining = true;
             driver.link().lock().leave();
+            cx.waker().wake_by_ref();
         }
-        streams.poll_turn(cx, &mut driver, &begin)
+        timers.poll(&driver, client, cx).map(|()| Err(Fault::Stalled))
     })
     .await
+}
+
+/// The timeouts that concern the whole connection.
+struct Timers {
+    head_timeout: Duration,
+    head: Option<Box<StallTimer>>,
+    write: BlockedWrite,
+}
+
+impl Timers {
+    /// Ready when the connection must be dropped.
+    #[inline]
+    fn poll(&mut self, driver: &Driver, client: &Downstream, cx: &mut Context<'_>) -> Poll<()> {
+        if driver.write_blocked {
+            // Reading may be paused, so a head cannot be expected to arrive.
+            self.head = None;
+            let socket = driver.socket();
+            let progress = &mut || Some(driver.link().lock().bytes_written << 32 | unacked::bytes(socket.tcp()));
+            ready!(self.write.poll_stalled(Some(client), progress, cx));
+            socket.reset_on_close();
+            return Poll::Ready(());
+        }
+        self.write.clear();
+        if !driver.unfinished_head {
+            self.head = None;
+            return Poll::Pending;
+        }
+        let progress = || driver.link().lock().unfinished_head();
+        let start = || Box::new(StallTimer::new(client.worker.wheel(), self.head_timeout, progress()));
+        self.head.get_or_insert_with(start).poll(cx, progress)
+    }
 }

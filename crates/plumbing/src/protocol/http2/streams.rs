@@ -47,6 +47,7 @@ enum Stream<F> {
         handler_box: HandlerBox<F>,
         busy: Option<Busy>,
         respond: Sending,
+        head_only: bool,
     },
     /// Boxed, since most responses finish at once.
     Body(Box<Pipe>),
@@ -105,12 +106,16 @@ impl<F: Future<Output = Response<Body>> + 'static> Streams<F> {
         if let Some(target) = head.raw_path {
             request.extensions_mut().insert(*target);
         }
+        if let Some(charge) = head.charge {
+            request.extensions_mut().insert(charge);
+        }
+        let head_only = head.method == Method::HEAD;
         *request.method_mut() = head.method;
         *request.uri_mut() = head.uri;
         *request.version_mut() = Version::HTTP_2;
         *request.headers_mut() = head.fields;
         let (answer, busy) = begin(request);
-        let stream = Stream::Answering { handler_box: give_room(answer), busy: Some(busy), respond };
+        let stream = Stream::Answering { handler_box: give_room(answer), busy: Some(busy), respond, head_only };
         let at = self.free.pop().unwrap_or_else(|| {
             self.places.push(Place::new(&self.ready_queue, self.places.len()));
             self.places.len() - 1
@@ -157,11 +162,11 @@ impl<F: Future<Output = Response<Body>> + 'static> Stream<F> {
             tracing::debug!(%reset, "a stream has ended");
             return Poll::Ready(());
         };
-        let Stream::Answering { handler_box, busy, respond } = std::mem::replace(self, Stream::Over) else {
+        let Stream::Answering { handler_box, busy, respond, head_only } = std::mem::replace(self, Stream::Over) else {
             return Poll::Ready(());
         };
         leave(handler_box);
-        let Some(mut pipe) = send(respond, response, busy) else { return Poll::Ready(()) };
+        let Some(mut pipe) = send(respond, response, busy, head_only) else { return Poll::Ready(()) };
         let polled = Pin::new(&mut pipe).poll(cx);
         if polled.is_pending() {
             *self = Stream::Body(Box::new(pipe));
@@ -188,7 +193,7 @@ fn leave<F: 'static>(mut handler_box: HandlerBox<F>) {
 }
 
 /// Sends the head of a response; its body is to follow, if there is one.
-fn send(mut respond: Sending, response: Response<Body>, busy: Option<Busy>) -> Option<Pipe> {
+fn send(mut respond: Sending, response: Response<Body>, busy: Option<Busy>, head_only: bool) -> Option<Pipe> {
     let (mut parts, body) = response.into_parts();
     if parts.extensions.get::<RefuseStream>().is_some() {
         respond.send_reset(Reason::REFUSED_STREAM);
@@ -196,6 +201,8 @@ fn send(mut respond: Sending, response: Response<Body>, busy: Option<Busy>) -> O
     }
     let body = body.keeping(busy);
     heads::for_client(&mut parts.headers, &body);
+    // An upstream's response to HEAD is empty already.
+    let body = if head_only && body.is_in_memory() { body.emptied() } else { body };
     let ended = body.is_end_stream();
     match respond.send_response(parts.status, &parts.headers, ended) {
         Ok(()) => (!ended).then(|| Pipe::new(respond, body)),
@@ -372,8 +379,9 @@ mod tests {
                 };
                 (answer, caller.begin())
             };
-            let limits = Limits { streams_max: 1000, head_bytes_max: 1 << 14, strict: false };
-            let _ = serve(socket, limits, std::future::pending(), begin).await;
+            let head_timeout = std::time::Duration::from_secs(60);
+            let limits = Limits { streams_max: 1000, head_bytes_max: 1 << 14, head_timeout, strict: false };
+            let _ = serve(socket, &caller, limits, std::future::pending(), begin).await;
             assert!(!caller.is_busy());
         });
         client

@@ -9,13 +9,15 @@ use crate::body::incoming::Incoming;
 use crate::message::trust::Ranges;
 use crate::net::fds::Room;
 use crate::net::proxy_protocol;
-use crate::net::socket::{Socket, keepalive};
+use crate::net::socket::{self, Socket, keepalive};
 use crate::net::tls::Acceptor;
 use crate::protocol::h1::{self, Answered, Conditions, Doubt, End, FastRequest, Guess, Held, Resumed, Rules, Upgraded};
 use crate::protocol::http2;
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::waker_set::{Registration, Teller, WakerSet};
 use crate::runtime::wheel::Sleep;
+use crate::server::blocked_write::{BlockedWrite, Progress};
+use crate::server::client_timeouts::ClientTimeouts;
 use crate::server::downstream::{Busy, Downstream};
 use crate::server::worker::{Worker, Workers};
 use http::{Request, Response};
@@ -123,6 +125,12 @@ pub trait Service: Clone + Send + Sync + 'static {
         false
     }
 
+    /// The timeouts for stalled clients.
+    #[doc(hidden)]
+    fn client_timeouts(&self) -> ClientTimeouts {
+        ClientTimeouts::OFF
+    }
+
     /// How to rewrite this connection's fast requests; `None` disables the fast path.
     fn rules(&self, downstream: &Downstream) -> Option<Rules> {
         let _ = downstream;
@@ -171,6 +179,7 @@ pub async fn serve<S: Service>(
 async fn accept_loop<S: Service>(port: Port, workers: Workers, settings: Settings, shutdown: Shutdown, service: S) {
     let Port { listener, tls, linger, idle_timeout, load_balancers } = port;
     keepalive::on_listener(&listener);
+    socket::limit_unsent(&listener);
     let http1 = h1::Settings {
         head_timeout: settings.head_timeout,
         head_bytes_max: settings.head_bytes_max,
@@ -186,6 +195,7 @@ async fn accept_loop<S: Service>(port: Port, workers: Workers, settings: Setting
         tls,
         linger,
         idle_timeout,
+        client_timeouts: service.client_timeouts().millis(),
         load_balancers,
         settings,
         http1,
@@ -254,6 +264,7 @@ struct Served<S> {
     tls: Option<Acceptor>,
     linger: Duration,
     idle_timeout: Option<Duration>,
+    client_timeouts: [u32; 2],
     load_balancers: Ranges,
     settings: Settings,
     http1: h1::Settings,
@@ -274,6 +285,7 @@ fn dispatch<S: Service>(socket: OwnedFd, peer: SocketAddr, workers: &Workers, se
     let is_local = peer.ip().to_canonical().is_loopback();
     let local = if is_local { served.local.or_else(|| stream.local_addr().ok()) } else { None };
     let downstream = Downstream::new(peer, local, worker.clone(), fds_scarce, served.tls.is_some());
+    downstream.set_timeouts(served.client_timeouts);
     if served.load_balancers.contains(peer.ip()) {
         worker.spawn(served.shutdown.track(proxied_connection(stream, downstream, served.clone())));
     } else {
@@ -496,13 +508,18 @@ impl<S: Service> Requests<'_, S> {
         let limits = http2::Limits {
             streams_max: settings.h2_streams_max,
             head_bytes_max: settings.head_bytes_max,
+            head_timeout: settings.head_timeout,
             strict: self.port.service.is_strict(),
         };
         let begin = |request: Request<http2::Incoming>| {
             let answer = self.port.service.whole(self.downstream.clone(), request.map(Incoming::Http2));
+            if self.downstream.fds_scarce {
+                // HTTP/2 has no `Connection: close`, and every later request would be refused too.
+                self.drained.store(true, Ordering::Relaxed);
+            }
             (answer, self.downstream.begin())
         };
-        if let Err(error) = http2::serve(socket, limits, self.drain(), begin).await {
+        if let Err(error) = http2::serve(socket, self.downstream, limits, self.drain(), begin).await {
             tracing::debug!(peer = %self.downstream.peer, %error, "a connection ended with an error");
         }
         Next::None
@@ -538,6 +555,15 @@ impl<S: Service> h1::Handler<Body> for &Requests<'_, S> {
 
     fn whole(&self, request: Request<h1::Incoming>) -> impl Future<Output = Response<Body>> {
         self.answer(request.map(Incoming::Http1))
+    }
+
+    fn poll_blocked(
+        body: &mut Body,
+        write: &mut BlockedWrite,
+        progress: Progress<'_>,
+        cx: &mut Context<'_>,
+    ) -> Poll<()> {
+        body.poll_blocked(write, progress, cx)
     }
 
     async fn plain(&self, request: FastRequest) -> Option<Answered<Body>> {

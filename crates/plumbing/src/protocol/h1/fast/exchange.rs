@@ -4,7 +4,7 @@ use super::super::exchange::{After, Sent, after, respond};
 use super::super::link::Link;
 use super::super::presence::{Doubt, Guess, Presence};
 use super::super::response::RequestTraits;
-use super::super::server::{Conditions, Drain};
+use super::super::server::{Conditions, Drain, Handler};
 use super::{Answered, Turn};
 use crate::runtime::wheel::Sleep;
 use bytes::Bytes;
@@ -26,7 +26,7 @@ pub(in super::super) enum Exchanged<B> {
 /// Serves one fast request. `begin` starts the handler and gets the previous request's timer, which
 /// returns to `timer` afterwards.
 #[expect(clippy::manual_async_fn, reason = "`async fn` stores its arguments twice, enlarging the future")]
-pub(in super::super) fn exchange<F, B, G, D>(
+pub(in super::super) fn exchange<H: Handler<B>, F, B, G, D>(
     link: &Arc<Link>,
     conditions: &Conditions<'_, G>,
     drain: &mut Drain<D>,
@@ -56,7 +56,7 @@ where
             Some(Answered::Whole(response)) => {
                 let asked = RequestTraits::of(&Method::GET, Version::HTTP_11, false, keep_alive);
                 return Exchanged::Over(
-                    Box::pin(respond(link, conditions, drain, asked, *response, &mut presence)).await,
+                    Box::pin(respond::<H, _, _, _>(link, conditions, drain, asked, *response, &mut presence)).await,
                 );
             }
             Some(Answered::Held(turn)) => return Exchanged::Held(turn),

@@ -1,6 +1,6 @@
 //! A strict header line parser. Ambiguous or unusual syntax is left to the general path.
 
-use super::super::fields::table;
+use crate::message::host::table;
 
 /// One header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

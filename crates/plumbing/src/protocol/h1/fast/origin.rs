@@ -37,13 +37,19 @@ impl<'i> Origin<'i> {
     }
 
     /// Writes `X-Forwarded-For`, as [`crate::message::headers::forwarded_for`] makes it.
-    pub(super) fn write_for(&self, peer: &[u8], out: &mut Vec<u8>) {
+    pub(super) fn write_for(&self, peer: Option<&[u8]>, out: &mut Vec<u8>) {
+        if self.for_lines[0].is_none() && peer.is_none() {
+            return;
+        }
         out.extend_from_slice(b"X-Forwarded-For: ");
         for line in self.for_lines() {
             out.extend_from_slice(line.as_bytes());
             out.extend_from_slice(b", ");
         }
-        out.extend_from_slice(peer);
+        match peer {
+            Some(peer) => out.extend_from_slice(peer),
+            None => out.truncate(out.len() - b", ".len()),
+        }
         out.extend_from_slice(b"\r\n");
     }
 

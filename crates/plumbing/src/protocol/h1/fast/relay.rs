@@ -10,12 +10,14 @@ use super::chunked::Reframer;
 use super::heads;
 use super::response::Head;
 use super::splice::Piece;
+use crate::admission::memory;
 use crate::body::Body;
 use crate::body::deadline::Deadlines;
 use crate::body::meter::{Ended, Meter};
 use crate::client::Home;
 use crate::net::socket::Socket;
 use crate::runtime::wheel::Sleep;
+use crate::server::blocked_write::BlockedWrite;
 use crate::server::downstream::Busy;
 use bytes::{Buf, BytesMut};
 use std::io::{self, IoSlice};
@@ -70,7 +72,7 @@ pub struct Relay<M: Meter + ?Sized = dyn Meter> {
     /// The client's connection ends after this response.
     closing: bool,
     /// The last write is unfinished. Under TLS its bytes may wait in rustls alone.
-    write_blocked: bool,
+    write: BlockedWrite,
     cut: bool,
     /// The deadlines' timer, once the body has ended.
     timer: Option<Box<Sleep>>,
@@ -103,7 +105,7 @@ impl<M: Meter> Relay<M> {
             head,
             written: 0,
             body: [BytesMut::new(), BytesMut::new()],
-            write_blocked: false,
+            write: BlockedWrite::default(),
             cut: false,
             timer: None,
             busy: None,
@@ -139,8 +141,9 @@ impl Relay {
     /// Relays until the response is written or fails.
     pub(super) fn poll(&mut self, link: &Link, cx: &mut Context<'_>) -> Poll<Sent> {
         loop {
-            let idle = self.is_written() && !self.write_blocked;
+            let idle = self.is_written() && !self.write.is_blocked();
             let splices = self.left >= SPLICED_BYTES_MIN
+                && memory::transfer_limit().is_none()
                 && matches!(link.state().socket, Some(Socket::Plain(_)))
                 && self.upstream.as_ref().is_none_or(|upstream| upstream.connection.0.socket.is_plain());
             if splices && idle {
@@ -160,15 +163,30 @@ impl Relay {
                 }
             }
             let written = self.poll_write(link, cx);
-            self.write_blocked = written.is_pending();
+            if written.is_ready() {
+                self.write.clear();
+            }
             match written {
                 Poll::Ready(Ok(())) if self.cut => return Poll::Ready(Sent::Cut),
                 Poll::Ready(Ok(())) if self.upstream.is_none() => return Poll::Ready(Sent::Whole),
                 Poll::Ready(Ok(())) => {}
                 Poll::Ready(Err(_)) => return Poll::Ready(Sent::ClientGone),
-                Poll::Pending => return self.poll_deadlines(cx),
+                Poll::Pending => return self.poll_blocked(link, cx),
             }
         }
+    }
+
+    /// Ready at the send timeout or one of the request's timeouts.
+    #[cold]
+    fn poll_blocked(&mut self, link: &Link, cx: &mut Context<'_>) -> Poll<Sent> {
+        if self.poll_deadlines(cx).is_pending() {
+            let unsent = self.chunks.as_ref().map_or(self.body[0].len() + self.body[1].len(), |it| it.out.len());
+            let client = self.busy.as_ref().map(|busy| &*busy.0);
+            ready!(self.write.poll_stalled(client, &mut || link.state().write_progress(unsent as u64), cx));
+            self.meter.stalled();
+        }
+        link.state().reset_on_close();
+        Poll::Ready(Sent::Cut)
     }
 
     /// After a read that filled its buffer, a second read saves a write.
@@ -176,6 +194,7 @@ impl Relay {
         self.chunks.is_none()
             && self.body[1].is_empty()
             && self.upstream.as_mut().is_some_and(|upstream| upstream.inbox().was_filled())
+            && memory::transfer_limit().is_none()
     }
 
     /// `None` after the end of the body.

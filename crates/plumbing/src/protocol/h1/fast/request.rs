@@ -1,6 +1,6 @@
 //! Recognizes a fast request and rewrites its head for the app or a pod.
 
-use super::super::fields::{is_host_byte, length, table};
+use super::super::fields::length;
 use super::super::inbox::Inbox;
 use super::super::incoming::Interim;
 use super::super::limits::FIELDS_USUAL;
@@ -16,6 +16,7 @@ use super::origin::Origin;
 use crate::body::deadline::Deadlines;
 use crate::body::replay::PREFIX_BYTES_MAX;
 use crate::message::headers;
+use crate::message::host::{self, table};
 use crate::message::trust::Trust;
 use crate::runtime::wheel::{Sleep, Wheel};
 use bytes::{Buf, Bytes, BytesMut};
@@ -36,8 +37,8 @@ const PROBERS: [&[u8]; 2] = [b"kube-probe/", b"Knative-"];
 
 /// How to rewrite the fast requests of one connection.
 pub struct Rules {
-    /// The peer's address, formatted for `X-Forwarded-For`.
-    peer: Option<HeaderValue>,
+    /// The peer's address for `X-Forwarded-For`; `None` if the peer is not listed there.
+    pub(crate) peer: Option<HeaderValue>,
     /// Whether the peer is trusted with internal and with forwarding headers.
     trusted_peer: bool,
     trusted_proxy: bool,
@@ -117,6 +118,10 @@ impl FastRequest {
     /// True when it came through an activator.
     pub fn is_proxied(&self) -> bool {
         self.rewritten.proxied
+    }
+
+    pub(crate) fn was_forwarded(&self) -> bool {
+        self.rewritten.forwarded
     }
 
     /// Takes the nonce of an offer: serve at once, or hand back.
@@ -235,6 +240,8 @@ pub(in super::super) struct Rewritten {
     named: Option<Box<Named>>,
     /// False if the client sent `Connection: close`.
     pub(in super::super) keep_alive: bool,
+    /// It came with forwarding headers, trusted or not.
+    forwarded: bool,
     proxied: bool,
     offer: Option<Box<HeaderValue>>,
     body: [BytesMut; 2],
@@ -373,7 +380,7 @@ fn read(input: &[u8], rules: &Rules) -> Option<(Box<Rewritten>, usize, usize)> {
         let [name, colon, value, end] = field.map(usize::from);
         write(&input[name..colon], &input[value..end], &mut out);
     }
-    head.origin.write_for(rules.peer.as_ref()?.as_bytes(), &mut out);
+    head.origin.write_for(rules.peer.as_ref().map(HeaderValue::as_bytes), &mut out);
     if !to_pod {
         head.origin.write_forwarded(&mut out);
     }
@@ -394,6 +401,7 @@ fn read(input: &[u8], rules: &Rules) -> Option<(Box<Rewritten>, usize, usize)> {
         common,
         named: revision,
         keep_alive: !head.close,
+        forwarded: head.forwarded,
         proxied,
         offer,
         body: Default::default(),
@@ -416,6 +424,7 @@ struct Head<'i> {
     host: Option<&'i [u8]>,
     length: Option<u64>,
     close: bool,
+    forwarded: bool,
     /// Empty unless the peer is a trusted proxy.
     origin: Origin<'i>,
     original_host: Option<&'i [u8]>,
@@ -432,7 +441,7 @@ impl<'i> Head<'i> {
     /// path.
     fn record(&mut self, Line { name, value }: Line<'i>, rules: &Rules) -> Option<bool> {
         Some(match field(name) {
-            Field::Host if self.host.is_none() && value.iter().all(|byte| is_host_byte(*byte)) => {
+            Field::Host if self.host.is_none() && host::is_valid(value) => {
                 self.host = Some(value);
                 false
             }
@@ -448,7 +457,10 @@ impl<'i> Head<'i> {
             Field::Agent if !PROBERS.iter().any(|prober| value.starts_with(prober)) => true,
             Field::ContentType if !value.starts_with(GRPC) => true,
             Field::Other | Field::Date => true,
-            Field::Origin => rules.trusted_proxy && self.origin.record(Line { name, value })?,
+            Field::Origin => {
+                self.forwarded = true;
+                rules.trusted_proxy && self.origin.record(Line { name, value })?
+            }
             // Internal headers from untrusted peers are dropped.
             Field::ProxyRequest | Field::OriginalHost | Field::Offer | Field::Revision | Field::Namespace
                 if !rules.trusted_peer =>
@@ -470,7 +482,7 @@ impl<'i> Head<'i> {
                 self.proxied = Some(value == b"activator");
                 true
             }
-            Field::OriginalHost if self.original_host.is_none() && is_host(value) => {
+            Field::OriginalHost if self.original_host.is_none() && !value.is_empty() && host::is_valid(value) => {
                 self.original_host = Some(value);
                 false
             }
@@ -487,10 +499,6 @@ impl<'i> Head<'i> {
         let is_there = self.namespace.is_some() || self.revision.is_some();
         is_there.then(|| Box::new(Named { namespace: text(self.namespace), name: text(self.revision) }))
     }
-}
-
-fn is_host(value: &[u8]) -> bool {
-    !value.is_empty() && value.iter().all(|byte| is_host_byte(*byte))
 }
 
 /// HEAD is excluded, because its response declares a length but has no body.

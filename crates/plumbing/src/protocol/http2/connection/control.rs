@@ -1,5 +1,6 @@
 //! Handles incoming control frames.
 
+use super::super::CANCELS_MAX;
 use super::super::frame::{self, Head, flag, kind, setting};
 use super::super::reason::{Error, Reason};
 use super::{Connection, FRAME_BYTES_MAX, Key, LAST_PING, Side, WINDOW_BYTES_MAX};
@@ -24,8 +25,22 @@ impl Connection {
                 return Err(Reason::ENHANCE_YOUR_CALM);
             }
         }
+        if self.side == Side::Server && !self.stream(key).sent_end {
+            self.count_cancel();
+        }
         self.lose(key, Error::Reset(Reason::new(code)));
         Ok(())
+    }
+
+    /// The connection is retired gracefully, because a load balancer's clients cancel in good faith.
+    fn count_cancel(&mut self) {
+        self.cancels += 1;
+        if self.cancels == CANCELS_MAX {
+            self.leave();
+        } else if self.cancels == CANCELS_MAX + self.limits.streams_max as usize {
+            // The client has ignored the first GOAWAY.
+            self.leave_now();
+        }
     }
 
     pub(super) fn settings(&mut self, head: Head, payload: &[u8]) -> Result<(), Reason> {

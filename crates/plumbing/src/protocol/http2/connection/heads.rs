@@ -6,6 +6,9 @@ use super::super::message::{InvalidHead, Message};
 use super::super::reason::Reason;
 use super::stream::Stream;
 use super::{Connection, Key, Side};
+use crate::admission::memory::HeadCharge;
+use crate::message::headers::REASON;
+use crate::message::reason::Reason as Code;
 use http::{Method, StatusCode};
 
 /// How much an encoded block may exceed the header list limit.
@@ -29,7 +32,8 @@ pub(super) struct Block {
     bytes: Vec<u8>,
     frames: usize,
     received: usize,
-    /// Replaces `bytes` once the head exceeds the limit.
+    charge: Option<HeadCharge>,
+    /// Replaces `bytes` once the head exceeds the limit or the memory for heads.
     discard: Option<Box<Discard>>,
 }
 
@@ -47,7 +51,8 @@ impl Connection {
             return self.head(head.stream, end_stream, bytes);
         }
         let (received, bytes) = (bytes.len(), bytes.to_vec());
-        self.block = Some(Block { stream: head.stream, end_stream, bytes, frames: 1, received, discard: None });
+        let (charge, discard) = (None, None);
+        self.block = Some(Block { stream: head.stream, end_stream, bytes, frames: 1, received, charge, discard });
         Ok(())
     }
 
@@ -62,17 +67,20 @@ impl Connection {
             return Err(Reason::ENHANCE_YOUR_CALM);
         }
         block.bytes.extend_from_slice(payload);
-        if size > limit {
+        let is_paid = self.side == Side::Client || HeadCharge::renew(&mut block.charge, block.bytes.len()).is_ok();
+        if size > limit || !is_paid || block.discard.is_some() {
+            block.charge = None;
             let discard = block.discard.get_or_insert_default();
             for fragment in std::mem::take(&mut block.bytes).chunks(frame::PAYLOAD_BYTES_MAX) {
                 discard.feed(&mut self.decoder, fragment).map_err(|_| Reason::ENHANCE_YOUR_CALM)?;
             }
         }
-        let Some(block) = self.block.take_if(|_| head.has(flag::END_HEADERS)) else { return Ok(()) };
+        let Some(mut block) = self.block.take_if(|_| head.has(flag::END_HEADERS)) else { return Ok(()) };
+        block.charge = None;
         match block.discard {
             None => self.head(block.stream, block.end_stream, &block.bytes),
             Some(discard) if discard.is_complete() => {
-                self.dispatch(block.stream, block.end_stream, Message::oversized())
+                self.dispatch(block.stream, block.end_stream, Message::discarded(size > limit))
             }
             Some(_) => Err(Reason::COMPRESSION_ERROR),
         }
@@ -87,6 +95,7 @@ impl Connection {
     }
 
     fn dispatch(&mut self, id: u32, end_stream: bool, message: Message) -> Result<(), Reason> {
+        self.heads_received += 1;
         match (self.key(id), self.side) {
             (Some(key), Side::Client) if !self.stream(key).answered => self.answer_head(key, end_stream, message),
             (Some(key), _) => self.trailers(key, end_stream, message),
@@ -111,16 +120,23 @@ impl Connection {
             self.say_reset(id, Reason::REFUSED_STREAM);
             return self.idle_frame();
         }
+        let head_only = message.is_head_only();
         if self.strict
             && let Some(name) = message.connection_header()
         {
-            self.reject(id, end_stream, "400", &format!("request header \"{name}\" is not valid in HTTP/2\n"));
+            let text = format!("request header \"{name}\" is not valid in HTTP/2\n");
+            self.reject(id, end_stream, &[(":status", "400")], if head_only { "" } else { &text });
             return self.count_fault();
         }
         let head = match message.into_request() {
             Ok(head) if !end_stream || head.length.unwrap_or(0) == 0 => head,
             Err(InvalidHead::TooLarge) => {
-                self.reject(id, end_stream, "431", "");
+                self.reject(id, end_stream, &[(":status", "431"), (REASON.as_str(), Code::Malformed.code())], "");
+                return self.count_fault();
+            }
+            Err(InvalidHead::NoMemory) => {
+                let reason = Code::HeldBytesFull.code();
+                self.reject(id, end_stream, &[(":status", "503"), (REASON.as_str(), reason), ("retry-after", "1")], "");
                 return self.count_fault();
             }
             _ => {
@@ -138,13 +154,13 @@ impl Connection {
 
     /// Responds to a request that no handler will see. The text is left out if
     /// flow control would delay it.
-    fn reject(&mut self, id: u32, end_stream: bool, status: &str, text: &str) {
+    fn reject(&mut self, id: u32, end_stream: bool, lines: &[(&str, &str)], text: &str) {
         let has_body = (1..=self.send_window.min(self.peer.window)).contains(&(text.len() as i64));
         let (encoder, out) = (&mut self.encoder, self.outbox.small());
         let start = out.len();
         out.extend_from_slice(&[0; frame::HEAD_BYTES]);
         encoder.begin(out);
-        encoder.line(out, ":status", status.as_bytes());
+        lines.iter().for_each(|(name, value)| encoder.line(out, name, value.as_bytes()));
         if has_body {
             encoder.line(out, "content-type", b"text/plain; charset=utf-8");
             encoder.line(out, "x-content-type-options", b"nosniff");
@@ -165,7 +181,9 @@ impl Connection {
     fn answer_head(&mut self, key: Key, end_stream: bool, message: Message) -> Result<(), Reason> {
         let head = match message.into_answer() {
             Ok(head) => head,
-            Err(InvalidHead::TooLarge) => return self.stream_error(key, Reason::HEAD_TOO_LARGE),
+            Err(InvalidHead::TooLarge | InvalidHead::NoMemory) => {
+                return self.stream_error(key, Reason::HEAD_TOO_LARGE);
+            }
             Err(InvalidHead::Malformed) => return self.stream_error(key, Reason::PROTOCOL_ERROR),
         };
         if head.status.is_informational() {
@@ -202,7 +220,11 @@ impl Connection {
         if stream.got_end {
             return self.stream_error(key, Reason::STREAM_CLOSED);
         }
-        let Ok(fields) = message.into_trailers() else {
+        let trailers = match self.side {
+            Side::Server => message.into_request_trailers(),
+            Side::Client => message.into_trailers().map(|fields| (fields, None)),
+        };
+        let Ok((fields, charge)) = trailers else {
             return self.stream_error(key, Reason::PROTOCOL_ERROR);
         };
         if !end_stream {
@@ -210,7 +232,7 @@ impl Connection {
         }
         let stream = self.stream(key);
         if !stream.discards && !fields.is_empty() {
-            stream.trailers = Some(Box::new(fields));
+            (stream.trailers, stream.trailers_charge) = (Some(Box::new(fields)), charge);
         }
         self.end_of_message(key)
     }

@@ -5,6 +5,7 @@
 //! data by [`OUTBOX_BYTES_MAX`], and control replies by pausing reads ([`Connection::may_read`]).
 
 mod control;
+mod flow;
 mod heads;
 mod receive;
 mod send;
@@ -17,7 +18,8 @@ use super::hpack::{Decoder, Encoder};
 use super::message::RequestHead;
 use super::outbox::Outbox;
 use super::reason::{Error, Reason};
-use super::{ANSWER_WINDOW_BYTES, FAULTY_STREAMS_MAX, UNREAD_WINDOW_BYTES, WINDOW_BYTES};
+use super::{ANSWER_WINDOW_BYTES, ANSWER_WINDOW_BYTES_MIN, FAULTY_STREAMS_MAX, UNREAD_WINDOW_BYTES, WINDOW_BYTES};
+use crate::admission::memory::Unread;
 pub(super) use receive::Piece;
 use std::collections::{HashMap, VecDeque};
 use std::task::{Context, Waker};
@@ -39,8 +41,6 @@ const RAPID_RESETS_MAX: usize = 100;
 const GIVEN_UP_KEPT: usize = 1024;
 /// The protocol's largest window.
 const WINDOW_BYTES_MAX: i64 = (1 << 31) - 1;
-/// Consumed bytes that trigger a WINDOW_UPDATE.
-const UNANNOUNCED_BYTES_MAX: u32 = WINDOW_BYTES / 2;
 /// The window before any SETTINGS.
 const DEFAULT_WINDOW_BYTES: i64 = 65_535;
 /// The largest frame that we write, if the peer allows it.
@@ -66,15 +66,7 @@ impl Side {
     fn first_window(self) -> u32 {
         match self {
             Side::Server => UNREAD_WINDOW_BYTES,
-            Side::Client => ANSWER_WINDOW_BYTES,
-        }
-    }
-
-    /// A stream's receive window once it is being read.
-    fn window(self) -> u32 {
-        match self {
-            Side::Server => WINDOW_BYTES,
-            Side::Client => ANSWER_WINDOW_BYTES,
+            Side::Client => ANSWER_WINDOW_BYTES_MIN,
         }
     }
 }
@@ -92,9 +84,8 @@ impl Limits {
     /// The connection window, large enough that unread streams cannot starve one that is being
     /// read.
     fn window(&self, side: Side) -> u32 {
-        (self.streams_max.saturating_add(1))
-            .saturating_mul(side.first_window())
-            .clamp(WINDOW_BYTES, CONNECTION_WINDOW_BYTES_MAX)
+        let unread = if side == Side::Server { UNREAD_WINDOW_BYTES } else { ANSWER_WINDOW_BYTES };
+        self.streams_max.saturating_add(1).saturating_mul(unread).clamp(WINDOW_BYTES, CONNECTION_WINDOW_BYTES_MAX)
     }
 }
 
@@ -134,12 +125,22 @@ pub(super) struct Connection {
     window: i64,
     /// Bytes consumed since the last WINDOW_UPDATE.
     unannounced: u32,
+    /// `window` when nothing is unread or unannounced.
+    whole_window: u32,
+    unread: Unread,
+    /// Counters by which timers see progress.
+    heads_received: u64,
+    data_sent: u64,
+    pub(super) bytes_written: u64,
+    /// The socket does not take the outbox.
+    pub(super) write_blocked: bool,
     /// Streams waiting for the connection window or the outbox.
     blocked: VecDeque<Key>,
     /// Tasks waiting to open a stream.
     openers: VecDeque<Waker>,
     given_up: VecDeque<u32>,
     faults: usize,
+    cancels: usize,
     idle_frames: usize,
     rapid_resets: usize,
     leaving: GoAwayState,
@@ -200,10 +201,17 @@ impl Connection {
             send_window: DEFAULT_WINDOW_BYTES,
             window: i64::from(limits.window(side)),
             unannounced: 0,
+            whole_window: limits.window(side),
+            unread: Unread::new(),
+            heads_received: 0,
+            data_sent: 0,
+            bytes_written: 0,
+            write_blocked: false,
             blocked: VecDeque::new(),
             openers: VecDeque::new(),
             given_up: VecDeque::new(),
             faults: 0,
+            cancels: 0,
             idle_frames: 0,
             rapid_resets: 0,
             leaving: GoAwayState::No,
@@ -263,6 +271,7 @@ impl Connection {
     /// Removes written bytes from the outbox.
     pub(super) fn written(&mut self, count: usize) {
         self.outbox.written(count);
+        self.bytes_written += count as u64;
         self.replies_bytes = self.replies_bytes.min(self.outbox.len());
         if !self.openers.is_empty() && self.outbox.len() <= OUTBOX_STOP_BYTES {
             self.wakes.extend(self.openers.drain(..));
@@ -512,17 +521,6 @@ impl Connection {
             self.free(key);
         }
         self.update_window();
-    }
-
-    /// Sends a connection WINDOW_UPDATE once enough has been consumed.
-    fn update_window(&mut self) {
-        let much = self.unannounced > UNANNOUNCED_BYTES_MAX
-            || (self.unannounced > 0 && i64::from(self.unannounced) >= self.window);
-        if much && self.end.is_none() {
-            let more = std::mem::take(&mut self.unannounced);
-            self.window += i64::from(more);
-            self.reply(|out| frame::write_room(out, 0, more));
-        }
     }
 
     fn wait(place: &mut Option<Waker>, cx: &Context<'_>) {

@@ -56,7 +56,10 @@ impl Connection {
         }
         (self.idle_frames, self.rapid_resets) = (0, 0);
         match self.read(bytes) {
-            Ok(()) => self.update_window(),
+            Ok(()) => {
+                while !self.charge_unread() && self.reset_fullest() {}
+                self.update_window();
+            }
             Err(reason) => self.connection_error(reason),
         }
     }
@@ -140,6 +143,13 @@ impl Connection {
                 Ok(&[])
             }
         }
+    }
+
+    /// A number that stays the same while one head is arriving; `None` between heads. The preface
+    /// counts as one.
+    pub(in super::super) fn unfinished_head(&self) -> Option<u64> {
+        let unfinished = matches!(&self.reading, Reading::Payload(head, _) if head.kind == kind::HEADERS);
+        (unfinished || self.block.is_some() || !self.greeted).then_some(self.heads_received)
     }
 
     /// A whole frame.
@@ -325,8 +335,11 @@ impl Connection {
         key: Key,
         cx: &Context<'_>,
     ) -> Poll<(Option<Result<Piece, Error>>, bool)> {
+        let is_request = self.side == Side::Server;
         let stream = self.stream(key);
-        if let Some(piece) = stream.take() {
+        if !(is_request && stream.awaits_end())
+            && let Some(piece) = stream.take()
+        {
             let (count, read) = (piece.len() as u32, stream.is_read());
             self.unannounced += count;
             self.credit_stream(key, count);
@@ -337,23 +350,10 @@ impl Connection {
             return Poll::Ready((stream.trailers.take().map(|trailers| Ok(Piece::Trailers(trailers))), true));
         }
         if let Some(error) = stream.error {
-            return Poll::Ready((Some(Err(error)), true));
+            // Not the last: a body that failed must not look ended.
+            return Poll::Ready((Some(Err(error)), false));
         }
         Connection::wait(&mut stream.reader, cx);
         Poll::Pending
-    }
-
-    /// Credits consumed bytes to a stream's window.
-    fn credit_stream(&mut self, key: Key, count: u32) {
-        let window = self.side.window();
-        let stream = self.stream(key);
-        stream.unannounced += count;
-        if stream.unannounced > stream.whole_window / 2 && stream.open && !stream.got_end {
-            // The stream is being read, so it gets the full window.
-            let grown = window - std::mem::replace(&mut stream.whole_window, window);
-            let (id, more) = (stream.id, std::mem::take(&mut stream.unannounced) + grown);
-            stream.window += i64::from(more);
-            self.reply(|out| frame::write_room(out, id, more));
-        }
     }
 }

@@ -6,6 +6,7 @@ use super::super::message::ResponseHead;
 use super::super::reason::{Error, Reason, Unprocessed};
 use super::stream::Stream;
 use super::{Connection, Key, OUTBOX_BYTES_MAX, OUTBOX_STOP_BYTES};
+use crate::admission::memory;
 use crate::message::target;
 use bytes::Bytes;
 use http::{HeaderMap, Method, StatusCode, request};
@@ -47,6 +48,7 @@ impl Connection {
             request(encoder, out, head);
             fields(encoder, out, &head.headers);
         });
+        self.open_window(key);
         Poll::Ready(Ok(key))
     }
 
@@ -199,6 +201,15 @@ impl Connection {
         Poll::Pending
     }
 
+    /// A number that changes when a blocked stream gets on. `None` while the socket is the obstacle,
+    /// which has a timer of its own.
+    pub(in super::super) fn send_progress(&self, key: Key) -> Option<u64> {
+        let stream = &self.streams[key as usize];
+        // A stream that waits for the connection's window gets on as those before it do.
+        let progress = if stream.queued { self.data_sent } else { stream.pending.len() as u64 };
+        (!self.write_blocked).then_some(progress)
+    }
+
     /// Ready when the peer resets the stream or disconnects.
     pub(in super::super) fn poll_reset(&mut self, key: Key, cx: &Context<'_>) -> Poll<Error> {
         let stream = self.stream(key);
@@ -212,7 +223,7 @@ impl Connection {
     /// Sends the data of blocked streams, round robin.
     pub(in super::super) fn pump(&mut self) {
         while self.send_window > 0
-            && self.outbox.len() < OUTBOX_BYTES_MAX
+            && !self.is_outbox_full()
             && let Some(key) = self.blocked.pop_front()
         {
             let stream = self.stream(key);
@@ -222,6 +233,10 @@ impl Connection {
             self.send_some(key);
             self.queue_if_it_can_go_on(key);
         }
+    }
+
+    fn is_outbox_full(&self) -> bool {
+        self.outbox.len() >= memory::transfer_limit().unwrap_or(OUTBOX_BYTES_MAX)
     }
 
     /// Queues a stream that is blocked only by the connection.
@@ -235,7 +250,7 @@ impl Connection {
 
     /// Sends one frame. Returns false if no more can be sent.
     fn send_some(&mut self, key: Key) -> bool {
-        let (send_window, full) = (self.send_window, self.outbox.len() >= OUTBOX_BYTES_MAX);
+        let (send_window, full) = (self.send_window, self.is_outbox_full());
         let most = self.peer.frame_bytes_max;
         let stream = &mut self.streams[key as usize];
         if !stream.is_pending() || !stream.open {
@@ -250,6 +265,7 @@ impl Connection {
         let piece = if whole { std::mem::take(&mut stream.pending) } else { stream.pending.split_to(length) };
         stream.send_window -= length as i64;
         self.send_window -= length as i64;
+        self.data_sent += length as u64;
         let end = whole && std::mem::take(&mut stream.pending_end);
         let flags = if end { flag::END_STREAM } else { 0 };
         let head = Head { length, kind: kind::DATA, flags, stream: stream.id };

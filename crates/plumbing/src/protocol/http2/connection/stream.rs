@@ -3,6 +3,7 @@
 use super::super::buffers::{self, POOLED_BYTES};
 use super::super::message::ResponseHead;
 use super::super::reason::Error;
+use crate::admission::memory::{HeadCharge, Window};
 use bytes::Bytes;
 use http::HeaderMap;
 use std::collections::VecDeque;
@@ -33,6 +34,8 @@ pub(super) struct Stream {
     pub(super) window: i64,
     /// The receive window's full size.
     pub(super) whole_window: u32,
+    /// Pays for the growth of `whole_window`.
+    pub(super) growth: Window,
     /// Bytes consumed since the last WINDOW_UPDATE.
     pub(super) unannounced: u32,
     /// The remainder of the declared content length.
@@ -46,6 +49,7 @@ pub(super) struct Stream {
     #[expect(clippy::box_collection, reason = "few have any, and each stream would be 24 bytes larger")]
     more: Option<Box<VecDeque<Vec<u8>>>>,
     pub(super) trailers: Option<Box<HeaderMap>>,
+    pub(super) trailers_charge: Option<HeadCharge>,
     /// Data waiting for flow control.
     pub(super) pending: Bytes,
     /// `pending` ends the stream.
@@ -109,6 +113,12 @@ impl Stream {
             self.first = next;
         }
         Some(buffers::close(piece))
+    }
+
+    /// True for a request whose last data must wait for END_STREAM. With it, an HTTP/1 app would
+    /// have a complete request, which the stream may still prove invalid.
+    pub(super) fn awaits_end(&self) -> bool {
+        self.length == Some(0) && !self.got_end
     }
 
     pub(super) fn has_unread(&self) -> bool {

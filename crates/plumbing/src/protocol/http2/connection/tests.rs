@@ -237,7 +237,8 @@ fn a_head_that_is_too_large_is_refused_and_one_without_an_end_ends_all() {
         let said = peer.said();
         assert_eq!((said[0].0.kind, said[0].0.flags, said[0].0.stream), (kind::HEADERS, END, stream));
         let lines = peer.lines(&said[0].1);
-        assert_eq!(lines, [Line::Status(StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE)]);
+        let reason = Line::Field(crate::message::headers::REASON, "malformed".parse().unwrap());
+        assert_eq!(lines, [Line::Status(StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE), reason]);
         assert_eq!(said.len(), if flags == END { 1 } else { 2 });
     }
     assert!(peer.ours.accept().is_none() && !peer.ours.is_over());

@@ -1,5 +1,6 @@
 //! A decoded header in `http` types, so that table entries are parsed only once.
 
+use crate::message::host;
 use crate::message::target::{self, AsItCame};
 use bytes::Bytes;
 use http::uri::{Authority, PathAndQuery, Scheme};
@@ -60,6 +61,7 @@ impl Line {
             Name::Method => Method::from_bytes(&value).map_or(Line::Wrong(name), Line::Method),
             Name::Scheme => Scheme::try_from(&*value).map_or(Line::Wrong(name), Line::Scheme),
             Name::Authority if value.is_empty() => Line::Authority(None),
+            Name::Authority if !host::is_valid(&value) => Line::Wrong(name),
             Name::Authority => match Authority::from_maybe_shared(value) {
                 Ok(authority) => Line::Authority(Some(authority)),
                 Err(_) => Line::Wrong(name),

@@ -1,0 +1,55 @@
+//! Charges what a waiting request holds to a budget: its head, the start of its body, and input
+//! that the connection has received for it.
+
+use super::BodyError;
+use super::replay::{Filled, ReplayBody};
+use crate::admission::budget::{Budget, Charge};
+use crate::protocol::h1::Interim;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+/// The memory of a waiting request. While it exists, the connection reads in small steps.
+pub struct HeldMemory {
+    head_bytes: usize,
+    charge: Charge,
+    /// The body, while more of it is to be buffered. It pays for that itself.
+    body: Option<ReplayBody>,
+    /// `None` with the hyper fallback.
+    client: Option<Interim>,
+}
+
+impl HeldMemory {
+    /// Nothing is charged before the first poll.
+    pub fn new(budget: &Arc<Budget>, head_bytes: usize, body: Option<ReplayBody>, client: Option<Interim>) -> Self {
+        HeldMemory { head_bytes, charge: Charge::new(budget.clone()), body, client }
+    }
+
+    /// Buffers the start of the body and updates the charge. Ready when the request cannot be held:
+    /// with [`Filled::NoMemory`], or an error if the client failed.
+    pub fn poll_failed(&mut self, cx: &mut Context<'_>) -> Poll<Result<Filled, BodyError>> {
+        if let Some(body) = &self.body {
+            let limit_reads = |bytes| self.client.iter().for_each(|client| client.limit_reads(Some(bytes)));
+            match body.poll_fill_within(cx, limit_reads) {
+                Poll::Ready(Ok(Filled::Whole | Filled::Prefix)) => {
+                    limit_reads(0);
+                    self.body = None;
+                }
+                Poll::Pending => {}
+                failed => return failed,
+            }
+        }
+        let unread = self.client.as_ref().map_or(0, |client| client.hold_input(cx));
+        if self.charge.resize(self.head_bytes + unread) { Poll::Pending } else { Poll::Ready(Ok(Filled::NoMemory)) }
+    }
+
+    /// True until the start of the body is buffered.
+    pub fn is_reading(&self) -> bool {
+        self.body.is_some()
+    }
+}
+
+impl Drop for HeldMemory {
+    fn drop(&mut self) {
+        self.client.iter().for_each(|client| client.limit_reads(None));
+    }
+}

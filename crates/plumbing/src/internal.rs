@@ -1,0 +1,59 @@
+//! What the workspace's other crates need of this one beyond its public API. It may change in any release.
+
+pub use crate::admission::budget::{Budget, Charge, Reserve};
+pub use crate::admission::memory::{allow_held_bytes, of_fields as memory_of_fields};
+pub use crate::body::held::HeldMemory;
+pub use crate::body::upload::Upload;
+pub use crate::config::head_limit::{head_limit, read_head_limit};
+pub use crate::message::spelling::{describes_client, is_same_name};
+pub use crate::message::upgrade::{decline_http2, upgrade_offers};
+pub use crate::server::blocked_write::{BlockedWrite, Progress};
+pub use crate::server::client_timeouts::{BODY_TIMEOUT, ClientTimeouts, SEND_TIMEOUT, body_timeout_response};
+
+use crate::body::Body;
+use crate::body::replay::{PrefixBudget, ReplayBody};
+use crate::message::flags::HeaderFlags;
+use crate::message::headers;
+use crate::protocol::h1::{FastRequest, Rules};
+use crate::server::downstream::Downstream;
+use policy::compat::Compat;
+use std::sync::Arc;
+
+/// The budget as buffered bodies take it.
+pub fn prefix_budget(budget: &Arc<Budget>) -> PrefixBudget {
+    PrefixBudget(budget.clone())
+}
+
+/// [`ReplayBody::new`] for any body.
+#[inline]
+pub fn replay_body(source: Body, budget: &Arc<Budget>) -> ReplayBody {
+    ReplayBody::within(source, budget)
+}
+
+/// [`headers::to_app`] without adding the peer to `X-Forwarded-For`.
+pub fn to_app_without_peer(fields: &mut http::HeaderMap, flags: HeaderFlags, compat: Compat) {
+    headers::to_app_without_peer(fields, flags, compat);
+}
+
+/// The same for the fast path.
+pub fn without_peer(mut rules: Rules) -> Rules {
+    rules.peer = None;
+    rules
+}
+
+/// True if the request came with forwarding headers, which may have been removed since.
+#[inline]
+pub fn was_forwarded(request: &FastRequest) -> bool {
+    request.was_forwarded()
+}
+
+/// True if the peer is a process of our own user on this machine. Makes system calls.
+pub fn is_own_user(client: &Downstream) -> bool {
+    client.is_own_user()
+}
+
+/// Turns the client timeouts off for a peer that applies them to its own client.
+#[inline]
+pub fn disable_client_timeouts(peer: &Downstream) {
+    peer.set_timeouts([0; 2]);
+}

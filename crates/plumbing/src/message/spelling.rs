@@ -1,0 +1,24 @@
+//! Header names as CGI and WSGI servers read them: `X_User` is `X-User` there.
+
+/// True if apps may take the two names for the same.
+#[inline]
+pub fn is_same_name(one: &[u8], other: &[u8]) -> bool {
+    let normal = |byte: &u8| if *byte == b'_' { b'-' } else { byte.to_ascii_lowercase() };
+    one.len() == other.len() && one.iter().map(normal).eq(other.iter().map(normal))
+}
+
+/// True for the headers in which a proxy describes its client, in any spelling.
+#[inline]
+pub fn describes_client(name: &[u8]) -> bool {
+    const PREFIX: &[u8] = b"x-forwarded-";
+    matches!(name, [b'x' | b'X', ..])
+        && (name.get(..PREFIX.len()).is_some_and(|start| is_same_name(start, PREFIX))
+            || is_same_name(name, b"x-real-ip"))
+}
+
+/// True for such a header with an underscore. No proxy writes that, so it is a client's even if the
+/// peer is trusted.
+#[inline]
+pub(crate) fn is_disguised(name: &[u8]) -> bool {
+    describes_client(name) && name.contains(&b'_')
+}
