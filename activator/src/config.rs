@@ -17,9 +17,9 @@ pub struct Config {
     pub held_per_revision_max: usize,
     /// Requests held in all.
     pub held_max: usize,
-    /// Buffered body bytes for one revision.
+    /// Bytes of held requests for one revision: heads, buffered bodies and unread input.
     pub held_bytes_per_revision_max: usize,
-    /// Buffered body bytes for all revisions.
+    /// The same for all revisions.
     pub held_bytes_max: usize,
     /// Longest wait for a slot; not charged to the app's limits.
     pub wait_max: Duration,
@@ -105,6 +105,12 @@ pub(crate) struct Behavior {
     pub(crate) forward_expect: bool,
     /// Even a request that cannot be retried uses a connection that may be about to close.
     pub(crate) reuse_idle_connections: bool,
+    /// A small body must arrive before its request takes a limited slot.
+    pub(crate) await_small_bodies: bool,
+    /// A request body's progress restarts the idle timeout.
+    pub(crate) upload_resets_idle: bool,
+    /// `Upgrade: h2c` goes to a sidecar, although its tunnel carries many requests in one slot.
+    pub(crate) forward_h2c_upgrade: bool,
     /// Knative's statuses, error texts and response buffering.
     pub(crate) knative_responses: bool,
 }
@@ -122,6 +128,9 @@ impl Behavior {
             charge_wait: strict || config.charge_wait,
             forward_expect: strict,
             reuse_idle_connections: strict,
+            await_small_bodies: !strict,
+            upload_resets_idle: !strict,
+            forward_h2c_upgrade: strict,
             knative_responses: strict,
         }
     }

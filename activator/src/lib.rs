@@ -9,6 +9,8 @@ mod drain;
 pub mod env;
 mod exposition;
 mod health;
+#[doc(hidden)]
+pub mod internal;
 pub mod keeper;
 mod metrics;
 mod ports;
@@ -28,9 +30,9 @@ pub use stats::{grpc as uplink, websocket as link};
 
 use arc_swap::ArcSwap;
 use observe::Observer;
-use plumbing::body::replay::PrefixBudget;
+use plumbing::internal::ClientTimeouts;
 use plumbing::message::head::Head;
-use plumbing::message::trust::Trust;
+use plumbing::message::trust::{Ranges, Trust};
 use plumbing::net::tls::upstream::Roots;
 use plumbing::runtime::critical;
 use plumbing::runtime::shutdown::Shutdown;
@@ -44,7 +46,7 @@ use policy::revision::RevisionId;
 use policy::world::{Frontends, Holding, Snapshot};
 use routes::RouteConfig;
 use std::net::IpAddr;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use tokio::sync::{Notify, watch};
 
@@ -99,6 +101,12 @@ impl Scope {
         if self.is_ingress() { &self.ingress().trust } else { &self.config.trust }
     }
 
+    /// True for a peer that the settings name as a proxy. Knative's default of everybody names none.
+    fn is_listed_proxy(&self, peer: IpAddr) -> bool {
+        let proxies = &self.trust().proxies;
+        proxies.contains(peer) && *proxies != Ranges::everybody()
+    }
+
     /// Whether a kubelet's probe from this peer is for us rather than for an app.
     fn may_be_kubelet(&self, downstream: &Downstream) -> bool {
         self.config.cluster.is_some() && self.trust().peers.contains(downstream.ip())
@@ -118,8 +126,8 @@ struct Shared {
     behavior: config::Behavior,
     table: routing::table::Table,
     stats: StatSink,
-    budget: PrefixBudget,
-    held: AtomicUsize,
+    budgets: revision::budgets::Budgets,
+    client_timeouts: OnceLock<ClientTimeouts>,
     wake_limit: proxy::wake_limit::WakeLimit,
     metrics: Arc<metrics::Metrics>,
     probe_budget: Arc<revision::probe_budget::ProbeBudget>,
@@ -179,8 +187,8 @@ impl Activator {
             behavior: config::Behavior::new(&config),
             table: routing::table::Table::default(),
             stats,
-            budget: PrefixBudget::new(config.held_bytes_max),
-            held: AtomicUsize::new(0),
+            budgets: revision::budgets::Budgets::total(&config),
+            client_timeouts: OnceLock::new(),
             wake_limit: proxy::wake_limit::WakeLimit::new(config.wakes_per_caller_max),
             metrics: Arc::new(metrics::Metrics::new()),
             probe_budget: revision::probe_budget::ProbeBudget::new(),

@@ -19,6 +19,7 @@ use platform::file;
 use plumbing::body::Body;
 use plumbing::config::env::{Env, help_or_version};
 use plumbing::config::errors::ConfigErrors;
+use plumbing::internal::ClientTimeouts;
 use plumbing::message::trust::Ranges;
 use plumbing::net::fds::{self, Budget};
 use plumbing::net::listen::listen;
@@ -65,7 +66,7 @@ fn main() -> ExitCode {
             keep_sockets().await.map_or_else(|error| failed_to_start(&error.to_string()), |()| ExitCode::SUCCESS)
         });
     }
-    let (settings, ingress, mode) = match read_settings() {
+    let (settings, listeners, mode) = match read_settings() {
         Ok(settings) => settings,
         Err(errors) => {
             let _ = write!(std::io::stderr(), "{errors}");
@@ -74,7 +75,7 @@ fn main() -> ExitCode {
     };
     let (format, level) = settings.log;
     telemetry::install(format, level);
-    block_on(serve(settings, ingress, mode))
+    block_on(serve(settings, listeners, mode))
 }
 
 /// The platform, with the settings that only it has.
@@ -86,7 +87,13 @@ enum Mode {
     Knative(on_knative::Options),
 }
 
-fn read_settings() -> Result<(Settings, IngressSettings, Mode), ConfigErrors> {
+/// The listeners' settings that the released [`Settings`] cannot hold.
+struct Listeners {
+    ingress: IngressSettings,
+    timeouts: ClientTimeouts,
+}
+
+fn read_settings() -> Result<(Settings, Listeners, Mode), ConfigErrors> {
     const PLATFORM: &str = "ZEROSCALE_PLATFORM";
     let on_kubernetes = cfg!(feature = "kube") && std::env::var_os(PLATFORM).is_some_and(|name| name == "kubernetes");
     #[cfg(feature = "kube")]
@@ -108,8 +115,8 @@ fn read_settings() -> Result<(Settings, IngressSettings, Mode), ConfigErrors> {
         // Callers are the users' own clients, never an ingress that sets internal headers.
         settings.config.trust.peers = Ranges::nobody();
     }
-    let ingress = IngressSettings::read(&mut env);
-    env.finish((settings, ingress, mode))
+    let listeners = Listeners { ingress: IngressSettings::read(&mut env), timeouts: ClientTimeouts::read(&mut env) };
+    env.finish((settings, listeners, mode))
 }
 
 async fn keep_sockets() -> std::io::Result<()> {
@@ -134,7 +141,7 @@ fn block_on(program: impl Future<Output = ExitCode>) -> ExitCode {
 }
 
 /// Serves until a signal, drains, and is done; a second signal ends at once.
-async fn serve(mut settings: Settings, ingress: IngressSettings, mode: Mode) -> ExitCode {
+async fn serve(mut settings: Settings, listeners: Listeners, mode: Mode) -> ExitCode {
     tracing::info!(version = env!("CARGO_PKG_VERSION"), "starting the activator");
     // Installed before a port opens, so that an early signal drains too.
     let mut signals = match Signals::new() {
@@ -143,7 +150,7 @@ async fn serve(mut settings: Settings, ingress: IngressSettings, mode: Mode) -> 
     };
     let running = tokio::select! {
         biased;
-        running = start(&mut settings, ingress, mode) => running,
+        running = start(&mut settings, listeners, mode) => running,
         // No request has been accepted yet.
         _ = signals.next() => return ExitCode::SUCCESS,
     };
@@ -204,7 +211,7 @@ impl Running {
 
 /// Starts everything. Listeners open before the autoscaler is connected; only the health probe waits for
 /// that.
-async fn start(settings: &mut Settings, ingress: IngressSettings, mode: Mode) -> Result<(Running, Sending), String> {
+async fn start(settings: &mut Settings, listeners: Listeners, mode: Mode) -> Result<(Running, Sending), String> {
     // First, because a metric handle created earlier would record nothing.
     let recorder = metrics::install()?;
     // Knative's config maps hold settings that everything below is built with.
@@ -226,7 +233,8 @@ async fn start(settings: &mut Settings, ingress: IngressSettings, mode: Mode) ->
     let activator = Activator::new(settings.config.clone(), sink, holding);
     let (reach, reached) = watch::channel(Reach::NeverYet);
     activator.reaches(reached);
-    activator.configure_ingress(ingress);
+    activator.configure_ingress(listeners.ingress);
+    activator::internal::set_client_timeouts(&activator, listeners.timeouts);
     let stats = (source, reach);
     #[cfg(feature = "kube")]
     let joined = match (knative, mode) {

@@ -33,6 +33,7 @@ pub(crate) struct Metrics {
     app_start: Histogram,
     phases: [Histogram; PHASES.len()],
     refusals: Vec<Counter>,
+    pub(crate) body_timeouts: Counter,
     local_responses: Vec<Counter>,
     pub(crate) full: Counter,
     pub(crate) not_sent: Counter,
@@ -53,6 +54,7 @@ impl Metrics {
                 .iter()
                 .map(|reason| counter!(LOCAL_RESPONSES, "reason" => reason.code()))
                 .collect(),
+            body_timeouts: counter!(REFUSALS, "reason" => plumbing::internal::BODY_TIMEOUT),
             refusals: Reason::ALL.iter().map(|reason| counter!(REFUSALS, "reason" => reason.code())).collect(),
         }
     }

@@ -147,7 +147,7 @@ impl Writer {
 
     fn create(&mut self, id: RevisionId, view: &RevisionView, readiness: Option<Box<Readiness>>) -> Revision {
         let (shared, config) = (&self.activator.shared, &self.activator.shared.config);
-        let held = (config.held_per_revision_max, shared.budget.part(config.held_bytes_per_revision_max));
+        let held = (config.held_per_revision_max, shared.budgets.part(config));
         self.next_number += 1;
         Revision::new(id, view, self.next_number, held, &shared.retirement, readiness, shared.metrics.clone())
     }

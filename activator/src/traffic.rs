@@ -2,7 +2,6 @@
 
 use crate::Activator;
 use crate::metrics::PHASES;
-use plumbing::message::reason::Reason;
 use plumbing::runtime::clock;
 use policy::moment::Moment;
 use serde::{Deserialize, Serialize};
@@ -60,8 +59,8 @@ pub(crate) struct Events {
 }
 
 impl Events {
-    pub(crate) fn rejected(&mut self, reason: Reason) {
-        *self.rejections.entry(reason.code()).or_default() += 1;
+    pub(crate) fn rejected(&mut self, code: &'static str) {
+        *self.rejections.entry(code).or_default() += 1;
     }
 
     pub(crate) fn cold_start(&mut self, phases: [Duration; PHASES.len()]) {

@@ -113,6 +113,7 @@ pub(crate) fn start(
 
     let front = Shutdown::new();
     let activator = Activator::new(activator_config(&settings), sink.clone(), holding);
+    activator::internal::set_client_timeouts(&activator, settings.client_timeouts);
     let links = activator::Links { world: world.clone(), workers };
     let sockets = activator::Sockets { serving: listener.into_iter().map(Into::into).collect() };
     let served = critical::spawn("activator", activator::run(activator.clone(), sockets, links, front.clone()));
@@ -163,6 +164,7 @@ fn activator_config(settings: &Settings) -> activator::Config {
     config.held_max = settings.held_all_max;
     config.held_bytes_per_revision_max = settings.held_mib_max.saturating_mul(1 << 20);
     config.held_bytes_max = settings.held_mib_all_max.saturating_mul(1 << 20);
+    config.serve.head_bytes_max = settings.head_bytes_max;
     config.charge_wait = settings.charge_wait;
     config.wakes_per_caller_max = settings.wakes_per_caller;
     config.wait_max = settings.wait_limit;

@@ -4,6 +4,7 @@ use crate::instance::flags::{CompatFlag, InstanceFlags};
 pub(crate) use crate::run::service::from_flags;
 use platform::process::{Options, Service};
 use plumbing::client::AppProtocol;
+use plumbing::internal::ClientTimeouts;
 use plumbing::message::trust::{Ranges, Trust};
 use policy::compat::Compat;
 use policy::revision::{RevisionSpec, WindowSpec};
@@ -31,6 +32,8 @@ pub(crate) struct Settings {
     pub(crate) held_all_max: usize,
     pub(crate) held_mib_max: usize,
     pub(crate) held_mib_all_max: usize,
+    pub(crate) head_bytes_max: usize,
+    pub(crate) client_timeouts: ClientTimeouts,
     pub(crate) charge_wait: bool,
     pub(crate) wakes_per_caller: Option<u32>,
     pub(crate) shutdown_timeout: Duration,
@@ -67,6 +70,8 @@ impl Settings {
             held_all_max: flags.held_all_max,
             held_mib_max: flags.held_mib_max,
             held_mib_all_max: flags.held_mib_all_max,
+            head_bytes_max: flags.head_bytes_max,
+            client_timeouts: ClientTimeouts { body: flags.body_timeout, send: flags.send_timeout },
             charge_wait: flags.charge_wait,
             wakes_per_caller: flags.wakes_per_caller,
             shutdown_timeout: flags.shutdown_timeout,

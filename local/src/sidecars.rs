@@ -4,6 +4,7 @@ use crate::settings::Settings;
 use observe::Observer;
 use platform::process::{Control, Extras, Readiness as PodReadiness, Seat, SeatRequest, Service};
 use plumbing::client::AppProtocol;
+use plumbing::internal::ClientTimeouts;
 use plumbing::message::trust::Trust;
 use plumbing::net::listen::listen;
 use plumbing::runtime::shutdown::Shutdown;
@@ -42,6 +43,9 @@ impl Sidecars {
         let address = listener.local_addr()?;
         let config = self.config(request, &service, &extras);
         let mut options = Options::default();
+        options.embedded = true;
+        // The activator applies the limits on clients.
+        options.client_timeouts = ClientTimeouts::OFF;
         options.hold_slot = self.settings.hold_slot;
         options.app_protocol = match extras.protocol {
             None => self.settings.app_protocol,
@@ -74,6 +78,8 @@ impl Sidecars {
                 get.headers.clone_from(&extras.probe_headers);
             }
         }
+        // With room for the headers that the activator adds.
+        config.serve.head_bytes_max = self.settings.head_bytes_max + (16 << 10);
         config.compat = self.settings.compat;
         config
     }

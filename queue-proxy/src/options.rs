@@ -4,9 +4,10 @@
 use crate::readiness::Target;
 use plumbing::client::AppProtocol;
 use plumbing::config::env::Env;
+use plumbing::internal::ClientTimeouts;
 use std::path::PathBuf;
 
-/// Everything is off by default.
+/// By default a sidecar behaves as [`crate::run`] has it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Options {
@@ -24,6 +25,12 @@ pub struct Options {
     /// Knative's system namespace (`SYSTEM_NAMESPACE`). If the pod has a token for our audience,
     /// readiness is announced to the activators there.
     pub knative_namespace: Option<String>,
+    /// The timeouts for stalled clients.
+    #[doc(hidden)]
+    pub client_timeouts: ClientTimeouts,
+    /// Its clients' requests come through an activator in the same process, which is no hop for `X-Forwarded-For`.
+    #[doc(hidden)]
+    pub embedded: bool,
 }
 
 impl Options {
@@ -39,6 +46,8 @@ impl Options {
             token_file: env.own_form("ZEROSCALE_TOKEN_FILE", "path"),
             announce_to: env.own("ZEROSCALE_ANNOUNCE_ADDR", crate::env::target),
             knative_namespace: Some(env.text("SYSTEM_NAMESPACE")).filter(|namespace| !namespace.is_empty()),
+            client_timeouts: ClientTimeouts::read(env),
+            embedded: false,
         }
     }
 }

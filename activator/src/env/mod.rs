@@ -212,6 +212,9 @@ fn bounds(env: &mut Env, config: &mut Config) {
             *bound = most;
         }
     }
+    if let Some(limit) = plumbing::internal::read_head_limit(env) {
+        config.serve.head_bytes_max = limit;
+    }
     config.wakes_per_caller_max = env.own_form::<u32>("ZEROSCALE_WAKES_PER_CALLER", "number");
     config.charge_wait = env.flag("ZEROSCALE_CHARGE_WAIT");
     if let Some(limit) = env.duration("ZEROSCALE_WAIT_LIMIT") {

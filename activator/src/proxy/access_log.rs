@@ -26,12 +26,14 @@ pub(super) struct AccessLog {
     pub(super) status: u16,
     bytes: u64,
     ended: Option<(Ended, Instant)>,
+    stalled: bool,
 }
 
 impl AccessLog {
     pub(super) fn begin(head: &impl RequestHead, request_id: &[u8], tls: bool, arrived: Instant) -> Box<AccessLog> {
         let line = Vec::with_capacity(512);
-        let mut log = Box::new(AccessLog { line, arrived, pod: None, status: CLIENT_GONE, bytes: 0, ended: None });
+        let (pod, status, ended) = (None, CLIENT_GONE, None);
+        let mut log = Box::new(AccessLog { line, arrived, pod, status, bytes: 0, ended, stalled: false });
         log.start_with_time();
         log.field("request_id", request_id);
         // The peer's address comes last, and must survive a long list.
@@ -44,6 +46,10 @@ impl AccessLog {
         log.field("path", head.path_and_query().0.as_bytes());
         log.field("user_agent", head.header("user-agent").unwrap_or_default());
         log
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        self.line.capacity()
     }
 
     pub(super) fn backend(&mut self, revision: &Revision) {
@@ -98,6 +104,10 @@ impl Meter for AccessLog {
         self.bytes += bytes as u64;
     }
 
+    fn stalled(&mut self) {
+        self.stalled = true;
+    }
+
     fn ended(&mut self, how: Ended, at: Instant) {
         self.ended = Some((how, at));
     }
@@ -110,6 +120,7 @@ impl Drop for AccessLog {
             self.push([",\"upstream\":\"", &pod.host, "\""]);
         }
         match how {
+            _ if self.stalled => self.field("aborted", plumbing::internal::SEND_TIMEOUT.as_bytes()),
             Ended::Whole => {}
             Ended::Broken => self.field("aborted", Reason::BadAnswer.code().as_bytes()),
             Ended::Limit(reason) => self.field("aborted", reason.code().as_bytes()),

@@ -1,7 +1,7 @@
 //! Phase 3: count the request, wake its revision, and request a slot.
 
 use super::context::{Admission, Session, Slot};
-use super::reject;
+use super::{client, reject};
 use crate::revision::wake::Wake;
 use crate::revision::{Entered, InFlightGuard, Revision};
 use crate::stats::report;
@@ -20,8 +20,11 @@ pub(super) fn admit(
     revision: &Arc<Revision>,
     head: &impl RequestHead,
 ) -> Result<Admission, Box<Response<Body>>> {
-    let mut admission = request_slot(session, revision)
+    let mut admission = request_slot(session, revision, head)
         .map_err(|refusal| Box::new(reject::response(&session.activator, Some(revision), refusal)))?;
+    if !matches!(admission.slot, Slot::Requested(Asked::Go(_))) {
+        client::note_origin(session, head);
+    }
     // Affinity yields to the limit: a request never waits for its preferred pod.
     if let Slot::Requested(Asked::Go(permit)) = &mut admission.slot
         && let Some(rules) = &*revision.rules.load()
@@ -39,7 +42,11 @@ fn affinity_key<'h>(affinity: &Affinity, head: &'h impl RequestHead) -> Option<&
     cookies.find_map(|cookie| cookie.trim_ascii().strip_prefix(name.as_bytes())?.strip_prefix(b"="))
 }
 
-fn request_slot(session: &mut Session, revision: &Arc<Revision>) -> Result<Admission, Refusal> {
+fn request_slot(
+    session: &mut Session,
+    revision: &Arc<Revision>,
+    head: &impl RequestHead,
+) -> Result<Admission, Refusal> {
     let (shared, arrived) = (&session.activator.shared, clock::at(session.arrived));
     if revision.plain.is_some() {
         let slot = Slot::Requested(revision.limiter.ask_at(arrived));
@@ -49,7 +56,7 @@ fn request_slot(session: &mut Session, revision: &Arc<Revision>) -> Result<Admis
         }
         return Ok(Admission { slot, in_flight: None, wake: None });
     }
-    shared.wake_limit.check(revision, session.downstream.ip())?;
+    shared.wake_limit.check(revision, || client::address(session, head))?;
     // In a cluster the direct path bypasses the activator, so whatever arrives here is counted here.
     if shared.config.cluster.is_none()
         && let Some(permit) = revision.direct_slot()

@@ -10,6 +10,7 @@ use http::request::Parts;
 use observe::RequestTelemetry;
 use plumbing::admission::limiter::{Asked, Waiting};
 use plumbing::body::replay::ReplayBody;
+use plumbing::internal::{Charge, HeldMemory, Upload, prefix_budget};
 use plumbing::message::head;
 use plumbing::message::reason::Reason;
 use plumbing::protocol::h1::{FastRequest, Interim, OnUpgrade};
@@ -17,7 +18,6 @@ use plumbing::runtime::wheel::Sleep;
 use plumbing::server::downstream::Downstream;
 use routes::Rule;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use tokio::time::Instant;
 
 /// What every request has, whether it reaches a revision or not.
@@ -28,6 +28,12 @@ pub(super) struct Session {
     pub(super) arrived: Instant,
     /// Our own responses become a gRPC status.
     pub(super) is_grpc: bool,
+    /// It came with forwarding headers, or by HTTP/1.0, which nginx forwards in.
+    pub(super) forwarded: bool,
+    /// Nothing in it shows a remote client. Set only if it must wait.
+    pub(super) seems_local: bool,
+    /// The progress of a body that is still to be read.
+    pub(super) upload: Option<Upload>,
     /// Set on an ingress port.
     pub(super) matched: Option<Matched>,
     pub(super) log: Option<Box<AccessLog>>,
@@ -48,6 +54,9 @@ impl Session {
             telemetry,
             arrived,
             is_grpc: false,
+            forwarded: false,
+            seems_local: false,
+            upload: None,
             matched: None,
             log: None,
             waiting_page: None,
@@ -115,27 +124,10 @@ pub(super) struct Queued {
     pub(super) timeout: Sleep,
     /// Which timeout that is.
     pub(super) reason: Reason,
-    /// The body, while more of it is to be buffered.
-    pub(super) body: Option<ReplayBody>,
-    pub(super) _held: HeldGuard,
+    pub(super) memory: HeldMemory,
+    /// Counts it against the limit for all revisions together.
+    pub(super) _place: Charge,
     pub(super) _trial: Option<Trial>,
-}
-
-/// Counts a queued request against the limit for all revisions together.
-pub(super) struct HeldGuard(Activator);
-
-impl HeldGuard {
-    pub(super) fn new(activator: &Activator) -> Option<HeldGuard> {
-        // Beyond the limit, dropping the guard undoes the increment.
-        let guard = HeldGuard(activator.clone());
-        (activator.shared.held.fetch_add(1, Ordering::Relaxed) < activator.shared.config.held_max).then_some(guard)
-    }
-}
-
-impl Drop for HeldGuard {
-    fn drop(&mut self) {
-        self.0.shared.held.fetch_sub(1, Ordering::Relaxed);
-    }
 }
 
 /// A request on the general path.
@@ -154,7 +146,7 @@ impl InboundRequest {
     pub(super) fn from_fast(request: FastRequest, revision: &Revision) -> Box<InboundRequest> {
         let interim = Some(request.interim());
         let (parts, body) = request.into_whole();
-        let body = (!body.is_empty()).then(|| ReplayBody::whole(body, &revision.budget));
+        let body = (!body.is_empty()).then(|| ReplayBody::whole(body, &prefix_budget(&revision.budgets.bytes)));
         Box::new(InboundRequest { idempotent: head::is_idempotent(&parts), parts, body, interim, upgrade: None })
     }
 

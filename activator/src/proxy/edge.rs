@@ -2,26 +2,30 @@
 //! `X-Forwarded-For` is set on every listener, when the request is received.
 
 use super::access_log::AccessLog;
+use super::context::Session;
 use super::offer::random_hex;
-use crate::IngressSettings;
+use plumbing::internal::{describes_client, is_same_name};
 use plumbing::message::view::RequestHead;
-use plumbing::server::downstream::Downstream;
-use tokio::time::Instant;
+use std::cell::Cell;
 
 const REQUEST_ID: &str = "x-request-id";
 
+pub(super) struct Identified {
+    pub(super) log: Option<Box<AccessLog>>,
+    /// An untrusted proxy's headers were removed.
+    pub(super) forwarded: bool,
+}
+
 /// Sets the forwarding headers and a request id, unless a trusted proxy has. Starts the access log entry.
-pub(super) fn identify(
-    head: &mut impl RequestHead,
-    downstream: &Downstream,
-    port: u16,
-    settings: &IngressSettings,
-    arrived: Instant,
-) -> Option<Box<AccessLog>> {
-    let trusted = settings.trust.proxies.contains(downstream.ip());
-    if !trusted {
-        head.remove_headers(is_claim);
-    }
+pub(super) fn identify(head: &mut impl RequestHead, session: &Session, port: u16) -> Identified {
+    let (downstream, settings) = (&session.downstream, session.activator.shared.ingress());
+    let (trusted, had_claims) = (settings.trust.proxies.contains(downstream.ip()), Cell::new(false));
+    head.remove_headers(|name| {
+        // A trusted proxy replaces its own spelling of these headers, and passes a client's other one on.
+        let is_removed = is_claim(name) && (!trusted || name.contains(&b'_'));
+        had_claims.set(had_claims.get() || is_removed && describes_client(name));
+        is_removed
+    });
     let (host, id) = (head.host_bytes().to_vec(), [random_hex(), random_hex()]);
     for (name, value) in [
         ("x-forwarded-proto", if downstream.tls { "https" } else { "http" }.as_bytes()),
@@ -33,21 +37,19 @@ pub(super) fn identify(
             head.append_header(name, value);
         }
     }
-    settings.access_log.then(|| {
+    let log = settings.access_log.then(|| {
         let id = trusted.then(|| head.header(REQUEST_ID)).flatten().unwrap_or(id.as_flattened());
-        AccessLog::begin(head, id, downstream.tls, arrived)
-    })
+        AccessLog::begin(head, id, downstream.tls, session.arrived)
+    });
+    Identified { log, forwarded: had_claims.get() }
 }
 
-/// Whether apps believe this header because they expect their proxy to set it.
-/// CGI and WSGI servers read `_` as `-`, so both spellings count.
+/// Whether apps believe this header because they expect their proxy to set it, in any spelling.
 fn is_claim(name: &[u8]) -> bool {
-    let starts_with = |prefix: &str| {
-        let normal = name.iter().map(|byte| if *byte == b'_' { b'-' } else { byte.to_ascii_lowercase() });
-        normal.take(prefix.len()).eq(prefix.bytes())
-    };
-    let is = |other: &str| name.len() == other.len() && starts_with(other);
+    const OURS: &[u8] = b"x-zeroscale-";
     matches!(name, [b'x' | b'X', ..])
         && !name.eq_ignore_ascii_case(b"x-forwarded-for")
-        && (starts_with("x-forwarded-") || starts_with("x-zeroscale-") || is("x-real-ip") || is(REQUEST_ID))
+        && (describes_client(name)
+            || is_same_name(name, REQUEST_ID.as_bytes())
+            || name.get(..OURS.len()).is_some_and(|start| is_same_name(start, OURS)))
 }

@@ -9,6 +9,7 @@ use crate::routing::filters::Matched;
 use plumbing::admission::limiter::{Asked, Permit};
 use plumbing::body::Body;
 use plumbing::client::Answer;
+use plumbing::message::view::RequestHead;
 use plumbing::protocol::h1::{Answered, Answering, FastRequest};
 use plumbing::runtime::clock;
 use policy::world::Protocol;
@@ -32,12 +33,18 @@ pub(super) async fn forward(ctx: Box<RequestContext>, mut request: FastRequest) 
 #[expect(clippy::async_yields_async, reason = "the rest is boxed only once the request has left the queue")]
 fn acquire(mut ctx: Box<RequestContext>, request: FastRequest) -> impl Future<Output = Answering<Body>> {
     async move {
-        let rest: Answering<Body> = match poll_fn(|cx| queue::poll_acquire(&mut ctx, None, cx)).await {
+        let rest: Answering<Body> = match poll_fn(|cx| queue::poll_acquire(&mut ctx, || holding(&request), cx)).await {
             Ok(permit) => Box::pin(attempt(ctx, request, permit)),
             Err(refusal) => Box::pin(ready(Some(Answered::Whole(Box::new(queue::give_up(&mut ctx, refusal)))))),
         };
         rest
     }
+}
+
+fn holding(request: &FastRequest) -> queue::Holding {
+    let fields: usize = request.headers().map(|(name, value)| name.len() + value.len() + b": \r\n".len()).sum();
+    let head_bytes = request.target().len() + request.host_bytes().len() + fields;
+    queue::Holding { head_bytes, body: None, client: Some(request.interim()) }
 }
 
 async fn attempt(mut ctx: Box<RequestContext>, mut request: FastRequest, permit: Permit) -> Option<Answered<Body>> {

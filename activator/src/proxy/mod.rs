@@ -5,6 +5,7 @@
 
 mod access_log;
 mod admit;
+mod client;
 mod context;
 mod edge;
 mod fast;
@@ -19,10 +20,12 @@ mod retry;
 mod route;
 mod route_probe;
 pub(crate) mod service;
+mod small_body;
 mod upstream;
 pub(crate) mod wake_limit;
 mod wake_rules;
 
+use crate::revision::Revision;
 use context::{InboundRequest, RequestContext, Session};
 use http::Response;
 use plumbing::admission::limiter::Permit;
@@ -30,13 +33,22 @@ use plumbing::body::Body;
 use plumbing::message::view::RequestHead;
 use plumbing::protocol::h1::OnUpgrade;
 use retry::Verdict;
+use std::sync::Arc;
 use upstream::AttemptOutcome;
 
 /// Routes and admits a request that [`receive`] has sanitized, or responds to it.
 fn begin(mut session: Session, head: &mut impl RequestHead) -> Result<Box<RequestContext>, Box<Response<Body>>> {
-    let admitted = route::route(&mut session, head)
-        .and_then(|revision| Ok((admit::admit(&mut session, &revision, head)?, revision)));
-    match admitted {
+    let revision = route::route(&mut session, head);
+    admit_routed(session, revision, head)
+}
+
+/// The second half of [`begin`].
+fn admit_routed(
+    mut session: Session,
+    revision: Result<Arc<Revision>, Box<Response<Body>>>,
+    head: &impl RequestHead,
+) -> Result<Box<RequestContext>, Box<Response<Body>>> {
+    match revision.and_then(|revision| Ok((admit::admit(&mut session, &revision, head)?, revision))) {
         Ok((admission, revision)) => Ok(RequestContext::new(session, revision, admission)),
         Err(response) => Err(Box::new(respond::finish(&mut session, *response))),
     }

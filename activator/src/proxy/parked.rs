@@ -7,6 +7,7 @@ use http::header::{HeaderMap, HeaderName, HeaderValue};
 use http::uri::{self, Authority, PathAndQuery, Scheme};
 use http::{Extensions, Method, Request, Uri, Version, request};
 use plumbing::body::replay::ReplayBody;
+use plumbing::message::target::AsItCame;
 use plumbing::protocol::h1::{Interim, OnUpgrade};
 
 pub(super) struct Parked {
@@ -18,7 +19,7 @@ pub(super) struct Parked {
     method: Method,
     extensions: Extensions,
     pub(super) body: Option<ReplayBody>,
-    interim: Option<Interim>,
+    pub(super) interim: Option<Interim>,
     upgrade: Option<OnUpgrade>,
 }
 
@@ -49,6 +50,11 @@ impl Parked {
         let fields = headers.len() as u32;
         let bytes = bytes.into_boxed_slice();
         Box::new(Parked { bytes, fields, version, idempotent, method, extensions, body, interim, upgrade })
+    }
+
+    pub(super) fn head_bytes(&self) -> usize {
+        // A raw target is kept beside the escaped one, and is no longer.
+        self.bytes.len() * if self.extensions.get::<AsItCame>().is_some() { 2 } else { 1 }
     }
 
     /// Unpacks the request.

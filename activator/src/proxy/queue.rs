@@ -1,8 +1,8 @@
 //! Phase 4: wait for a slot, within the wait limit.
 
-use super::context::{HeldGuard, InboundRequest, Queued, RequestContext, Slot};
+use super::context::{InboundRequest, Queued, RequestContext, Slot};
 use super::parked::Parked;
-use super::{reject, respond, wake_rules};
+use super::{client, reject, respond, wake_rules};
 use crate::probing::free_slots;
 use crate::revision::plain;
 use crate::revision::start_failure::TRIAL_MAX;
@@ -11,8 +11,10 @@ use http::{Response, StatusCode};
 use plumbing::admission::limiter::{Asked, Permit, Waiting};
 use plumbing::body::Body;
 use plumbing::body::deadline::Deadlines;
-use plumbing::body::replay::{Filled, ReplayBody};
+use plumbing::body::replay::ReplayBody;
+use plumbing::internal::{Charge, HeldMemory};
 use plumbing::message::reason::Reason;
+use plumbing::protocol::h1::Interim;
 use plumbing::server::refuse::Refusal;
 use policy::admit::Refused;
 use std::future::poll_fn;
@@ -26,23 +28,33 @@ pub(super) async fn acquire(
     request: Box<InboundRequest>,
 ) -> (Box<InboundRequest>, Result<Permit, Refusal>) {
     if !ctx.admission.slot.must_wait() {
-        return (request, poll_fn(|cx| poll_acquire(ctx, None, cx)).await);
+        return (request, poll_fn(|cx| poll_acquire(ctx, Holding::default, cx)).await);
     }
     let parked = Parked::new(request);
-    let permit = poll_fn(|cx| poll_acquire(ctx, parked.body.as_ref(), cx)).await;
+    let holding =
+        || Holding { head_bytes: parked.head_bytes(), body: parked.body.clone(), client: parked.interim.clone() };
+    let permit = poll_fn(|cx| poll_acquire(ctx, holding, cx)).await;
     (parked.resume(), permit)
 }
 
-/// Resolves to a slot or a refusal, and buffers the start of `body` meanwhile.
+/// The parts of a request that take memory while it is queued.
+#[derive(Default)]
+pub(super) struct Holding {
+    pub(super) head_bytes: usize,
+    pub(super) body: Option<ReplayBody>,
+    pub(super) client: Option<Interim>,
+}
+
+/// Resolves to a slot or a refusal, and buffers the start of the body meanwhile.
 pub(super) fn poll_acquire(
     ctx: &mut RequestContext,
-    body: Option<&ReplayBody>,
+    holding: impl FnOnce() -> Holding,
     cx: &mut Context<'_>,
 ) -> Poll<Result<Permit, Refusal>> {
     let result = match std::mem::replace(&mut ctx.admission.slot, Slot::Taken) {
         Slot::Requested(Asked::Go(permit)) => Ok(permit),
         Slot::Requested(Asked::Refuse(why)) => Err(refusal(ctx, why)),
-        Slot::Requested(Asked::Wait(position)) => match enqueue(ctx, position, body.cloned()) {
+        Slot::Requested(Asked::Wait(position)) => match enqueue(ctx, position, holding()) {
             Ok(queued) => ready!(poll_queued(ctx, queued, cx)),
             Err(refusal) => Err(refusal),
         },
@@ -67,17 +79,22 @@ pub(super) fn give_up(ctx: &mut RequestContext, refusal: Refusal) -> Response<Bo
     respond::finish(&mut ctx.session, page)
 }
 
-fn enqueue(ctx: &RequestContext, position: Waiting, body: Option<ReplayBody>) -> Result<Queued, Refusal> {
+fn enqueue(ctx: &RequestContext, position: Waiting, holding: Holding) -> Result<Queued, Refusal> {
     let (revision, downstream) = (&ctx.revision, &ctx.session.downstream);
-    let trial = revision.start_failure(downstream).map(|failure| revision.trial().ok_or(failure)).transpose()?;
+    let trial = start_failure(ctx).map(|failure| revision.trial().ok_or(failure)).transpose()?;
     let (mut deadline, reason) = deadline(ctx);
     if trial.is_some() {
         deadline = deadline.min(Instant::now() + TRIAL_MAX);
     }
-    let held = HeldGuard::new(&ctx.session.activator).ok_or(Refusal::new(Reason::QueueFull))?;
+    let mut place = Charge::new(revision.budgets.requests.clone());
+    if !place.resize(1) {
+        return Err(Refusal::new(Reason::QueueFull));
+    }
+    let head_bytes = holding.head_bytes + ctx.session.log.as_ref().map_or(0, |log| log.memory());
+    let memory = HeldMemory::new(&revision.budgets.bytes, head_bytes, holding.body, holding.client);
     free_slots::watch_full_pods(revision, &downstream.worker);
     let timeout = downstream.worker.wheel().sleep_until(deadline);
-    Ok(Queued { position, timeout, reason, body, _held: held, _trial: trial })
+    Ok(Queued { position, timeout, reason, memory, _place: place, _trial: trial })
 }
 
 fn poll_queued(ctx: &mut RequestContext, mut queued: Queued, cx: &mut Context<'_>) -> Poll<Result<Permit, Refusal>> {
@@ -85,12 +102,10 @@ fn poll_queued(ctx: &mut RequestContext, mut queued: Queued, cx: &mut Context<'_
         ctx.granted = Instant::now();
         return Poll::Ready(result.map_err(|why| refusal(ctx, why)));
     }
-    if let Some(Poll::Ready(filled)) = queued.body.as_ref().map(|body| body.poll_fill(cx)) {
-        match filled {
-            Ok(Filled::Whole | Filled::Prefix) => queued.body = None,
-            Ok(Filled::NoMemory) => return Poll::Ready(Err(Refusal::new(Reason::HeldBytesFull).closing())),
-            Err(_) => return Poll::Ready(Err(Refusal::new(Reason::ClientGone))),
-        }
+    match queued.memory.poll_failed(cx) {
+        Poll::Ready(Ok(_)) => return Poll::Ready(Err(Refusal::new(Reason::HeldBytesFull).closing())),
+        Poll::Ready(Err(_)) => return Poll::Ready(Err(Refusal::new(Reason::ClientGone))),
+        Poll::Pending => {}
     }
     if Pin::new(&mut queued.timeout).poll(cx).is_ready() {
         return Poll::Ready(Err(timed_out(ctx, queued.reason)));
@@ -118,8 +133,12 @@ fn deadline(RequestContext { session, revision, .. }: &RequestContext) -> (Insta
     deadline
 }
 
-fn timed_out(RequestContext { session, revision, .. }: &RequestContext, reason: Reason) -> Refusal {
-    if let Some(failure) = revision.start_failure(&session.downstream) {
+fn start_failure(ctx: &RequestContext) -> Option<Refusal> {
+    ctx.revision.start_failure(|| client::is_local(&ctx.session))
+}
+
+fn timed_out(ctx @ RequestContext { session, revision, .. }: &RequestContext, reason: Reason) -> Refusal {
+    if let Some(failure) = start_failure(ctx) {
         return failure;
     }
     let refusal = match reason {
@@ -137,7 +156,7 @@ fn timed_out(RequestContext { session, revision, .. }: &RequestContext, reason: 
 
 fn refusal(ctx: &RequestContext, why: Refused) -> Refusal {
     let failure = match why {
-        Refused::StartFailed | Refused::StartTimeout => ctx.revision.start_failure(&ctx.session.downstream),
+        Refused::StartFailed | Refused::StartTimeout => start_failure(ctx),
         _ => None,
     };
     failure.unwrap_or_else(|| why.into())

@@ -7,12 +7,13 @@ use super::{reject, respond};
 use crate::Activator;
 use http::header::EXPECT;
 use http::request::Parts;
-use http::{HeaderName, Request, Response};
+use http::{HeaderName, Request, Response, Version};
 use hyper::body::Body as _;
 use observe::{RequestFacts, RequestTelemetry};
 use plumbing::body::Body;
 use plumbing::body::incoming::Incoming;
-use plumbing::body::replay::ReplayBody;
+use plumbing::internal::{self, Upload};
+use plumbing::message::flags::HeaderFlags;
 use plumbing::message::reason::Reason;
 use plumbing::message::target::{self, AsItCame};
 use plumbing::message::{head, headers};
@@ -31,7 +32,7 @@ static LOGGED: [HeaderName; 2] = [headers::ORIGINAL_HOST, headers::PROXY_REQUEST
 pub(super) fn fast(activator: Activator, downstream: Arc<Downstream>, request: &FastRequest) -> Session {
     let arrived = Instant::now();
     let telemetry = activator.shared.observed(|observer| observer.begin_fast(request, &downstream, clock::at(arrived)));
-    Session::new(activator, downstream, telemetry, arrived)
+    Session { forwarded: internal::was_forwarded(request), ..Session::new(activator, downstream, telemetry, arrived) }
 }
 
 /// Prepares a request for the next hop, or responds to it.
@@ -43,14 +44,19 @@ pub(super) fn general(
 ) -> Result<(Box<Session>, Box<InboundRequest>), Box<Response<Body>>> {
     let (mut parts, incoming) = request.into_parts();
     let route_probe = RouteProbe::take(&mut parts, &activator.shared);
-    headers::receive(&mut parts.headers, downstream.ip(), activator.shared.trust());
+    let flags = headers::receive(&mut parts.headers, downstream.ip(), activator.shared.trust());
     if let Some(probe) = Probe::detect(&parts.headers, &activator, &downstream) {
         return Err(Box::new(probe.response(&activator.shared.health)));
     }
     let is_grpc = !activator.shared.behavior.knative_responses && grpc_status::is_call(&parts.headers);
     let telemetry = start_telemetry(&activator, &downstream, &parts, &incoming);
-    let mut session = Box::new(Session { is_grpc, ..Session::new(activator, downstream, telemetry, Instant::now()) });
+    let forwarded = flags.have(HeaderFlags::ORIGIN) || parts.version == Version::HTTP_10;
+    let session = Session::new(activator, downstream, telemetry, Instant::now());
+    let mut session = Box::new(Session { is_grpc, forwarded, ..session });
 
+    if flags.have(HeaderFlags::HOP) && !session.activator.shared.behavior.forward_h2c_upgrade {
+        internal::decline_http2(&mut parts.headers);
+    }
     let upgrade = headers::upgrade_protocol(&parts.headers).and_then(|_| incoming.on_upgrade());
     let (interim, idempotent) = (incoming.interim(), head::is_idempotent(&parts));
     rewrite_headers(&mut session, &mut parts);
@@ -61,7 +67,9 @@ pub(super) fn general(
         let response = reject::response(&session.activator, None, Refusal::new(Reason::FdLimit).closing());
         return Err(Box::new(respond::finish(&mut session, response)));
     }
-    let body = (!incoming.is_end_stream()).then(|| ReplayBody::new(incoming, &session.activator.shared.budget));
+    let (body, upload) = Upload::watch(incoming, &parts.headers, &session.downstream);
+    let body = upload.is_some().then(|| internal::replay_body(body, &session.activator.shared.budgets.bytes));
+    session.upload = upload;
     Ok((session, Box::new(InboundRequest { parts, idempotent, body, interim, upgrade })))
 }
 

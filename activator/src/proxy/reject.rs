@@ -1,11 +1,12 @@
 //! The error responses that we generate, at any phase.
 
-use super::context::RequestContext;
+use super::context::{RequestContext, Session};
 use super::respond;
 use crate::Activator;
 use crate::revision::Revision;
 use http::{Response, StatusCode};
 use plumbing::body::Body;
+use plumbing::internal::{BODY_TIMEOUT, Upload, body_timeout_response};
 use plumbing::message::reason::Reason;
 use plumbing::server::refuse::Refusal;
 use std::borrow::Cow;
@@ -15,8 +16,19 @@ const TIMEOUT_TEXT: &str = "activator request timeout";
 
 /// Ends an admitted request with an error.
 pub(super) fn reject(ctx: &mut RequestContext, refusal: Refusal) -> Response<Body> {
-    let response = response(&ctx.session.activator, Some(&ctx.revision), refusal);
+    let response = routed(&ctx.session, &ctx.revision, refusal);
     respond::finish(&mut ctx.session, response)
+}
+
+/// [`response`] for a request whose body may have been read. A body timeout is the cause of
+/// whatever failure followed it.
+pub(super) fn routed(session: &Session, revision: &Revision, refusal: Refusal) -> Response<Body> {
+    if !session.upload.as_ref().is_some_and(Upload::has_timed_out) {
+        return response(&session.activator, Some(revision), refusal);
+    }
+    session.activator.shared.metrics.body_timeouts.increment(1);
+    revision.events.lock().rejected(BODY_TIMEOUT);
+    body_timeout_response()
 }
 
 /// Counts a refusal and builds its response. The revision's past wake-ups give `Retry-After`.
@@ -26,7 +38,7 @@ pub(super) fn response(activator: &Activator, revision: Option<&Revision>, mut r
     }
     activator.shared.metrics.refused(refusal.reason);
     if let Some(revision) = revision {
-        revision.events.lock().rejected(refusal.reason);
+        revision.events.lock().rejected(refusal.reason.code());
     }
     tracing::debug!(reason = %refusal.reason, "refused a request");
     if activator.shared.behavior.knative_responses { as_knative(refusal) } else { refusal.response() }

@@ -8,6 +8,7 @@ use plumbing::admission::limiter::Permit;
 use plumbing::body::deadline::Deadlines;
 use plumbing::body::{Body, Origin};
 use plumbing::client::Home;
+use plumbing::internal::Upload;
 use plumbing::message::headers;
 use plumbing::message::reason::LocalReason;
 use plumbing::protocol::h1::{OnUpgrade, Relay, Source, Withheld};
@@ -24,6 +25,7 @@ pub(super) fn respond(
     let (mut parts, mut body) = response.into_parts();
     let (shared, guard) = (&ctx.session.activator.shared, (permit, ctx.admission.in_flight.take()));
     let switching = parts.status == StatusCode::SWITCHING_PROTOCOLS;
+    ctx.session.upload.iter().for_each(Upload::response_began);
     headers::to_client(&mut parts.headers, false, switching);
     if let Some(cold_start) = &ctx.cold_start {
         cold_start.responded(&mut parts.headers, &shared.metrics, &ctx.revision, &mut ctx.session.telemetry);

@@ -10,6 +10,7 @@ use super::upstream::{AttemptOutcome, UpstreamResponse};
 use super::{admit, reject};
 use crate::probing::ejection;
 use plumbing::admission::limiter::{Asked, Back, Permit};
+use plumbing::internal::Upload;
 use plumbing::server::refuse::Refusal;
 use policy::admit::PodKey;
 use policy::eject::FailureKind;
@@ -45,6 +46,9 @@ pub(super) async fn classify(
         }
         AttemptOutcome::Error(refusal, failure) => (Verdict::Fail(refusal), failure),
     };
+    // A pod that waited for a slow or broken upload may time out or close the connection.
+    let is_clients_fault = || ctx.session.upload.as_ref().is_some_and(Upload::is_at_fault);
+    let failure = failure.filter(|kind| *kind == FailureKind::Unreachable || !is_clients_fault());
     let Some(failure) = failure.filter(|_| ctx.session.activator.shared.behavior.retry) else { return verdict };
     let worker = &ctx.session.downstream.worker;
     ejection::record_failure(&ctx.revision, pod, failure, worker);

@@ -45,8 +45,8 @@ fn destination(session: &mut Session, head: &mut impl RequestHead) -> Result<Des
             // A connection may outlive its port's entry.
             let port = table.ports.get(port).filter(|port| port.spec.tls == *tls);
             let port = port.ok_or_else(|| Refusal::new(Reason::Draining).closing())?;
-            session.log =
-                edge::identify(head, &session.downstream, port.spec.public_port, shared.ingress(), session.arrived);
+            let edge::Identified { log, forwarded } = edge::identify(head, session, port.spec.public_port);
+            (session.log, session.forwarded) = (log, session.forwarded || forwarded);
             let (matched, destination) = routing::by_rules(&table, port, head, session.downstream.server_name())?;
             session.log.iter_mut().for_each(|log| log.field("route", matched.rule.route.name.as_bytes()));
             session.matched = Some(matched);

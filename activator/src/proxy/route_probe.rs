@@ -1,14 +1,16 @@
 //! Knative's probe of an ingress route, which asks which version of the route is served.
 //! Anybody may send one: it wakes nothing, and tells only a hash.
 
-use super::context::{RequestContext, Session};
-use super::{admit, respond, route};
+use super::context::Session;
+use super::route;
+use crate::revision::Revision;
 use crate::{Listener, Scope, routing};
 use http::request::Parts;
 use http::{HeaderValue, Response};
 use plumbing::body::Body;
 use plumbing::message::headers::{NETWORK_HASH, NETWORK_PROBE};
 use plumbing::server::probe;
+use std::sync::Arc;
 
 const PROBE: HeaderValue = HeaderValue::from_static("probe");
 
@@ -30,21 +32,12 @@ impl RouteProbe {
     }
 
     /// A plain upstream gets the probe. For a revision we respond, as Knative's activator does.
-    pub(super) fn begin(
-        self,
-        mut session: Session,
-        parts: &mut Parts,
-    ) -> Result<Box<RequestContext>, Box<Response<Body>>> {
-        let admitted = route::route(&mut session, parts).and_then(|revision| {
-            let Some(hash) = self.0.clone().filter(|_| revision.plain.is_some()) else {
-                return Err(Box::new(probe::ingress(self.0.as_ref())));
-            };
-            parts.headers.extend([(NETWORK_PROBE, PROBE), (NETWORK_HASH, hash)]);
-            Ok((admit::admit(&mut session, &revision, parts)?, revision))
-        });
-        match admitted {
-            Ok((admission, revision)) => Ok(RequestContext::new(session, revision, admission)),
-            Err(response) => Err(Box::new(respond::finish(&mut session, *response))),
-        }
+    pub(super) fn route(self, session: &mut Session, parts: &mut Parts) -> Result<Arc<Revision>, Box<Response<Body>>> {
+        let revision = route::route(session, parts)?;
+        let Some(hash) = self.0.clone().filter(|_| revision.plain.is_some()) else {
+            return Err(Box::new(probe::ingress(self.0.as_ref())));
+        };
+        parts.headers.extend([(NETWORK_PROBE, PROBE), (NETWORK_HASH, hash)]);
+        Ok(revision)
     }
 }

@@ -2,17 +2,20 @@
 
 use super::context::{InboundRequest, Session};
 use super::route_probe::RouteProbe;
-use super::{begin, fast, forward, receive};
+use super::{admit_routed, begin, fast, forward, receive, route, small_body};
 use crate::Activator;
+use crate::revision::Revision;
 use http::{Request, Response};
 use observe::Observer;
 use plumbing::body::Body;
 use plumbing::body::incoming::Incoming;
+use plumbing::internal::{ClientTimeouts, prefix_budget};
 use plumbing::message::headers;
 use plumbing::protocol::h1::{Answered, FastRequest, Rules};
 use plumbing::server::downstream::Downstream;
 use plumbing::server::serve::Service;
 use std::sync::Arc;
+use tokio_util::either::Either;
 
 /// Serves the requests of one listener.
 #[derive(Clone)]
@@ -39,6 +42,11 @@ impl Service for Proxy {
         self.0.shared.behavior.knative_responses
     }
 
+    fn client_timeouts(&self) -> ClientTimeouts {
+        let shared = &self.0.shared;
+        shared.client_timeouts.get().copied().unwrap_or_default().in_mode(shared.config.compat)
+    }
+
     fn rules(&self, downstream: &Downstream) -> Option<Rules> {
         let shared = &self.0.shared;
         let fast_path = shared.behavior.fast_path && shared.observed(Observer::supports_fast_path);
@@ -60,15 +68,38 @@ impl Service for Proxy {
     }
 }
 
+/// Routes a request on the general path. The result is boxed if it must wait for its body.
 fn general(
-    session: Session,
+    mut session: Session,
     mut request: Box<InboundRequest>,
 ) -> Result<impl Future<Output = Response<Body>>, Box<Response<Body>>> {
-    let ctx = match request.parts.extensions.remove::<RouteProbe>() {
-        Some(probe) => probe.begin(session, &mut request.parts)?,
-        None => begin(session, &mut request.parts)?,
+    let revision = match request.parts.extensions.remove::<RouteProbe>() {
+        Some(probe) => probe.route(&mut session, &mut request.parts),
+        None => route::route(&mut session, &mut request.parts),
     };
+    if let (Ok(revision), Some(body)) = (&revision, &request.body) {
+        body.charge_to(&prefix_budget(&revision.budgets.bytes));
+    }
+    match revision {
+        Ok(revision) if small_body::is_awaited(&session, &revision, &request) => {
+            Ok(Either::Right(Box::pin(async move {
+                let arrived = small_body::wait(&session, &revision, &request).await;
+                match admit_and_forward(session, arrived.map(|()| revision), request) {
+                    Ok(forwarding) => forwarding.await,
+                    Err(response) => *response,
+                }
+            })))
+        }
+        revision => admit_and_forward(session, revision, request).map(Either::Left),
+    }
+}
+
+fn admit_and_forward(
+    session: Session,
+    revision: Result<Arc<Revision>, Box<Response<Body>>>,
+    mut request: Box<InboundRequest>,
+) -> Result<impl Future<Output = Response<Body>>, Box<Response<Body>>> {
+    let ctx = admit_routed(session, revision, &request.parts)?;
     headers::remove_revision(&mut request.parts.headers);
-    request.body.iter().for_each(|body| body.charge_to(&ctx.revision.budget));
     Ok(forward(ctx, request))
 }

@@ -5,7 +5,7 @@ use super::offer::{self, Handback};
 use crate::revision::passthrough;
 use crate::revision::pods::Pod;
 use crate::routing::filters::Matched;
-use http::header::{CONNECTION, CONTENT_LENGTH, EXPECT, HeaderValue, UPGRADE};
+use http::header::{CONTENT_LENGTH, EXPECT, HeaderValue, UPGRADE};
 use http::request::Parts;
 use http::{Request, Response, Version};
 use plumbing::admission::limiter::{Back, Permit};
@@ -13,6 +13,7 @@ use plumbing::body::Body;
 use plumbing::body::deadline::Deadlines;
 use plumbing::body::replay::ReplayBody;
 use plumbing::client::{Received, SendError, SendOptions};
+use plumbing::internal::decline_http2;
 use plumbing::message::reason::Reason;
 use plumbing::message::{headers, target};
 use plumbing::protocol::h1::{Break, Hold};
@@ -120,7 +121,10 @@ impl Attempt {
                 return AttemptOutcome::NotServed(Back::Doubted);
             }
             SendError::NotSent { .. } => Some(FailureKind::Unreachable),
-            SendError::Broken { at: Break::RequestBody, .. } => None,
+            SendError::Broken { error, at: Break::RequestBody } => {
+                tracing::debug!(%revision, %pod, error, "reading the request body failed");
+                return AttemptOutcome::Error(Refusal::new(Reason::Malformed), None);
+            }
             _ => Some(FailureKind::Reset),
         };
         let (reason, error) = error.into_reason();
@@ -153,6 +157,11 @@ pub(super) async fn send(ctx: &mut RequestContext, request: &InboundRequest, per
     let (outgoing, options) = outgoing(ctx, request, &attempt);
     let (worker, pod) = (&ctx.session.downstream.worker, &attempt.pod);
     let mut deadlines = Deadlines::since(worker.wheel(), &attempt.timeouts, attempt.since);
+    if let Some(upload) =
+        ctx.session.upload.as_ref().filter(|_| ctx.session.activator.shared.behavior.upload_resets_idle)
+    {
+        upload.extend(&mut deadlines);
+    }
     let sending = match pod.condition.has_sidecar() {
         true => Either::Left(worker.pool().send(pod.address, outgoing, options)),
         false => Either::Right(worker.pool().send_to_app(pod.address, outgoing, options)),
@@ -223,11 +232,7 @@ fn address_to_app(parts: &mut Parts, pod: &Pod, protocol: Option<Protocol>) {
 }
 
 fn translate(parts: &mut Parts, protocol: Option<Protocol>) {
-    // An h2c tunnel would carry any number of requests in one slot.
-    if parts.headers.get(UPGRADE).is_some_and(|protocol| protocol.as_bytes().eq_ignore_ascii_case(b"h2c")) {
-        parts.headers.remove(UPGRADE);
-        parts.headers.remove(CONNECTION);
-    }
+    decline_http2(&mut parts.headers);
     match protocol {
         Some(Protocol::H2c) if !parts.headers.contains_key(UPGRADE) => target::in_version(parts, Version::HTTP_2),
         Some(Protocol::Http1) => target::in_version(parts, Version::HTTP_11),

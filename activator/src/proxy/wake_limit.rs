@@ -21,9 +21,9 @@ impl WakeLimit {
 
     /// Counts a request that would wake a revision, and refuses it beyond the limit. With thousands of
     /// clients in one second the estimate may be too high; it is never too low.
-    pub(crate) fn check(&self, revision: &Revision, client: IpAddr) -> Result<(), Refusal> {
+    pub(crate) fn check(&self, revision: &Revision, client: impl FnOnce() -> IpAddr) -> Result<(), Refusal> {
         let Some((max, seen)) = &self.bound else { return Ok(()) };
-        if !revision.is_asleep() || seen.observe(&client_key(client), 1) <= *max {
+        if !revision.is_asleep() || seen.observe(&client_key(client()), 1) <= *max {
             return Ok(());
         }
         Err(Refusal::new(Reason::WakeLimited))

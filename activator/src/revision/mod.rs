@@ -1,6 +1,7 @@
 //! The state of one revision: its queue, its pods and its counts. Tasks that act on it are in
 //! [`crate::probing`] and [`crate::stats`].
 
+pub(crate) mod budgets;
 mod burst;
 pub(crate) mod condition;
 pub(crate) mod internal_tls;
@@ -30,10 +31,8 @@ use observe::Identity;
 use observe::metrics::Series;
 use parking_lot::{Mutex, RwLock};
 use plumbing::admission::limiter::{Limiter, Permit};
-use plumbing::body::replay::PrefixBudget;
 use plumbing::net::tls::upstream::UpstreamTls;
 use plumbing::runtime::clock;
-use plumbing::server::downstream::Downstream;
 use plumbing::server::refuse::Refusal;
 use policy::admit::{Admission, Bounds, PodKey, Refused};
 use policy::pick::Rule;
@@ -68,8 +67,7 @@ pub(crate) struct Revision {
     /// `None` where the platform probes the pods itself.
     pub(crate) readiness: Option<Box<Readiness>>,
     metrics: Arc<Metrics>,
-    /// Bounds its buffered request bodies.
-    pub(crate) budget: PrefixBudget,
+    pub(crate) budgets: budgets::Budgets,
     pub(crate) burst: Burst,
     /// The average that was reported last, as bits.
     reported: AtomicU64,
@@ -119,12 +117,12 @@ pub(crate) struct Entered {
 }
 
 impl Revision {
-    /// `number` is unique in this process. `waiting_max` and `budget` bound its queue.
+    /// `number` is unique in this process. `waiting_max` and `budgets` bound its queue.
     pub(crate) fn new(
         id: RevisionId,
         view: &RevisionView,
         number: u64,
-        (waiting_max, budget): (usize, PrefixBudget),
+        (waiting_max, budgets): (usize, budgets::Budgets),
         retirement: &Arc<Retirement>,
         readiness: Option<Box<Readiness>>,
         metrics: Arc<Metrics>,
@@ -157,7 +155,7 @@ impl Revision {
             state: RwLock::new(state),
             meter: Mutex::new(Meter::new()),
             reported: AtomicU64::new(0),
-            budget,
+            budgets,
             series: Series::default(),
             burst: Burst::default(),
             start_failures: Arc::default(),
@@ -298,9 +296,9 @@ impl Revision {
     }
 
     /// The refusal to give while pods cannot be started.
-    pub(crate) fn start_failure(&self, downstream: &Downstream) -> Option<Refusal> {
+    pub(crate) fn start_failure(&self, client_is_local: impl FnOnce() -> bool) -> Option<Refusal> {
         // A local cause names the command and its output; a cluster's is written for callers.
-        self.start_failures.refusal(|| downstream.ip().is_loopback() || self.frontend(|_| ()).is_some())
+        self.start_failures.refusal(|| self.frontend(|_| ()).is_some() || client_is_local())
     }
 
     /// Lets one request at a time queue despite a start failure, to trigger another start.
@@ -331,6 +329,11 @@ impl Revision {
     /// Its names, as telemetry has them.
     pub(crate) fn identity(&self) -> Arc<Identity> {
         self.state.read().identity.clone()
+    }
+
+    /// True if its pods have a concurrency limit, so that a slot is scarce.
+    pub(crate) fn has_limit(&self) -> bool {
+        self.state.read().spec.container_concurrency > 0
     }
 
     pub(crate) fn timeouts(&self) -> Timeouts {

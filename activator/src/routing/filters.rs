@@ -1,11 +1,13 @@
 //! What a matched rule does to a request and its response.
 
-use super::path;
 use super::rules::LiveRule;
+use super::{matching, path};
 use http::HeaderValue;
 use http::uri::Scheme;
+use plumbing::internal::is_same_name;
 use plumbing::message::head::bare_host;
 use plumbing::message::view::{Headers, RequestHead};
+use plumbing::server::refuse::Refusal;
 use policy::world::Protocol;
 use routes::{Backend, Filters, HeaderChanges, Port, Redirect};
 use std::sync::Arc;
@@ -30,14 +32,16 @@ impl Matched {
     }
 
     /// `prefix` is how many bytes of the path matched. A backend's rewrite replaces the rule's.
-    pub(super) fn filter_request(&self, head: &mut impl RequestHead, prefix: usize) {
+    pub(super) fn filter_request(&self, head: &mut impl RequestHead, prefix: usize) -> Result<(), Box<Refusal>> {
         if let Some(rewrite) = self.filters().rev().find_map(|filters| filters.path.as_ref()) {
-            head.set_target(&path::rewrite(rewrite, head.path_and_query(), prefix));
+            let target = path::rewrite(rewrite, head.path_and_query(), prefix);
+            matching::set_target(head, &target)?;
         }
         if let Some(host) = self.filters().rev().find_map(|filters| filters.host.as_ref()) {
             head.set_host(host.as_str());
         }
-        self.filters().for_each(|filters| change(head, &filters.request_headers));
+        self.filters().for_each(|filters| change(head, &filters.request_headers, is_same_name));
+        Ok(())
     }
 
     /// The HTTP version that the backend's sidecar must get, if the route says.
@@ -46,17 +50,21 @@ impl Matched {
     }
 
     pub(crate) fn filter_response(&self, headers: &mut impl Headers) {
-        self.filters().for_each(|filters| change(headers, &filters.response_headers));
+        self.filters().for_each(|filters| change(headers, &filters.response_headers, <[u8]>::eq_ignore_ascii_case));
     }
 }
 
-fn change(headers: &mut impl Headers, HeaderChanges { remove, set, add }: &HeaderChanges) {
+fn change(
+    headers: &mut impl Headers,
+    HeaderChanges { remove, set, add }: &HeaderChanges,
+    is_same: impl Fn(&[u8], &[u8]) -> bool,
+) {
     if !(remove.is_empty() && set.is_empty()) {
         let dropped = remove.iter().chain(set.iter().map(|(name, _)| name));
-        headers.remove_headers(|name| dropped.clone().any(|dropped| name.eq_ignore_ascii_case(dropped.as_ref())));
+        headers.remove_headers(|name| dropped.clone().any(|dropped| is_same(name, dropped.as_ref())));
     }
     for (name, value) in set.iter().chain(add) {
-        headers.append_header(name.as_str(), value.as_bytes());
+        headers.append_header(name.as_str(), value.as_bytes().trim_ascii());
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::certificates::Certificates;
 use super::hosts::HostMap;
+use super::matching::{self, Found};
 use super::path;
 use super::rules::{LiveRule, RuleIndex};
 use http::StatusCode;
@@ -11,7 +12,6 @@ use plumbing::message::view::RequestHead;
 use plumbing::net::tls::CertifiedKey;
 use plumbing::server::refuse::Refusal;
 use routes::{Host, Listener, Port};
-use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
@@ -25,6 +25,8 @@ pub(crate) struct PortTable {
     listeners: HostMap<HostMap<RuleIndex>>,
     certificates: Certificates,
     rules: LiveRules,
+    /// Some rule has a condition on a header.
+    matches_headers: bool,
 }
 
 /// Compiles the ports that have changed.
@@ -48,7 +50,9 @@ impl PortTable {
         let listeners =
             spec.listeners.iter().map(|it| (it.host.clone(), index(it, &previous.rules, &mut rules))).collect();
         let certificates = Certificates::new(&spec.certificates, &previous.certificates);
-        PortTable { spec: spec.clone(), listeners, certificates, rules }
+        let matches_headers =
+            rules.values().flatten().flat_map(|rule| &rule.spec().matches).any(|it| !it.headers.is_empty());
+        PortTable { spec: spec.clone(), listeners, certificates, rules, matches_headers }
     }
 
     pub(crate) fn certificate(&self, server_name: &str) -> Option<Arc<CertifiedKey>> {
@@ -56,26 +60,26 @@ impl PortTable {
     }
 
     /// [`PortTable::find`] for a request that another port has passed on, under `host` if given.
-    pub(super) fn find_passed(&self, head: &impl RequestHead, host: Option<&str>) -> Option<(&Arc<LiveRule>, usize)> {
-        let host = bare_host(host.unwrap_or(head.host()));
-        let listener = self.listeners.covering(&host).next()?;
-        listener.covering(&host).find_map(|rules| rules.find(head, head.path_and_query().0))
+    pub(super) fn find_passed(
+        &self,
+        head: &mut impl RequestHead,
+        host: Option<&str>,
+    ) -> Result<Option<Found<'_>>, Box<Refusal>> {
+        let host = bare_host(host.unwrap_or(head.host())).into_owned();
+        let listener = self.listeners.covering(&host).next().filter(|_| head.target().starts_with('/'));
+        listener.map_or(Ok(None), |listener| matching::normalize_and_find(listener, &host, head))
     }
 
-    /// Normalizes the request's path, and returns its rule and how many bytes of the path that matched.
+    /// Normalizes the request's path and returns its rule.
     pub(super) fn find(
         &self,
         head: &mut impl RequestHead,
         server_name: Option<&str>,
-    ) -> Result<(&Arc<LiveRule>, usize), Box<Refusal>> {
+    ) -> Result<Found<'_>, Box<Refusal>> {
         let not_found = || Box::new(Refusal::because(Reason::NoRoute, "no route matches this request"));
-        let (mut path, query) = head.path_and_query();
+        let (path, _) = head.path_and_query();
         if !path.starts_with('/') {
             return Err(not_found());
-        }
-        if let Cow::Owned(normal) = path::normalize(path) {
-            head.set_target(&(normal + query));
-            path = head.path_and_query().0;
         }
         let host = bare_host(head.host());
         let host = host.trim_end_matches('.');
@@ -88,7 +92,11 @@ impl PortTable {
             let refusal = Refusal::because(Reason::NoRoute, "this connection was opened for another host");
             return Err(Box::new(refusal.with_status(StatusCode::MISDIRECTED_REQUEST)));
         }
-        listener.covering(host).find_map(|rules| rules.find(head, path)).ok_or_else(not_found)
+        if path::is_plain(path) && !(self.matches_headers && listener.covering(host).any(RuleIndex::has_spellings)) {
+            return matching::find(listener, host, head, path).ok_or_else(not_found);
+        }
+        let host = host.to_owned();
+        matching::normalize_and_find(listener, &host, head)?.ok_or_else(not_found)
     }
 }
 

@@ -4,6 +4,7 @@ mod certificates;
 pub(crate) mod filters;
 mod hosts;
 mod ingress;
+mod matching;
 mod path;
 mod rules;
 mod split;
@@ -42,7 +43,7 @@ pub(crate) fn by_rules(
             .ok_or_else(|| Refusal::because(Reason::Malformed, "a redirect needs the Host header"))?;
         return Ok((matched, Some(Destination::Redirect(redirect.status, location))));
     }
-    matched.filter_request(head, prefix);
+    matched.filter_request(head, prefix)?;
     let revision = match matched.backend().map(|backend| &backend.target) {
         Some(Target::Port { number, host }) => return pass_on(table, *number, host.as_deref(), head),
         target => target.and_then(|target| table.resolve(target)).cloned(),
@@ -58,17 +59,17 @@ fn pass_on(
     host: Option<&str>,
     head: &mut impl RequestHead,
 ) -> Result<(Matched, Option<Destination>), Box<Refusal>> {
-    let found = table.ports.get(&port).and_then(|port| port.find_passed(head, host));
+    let found = table.ports.get(&port).map_or(Ok(None), |port| port.find_passed(head, host))?;
     let (rule, prefix) = found.ok_or_else(|| Refusal::because(Reason::NoRoute, "no route matches the mapped host"))?;
     let matched = Matched::new(rule);
-    matched.filter_request(head, prefix);
+    matched.filter_request(head, prefix)?;
     let revision = matched.backend().and_then(|backend| table.resolve(&backend.target)).cloned();
     Ok((matched, revision.map(Destination::Revision)))
 }
 
 /// The hash of the route that a request on this ingress port would match.
-pub(crate) fn probe_hash(port: &PortTable, head: &impl RequestHead) -> Option<HeaderValue> {
-    port.find_passed(head, None)?.0.route.probe_hash.clone()
+pub(crate) fn probe_hash(port: &PortTable, head: &mut impl RequestHead) -> Option<HeaderValue> {
+    port.find_passed(head, None).ok()??.0.route.probe_hash.clone()
 }
 
 /// The Gateway API prescribes 500 for the share of a backend that does not exist.

@@ -2,10 +2,12 @@
 
 use super::path;
 use super::split::Split;
-use http::header::HOST;
+use http::header::{HOST, HeaderName};
+use plumbing::internal::is_same_name;
 use plumbing::message::view::RequestHead;
 use routes::{Match, PathMatch, Route, Rule};
 use std::cmp::Reverse;
+use std::collections::HashSet;
 use std::sync::Arc;
 
 /// A rule with the state of its split, which survives changes to other routes.
@@ -24,6 +26,12 @@ impl LiveRule {
 
     pub(crate) fn spec(&self) -> &Rule {
         &self.route.rules[self.index]
+    }
+
+    /// True if it makes no difference to a request which of the two matches.
+    pub(super) fn acts_like(&self, other: &LiveRule) -> bool {
+        let (one, other) = (self.spec(), other.spec());
+        one.backends == other.backends && one.filters == other.filters && one.redirect == other.redirect
     }
 
     pub(super) fn next_backend(&self) -> Option<usize> {
@@ -59,7 +67,11 @@ fn sort_key(prefix: &[u8]) -> (Reverse<usize>, &[u8]) {
 }
 
 /// Matches in order of precedence, which also allows a binary search for each prefix length.
-pub(super) struct RuleIndex(Box<[Entry]>);
+pub(super) struct RuleIndex {
+    entries: Box<[Entry]>,
+    /// The names in header conditions that apps also know by another spelling.
+    headers: Box<[HeaderName]>,
+}
 
 impl RuleIndex {
     /// Between equal matches the earlier rule wins.
@@ -73,16 +85,33 @@ impl RuleIndex {
                     Some(PathMatch::StartsWith(root)) if &**root == "/" => "",
                     other => other.map_or("", PathMatch::text),
                 };
-                Entry { prefix: path::normalize(prefix).into(), rule: rule.clone(), index }
+                Entry { prefix: path::key(&path::normalize(prefix)).into(), rule: rule.clone(), index }
             }));
         }
         entries.sort_by(|a, b| a.precedence().cmp(&b.precedence()));
-        RuleIndex(entries.into())
+        let conditions = entries.iter().filter_map(Entry::conditions).flat_map(|conditions| &conditions.headers);
+        let names = conditions.map(|(name, _)| name).filter(|name| name.as_str().contains(['-', '_']));
+        let headers = names.cloned().collect::<HashSet<_>>().into_iter().collect();
+        RuleIndex { entries: entries.into(), headers }
     }
 
-    /// The best rule, and how many bytes of the path it matched.
+    pub(super) fn has_spellings(&self) -> bool {
+        !self.headers.is_empty()
+    }
+
+    /// Removes `X_Beta` where a rule looks at `X-Beta`: the app would see a header that the rule did not.
+    pub(super) fn remove_other_spellings(&self, head: &mut impl RequestHead) {
+        if self.has_spellings() {
+            let names = || self.headers.iter().map(|name| name.as_str().as_bytes());
+            head.remove_headers(|sent| {
+                names().any(|name| is_same_name(name, sent)) && !names().any(|name| name.eq_ignore_ascii_case(sent))
+            });
+        }
+    }
+
+    /// The best rule for a [`path::key`], and how many bytes of that it matched.
     pub(super) fn find(&self, head: &impl RequestHead, path: &str) -> Option<(&Arc<LiveRule>, usize)> {
-        let (mut rest, mut length) = (&self.0[..], path.len());
+        let (mut rest, mut length) = (&self.entries[..], path.len());
         loop {
             length = length.min(rest.first()?.prefix.len());
             let (prefix, tail) = path.as_bytes().split_at(length);
@@ -120,7 +149,7 @@ mod tests {
     use http::{Method, Request};
 
     fn random_path(random: &mut fastrand::Rng) -> String {
-        (0..random.usize(1..4)).map(|_| random.choice(["/a", "/b", "/ab", "/"]).unwrap()).collect()
+        path::key(&String::from_iter((0..random.usize(1..4)).map(|_| random.choice(["/a", "/b", "/ab", "/"]).unwrap())))
     }
 
     /// The specification's precedence, for a GET with `x: 1` and `?q=1`.

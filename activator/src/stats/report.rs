@@ -9,7 +9,6 @@ use policy::revision::RevisionId;
 use policy::stat::{Stat, StatBatch};
 use policy::timeline::MeterReport;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::Notify;
 
@@ -137,7 +136,7 @@ fn tick(activator: &Activator, only_tracked: bool) -> bool {
     if !only_tracked {
         in_flight = shared.table.all().iter().map(|revision| revision.in_flight()).sum();
     }
-    shared.metrics.level(shared.held.load(Ordering::Relaxed), in_flight);
+    shared.metrics.level(shared.budgets.requests.used(), in_flight);
     if waits {
         // The pods may have gone since the poke.
         shared.waits.notify_one();

@@ -3,6 +3,7 @@
 use crate::cli::duration;
 use clap::{Args, ValueEnum};
 use plumbing::client::AppProtocol;
+use plumbing::internal::head_limit;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -54,12 +55,21 @@ pub(crate) struct InstanceFlags {
     /// Maximum held requests across all services
     #[arg(long, value_name = "N", default_value_t = 20_000, help_heading = "Requests")]
     pub(crate) held_all_max: usize,
-    /// Buffer limit for the bodies of one service's held requests
+    /// Memory limit for one service's held requests
     #[arg(long, value_name = "MIB", default_value_t = 32, help_heading = "Requests")]
     pub(crate) held_mib_max: usize,
-    /// Buffer limit for the bodies of all held requests
+    /// Memory limit for all held requests
     #[arg(long, value_name = "MIB", default_value_t = 64, help_heading = "Requests")]
     pub(crate) held_mib_all_max: usize,
+    /// Largest request head
+    #[arg(long = "head-kib-max", value_name = "KIB", default_value = "1024", env = "ZEROSCALE_HEAD_KIB_MAX", value_parser = head_limit, help_heading = "Requests")]
+    pub(crate) head_bytes_max: usize,
+    /// Maximum time between two reads of a request body; 0 = no limit [default: 60s]
+    #[arg(long, value_name = "DURATION", env = "ZEROSCALE_BODY_TIMEOUT", value_parser = duration, help_heading = "Requests")]
+    pub(crate) body_timeout: Option<Duration>,
+    /// Maximum time that a client may take none of its response; 0 = no limit [default: 60s]
+    #[arg(long, value_name = "DURATION", env = "ZEROSCALE_SEND_TIMEOUT", value_parser = duration, help_heading = "Requests")]
+    pub(crate) send_timeout: Option<Duration>,
     /// Count the time that a request is held toward its timeouts, as Knative does
     #[arg(long, help_heading = "Requests")]
     pub(crate) charge_wait: bool,

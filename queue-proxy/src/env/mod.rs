@@ -103,6 +103,9 @@ fn config(env: &mut Env, app: SocketAddr, compat: Compat) -> Config {
     if let Some(depth) = env.own_form("ZEROSCALE_QUEUE_DEPTH", "number of requests") {
         config.queue_depth = depth;
     }
+    if let Some(limit) = plumbing::internal::read_head_limit(env) {
+        config.serve.head_bytes_max = limit;
+    }
     let settle = env.duration("ZEROSCALE_DRAIN_SETTLE");
     config.timeouts = timeouts(env, compat);
     let limit = Some(config.timeouts.total).filter(|limit| *limit != NO_LIMIT);

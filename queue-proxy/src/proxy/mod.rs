@@ -13,6 +13,7 @@ mod reject;
 mod respond;
 mod service;
 mod settings;
+mod small_body;
 mod upstream;
 mod version;
 
@@ -25,23 +26,40 @@ use http::{Request, Response};
 use observe::End;
 use plumbing::body::Body;
 use plumbing::body::incoming::Incoming;
+use plumbing::internal::{Upload, body_timeout_response};
 use plumbing::server::downstream::Downstream;
 use std::sync::Arc;
 
 async fn proxy(sidecar: &Arc<Sidecar>, downstream: &Downstream, request: Request<Incoming>) -> Response<Body> {
-    let (mut ctx, request, expected) = receive::receive(sidecar, downstream, request);
+    let (mut ctx, mut request, expected) = receive::receive(sidecar, downstream, request);
     if let Some(probe) = &request.head.probe {
         let response = probes::respond(sidecar, downstream, probe, &request.parts.headers).await;
         return ctx.telemetry.answers(response, End::Whole);
     }
-    if let Err(rejection) = admit::admit(&mut ctx, request.head.proxied, request.head.kubelet_probe) {
-        return reject::reject(ctx, rejection);
-    }
-    if let Err(rejection) = queue::acquire(&mut ctx).await {
-        return reject::reject(ctx, rejection);
-    }
-    match upstream::send(&mut ctx, request).await {
-        Ok(response) => respond::respond(ctx, expected, response),
+    let upload = request.upload.clone();
+    let outcome = 'sent: {
+        if small_body::is_awaited(&ctx, &request)
+            && let Err(rejection) = Box::pin(small_body::wait(&mut ctx, &mut request)).await
+        {
+            break 'sent Err(rejection);
+        }
+        if let Err(rejection) = admit::admit(&mut ctx, request.head.proxied, request.head.kubelet_probe) {
+            break 'sent Err(rejection);
+        }
+        if let Err(rejection) = queue::acquire(&mut ctx).await {
+            break 'sent Err(rejection);
+        }
+        upstream::send(&mut ctx, request).await
+    };
+    match outcome {
+        Ok(response) => {
+            upload.iter().for_each(Upload::response_began);
+            respond::respond(ctx, expected, response)
+        }
+        // A body timeout is the cause of whatever failure followed it.
+        Err(_) if upload.is_some_and(|upload| upload.has_timed_out()) => {
+            ctx.telemetry.answers(body_timeout_response(), End::Whole)
+        }
         Err(rejection) => reject::reject(ctx, rejection),
     }
 }

@@ -8,13 +8,15 @@ use http::header::{CONTENT_LENGTH, COOKIE, EXPECT, HeaderValue};
 use http::{HeaderMap, Method, Request, Version, request};
 use hyper::body::Body as _;
 use observe::RequestFacts;
+use plumbing::body::Body;
 use plumbing::body::deadline::Deadlines;
 use plumbing::body::incoming::Incoming;
+use plumbing::internal::{self, Upload};
 use plumbing::message::flags::HeaderFlags;
 use plumbing::message::head::Head;
 use plumbing::message::headers;
 use plumbing::message::target::{self, AsItCame};
-use plumbing::protocol::h1::FastRequest;
+use plumbing::protocol::h1::{FastRequest, Interim};
 use plumbing::runtime::clock;
 use plumbing::server::downstream::Downstream;
 use std::sync::Arc;
@@ -27,7 +29,11 @@ pub(super) struct InboundRequest {
     /// Describes the headers before they were rewritten.
     pub(super) flags: HeaderFlags,
     pub(super) parts: request::Parts,
-    pub(super) body: Incoming,
+    pub(super) body: Body,
+    /// `None` without a body.
+    pub(super) upload: Option<Upload>,
+    /// Sends 1xx responses to the client.
+    pub(super) interim: Option<Interim>,
 }
 
 pub(super) fn receive<'a>(
@@ -39,6 +45,9 @@ pub(super) fn receive<'a>(
     let moment = clock::at(now);
     let (mut parts, body) = request.into_parts();
     let flags = headers::receive(&mut parts.headers, downstream.ip(), &config.trust);
+    if flags.have(HeaderFlags::HOP) && !sidecar.settings.forward_h2c_upgrade {
+        internal::decline_http2(&mut parts.headers);
+    }
     let protocol = if flags.have(HeaderFlags::CONNECTION) { headers::upgrade_protocol(&parts.headers) } else { None };
     let upgrade = protocol.and_then(|protocol| Some(Box::new((body.on_upgrade()?, protocol))));
     let expected = Expected { upgrade, head_only: parts.method == Method::HEAD };
@@ -55,12 +64,36 @@ pub(super) fn receive<'a>(
     let telemetry = sidecar.observer.begin_at(&facts, flags, moment);
     let mut head = Head::at_sidecar(&parts, flags, by_agent);
     let offer = head.offer.take().filter(|_| sidecar.settings.offers).map(Box::new);
-    let deadlines = Deadlines::since(downstream.worker.wheel(), &config.timeouts, now);
+    leave_timeouts_to_activator(downstream, offer.is_some());
+    let (interim, (body, upload)) = (body.interim(), Upload::watch(body, &parts.headers, downstream));
+    let deadlines = deadlines(sidecar, downstream, now, upload.as_ref());
     let ctx = RequestContext { sidecar, downstream, slot: Slot::default(), deadlines, telemetry, offer, now, moment };
     if head.probe.is_none() {
         rewrite(&ctx, &mut parts, flags, &body);
     }
-    (ctx, InboundRequest { arrived: now, head, flags, parts, body }, expected)
+    (ctx, InboundRequest { arrived: now, head, flags, parts, body, upload, interim }, expected)
+}
+
+#[inline]
+pub(super) fn deadlines(
+    sidecar: &Sidecar,
+    client: &Downstream,
+    arrived: Instant,
+    upload: Option<&Upload>,
+) -> Deadlines {
+    let mut deadlines = Deadlines::since(client.worker.wheel(), &sidecar.config.timeouts, arrived);
+    if let Some(upload) = upload.filter(|_| sidecar.settings.upload_resets_idle) {
+        upload.extend(&mut deadlines);
+    }
+    deadlines
+}
+
+/// Behind the activator's buffers a slow client looks like a stalled one, so only the activator can tell.
+#[inline]
+fn leave_timeouts_to_activator(downstream: &Downstream, is_offer: bool) {
+    if is_offer {
+        internal::disable_client_timeouts(downstream);
+    }
 }
 
 /// The codec has already rewritten a fast request's head.
@@ -75,14 +108,18 @@ pub(super) fn receive_fast<'a>(
     let telemetry = sidecar.observer.begin_fast(request, downstream, moment);
     let deadlines = request.limits(downstream.worker.wheel(), &sidecar.config.timeouts, now);
     let offer = request.take_offer();
+    leave_timeouts_to_activator(downstream, offer.is_some());
     RequestContext { sidecar, downstream, slot: Slot::default(), deadlines, telemetry, offer, now, moment }
 }
 
-fn rewrite(ctx: &RequestContext<'_>, parts: &mut request::Parts, flags: HeaderFlags, body: &Incoming) {
+fn rewrite(ctx: &RequestContext<'_>, parts: &mut request::Parts, flags: HeaderFlags, body: &Body) {
     let config = &ctx.sidecar.config;
     AsItCame::alone(parts);
     target::to_app(parts, config.app);
-    headers::to_app(&mut parts.headers, flags, ctx.downstream.ip(), config.compat);
+    match ctx.sidecar.options.embedded {
+        true => internal::to_app_without_peer(&mut parts.headers, flags, config.compat),
+        false => headers::to_app(&mut parts.headers, flags, ctx.downstream.ip(), config.compat),
+    }
     if parts.version == Version::HTTP_2 {
         join_cookies(&mut parts.headers);
     } else if body.is_end_stream() && matches!(parts.method, Method::POST | Method::PUT | Method::PATCH) {

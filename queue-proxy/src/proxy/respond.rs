@@ -9,6 +9,7 @@ use http::{Response, StatusCode, Version};
 use hyper::body::Body as _;
 use plumbing::body::{Body, Origin};
 use plumbing::client::{Home, Received};
+use plumbing::internal::upgrade_offers;
 use plumbing::message::flags::HeaderFlags;
 use plumbing::message::headers;
 use plumbing::message::reason::Reason;
@@ -21,7 +22,7 @@ use tokio::time::Instant;
 /// What the client expects of the response.
 #[derive(Default)]
 pub(super) struct Expected {
-    /// The client's side of a requested upgrade, and the protocol's name.
+    /// The client's side of a requested upgrade, and the protocols that it offers.
     pub(super) upgrade: Option<Box<(OnUpgrade, HeaderValue)>>,
     pub(super) head_only: bool,
 }
@@ -42,10 +43,11 @@ pub(super) fn respond(mut ctx: RequestContext<'_>, expected: Expected, response:
     // The client's HTTP version does not depend on the app's.
     parts.version = Version::HTTP_11;
     if switching && let Some((upgrade, app)) = expected.upgrade.zip(body.take_upgraded()) {
-        let (client, protocol) = *upgrade;
+        let (client, _) = *upgrade;
         let limits = tunnel::Limits { life: sidecar.config.timeouts.upgrade, idle: sidecar.config.timeouts.idle };
-        let close_frame =
-            sidecar.settings.websocket_close_frame && protocol.as_bytes().eq_ignore_ascii_case(b"websocket");
+        let protocol = headers::upgrade_protocol(&parts.headers);
+        let close_frame = sidecar.settings.websocket_close_frame
+            && protocol.is_some_and(|it| it.as_bytes().eq_ignore_ascii_case(b"websocket"));
         let guard = Box::new((ctx.slot, ctx.telemetry.tunnels()));
         tunnel::open((client, app), close_frame, limits, &ctx.downstream.worker, &sidecar.tunnels, guard);
         return Response::from_parts(parts, Body::empty());
@@ -73,11 +75,13 @@ pub(super) fn relay(ctx: RequestContext<'_>, response: Source, home: Home) -> Bo
     Box::new(Relay::new(response, home, deadlines, telemetry.meter(status, |at| slot.release(at))))
 }
 
-/// The app may switch only to the protocol that the client asked for. The message is Knative's.
+/// The app may switch only to protocols that the client asked for. The message is Knative's.
 fn check_upgrade(expected: &Expected, got: Option<&HeaderValue>) -> Result<(), Refusal> {
     let wanted = expected.upgrade.as_deref().map(|(_, protocol)| protocol);
-    let [got, wanted] = [got, wanted].map(|name| String::from_utf8_lossy(name.map_or(&[][..], HeaderValue::as_bytes)));
-    if wanted.is_empty() || !got.eq_ignore_ascii_case(&wanted) {
+    let is_offered = |name: &[u8]| wanted.into_iter().flat_map(upgrade_offers).any(|it| it.eq_ignore_ascii_case(name));
+    if !got.is_some_and(|got| !got.is_empty() && upgrade_offers(got).all(is_offered)) {
+        let [got, wanted] =
+            [got, wanted].map(|name| String::from_utf8_lossy(name.map_or(&[][..], HeaderValue::as_bytes)));
         let text = format!("backend tried to switch protocol \"{got}\" when \"{wanted}\" was requested");
         return Err(Refusal::because(Reason::BadAnswer, text));
     }

@@ -5,6 +5,7 @@ use crate::sidecar::Sidecar;
 use http::{Request, Response};
 use plumbing::body::Body;
 use plumbing::body::incoming::Incoming;
+use plumbing::internal::{ClientTimeouts, without_peer};
 use plumbing::protocol::h1::{Answered, FastRequest, Rules};
 use plumbing::server::downstream::Downstream;
 use plumbing::server::grpc_status;
@@ -33,8 +34,13 @@ impl Service for ProxyService {
         self.0.settings.respond_to_malformed_http2
     }
 
+    fn client_timeouts(&self) -> ClientTimeouts {
+        self.0.options.client_timeouts.in_mode(self.0.config.compat)
+    }
+
     fn rules(&self, downstream: &Downstream) -> Option<Rules> {
-        self.0.settings.fast_path.then(|| Rules::of(downstream.ip(), &self.0.config.trust))
+        let rules = self.0.settings.fast_path.then(|| Rules::of(downstream.ip(), &self.0.config.trust));
+        if self.0.options.embedded { rules.map(without_peer) } else { rules }
     }
 
     fn plain(

@@ -28,6 +28,10 @@ pub(crate) struct ProxySettings {
     pub(super) buffer_response_start: bool,
     /// Respond 400 to a connection-specific header in HTTP/2 instead of resetting the stream.
     pub(super) respond_to_malformed_http2: bool,
+    /// A small body must arrive before its request takes a limited slot.
+    pub(super) await_small_bodies: bool,
+    /// A request body's progress restarts the idle timeout.
+    pub(super) upload_resets_idle: bool,
     /// How long to wait for the app's `100 Continue`. Some apps never send one.
     pub(super) continue_timeout: Duration,
 }
@@ -47,6 +51,8 @@ impl ProxySettings {
             reuse_unproven_connections: strict,
             buffer_response_start: strict,
             respond_to_malformed_http2: strict,
+            await_small_bodies: !strict,
+            upload_resets_idle: !strict,
             continue_timeout: if strict { Duration::from_secs(1) } else { Duration::from_millis(5) },
         }
     }

@@ -1,7 +1,7 @@
 //! Phase 4: send the request to the app and wait for the response head.
 
 use super::context::RequestContext;
-use super::receive::InboundRequest;
+use super::receive::{self, InboundRequest};
 use super::reject::Rejection;
 use super::version;
 use http::header::EXPECT;
@@ -16,22 +16,22 @@ use plumbing::protocol::h1::{FastRequest, Hold, Interim};
 use std::pin::pin;
 use std::time::Duration;
 use tokio::sync::oneshot;
-use tokio::time::Instant;
 
 type Outcome = Result<Response<Received>, Rejection>;
 
 pub(super) fn send(ctx: &mut RequestContext<'_>, request: InboundRequest) -> impl Future<Output = Outcome> {
-    let InboundRequest { arrived, head, flags, mut parts, body } = request;
+    let InboundRequest { arrived, head, flags, mut parts, body, upload, interim } = request;
     ctx.telemetry.at_app(&mut parts.headers, ctx.moment);
-    let mut options = options(ctx, head.idempotent && body.is_end_stream(), body.interim());
+    let mut options = options(ctx, head.idempotent && body.is_end_stream(), interim);
     if flags.have(HeaderFlags::EXPECT) && parts.headers.contains_key(EXPECT) {
         options.hold =
             Hold::UntilContinueOr(ctx.downstream.worker.wheel().sleep(ctx.sidecar.settings.continue_timeout));
     }
-    let request = Request::from_parts(parts, ctx.telemetry.reads(Body::incoming(body)));
+    let request = Request::from_parts(parts, ctx.telemetry.reads(body));
     async move {
         if ctx.sidecar.options.hold_slot {
-            return Box::pin(send_detached(ctx, request, options, arrived)).await;
+            let deadlines = receive::deadlines(ctx.sidecar, ctx.downstream, arrived, upload.as_ref());
+            return Box::pin(send_detached(ctx, request, options, deadlines)).await;
         }
         let sending = pin!(version::send(ctx.sidecar, ctx.downstream.worker.pool(), request, options));
         ctx.within_deadlines(sending).await?.map_err(Rejection::Upstream)
@@ -65,11 +65,10 @@ async fn send_detached(
     ctx: &mut RequestContext<'_>,
     request: Request<Body>,
     options: SendOptions,
-    arrived: Instant,
+    mut deadlines: Deadlines,
 ) -> Outcome {
     let (sidecar, worker) = (ctx.sidecar.clone(), &ctx.downstream.worker);
     let (pool, slot) = (worker.pool().clone(), std::mem::take(&mut ctx.slot));
-    let mut deadlines = Deadlines::since(worker.wheel(), &sidecar.config.timeouts, arrived);
     let (done, finished) = oneshot::channel();
     worker.spawn(ctx.sidecar.closing.track(async move {
         let outcome = tokio::select! {

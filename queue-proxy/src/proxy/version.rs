@@ -4,7 +4,7 @@
 //! Only a SETTINGS frame proves HTTP/2, and only a status line proves HTTP/1.
 
 use crate::sidecar::Sidecar;
-use http::header::{CONNECTION, UPGRADE};
+use http::header::UPGRADE;
 use http::{Request, Response, Version, request};
 use parking_lot::Mutex;
 use plumbing::body::Body;
@@ -58,7 +58,7 @@ pub(crate) async fn send(
     let (mut parts, body) = request.into_parts();
     let evidence = &sidecar.app_version.evidence;
     let known = *evidence.lock();
-    let upgrades = keep_upgrade(&mut parts, sidecar.settings.forward_h2c_upgrade);
+    let upgrades = is_upgrade(&parts);
     let came_by_http2 = parts.version == Version::HTTP_2;
     let http2 = match (sidecar.options.app_protocol, known.http2) {
         // HTTP/2 has no upgrades.
@@ -103,17 +103,10 @@ pub(crate) async fn send(
     sent
 }
 
-/// True if the request asks for another protocol, such as a websocket. An offer
-/// of `h2c` does not count, and is declined except in strict mode: its tunnel
-/// would carry any number of requests in one slot.
-fn keep_upgrade(parts: &mut request::Parts, forward_h2c: bool) -> bool {
-    let Some(protocol) = parts.headers.get(UPGRADE) else { return false };
-    let is_h2c = protocol.as_bytes().eq_ignore_ascii_case(b"h2c");
-    if is_h2c && !forward_h2c {
-        parts.headers.remove(UPGRADE);
-        parts.headers.remove(CONNECTION);
-    }
-    !is_h2c
+/// True if the request asks for another protocol, such as a websocket. An offer of `h2c`, which
+/// only strict mode forwards, does not count.
+fn is_upgrade(parts: &request::Parts) -> bool {
+    parts.headers.get(UPGRADE).is_some_and(|protocol| !protocol.as_bytes().eq_ignore_ascii_case(b"h2c"))
 }
 
 fn is_wrong_version(sent: &Result<Response<Received>, SendError>) -> bool {
