@@ -1,15 +1,17 @@
 //! Queue limits and timeouts, and the response that each produces.
 
+use plumbing::net::fds::Budget;
 use policy::compat::Compat;
 use policy::world::{Path, PodPhase, Trouble, TroubleKind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
-use tests::support::bench::{Bench, EPOCH, bench};
+use tests::support::bench::{Bench, EPOCH, bench, bench_within};
 use tests::support::cpu;
 use tests::support::rig::{
     GET, Gate, OK, PATIENCE, Running, app, gated_app, read_head, read_until, send, sidecar, sidecar_config, until,
 };
+use tests::support::wire::frames;
 use tokio::io::AsyncWriteExt;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -153,8 +155,9 @@ async fn while_starts_fail_one_request_at_a_time_tries_again() {
     let pod = sidecar(sidecar_config(gated_app(&gate).await, 1)).await;
     let bench = bench(1, |_| {}).await;
     bench.publish(&[], Path::Activator, trouble("first")).await;
+    let local = GET.replace("shop.example", "localhost");
     let refused = async |text: &str| {
-        let answer = read_until(&mut send(bench.address, GET).await, text).await;
+        let answer = read_until(&mut send(bench.address, &local).await, text).await;
         assert!(answer.starts_with("HTTP/1.1 503") && answer.contains("start_failed"), "{answer}");
         assert!(answer.contains(text), "{answer}");
     };
@@ -163,7 +166,7 @@ async fn while_starts_fail_one_request_at_a_time_tries_again() {
         let began = Instant::now();
         loop {
             assert!(began.elapsed() < PATIENCE, "somebody may try again");
-            let mut client = send(bench.address, GET).await;
+            let mut client = send(bench.address, &local).await;
             match timeout(Duration::from_millis(300), read_until(&mut client, "\r\n\r\n")).await {
                 Ok(answer) => assert!(answer.contains("start_failed"), "{answer}"),
                 Err(_) => return client,
@@ -223,4 +226,23 @@ async fn a_caller_wakes_no_more_than_it_may() {
         }
     }
     assert!(served >= 3 && limited >= 1, "{served} served, {limited} refused");
+}
+
+#[tokio::test]
+async fn an_http2_connection_that_is_refused_for_descriptors_gets_goaway() {
+    let fds = Budget::new(1000);
+    let bench = bench_within(fds.clone(), 0, |_| {}).await;
+    let _scarce = fds.take(850);
+    let (mut client, mut unread) = (frames::open(bench.address, &[]).await.unwrap(), Vec::new());
+    client.write_all(&frames::head(1, frames::END_STREAM, &frames::fields(frames::GET))).await.unwrap();
+    let mut text = Vec::new();
+    loop {
+        let next = timeout(PATIENCE, frames::next(&mut client, &mut unread)).await.unwrap().unwrap();
+        match next.kind {
+            frames::kind::DATA => text = next.payload,
+            frames::kind::GOAWAY => break,
+            _ => {}
+        }
+    }
+    assert_eq!(text, b"too many open connections\n");
 }

@@ -1,6 +1,6 @@
 //! Header trust, the PROXY protocol, connection timeouts and the access log.
 
-use crate::support::{ALL_TO_A, File, Ingress, Response, curl, encode, output, upstream};
+use crate::support::{ALL_TO_A, File, Ingress, Response, curl, encode, output, revision, upstream};
 use serde_json::json;
 use tests::support::rig::{self, GET, Gate, read_to_end};
 use tests::support::wire::{frames, h1};
@@ -73,6 +73,7 @@ async fn the_proxy_protocol_is_required_of_listed_peers_and_refused_from_others(
                 Some("192.0.2.1"),
             ),
             (b"\r\n\r\n\0\r\nQUIT\n\x20\0\0\0", Some("127.0.0.7")),
+            (b"\r\n\r\n\0\r\nQUIT\n\x20\x11\0\0", Some("127.0.0.7")),
             (b"PROXY UNKNOWN\r\n", Some("127.0.0.7")),
             (b"PROXY TCP4 nonsense 1 1 1\r\n", None),
             (b"", None),
@@ -83,6 +84,59 @@ async fn the_proxy_protocol_is_required_of_listed_peers_and_refused_from_others(
     }
     let url = format!("http://{}/", ingress.http);
     assert!(output(curl(&["--haproxy-protocol", "--interface", "127.0.0.7", &url])).await.is_some());
+}
+
+#[tokio::test]
+async fn the_wake_limit_counts_the_client_behind_a_trusted_proxy() {
+    let revisions = (0..20).map(|number| revision(&format!("s{number}"), &format!("hosts: [s{number}]"), &[]));
+    let variables = [
+        ("ZEROSCALE_TRUSTED_PROXIES", "127.0.0.0/8"),
+        ("ZEROSCALE_WAKES_PER_CALLER", "1"),
+        ("ZEROSCALE_WAIT_LIMIT", "1ms"),
+    ];
+    let ingress = Ingress::start(&File { revisions: revisions.collect(), ..File::default() }, &variables).await;
+    let wake = async |service: u32, clients: String| {
+        ingress.send(&format!("GET s{service}/"), &[("x-forwarded-for", &clients)]).await.source()
+    };
+    let mut forging = Vec::new();
+    for number in 0..10 {
+        assert_eq!(wake(number, format!("192.0.2.{number}")).await, "503 wait_timeout");
+        forging.push(wake(10 + number, format!("192.0.2.{number}, 198.51.100.1")).await);
+    }
+    assert!(forging.contains(&"429 wake_limited".to_owned()), "{forging:?}");
+}
+
+#[tokio::test]
+async fn only_a_local_client_sees_why_a_start_failed() {
+    let failing = revision("r", "fallback: true, trouble: {reason: start_failed, text: the-secret}", &[]);
+    let file = File { revisions: vec![failing], ..File::default() };
+    let ingress = Ingress::start(
+        &file,
+        &[("ZEROSCALE_PROXY_PROTOCOL_FROM", "127.0.0.7"), ("ZEROSCALE_TRUSTED_PROXIES", "127.0.0.8")],
+    )
+    .await;
+    let shows_cause = async |from: &str, request: &str| {
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind(format!("{from}:0").parse().unwrap()).unwrap();
+        let mut connection = h1::Conn::over(socket.connect(ingress.http).await.unwrap());
+        connection.send(format!("{request}\r\n\r\n").as_bytes()).await.unwrap();
+        let response = Response::from(connection.answer().await.unwrap());
+        assert_eq!(response.source(), "503 start_failed");
+        response.body.contains("the-secret")
+    };
+    let local = "GET / HTTP/1.1\r\nhost: localhost:8080";
+    assert!(
+        shows_cause("127.0.0.1", local).await && shows_cause("127.0.0.1", &local.replace("localhost", "[::1]")).await
+    );
+    for header in ["x-forwarded-for", "x-forwarded-proto", "x-forwarded-port", "forwarded", "x-real-ip", "via"] {
+        for path in ["", "\r\nte: trailers"] {
+            assert!(!shows_cause("127.0.0.1", &format!("{local}\r\n{header}: 1{path}")).await, "{header}");
+        }
+    }
+    assert!(!shows_cause("127.0.0.1", &local.replace("1.1", "1.0")).await, "nginx's default");
+    assert!(!shows_cause("127.0.0.1", &local.replace("localhost", "shop.example")).await);
+    assert!(!shows_cause("127.0.0.7", &format!("PROXY TCP4 127.0.0.1 127.0.0.1 1 80\r\n{local}")).await);
+    assert!(!shows_cause("127.0.0.8", local).await, "a trusted proxy");
 }
 
 #[tokio::test]

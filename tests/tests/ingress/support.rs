@@ -61,7 +61,8 @@ pub(crate) async fn echo(name: &'static str) -> SocketAddr {
     rig::app(move |stream| async move {
         let mut connection = h1::Conn::over(stream);
         while let Some((head, _)) = connection.request().await {
-            let target = head.start.split(' ').nth(1).unwrap();
+            // The sidecar's HTTP/2 preface ends in a line without a target.
+            let Some(target) = head.start.split(' ').nth(1) else { return };
             if target == "/hang" {
                 continue;
             }

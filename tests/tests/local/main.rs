@@ -3,6 +3,7 @@
 mod command_line;
 mod dashboard;
 mod fidelity;
+mod forwarding;
 mod hosts;
 mod input;
 mod kills;

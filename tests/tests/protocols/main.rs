@@ -2,7 +2,9 @@
 
 mod connections;
 mod detection;
+mod heads;
 mod http2;
+mod integrity;
 mod parity;
 mod retries;
 mod streaming;

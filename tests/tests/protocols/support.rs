@@ -1,11 +1,18 @@
 //! Proxies, clients and a frame-level app for these tests.
 
 use bytes::Bytes;
+use http::{HeaderMap, Request, Response, request};
+use http_body_util::BodyExt;
+use hyper::server::conn::{http1, http2};
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use plumbing::client::AppProtocol;
 use queue_proxy::{Config, Options};
 use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
 use tests::support::bench::{Bench, bench};
 use tests::support::rig::{self, Running};
-use tests::support::wire::frames::{self, ACK, END_HEADERS, END_STREAM, Frame, PREFACE, fields, frame, kind};
+use tests::support::wire::frames::{self, ACK, END_STREAM, Frame, PREFACE, fields, frame, kind};
 use tests::support::wire::{PATIENCE, h1, h2c};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -80,6 +87,61 @@ pub(crate) fn payload(length: usize) -> Vec<u8> {
     bytes
 }
 
+/// A request that an app has received whole.
+#[derive(Clone, Debug)]
+pub(crate) struct Recorded {
+    pub(crate) head: request::Parts,
+    pub(crate) body: Bytes,
+    pub(crate) trailers: HeaderMap,
+}
+
+/// An app on hyper that speaks one HTTP version and records the requests that arrive whole.
+pub(crate) struct Recorder {
+    pub(crate) address: SocketAddr,
+    pub(crate) protocol: AppProtocol,
+    requests: Arc<Mutex<Vec<Recorded>>>,
+}
+
+impl Recorder {
+    pub(crate) async fn start(protocol: AppProtocol) -> Recorder {
+        let requests = Arc::<Mutex<Vec<Recorded>>>::default();
+        let all = requests.clone();
+        let service = service_fn(move |request: Request<hyper::body::Incoming>| {
+            let all = all.clone();
+            async move {
+                let (head, body) = request.into_parts();
+                let body = body.collect().await?;
+                let trailers = body.trailers().cloned().unwrap_or_default();
+                all.lock().unwrap().push(Recorded { head, body: body.to_bytes(), trailers });
+                hyper::Result::Ok(Response::new("ok".to_owned()))
+            }
+        });
+        let address = rig::app(move |socket| {
+            let (socket, service) = (TokioIo::new(socket), service.clone());
+            async move {
+                let _ = match protocol {
+                    AppProtocol::H2c => {
+                        http2::Builder::new(TokioExecutor::new()).serve_connection(socket, service).await
+                    }
+                    // Otherwise hyper drops a whole request whose connection has closed, and hides it.
+                    _ => http1::Builder::new().half_close(true).serve_connection(socket, service).await,
+                };
+            }
+        })
+        .await;
+        Recorder { address, protocol, requests }
+    }
+
+    pub(crate) async fn proxies(&self) -> Proxies {
+        Proxies::with(self.address, |_, options| options.app_protocol = self.protocol).await
+    }
+
+    /// The requests since the last call.
+    pub(crate) fn take(&self) -> Vec<Recorded> {
+        std::mem::take(&mut self.requests.lock().unwrap())
+    }
+}
+
 /// Either end of an HTTP/2 connection, frame by frame.
 pub(crate) struct Peer {
     socket: TcpStream,
@@ -108,12 +170,7 @@ impl Peer {
 
     /// Sends a head of any size.
     pub(crate) async fn head(&mut self, stream: u32, flags: u8, lines: &[(&str, &str)]) {
-        let (mut kind, mut flags) = (kind::HEADERS, flags);
-        for fragment in fields(lines).chunks(16 << 10) {
-            self.write(&frame(kind, flags, stream, fragment)).await;
-            (kind, flags) = (kind::CONTINUATION, 0);
-        }
-        self.write(&frame(kind, END_HEADERS, stream, &[])).await;
+        self.write(&frames::head(stream, flags, &fields(lines))).await;
     }
 
     pub(crate) async fn respond(&mut self, stream: u32) {

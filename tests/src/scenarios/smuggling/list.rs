@@ -141,7 +141,7 @@ fn transfer_encodings() -> Vec<Case> {
             Nothing,
             post("transfer-encoding: chunked\r\ntransfer-encoding: identity\r\n", &chunks),
         ),
-        case("in HTTP/1.0", One, old),
+        case("in HTTP/1.0", Nothing, old),
         case(
             "as the first line, indented",
             Nothing,

@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 
 /// Longest wait for an answer.
 const ANSWER_MAX: Duration = Duration::from_secs(120);
-const HOST: &str = "floor.example";
+const HOST: &str = "app.localhost";
 
 /// What is asked.
 #[derive(Clone, Debug)]

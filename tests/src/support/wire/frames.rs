@@ -18,6 +18,8 @@ pub mod kind {
     pub const PING: u8 = 6;
     /// The end of a connection.
     pub const GOAWAY: u8 = 7;
+    /// Flow-control credit.
+    pub const WINDOW_UPDATE: u8 = 8;
     /// More of a head.
     pub const CONTINUATION: u8 = 9;
 }
@@ -45,6 +47,17 @@ pub fn fields(all: &[(&str, &str)]) -> Vec<u8> {
         out.push(0);
         text(&mut out, name.as_bytes());
         text(&mut out, value.as_bytes());
+    }
+    out
+}
+
+/// The frames of a head of any size.
+pub fn head(stream: u32, flags: u8, block: &[u8]) -> Vec<u8> {
+    let (mut out, mut kind, mut flags) = (Vec::new(), kind::HEADERS, flags);
+    let mut fragments = block.chunks(16 << 10).peekable();
+    while let Some(fragment) = fragments.next() {
+        out.extend(frame(kind, flags | if fragments.peek().is_none() { END_HEADERS } else { 0 }, stream, fragment));
+        (kind, flags) = (kind::CONTINUATION, 0);
     }
     out
 }

@@ -1,0 +1,25 @@
+//! What the app learns of its client.
+
+use crate::support::run;
+use tests::support::wire::h1;
+
+/// Responds with the request's head, and keeps the connection so that the fast path is used.
+const ECHO: &str = r#"
+server = listen()
+while True:
+    with server.accept()[0] as connection, contextlib.suppress(OSError):
+        while request := connection.recv(65536):
+            connection.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (len(request), request))
+"#;
+
+#[tokio::test]
+async fn the_client_is_the_last_entry_of_x_forwarded_for() {
+    for (flags, expected) in [("", "127.0.0.1"), ("--trusted-proxies 127.0.0.1", "192.0.2.1, 127.0.0.1")] {
+        let instance = run(flags, ECHO).await;
+        for general in ["", "", "te: trailers\r\n"] {
+            let request = format!("GET / HTTP/1.1\r\nhost: a\r\n{general}x-forwarded-for: 192.0.2.1\r\n\r\n");
+            let head = String::from_utf8(h1::ask(instance.address, request.as_bytes()).await.unwrap().body).unwrap();
+            assert!(head.contains(&format!("\r\nX-Forwarded-For: {expected}\r\n")), "{head}");
+        }
+    }
+}
