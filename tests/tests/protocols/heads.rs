@@ -119,9 +119,12 @@ async fn the_app_is_never_offered_http2() {
             ("1.1", "a, b", Some("a, b")),
             ("1.0", "websocket", None),
         ] {
-            let request = format!("GET / HTTP/{version}\r\nhost: a\r\nconnection: upgrade\r\nupgrade: {offer}\r\n\r\n");
+            let hop = "connection: upgrade, http2-settings\r\nhttp2-settings: AAMAAABk";
+            let request = format!("GET / HTTP/{version}\r\nhost: a\r\n{hop}\r\nupgrade: {offer}\r\n\r\n");
             assert_eq!(status(to, &request).await, 200);
-            assert_eq!(app.take()[0].head.headers.get("upgrade").map(|it| it.to_str().unwrap()), passed, "{offer}");
+            let headers = app.take().remove(0).head.headers;
+            assert_eq!(headers.get("upgrade").map(|it| it.to_str().unwrap()), passed, "{offer}");
+            assert!(!headers.contains_key("http2-settings") && headers.contains_key("connection") == passed.is_some());
         }
     }
 }

@@ -22,7 +22,10 @@ pub fn decline_http2(headers: &mut HeaderMap) {
         Ok(others) if !others.is_empty() => _ = headers.insert(UPGRADE, others),
         _ => {
             headers.remove(UPGRADE);
-            headers.remove(CONNECTION);
+            // If it names other headers too, it must stay until those are removed.
+            if headers.get_all(CONNECTION).iter().all(|value| value.as_bytes().eq_ignore_ascii_case(b"upgrade")) {
+                headers.remove(CONNECTION);
+            }
         }
     }
 }

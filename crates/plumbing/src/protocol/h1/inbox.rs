@@ -21,6 +21,8 @@ pub(super) struct Inbox {
     class: usize,
     /// The size of each read while a request is held, or 0.
     held_read: u16,
+    /// Nothing was read since [`Inbox::shrink`].
+    is_shrunk: bool,
 }
 
 impl Inbox {
@@ -36,6 +38,7 @@ impl Inbox {
             self.release();
             return Poll::Pending;
         }
+        self.is_shrunk = false;
         let spare = self.make_room();
         let read = match socket.try_read(&mut (&mut self.bytes).limit(spare), spare) {
             Some(read) => Poll::Ready(read),
@@ -95,7 +98,7 @@ impl Inbox {
 
     /// Moves a short remainder out of its read buffer, before a wait that may be long.
     pub(super) fn shrink(&mut self) {
-        if self.bytes.len() <= BUFFER_BYTES[1] {
+        if self.bytes.len() <= BUFFER_BYTES[1] && !std::mem::replace(&mut self.is_shrunk, true) {
             let exact = BytesMut::from(&self.bytes[..]);
             buffers::give(std::mem::replace(&mut self.bytes, exact));
         }
