@@ -22,7 +22,7 @@ pub(crate) enum Decoded<K> {
     Object(K),
     /// `meta` has only the name, namespace, UID and resource version.
     Undecodable {
-        meta: ObjectMeta,
+        meta: Box<ObjectMeta>,
         deleting: bool,
     },
 }
@@ -67,7 +67,7 @@ impl<'de, K: DeserializeOwned> Deserialize<'de> for Decoded<K> {
             let Identity { name, namespace, uid, resource_version, deletion_timestamp } =
                 serde_json::from_str(raw.get()).ok().and_then(|object: Object<_>| object.metadata).unwrap_or_default();
             let meta = ObjectMeta { name, namespace, uid, resource_version, ..ObjectMeta::default() };
-            Decoded::Undecodable { meta, deleting: deletion_timestamp.is_some() }
+            Decoded::Undecodable { meta: meta.into(), deleting: deletion_timestamp.is_some() }
         }))
     }
 }

@@ -51,7 +51,7 @@ fn a_stateful_set_scales_too() {
 #[test]
 fn an_app_that_ignores_term_keeps_its_probes_grace_period_and_is_named_while_it_blocks_a_stateful_set() {
     let ns = Namespace::new("stubborn");
-    let probe = json!({"exec": {"command": ["busybox", "true"]}});
+    let probe = json!({"exec": {"command": ["busybox", "true"]}, "initialDelaySeconds": 1000});
     let mut app = App::new("web")
         .container(json!({"command": ["busybox", "sleep", "1000"], "livenessProbe": probe}))
         .workload(json!({"template": {"spec": {"terminationGracePeriodSeconds": 0}}}))
@@ -64,8 +64,6 @@ fn an_app_that_ignores_term_keeps_its_probes_grace_period_and_is_named_while_it_
     assert_eq!(spec["containers"][1]["livenessProbe"]["terminationGracePeriodSeconds"], 1);
     request("DELETE", &path(&ns.0, "pods/web-0"), "").unwrap();
     until("the old pod's name", || condition(&ns.get("scaledservices/web"), "Active").to_string().contains("web-0"));
-    // The namespace would outlast the test by the grace period.
-    ns.kubectl("delete statefulset/web pod/web-0 --force --grace-period 0 --ignore-not-found");
 }
 
 #[test]

@@ -71,11 +71,11 @@ fn odd_pods_and_an_unavailable_api_harm_no_other_service() {
     let began = Instant::now();
     sh(&format!("kubectl -n {SYSTEM} delete pods --all --grace-period 1"));
     until_settled();
-    let restart = began.elapsed().as_secs_f64();
     ns.until_routed("later");
+    let restart = began.elapsed().as_secs_f64();
     let later = wake(&ns, "later");
     println!(
-        "figure: beside odd objects: replicas ready in {restart:.1} s, wake-up {later:.2} s, usually {usual:.2} s"
+        "figure: beside odd objects: ready and routing in {restart:.1} s, wake-up {later:.2} s, usually {usual:.2} s"
     );
     assert_eq!(condition(&ns.get("scaledservices/odd"), "SidecarInjected")["reason"], "Injected");
     for replica in list(SYSTEM, "pods", "") {
