@@ -58,13 +58,13 @@ async fn waiting_requests_go_to_the_first_slot_that_frees_anywhere_in_order() {
     assert_eq!((slow.most(), fast.most()), (1, 1));
 }
 
-/// Each kind of request whose client leaves while it waits.
+/// Each kind of request whose client leaves while it waits. A small body would have to arrive first.
 const LEAVERS: [(&str, &str); 5] = [
     ("without a body", GET),
     ("whole body sent", "POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 5\r\n\r\nhello"),
-    ("body promised and unsent", "POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 500\r\n\r\n"),
+    ("body promised and unsent", "POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 50000\r\n\r\n"),
     ("body half sent", "POST / HTTP/1.1\r\nhost: a\r\ntransfer-encoding: chunked\r\n\r\n5\r\nhello\r\n"),
-    ("expecting to be asked", "POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 5\r\nexpect: 100-continue\r\n\r\n"),
+    ("expecting to be asked", "POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 50000\r\nexpect: 100-continue\r\n\r\n"),
 ];
 
 #[tokio::test]
@@ -147,11 +147,12 @@ async fn a_start_that_fails_refuses_those_who_wait_and_those_who_come_until_it_w
     let gate = Gate::default();
     let pod = sidecar(sidecar_config(gated_app(&gate).await, 1)).await;
     let bench = bench(1, |_| {}).await;
-    let mut waiting = send(bench.address, GET).await;
+    let local = "GET / HTTP/1.1\r\nhost: localhost\r\n\r\n";
+    let mut waiting = send(bench.address, local).await;
     until("it waits", || bench.held() == 1).await;
     let trouble = Trouble { kind: TroubleKind::StartFailed, text: "no such command: nosuch".into(), since: EPOCH };
     bench.publish(&[], Path::Activator, Some(trouble)).await;
-    let later = &mut send(bench.address, GET).await;
+    let later = &mut send(bench.address, local).await;
     for client in [&mut waiting, later] {
         let answer = read_until(client, "nosuch").await;
         assert!(answer.starts_with("HTTP/1.1 503") && answer.contains("start_failed"), "{answer}");

@@ -101,10 +101,6 @@ pub(super) const LAXER: &[Laxer] = &[
             invalid.any(|byte| us.target.contains(&format!("%{byte:02X}")))
         },
     },
-    Laxer {
-        what: "a coding in HTTP/1.0, which has none: the field goes, what follows is not read",
-        of: |us, input| us.version == http::Version::HTTP_10 && says(input, b"transfer-encoding"),
-    },
 ];
 
 fn is_chunked(them: &Served) -> bool {

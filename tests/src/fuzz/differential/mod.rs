@@ -139,7 +139,9 @@ fn compared(input: &[u8]) -> Result<Outcome, Fault> {
 
 fn stricter(them: &Served, input: &[u8], ours: &Heard, theirs: &Heard) -> Result<&'static str, Fault> {
     let answered = ours.refusal.as_deref().unwrap_or("");
-    let meant = STRICTER.iter().find(|row| row.answer == answered && (row.of)(them, input));
+    // A response to HEAD has no text, so only its status can be compared.
+    let is_answer = |answer: &str| answer == answered || (them.method == "HEAD" && answer.get(..3) == Some(answered));
+    let meant = STRICTER.iter().find(|row| is_answer(row.answer) && (row.of)(them, input));
     meant.map(|row| row.what).ok_or_else(|| Fault::new("hyper serves what we do not", ours, theirs))
 }
 

@@ -6,6 +6,7 @@ pub use crate::net::peer::Guess;
 use crate::runtime::wheel::{Sleep, Wheel};
 use std::future::Future;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::task::{Context, Poll};
 
 /// Why it is unclear whether a client is still connected.
@@ -39,8 +40,29 @@ pub(super) struct Presence<'a, G> {
 #[derive(Default)]
 pub(super) struct Recheck {
     /// Boxed, since few requests need it.
-    step: Option<Box<Sleep>>,
+    step: Option<Box<Step>>,
     probed: bool,
+}
+
+/// The wait for the next recheck. It lengthens with the number of clients being rechecked, so that
+/// thousands of held uploads cannot keep the workers busy.
+struct Step(Sleep);
+
+static STEPS_RUNNING: AtomicU32 = AtomicU32::new(0);
+
+impl Step {
+    const CLIENTS_PER_STEP: u32 = 256;
+
+    fn new(wheel: &Wheel) -> Step {
+        let others = STEPS_RUNNING.fetch_add(1, Ordering::Relaxed);
+        Step(wheel.sleep(GONE_STEP * (1 + others / Step::CLIENTS_PER_STEP)))
+    }
+}
+
+impl Drop for Step {
+    fn drop(&mut self) {
+        STEPS_RUNNING.fetch_sub(1, Ordering::Relaxed);
+    }
 }
 
 impl<'a, G: Fn(Doubt) -> Guess> Presence<'a, G> {
@@ -75,8 +97,8 @@ impl Recheck {
             return Poll::Ready(());
         }
         loop {
-            let step = self.step.get_or_insert_with(|| Box::new(wheel.sleep(GONE_STEP)));
-            if Pin::new(&mut **step).poll(cx).is_pending() {
+            let step = self.step.get_or_insert_with(|| Box::new(Step::new(wheel)));
+            if Pin::new(&mut step.0).poll(cx).is_pending() {
                 return Poll::Pending;
             }
             self.step = None;

@@ -60,7 +60,9 @@ fn fields(draw: &mut fastrand::Rng) -> HeaderMap {
             true => (0..draw.usize(0..40)).map(|_| draw.u8(b' '..=255)).filter(|byte| *byte != 127).collect(),
             false => vec![b'a'; draw.usize(0..4) * 30],
         };
-        fields.append(HeaderName::from_static(draw.choice(names).unwrap()), HeaderValue::from_bytes(&value).unwrap());
+        // HTTP/2 forbids blanks around a value (RFC 9113, section 8.2.1).
+        let value = HeaderValue::from_bytes(value.trim_ascii()).unwrap();
+        fields.append(HeaderName::from_static(draw.choice(names).unwrap()), value);
     }
     fields
 }
