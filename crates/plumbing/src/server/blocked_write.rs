@@ -13,7 +13,7 @@ use std::time::Duration;
 /// gets the pending bytes and a gRPC status within it.
 const AFTER_REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Measures a write's progress, for a [`StallTimer`].
+/// Measures a write's progress, for a `StallTimer`.
 pub type Progress<'p> = &'p mut dyn FnMut() -> Option<u64>;
 
 /// The state of a write while it is blocked.
