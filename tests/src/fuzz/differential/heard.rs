@@ -88,6 +88,14 @@ fn length(head: &[u8]) -> usize {
     value.and_then(|value| value.trim().parse().ok()).unwrap_or(0)
 }
 
+/// Trailers bypass header trust, so we also drop forwarding, internal and hop-by-hop names from them.
+fn is_ignored_trailer(name: &str) -> bool {
+    const GUARDED: [&str; 5] = ["k-", "knative-serving-", "x-zeroscale-", "proxy-", "keep-alive"];
+    TOO_LATE.contains(&name)
+        || plumbing::internal::describes_client(name.as_bytes())
+        || GUARDED.iter().any(|prefix| name.starts_with(prefix))
+}
+
 /// Trailers that we drop, since whoever acts on them acts too late.
 const TOO_LATE: [&str; 11] = [
     "transfer-encoding",
@@ -124,7 +132,7 @@ impl Served {
             parts.headers.insert(CONTENT_LENGTH, length);
         }
         let mut trailers = sorted(&trailers.unwrap_or_default());
-        trailers.retain(|(name, _)| !TOO_LATE.contains(&&**name));
+        trailers.retain(|(name, _)| !is_ignored_trailer(&name.replace('_', "-")));
         let fields = sorted(&parts.headers);
         Served { method: parts.method, target, version: parts.version, hosts, fields, body, trailers }
     }
