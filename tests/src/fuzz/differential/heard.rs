@@ -131,6 +131,10 @@ impl Served {
         if let Some(length) = parts.headers.get(CONTENT_LENGTH).cloned() {
             parts.headers.insert(CONTENT_LENGTH, length);
         }
+        // We drop it, because HTTP/1.0 has no upgrades (RFC 9110, section 7.8).
+        if parts.version == Version::HTTP_10 {
+            parts.headers.remove("upgrade");
+        }
         let mut trailers = sorted(&trailers.unwrap_or_default());
         trailers.retain(|(name, _)| !is_ignored_trailer(&name.replace('_', "-")));
         let fields = sorted(&parts.headers);
