@@ -1,0 +1,7 @@
+//! Finds the pods that can take requests.
+
+pub mod backends;
+pub mod endpoints;
+pub mod mesh;
+pub mod names;
+pub mod probing;

@@ -1,0 +1,9 @@
+//! The types that platforms, proxies and the autoscaler exchange.
+
+pub mod compat;
+pub mod duration;
+pub mod moment;
+pub mod percent;
+pub mod revision;
+pub mod stat;
+pub mod world;
