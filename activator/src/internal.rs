@@ -1,9 +1,81 @@
 //! What the workspace's programs need of this crate beyond its public API. It may change in any release.
 
-use crate::Activator;
+use crate::{Activator, Sockets, drain, proxy, stats, sync};
 use plumbing::internal::ClientTimeouts;
+use plumbing::runtime::critical;
+use plumbing::runtime::shutdown::Shutdown;
+use plumbing::server::serve;
+use plumbing::server::worker::Workers;
+use policy::internal::Snapshot;
+use routes::RouteConfig;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use tokio::sync::watch;
 
-/// Replaces the mode's default timeouts for stalled clients. Call it before [`crate::run`].
+pub struct Links {
+    /// The platform's snapshots.
+    pub world: watch::Receiver<Arc<Snapshot>>,
+    /// The threads that serve connections.
+    pub workers: Workers,
+}
+
+/// Makes [`run`] listen on `bind` at each revision's own port.
+pub fn listen_on_own_ports(activator: &Activator, bind: IpAddr) {
+    activator.shared.sockets.enabled.store(true, Ordering::Relaxed);
+    let _ = activator.shared.own_ports.set(bind);
+}
+
+/// Replaces the mode's default timeouts for stalled clients. Call it before [`run`].
 pub fn set_client_timeouts(activator: &Activator, timeouts: ClientTimeouts) {
     let _ = activator.shared.client_timeouts.set(timeouts);
+}
+
+/// Serves until `shutdown` drains and the last request has ended, or until it stops.
+pub async fn run(activator: Activator, sockets: Sockets, links: Links, shutdown: Shutdown) {
+    let routes = activator.routes();
+    run_on(activator, sockets, links, routes, shutdown).await;
+}
+
+pub(crate) async fn run_on(
+    activator: Activator,
+    sockets: Sockets,
+    links: Links,
+    routes: watch::Receiver<Arc<RouteConfig>>,
+    shutdown: Shutdown,
+) {
+    let repeating = activator
+        .shared
+        .behavior
+        .repeat_pokes
+        .then(|| critical::spawn("wake-up retry", stats::repeat::run(activator.clone(), links.world.clone())));
+    let following = critical::spawn(
+        "snapshot",
+        sync::run(activator.clone(), links.world, routes, links.workers.clone(), shutdown.clone()),
+    );
+    let reporting = critical::spawn("report", stats::report::run(activator.clone()));
+    let poking = critical::spawn("first request", stats::report::send_pending_pokes(activator.clone()));
+    let settings = activator.shared.config.serve.clone();
+    let mut serving = Vec::new();
+    for listener in sockets.serving {
+        let service = proxy::service::Proxy(activator.clone());
+        let served = serve::serve(listener, links.workers.clone(), settings.clone(), shutdown.clone(), service);
+        serving.push(critical::spawn("listener", served));
+    }
+    shutdown.draining().await;
+    for listener in serving {
+        let _ = listener.await;
+    }
+    tokio::select! {
+        () = drain::finish(&activator, &shutdown) => {}
+        () = shutdown.stopping() => {}
+    }
+    activator.shared.tunnels.stop();
+    if let Some(repeating) = repeating {
+        repeating.abort();
+    }
+    following.abort();
+    reporting.abort();
+    poking.abort();
+    activator.shared.table.all().iter().for_each(|revision| revision.stop_probing());
 }

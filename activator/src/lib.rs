@@ -16,6 +16,7 @@ mod metrics;
 mod ports;
 mod probing;
 mod proxy;
+mod released;
 mod revision;
 mod routing;
 pub mod stats;
@@ -24,6 +25,7 @@ pub mod traffic;
 
 pub use config::{Cluster, Config};
 pub use env::ingress::IngressSettings;
+pub use released::{Links, run};
 /// The paths of release 0.1.
 #[doc(hidden)]
 pub use stats::{grpc as uplink, websocket as link};
@@ -34,16 +36,13 @@ use plumbing::internal::ClientTimeouts;
 use plumbing::message::head::Head;
 use plumbing::message::trust::{Ranges, Trust};
 use plumbing::net::tls::upstream::Roots;
-use plumbing::runtime::critical;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::server::downstream::Downstream;
-use plumbing::server::serve;
 use plumbing::server::serve::Port;
-use plumbing::server::worker::Workers;
 use plumbing::telemetry::stats::StatSink;
 use policy::moment::Moment;
 use policy::revision::RevisionId;
-use policy::world::{Frontends, Holding, Snapshot};
+use policy::world::Holding;
 use routes::RouteConfig;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -54,14 +53,6 @@ use tokio::sync::{Notify, watch};
 pub struct Sockets {
     /// Requests: HTTP/1 and HTTP/2, in the clear or under TLS.
     pub serving: Vec<Port>,
-}
-
-/// An activator's inputs.
-pub struct Links {
-    /// The platform's snapshots.
-    pub world: watch::Receiver<Arc<Snapshot>>,
-    /// The threads that serve its connections.
-    pub workers: Workers,
 }
 
 /// An activator. Clones share it.
@@ -142,8 +133,10 @@ struct Shared {
     pending_pokes: stats::report::PendingPokes,
     retirement: Arc<revision::retirement::Retirement>,
     synced: AtomicBool,
-    /// The platform's optional inputs, each with the address on which its ports listen.
-    frontends: OnceLock<(watch::Receiver<Arc<Frontends>>, IpAddr)>,
+    /// The address on which the revisions' own ports listen.
+    own_ports: OnceLock<IpAddr>,
+    released: released::Inputs,
+    /// The routes, and the address on which their ports listen.
     routes: OnceLock<(watch::Receiver<Arc<RouteConfig>>, IpAddr)>,
     ingress: OnceLock<IngressSettings>,
     sockets: keeper::Client,
@@ -199,7 +192,8 @@ impl Activator {
             pending_pokes: stats::report::PendingPokes::default(),
             retirement: revision::retirement::Retirement::new(holding),
             synced: AtomicBool::new(false),
-            frontends: OnceLock::new(),
+            own_ports: OnceLock::new(),
+            released: released::Inputs::default(),
             routes: OnceLock::new(),
             ingress: OnceLock::new(),
             sockets: keeper::Client::default(),
@@ -216,15 +210,14 @@ impl Activator {
         Activator { shared: Arc::new(Scope { all: shared, listener: Listener::Shared }) }
     }
 
-    /// Makes [`run`] listen on `bind` at the port of each revision's frontend.
-    pub fn listen_per_revision(&self, frontends: watch::Receiver<Arc<Frontends>>, bind: IpAddr) {
-        self.shared.sockets.enabled.store(true, Ordering::Relaxed);
-        let _ = self.shared.frontends.set((frontends, bind));
-    }
-
     /// Makes [`run`] follow these routes and listen on `bind` at their ports. Call it before [`run`].
     pub fn serve_routes(&self, routes: watch::Receiver<Arc<RouteConfig>>, bind: IpAddr) {
         let _ = self.shared.routes.set((routes, bind));
+    }
+
+    fn routes(&self) -> watch::Receiver<Arc<RouteConfig>> {
+        let none = || watch::channel(Arc::new(RouteConfig { version: 1, ..RouteConfig::default() })).1;
+        self.shared.routes.get().map_or_else(none, |(routes, _)| routes.clone())
     }
 
     /// Makes the next ingress port with this socket's number use it instead of binding its own.
@@ -292,40 +285,4 @@ impl Activator {
     pub fn load(&self) -> Vec<RevisionLoad> {
         self.shared.table.all().iter().map(|revision| revision.load()).collect()
     }
-}
-
-/// Serves until `shutdown` drains and the last request has ended, or until it stops.
-pub async fn run(activator: Activator, sockets: Sockets, links: Links, shutdown: Shutdown) {
-    let repeating = activator
-        .shared
-        .behavior
-        .repeat_pokes
-        .then(|| critical::spawn("wake-up retry", stats::repeat::run(activator.clone(), links.world.clone())));
-    let following =
-        critical::spawn("snapshot", sync::run(activator.clone(), links.world, links.workers.clone(), shutdown.clone()));
-    let reporting = critical::spawn("report", stats::report::run(activator.clone()));
-    let poking = critical::spawn("first request", stats::report::send_pending_pokes(activator.clone()));
-    let settings = activator.shared.config.serve.clone();
-    let mut serving = Vec::new();
-    for listener in sockets.serving {
-        let service = proxy::service::Proxy(activator.clone());
-        let served = serve::serve(listener, links.workers.clone(), settings.clone(), shutdown.clone(), service);
-        serving.push(critical::spawn("listener", served));
-    }
-    shutdown.draining().await;
-    for listener in serving {
-        let _ = listener.await;
-    }
-    tokio::select! {
-        () = drain::finish(&activator, &shutdown) => {}
-        () = shutdown.stopping() => {}
-    }
-    activator.shared.tunnels.stop();
-    if let Some(repeating) = repeating {
-        repeating.abort();
-    }
-    following.abort();
-    reporting.abort();
-    poking.abort();
-    activator.shared.table.all().iter().for_each(|revision| revision.stop_probing());
 }

@@ -6,9 +6,10 @@ mod on_knative;
 mod on_kubernetes;
 
 use activator::env::{self, Autoscaler, Platform, Ports, Settings};
+use activator::internal::Links;
 use activator::stats::grpc;
 use activator::stats::websocket::{self, Reach};
-use activator::{Activator, IngressSettings, Links, Sockets};
+use activator::{Activator, IngressSettings, Sockets};
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderValue};
 use http::{Method, Response, StatusCode};
@@ -34,7 +35,8 @@ use plumbing::telemetry::log_writer::{self, FlushGuard};
 use plumbing::telemetry::metrics;
 use plumbing::telemetry::stats::{self, StatSource};
 use plumbing::{duration, telemetry};
-use policy::world::{Holding, Snapshot};
+use policy::internal::Snapshot;
+use policy::world::Holding;
 use std::io::Write;
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -262,7 +264,7 @@ async fn start(settings: &mut Settings, listeners: Listeners, mode: Mode) -> Res
         );
     }
     let (mut snapshots, links) = (world.clone(), Links { world, workers: threads });
-    let run = activator::run(activator.clone(), Sockets { serving }, links, requests.clone());
+    let run = activator::internal::run(activator.clone(), Sockets { serving }, links, requests.clone());
     let serving = critical::spawn("serving", async move {
         let _ = timeout(FIRST_SNAPSHOT_WAIT, snapshots.wait_for(|snapshot| snapshot.version > 0)).await;
         run.await;
@@ -298,7 +300,7 @@ fn join_files(
     let linked = report(settings, stats, link);
     let (Platform::File(path), stop) = (&settings.platform, workers.clone());
     let (snapshots, routes) =
-        file::snapshots_and_routes(file::Source { path: path.clone(), now: clock::now }, async move {
+        platform::internal::file::follow(file::Source { path: path.clone(), now: clock::now }, async move {
             stop.stopping().await
         });
     critical::spawn("snapshot file", snapshots.ended);

@@ -5,8 +5,8 @@ use activator::Activator;
 use activator::env::Settings;
 use activator::stats::websocket::Reach;
 use kubernetes::knative::Installation;
+use kubernetes::knative::activator::Config;
 use kubernetes::knative::activator::settings::{self, Network};
-use kubernetes::knative::activator::{self as platform, Config};
 use observe::request_log::Template;
 use observe::{Component, Setup};
 use plumbing::config::env::Env;
@@ -100,8 +100,8 @@ pub(crate) async fn join(
         network: network.clone(),
         routes_applied: activator.routes_applied(),
     };
-    let platform::Platform { world, routes, certificates, replicas } =
-        platform::start(&installation, config, &mut tasks).await;
+    let kubernetes::internal::KnativeActivator { world, routes, certificates, replicas } =
+        kubernetes::internal::start_knative_activator(&installation, config, &mut tasks).await;
     tasks.spawn(reload(settings.clone(), activator.clone(), network, observability));
     critical::spawn("Kubernetes", async move { tasks.join_next().await });
     activator.verify_pods(certificates.roots.clone());

@@ -8,8 +8,8 @@ use activator::stats::websocket::Reach;
 use kubernetes::announce::{self, Announcements};
 use kubernetes::auth::Authenticator;
 use kubernetes::cluster::Cluster;
+use kubernetes::internal::{Reader, publish_routes, publish_snapshots};
 use kubernetes::names::{ANNOUNCE_PORT, INGRESS_VARIABLE, STATS_PORT};
-use kubernetes::snapshots::{self, Reader};
 use plumbing::config::env::Env;
 use plumbing::runtime::critical;
 use plumbing::runtime::shutdown::Shutdown;
@@ -50,15 +50,15 @@ pub(crate) fn join(
     let mut tasks = JoinSet::new();
     let cluster = Cluster::connect(&mut tasks)?;
     let announcements = Arc::new(Announcements::default());
-    let snapshots = snapshots::start(cluster.clone(), Reader::Activator(announcements.clone()), &mut tasks);
+    let world = publish_snapshots(cluster.clone(), Reader::Activator(announcements.clone()), &mut tasks);
     let authenticator = Authenticator::start(cluster.clone(), &mut tasks);
     tasks.spawn(announce::serve(listener, authenticator, announcements));
-    let routes = kubernetes::ingress::start(cluster.clone(), snapshots.world.clone(), ingress, &mut tasks);
+    let routes = publish_routes(cluster.clone(), world.clone(), ingress, &mut tasks);
     critical::spawn("Kubernetes", async move { tasks.join_next().await });
-    activator.listen_per_revision(snapshots.frontends, settings.ports.bind);
+    activator::internal::listen_on_own_ports(activator, settings.ports.bind);
     activator.serve_routes(routes, settings.ports.bind);
     let reporting = report(cluster.autoscalers(), source, token_file, reach, link.clone());
-    Ok(Joined { world: snapshots.world, serving: Vec::new(), linked: critical::spawn("stats link", reporting) })
+    Ok(Joined { world, serving: Vec::new(), linked: critical::spawn("stats link", reporting) })
 }
 
 /// Sends every batch to every autoscaler replica, until `link` drains.

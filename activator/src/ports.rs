@@ -43,10 +43,13 @@ impl Ports {
 
     /// Serves the revision's port, if it has one, and retires the revision after its removal.
     pub(crate) fn open_revision(&self, revision: &Arc<Revision>) {
-        let port = revision.frontend(|frontend| frontend.port);
-        let Some(((_, bind), port)) = self.activator.shared.frontends.get().zip(port) else { return };
-        let serving =
-            self.serve((*bind, port).into(), Listener::Revision(revision.clone()), revision.removed.clone(), None);
+        let Some((bind, port)) = self.activator.shared.own_ports.get().zip(revision.port.as_ref()) else { return };
+        let serving = self.serve(
+            (*bind, port.number).into(),
+            Listener::Revision(revision.clone()),
+            revision.removed.clone(),
+            None,
+        );
         let (revision, process) = (revision.clone(), self.process.clone());
         self.process.spawn(async move {
             let connections = serving.await;

@@ -8,8 +8,8 @@ use crate::revision::{Revision, internal_tls, plain};
 use crate::routing::table::Contents;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::server::worker::Workers;
+use policy::internal::{ServiceView, Snapshot};
 use policy::revision::RevisionId;
-use policy::world::{RevisionView, Snapshot};
 use routes::RouteConfig;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -23,12 +23,11 @@ const UPSTREAM_GRACE: Duration = Duration::from_secs(10);
 pub(crate) async fn run(
     activator: Activator,
     mut world: watch::Receiver<Arc<Snapshot>>,
+    mut routes: watch::Receiver<Arc<RouteConfig>>,
     workers: Workers,
     shutdown: Shutdown,
 ) {
     let shared = activator.shared.clone();
-    let no_routes = || watch::channel(Arc::new(RouteConfig { version: 1, ..RouteConfig::default() })).1;
-    let mut routes = shared.routes.get().map_or_else(no_routes, |(routes, _)| routes.clone());
     let mut ports = Ports::new(activator.clone(), workers.clone(), shutdown);
     let mut writer = Writer { activator, workers, next_number: 0, snapshot: Arc::default(), config: Arc::default() };
     loop {
@@ -81,20 +80,18 @@ impl Writer {
         snapshot: &Snapshot,
         table: &mut Contents,
     ) -> (Vec<Arc<Revision>>, Vec<Arc<Revision>>) {
-        let frontends = self.activator.shared.frontends.get().map(|(all, _)| all.borrow().clone()).unwrap_or_default();
         let mut added = Vec::new();
         for (id, view) in &snapshot.revisions {
             if self.snapshot.revisions.get(id).is_some_and(|old| Arc::ptr_eq(old, view)) {
                 continue;
             }
-            let frontend = frontends.get(id);
-            let existing = table.revisions.get(id).filter(|revision| revision.is_behind(frontend));
+            let existing = table.revisions.get(id).filter(|revision| revision.is_shown_by(view));
             let revision = existing.cloned().unwrap_or_else(|| {
                 let revision = self.start_revision(id, view);
                 added.push(revision.clone());
                 revision
             });
-            revision.apply(view, frontend);
+            revision.apply(view);
         }
         let previous = &self.snapshot;
         if added.is_empty()
@@ -103,9 +100,10 @@ impl Writer {
         {
             return Default::default();
         }
-        let (mut live, gone): (Vec<_>, Vec<_>) = table.revisions.all().cloned().partition(|revision| {
-            snapshot.revisions.contains_key(&revision.id) && revision.is_behind(frontends.get(&revision.id))
-        });
+        let (mut live, gone): (Vec<_>, Vec<_>) =
+            table.revisions.all().cloned().partition(|revision| {
+                snapshot.revisions.get(&revision.id).is_some_and(|view| revision.is_shown_by(view))
+            });
         live.extend_from_slice(&added);
         table.revisions = Arc::new(table.revisions.next(live, &gone, &snapshot.routes));
         (added, gone)
@@ -131,7 +129,7 @@ impl Writer {
         }
     }
 
-    fn start_revision(&mut self, id: &RevisionId, view: &RevisionView) -> Arc<Revision> {
+    fn start_revision(&mut self, id: &RevisionId, view: &ServiceView) -> Arc<Revision> {
         let (config, budget) = (&self.activator.shared.config, &self.activator.shared.probe_budget);
         let readiness =
             config.cluster.as_ref().map(|cluster| Box::new(Readiness::new(cluster, config.compat, id, budget)));
@@ -145,7 +143,7 @@ impl Writer {
         revision
     }
 
-    fn create(&mut self, id: RevisionId, view: &RevisionView, readiness: Option<Box<Readiness>>) -> Revision {
+    fn create(&mut self, id: RevisionId, view: &ServiceView, readiness: Option<Box<Readiness>>) -> Revision {
         let (shared, config) = (&self.activator.shared, &self.activator.shared.config);
         let held = (config.held_per_revision_max, shared.budgets.part(config));
         self.next_number += 1;

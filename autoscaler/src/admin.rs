@@ -16,7 +16,7 @@ use plumbing::runtime::shutdown::Shutdown;
 use plumbing::runtime::{clock, critical};
 use plumbing::server::side;
 use plumbing::telemetry::log_writer;
-use policy::world::Snapshot;
+use policy::internal::Snapshot;
 use serde::Serialize;
 use std::sync::Arc;
 use tokio::net::TcpListener;

@@ -1,10 +1,12 @@
 //! Decides how many pods each revision needs and whether its requests go through the activator.
 //!
 //! [`stats`] receives load reports. [`scaler`] evaluates each revision every two seconds, or at
-//! once on a poke, and emits a [`policy::world::Order`]. [`diagnostics`] explains the decisions,
+//! once on a poke, and emits a order. [`diagnostics`] explains the decisions,
 //! and [`keda`] serves the load to KEDA.
 
 pub mod diagnostics;
+#[doc(hidden)]
+pub mod internal;
 pub mod keda;
 mod metrics;
 mod released;
@@ -12,5 +14,5 @@ pub mod scaler;
 pub mod stats;
 
 #[doc(hidden)]
-pub use released::*;
+pub use released::paths::*;
 pub use scaler::{AFTER_ANSWERS, Autoscaler, Config, Links, Tick, run};

@@ -15,8 +15,8 @@ mod on_kubernetes;
 mod settings;
 mod transports;
 
+use autoscaler::Autoscaler;
 use autoscaler::scaler::state;
-use autoscaler::{Autoscaler, keda};
 use plumbing::net::fds::Budget;
 use plumbing::net::{fds, listen};
 use plumbing::runtime::shutdown::Shutdown;
@@ -25,7 +25,7 @@ use plumbing::runtime::{clock, critical};
 use plumbing::telemetry;
 use plumbing::telemetry::log_writer::FlushGuard;
 use plumbing::telemetry::metrics;
-use policy::world::Snapshot;
+use policy::internal::Snapshot;
 use settings::{Action, Platform, Settings};
 use std::io::Write;
 use std::net::SocketAddr;
@@ -102,7 +102,10 @@ async fn serve(settings: Settings) -> Result<ExitCode, String> {
     let written = critical::spawn("platform", platform);
     if let Some((address, served)) = settings.keda {
         let listener = open("KEDA", settings::KEDA, address)?;
-        critical::spawn("KEDA port", keda::serve(listener, autoscaler.clone(), world, served, shutdown.clone()));
+        critical::spawn(
+            "KEDA port",
+            autoscaler::internal::serve_keda(listener, autoscaler.clone(), world, served, shutdown.clone()),
+        );
     }
     // No task has run yet: they share this thread.
     let keeping = settings.state.map(|path| {

@@ -3,11 +3,13 @@
 use crate::admin;
 use crate::settings::{self, Settings};
 use crate::{Running, open, transports};
+use autoscaler::Autoscaler;
+use autoscaler::internal::{Intake, Links, serve_stats};
 use autoscaler::stats::websocket::Sinks;
 use autoscaler::stats::{forward, grpc, scrape, websocket};
-use autoscaler::{Autoscaler, Links};
 use metrics_exporter_prometheus::PrometheusHandle;
 use platform::file;
+use platform::internal::file::{follow, write_orders};
 use plumbing::net::fds::Budget;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::runtime::{clock, critical};
@@ -41,9 +43,12 @@ pub(crate) fn start(
     let diagnostics =
         settings.diagnostics.map(|address| open("diagnostics", settings::DIAGNOSTICS, address)).transpose()?;
 
-    let snapshots =
-        file::snapshots(file::Source { path: options.snapshots.clone(), now: clock::now }, platform_stop.clone());
-    let (orders, written) = file::pruned_orders(options.orders.clone(), snapshots.world.clone(), platform_stop);
+    let snapshots = follow(
+        file::Source { path: options.snapshots.clone(), now: clock::now },
+        platform_stop.clone().cancelled_owned(),
+    )
+    .0;
+    let (orders, written) = write_orders(options.orders.clone(), snapshots.world.clone(), platform_stop);
     let alone = settings.transports.owners == forward::Owners::default();
     let (owners, owned) = watch::channel(Arc::new(settings.transports.owners.clone()));
     let draining = shutdown.clone();
@@ -54,15 +59,15 @@ pub(crate) fn start(
     let (sinks, stats) = to_decisions(alone, &owned, shutdown);
     let autoscaler = Autoscaler::new(settings.config.clone()).among(owned.clone());
     let intake = match alone {
-        true => grpc::Intake::Decisions(autoscaler.clone(), orders.clone()),
-        false => sinks.direct.clone().into(),
+        true => Intake::Decisions(autoscaler.clone(), orders.clone()),
+        false => Intake::Link(sinks.direct.clone()),
     };
     let links = Links { world: snapshots.world.clone(), orders, stats };
-    critical::spawn("decision", autoscaler::run(autoscaler.clone(), links, shutdown.clone()));
+    critical::spawn("decision", autoscaler::internal::run(autoscaler.clone(), links, shutdown.clone()));
     if let Some(scrape) = settings.transports.scrape {
         critical::spawn("scrape", scrape::run(autoscaler.clone(), scrape, budget, shutdown.clone()));
     }
-    critical::spawn("stats port", grpc::serve(reports, intake, settings.limits, shutdown.clone()));
+    critical::spawn("stats port", serve_stats(reports, intake, settings.limits, grpc::Access::Open, shutdown.clone()));
     let served =
         websocket::Settings { limits: settings.transports.limits, compat: settings.config.compat, owners: owned };
     critical::spawn("websocket port", websocket::serve(websockets, sinks, served, shutdown.clone()));

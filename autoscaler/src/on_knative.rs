@@ -5,9 +5,10 @@
 
 use crate::settings::{self, Settings};
 use crate::{Running, admin, on_files, open, transports};
+use autoscaler::Autoscaler;
+use autoscaler::internal::Links;
 use autoscaler::stats::forward::{Owner, Owners};
 use autoscaler::stats::{scrape, websocket};
-use autoscaler::{Autoscaler, Links};
 use knative::config::MeshConfig;
 use kubernetes::knative::autoscaler::{self as platform, Buckets, Holder};
 use kubernetes::names::DIAGNOSTICS_PORT;
@@ -76,14 +77,15 @@ pub(crate) async fn start(
     let config = platform::Config { pod: options.pod.clone(), ip: options.ip, compat };
     // No stats arrive during the drain, so the buckets are handed over as it begins.
     let draining = shutdown.clone();
-    let platform = platform::start(config, async move { draining.draining().await }).await?;
+    let platform =
+        kubernetes::internal::start_knative_autoscaler(config, async move { draining.draining().await }).await?;
 
     let autoscaler = Autoscaler::new(settings.config.clone()).with_reconciler(platform.reconciler);
     let owners = follow_owners(platform.buckets);
     let (sinks, stats) = on_files::to_decisions(false, &owners, shutdown);
-    let (orders, unused) = mpsc::channel(ORDERS_MAX);
+    let (orders, unused) = mpsc::channel::<policy::internal::Order>(ORDERS_MAX);
     let links = Links { world: platform.world.clone(), orders, stats };
-    let deciding = autoscaler::run(autoscaler.clone(), links, shutdown.clone());
+    let deciding = autoscaler::internal::run(autoscaler.clone(), links, shutdown.clone());
     critical::spawn("decision", async move {
         // The decisions would end with the channel's receiver.
         let _open = unused;

@@ -6,8 +6,9 @@
 use crate::admin;
 use crate::settings::{self, Settings};
 use crate::{Running, open};
-use autoscaler::stats::grpc::{self, Access, Intake};
-use autoscaler::{AFTER_ANSWERS, Autoscaler, Config, Links};
+use autoscaler::internal::{Intake, Links, serve_stats};
+use autoscaler::stats::grpc::Access;
+use autoscaler::{AFTER_ANSWERS, Autoscaler, Config};
 use kubernetes::auth::Authenticator;
 use kubernetes::cluster::Cluster;
 use kubernetes::controller;
@@ -87,7 +88,7 @@ pub(crate) fn start(
         webhook,
         ready: ready.clone(),
     };
-    let platform = controller::start(cluster, config, tasks, platform_stop);
+    let platform = kubernetes::internal::start_controller(cluster, config, tasks, platform_stop);
 
     let source = admin::Source {
         autoscaler: autoscaler.clone(),
@@ -98,10 +99,10 @@ pub(crate) fn start(
     };
     source.serve(public, Some(private), shutdown);
     let intake = Intake::Decisions(autoscaler.clone(), platform.orders.clone());
-    critical::spawn("stats port", grpc::serve_with(reports, intake, settings.limits, access, shutdown.clone()));
+    critical::spawn("stats port", serve_stats(reports, intake, settings.limits, access, shutdown.clone()));
     let (unused, stats) = stats::link();
     let links = Links { world: platform.world.clone(), orders: platform.orders, stats };
-    let deciding = autoscaler::run(autoscaler.clone(), links, shutdown.clone());
+    let deciding = autoscaler::internal::run(autoscaler.clone(), links, shutdown.clone());
     critical::spawn("decision", async move {
         // The decisions would end with the link's last sender.
         let _open = unused;

@@ -1,6 +1,105 @@
-//! The public paths of release 0.1, kept so that its users compile. Our code does not use them.
+//! What releases made public and the product no longer uses. It converts to the current model.
 
-pub use crate::diagnostics::{explain, record, status, why};
-pub use crate::scaler::{schedule, state};
-pub use crate::stats::{forward, grpc as ingest, scrape as collect, websocket as stat_server};
-pub use ::knative;
+use crate::stats::grpc::{Access, Limits};
+use crate::{Autoscaler, internal, keda};
+use parking_lot::Mutex;
+use platform::internal::bridge;
+use plumbing::runtime::shutdown::Shutdown;
+use plumbing::telemetry::stats::{StatSink, StatSource};
+use policy::internal::Converter;
+use policy::moment::Moment;
+use policy::stat::StatBatch;
+use policy::world::{Frontends, Order, Snapshot};
+use std::sync::Arc;
+use tokio::net::TcpListener;
+use tokio::sync::{mpsc, watch};
+
+/// The module paths of release 0.1.
+pub(crate) mod paths {
+    pub use crate::diagnostics::{explain, record, status, why};
+    pub use crate::scaler::{schedule, state};
+    pub use crate::stats::{forward, grpc as ingest, scrape as collect, websocket as stat_server};
+    pub use ::knative;
+}
+
+/// An autoscaler's input and output channels.
+pub struct Links {
+    /// The platform's snapshots.
+    pub world: watch::Receiver<Arc<Snapshot>>,
+    /// Takes the orders to the platform.
+    pub orders: mpsc::Sender<Order>,
+    /// Stats of sidecars and activators.
+    pub stats: StatSource,
+}
+
+#[derive(Default)]
+pub(crate) struct Inputs(Mutex<Converter>);
+
+/// Decides until `shutdown` stops.
+pub async fn run(autoscaler: Autoscaler, Links { world, orders, stats }: Links, shutdown: Shutdown) {
+    let released = autoscaler.released.clone();
+    let (world, _) = bridge::mirror(world, watch::channel(()).1, move |snapshot| released.import(snapshot));
+    internal::run(autoscaler, internal::Links { world, orders, stats }, shutdown).await;
+}
+
+impl Inputs {
+    fn import(&self, snapshot: &Snapshot) -> policy::internal::Snapshot {
+        self.0.lock().import(snapshot, &Frontends::new())
+    }
+}
+
+impl Autoscaler {
+    /// Adds and removes revisions to match a snapshot. New ones are due immediately.
+    pub fn follow(&self, snapshot: &Snapshot, now: Moment) {
+        self.apply(&self.released.import(snapshot), now);
+    }
+
+    /// Records stats, and returns the orders that pokes among them caused.
+    pub fn ingest(&self, batch: &StatBatch, now: Moment) -> Vec<Order> {
+        self.record_stats(batch, now).into_iter().map(Order::from).collect()
+    }
+
+    /// Evaluates up to `most` due revisions.
+    pub fn decide(&self, most: usize, now: Moment, mut give: impl FnMut(Order)) {
+        self.evaluate_due(most, now, |order| give(order.into()));
+    }
+}
+
+/// Where received stats go.
+pub enum Intake {
+    /// To a channel, from which they are forwarded to the replica that owns them.
+    Link(StatSink),
+    /// To this process's autoscaler, with the channel for the orders that pokes cause.
+    Decisions(Autoscaler, mpsc::Sender<Order>),
+}
+
+impl From<StatSink> for Intake {
+    fn from(sink: StatSink) -> Intake {
+        Intake::Link(sink)
+    }
+}
+
+/// Serves until `shutdown` drains, then closes the listener and sends GOAWAY.
+pub async fn serve(listener: TcpListener, into: impl Into<Intake>, limits: Limits, shutdown: Shutdown) {
+    serve_with(listener, into.into(), limits, Access::Open, shutdown).await;
+}
+
+/// Like [`serve`], for the callers that `access` admits.
+pub async fn serve_with(listener: TcpListener, intake: Intake, limits: Limits, access: Access, shutdown: Shutdown) {
+    let intake = match intake {
+        Intake::Link(sink) => internal::Intake::Link(sink),
+        Intake::Decisions(autoscaler, to) => internal::Intake::Decisions(autoscaler, bridge::relay(to, Order::from)),
+    };
+    internal::serve_stats(listener, intake, limits, access, shutdown).await;
+}
+
+/// Serves KEDA until `shutdown` drains. `autoscaler` must get the stats of all revisions in `world`.
+pub async fn serve_keda(
+    listener: TcpListener,
+    autoscaler: Autoscaler,
+    world: watch::Receiver<Arc<Snapshot>>,
+    settings: keda::Settings,
+    shutdown: Shutdown,
+) {
+    internal::serve_keda(listener, autoscaler, bridge::import(world), settings, shutdown).await;
+}

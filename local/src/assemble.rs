@@ -10,8 +10,9 @@ use anyhow::Context;
 use autoscaler::Autoscaler;
 use metrics_exporter_prometheus::PrometheusHandle;
 use parking_lot::Mutex;
-use platform::Platform;
-use platform::process::{self, Control, GuardCommand, Sink};
+use platform::internal::Platform;
+use platform::internal::process::{self, Control};
+use platform::process::{GuardCommand, Sink};
 use plumbing::config::http1::Http1;
 use plumbing::net::fds::Budget;
 use plumbing::runtime::shutdown::Shutdown;
@@ -19,7 +20,8 @@ use plumbing::runtime::{clock, critical};
 use plumbing::server::worker::Workers;
 use plumbing::telemetry::{metrics, stats};
 use policy::collect::Silence;
-use policy::world::{Holding, Snapshot};
+use policy::internal::Snapshot;
+use policy::world::Holding;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -86,20 +88,17 @@ pub(crate) fn start(
     let (sink, source) = stats::link();
     let (holding, held) = watch::channel(Arc::new(Holding::default()));
 
-    let (seats, requests) = mpsc::channel(SIDECAR_REQUESTS_MAX);
+    let (sidecars, requests) = mpsc::channel(SIDECAR_REQUESTS_MAX);
     let platform_stop = CancellationToken::new();
-    let links = process::Links { seats, holding: held, now: clock::now };
+    let links = process::Links { sidecars, holding: held, now: clock::now };
     let mut config = process::Config::new(settings.services.clone(), settings.routes.clone(), guard);
     config.max_pods = settings.max_pods;
-    config.probing.attempt = settings.readiness_timeout;
     let (logs, known) = (Arc::<Mutex<Logs>>::default(), Arc::<OnceLock<Control>>::default());
     config.output.sink = keeping(config.output.sink, logs.clone(), known.clone());
     let (Platform { world, orders, ended }, pods) =
-        process::start_controlled(config, settings.processes.clone(), links, platform_stop.clone())
-            .context("cannot start the process platform")?;
+        process::start(config, links, platform_stop.clone()).context("cannot start the process platform")?;
     let _ = known.set(pods.clone());
-    let sidecars =
-        Sidecars { workers: workers.clone(), stats: sink.clone(), pods: pods.clone(), settings: settings.clone() };
+    let sidecars = Sidecars { workers: workers.clone(), stats: sink.clone(), settings: settings.clone() };
     let sidecar_task = critical::spawn("sidecar", sidecars.run(requests)).abort_handle();
 
     let autoscaler = Autoscaler::new(autoscaler::Config {
@@ -107,16 +106,18 @@ pub(crate) fn start(
         silence: Silence::Idle,
         ..autoscaler::Config::default()
     });
-    let links = autoscaler::Links { world: world.clone(), orders, stats: source };
+    let links = autoscaler::internal::Links { world: world.clone(), orders, stats: source };
     let autoscaler_task =
-        critical::spawn("autoscaler", autoscaler::run(autoscaler.clone(), links, control.clone())).abort_handle();
+        critical::spawn("autoscaler", autoscaler::internal::run(autoscaler.clone(), links, control.clone()))
+            .abort_handle();
 
     let front = Shutdown::new();
     let activator = Activator::new(activator_config(&settings), sink.clone(), holding);
     activator::internal::set_client_timeouts(&activator, settings.client_timeouts);
-    let links = activator::Links { world: world.clone(), workers };
+    let links = activator::internal::Links { world: world.clone(), workers };
     let sockets = activator::Sockets { serving: listener.into_iter().map(Into::into).collect() };
-    let served = critical::spawn("activator", activator::run(activator.clone(), sockets, links, front.clone()));
+    let served =
+        critical::spawn("activator", activator::internal::run(activator.clone(), sockets, links, front.clone()));
 
     let overview = watch::Sender::default();
     let actions = Actions {
@@ -151,8 +152,8 @@ pub(crate) fn start(
 /// Also keeps the apps' lines in `logs`, by the service that `pods` names.
 fn keeping(sink: Sink, logs: Arc<Mutex<Logs>>, pods: Arc<OnceLock<Control>>) -> Sink {
     Arc::new(move |line| {
-        if let Some((service, _)) = pods.get().and_then(|pods| pods.service(line.revision)) {
-            logs.lock().push(service.spec.service.clone(), line);
+        if let Some(app) = pods.get().and_then(|pods| pods.app(line.revision)) {
+            logs.lock().push(app.spec.service.clone(), line);
         }
         sink(line);
     })
@@ -167,7 +168,7 @@ fn activator_config(settings: &Settings) -> activator::Config {
     config.serve.head_bytes_max = settings.head_bytes_max;
     config.charge_wait = settings.charge_wait;
     config.wakes_per_caller_max = settings.wakes_per_caller;
-    config.wait_max = settings.wait_limit;
+    config.wait_max = settings.wait_limit.unwrap_or(config.wait_max);
     config.compat = settings.compat;
     // At the shutdown timeout, held requests are rejected and upgraded connections are closed.
     (config.drain_wait, config.tunnel_timeout) = (Some(settings.shutdown_timeout), settings.shutdown_timeout);
@@ -200,8 +201,7 @@ impl Components {
             let _ = served.await;
         }
         let snapshot = self.world.borrow().clone();
-        let services = snapshot.revisions.keys().filter_map(|id| self.pods.service(id));
-        let longest = services.map(|(service, _)| service.stop_timeout).max().unwrap_or_default();
+        let longest = snapshot.revisions.values().map(|view| view.spec.stop_timeout).max().unwrap_or_default();
         self.platform_stop.cancel();
         if tokio::time::timeout(longest + PLATFORM_MARGIN, self.platform_ended).await.is_err() {
             tracing::warn!("pods did not exit in time; the guard will kill them");

@@ -1,13 +1,16 @@
 //! The settings of an instance, from the flags that `run` and `up` share.
 
 use crate::instance::flags::{CompatFlag, InstanceFlags};
+use crate::instance::setting_flags;
 pub(crate) use crate::run::service::from_flags;
-use platform::process::{Options, Service};
+use platform::internal::process::App;
 use plumbing::client::AppProtocol;
 use plumbing::internal::ClientTimeouts;
 use plumbing::message::trust::{Ranges, Trust};
 use policy::compat::Compat;
-use policy::revision::{RevisionSpec, WindowSpec};
+use policy::internal::ServiceSpec;
+use policy::internal::settings::Platform;
+use policy::revision::WindowSpec;
 use policy::world::Routes;
 use std::time::Duration;
 
@@ -18,16 +21,14 @@ pub(crate) const NAME_MAX: usize = 48;
 /// Settings of one instance of `zeroscale`.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
-    pub(crate) services: Vec<Service>,
-    pub(crate) processes: Options,
-    pub(crate) readiness_timeout: Duration,
+    pub(crate) services: Vec<App>,
     pub(crate) app_protocol: AppProtocol,
     pub(crate) hold_slot: bool,
     pub(crate) routes: Routes,
     pub(crate) max_pods: u32,
     pub(crate) compat: Compat,
     pub(crate) trust: Trust,
-    pub(crate) wait_limit: Duration,
+    pub(crate) wait_limit: Option<Duration>,
     pub(crate) held_max: usize,
     pub(crate) held_all_max: usize,
     pub(crate) held_mib_max: usize,
@@ -49,13 +50,8 @@ impl Settings {
             Ranges::nobody()
         });
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        let mut processes = Options::default();
-        processes.keep_stdin_open = true;
-        processes.wait_for_forwarders = true;
         Settings {
             services: Vec::new(),
-            processes,
-            readiness_timeout: flags.readiness_timeout,
             app_protocol: flags.app_protocol,
             hold_slot: flags.hold_slot,
             routes: Routes::default(),
@@ -65,7 +61,7 @@ impl Settings {
                 CompatFlag::Strict => Compat::Strict,
             },
             trust: Trust { proxies, ..Trust::nobody() },
-            wait_limit: flags.wait_limit,
+            wait_limit: flags.settings.0.resolve("", Platform::Local).0.wait_limit,
             held_max: flags.held_max,
             held_all_max: flags.held_all_max,
             held_mib_max: flags.held_mib_max,
@@ -81,15 +77,9 @@ impl Settings {
 }
 
 fn check(flags: &InstanceFlags, errors: &mut Vec<String>) {
-    let positive = [
-        ("start-timeout", flags.start_timeout),
-        ("wait-limit", flags.wait_limit),
-        ("readiness-timeout", flags.readiness_timeout),
-    ];
-    for (flag, span) in positive {
-        if span.is_zero() {
-            errors.push(format!("--{flag}: must be more than 0"));
-        }
+    errors.extend(flags.settings.0.check().iter().map(setting_flags::error));
+    if flags.readiness_timeout.is_zero() {
+        errors.push("--readiness-timeout: must be more than 0".to_owned());
     }
     if flags.wakes_per_caller == Some(0) {
         errors.push("--wakes-per-caller: must be at least 1; leave it out for no limit".to_owned());
@@ -107,7 +97,7 @@ fn check(flags: &InstanceFlags, errors: &mut Vec<String>) {
 ///
 /// # Errors
 /// If the delay, or the delay and a window that the user chose, are already longer.
-pub(crate) fn sleep_after(spec: &mut RevisionSpec, time: Duration, window_is_chosen: bool) -> Result<(), String> {
+pub(crate) fn sleep_after(spec: &mut ServiceSpec, time: Duration, window_is_chosen: bool) -> Result<(), String> {
     let (windows, delay) = (&mut spec.windows, spec.scale.scale_down_delay);
     let available = Duration::from_secs(time.saturating_sub(delay).as_secs());
     if available.is_zero() {

@@ -2,7 +2,8 @@
 
 use crate::settings::Settings;
 use observe::Observer;
-use platform::process::{Control, Extras, Readiness as PodReadiness, Seat, SeatRequest, Service};
+use platform::internal::process::SidecarRequest;
+use platform::process::{Readiness as PodReadiness, Seat};
 use plumbing::client::AppProtocol;
 use plumbing::internal::ClientTimeouts;
 use plumbing::message::trust::Trust;
@@ -22,13 +23,12 @@ use tokio_util::sync::CancellationToken;
 pub(crate) struct Sidecars {
     pub(crate) workers: Workers,
     pub(crate) stats: StatSink,
-    pub(crate) pods: Control,
     pub(crate) settings: Settings,
 }
 
 impl Sidecars {
     /// Starts a sidecar for each request until the channel closes.
-    pub(crate) async fn run(self, mut requests: mpsc::Receiver<SeatRequest>) {
+    pub(crate) async fn run(self, mut requests: mpsc::Receiver<SidecarRequest>) {
         while let Some(request) = requests.recv().await {
             let seat = self.seat(&request);
             // If the pod is gone, dropping the `Seat` stops the sidecar.
@@ -36,18 +36,17 @@ impl Sidecars {
         }
     }
 
-    fn seat(&self, request: &SeatRequest) -> io::Result<Seat> {
-        let (service, extras) = self.pods.service(&request.revision).ok_or(io::ErrorKind::NotFound)?;
+    fn seat(&self, request: &SidecarRequest) -> io::Result<Seat> {
         // Bind with `listen`, because the standard library's backlog of 128 is too small for a burst.
         let listener = listen((Ipv4Addr::LOCALHOST, 0).into())?.into_std()?;
         let address = listener.local_addr()?;
-        let config = self.config(request, &service, &extras);
+        let config = self.config(request);
         let mut options = Options::default();
         options.embedded = true;
         // The activator applies the limits on clients.
         options.client_timeouts = ClientTimeouts::OFF;
         options.hold_slot = self.settings.hold_slot;
-        options.app_protocol = match extras.protocol {
+        options.app_protocol = match request.app.spec.protocol {
             None => self.settings.app_protocol,
             Some(Protocol::Http1) => AppProtocol::Http1,
             Some(Protocol::H2c) => AppProtocol::H2c,
@@ -63,19 +62,18 @@ impl Sidecars {
         Ok(Seat { address, shutdown: drain, ended })
     }
 
-    fn config(&self, request: &SeatRequest, service: &Service, extras: &Extras) -> Config {
-        let mut config = Config::new(request.pod.clone(), request.revision.clone(), request.app, Trust::loopback());
-        config.limit_to(request.spec.container_concurrency);
-        config.timeouts = request.spec.timeouts;
-        config.readiness = match &service.readiness {
-            PodReadiness::Http(path) => Readiness::http(request.app, path),
-            PodReadiness::Tcp => Readiness::tcp(request.app),
+    fn config(&self, SidecarRequest { pod, app, upstream, .. }: &SidecarRequest) -> Config {
+        let mut config = Config::new(pod.clone(), app.revision.clone(), *upstream, Trust::loopback());
+        config.limit_to(app.spec.container_concurrency);
+        config.timeouts = app.spec.timeouts;
+        config.readiness = match &app.readiness {
+            PodReadiness::Http(path) => Readiness::http(*upstream, path),
+            PodReadiness::Tcp => Readiness::tcp(*upstream),
         };
-        let limit = extras.probing.map_or(self.settings.readiness_timeout, |probing| probing.attempt);
         for probe in &mut config.readiness.probes {
-            probe.manner = Manner::Once { limit };
+            probe.manner = Manner::Once { limit: app.probing.attempt };
             if let Check::Http(get) = &mut probe.check {
-                get.headers.clone_from(&extras.probe_headers);
+                get.headers.clone_from(&app.probe_headers);
             }
         }
         // With room for the headers that the activator adds.

@@ -114,7 +114,7 @@ async fn serve(flags: &UpFlags, settings: Settings) -> anyhow::Result<ExitCode> 
     let ingress = env.finish(ingress).map_err(|errors| anyhow::anyhow!("{errors}"))?;
 
     let defaults = Defaults::new(&flags.instance);
-    let mut files = watch::Files::new(flags.files.clone(), defaults);
+    let mut files = watch::Files::new(flags.files.clone(), defaults.clone());
     let manifest = match files.read().await.and_then(|manifest| flags.not_empty(manifest)) {
         Ok(manifest) => manifest,
         Err(errors) => return Ok(fail(&errors)),

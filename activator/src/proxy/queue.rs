@@ -120,7 +120,7 @@ fn deadline(RequestContext { session, revision, .. }: &RequestContext) -> (Insta
     let wait_max = match (revision.plain, &session.waiting_page) {
         (Some(_), _) => plain::WAIT_MAX,
         (_, Some(_)) => wake_rules::PAGE_AFTER,
-        _ => revision.frontend(|frontend| frontend.wait_limit).unwrap_or(shared.config.wait_max),
+        _ => revision.wait_limit().unwrap_or(shared.config.wait_max),
     };
     let mut deadline = (session.arrived + wait_max, Reason::WaitTimeout);
     if let Some(of_route) = session.deadline() {

@@ -2,7 +2,8 @@
 //! zero start all the pods it needs at once.
 
 use parking_lot::Mutex;
-use policy::revision::{Metric, RevisionSpec};
+use policy::internal::ServiceSpec;
+use policy::revision::Metric;
 use policy::scale::burst_threshold;
 
 /// The burst reports of one revision.
@@ -50,7 +51,7 @@ pub(crate) struct Capacity(f64);
 
 impl Capacity {
     /// `pods` counts the starting and the ready ones.
-    pub(crate) fn new(pods: u32, ready: u32, spec: &RevisionSpec) -> Capacity {
+    pub(crate) fn new(pods: u32, ready: u32, spec: &ServiceSpec) -> Capacity {
         let bound = u32::try_from(spec.bounds.max_scale).unwrap_or(0);
         let can_grow = bound == 0 || pods < bound;
         if spec.scale.metric != Metric::Concurrency || !can_grow {
@@ -63,39 +64,24 @@ impl Capacity {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use policy::revision::{Bounds, ScaleSpec, Timeouts, WindowSpec};
-    use std::time::Duration;
+    use policy::revision::ScaleSpec;
 
-    fn spec(target: f64, max_scale: i32) -> RevisionSpec {
-        let span = Duration::from_secs(60);
-        RevisionSpec {
-            service: "svc".into(),
-            configuration: "svc".into(),
-            container_concurrency: 1,
-            timeouts: Timeouts { total: span, response_start: None, idle: None, upgrade: None },
-            scale: ScaleSpec { target, ..ScaleSpec::KNATIVE },
-            windows: WindowSpec { stable: span, panic: span, aggregation: policy::revision::Aggregation::Linear },
-            bounds: Bounds {
-                min_scale: 0,
-                max_scale,
-                scale_to_zero: true,
-                grace: span,
-                retention: span,
-                progress_deadline: span,
-            },
-        }
+    fn spec(target: f64, max_scale: i32) -> ServiceSpec {
+        let mut spec = ServiceSpec { container_concurrency: 1, ..ServiceSpec::named("svc") };
+        (spec.scale.target, spec.bounds.max_scale) = (target, max_scale);
+        spec
     }
 
     #[test]
     fn a_crowd_is_told_when_it_grows_beyond_what_is_made_and_may_be_made() {
         let one_each = spec(0.7, 3);
         let begins_by =
-            |in_flight, pods, spec: &RevisionSpec| Burst::default().begins(in_flight, Capacity::new(pods, 0, spec));
+            |in_flight, pods, spec: &ServiceSpec| Burst::default().begins(in_flight, Capacity::new(pods, 0, spec));
         let begins = |in_flight, pods| begins_by(in_flight, pods, &one_each);
         assert!(!begins(1, 0) && begins(2, 1) && begins(9, 2) && !begins(2, 2));
         assert!(!begins(9, 3), "no more may be made");
         assert!(begins_by(9, 3, &spec(1.0, 0)), "there is no bound");
-        let rps = RevisionSpec { scale: ScaleSpec { metric: Metric::Rps, ..one_each.scale }, ..one_each.clone() };
+        let rps = ServiceSpec { scale: ScaleSpec { metric: Metric::Rps, ..one_each.scale }, ..one_each.clone() };
         assert!(!begins_by(9, 1, &rps));
     }
 

@@ -35,11 +35,12 @@ use plumbing::net::tls::upstream::UpstreamTls;
 use plumbing::runtime::clock;
 use plumbing::server::refuse::Refusal;
 use policy::admit::{Admission, Bounds, PodKey, Refused};
+use policy::internal::{OwnPort, ServiceSpec, ServiceView};
 use policy::pick::Rule;
-use policy::revision::{RevisionId, RevisionSpec, Timeouts};
+use policy::revision::{RevisionId, Timeouts};
 use policy::timeline::{Meter, MeterReport};
 use policy::wake::{WakeHistory, retry_while_busy};
-use policy::world::{Frontend, Path, PodPhase, Protocol, RevisionView};
+use policy::world::{Path, Protocol};
 use routes::ServiceRules;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -62,6 +63,7 @@ pub(crate) struct Revision {
     pub(crate) pods: Pods,
     meter: Mutex<Meter>,
     pub(crate) id: RevisionId,
+    pub(crate) port: Option<OwnPort>,
     /// Set where the platform may list its pods' TLS ports.
     pub(crate) tls: Option<Arc<UpstreamTls>>,
     /// `None` where the platform probes the pods itself.
@@ -97,10 +99,9 @@ struct State {
     /// The platform lists a ready pod.
     some_ready: bool,
     capacity: Capacity,
-    spec: Arc<RevisionSpec>,
+    spec: Arc<ServiceSpec>,
     /// Derived from `spec`.
     identity: Arc<Identity>,
-    frontend: Option<Arc<Frontend>>,
 }
 
 /// The result of counting a request.
@@ -120,7 +121,7 @@ impl Revision {
     /// `number` is unique in this process. `waiting_max` and `budgets` bound its queue.
     pub(crate) fn new(
         id: RevisionId,
-        view: &RevisionView,
+        view: &ServiceView,
         number: u64,
         (waiting_max, budgets): (usize, budgets::Budgets),
         retirement: &Arc<Retirement>,
@@ -140,10 +141,10 @@ impl Revision {
             capacity: Capacity::new(0, 0, &spec),
             spec,
             identity,
-            frontend: None,
         };
         Revision {
             id,
+            port: view.port.clone(),
             pods: Pods::new(limiter.clone(), number, retirement.clone()),
             limiter,
             passed_through: readiness.as_ref().is_some_and(|readiness| readiness.settings.passthrough),
@@ -168,7 +169,7 @@ impl Revision {
     }
 
     /// Applies the platform's latest view.
-    pub(crate) fn apply(&self, view: &Arc<RevisionView>, frontend: Option<&Arc<Frontend>>) {
+    pub(crate) fn apply(&self, view: &Arc<ServiceView>) {
         {
             let mut state = self.state.write();
             if !Arc::ptr_eq(&state.spec, &view.spec) {
@@ -176,16 +177,14 @@ impl Revision {
                 state.timeouts = view.spec.timeouts;
                 state.identity = identity(&self.id, &view.spec);
             }
-            state.frontend = frontend.cloned();
             state.path = view.path;
-            state.without_room = view.without_room > 0;
-            let made = view.pods.iter().filter(|pod| pod.phase != PodPhase::Terminating).count();
-            let [made, ready] = [made, view.ready_pods().count()].map(|pods| u32::try_from(pods).unwrap_or(u32::MAX));
+            state.without_room = view.over_limit > 0;
+            let (made, ready) = (view.count(|pod| !pod.is_leaving()), view.count(|pod| pod.takes_requests()));
             state.capacity = Capacity::new(made, ready, &view.spec);
             state.some_ready = ready > 0;
         }
         if let Some(readiness) = &self.readiness {
-            return readiness.listed(view, frontend.map(Arc::as_ref), self.selector());
+            return readiness.listed(view, self.selector());
         }
         // The platform has probed these pods, and all their sidecars are ours.
         let ready = view.ready_pods().map(|pod| Pod::new(pod.name.clone(), pod.address, Condition::new(true)));
@@ -195,7 +194,7 @@ impl Revision {
 
     /// Sets the pods that get requests, which may end a wake-up or fail the queue.
     pub(crate) fn selector(&self) -> impl Select {
-        |Share { pods, limit }, view: &RevisionView| {
+        |Share { pods, limit }, view: &ServiceView| {
             self.pods.choose(pods, limit);
             self.fail_queue_if_unstartable(view);
             if let Some(wake) = self.follow_wake(view) {
@@ -220,15 +219,15 @@ impl Revision {
 
     /// The protocol that the app is declared to speak.
     pub(crate) fn protocol(&self) -> Option<Protocol> {
-        self.plain.or_else(|| self.frontend(|frontend| frontend.protocol)?)
+        self.plain.or_else(|| self.state.read().spec.protocol)
     }
 
     /// Advances the current wake-up, and returns it if it has ended.
-    fn follow_wake(&self, view: &RevisionView) -> Option<Arc<Wake>> {
+    fn follow_wake(&self, view: &ServiceView) -> Option<Arc<Wake>> {
         let mut wakes = self.wakes.lock();
         let wake = wakes.now.as_ref()?;
         if self.pods.is_empty() {
-            if view.pods.iter().any(|pod| pod.phase == PodPhase::Starting) {
+            if view.pods.iter().any(|pod| pod.is_starting()) {
                 wake.ordered();
             }
             return None;
@@ -239,15 +238,13 @@ impl Revision {
         Some(wake)
     }
 
-    /// Reads its frontend, if it has a port of its own.
-    pub(crate) fn frontend<T>(&self, read: impl FnOnce(&Arc<Frontend>) -> T) -> Option<T> {
-        self.state.read().frontend.as_ref().map(read)
+    pub(crate) fn wait_limit(&self) -> Option<Duration> {
+        self.state.read().spec.wait_limit
     }
 
-    /// False for the frontend of a recreated revision, or one on another port.
-    pub(crate) fn is_behind(&self, frontend: Option<&Arc<Frontend>>) -> bool {
-        let identity = |frontend: &Arc<Frontend>| (frontend.uid.clone(), frontend.port);
-        self.frontend(identity) == frontend.map(identity)
+    /// False for the view of a recreated revision, or of one on another port.
+    pub(crate) fn is_shown_by(&self, view: &ServiceView) -> bool {
+        self.port == view.port
     }
 
     /// The platform no longer has it.
@@ -257,7 +254,7 @@ impl Revision {
 
     /// Whether it has a port of its own that is still being served.
     pub(crate) fn drains_on_removal(&self) -> bool {
-        self.frontend(|_| ()).is_some() && !self.is_retired()
+        self.port.is_some() && !self.is_retired()
     }
 
     pub(crate) fn is_retired(&self) -> bool {
@@ -288,7 +285,7 @@ impl Revision {
         self.limiter.update(|admission, woken| admission.refuse_all(Refused::Draining, woken));
     }
 
-    fn fail_queue_if_unstartable(&self, view: &RevisionView) {
+    fn fail_queue_if_unstartable(&self, view: &ServiceView) {
         let without_pods = self.pods.is_empty();
         if let Some(kind) = self.start_failures.update(view.trouble.as_ref().filter(|_| without_pods)) {
             self.limiter.update(|admission, woken| admission.refuse_all(start_failure::refused(kind), woken));
@@ -298,7 +295,7 @@ impl Revision {
     /// The refusal to give while pods cannot be started.
     pub(crate) fn start_failure(&self, client_is_local: impl FnOnce() -> bool) -> Option<Refusal> {
         // A local cause names the command and its output; a cluster's is written for callers.
-        self.start_failures.refusal(|| self.frontend(|_| ()).is_some() || client_is_local())
+        self.start_failures.refusal(|| self.port.is_some() || client_is_local())
     }
 
     /// Lets one request at a time queue despite a start failure, to trigger another start.
@@ -450,7 +447,7 @@ impl Revision {
     }
 }
 
-fn identity(id: &RevisionId, spec: &RevisionSpec) -> Arc<Identity> {
+fn identity(id: &RevisionId, spec: &ServiceSpec) -> Arc<Identity> {
     Arc::new(Identity {
         namespace: id.namespace.clone(),
         service: spec.service.clone(),

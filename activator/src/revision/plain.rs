@@ -4,9 +4,10 @@
 use super::Revision;
 use super::condition::Condition;
 use super::pods::Pod;
+use policy::internal::{ServiceSpec, ServiceView};
 use policy::moment::Moment;
-use policy::revision::{Aggregation, Bounds, NO_LIMIT, RevisionId, RevisionSpec, ScaleSpec, Timeouts, WindowSpec};
-use policy::world::{Network, Path, Protocol, RevisionView};
+use policy::revision::{NO_LIMIT, RevisionId, Timeouts};
+use policy::world::{Path, Protocol};
 use std::net::SocketAddr;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
@@ -17,39 +18,16 @@ pub(crate) const WAIT_MAX: Duration = Duration::from_secs(2);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Only the limit and the timeouts are ever read.
-static VIEW: LazyLock<RevisionView> = LazyLock::new(|| {
-    let unused = Duration::ZERO;
-    let spec = RevisionSpec {
-        service: "".into(),
-        configuration: "".into(),
-        container_concurrency: 0,
-        timeouts: Timeouts { total: NO_LIMIT, response_start: None, idle: Some(IDLE_TIMEOUT), upgrade: None },
-        scale: ScaleSpec::KNATIVE,
-        windows: WindowSpec { stable: unused, panic: unused, aggregation: Aggregation::Linear },
-        bounds: Bounds {
-            min_scale: 0,
-            max_scale: 0,
-            scale_to_zero: false,
-            grace: unused,
-            retention: unused,
-            progress_deadline: unused,
-        },
-    };
-    RevisionView {
-        spec: Arc::new(spec),
-        pods: Vec::new(),
-        path: Path::Direct,
-        path_since: Moment::from_unix_nanos(0),
-        trouble: None,
-        without_room: 0,
-        network: Network::default(),
-    }
+static VIEW: LazyLock<ServiceView> = LazyLock::new(|| {
+    let timeouts = Timeouts { total: NO_LIMIT, response_start: None, idle: Some(IDLE_TIMEOUT), upgrade: None };
+    let spec = ServiceSpec { timeouts, ..ServiceSpec::named("") };
+    ServiceView { path: Path::Direct, ..ServiceView::new(Arc::new(spec), Moment::default()) }
 });
 
 pub(crate) fn create(
     name: &Arc<str>,
     protocol: Protocol,
-    new: impl FnOnce(RevisionId, &RevisionView) -> Revision,
+    new: impl FnOnce(RevisionId, &ServiceView) -> Revision,
 ) -> Revision {
     Revision { plain: Some(protocol), ..new(RevisionId::new("upstream", name.clone()), &VIEW) }
 }

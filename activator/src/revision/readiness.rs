@@ -15,12 +15,13 @@ use policy::backends::{Backends, Destination};
 use policy::compat::Compat;
 use policy::eject::{self, FailureKind};
 use policy::endpoints::{Listed, Place, Seat};
+use policy::internal::ServiceView;
 use policy::mesh::MeshMode;
 use policy::moment::Moment;
 use policy::names::private_service;
 use policy::probing::{Answer, Probe, Settings, Subject, Watch};
 use policy::revision::RevisionId;
-use policy::world::{Frontend, PodName, PodPhase, RevisionView};
+use policy::world::PodName;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::sync::Notify;
@@ -30,9 +31,9 @@ const WARN_AFTER_FAILURES: u32 = 10;
 
 /// Receives the pods to send requests to, whenever they change. It is called
 /// under the lock, so that changes apply in order.
-pub(crate) trait Select: FnOnce(Share, &RevisionView) {}
+pub(crate) trait Select: FnOnce(Share, &ServiceView) {}
 
-impl<F: FnOnce(Share, &RevisionView)> Select for F {}
+impl<F: FnOnce(Share, &ServiceView)> Select for F {}
 
 /// The outcome of a probe, and the response's headers.
 pub(crate) struct ProbeResult {
@@ -61,7 +62,7 @@ pub(crate) struct Readiness {
 struct State {
     watch: Watch,
     seat: Seat,
-    view: Option<Arc<RevisionView>>,
+    view: Option<Arc<ServiceView>>,
     listed: Listed,
     known: KnownPods,
     backends: Backends,
@@ -120,16 +121,16 @@ impl Readiness {
     }
 
     /// Applies the platform's latest view.
-    pub(crate) fn listed(&self, view: &Arc<RevisionView>, frontend: Option<&Frontend>, select: impl Select) {
+    pub(crate) fn listed(&self, view: &Arc<ServiceView>, select: impl Select) {
         self.change(select, |state, now| {
             state.view = Some(view.clone());
             state.stale = true;
-            state.sidecars_known = frontend.is_some();
+            state.sidecars_known = view.port.is_some();
             state.seat.listed(view.network.activators.iter().map(|address| &**address), now);
             state.watch.set_trust_probe(view.network.trust_probe);
             let service = view.network.private_service.map(|address| Destination::from(address.to_string()));
             state.watch.service(service, now);
-            let (listed, known) = read(view, frontend, &state.known);
+            let (listed, known) = read(view, &state.known);
             // A new pod at a reused address must pass its own probe.
             let replaced = |pod: &Destination| {
                 let names = state.known.get(pod).zip(known.get(pod));
@@ -277,17 +278,21 @@ impl State {
 }
 
 /// The pods to probe, keeping the state of those seen `before`.
-fn read(view: &RevisionView, frontend: Option<&Frontend>, before: &KnownPods) -> (Listed, KnownPods) {
+fn read(view: &ServiceView, before: &KnownPods) -> (Listed, KnownPods) {
     let (mut listed, mut known) = (Listed::default(), KnownPods::new());
-    let asked = view.pods.iter().filter(|pod| pod.phase != PodPhase::Terminating && pod.address.port() != 0);
+    let asked = view.pods.iter().filter(|pod| !pod.is_leaving() && pod.address.port() != 0);
     for pod in asked {
         let destination = Destination::from(pod.address.to_string());
         let same = before.get(&destination).filter(|before| before.name == pod.name);
-        let injected = frontend.map(|frontend| !frontend.without_sidecar.contains(&pod.name));
-        let new =
-            || Pod::new(pod.name.clone(), pod.address, injected.map_or(Condition::new(false), Condition::with_sidecar));
+        let new = || {
+            Pod::new(
+                pod.name.clone(),
+                pod.address,
+                pod.has_sidecar.map_or(Condition::new(false), Condition::with_sidecar),
+            )
+        };
         known.insert(destination.clone(), same.cloned().unwrap_or_else(new));
-        if pod.phase == PodPhase::Ready {
+        if pod.takes_requests() {
             listed.not_ready.remove(&destination);
             listed.ready.insert(destination);
         } else if !listed.ready.contains(&destination) {

@@ -2,8 +2,8 @@
 
 use crate::Activator;
 use crate::stats::report;
+use policy::internal::{ServiceView, Snapshot};
 use policy::revision::RevisionId;
-use policy::world::{PodPhase, RevisionView, Snapshot};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -57,7 +57,7 @@ pub(crate) async fn run(activator: Activator, world: watch::Receiver<Arc<Snapsho
 }
 
 /// Nothing shows that a pod is wanted.
-fn shows_no_reaction(view: &RevisionView) -> bool {
-    let made = view.pods.iter().any(|pod| pod.phase != PodPhase::Terminating);
-    !made && view.without_room == 0 && view.trouble.is_none()
+fn shows_no_reaction(view: &ServiceView) -> bool {
+    let made = view.pods.iter().any(|pod| !pod.is_leaving());
+    !made && view.over_limit == 0 && view.trouble.is_none()
 }

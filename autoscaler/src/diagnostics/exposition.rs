@@ -5,9 +5,9 @@ use super::signals::{SignalReport, SignalsReport};
 use crate::scaler::decider::Decider;
 use crate::stats::scrape::durations::Durations;
 use plumbing::telemetry::prometheus::{self, header, sample};
+use policy::internal::{Pod, ServiceView};
 use policy::revision::{Metric, RevisionId};
 use policy::signal::State;
-use policy::world::{PodPhase, RevisionView};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ const DURATION: &str = "kn_autoscaler_scrape_duration_seconds";
 /// text, which may be long, is made of it later.
 pub(crate) struct Row {
     id: RevisionId,
-    view: Arc<RevisionView>,
+    view: Arc<ServiceView>,
     desired: i32,
     excess: i32,
     panics: bool,
@@ -105,12 +105,12 @@ const FAMILIES: &[Family] = &[
     ("kn_revision_rps_panic_per_second", "Average over the panic window.", |d| of(d, Metric::Rps, Number::Panic)),
     ("kn_revision_rps_target_per_second", "Load that one pod should carry.", |d| of(d, Metric::Rps, Number::Target)),
     ("kn_revision_pods_requested", "Pods wanted.", |d| d.requested.map(f64::from)),
-    ("kn_revision_pods_count", "Ready pods.", |d| Some(pods(d, &[PodPhase::Ready]))),
+    ("kn_revision_pods_count", "Ready pods.", |d| Some(d.view.count(Pod::takes_requests).into())),
     ("kn_revision_pods_not_ready_count", "Pods that are not ready.", |d| {
-        Some(pods(d, &[PodPhase::Starting, PodPhase::Terminating]))
+        Some(d.view.count(|pod| !pod.takes_requests()).into())
     }),
-    ("kn_revision_pods_pending_count", "Starting pods.", |d| Some(pods(d, &[PodPhase::Starting]))),
-    ("kn_revision_pods_terminating_count", "Terminating pods.", |d| Some(pods(d, &[PodPhase::Terminating]))),
+    ("kn_revision_pods_pending_count", "Starting pods.", |d| Some(d.view.count(Pod::is_starting).into())),
+    ("kn_revision_pods_terminating_count", "Terminating pods.", |d| Some(d.view.count(Pod::is_leaving).into())),
 ];
 
 #[derive(Clone, Copy)]
@@ -184,10 +184,6 @@ fn of(row: &Row, metric: Metric, number: Number) -> Option<f64> {
         Number::Stable => row.averages.map(|(stable, _)| stable),
         Number::Panic => row.averages.map(|(_, panic)| panic),
     }
-}
-
-fn pods(row: &Row, phases: &[PodPhase]) -> f64 {
-    row.view.pods.iter().filter(|pod| phases.contains(&pod.phase)).count() as f64
 }
 
 fn labels(row: &Row, with_revision: bool) -> String {

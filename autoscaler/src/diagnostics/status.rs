@@ -7,7 +7,6 @@ use crate::scaler::history::Record;
 use policy::limit::{LimitKind, Step};
 use policy::moment::Moment;
 use policy::revision::{Metric, RevisionId};
-use policy::world::PodPhase;
 use serde::{Deserialize, Serialize};
 
 /// Decisions in a status; `why` has more.
@@ -128,7 +127,7 @@ pub(crate) fn of(id: &RevisionId, decider: &Decider, now: Moment, shown: usize) 
         panic: newest.map_or(0.0, |made| tidy(made.panic)),
         panic_window_seconds: spec.windows.panic.as_secs_f64(),
         excess_burst_capacity: decider.status.excess_burst_capacity,
-        no_room: view.without_room,
+        no_room: view.over_limit,
         trouble: view.trouble.as_ref().map(|trouble| trouble.text.to_string()),
         dropped_stats: decider.dropped_stats,
         decisions: decider
@@ -140,12 +139,8 @@ pub(crate) fn of(id: &RevisionId, decider: &Decider, now: Moment, shown: usize) 
     }
 }
 
-fn pod_status(pod: &policy::world::Pod, now: Moment) -> PodStatus {
-    let phase = match pod.phase {
-        PodPhase::Starting => "starting",
-        PodPhase::Ready => "ready",
-        PodPhase::Terminating => "terminating",
-    };
+fn pod_status(pod: &policy::internal::Pod, now: Moment) -> PodStatus {
+    let phase = pod.state.as_str();
     PodStatus {
         name: pod.name.to_string(),
         phase: phase.to_owned(),

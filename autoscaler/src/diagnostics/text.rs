@@ -1,6 +1,7 @@
 //! Phrases and layout shared by `status`, `why`, `explain` and the demo, so that all four use
 //! the same terms.
 
+use policy::internal::settings::{Setting, UTILIZATION};
 use policy::limit::LimitKind;
 use std::fmt::Write;
 
@@ -97,6 +98,13 @@ impl std::fmt::Display for Calculation<'_> {
         let mode = if self.in_panic { ", panic mode" } else { "" };
         write!(f, "{metric} {load:.2} over the {window} window / target {target} = {needed}{mode}")
     }
+}
+
+/// The name under which `why` shows a setting: Knative's, where it has one.
+pub(crate) fn knative_name(setting: &Setting) -> &'static str {
+    let of_annotation = setting.annotation.rsplit('/').next().unwrap_or_default();
+    let of_config = if *setting == UTILIZATION { "" } else { setting.config };
+    [of_config, of_annotation].into_iter().find(|name| !name.is_empty()).unwrap_or(setting.name)
 }
 
 #[cfg(test)]

@@ -1,52 +1,19 @@
 //! Serves KEDA's `ExternalScaler`, so that a ScaledObject can scale on a revision's requests.
 //!
-//! This file accepts connections, `service` has the methods, `query` reads a trigger's metadata and
+//! `server` accepts connections, `service` has the methods, `query` reads a trigger's metadata and
 //! `load` the revision's stats.
 
 mod load;
 mod query;
+pub(crate) mod server;
 mod service;
 mod tls;
 
+pub use crate::released::serve_keda as serve;
 pub use tls::{Tls, TlsFiles};
-
-use crate::Autoscaler;
-use hyper::server::conn::http2;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use hyper_util::service::TowerToHyperService;
-use plumbing::admission::quota::Quota;
-use plumbing::net::tls::client::Stream;
-use plumbing::runtime::shutdown::Shutdown;
-use policy::world::Snapshot;
-use service::Service;
-use std::io;
-use std::pin::pin;
-use std::sync::Arc;
-use std::time::Duration;
-use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
-use tokio_util::sync::CancellationToken;
-use tower::ServiceExt;
-use triggers::grpc::external_scaler_server::ExternalScalerServer;
 
 /// Open streams by default: two for each service that a cluster can have, and some to spare.
 pub const STREAMS_MAX: usize = 30_000;
-/// KEDA's operator uses one connection for all ScaledObjects with the same TLS settings.
-const CONNECTIONS_MAX: usize = 512;
-const CONNECTIONS_PER_PEER: usize = 256;
-/// Unary calls that a connection has room for when all streams are open.
-const CALLS_MAX: usize = 1024;
-const HEAD_BYTES_MAX: u32 = 16 << 10;
-/// A trigger's metadata may include certificates.
-const MESSAGE_BYTES_MAX: usize = 64 << 10;
-/// Time allowed for the handshakes and the first call.
-const FIRST_CALL_TIMEOUT: Duration = Duration::from_secs(10);
-/// Interval and timeout of HTTP/2 pings. KEDA sends none, so a dead one would keep its streams.
-const PING: Duration = Duration::from_secs(10);
-/// Time allowed for a connection to close once the drain has begun.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
-const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
 
 /// The server's settings.
 #[derive(Clone, Debug)]
@@ -55,75 +22,4 @@ pub struct Settings {
     pub tls: Option<Tls>,
     /// Open streams of all connections; further ones are refused.
     pub streams_max: usize,
-}
-
-/// Serves until `shutdown` drains. `autoscaler` must get the stats of all revisions in `world`.
-pub async fn serve(
-    listener: TcpListener,
-    autoscaler: Autoscaler,
-    world: watch::Receiver<Arc<Snapshot>>,
-    settings: Settings,
-    shutdown: Shutdown,
-) {
-    let service = Service::start(autoscaler, world, settings.streams_max, shutdown.clone());
-    let (all, peers) = (Quota::new(CONNECTIONS_MAX), Quota::new(CONNECTIONS_PER_PEER));
-    loop {
-        let accepted = tokio::select! {
-            accepted = listener.accept() => accepted,
-            () = shutdown.draining() => return,
-        };
-        let Ok((stream, peer)) = accepted else {
-            sleep(ACCEPT_PAUSE).await;
-            continue;
-        };
-        let Some(permits) = all.acquire(()).zip(peers.acquire(peer.ip())) else { continue };
-        let connection = Connection { service: service.clone(), settings: settings.clone(), called: <_>::default() };
-        let stop = shutdown.clone();
-        shutdown.spawn(async move {
-            tokio::select! {
-                served = connection.serve(stream, &stop) => if let Err(error) = served {
-                    tracing::debug!(%peer, %error, "a KEDA connection failed");
-                },
-                Err(_) = timeout(FIRST_CALL_TIMEOUT, connection.called.cancelled()) => {}
-                () = async { stop.draining().await; sleep(DRAIN_TIMEOUT).await } => {}
-            }
-            drop(permits);
-        });
-    }
-}
-
-struct Connection {
-    service: Service,
-    settings: Settings,
-    called: CancellationToken,
-}
-
-impl Connection {
-    async fn serve(&self, stream: TcpStream, shutdown: &Shutdown) -> io::Result<()> {
-        stream.set_nodelay(true)?;
-        let stream: Box<dyn Stream> = match &self.settings.tls {
-            Some(tls) => Box::new(tls.accept(stream).await?),
-            None => Box::new(stream),
-        };
-        let called = self.called.clone();
-        let server = ExternalScalerServer::new(self.service.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
-        let server = server.map_request(move |request: http::Request<hyper::body::Incoming>| {
-            called.cancel();
-            request
-        });
-        let calls = self.settings.streams_max.saturating_add(CALLS_MAX);
-        let connection = http2::Builder::new(TokioExecutor::new())
-            .timer(TokioTimer::new())
-            .keep_alive_interval(PING)
-            .keep_alive_timeout(PING)
-            .max_concurrent_streams(u32::try_from(calls).ok())
-            .max_header_list_size(HEAD_BYTES_MAX)
-            .serve_connection(TokioIo::new(stream), TowerToHyperService::new(server));
-        let mut connection = pin!(connection);
-        tokio::select! {
-            served = connection.as_mut() => return served.map_err(io::Error::other),
-            () = shutdown.draining() => connection.as_mut().graceful_shutdown(),
-        }
-        connection.await.map_err(io::Error::other)
-    }
 }

@@ -6,8 +6,8 @@ use crate::Autoscaler;
 use futures::stream::{self, BoxStream, StreamExt};
 use plumbing::runtime::clock;
 use plumbing::runtime::shutdown::Shutdown;
+use policy::internal::Snapshot;
 use policy::revision::{Metric, ScaleSpec};
-use policy::world::Snapshot;
 use proto::externalscaler::{
     GetMetricSpecResponse, GetMetricsRequest, GetMetricsResponse, IsActiveResponse, MetricSpec, MetricValue,
     ScaledObjectRef,

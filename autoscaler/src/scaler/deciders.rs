@@ -6,11 +6,11 @@
 use crate::scaler::decider::{Decider, Taken};
 use crate::scaler::history::History;
 use crate::scaler::history::room::Room;
-use policy::forecast::Beat;
+use policy::internal::Order;
+use policy::internal::forecast::Beat;
 use policy::moment::Moment;
 use policy::revision::RevisionId;
 use policy::signal::Signals;
-use policy::world::Order;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::time::Duration;
 

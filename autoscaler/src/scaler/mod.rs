@@ -8,11 +8,14 @@ pub(crate) mod deciders;
 pub(crate) mod early;
 pub(crate) mod history;
 mod pace;
+pub(crate) mod run;
 pub mod schedule;
 mod signals;
 pub mod state;
 #[cfg(test)]
 mod tests;
+
+pub use crate::released::{Links, run};
 
 use crate::diagnostics::record::tap::Tap;
 use crate::stats::forward::Owners;
@@ -23,19 +26,17 @@ use deciders::Deciders;
 use pace::Pace;
 pub use pace::Tick;
 use parking_lot::Mutex;
-use plumbing::runtime::clock;
-use plumbing::runtime::shutdown::Shutdown;
-use plumbing::telemetry::stats::StatSource;
 use policy::active::{Active, Activity, Idle};
 use policy::collect::Silence;
 use policy::compat::Compat;
+use policy::internal::{Order, Snapshot};
 use policy::moment::Moment;
 use policy::reconciler::{Reconciler, Takeover};
 use policy::revision::RevisionId;
 use policy::saved::{self, Saved};
 use policy::scrape::Outcome;
 use policy::stat::StatBatch;
-use policy::world::{Order, Path, Snapshot};
+use policy::world::Path;
 use schedule::Schedule;
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, Write};
@@ -48,9 +49,6 @@ const AFTER_REPORTS: Duration = Duration::from_millis(100);
 /// The tick offset when pods are scraped. An earlier decision would see the current second as idle,
 /// which would dominate a panic window of one or two seconds.
 pub const AFTER_ANSWERS: Duration = Duration::from_millis(500);
-
-/// Revisions evaluated before yielding to stats and pokes.
-const SLICE: usize = 256;
 
 /// Revisions copied per lock acquisition.
 const COPY_BATCH: usize = 16;
@@ -89,16 +87,6 @@ impl Default for Config {
     }
 }
 
-/// An autoscaler's input and output channels.
-pub struct Links {
-    /// What the platform knows.
-    pub world: watch::Receiver<Arc<Snapshot>>,
-    /// Where its orders go.
-    pub orders: mpsc::Sender<Order>,
-    /// Stats of sidecars and activators.
-    pub stats: StatSource,
-}
-
 /// An autoscaler. Clones share it.
 #[derive(Clone)]
 pub struct Autoscaler {
@@ -114,6 +102,7 @@ pub struct Autoscaler {
     /// Serializes `why` queries.
     pub(crate) asking: Arc<Mutex<()>>,
     some_are_due: Arc<Notify>,
+    pub(crate) released: Arc<crate::released::Inputs>,
 }
 
 impl Autoscaler {
@@ -130,6 +119,7 @@ impl Autoscaler {
             tap: Arc::default(),
             asking: Arc::default(),
             some_are_due: Arc::default(),
+            released: Arc::default(),
         }
     }
 
@@ -249,7 +239,7 @@ impl Autoscaler {
     ///
     /// [`run`] calls this method and the following ones; a simulation calls them with its own
     /// clock.
-    pub fn follow(&self, snapshot: &Snapshot, now: Moment) {
+    pub(crate) fn apply(&self, snapshot: &Snapshot, now: Moment) {
         let owners = self.owners.as_ref().map(|owners| owners.borrow().clone());
         let is_here = |id: &RevisionId| owners.as_ref().is_none_or(|owners| owners.are_here(id));
         let mut deciders = self.deciders.lock();
@@ -304,7 +294,7 @@ impl Autoscaler {
     }
 
     /// Records stats, and returns the orders that pokes among them caused.
-    pub fn ingest(&self, batch: &StatBatch, now: Moment) -> Vec<Order> {
+    pub(crate) fn record_stats(&self, batch: &StatBatch, now: Moment) -> Vec<Order> {
         let mut deciders = self.deciders.lock();
         let mut orders = Vec::new();
         for (id, stat) in &batch.stats {
@@ -329,7 +319,7 @@ impl Autoscaler {
         taken
     }
 
-    /// Like [`Autoscaler::ingest`], for rows that cache their decider's position.
+    /// Like [`Autoscaler::record_stats`], for rows that cache their decider's position.
     pub(crate) fn ingest_rows(&self, at: Moment, rows: &mut [Row], now: Moment) -> Vec<Order> {
         let mut deciders = self.deciders.lock();
         let mut orders = Vec::new();
@@ -361,10 +351,11 @@ impl Autoscaler {
     }
 
     /// Sends urgent orders. If the channel is full, the revision is evaluated again later.
-    pub(crate) fn give(&self, orders: Vec<Order>, to: &mpsc::Sender<Order>) {
+    pub(crate) fn give(&self, orders: Vec<Order>, to: &mpsc::Sender<impl From<Order>>) {
         for order in orders {
-            if let Err(error) = to.try_send(order) {
-                let (mpsc::error::TrySendError::Full(order) | mpsc::error::TrySendError::Closed(order)) = error;
+            if let Ok(permit) = to.try_reserve() {
+                permit.send(order.into());
+            } else {
                 self.deciders.lock().again(&order.revision);
                 self.some_are_due.notify_one();
             }
@@ -372,7 +363,7 @@ impl Autoscaler {
     }
 
     /// Evaluates up to `most` due revisions.
-    pub fn decide(&self, most: usize, now: Moment, mut give: impl FnMut(Order)) {
+    pub(crate) fn evaluate_due(&self, most: usize, now: Moment, mut give: impl FnMut(Order)) {
         let began = Instant::now();
         let mut deciders = self.deciders.lock();
         deciders.goes_on(now);
@@ -395,61 +386,5 @@ impl Autoscaler {
         if over {
             pace.end();
         }
-    }
-}
-
-/// Decides until `shutdown` stops.
-pub async fn run(autoscaler: Autoscaler, links: Links, shutdown: Shutdown) {
-    decision_loop(&autoscaler, links, shutdown).await;
-    autoscaler.end_recordings();
-}
-
-async fn decision_loop(autoscaler: &Autoscaler, links: Links, shutdown: Shutdown) {
-    let Links { mut world, orders, mut stats } = links;
-    let mut owners = autoscaler.owners.clone();
-    let mut ticks = clock::ticks(autoscaler.config.tick, autoscaler.config.after_reports);
-    let slice = SLICE.min(orders.max_capacity());
-    world.mark_changed();
-    loop {
-        tokio::select! {
-            changed = world.changed() => {
-                if changed.is_err() {
-                    return;
-                }
-                let snapshot = world.borrow_and_update().clone();
-                autoscaler.follow(&snapshot, clock::now());
-            }
-            () = changed(&mut owners) => {
-                let snapshot = world.borrow().clone();
-                autoscaler.follow(&snapshot, clock::now());
-            }
-            batch = stats.next() => {
-                let Some(batch) = batch else { return };
-                autoscaler.give(autoscaler.ingest(&batch, clock::now()), &orders);
-            }
-            () = autoscaler.some_are_due.notified() => {}
-            _ = ticks.tick() => autoscaler.tick(),
-            // Evaluate only when the platform can accept the orders. Stats are recorded regardless.
-            permits = orders.reserve_many(slice), if autoscaler.are_due() => {
-                let Ok(mut permits) = permits else { return };
-                autoscaler.decide(slice, clock::now(), |order| {
-                    if let Some(permit) = permits.next() {
-                        permit.send(order);
-                    }
-                });
-            }
-            () = shutdown.stopping() => return,
-        }
-    }
-}
-
-/// Ready once a bucket has another owner.
-async fn changed(owners: &mut Option<watch::Receiver<Arc<Owners>>>) {
-    let changed = match owners {
-        Some(owners) => owners.changed().await.is_ok(),
-        None => false,
-    };
-    if !changed {
-        std::future::pending::<()>().await;
     }
 }

@@ -3,11 +3,12 @@
 use super::*;
 use policy::active::{Active, Activity, Idle};
 use policy::decider::Status;
+use policy::internal::{Pod, PodState, ServiceSpec, ServiceView};
 use policy::reconciler::Takeover;
-use policy::revision::{Aggregation, Bounds, NO_LIMIT, RevisionSpec, ScaleSpec, Timeouts, WindowSpec};
+use policy::revision::{RevisionId, ScaleSpec};
 use policy::scrape::ScrapeError;
 use policy::stat::Stat;
-use policy::world::{Network, Path, Pod, PodPhase, RevisionView};
+use policy::world::Path;
 
 struct Recorder {
     takeover: Takeover,
@@ -36,54 +37,21 @@ fn id() -> RevisionId {
 
 /// Takes over a revision with Knative's defaults, whose silence counts as no load.
 fn take_over(compat: Compat, active: Active, replicas: u32, ready: u32) -> (Autoscaler, Arc<Recorder>) {
-    let (scale, zero) = (ScaleSpec::KNATIVE, Duration::ZERO);
-    let spec = RevisionSpec {
-        service: "shop".into(),
-        configuration: "shop".into(),
-        container_concurrency: 0,
-        timeouts: Timeouts { total: NO_LIMIT, response_start: None, idle: None, upgrade: None },
-        scale,
-        windows: WindowSpec {
-            stable: scale.stable_window,
-            panic: Duration::from_secs(6),
-            aggregation: Aggregation::Linear,
-        },
-        bounds: Bounds {
-            min_scale: 0,
-            max_scale: 0,
-            scale_to_zero: true,
-            grace: zero,
-            retention: zero,
-            progress_deadline: NO_LIMIT,
-        },
-    };
-    let pod = |number| Pod {
-        name: format!("shop-{number}").into(),
-        address: ([127, 0, 0, 1], 1).into(),
-        phase: PodPhase::Ready,
-        since: at(-600),
-        start_took: None,
-    };
-    let view = RevisionView {
-        spec: Arc::new(spec),
-        pods: (0..ready).map(pod).collect(),
-        path: Path::Activator,
-        path_since: at(-600),
-        trouble: None,
-        without_room: 0,
-        network: Network::default(),
-    };
+    let mut spec = ServiceSpec { scale: ScaleSpec::KNATIVE, ..ServiceSpec::named("shop") };
+    spec.bounds.grace = Duration::ZERO;
+    let pod = |number| Pod::new(format!("shop-{number}").into(), ([127, 0, 0, 1], 1).into(), PodState::Ready, at(-600));
+    let view = ServiceView { pods: (0..ready).map(pod).collect(), ..ServiceView::new(Arc::new(spec), at(-600)) };
     let takeover = Takeover { activity: Activity::restore(active, at(-600), true), path: Path::Activator, replicas };
     let recorder = Arc::new(Recorder { takeover, desired: Mutex::default() });
     let config = Config { compat, silence: Silence::Idle, ..Config::default() };
     let autoscaler = Autoscaler::new(config).with_reconciler(recorder.clone());
-    autoscaler.follow(&Snapshot { revisions: [(id(), Arc::new(view))].into(), ..Snapshot::default() }, at(0));
+    autoscaler.apply(&Snapshot { revisions: [(id(), Arc::new(view))].into(), ..Snapshot::default() }, at(0));
     (autoscaler, recorder)
 }
 
 fn tick(autoscaler: &Autoscaler, now: Moment) {
     autoscaler.tick();
-    autoscaler.decide(usize::MAX, now, |order| panic!("a reconciler gets no orders: {order:?}"));
+    autoscaler.evaluate_due(usize::MAX, now, |order| panic!("a reconciler gets no orders: {order:?}"));
 }
 
 #[test]
@@ -113,7 +81,7 @@ fn a_burst_at_zero_needs_no_tick_unless_strict() {
                 proxied_request_count: 0.0,
             };
             let batch = StatBatch { at: at(1), stats: vec![(id(), stat)], poke: false };
-            assert_eq!(autoscaler.ingest(&batch, at(1)), []);
+            assert_eq!(autoscaler.record_stats(&batch, at(1)), []);
         }
         assert_eq!(*recorder.desired.lock(), Some(expected), "{compat:?}");
     }

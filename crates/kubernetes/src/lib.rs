@@ -4,7 +4,7 @@
 //! | --- | --- | --- |
 //! | the `ScaledService` resource | [`api`] | |
 //! | watched objects | [`cluster`] | both |
-//! | snapshots of them | [`snapshots`] | both |
+//! | snapshots of them | `publish` | both |
 //! | routes from Ingress and the Gateway API | [`ingress`] | both |
 //! | service account tokens | [`auth`] | both |
 //! | readiness announced by sidecars | [`announce`] | activator |
@@ -22,9 +22,14 @@ pub mod controller;
 pub mod forward;
 pub mod ingress;
 pub mod inject;
+#[doc(hidden)]
+pub mod internal;
 pub mod knative;
 pub mod names;
+mod publish;
+mod released;
 mod server;
 pub mod signals;
-pub mod snapshots;
 mod view;
+
+pub use released::snapshots;

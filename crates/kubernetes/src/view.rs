@@ -5,8 +5,9 @@ use crate::cluster::pod::PodInfo;
 use crate::cluster::scaled::Scaled;
 use k8s_openapi::jiff::Timestamp;
 use policy::duration;
+use policy::internal::{OwnPort, Pod, PodState, ServiceView};
 use policy::moment::Moment;
-use policy::world::{Frontend, Network, Path, Pod, PodPhase, RevisionView, Trouble, TroubleKind};
+use policy::world::{Network, Path, Trouble, TroubleKind};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -54,26 +55,15 @@ pub(crate) struct Inputs<'a> {
 }
 
 impl Inputs<'_> {
-    /// A worker's has port 0, and is not shown to activators.
-    pub(crate) fn frontend(&self) -> Frontend {
-        let route = self.scaled.route();
-        let without_sidecar = self.pods.iter().filter(|pod| pod.sidecar.is_none() && !pod.terminating);
-        Frontend {
-            uid: self.scaled.uid.clone(),
-            port: route.map_or(0, |route| route.activator_port),
-            wait_limit: self.scaled.settings.wait,
-            protocol: route.and_then(|route| api::protocol(&route.port)),
-            without_sidecar: without_sidecar.map(|pod| pod.name.name.clone()).collect(),
-        }
-    }
-
-    pub(crate) fn view(&self, previous: Option<&RevisionView>, now: Moment) -> RevisionView {
+    pub(crate) fn view(&self, previous: Option<&ServiceView>, now: Moment) -> ServiceView {
         let mut spec = self.scaled.settings.revision.clone();
         // A new autoscaler has no stats yet. An initial scale makes it keep the
         // pods that it finds for a whole window, and not take them for idle.
         let running = i32::from(self.pods.iter().any(|pod| !pod.terminating));
         spec.scale.initial_scale = previous.map_or(running, |previous| previous.spec.scale.initial_scale);
-        let is_worker = self.scaled.route().is_none();
+        let route = self.scaled.route();
+        spec.protocol = route.and_then(|route| api::protocol(&route.port));
+        let is_worker = route.is_none();
         let path =
             if is_worker || self.scaled.path == Some(RequestPath::Activator) { Path::Activator } else { Path::Direct };
         let trouble = self.trouble.as_ref().map(|(kind, text)| {
@@ -81,34 +71,36 @@ impl Inputs<'_> {
             Trouble { kind: *kind, text: text.as_str().into(), since: same.map_or(now, |known| known.since) }
         });
         let activators = self.activators.iter().filter_map(|pod| Some(pod.ips.first()?.to_string().into())).collect();
-        RevisionView {
+        ServiceView {
             spec: previous.map(|view| view.spec.clone()).filter(|old| **old == spec).unwrap_or_else(|| Arc::new(spec)),
             pods: self.pods.iter().map(|pod| self.pod(pod, previous, now)).collect(),
             path,
             path_since: previous.filter(|previous| previous.path == path).map_or(now, |previous| previous.path_since),
             trouble,
-            without_room: 0,
+            over_limit: 0,
             network: Network { activators, ..Network::default() },
+            port: Some(OwnPort { uid: self.scaled.uid.clone(), number: route.map_or(0, |route| route.activator_port) }),
         }
     }
 
-    fn pod(&self, pod: &PodInfo, previous: Option<&RevisionView>, now: Moment) -> Pod {
+    fn pod(&self, pod: &PodInfo, previous: Option<&ServiceView>, now: Moment) -> Pod {
         let early = pod.may_serve_early();
         let announced = (self.announced)(pod).filter(|ip| early && (pod.ips.is_empty() || pod.ips.contains(ip)));
         let ip = pod.ips.first().copied().or(announced);
         let route = self.scaled.route();
         let address = ip.zip(route.and_then(|route| pod.serving_port(&route.port.target_port))).map(SocketAddr::from);
-        let (phase, address) = match address {
-            _ if pod.terminating => (PodPhase::Terminating, address.unwrap_or(NO_ADDRESS)),
-            _ if route.is_none() && pod.ready => (PodPhase::Ready, NO_ADDRESS),
-            Some(address) if pod.ready || announced.is_some() => (PodPhase::Ready, address),
+        let (state, address) = match address {
+            _ if pod.terminating => (PodState::Terminating, address.unwrap_or(NO_ADDRESS)),
+            _ if route.is_none() && pod.ready => (PodState::Ready, NO_ADDRESS),
+            Some(address) if pod.ready || announced.is_some() => (PodState::Ready, address),
             // Activators probe a starting pod that has an address.
-            Some(address) if early => (PodPhase::Starting, address),
-            _ => (PodPhase::Starting, NO_ADDRESS),
+            Some(address) if early => (PodState::Starting, address),
+            _ => (PodState::Starting, NO_ADDRESS),
         };
         let name = pod.name.name.clone();
-        let same = previous.and_then(|view| view.pods.iter().find(|known| known.name == name && known.phase == phase));
-        Pod { name, address, phase, since: same.map_or(now, |known| known.since), start_took: None }
+        let same = previous.and_then(|view| view.pods.iter().find(|known| known.name == name && known.state == state));
+        let since = same.map_or(now, |known| known.since);
+        Pod { has_sidecar: Some(pod.sidecar.is_some()), ..Pod::new(name, address, state, since) }
     }
 }
 

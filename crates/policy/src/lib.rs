@@ -9,6 +9,8 @@
 mod admission;
 mod discovery;
 pub mod hpa;
+#[doc(hidden)]
+pub mod internal;
 mod load;
 mod model;
 mod released;
@@ -21,9 +23,9 @@ pub use admission::{admit, eject, list, pick, wake};
 pub use discovery::{backends, endpoints, mesh, names, probing};
 pub use load::{collect, reporters, scrape, timeline, window};
 pub use model::{compat, duration, moment, percent, revision, stat, world};
-pub use scaling::{active, decider, evaluate, forecast, limit, overload, reconciler, saved, scale, steady, zero};
+#[doc(hidden)]
+pub use released::judge;
+pub use released::{evaluate, forecast};
+pub use scaling::{active, decider, limit, overload, reconciler, saved, scale, steady, zero};
 pub use sharding::{assign, forward, own, subset};
 pub use sidecar::{drain, probe};
-
-#[doc(hidden)]
-pub use released::*;

@@ -4,10 +4,11 @@ use crate::load::{Profile, Unit};
 use crate::model::{STEPS, Simulation};
 use crate::report::Report;
 use crate::scenario::document::Document;
-use crate::scenario::{Scenario, scaling, values};
+use crate::scenario::{Setup, scaling, values};
 use crate::text::{self, quote};
 use input::printable;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 const SCENARIO_MIB_MAX: u64 = 1;
 const RUNS_MAX: usize = 64;
@@ -99,8 +100,8 @@ impl Plan {
         let mut report = Report::new(&self.name, longest, self.profile.notes.clone());
         let mut steps: u64 = 0;
         for (label, document) in &self.runs {
-            let scenario = self.scenario(document)?;
-            let mut simulation = Simulation::new(&scenario);
+            let scenario = Arc::new(self.scenario(document)?);
+            let mut simulation = Simulation::of(scenario.clone());
             while simulation.step() {
                 steps += 1;
                 if steps.is_multiple_of(PROGRESS_EVERY * STEPS) {
@@ -112,9 +113,9 @@ impl Plan {
         Ok(report)
     }
 
-    fn scenario(&self, document: &Document) -> Result<Scenario, String> {
+    fn scenario(&self, document: &Document) -> Result<Setup, String> {
         let own = self.load_varies.then(|| self.source.read(document)).transpose()?;
-        Scenario::read(document, own.as_ref().unwrap_or(&self.profile))
+        Setup::read(document, own.as_ref().unwrap_or(&self.profile))
     }
 }
 

@@ -1,6 +1,7 @@
 //! Tracks the pods during the demo, from the platform's snapshots.
 
-use policy::world::{Path, PodPhase, Snapshot};
+use policy::internal::Snapshot;
+use policy::world::Path;
 use std::time::{Duration, Instant};
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -20,7 +21,7 @@ pub(crate) struct PodHistory {
 impl PodHistory {
     pub(crate) fn observe(&mut self, snapshot: &Snapshot, now: Instant) {
         let pods = || snapshot.revisions.values().flat_map(|view| &view.pods);
-        self.peak = self.peak.max(pods().filter(|pod| pod.phase == PodPhase::Ready).count());
+        self.peak = self.peak.max(pods().filter(|pod| pod.takes_requests()).count());
         self.first_start = self.first_start.or_else(|| pods().find_map(|pod| pod.start_took));
         self.zero_since = if pods().next().is_none() { self.zero_since.or(Some(now)) } else { None };
         let direct = snapshot.revisions.values().any(|view| view.path == Path::Direct);
@@ -32,38 +33,27 @@ impl PodHistory {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use policy::internal::{Pod, PodState, ServiceView};
     use policy::moment::Moment;
-    use policy::world::{Network, Pod, RevisionView};
     use std::sync::Arc;
 
-    fn snapshot(phases: &[PodPhase], path: Path) -> Snapshot {
+    fn snapshot(phases: &[PodState], path: Path) -> Snapshot {
         let service = crate::demo::settings().unwrap().services.remove(0);
-        let pod = |phase: &PodPhase| Pod {
-            name: "pod".into(),
-            address: ([127, 0, 0, 1], 0).into(),
-            phase: *phase,
-            since: Moment::MIN,
-            start_took: (*phase != PodPhase::Starting).then_some(Duration::from_millis(157)),
+        let pod = |phase: &PodState| Pod {
+            start_took: (*phase != PodState::Starting).then_some(Duration::from_millis(157)),
+            ..Pod::new("pod".into(), ([127, 0, 0, 1], 0).into(), *phase, Moment::MIN)
         };
-        let pods = phases.iter().map(pod).collect();
-        let view = RevisionView {
-            spec: service.spec,
-            pods,
-            path,
-            path_since: Moment::MIN,
-            trouble: None,
-            without_room: 0,
-            network: Network::default(),
-        };
+        let view =
+            ServiceView { pods: phases.iter().map(pod).collect(), path, ..ServiceView::new(service.spec, Moment::MIN) };
         Snapshot { revisions: [(service.revision, Arc::new(view))].into(), ..Snapshot::default() }
     }
 
     #[test]
     fn the_peak_counts_ready_pods_and_zero_counts_all() {
-        use PodPhase::{Ready, Starting, Terminating};
+        use PodState::{Ready, Starting, Terminating};
         let begin = Instant::now();
         let mut history = PodHistory::default();
-        let steps: [(&[PodPhase], Path, bool); 6] = [
+        let steps: [(&[PodState], Path, bool); 6] = [
             (&[], Path::Activator, true),
             (&[Ready, Starting], Path::Activator, false),
             (&[Ready, Ready], Path::Direct, false),

@@ -5,12 +5,12 @@ use super::overview::Overview;
 use activator::Activator;
 use autoscaler::Autoscaler;
 use parking_lot::Mutex;
-use platform::process::Control;
+use platform::internal::process::Control;
 use plumbing::runtime::clock;
 use plumbing::telemetry::stats::StatSink;
+use policy::internal::{ServiceView, Snapshot};
 use policy::revision::RevisionId;
 use policy::stat::{Stat, StatBatch};
-use policy::world::{RevisionView, Snapshot};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -93,7 +93,7 @@ impl Actions {
             tasks.spawn(async move {
                 match action {
                     Action::Restart => this.pods.restart(&id).await,
-                    _ if this.pods.service(&id).is_some_and(|(_, extras)| extras.worker) => {
+                    _ if this.pods.app(&id).is_some_and(|app| app.worker) => {
                         Err("it is a worker, which only its triggers scale".into())
                     }
                     Action::Wake => this.wake(&id).await,
@@ -108,8 +108,8 @@ impl Actions {
     /// report no decision until their retention period has passed.
     pub(crate) fn begin_asleep(&self, revisions: &[RevisionId]) {
         let (snapshot, now) = (self.world.borrow().clone(), clock::now());
-        self.autoscaler.follow(&snapshot, now);
-        for (id, (service, _)) in revisions.iter().filter_map(|id| Some((id, self.pods.service(id)?))) {
+        autoscaler::internal::apply(&self.autoscaler, &snapshot, now);
+        for (id, service) in revisions.iter().filter_map(|id| Some((id, self.pods.app(id)?))) {
             if service.initial == 0 && !service.spec.bounds.retention.is_zero() {
                 self.autoscaler.reset(id, now);
             }
@@ -118,19 +118,19 @@ impl Actions {
 
     /// Waits until `--max-pods` keeps one of these revisions from having any pod.
     async fn blocked(&self, revisions: &[RevisionId]) -> bool {
-        let is_blocked = |view: &Arc<RevisionView>| view.pods.is_empty() && view.without_room > 0;
+        let is_blocked = |view: &Arc<ServiceView>| view.pods.is_empty() && view.over_limit > 0;
         let any = |world: &Arc<Snapshot>| revisions.iter().filter_map(|id| world.revisions.get(id)).any(is_blocked);
         self.world.clone().wait_for(any).await.is_ok()
     }
 
-    fn view(&self, id: &RevisionId) -> Result<Arc<RevisionView>, String> {
+    fn view(&self, id: &RevisionId) -> Result<Arc<ServiceView>, String> {
         self.world.borrow().revisions.get(id).cloned().ok_or_else(|| format!("the revision {} was removed", id.name))
     }
 
     /// Reports a little load until a pod is ready, so that the autoscaler keeps the pod as after a request.
     async fn wake(&self, id: &RevisionId) -> Result<(), String> {
         let mut world = self.world.clone();
-        let is_settled = |view: &Arc<RevisionView>| view.trouble.is_some() || view.ready_pods().next().is_some();
+        let is_settled = |view: &Arc<ServiceView>| view.trouble.is_some() || view.ready_pods().next().is_some();
         loop {
             self.poke(id);
             match timeout(POKE_EVERY, world.wait_for(|world| world.revisions.get(id).is_none_or(is_settled))).await {

@@ -1,5 +1,6 @@
 //! The flags that `run` and `up` share.
 
+use super::setting_flags::SettingFlags;
 use crate::cli::duration;
 use clap::{Args, ValueEnum};
 use plumbing::client::AppProtocol;
@@ -36,19 +37,12 @@ pub(crate) struct InstanceFlags {
     /// Timeout of one readiness probe
     #[arg(long, alias = "probe-timeout", value_name = "DURATION", default_value = "10s", value_parser = duration, help_heading = "Pods")]
     pub(crate) readiness_timeout: Duration,
-    /// Replace a pod that takes longer than this to start, or stays unready for this long
-    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration, help_heading = "Pods")]
-    pub(crate) start_timeout: Duration,
-    /// Time between SIGTERM and SIGKILL when stopping a pod
-    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = duration, help_heading = "Pods")]
-    pub(crate) stop_timeout: Duration,
+    #[command(flatten)]
+    pub(crate) settings: SettingFlags<true>,
     /// Time for requests to finish when zeroscale shuts down
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = duration, help_heading = "Pods")]
     pub(crate) shutdown_timeout: Duration,
 
-    /// Maximum time that a request is held waiting for a pod
-    #[arg(long, value_name = "DURATION", default_value = "300s", value_parser = duration, help_heading = "Requests")]
-    pub(crate) wait_limit: Duration,
     /// Maximum held requests per service
     #[arg(long, value_name = "N", default_value_t = 10_000, help_heading = "Requests")]
     pub(crate) held_max: usize,

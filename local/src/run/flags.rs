@@ -1,11 +1,10 @@
 //! The flags of `run` that describe its one service.
 
-use crate::cli::duration;
 use crate::instance::flags::InstanceFlags;
+use crate::instance::setting_flags::SettingFlags;
 use clap::{Args, ValueEnum};
 use std::ffi::OsString;
 use std::path::PathBuf;
-use std::time::Duration;
 
 pub(crate) const NOTES: &str = "\
 Durations are written as 300ms, 60s, 1m30s or 1.5h.
@@ -18,21 +17,16 @@ Example: zeroscale run --container-concurrency 10 -- ./server --port {port}";
 pub(super) const MEMORY_MIN: i64 = 1_000_000_000;
 
 #[derive(Debug, Args)]
+#[command(mut_arg("retention", |flag| flag.conflicts_with("sleep_after")))]
 pub(crate) struct RunFlags {
     /// Name of the service [default: the command's base name]
     #[arg(long, value_name = "NAME")]
     pub(crate) name: Option<String>,
 
-    /// Maximum concurrent requests per pod; 0 = no limit
-    #[arg(long, value_name = "N", default_value_t = 0, help_heading = "Scaling")]
-    pub(crate) container_concurrency: u32,
     /// Load that one pod can handle; for cpu and memory, a percentage of the request or an amount such as 500m or 200Mi
     /// [default: the container concurrency, else 100; 200 for rps; 80% for cpu]
     #[arg(long, value_name = "N", value_parser = target, help_heading = "Scaling")]
     pub(crate) target: Option<Target>,
-    /// Percentage of a concurrency or rps --target to aim for
-    #[arg(long, value_name = "PERCENT", value_parser = policy::percent::parse, default_value_t = 70.0, help_heading = "Scaling")]
-    pub(crate) target_utilization_percentage: f64,
     /// Metric to scale on
     #[arg(long, value_enum, ignore_case = true, default_value_t = MetricFlag::Concurrency, help_heading = "Scaling")]
     pub(crate) metric: MetricFlag,
@@ -45,38 +39,8 @@ pub(crate) struct RunFlags {
     /// Memory that counts as 100% of a pod, such as 512Mi
     #[arg(long, value_name = "BYTES", value_parser = memory, help_heading = "Scaling")]
     pub(crate) memory_request: Option<i64>,
-    /// Minimum number of pods [default: 0]
-    #[arg(long, value_name = "N", help_heading = "Scaling")]
-    pub(crate) min_scale: Option<u32>,
-    /// Maximum number of pods, including terminating ones; 0 = no limit [default: 10; 1 with --app-port]
-    #[arg(long, value_name = "N", help_heading = "Scaling")]
-    #[arg(default_value_if("app_port", clap::builder::ArgPredicate::IsPresent, "1"))]
-    pub(crate) max_scale: Option<u32>,
-    /// Minimum number of pods while the service has load [default: 1]
-    #[arg(long, value_name = "N", help_heading = "Scaling")]
-    pub(crate) activation_scale: Option<u32>,
-    /// Stable window: the period over which load is averaged (6s to 1h) [default: 60s, or a shorter --sleep-after]
-    #[arg(long, value_name = "DURATION", value_parser = duration, help_heading = "Scaling")]
-    pub(crate) window: Option<Duration>,
-    /// Length of the panic window, as a percentage of the stable window
-    #[arg(long, value_name = "PERCENT", value_parser = policy::percent::parse, default_value_t = 10.0, help_heading = "Scaling")]
-    pub(crate) panic_window_percentage: f64,
-    /// Enter panic mode when the panic window needs this percentage of the ready pods
-    #[arg(long, value_name = "PERCENT", value_parser = policy::percent::parse, default_value_t = 200.0, help_heading = "Scaling")]
-    pub(crate) panic_threshold_percentage: f64,
-    /// How long load must stay lower before scaling down
-    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = duration, help_heading = "Scaling")]
-    pub(crate) scale_down_delay: Duration,
-    /// Spare capacity required before requests bypass the activator's queue; 0 = always bypass, -1 = never
-    #[arg(long, value_name = "N", default_value_t = 211.0, allow_negative_numbers = true, help_heading = "Scaling")]
-    pub(crate) target_burst_capacity: f64,
-    /// Delay between becoming idle and stopping the last pod
-    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = duration, help_heading = "Scaling")]
-    pub(crate) grace: Duration,
-    /// Minimum time to keep the last pod after the load stops
-    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = duration, help_heading = "Scaling")]
-    #[arg(conflicts_with = "sleep_after")]
-    pub(crate) retention: Duration,
+    #[command(flatten)]
+    pub(crate) settings: SettingFlags<false>,
 
     /// The command serves no HTTP, like a queue consumer: no port is opened, and a pod is ready once started
     #[arg(long, conflicts_with_all = ["app_port", "readiness_path"], help_heading = "Pods")]
@@ -87,19 +51,6 @@ pub(crate) struct RunFlags {
     /// A pod is ready when a GET of this path returns 200 to 399 [default: when its port accepts connections]
     #[arg(long, value_name = "PATH", help_heading = "Pods")]
     pub(crate) readiness_path: Option<String>,
-
-    /// Request timeout, counted from when the request reaches a pod
-    #[arg(long, value_name = "DURATION", default_value = "300s", value_parser = duration, help_heading = "Requests")]
-    pub(crate) timeout: Duration,
-    /// Timeout for the first byte of a response [default: off]
-    #[arg(long, value_name = "DURATION", value_parser = duration, help_heading = "Requests")]
-    pub(crate) response_start_timeout: Option<Duration>,
-    /// Timeout for a pause within a response [default: off]
-    #[arg(long, value_name = "DURATION", value_parser = duration, help_heading = "Requests")]
-    pub(crate) idle_timeout: Option<Duration>,
-    /// Maximum lifetime of a WebSocket or other upgraded connection; 0 = no limit [default: --timeout]
-    #[arg(long, value_name = "DURATION", value_parser = duration, help_heading = "Requests")]
-    pub(crate) upgrade_timeout: Option<Duration>,
 
     #[command(flatten)]
     pub(crate) instance: InstanceFlags,

@@ -6,6 +6,7 @@ use crate::instance::on_runtime;
 use crate::signals::file::{self, Bounds, File};
 use crate::signals::{CPU_PERCENT, Signals, mebibytes};
 use policy::hpa::{Quantities, Resource, ResourceTarget};
+use policy::internal::settings::MIN_SCALE;
 use policy::signal::Requests;
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,7 +41,13 @@ pub(super) fn from_flags(flags: &RunFlags, name: &str) -> Result<(Option<Signals
     if flags.worker {
         signals.spec.requests = Requests::Never;
         if signals.spec.triggers.is_empty() {
-            let min = flags.min_scale.or(bounds.min).unwrap_or(signals.spec.resources.len().min(1) as u32);
+            let min = flags
+                .settings
+                .0
+                .get(&MIN_SCALE)
+                .map(|pods| pods.0 as u32)
+                .or(bounds.min)
+                .unwrap_or(signals.spec.resources.len().min(1) as u32);
             if min == 0 {
                 return Err(
                     "--worker: nothing would wake it; add --triggers with an event source, or --min-scale".into()

@@ -6,12 +6,12 @@ mod yaml;
 
 use crate::assemble::Components;
 use autoscaler::Autoscaler;
-use platform::process::Control;
+use platform::internal::process::Control;
 use plumbing::runtime::clock;
 use policy::hpa::{Quantities, Resource, ResourceTarget};
+use policy::internal::Snapshot;
 use policy::revision::RevisionId;
 use policy::signal::{Requests, ResourceSpec, SignalSpec};
-use policy::world::Snapshot;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;

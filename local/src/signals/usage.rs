@@ -1,13 +1,15 @@
 //! Measures the CPU and memory usage of each pod's process tree through /proc, as metrics-server does
 //! for a cluster.
 
-use platform::process::{Control, PodProcess};
+use platform::internal::process::Control;
+use platform::process::PodProcess;
 use plumbing::runtime::clock;
 use policy::hpa::{self, Container, ContainerKind, ContainerUsage, Phase, PodMetrics, Quantities, Readiness};
+use policy::internal::{Pod, Snapshot};
 use policy::moment::Moment;
 use policy::revision::RevisionId;
 use policy::signal::{Reading, Usage};
-use policy::world::{Pod, PodName, PodPhase, Snapshot};
+use policy::world::PodName;
 use procfs::WithCurrentSystemInfo;
 use procfs::process::Process;
 use std::collections::{BTreeMap, VecDeque};
@@ -65,10 +67,10 @@ impl Sampler {
     fn describe(&self, pod: &Pod) -> hpa::Pod {
         hpa::Pod {
             name: pod.name.clone(),
-            phase: if pod.phase == PodPhase::Starting { Phase::Pending } else { Phase::Running },
-            deleting: pod.phase == PodPhase::Terminating,
+            phase: if pod.is_starting() { Phase::Pending } else { Phase::Running },
+            deleting: pod.is_leaving(),
             started: Some(pod.since - pod.start_took.unwrap_or_default()),
-            ready: Some(Readiness { status: Some(pod.phase == PodPhase::Ready), since: pod.since }),
+            ready: Some(Readiness { status: Some(pod.takes_requests()), since: pod.since }),
             containers: vec![Container { name: CONTAINER.into(), kind: ContainerKind::App, requests: self.requests }],
             requests: Quantities::default(),
         }

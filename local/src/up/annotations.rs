@@ -2,6 +2,7 @@
 
 use super::yaml::Field;
 use knative::annotations::{Annotations, keys};
+use policy::internal::settings::{self, Setting};
 use routes::ServiceRules;
 
 pub(super) const LOCAL_COMMAND: &str = "zeroscale.dev/local-command";
@@ -15,6 +16,11 @@ const OURS: [&str; 7] = [LOCAL_COMMAND, SLEEP_AFTER, PORT, HOSTS, STATIC_RESPONS
 
 const AUTOSCALING: &str = "autoscaling.knative.dev/";
 
+/// The settings that Knative has no annotation or field for.
+pub(super) fn own_settings() -> impl Iterator<Item = &'static Setting> {
+    settings::ALL.iter().copied().filter(|setting| setting.annotation.starts_with("zeroscale.dev/"))
+}
+
 /// Both places. Ours may be in either, and the template's wins.
 pub(super) struct Own<'a> {
     service: Field<'a>,
@@ -25,9 +31,10 @@ impl<'a> Own<'a> {
     /// Reports misspelled and misplaced annotations, which would otherwise do nothing.
     pub(super) fn new(service: Field<'a>, template: Field<'a>) -> Own<'a> {
         let scaling = || keys::ALL.iter().flat_map(|key| [Some(key.name), key.old]).flatten();
+        let ours = || OURS.into_iter().chain(own_settings().map(|setting| setting.annotation));
         for (key, field) in service.entries().chain(template.entries()) {
-            if key.starts_with("zeroscale.dev/") && !OURS.contains(&key) {
-                field.unknown(key, OURS.into_iter());
+            if key.starts_with("zeroscale.dev/") && !ours().any(|known| known == key) {
+                field.unknown(key, ours());
             } else if key.starts_with(AUTOSCALING) && !scaling().any(|known| known == key) {
                 field.unknown(key, scaling());
             }
@@ -46,7 +53,8 @@ impl<'a> Own<'a> {
     /// Those whose change makes a new revision.
     pub(super) fn of_revision(&self) -> Annotations {
         let others = self.template.entries().filter(|(key, _)| !OURS.contains(key));
-        let all = others.chain([(SLEEP_AFTER, self.get(SLEEP_AFTER))]);
+        let ours = own_settings().map(|setting| setting.annotation).chain([SLEEP_AFTER]);
+        let all = others.chain(ours.map(|key| (key, self.get(key))));
         all.filter_map(|(key, field)| Some((key.to_owned(), field.text()?.trim().to_owned()))).collect()
     }
 

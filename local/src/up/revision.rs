@@ -1,51 +1,67 @@
 //! Turns a template into what the process platform and the autoscaler need.
 
-use super::annotations::SLEEP_AFTER;
+use super::annotations::{SLEEP_AFTER, own_settings};
 use super::template::Template;
 use crate::instance::flags::{CompatFlag, InstanceFlags, idle_time};
 use crate::settings::sleep_after;
 use crate::signals::{self, Signals};
 use knative::annotations::{self, Reachability, Wish, class, keys, metric};
 use knative::config::AutoscalerConfig;
-use platform::process::{Extras, Probing, Readiness, Service};
+use platform::internal::process::App;
+use platform::process::{Probing, Readiness};
 use policy::compat::Compat;
 use policy::hpa::{Quantities, Resource, ResourceTarget};
-use policy::revision::{RevisionId, RevisionSpec, Timeouts};
+use policy::internal::ServiceSpec;
+use policy::internal::settings::{self, Given, Platform};
+use policy::revision::RevisionId;
 use policy::world::Protocol;
-use std::sync::Arc;
 use std::time::Duration;
 
-/// Knative's default for `timeoutSeconds`.
-const TIMEOUT: Duration = Duration::from_secs(300);
-
 /// The flags that apply where a template is silent.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Defaults {
     compat: Compat,
     max_pods: u32,
     sleep_after: Option<Duration>,
-    start_timeout: Duration,
-    stop_timeout: Duration,
     readiness_timeout: Duration,
+    settings: Given,
 }
 
 impl Defaults {
     pub(super) fn new(flags: &InstanceFlags) -> Defaults {
-        let InstanceFlags { max_pods, sleep_after, start_timeout, stop_timeout, readiness_timeout, .. } = *flags;
+        let InstanceFlags { max_pods, sleep_after, readiness_timeout, .. } = *flags;
         let compat = if flags.compat == CompatFlag::Strict { Compat::Strict } else { Compat::Better };
-        Defaults { compat, max_pods, sleep_after, start_timeout, stop_timeout, readiness_timeout }
+        Defaults { compat, max_pods, sleep_after, readiness_timeout, settings: flags.settings.0.clone() }
     }
 }
 
-/// Knative's defaults, except for those that `run` changes too.
+/// Knative's configuration with the defaults of `run`.
 fn config() -> AutoscalerConfig {
+    let ServiceSpec { scale, bounds, .. } = Given::default().resolve("", Platform::Local).0;
     AutoscalerConfig {
         allow_zero_initial_scale: true,
-        initial_scale: 0,
-        max_scale: 10,
-        scale_to_zero_grace_period: Duration::ZERO,
+        initial_scale: scale.initial_scale,
+        max_scale: bounds.max_scale,
+        scale_to_zero_grace_period: bounds.grace,
         ..AutoscalerConfig::default()
     }
+}
+
+/// The settings that are not Knative's annotations.
+fn given(template: &Template, defaults: &Defaults) -> Given {
+    let mut given = defaults.settings.clone();
+    let fields = [
+        (&settings::CONCURRENCY, template.concurrency),
+        (&settings::TIMEOUT, template.timeout),
+        (&settings::RESPONSE_START_TIMEOUT, template.response_start_timeout),
+        (&settings::IDLE_TIMEOUT, template.idle_timeout),
+    ];
+    fields.into_iter().filter(|(_, value)| *value > 0).for_each(|(setting, value)| given.set(setting, value));
+    template.stop_timeout.into_iter().for_each(|seconds| given.set(&settings::STOP_TIMEOUT, seconds));
+    for setting in own_settings() {
+        template.annotations.get(setting.annotation).into_iter().for_each(|text| given.read(setting, text));
+    }
+    given
 }
 
 pub(super) fn id(revision: &str) -> RevisionId {
@@ -83,14 +99,14 @@ fn resource(template: &Template) -> Option<(Resource, Option<ResourceTarget>)> {
 }
 
 /// What samples its CPU or memory usage, if it scales on that.
-pub(super) fn signals(template: &Template, spec: &RevisionSpec) -> Option<Signals> {
+pub(super) fn signals(template: &Template, spec: &ServiceSpec) -> Option<Signals> {
     let (resource, target) = resource(template)?;
     let mut signals = Signals::new(Quantities { cpu: template.millicores, memory: None }, spec.windows.stable);
     signals.scale_on(resource, target?);
     Some(signals)
 }
 
-fn spec(service: &str, template: &Template, defaults: &Defaults, error: &mut dyn FnMut(&str, String)) -> RevisionSpec {
+fn spec(service: &str, template: &Template, defaults: &Defaults, error: &mut dyn FnMut(&str, String)) -> ServiceSpec {
     let (mut annotations, limit, resource) = (template.annotations.clone(), template.concurrency, resource(template));
     if resource.is_some() {
         // It is not a number of requests.
@@ -98,18 +114,13 @@ fn spec(service: &str, template: &Template, defaults: &Defaults, error: &mut dyn
     }
     let annotations = &annotations;
     let wish = Wish { annotations, container_concurrency: limit, reachability: Reachability::Reachable };
-    let resolved = annotations::resolve(&wish, &config(), defaults.start_timeout, defaults.compat);
-    let total = seconds(template.timeout).unwrap_or(TIMEOUT);
-    let (response_start, idle) = (seconds(template.response_start_timeout), seconds(template.idle_timeout));
-    let mut spec = RevisionSpec {
-        service: service.into(),
-        configuration: service.into(),
-        container_concurrency: limit,
-        timeouts: Timeouts { total, response_start, idle, upgrade: Some(total) },
-        scale: resolved.scale,
-        windows: resolved.windows,
-        bounds: resolved.bounds,
-    };
+    let (mut spec, problems) = given(template, defaults).resolve(service, Platform::Local);
+    for problem in problems.iter().filter(|problem| annotations.contains_key(problem.setting.annotation)) {
+        error(problem.setting.annotation, problem.message(|bound| bound.annotation.to_owned()));
+    }
+    let resolved = annotations::resolve(&wish, &config(), spec.bounds.progress_deadline, defaults.compat);
+    (spec.scale, spec.windows, spec.bounds) = (resolved.scale, resolved.windows, resolved.bounds);
+    spec.protocol = template.h2c.map(|h2c| if h2c { Protocol::H2c } else { Protocol::Http1 });
     match (resolved.class.as_str(), resource) {
         (class::KPA | class::HPA, Some(_)) if defaults.compat == Compat::Strict => {
             error(keys::METRIC.name, "--compat strict scales on requests only".into());
@@ -152,31 +163,23 @@ fn spec(service: &str, template: &Template, defaults: &Defaults, error: &mut dyn
 }
 
 /// For a template that has passed [`check`].
-pub(super) fn resolve(service: &str, revision: &str, template: &Template, defaults: &Defaults) -> (Service, Extras) {
+pub(super) fn resolve(service: &str, revision: &str, template: &Template, defaults: &Defaults) -> App {
     let spec = spec(service, template, defaults, &mut |_, _| {});
     let (probe, usual) = (&template.probe, Probing::default());
-    let mut extras = Extras::default();
-    extras.expand = true;
-    extras.protocol = template.h2c.map(|h2c| if h2c { Protocol::H2c } else { Protocol::Http1 });
-    extras.probe_headers =
-        probe.headers.iter().filter_map(|(name, value)| name.parse().ok().zip(value.parse().ok())).collect();
-    extras.probing = Some(Probing {
-        attempt: seconds(probe.timeout).unwrap_or(defaults.readiness_timeout),
-        period: seconds(probe.period).unwrap_or(usual.period),
-        failures: if probe.failures == 0 { usual.failures } else { probe.failures },
-    });
-    let service = Service {
-        revision: id(revision),
-        command: template.command.iter().map(Into::into).collect(),
+    let headers = probe.headers.iter().filter_map(|(name, value)| name.parse().ok().zip(value.parse().ok()));
+    App {
         cwd: Some(template.directory.clone()),
         env: template.env.iter().map(|(name, value)| (name.into(), value.into())).collect(),
+        expand: true,
         readiness: probe.path.clone().map_or(Readiness::Tcp, Readiness::Http),
-        start_timeout: spec.bounds.progress_deadline,
-        stop_timeout: template.stop_timeout.map_or(defaults.stop_timeout, |time| Duration::from_secs(time.into())),
-        initial: spec.bounds.min_scale.max(spec.scale.initial_scale).unsigned_abs(),
-        spec: Arc::new(spec),
-    };
-    (service, extras)
+        probing: Probing {
+            attempt: seconds(probe.timeout).unwrap_or(defaults.readiness_timeout),
+            period: seconds(probe.period).unwrap_or(usual.period),
+            failures: if probe.failures == 0 { usual.failures } else { probe.failures },
+        },
+        probe_headers: headers.collect(),
+        ..App::new(id(revision), spec, template.command.iter().map(Into::into).collect())
+    }
 }
 
 fn seconds(count: u32) -> Option<Duration> {

@@ -150,14 +150,14 @@ impl Rollout {
         for (name, shares) in traffic {
             for Share { revision, .. } in shares.iter().filter(|share| self.running.insert(share.revision.clone())) {
                 let Some(template) = ledger.template(name, revision) else { continue };
-                let (service, extras) = revision::resolve(name, revision, template, &self.defaults);
+                let service = revision::resolve(name, revision, template, &self.defaults);
                 if let Some(signals) = revision::signals(template, &service.spec) {
                     self.samplers.insert(revision.clone(), signals.start(service.revision.clone(), self.links.clone()));
                 }
-                added.push((service, extras));
+                added.push(service);
             }
         }
-        let ids: Vec<_> = added.iter().map(|(service, _)| service.revision.clone()).collect();
+        let ids: Vec<_> = added.iter().map(|service| service.revision.clone()).collect();
         // This fails only during the shutdown.
         let _ = self.actions.pods.update(added, Vec::new()).await;
         self.actions.begin_asleep(&ids);

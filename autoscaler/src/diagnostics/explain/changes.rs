@@ -1,10 +1,11 @@
 //! Setting overrides for a replay (`explain --set` and `--mode`).
 
 use super::signals::{self, SignalChanges};
+use crate::diagnostics::text::knative_name;
 use policy::compat::Compat;
 use policy::duration;
-use policy::revision::{Metric, RevisionSpec, WindowSpec};
-use policy::world::RevisionView;
+use policy::internal::ServiceView;
+use policy::internal::settings::{self, Given, TARGET, UTILIZATION, Value};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,36 +15,12 @@ use std::time::Duration;
 pub struct Changes {
     /// The mode; `None` = as recorded.
     pub compat: Option<Compat>,
-    set: Vec<Set>,
+    given: Given,
+    target: Option<Value>,
     pub(super) signals: SignalChanges,
 }
 
-/// One setting of every revision.
-#[derive(Clone, Copy, Debug, PartialEq)]
-enum Set {
-    Target(f64),
-    Total(f64),
-    Utilization(f64),
-    ContainerConcurrency(u32),
-    Metric(Metric),
-    StableWindow(Duration),
-    PanicWindow(f64),
-    PanicThreshold(f64),
-    MaxScaleUpRate(f64),
-    MaxScaleDownRate(f64),
-    ScaleDownDelay(Duration),
-    TargetBurstCapacity(f64),
-    InitialScale(i32),
-    ActivationScale(i32),
-    MinScale(i32),
-    MaxScale(i32),
-    ScaleToZero(bool),
-    Grace(Duration),
-    Retention(Duration),
-    ProgressDeadline(Duration),
-}
-
-/// The names of the request load's settings, for help and messages.
+/// The names that release 0.1 accepted. All still are.
 pub const KEYS: [&str; 19] = [
     "target",
     "total",
@@ -78,121 +55,43 @@ impl Changes {
         if self.signals.set(key.trim(), value.trim()).map_err(|why| format!("{key}: {why}"))? {
             return Ok(());
         }
-        self.set.push(Set::parse(key.trim(), value.trim()).map_err(|why| format!("{key}: {why}"))?);
-        // An explicit value wins over one derived from another setting, in any order.
-        self.set.sort_by_key(|set| match set {
-            Set::Total(_) => 1,
-            Set::Utilization(_) => 2,
-            Set::Target(_) => 3,
-            _ => 0,
-        });
+        self.set_service(key.trim(), value.trim()).map_err(|why| format!("{key}: {why}"))
+    }
+
+    fn set_service(&mut self, key: &str, text: &str) -> Result<(), String> {
+        let name = if key == "total" { TARGET.name } else { key };
+        let settings = || settings::ALL.iter().copied().filter(|setting| setting.decides);
+        let Some(setting) = settings().find(|setting| setting.name == name || knative_name(setting) == name) else {
+            let names = Vec::from_iter(settings().map(knative_name));
+            return Err(format!("unknown setting; expected one of total, {}, {}", names.join(", "), signals::KEYS));
+        };
+        let mut one = Given::default();
+        one.read(setting, text);
+        if let Some(problem) = one.check().iter().find(|problem| !problem.is_tolerated) {
+            return Err(problem.message(|bound| bound.name.to_owned()));
+        }
+        match key {
+            "target" => self.target = one.get(setting),
+            _ => self.given.extend(&one),
+        }
         Ok(())
     }
 
     /// True when the settings are those of the recording.
     pub fn is_none(&self) -> bool {
-        self.set.is_empty() && self.signals == SignalChanges::default()
+        self.target.is_none() && self.given == Given::default() && self.signals == SignalChanges::default()
     }
 
-    pub(super) fn view(&self, seen: &RevisionView) -> Arc<RevisionView> {
-        let mut view = seen.clone();
-        if !self.set.is_empty() {
-            let spec = Arc::make_mut(&mut view.spec);
-            self.set.iter().for_each(|set| set.put_into(spec));
+    pub(super) fn view(&self, seen: &ServiceView) -> Arc<ServiceView> {
+        let mut spec = settings::change(&seen.spec, &self.given);
+        // Here `total` is the capacity alone, and `target` the load to aim for after the utilization.
+        if self.given.get(&TARGET).is_some() && self.given.get(&UTILIZATION).is_none() {
+            spec.scale.target = seen.spec.scale.target;
         }
-        Arc::new(view)
+        spec.scale.target = self.target.map_or(spec.scale.target, |target| target.0);
+        let is_changed = self.target.is_some() || self.given != Given::default();
+        Arc::new(ServiceView { spec: if is_changed { spec.into() } else { seen.spec.clone() }, ..seen.clone() })
     }
-}
-
-impl Set {
-    fn parse(key: &str, value: &str) -> Result<Set, String> {
-        let scale = || number::<i32>(value, 0..=i32::MAX);
-        let rate = || number(value, 1.0 + f64::EPSILON..=1e9);
-        let percent = |bounds| number::<f64>(value.trim_end_matches('%'), bounds);
-        let span = |bounds| span(value, bounds);
-        Ok(match key {
-            "target" => Set::Target(number(value, 0.01..=1e9)?),
-            "total" => Set::Total(number(value, 0.01..=1e9)?),
-            "target-utilization-percentage" => Set::Utilization(percent(1.0..=100.0)? / 100.0),
-            "container-concurrency" => Set::ContainerConcurrency(number(value, 0..=u32::MAX)?),
-            "metric" => Set::Metric(match value.to_ascii_lowercase().as_str() {
-                "concurrency" => Metric::Concurrency,
-                "rps" => Metric::Rps,
-                _ => return Err(format!("`{value}` is neither concurrency nor rps")),
-            }),
-            "stable-window" | "window" => Set::StableWindow(span(Duration::from_secs(6)..=HOUR)?),
-            "panic-window-percentage" => Set::PanicWindow(percent(1.0..=100.0)?),
-            "panic-threshold-percentage" => Set::PanicThreshold(percent(110.0..=1000.0)? / 100.0),
-            "max-scale-up-rate" => Set::MaxScaleUpRate(rate()?),
-            "max-scale-down-rate" => Set::MaxScaleDownRate(rate()?),
-            "scale-down-delay" => Set::ScaleDownDelay(span(Duration::ZERO..=HOUR)?),
-            "target-burst-capacity" if value == "-1" => Set::TargetBurstCapacity(-1.0),
-            "target-burst-capacity" => Set::TargetBurstCapacity(number(value, 0.0..=1e9)?),
-            "initial-scale" => Set::InitialScale(scale()?),
-            "activation-scale" => Set::ActivationScale(scale()?),
-            "min-scale" => Set::MinScale(scale()?),
-            "max-scale" => Set::MaxScale(scale()?),
-            "enable-scale-to-zero" => {
-                Set::ScaleToZero(value.parse().map_err(|_| format!("`{value}` is neither true nor false"))?)
-            }
-            "scale-to-zero-grace-period" | "grace" => Set::Grace(span(Duration::ZERO..=HOUR)?),
-            "scale-to-zero-pod-retention-period" | "retention" => Set::Retention(span(Duration::ZERO..=HOUR)?),
-            "progress-deadline" => Set::ProgressDeadline(span(Duration::from_secs(1)..=24 * HOUR)?),
-            _ => {
-                return Err(format!(
-                    "unknown setting; expected one of {}, target-utilization-percentage, {}",
-                    KEYS.join(", "),
-                    signals::KEYS
-                ));
-            }
-        })
-    }
-
-    fn put_into(self, spec: &mut RevisionSpec) {
-        let RevisionSpec { scale, windows, bounds, .. } = spec;
-        match self {
-            Set::Target(target) => scale.target = target,
-            Set::Total(total) => scale.total = total,
-            Set::Utilization(share) => scale.target = scale.total * share,
-            Set::ContainerConcurrency(limit) => retarget(spec, spec.scale.metric, limit),
-            Set::Metric(metric) => retarget(spec, metric, spec.container_concurrency),
-            Set::StableWindow(window) => {
-                // The panic window keeps its share.
-                let share = windows.panic.as_secs_f64() / windows.stable.as_secs_f64() * 100.0;
-                windows.panic = WindowSpec::panic_of(window, share);
-                (windows.stable, scale.stable_window) = (window, window);
-            }
-            Set::PanicWindow(share) => windows.panic = WindowSpec::panic_of(windows.stable, share),
-            Set::PanicThreshold(ratio) => scale.panic_threshold = ratio,
-            Set::MaxScaleUpRate(rate) => scale.max_scale_up_rate = rate,
-            Set::MaxScaleDownRate(rate) => scale.max_scale_down_rate = rate,
-            Set::ScaleDownDelay(delay) => scale.scale_down_delay = delay,
-            Set::TargetBurstCapacity(capacity) => scale.target_burst_capacity = capacity,
-            Set::InitialScale(pods) => scale.initial_scale = pods,
-            Set::ActivationScale(pods) => scale.activation_scale = pods,
-            Set::MinScale(pods) => bounds.min_scale = pods,
-            Set::MaxScale(pods) => bounds.max_scale = pods,
-            Set::ScaleToZero(on) => bounds.scale_to_zero = on,
-            Set::Grace(grace) => bounds.grace = grace,
-            Set::Retention(retention) => bounds.retention = retention,
-            Set::ProgressDeadline(deadline) => bounds.progress_deadline = deadline,
-        }
-    }
-}
-
-/// Sets the metric and the limit, and derives the target from them as a real run
-/// would. A recorded capacity other than the default counts as set explicitly.
-fn retarget(spec: &mut RevisionSpec, metric: Metric, limit: u32) {
-    let scale = &mut spec.scale;
-    let total = match scale.total {
-        total if total == scale.metric.default_total(spec.container_concurrency) => metric.default_total(limit),
-        total if metric == Metric::Concurrency && limit > 0 => total.min(limit.into()),
-        total => total,
-    };
-    if total != scale.total {
-        scale.target = scale.target * total / scale.total;
-    }
-    (scale.total, scale.metric, spec.container_concurrency) = (total, metric, limit);
 }
 
 pub(super) fn number<N>(text: &str, bounds: RangeInclusive<N>) -> Result<N, String>

@@ -14,10 +14,10 @@ use crate::diagnostics::record::line::{Begun, FORMAT, Got, Head, Heard, Line};
 use crate::diagnostics::record::signal::RecordedSpec;
 use crate::scaler::decider::{Decider, Input};
 use changes::Changes;
+use policy::internal::ServiceView;
 use policy::moment::Moment;
 use policy::revision::{Metric, RevisionId};
 use policy::signal::{ResourceSpec, SignalSpec};
-use policy::world::RevisionView;
 use serde::Serialize;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -41,7 +41,7 @@ pub struct Replay {
 struct ReplayedRevision {
     decider: Decider,
     /// As recorded, without the changes.
-    seen: RevisionView,
+    seen: ServiceView,
 }
 
 /// The result of replaying one line.

@@ -3,7 +3,7 @@
 use super::number::Number;
 use crate::diagnostics::signals::SignalsReport;
 use crate::scaler::decider::Evaluated;
-use policy::evaluate::Evaluation;
+use policy::internal::evaluate::Evaluation;
 use policy::limit::Steps;
 use policy::scale::Decision;
 use policy::world::Path;

@@ -8,9 +8,9 @@ use super::{Ask, RECORDINGS_MAX, Refused};
 use crate::Config;
 use crate::scaler::decider::{Decider, Input, Taken};
 use parking_lot::Mutex;
+use policy::internal::ServiceView;
 use policy::moment::Moment;
 use policy::revision::RevisionId;
-use policy::world::RevisionView;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -119,7 +119,7 @@ impl Tap {
 }
 
 impl Recorder {
-    fn wants(&self, view: &RevisionView, id: &RevisionId) -> bool {
+    fn wants(&self, view: &ServiceView, id: &RevisionId) -> bool {
         let is_it = |name: &String| {
             *name == *view.spec.service || *name == *id.name || name.split_once('/') == Some((&id.namespace, &id.name))
         };

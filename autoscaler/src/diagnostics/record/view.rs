@@ -1,9 +1,10 @@
 //! The recorded form of a revision's platform state: the fields that decisions read, as deltas.
 
 use super::number::Number;
+use policy::internal::{Pod, PodState, ServiceSpec, ServiceView};
 use policy::moment::Moment;
-use policy::revision::{Aggregation, Bounds, Metric, NO_LIMIT, RevisionSpec, ScaleSpec, Timeouts, WindowSpec};
-use policy::world::{Network, Path, Pod, PodPhase, RevisionView};
+use policy::revision::{Aggregation, Bounds, Metric, ScaleSpec, WindowSpec};
+use policy::world::Path;
 use serde::{Deserialize, Serialize};
 use std::collections::{HashMap, HashSet};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -94,7 +95,7 @@ struct PathSeen {
 }
 
 impl View {
-    pub(crate) fn whole(view: &RevisionView) -> View {
+    pub(crate) fn whole(view: &ServiceView) -> View {
         View {
             spec: Some(Spec::of(&view.spec)),
             gone: Vec::new(),
@@ -104,7 +105,7 @@ impl View {
     }
 
     /// What has changed.
-    pub(crate) fn change(old: &RevisionView, new: &RevisionView) -> View {
+    pub(crate) fn change(old: &ServiceView, new: &ServiceView) -> View {
         let (spec, path) = (Spec::of(&new.spec), PathSeen::of(new));
         let (gone, pods) = pods_changed(old, new);
         View {
@@ -116,8 +117,8 @@ impl View {
     }
 
     /// The view after the change.
-    pub(crate) fn after(self, old: &RevisionView) -> RevisionView {
-        let mut view = RevisionView { pods: self.pods_after(&old.pods), ..old.clone() };
+    pub(crate) fn after(self, old: &ServiceView) -> ServiceView {
+        let mut view = ServiceView { pods: self.pods_after(&old.pods), ..old.clone() };
         if let Some(spec) = self.spec {
             view.spec = Arc::new(spec.spec());
         }
@@ -131,19 +132,11 @@ impl View {
     ///
     /// # Errors
     /// The name of what is missing.
-    pub(crate) fn view(self) -> Result<RevisionView, String> {
+    pub(crate) fn view(self) -> Result<ServiceView, String> {
         let pods = self.pods_after(&[]);
         let spec = self.spec.ok_or("`spec` is missing in `view`")?;
         let path = self.path.ok_or("`path` is missing in `view`")?;
-        let mut view = RevisionView {
-            spec: Arc::new(spec.spec()),
-            pods,
-            path: Path::Activator,
-            path_since: Moment::default(),
-            trouble: None,
-            without_room: 0,
-            network: Network::default(),
-        };
+        let mut view = ServiceView { pods, ..ServiceView::new(Arc::new(spec.spec()), Moment::default()) };
         path.put_into(&mut view);
         Ok(view)
     }
@@ -165,7 +158,7 @@ impl View {
 
 /// Names of those that are gone, and those that are new or changed. Where the
 /// rest has another order, all are.
-fn pods_changed(old: &RevisionView, new: &RevisionView) -> (Vec<Arc<str>>, Vec<PodSeen>) {
+fn pods_changed(old: &ServiceView, new: &ServiceView) -> (Vec<Arc<str>>, Vec<PodSeen>) {
     let before: HashMap<&Arc<str>, &Pod> = old.pods.iter().map(|pod| (&pod.name, pod)).collect();
     let there: HashSet<&Arc<str>> = new.pods.iter().map(|pod| &pod.name).collect();
     let stay = old.pods.iter().map(|pod| &pod.name).filter(|name| there.contains(name));
@@ -179,8 +172,8 @@ fn pods_changed(old: &RevisionView, new: &RevisionView) -> (Vec<Arc<str>>, Vec<P
 }
 
 impl Spec {
-    fn of(spec: &RevisionSpec) -> Spec {
-        let RevisionSpec { service, configuration, container_concurrency, timeouts: _, scale, windows, bounds } = spec;
+    fn of(spec: &ServiceSpec) -> Spec {
+        let ServiceSpec { service, configuration, container_concurrency, scale, windows, bounds, .. } = spec;
         Spec {
             service: service.clone(),
             configuration: configuration.clone(),
@@ -212,13 +205,11 @@ impl Spec {
         }
     }
 
-    fn spec(self) -> RevisionSpec {
-        RevisionSpec {
+    fn spec(self) -> ServiceSpec {
+        ServiceSpec {
             service: self.service,
             configuration: self.configuration,
             container_concurrency: self.container_concurrency,
-            // No decision looks at them.
-            timeouts: Timeouts { total: NO_LIMIT, response_start: None, idle: None, upgrade: None },
             scale: ScaleSpec {
                 metric: match self.metric {
                     Measure::Concurrency => Metric::Concurrency,
@@ -250,6 +241,8 @@ impl Spec {
                 retention: self.retention.into(),
                 progress_deadline: self.progress_deadline.into(),
             },
+            // No decision reads the other settings.
+            ..ServiceSpec::named("")
         }
     }
 }
@@ -270,10 +263,10 @@ impl PodSeen {
     fn of(pod: &Pod) -> PodSeen {
         PodSeen {
             name: pod.name.clone(),
-            phase: match pod.phase {
-                PodPhase::Starting => Phase::Starting,
-                PodPhase::Ready => Phase::Ready,
-                PodPhase::Terminating => Phase::Terminating,
+            phase: match pod.state {
+                PodState::Starting => Phase::Starting,
+                PodState::Ready => Phase::Ready,
+                PodState::Terminating => Phase::Terminating,
             },
             since: pod.since.unix_nanos(),
             start_took: pod.start_took.map(Nanos::from),
@@ -281,27 +274,24 @@ impl PodSeen {
     }
 
     fn pod(&self) -> Pod {
-        Pod {
-            name: self.name.clone(),
-            // Nobody is to be found by a recording.
-            address: SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)),
-            phase: match self.phase {
-                Phase::Starting => PodPhase::Starting,
-                Phase::Ready => PodPhase::Ready,
-                Phase::Terminating => PodPhase::Terminating,
-            },
-            since: Moment::from_unix_nanos(self.since),
-            start_took: self.start_took.map(Duration::from),
-        }
+        let state = match self.phase {
+            Phase::Starting => PodState::Starting,
+            Phase::Ready => PodState::Ready,
+            Phase::Terminating => PodState::Terminating,
+        };
+        // A recording holds no addresses.
+        let address = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
+        let pod = Pod::new(self.name.clone(), address, state, Moment::from_unix_nanos(self.since));
+        Pod { start_took: self.start_took.map(Duration::from), ..pod }
     }
 }
 
 impl PathSeen {
-    fn of(view: &RevisionView) -> PathSeen {
+    fn of(view: &ServiceView) -> PathSeen {
         PathSeen { direct: view.path == Path::Direct, since: view.path_since.unix_nanos() }
     }
 
-    fn put_into(self, view: &mut RevisionView) {
+    fn put_into(self, view: &mut ServiceView) {
         view.path = if self.direct { Path::Direct } else { Path::Activator };
         view.path_since = Moment::from_unix_nanos(self.since);
     }
@@ -311,22 +301,22 @@ impl PathSeen {
 mod tests {
     use super::*;
 
-    fn pod(name: &str, phase: PodPhase) -> Pod {
+    fn pod(name: &str, phase: PodState) -> Pod {
         PodSeen { name: name.into(), phase: Phase::Ready, since: 5, start_took: None }.pod().with(phase)
     }
 
     trait With {
-        fn with(self, phase: PodPhase) -> Pod;
+        fn with(self, phase: PodState) -> Pod;
     }
 
     impl With for Pod {
-        fn with(mut self, phase: PodPhase) -> Pod {
-            self.phase = phase;
+        fn with(mut self, phase: PodState) -> Pod {
+            self.state = phase;
             self
         }
     }
 
-    fn view(pods: Vec<Pod>) -> RevisionView {
+    fn view(pods: Vec<Pod>) -> ServiceView {
         let second = Nanos(1_000_000_000);
         let spec = Spec {
             service: "shop".into(),
@@ -366,8 +356,8 @@ mod tests {
 
     #[test]
     fn every_change_leads_from_the_old_view_to_the_new_one() {
-        use PodPhase::{Ready, Starting, Terminating};
-        let lists: [&[(&str, PodPhase)]; 7] = [
+        use PodState::{Ready, Starting, Terminating};
+        let lists: [&[(&str, PodState)]; 7] = [
             &[],
             &[("a", Starting)],
             &[("a", Ready), ("b", Starting)],

@@ -13,14 +13,15 @@ use policy::active::Active;
 use policy::collect::Collection;
 use policy::compat::Compat;
 use policy::decider::Status;
-use policy::forecast::{self, Beat, Course, Edge, When, forecast};
+use policy::internal::ServiceView;
+use policy::internal::forecast::{self, Beat, Course, Edge, When, forecast};
 use policy::limit::LimitKind;
 use policy::moment::Moment;
 use policy::overload::Overload;
 use policy::revision::RevisionId;
 use policy::scale::Memory;
 use policy::signal::{Rule, SignalSpec};
-use policy::world::{Path, PodPhase, RevisionView};
+use policy::world::Path;
 use policy::zero::ZeroState;
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,7 +35,7 @@ const DOWN_AFTER_TICKS: u32 = 3;
 #[derive(Clone, Debug)]
 pub(crate) struct Inquiry {
     pub(crate) id: RevisionId,
-    pub(crate) view: Arc<RevisionView>,
+    pub(crate) view: Arc<ServiceView>,
     pub(crate) compat: Compat,
     pub(crate) collection: Collection,
     pub(crate) overload: Overload,
@@ -144,8 +145,8 @@ impl Inquiry {
             panic_pods: since.map(|_| self.memory.max_panic_pods()),
             ready: ready(view),
             starting: starting(view),
-            terminating: count(view.pods.iter().filter(|pod| pod.phase == PodPhase::Terminating)),
-            no_room: view.without_room,
+            terminating: count(view.pods.iter().filter(|pod| pod.is_leaving())),
+            no_room: view.over_limit,
             trouble: view.trouble.as_ref().map(|trouble| trouble.text.to_string()),
             activity: match activity.active() {
                 Active::Starting(_) => "starting",

@@ -1,10 +1,11 @@
 //! Describes each limit and names the setting behind it.
 
 use super::Setting;
-use knative::annotations::keys;
+use crate::diagnostics::text::knative_name;
 use policy::hpa::{Policy, PolicyKind, Select, Settings};
+use policy::internal::ServiceSpec;
+use policy::internal::settings as table;
 use policy::limit::LimitKind;
-use policy::revision::RevisionSpec;
 use policy::signal::{Rule, SignalSpec};
 use std::time::Duration;
 
@@ -33,109 +34,45 @@ pub(super) fn what(limit: LimitKind) -> &'static str {
     }
 }
 
-/// Where a setting can be changed: its annotation, `config-autoscaler` key, `zeroscale run` flag, and key
-/// under `scale` in a snapshot file. Empty if there is none.
-struct Places {
-    annotation: &'static str,
-    config: &'static str,
-    flag: &'static str,
-    file: &'static str,
+fn fixed(name: &str, value: &str, place: &str) -> Setting {
+    Setting { name: name.to_owned(), value: value.to_owned(), places: vec![place.to_owned()] }
 }
 
-const NONE: Places = Places { annotation: "", config: "", flag: "", file: "" };
-
-fn setting(name: &str, value: String, places: &Places) -> Setting {
-    let Places { annotation, config, flag, file } = *places;
-    let all = [("annotation ", annotation), ("config-autoscaler ", config), ("", flag), ("scale.", file)];
-    let places = all.iter().filter(|(_, place)| !place.is_empty()).map(|(kind, place)| format!("{kind}{place}"));
-    Setting { name: name.to_owned(), value, places: places.collect() }
-}
-
-/// The setting behind a limit.
-pub(super) fn of(limit: LimitKind, spec: &RevisionSpec) -> Option<Setting> {
-    let (scale, bounds) = (&spec.scale, &spec.bounds);
-    let found = match limit {
-        LimitKind::RateUp => {
-            let places = Places { config: "max-scale-up-rate", ..NONE };
-            setting("max-scale-up-rate", scale.max_scale_up_rate.to_string(), &places)
-        }
-        LimitKind::RateDown => {
-            let places = Places { config: "max-scale-down-rate", ..NONE };
-            setting("max-scale-down-rate", scale.max_scale_down_rate.to_string(), &places)
-        }
-        LimitKind::ActivationScale => {
-            let annotation = keys::ACTIVATION_SCALE.name;
-            let places = Places { annotation, flag: "--activation-scale", file: "activation", ..NONE };
-            setting("activation-scale", scale.activation_scale.to_string(), &places)
-        }
-        LimitKind::PanicFloor => {
-            let places = Places {
-                annotation: keys::PANIC_THRESHOLD.name,
-                config: "panic-threshold-percentage",
-                flag: "--panic-threshold-percentage",
-                file: "panicThresholdPercentage",
-            };
-            setting("panic-threshold-percentage", (scale.panic_threshold * 100.0).to_string(), &places)
-        }
+/// The setting behind a limit, with its spelling on each platform.
+pub(super) fn of(limit: LimitKind, spec: &ServiceSpec) -> Option<Setting> {
+    let setting = match limit {
+        LimitKind::RateUp => &table::SCALE_UP_RATE,
+        LimitKind::RateDown => &table::SCALE_DOWN_RATE,
+        LimitKind::ActivationScale => &table::ACTIVATION_SCALE,
+        LimitKind::PanicFloor => &table::PANIC_THRESHOLD,
+        LimitKind::DelayWindow => &table::SCALE_DOWN_DELAY,
+        LimitKind::InitialScale => &table::INITIAL_SCALE,
+        LimitKind::MinScale => &table::MIN_SCALE,
+        LimitKind::MaxScale => &table::MAX_SCALE,
+        LimitKind::ScaleToZeroOff => &table::SCALE_TO_ZERO,
+        LimitKind::Starting | LimitKind::StartTimedOut => &table::START_TIMEOUT,
+        LimitKind::StableWindow | LimitKind::MarkedIdle => &table::WINDOW,
+        LimitKind::Retention => &table::RETENTION,
+        LimitKind::Grace => &table::GRACE,
         // Knative does not have these limits.
         LimitKind::StartingPods | LimitKind::AfterPanic | LimitKind::Steady => {
-            setting("compat", "better".to_owned(), &Places { flag: "--compat (strict turns it off)", ..NONE })
+            return Some(fixed("compat", "better", "--compat (strict turns it off)"));
         }
-        LimitKind::DelayWindow => {
-            let places = Places {
-                annotation: keys::SCALE_DOWN_DELAY.name,
-                config: "scale-down-delay",
-                flag: "--scale-down-delay",
-                file: "scaleDownDelay",
-            };
-            setting("scale-down-delay", span(scale.scale_down_delay), &places)
-        }
-        LimitKind::Override => setting("schedules", "active".to_owned(), &Places { flag: "--schedules", ..NONE }),
-        LimitKind::InitialScale => {
-            let annotation = keys::INITIAL_SCALE.name;
-            let places = Places { annotation, config: "initial-scale", flag: "--min-scale", file: "initial" };
-            setting("initial-scale", scale.initial_scale.to_string(), &places)
-        }
-        LimitKind::MinScale => {
-            let annotation = keys::MIN_SCALE.name;
-            let places = Places { annotation, config: "min-scale", flag: "--min-scale", file: "min" };
-            setting("min-scale", bounds.min_scale.to_string(), &places)
-        }
-        LimitKind::MaxScale => {
-            let annotation = keys::MAX_SCALE.name;
-            let places = Places { annotation, config: "max-scale", flag: "--max-scale", file: "max" };
-            setting("max-scale", bounds.max_scale.to_string(), &places)
-        }
-        LimitKind::ScaleToZeroOff => {
-            let places = Places { config: "enable-scale-to-zero", file: "toZero", ..NONE };
-            setting("enable-scale-to-zero", bounds.scale_to_zero.to_string(), &places)
-        }
-        LimitKind::Starting | LimitKind::StartTimedOut => {
-            let annotation = keys::PROGRESS_DEADLINE.name;
-            let places = Places { annotation, flag: "--start-timeout", file: "startTimeout", ..NONE };
-            setting("progress-deadline", span(bounds.progress_deadline), &places)
-        }
-        LimitKind::StableWindow | LimitKind::MarkedIdle => {
-            let annotation = keys::WINDOW.name;
-            let places = Places { annotation, config: "stable-window", flag: "--window", file: "window" };
-            setting("stable-window", span(scale.stable_window), &places)
-        }
+        LimitKind::Override => return Some(fixed("schedules", "active", "--schedules")),
         LimitKind::ActivatorMissing => return None,
-        LimitKind::Retention => {
-            let places = Places {
-                annotation: keys::RETENTION.name,
-                config: "scale-to-zero-pod-retention-period",
-                flag: "--retention",
-                file: "retention",
-            };
-            setting("scale-to-zero-pod-retention-period", span(bounds.retention), &places)
-        }
-        LimitKind::Grace => {
-            let places = Places { config: "scale-to-zero-grace-period", flag: "--grace", file: "grace", ..NONE };
-            setting("scale-to-zero-grace-period", span(bounds.grace), &places)
-        }
     };
-    Some(found)
+    // `run` and a ScaledService start with their minimum.
+    let ours = if limit == LimitKind::InitialScale { &table::MIN_SCALE } else { setting };
+    let places = [
+        ("annotation ", setting.annotation),
+        ("config-autoscaler ", setting.config),
+        ("--", if ours.heading.is_empty() { "" } else { ours.name }),
+        ("", setting.file),
+        ("ScaledService spec.", ours.resource),
+    ];
+    let places = places.iter().filter(|(_, place)| !place.is_empty()).map(|(kind, place)| format!("{kind}{place}"));
+    let (name, value) = (knative_name(setting).to_owned(), setting.text(setting.of(spec)));
+    Some(Setting { name, value, places: places.collect() })
 }
 
 pub(super) fn what_rule(rule: Rule) -> &'static str {
@@ -171,7 +108,7 @@ pub(super) fn of_rule(rule: Rule, raised: bool, spec: &SignalSpec) -> Option<Set
         Rule::Cooldown => ("cooldownPeriod", span(spec.cooldown)),
         _ => return None,
     };
-    Some(setting(name, value, &Places { flag: "the ScaledService or the --triggers file", ..NONE }))
+    Some(fixed(name, &value, "the ScaledService or the --triggers file"))
 }
 
 fn policies(policies: &[Policy], select: Select) -> String {

@@ -3,10 +3,10 @@
 use crate::diagnostics::why::{Refused, Why};
 use crate::{Autoscaler, Config};
 use policy::collect::Silence;
+use policy::internal::{Pod, PodState, ServiceSpec, ServiceView, Snapshot};
 use policy::moment::Moment;
-use policy::revision::{Aggregation, Bounds, Metric, RevisionId, RevisionSpec, ScaleSpec, Timeouts, WindowSpec};
+use policy::revision::{Bounds, Metric, RevisionId, ScaleSpec};
 use policy::stat::{Stat, StatBatch};
-use policy::world::{Network, Path, Pod, PodPhase, RevisionView, Snapshot};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,30 +20,18 @@ pub(crate) fn id() -> RevisionId {
     RevisionId::new("default", "shop-00001")
 }
 
-pub(crate) fn spec(limit: u32, metric: Metric) -> RevisionSpec {
-    let stable = Duration::from_secs(60);
-    RevisionSpec {
-        service: "shop".into(),
-        configuration: "shop".into(),
-        container_concurrency: limit,
-        timeouts: Timeouts { total: Duration::from_secs(300), response_start: None, idle: None, upgrade: None },
-        scale: ScaleSpec { metric, target: 7.0, total: 10.0, initial_scale: 0, ..ScaleSpec::KNATIVE },
-        windows: WindowSpec { stable, panic: Duration::from_secs(6), aggregation: Aggregation::Linear },
-        bounds: Bounds {
-            min_scale: 0,
-            max_scale: 5,
-            scale_to_zero: true,
-            grace: Duration::ZERO,
-            retention: Duration::ZERO,
-            progress_deadline: Duration::from_secs(60),
-        },
-    }
+pub(crate) fn spec(limit: u32, metric: Metric) -> ServiceSpec {
+    let mut spec = ServiceSpec { container_concurrency: limit, ..ServiceSpec::named("shop") };
+    spec.scale = ScaleSpec { metric, target: 7.0, total: 10.0, initial_scale: 0, ..ScaleSpec::KNATIVE };
+    spec.bounds =
+        Bounds { max_scale: 5, grace: Duration::ZERO, progress_deadline: Duration::from_secs(60), ..spec.bounds };
+    spec
 }
 
 /// An autoscaler, and a platform that does at once what it is told.
 struct Rig {
     autoscaler: Autoscaler,
-    spec: Arc<RevisionSpec>,
+    spec: Arc<ServiceSpec>,
     second: i64,
     pods: u32,
     /// The second of each new number of pods, and the number.
@@ -51,7 +39,7 @@ struct Rig {
 }
 
 impl Rig {
-    fn new(spec: &RevisionSpec) -> Rig {
+    fn new(spec: &ServiceSpec) -> Rig {
         let config = Config { silence: Silence::Idle, ..Config::default() };
         let mut rig = Rig {
             autoscaler: Autoscaler::new(config),
@@ -65,24 +53,12 @@ impl Rig {
     }
 
     fn follow(&mut self) {
-        let pod = |number: u32| Pod {
-            name: format!("shop-00001-{number}").into(),
-            address: ([127, 0, 0, 1], 1).into(),
-            phase: PodPhase::Ready,
-            since: second(BEGAN),
-            start_took: None,
-        };
-        let view = RevisionView {
-            spec: self.spec.clone(),
-            pods: (0..self.pods).map(pod).collect(),
-            path: Path::Activator,
-            path_since: second(BEGAN),
-            trouble: None,
-            without_room: 0,
-            network: Network::default(),
-        };
+        let (address, since) = (([127, 0, 0, 1], 1).into(), second(BEGAN));
+        let pod = |number: u32| Pod::new(format!("shop-00001-{number}").into(), address, PodState::Ready, since);
+        let view =
+            ServiceView { pods: (0..self.pods).map(pod).collect(), ..ServiceView::new(self.spec.clone(), since) };
         let snapshot = Snapshot { revisions: [(id(), Arc::new(view))].into(), ..Snapshot::default() };
-        self.autoscaler.follow(&snapshot, second(self.second));
+        self.autoscaler.apply(&snapshot, second(self.second));
     }
 
     /// A second's report as it is over, and the decision of every other one.
@@ -96,10 +72,10 @@ impl Rig {
             request_count: arrived,
             proxied_request_count: 0.0,
         };
-        let mut orders = self.autoscaler.ingest(&StatBatch { at, stats: vec![(id(), stat)], poke: false }, at);
+        let mut orders = self.autoscaler.record_stats(&StatBatch { at, stats: vec![(id(), stat)], poke: false }, at);
         if self.second % 2 == 0 {
             self.autoscaler.tick();
-            self.autoscaler.decide(100, at + Duration::from_millis(100), |order| orders.push(order));
+            self.autoscaler.evaluate_due(100, at + Duration::from_millis(100), |order| orders.push(order));
         }
         for order in orders {
             if order.wanted != self.pods {
@@ -110,7 +86,7 @@ impl Rig {
         }
     }
 
-    fn fed(spec: &RevisionSpec, loads: &[f64]) -> Rig {
+    fn fed(spec: &ServiceSpec, loads: &[f64]) -> Rig {
         let mut rig = Rig::new(spec);
         loads.iter().for_each(|&load| rig.feed(load, load));
         rig

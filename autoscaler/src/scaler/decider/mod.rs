@@ -1,4 +1,4 @@
-//! One revision's scaling state: feeds stats into its windows and calls [`policy::evaluate`].
+//! One revision's scaling state: feeds stats into its windows and calls [`policy::internal::evaluate`].
 
 mod held;
 
@@ -15,7 +15,8 @@ use plumbing::runtime::clock;
 use policy::collect::{Collection, Dropped, Silence};
 use policy::compat::Compat;
 use policy::decider::Status;
-use policy::evaluate::{self, Evaluation, ScaleInputs, ScalerState};
+use policy::internal::evaluate::{self, Evaluation, ScaleInputs, ScalerState};
+use policy::internal::{Order, Pod, ServiceView};
 use policy::moment::Moment;
 use policy::overload::Overload;
 use policy::reconciler::Takeover;
@@ -26,7 +27,7 @@ use policy::scale::{Memory, SavedMemory};
 use policy::scrape::Outcome;
 use policy::signal::{Reading, Requests, Rule, SignalSpec, Signals};
 use policy::stat::Stat;
-use policy::world::{Order, Path, PodName, PodPhase, RevisionView};
+use policy::world::{Path, PodName};
 use policy::zero::ZeroState;
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,7 +39,7 @@ const SCRAPE_VALID_FOR: Duration = Duration::from_secs(3);
 /// A decider's inputs. Decisions depend on nothing else, so a recording of them can be replayed.
 pub(crate) enum Input<'a> {
     /// A new platform view of the revision.
-    View(&'a Arc<RevisionView>),
+    View(&'a Arc<ServiceView>),
     /// What a pod or an activator has sent.
     Stat { at: Moment, stat: &'a Stat, urgent: bool },
     /// The result of a scrape round.
@@ -92,7 +93,7 @@ pub(crate) struct Decider {
     /// The pods and activators that push stats.
     pub(crate) reporters: Reporters,
     pub(crate) collection: Collection,
-    pub(crate) view: Arc<RevisionView>,
+    pub(crate) view: Arc<ServiceView>,
     pub(crate) id: RevisionId,
     /// What an empty window means for a scraped revision.
     silence: Silence,
@@ -122,7 +123,7 @@ pub(crate) struct Decider {
 }
 
 impl Decider {
-    pub(crate) fn new(id: RevisionId, view: Arc<RevisionView>, config: &Config, now: Moment) -> Decider {
+    pub(crate) fn new(id: RevisionId, view: Arc<ServiceView>, config: &Config, now: Moment) -> Decider {
         let spec = &view.spec;
         let ready = ready(&view);
         Decider {
@@ -230,13 +231,13 @@ impl Decider {
         Taken::Noted
     }
 
-    fn follow(&mut self, view: &Arc<RevisionView>, now: Moment) {
+    fn follow(&mut self, view: &Arc<ServiceView>, now: Moment) {
         if view.spec.windows != self.view.spec.windows {
             self.collection.resize(&view.spec.windows, now);
             self.overload.resize(view.spec.windows.stable, view.spec.windows.panic);
         }
         if view.pods != self.view.pods {
-            self.reporters.follow(&self.view.pods, &view.pods, now);
+            policy::internal::set_pods(&mut self.reporters, &self.view.pods, &view.pods, now);
         }
         self.collection.set_silence(silence(view, self.silence));
         self.view = view.clone();
@@ -286,7 +287,7 @@ impl Decider {
 
     /// Prefetches the memory that [`Decider::evaluate`] reads.
     pub(crate) fn touch_all(&self, now: Moment) -> u64 {
-        self.touch(now, Some(0)) ^ u64::from(self.view.without_room) ^ self.history.touch()
+        self.touch(now, Some(0)) ^ u64::from(self.view.over_limit) ^ self.history.touch()
     }
 
     fn hear(&mut self, name: &PodName, guess: Option<u32>, now: Moment) -> Heard {
@@ -343,9 +344,7 @@ impl Decider {
         if is_worker || only_activators_report(&self.view) {
             return None;
         }
-        let asked = |(_, pod): &(usize, &policy::world::Pod)| {
-            pod.phase == PodPhase::Ready && !self.reporters.push(&pod.name, now)
-        };
+        let asked = |(_, pod): &(usize, &Pod)| pod.takes_requests() && !self.reporters.push(&pod.name, now);
         let pods: Vec<usize> = self.view.pods.iter().enumerate().filter(asked).map(|(place, _)| place).collect();
         (!pods.is_empty()).then(|| Target { revision: self.id.clone(), view: self.view.clone(), pods })
     }
@@ -440,12 +439,12 @@ impl Decider {
     }
 
     /// The pods to remove first when scaling down.
-    fn go_first(&self, view: &RevisionView, wanted: u32, now: Moment) -> Vec<PodName> {
-        let staying = view.pods.iter().filter(|pod| pod.phase != PodPhase::Terminating).count();
+    fn go_first(&self, view: &ServiceView, wanted: u32, now: Moment) -> Vec<PodName> {
+        let staying = view.pods.iter().filter(|pod| !pod.is_leaving()).count();
         match staying.saturating_sub(wanted as usize) {
             0 => Vec::new(),
             _ if self.compat == Compat::Strict => Vec::new(),
-            excess => self.reporters.go_first(&view.pods, excess, now),
+            excess => policy::internal::surplus(&self.reporters, &view.pods, excess, now),
         }
     }
 
@@ -495,20 +494,19 @@ pub(crate) fn path_name(path: Path) -> &'static str {
     }
 }
 
-pub(crate) fn starting(view: &RevisionView) -> u32 {
-    let starting = view.pods.iter().filter(|pod| pod.phase == PodPhase::Starting).count();
-    u32::try_from(starting).unwrap_or(u32::MAX)
+pub(crate) fn starting(view: &ServiceView) -> u32 {
+    view.count(Pod::is_starting)
 }
 
-pub(crate) fn ready(view: &RevisionView) -> u32 {
-    u32::try_from(view.ready_pods().count()).unwrap_or(u32::MAX)
+pub(crate) fn ready(view: &ServiceView) -> u32 {
+    view.count(Pod::takes_requests)
 }
 
 /// With `target-burst-capacity` -1 all requests pass an activator, so pods are not scraped.
-fn only_activators_report(view: &RevisionView) -> bool {
+fn only_activators_report(view: &ServiceView) -> bool {
     view.spec.scale.target_burst_capacity == -1.0
 }
 
-fn silence(view: &RevisionView, otherwise: Silence) -> Silence {
+fn silence(view: &ServiceView, otherwise: Silence) -> Silence {
     if only_activators_report(view) { Silence::Idle } else { otherwise }
 }

@@ -4,9 +4,9 @@ use super::rows::Row;
 use crate::Autoscaler;
 use plumbing::runtime::clock;
 use plumbing::telemetry::stats::StatSink;
+use policy::internal::Order;
 use policy::moment::Moment;
 use policy::stat::StatBatch;
-use policy::world::Order;
 use tokio::sync::mpsc;
 
 /// Where to.
@@ -16,12 +16,6 @@ pub enum Intake {
     /// Straight into the decisions of this process; what they order at once
     /// goes there.
     Decisions(Autoscaler, mpsc::Sender<Order>),
-}
-
-impl From<StatSink> for Intake {
-    fn from(sink: StatSink) -> Intake {
-        Intake::Link(sink)
-    }
 }
 
 impl Intake {
@@ -38,7 +32,7 @@ impl Intake {
         match self {
             Intake::Link(sink) => sink.send(batch),
             Intake::Decisions(autoscaler, orders) => {
-                autoscaler.give(autoscaler.ingest(&batch, clock::now()), orders);
+                autoscaler.give(autoscaler.record_stats(&batch, clock::now()), orders);
                 true
             }
         }

@@ -1,20 +1,20 @@
 //! The tonic server of `zeroscale.v1.Stats`: `Report` for activators and `Push` for sidecars.
 //!
 //! A stat passes `connection` (limits), `calls` (authorization by [`Access`], rate limit), `codec`
-//! (decoding, cached by `rows` and `names`) and [`Intake`].
+//! (decoding, cached by `rows` and `names`) and `intake`.
 
 mod access;
 mod calls;
 mod codec;
 mod connection;
-mod intake;
+pub(crate) mod intake;
 pub(crate) mod names;
 pub(crate) mod rows;
 
+pub use crate::released::{Intake, serve, serve_with};
 pub use access::Access;
 use connection::Connection;
 use futures::StreamExt;
-pub use intake::Intake;
 use metrics::{Counter, Gauge, counter, gauge};
 use names::Names;
 use plumbing::admission::quota::Quota;
@@ -75,7 +75,7 @@ impl Default for Limits {
 
 /// What all connections share.
 struct Shared {
-    intake: Intake,
+    intake: intake::Intake,
     access: Access,
     limits: Limits,
     connections: AtomicUsize,
@@ -99,12 +99,13 @@ pub(crate) fn refused(bound: &'static str) {
 
 /// Serves until `shutdown` drains, then closes the listener and sends GOAWAY. `shutdown` tracks the
 /// connections, and its second stage drops them.
-pub async fn serve(listener: TcpListener, into: impl Into<Intake>, limits: Limits, shutdown: Shutdown) {
-    serve_with(listener, into.into(), limits, Access::Open, shutdown).await;
-}
-
-/// Like [`serve`], for the callers that `access` admits.
-pub async fn serve_with(listener: TcpListener, intake: Intake, limits: Limits, access: Access, shutdown: Shutdown) {
+pub(crate) async fn accept(
+    listener: TcpListener,
+    intake: intake::Intake,
+    limits: Limits,
+    access: Access,
+    shutdown: Shutdown,
+) {
     crate::metrics::register();
     let known_peers = Quota::new(CONNECTIONS_PER_POD);
     let gauges = Gauges {

@@ -21,6 +21,7 @@ use plumbing::runtime::clock;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::server::worker::Worker;
 use policy::compat::Compat;
+use policy::internal::{Pod, ServiceView};
 use policy::mesh::MeshMode;
 use policy::names;
 use policy::revision::RevisionId;
@@ -28,7 +29,7 @@ use policy::scrape::news::{News, Told};
 use policy::scrape::way::Way;
 use policy::scrape::{self, Ask, Candidate, Outcome, Scrape, ScrapeError};
 use policy::stat::Stat as Observed;
-use policy::world::{Pod, PodName, RevisionView};
+use policy::world::PodName;
 use proto::stats::Stat;
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -79,7 +80,7 @@ impl Settings {
 /// A revision whose pods are to be asked.
 pub(crate) struct Target {
     pub(crate) revision: RevisionId,
-    pub(crate) view: Arc<RevisionView>,
+    pub(crate) view: Arc<ServiceView>,
     /// Places of those pods that are ready and do not push.
     pub(crate) pods: Vec<usize>,
 }

@@ -7,6 +7,7 @@ mod settings;
 mod signals;
 mod spec;
 mod status;
+mod stored;
 
 pub use metric::*;
 pub(crate) use port::{is_encrypted, protocol, protocol_named, scaled_port};
@@ -14,6 +15,7 @@ pub(crate) use settings::Settings;
 pub(crate) use signals::Signals;
 pub use spec::*;
 pub use status::*;
+pub(crate) use stored::{Stored, StoredSpec};
 
 /// Why a ScaledService cannot be applied. It becomes the `Ready` condition.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

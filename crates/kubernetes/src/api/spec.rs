@@ -14,6 +14,7 @@ use triggers::{Behavior, Fallback, Trigger};
 
 /// Names end up in API paths, so they must not contain a slash or be `..`.
 const NAME: &str = "^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$";
+pub(super) const DURATION: &str = r"^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$";
 
 /// The workload, its Service, and how to scale it.
 #[derive(CustomResource, JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -38,7 +39,7 @@ const NAME: &str = "^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$";
              || self.scaling.target <= double(self.containerConcurrency)",
     "message": "scaling.target must not exceed containerConcurrency"
 }]))]
-#[schemars(transform = RecursiveTransform(structural))]
+#[schemars(transform = super::stored::add_settings, transform = RecursiveTransform(structural))]
 #[serde(rename_all = "camelCase")]
 pub struct ScaledServiceSpec {
     /// The workload to scale. It must have a scale subresource with a selector.
@@ -161,7 +162,6 @@ pub struct Scaling {
     /// Load that one pod can carry. Default: containerConcurrency, else 100; 200 for rps.
     /// For cpu, the percentage of the request to aim for (default 80); for memory, MiB per pod.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 0.01, max = 1_000_000_000))]
     pub target: Option<f64>,
     /// Further CPU and memory targets, as in a HorizontalPodAutoscaler. The largest demand wins.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -171,10 +171,8 @@ pub struct Scaling {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub behavior: Option<Behavior>,
     /// Share of the target to aim for, with concurrency and rps.
-    #[schemars(range(min = 1, max = 100))]
     pub target_utilization_percentage: f64,
     /// Spare capacity needed before requests bypass the activators. 0: as soon as a pod is ready. -1: never.
-    #[schemars(range(min = -1, max = 1_000_000_000))]
     pub target_burst_capacity: i32,
     /// Time over which load is averaged, 6s to 1h.
     #[schemars(extend("x-kubernetes-validations" = [{
@@ -183,12 +181,10 @@ pub struct Scaling {
     }]))]
     pub window: GoDuration,
     /// Length of the panic window, as a share of the window.
-    #[schemars(range(min = 1, max = 100))]
     pub panic_window_percentage: f64,
     /// Load over the panic window, relative to ready capacity, that starts panic mode.
-    #[schemars(range(min = 110, max = 1000))]
     pub panic_threshold_percentage: f64,
-    /// How long a lower load must last before pods are removed, up to 1h.
+    /// How long a lower load must last before pods are removed.
     pub scale_down_delay: GoDuration,
     /// How long the activators must be in the path before the last pod is removed.
     pub grace: GoDuration,
@@ -265,9 +261,7 @@ impl Default for Timeouts {
 
 /// A duration such as 500ms, 60s or 1m30s.
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct GoDuration(
-    #[schemars(length(max = 32), regex(pattern = r"^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$"))] pub String,
-);
+pub struct GoDuration(#[schemars(length(max = 32), regex(pattern = DURATION))] pub String);
 
 impl From<&str> for GoDuration {
     fn from(text: &str) -> GoDuration {

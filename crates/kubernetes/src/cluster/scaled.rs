@@ -3,7 +3,7 @@
 use super::cache::{Entry, Key};
 use super::pod::PodInfo;
 use super::{Name, selector};
-use crate::api::{Binding, RequestPath, Route, ScaledService, ScaledServiceSpec, Settings, TargetRef};
+use crate::api::{Binding, RequestPath, Route, ScaledServiceSpec, Settings, Stored, TargetRef};
 use kube::core::{Expression, SelectorExt};
 use std::sync::Arc;
 
@@ -20,16 +20,16 @@ pub(crate) struct Scaled {
 }
 
 impl Entry for Scaled {
-    type Object = ScaledService;
+    type Object = Stored;
 
-    fn new(name: Name, object: ScaledService, _: Option<&Scaled>) -> Scaled {
+    fn new(name: Name, object: Stored, _: Option<&Scaled>) -> Scaled {
         let status = object.status.unwrap_or_default();
         Scaled {
             name,
             uid: object.metadata.uid.unwrap_or_default().into(),
             deleting: object.metadata.deletion_timestamp.is_some(),
             settings: Settings::new(&object.spec),
-            spec: object.spec,
+            spec: object.spec.fields,
             selector: status.binding.as_ref().map(|binding| selector::parse(&binding.selector)).unwrap_or_default(),
             binding: status.binding,
             path: status.path,

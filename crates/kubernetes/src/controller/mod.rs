@@ -13,26 +13,26 @@ mod reconcile;
 mod release;
 mod scale;
 mod slices;
+pub(crate) mod start;
 mod status;
 mod workers;
 
-use crate::api::ScaledService;
+pub use crate::released::start_controller as start;
+
+use crate::api::Stored;
 use crate::cluster::cache::{Cache, Key};
 use crate::cluster::{Changes, Cluster, Name, name_of};
-use crate::ingress::sources::Sources;
-use crate::inject::{self, Injector};
+use crate::inject::Injector;
 use crate::names;
 use crate::signals::{self, Sink};
-use crate::snapshots::{self, Reader};
 use kube::api::{Patch, PatchParams, PostParams};
 use kube::core::NamespaceResourceScope;
-use kube::runtime::events::{Recorder, Reporter};
+use kube::runtime::events::Recorder;
 use kube::{Api, Resource};
 use objects::{HpaInfo, ServiceInfo, SliceInfo};
 use parking_lot::Mutex;
-use platform::Platform;
 use policy::compat::Compat;
-use policy::world::Order;
+use policy::internal::Order;
 use serde::de::DeserializeOwned;
 use std::collections::HashMap;
 use std::fmt::Debug;
@@ -40,8 +40,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
-use tokio::sync::mpsc;
-use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 pub(crate) const ERRORS: &str = "zeroscale_kubernetes_reconcile_errors_total";
@@ -75,7 +73,7 @@ pub struct Config {
 pub(crate) struct Context {
     pub(crate) cluster: Arc<Cluster>,
     /// Whole, because a status write sends the object back.
-    objects: Cache<ScaledService>,
+    objects: Cache<Stored>,
     pub(crate) services: Cache<ServiceInfo>,
     slices: Cache<SliceInfo>,
     pub(crate) hpas: Cache<HpaInfo>,
@@ -99,49 +97,6 @@ struct Progress {
     releasing_since: Option<Instant>,
     /// Since when the Service has led to the restored pods alone.
     released_since: Option<Instant>,
-}
-
-/// Starts the platform. It ends, and gives up the Lease, when `stop` is
-/// cancelled or one of `tasks` ends.
-pub fn start(cluster: Arc<Cluster>, config: Config, mut tasks: JoinSet<()>, stop: CancellationToken) -> Platform {
-    metrics::describe_counter!(ERRORS, "Reconciles that failed and will be retried.");
-    metrics::counter!(ERRORS).increment(0);
-    let signals = Arc::new(signals::Sources::new(cluster.clone(), config.sink));
-    let world = snapshots::start(cluster.clone(), Reader::Autoscaler(signals.clone()), &mut tasks).world;
-    let reporter = Reporter { controller: names::AUTOSCALER.to_owned(), instance: Some(config.pod.clone()) };
-    let context = Arc::new(Context {
-        objects: Cache::default(),
-        services: Cache::default(),
-        slices: Cache::default(),
-        hpas: Cache::default(),
-        compat: config.compat,
-        signals,
-        changes: cluster.subscribe(),
-        leading: AtomicBool::new(false),
-        progress: Mutex::default(),
-        claims: bind::Claims::default(),
-        events: Recorder::new(cluster.client.clone(), reporter),
-        cluster,
-    });
-    let (orders, received) = mpsc::channel(ORDERS_MAX);
-    tasks.spawn(context.clone().watch());
-    tasks.spawn(scale::take_orders(context.clone(), received));
-    tasks.spawn(workers::run(context.clone()));
-    if config.ingress {
-        let sources = Sources::watch(&context.cluster, &mut tasks);
-        tasks.spawn(ingress::run(context.clone(), sources));
-    }
-    tasks.spawn(inject::webhook::serve(config.webhook, context.clone(), config.injector, config.ready));
-    let ended = tokio::spawn(async move {
-        tokio::select! {
-            () = leader::campaign(&context, &config.pod) => {}
-            () = stop.cancelled() => {}
-            _ = tasks.join_next() => {}
-        }
-        tasks.shutdown().await;
-        leader::resign(&context, &config.pod).await;
-    });
-    Platform { world, orders, ended }
 }
 
 /// The pause for an object that has been failing `since` then. It doubles with each retry, and

@@ -1,6 +1,6 @@
 //! What is kept of ScaledServices, Services, EndpointSlices and HorizontalPodAutoscalers.
 
-use crate::api::ScaledService;
+use crate::api::Stored;
 use crate::cluster::Name;
 use crate::cluster::cache::{Entry, Key};
 use crate::names;
@@ -15,10 +15,10 @@ pub(crate) const MANAGER_LABEL: &str = "endpointslice.kubernetes.io/managed-by";
 
 pub(super) type Labels = BTreeMap<String, String>;
 
-impl Entry for ScaledService {
-    type Object = ScaledService;
+impl Entry for Stored {
+    type Object = Stored;
 
-    fn new(_: Name, object: ScaledService, _: Option<&ScaledService>) -> ScaledService {
+    fn new(_: Name, object: Stored, _: Option<&Stored>) -> Stored {
         object
     }
 }

@@ -4,7 +4,7 @@
 
 use super::status::{self, Observed};
 use super::{Context, adopt, bind, code, release, scale, slices};
-use crate::api::{Binding, Invalid, RequestPath, Route, ScaledService};
+use crate::api::{Binding, Invalid, RequestPath, Route, Stored};
 use crate::cluster::cache::Entry;
 use crate::cluster::errors::message;
 use crate::cluster::name_of;
@@ -37,7 +37,7 @@ pub(super) struct Outcome {
     pub(super) refusal: Option<&'static str>,
 }
 
-pub(super) async fn reconcile(object: &ScaledService, context: &Context) -> kube::Result<Outcome> {
+pub(super) async fn reconcile(object: &Stored, context: &Context) -> kube::Result<Outcome> {
     let scaled = Scaled::new(name_of(object), object.clone(), None);
     let (pods, activators) = (context.cluster.pods_of(&scaled), context.cluster.activators_of(&scaled));
     let pass = Pass { context, object, scaled: &scaled, pods: &pods, activators: &activators };
@@ -47,7 +47,7 @@ pub(super) async fn reconcile(object: &ScaledService, context: &Context) -> kube
 /// The inputs of one pass.
 pub(super) struct Pass<'a> {
     pub(super) context: &'a Context,
-    pub(super) object: &'a ScaledService,
+    pub(super) object: &'a Stored,
     pub(super) scaled: &'a Scaled,
     pub(super) pods: &'a [Arc<PodInfo>],
     activators: &'a [Arc<PodInfo>],
@@ -136,7 +136,7 @@ impl Pass<'_> {
         let others = self.object.finalizers().iter().map(String::as_str).filter(|finalizer| *finalizer != FINALIZER);
         let finalizers: Vec<&str> = others.chain(present.then_some(FINALIZER)).collect();
         let patch = json!({"metadata": {"resourceVersion": self.object.resource_version(), "finalizers": finalizers}});
-        self.context.patch::<ScaledService>(&self.scaled.name, patch).await
+        self.context.patch::<Stored>(&self.scaled.name, patch).await
     }
 
     /// Points the Service at the activators or the pods. `None` until it has been taken over.

@@ -9,7 +9,7 @@ use crate::cluster::scaled::Scaled;
 use k8s_openapi::api::core::v1::Pod;
 use kube::Api;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind, Patch};
-use policy::world::Order;
+use policy::internal::Order;
 use serde_json::json;
 use std::sync::Arc;
 use tokio::sync::{Semaphore, mpsc};

@@ -2,7 +2,7 @@
 
 use super::reconcile::Pass;
 use super::{Context, code, post_params};
-use crate::api::{Condition, Decision, Invalid, RequestPath, ScaledService, ScaledServiceStatus};
+use crate::api::{Condition, Decision, Invalid, RequestPath, ScaledServiceStatus, Stored};
 use crate::cluster::errors;
 use crate::inject;
 use crate::signals::Health;
@@ -11,7 +11,8 @@ use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::jiff::Timestamp;
 use kube::Resource;
 use kube::runtime::events::{Event, EventType};
-use policy::world::{Order, TroubleKind};
+use policy::internal::Order;
+use policy::world::TroubleKind;
 
 /// The API's limits for an Event.
 const ACTION_BYTES_MAX: usize = 128;
@@ -56,8 +57,8 @@ pub(super) async fn report(pass: &Pass<'_>, observed: &Observed) -> kube::Result
 
 /// Fails if the object has changed since the pass read it.
 pub(super) async fn write(pass: &Pass<'_>, status: ScaledServiceStatus) -> kube::Result<()> {
-    let (name, object) = (&pass.scaled.name, ScaledService { status: Some(status), ..pass.object.clone() });
-    pass.context.api::<ScaledService>(name).replace_status(&name.name, &post_params(), &object).await.map(drop)
+    let (name, object) = (&pass.scaled.name, Stored { status: Some(status), ..pass.object.clone() });
+    pass.context.api::<Stored>(name).replace_status(&name.name, &post_params(), &object).await.map(drop)
 }
 
 pub(super) async fn publish(pass: &Pass<'_>, type_: EventType, reason: &str, note: &str) {

@@ -18,11 +18,11 @@ pub(crate) mod gateway;
 pub(crate) mod knative;
 mod networking;
 pub(crate) mod objects;
-mod publish;
+pub(crate) mod publish;
 pub(crate) mod sources;
 pub(crate) mod table;
 
-pub use publish::start;
+pub use crate::released::start_ingress as start;
 
 use crate::cluster::Name;
 use crate::cluster::cache::Key;

@@ -7,7 +7,7 @@ use super::table::{Table, Update};
 use crate::cluster::cache::Key;
 use crate::cluster::scaled::Scaled;
 use crate::cluster::{Cluster, Name};
-use policy::world::Snapshot;
+use policy::internal::Snapshot;
 use routes::RouteConfig;
 use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;

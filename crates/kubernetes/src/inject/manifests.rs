@@ -1,7 +1,7 @@
 //! Offline injection into a stream of YAML or JSON manifests.
 
 use super::Injector;
-use crate::api::{self, PortRef, ScaledPort, ScaledServiceSpec, Settings};
+use crate::api::{self, PortRef, ScaledPort, Settings, StoredSpec};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -47,8 +47,8 @@ pub fn parse(mut bytes: &[u8]) -> Result<Vec<Value>, String> {
 }
 
 fn inject_target(objects: &mut [Value], scaled: &Value, name: &str, injector: &Injector) -> Result<(), String> {
-    let spec: ScaledServiceSpec = spec_of(scaled)?;
-    let settings = Settings::new(&spec);
+    let stored: StoredSpec = spec_of(scaled)?;
+    let (settings, spec) = (Settings::new(&stored), stored.fields);
     if let Some(invalid) = &settings.invalid {
         return Err(invalid.to_string());
     }

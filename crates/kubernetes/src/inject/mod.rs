@@ -124,7 +124,7 @@ impl Injector {
         containers.insert(0, self.container(self.env(&spec, app_port, service, settings, port)));
         let token = json!({"audience": names::AUDIENCE, "expirationSeconds": 86_400, "path": "token"});
         volumes.push(json!({"name": TOKEN_VOLUME, "projected": {"sources": [{"serviceAccountToken": token}]}}));
-        let extended = (settings.revision.timeouts.total + settings.stop).as_secs().cast_signed();
+        let extended = (settings.revision.timeouts.total + settings.revision.stop_timeout).as_secs().cast_signed();
         let original = match spec.termination_grace_period_seconds {
             Some(ours) if is_injected(pod) && ours == extended => DEFAULT_GRACE_SECONDS,
             given => given.unwrap_or(DEFAULT_GRACE_SECONDS),

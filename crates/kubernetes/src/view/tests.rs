@@ -40,7 +40,7 @@ fn waiting(reason: &str) -> Value {
 
 #[test]
 fn an_announcement_counts_until_the_api_says_otherwise() {
-    use PodPhase::{Ready, Starting, Terminating};
+    use PodState::{Ready, Starting, Terminating};
     let (scaled, none) = (scaled(), "127.0.0.1:0");
     let bare = json!({"spec": {"containers": [{"name": "app"}]}});
     for (changes, phase, address) in [
@@ -63,7 +63,7 @@ fn an_announcement_counts_until_the_api_says_otherwise() {
             trouble: None,
         };
         let view = inputs.view(None, Moment::default());
-        assert_eq!((view.pods[0].phase, view.pods[0].address), (phase, address.parse().unwrap()), "{changes:?}");
+        assert_eq!((view.pods[0].state, view.pods[0].address), (phase, address.parse().unwrap()), "{changes:?}");
         assert_eq!(inputs.view(Some(&view), Moment::from_unix_millis(1000)), view);
     }
 }

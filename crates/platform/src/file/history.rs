@@ -1,8 +1,9 @@
 //! Adds to a snapshot the times that the file does not have, and reuses unchanged views.
 
 use crate::file::resolve::{self, World};
+use policy::internal::{Pod, ServiceView, Snapshot};
 use policy::moment::Moment;
-use policy::world::{Pod, RevisionView, Snapshot, Trouble};
+use policy::world::Trouble;
 use std::sync::Arc;
 
 /// The last snapshot.
@@ -37,17 +38,17 @@ impl History {
     }
 }
 
-fn view(said: resolve::View, before: Option<&Arc<RevisionView>>, now: Moment) -> RevisionView {
+fn view(said: resolve::View, before: Option<&Arc<ServiceView>>, now: Moment) -> ServiceView {
     let pods = said.pods.into_iter().map(|pod| {
-        let same = |known: &&Pod| known.name == pod.name && known.address == pod.address && known.phase == pod.phase;
+        let same = |known: &&Pod| known.name == pod.name && known.address == pod.address && known.state == pod.state;
         let since = before.and_then(|before| before.pods.iter().find(same)).map_or(now, |known| known.since);
-        Pod { name: pod.name, address: pod.address, phase: pod.phase, since, start_took: pod.start_took }
+        Pod { start_took: pod.start_took, ..Pod::new(pod.name, pod.address, pod.state, since) }
     });
     let trouble = said.trouble.map(|(kind, text)| {
         let known = before.and_then(|before| before.trouble.as_ref()).filter(|known| known.kind == kind);
         Trouble { kind, text, since: known.map_or(now, |known| known.since) }
     });
-    RevisionView {
+    ServiceView {
         pods: pods.collect(),
         spec: match before {
             Some(before) if *before.spec == said.spec => before.spec.clone(),
@@ -56,7 +57,8 @@ fn view(said: resolve::View, before: Option<&Arc<RevisionView>>, now: Moment) ->
         path: said.path,
         path_since: before.filter(|before| before.path == said.path).map_or(now, |before| before.path_since),
         trouble,
-        without_room: said.without_room,
+        over_limit: said.without_room,
         network: said.network,
+        port: None,
     }
 }

@@ -3,8 +3,9 @@
 //! other.
 
 use crate::file::{folder, read};
+use policy::internal::{Order, Snapshot};
 use policy::revision::RevisionId;
-use policy::world::{Order, Path, Snapshot};
+use policy::world::Path;
 use serde::Deserialize;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
@@ -42,28 +43,14 @@ pub struct Ordered {
     pub reason: String,
 }
 
-/// Writes orders into a file until `shutdown` is cancelled and what was given
-/// before is written. Orders of earlier lives of the file stay until there are
-/// newer ones. They are taken in on the current runtime and never wait for the
-/// file; it is made and written on a thread for what blocks, with all that came
-/// meanwhile.
-///
-/// # Panics
-/// Outside a tokio runtime.
-pub fn orders(path: PathBuf, shutdown: CancellationToken) -> (mpsc::Sender<Order>, JoinHandle<()>) {
-    pruned_orders(path, watch::channel(Arc::default()).1, shutdown)
-}
-
-/// Like [`orders`], but removes the orders of revisions that are not in `world`.
-/// Nothing is removed before the first good snapshot.
-///
-/// # Panics
-/// Outside a tokio runtime.
-pub fn pruned_orders(
+/// Writes orders into a file until `shutdown` is cancelled and the queued ones are written. Senders
+/// never wait for the disk. The file's earlier orders stay until there are newer ones, or until their
+/// revision is missing from a valid snapshot.
+pub fn write_orders<O: Into<Order> + Send + 'static>(
     path: PathBuf,
     world: watch::Receiver<Arc<Snapshot>>,
     shutdown: CancellationToken,
-) -> (mpsc::Sender<Order>, JoinHandle<()>) {
+) -> (mpsc::Sender<O>, JoinHandle<()>) {
     let (give, given) = mpsc::channel(ORDERS_MAX);
     (give, tokio::spawn(write_all(path, given, world, shutdown)))
 }
@@ -74,7 +61,7 @@ fn is_deleted(revision: &RevisionId, world: &Snapshot) -> bool {
 
 async fn write_all(
     path: PathBuf,
-    mut given: mpsc::Receiver<Order>,
+    mut given: mpsc::Receiver<impl Into<Order>>,
     mut world: watch::Receiver<Arc<Snapshot>>,
     shutdown: CancellationToken,
 ) {
@@ -107,7 +94,8 @@ async fn write_all(
         desk.look();
         // An order may have been queued before its revision was deleted.
         let world = world.borrow();
-        slice.drain(..).filter(|order| !is_deleted(&order.revision, &world)).for_each(|order| desk.note(order));
+        let orders = slice.drain(..).map(Into::into);
+        orders.filter(|order| !is_deleted(&order.revision, &world)).for_each(|order| desk.note(order));
     }
     // What is left.
     if writing.is_some() {

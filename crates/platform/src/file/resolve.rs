@@ -2,18 +2,17 @@
 
 use crate::file::{ingress, schema};
 use policy::duration;
-use policy::revision::{Aggregation, Bounds, Metric, RevisionId, RevisionSpec, ScaleSpec, Timeouts, WindowSpec};
-use policy::world::{Network, Path, PodPhase, Routes, TroubleKind};
+use policy::internal::settings::{self, CONCURRENCY, Given, Kind, Platform, Setting};
+use policy::internal::{PodState, ServiceSpec};
+use policy::revision::RevisionId;
+use policy::world::{Network, Path, Routes, TroubleKind};
 use routes::ServiceRules;
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Shortest and longest window (`stable-window`).
-const WINDOW: (Duration, Duration) = (Duration::from_secs(6), Duration::from_secs(3600));
-/// The lowest target there may be.
-const TARGET_MIN: f64 = 0.01;
 /// Faults that are told of one file.
 const FAULTS_MAX: usize = 5;
 
@@ -24,11 +23,13 @@ pub(super) struct World {
     pub(super) routes: Routes,
     pub(super) rules: BTreeMap<RevisionId, ServiceRules>,
     pub(super) ingress: ingress::Section,
+    /// Values that were adjusted, because earlier releases accepted them.
+    pub(super) warnings: Vec<String>,
 }
 
 #[derive(Debug, PartialEq)]
 pub(super) struct View {
-    pub(super) spec: RevisionSpec,
+    pub(super) spec: ServiceSpec,
     pub(super) pods: Vec<Pod>,
     pub(super) path: Path,
     pub(super) trouble: Option<(TroubleKind, Arc<str>)>,
@@ -40,7 +41,7 @@ pub(super) struct View {
 pub(super) struct Pod {
     pub(super) name: Arc<str>,
     pub(super) address: SocketAddr,
-    pub(super) phase: PodPhase,
+    pub(super) state: PodState,
     pub(super) start_took: Option<Duration>,
 }
 
@@ -77,6 +78,7 @@ pub(super) fn world(file: schema::File) -> Result<World, String> {
             faults.add("it is listed twice".to_owned());
         }
     }
+    world.warnings = faults.warnings.drain(..).take(FAULTS_MAX).collect();
     faults.unless(world)
 }
 
@@ -100,33 +102,23 @@ fn route(revision: &schema::Revision, id: &RevisionId, routes: &mut Routes, faul
 }
 
 fn view(revision: schema::Revision, id: &RevisionId, faults: &mut Faults) -> View {
-    let network = network(&revision, faults);
+    let (spec, network) = (spec(&revision, id, faults), network(&revision, faults));
     let pods = revision.pods.into_iter().map(|pod| Pod {
         start_took: faults.span("startTook", pod.start_took.as_deref()),
         name: pod.name.into(),
         address: pod.address.0,
-        phase: match pod.phase {
-            schema::Phase::Starting => PodPhase::Starting,
-            schema::Phase::Ready => PodPhase::Ready,
-            schema::Phase::Terminating => PodPhase::Terminating,
+        state: match pod.phase {
+            schema::Phase::Starting => PodState::Starting,
+            schema::Phase::Ready => PodState::Ready,
+            schema::Phase::Terminating => PodState::Terminating,
         },
     });
     let pods: Vec<Pod> = pods.collect();
-    for pod in pods.iter().filter(|pod| pod.phase == PodPhase::Ready && pod.address.port() == 0) {
+    for pod in pods.iter().filter(|pod| pod.state == PodState::Ready && pod.address.port() == 0) {
         faults.add(format!("pod `{}` is ready, at port 0", pod.name));
     }
-    let limit = revision.container_concurrency;
-    let configuration = revision.configuration.or_else(|| revision.service.clone());
     View {
-        spec: RevisionSpec {
-            service: revision.service.map_or(id.name.clone(), Arc::from),
-            configuration: configuration.map_or(id.name.clone(), Arc::from),
-            container_concurrency: limit,
-            timeouts: timeouts(&revision.timeouts, faults),
-            scale: scale(&revision.scale, limit, faults),
-            windows: windows(&revision.scale, faults),
-            bounds: bounds(&revision.scale, faults),
-        },
+        spec,
         pods,
         path: match revision.path {
             schema::Path::Activator => Path::Activator,
@@ -160,78 +152,40 @@ fn network(revision: &schema::Revision, faults: &mut Faults) -> Network {
     Network { private_service, activators, trust_probe }
 }
 
-fn timeouts(given: &schema::Timeouts, faults: &mut Faults) -> Timeouts {
-    let total = faults.span("timeouts.total", given.total.as_deref()).unwrap_or(Duration::from_secs(300));
-    if total.is_zero() {
-        faults.add("timeouts.total: no request can be served in no time".to_owned());
+fn spec(revision: &schema::Revision, id: &RevisionId, faults: &mut Faults) -> ServiceSpec {
+    let mut given = Given::default();
+    revision.container_concurrency.iter().for_each(|text| given.read(&CONCURRENCY, &yaml_scalar(&CONCURRENCY, text)));
+    for (section, values) in [("scale", &revision.scale), ("timeouts", &revision.timeouts)] {
+        let key_of = |setting: &Setting| setting.file.strip_prefix(section)?.strip_prefix('.');
+        for (key, text) in values {
+            match settings::ALL.iter().find(|setting| key_of(setting) == Some(key)) {
+                Some(setting) => text.iter().for_each(|text| given.read(setting, &yaml_scalar(setting, text))),
+                None => {
+                    let known = Vec::from_iter(settings::ALL.iter().filter_map(|setting| key_of(setting)));
+                    faults.add(format!("{section}: unknown field `{key}`, expected one of {}", known.join(", ")));
+                }
+            }
+        }
     }
-    let upgrade = faults.span("timeouts.upgrade", given.upgrade.as_deref());
-    Timeouts {
-        total,
-        response_start: faults.span("timeouts.responseStart", given.response_start.as_deref()),
-        idle: faults.span("timeouts.idle", given.idle.as_deref()),
-        upgrade: Some(upgrade.unwrap_or(total)).filter(|life| !life.is_zero()),
+    let (mut spec, problems) = given.resolve(revision.service.as_deref().unwrap_or(&id.name), Platform::File);
+    for problem in problems {
+        let text = format!("{}: {}", problem.setting.file, problem.message(|bound| bound.file.to_owned()));
+        if problem.is_tolerated { faults.warnings.push(format!("{id}: {text}")) } else { faults.add(text) }
     }
+    if let Some(configuration) = &revision.configuration {
+        spec.configuration = configuration.as_str().into();
+    }
+    spec
 }
 
-fn scale(given: &schema::Scale, limit: u32, faults: &mut Faults) -> ScaleSpec {
-    let target = faults.number("scale.target", given.target, TARGET_MIN, 1e9);
-    let metric = match given.metric {
-        schema::Metric::Rps => Metric::Rps,
-        schema::Metric::Concurrency => Metric::Concurrency,
+/// Rewrites YAML's other spellings of a number or a boolean, such as `1_000`, `0x10` and `yes`.
+fn yaml_scalar<'a>(setting: &Setting, text: &'a str) -> Cow<'a, str> {
+    let rewritten = match setting.kind {
+        _ if setting.parse(text).is_ok() => None,
+        Kind::Choice(_) => serde_saphyr::from_str::<bool>(text).ok().map(|value| value.to_string()),
+        _ => serde_saphyr::from_str::<u32>(text).ok().map(|value| value.to_string()),
     };
-    let total = target.unwrap_or(metric.default_total(limit));
-    if metric == Metric::Concurrency && limit > 0 && total > limit.into() {
-        faults.add("scale.target: it is above containerConcurrency".to_owned());
-    }
-    let percent = "scale.targetUtilizationPercentage";
-    let share = faults.number(percent, given.target_utilization_percentage.map(f64::from), 1.0, 100.0).unwrap_or(70.0);
-    let burst = faults.number("scale.targetBurstCapacity", given.target_burst_capacity, -1.0, 1e9);
-    let panic =
-        faults.number("scale.panicThresholdPercentage", given.panic_threshold_percentage.map(f64::from), 110.0, 1000.0);
-    ScaleSpec {
-        metric,
-        target: (total * share / 100.0).max(TARGET_MIN),
-        total,
-        target_burst_capacity: burst.unwrap_or(ScaleSpec::KNATIVE.target_burst_capacity),
-        panic_threshold: panic.map_or(ScaleSpec::KNATIVE.panic_threshold, |percent| percent / 100.0),
-        stable_window: windows(given, &mut Faults::default()).stable,
-        scale_down_delay: faults.span("scale.scaleDownDelay", given.scale_down_delay.as_deref()).unwrap_or_default(),
-        initial_scale: count(given.initial.or(given.min)),
-        activation_scale: count(given.activation),
-        ..ScaleSpec::KNATIVE
-    }
-}
-
-fn windows(given: &schema::Scale, faults: &mut Faults) -> WindowSpec {
-    let stable = faults.span("scale.window", given.window.as_deref()).unwrap_or(Duration::from_secs(60));
-    if stable < WINDOW.0 || stable > WINDOW.1 {
-        faults.add("scale.window: it lies between 6s and 1h".to_owned());
-    }
-    let percent =
-        faults.number("scale.panicWindowPercentage", given.panic_window_percentage.map(f64::from), 1.0, 100.0);
-    let panic = stable.mul_f64(percent.unwrap_or(10.0) / 100.0).max(Duration::from_secs(1));
-    WindowSpec { stable, panic, aggregation: Aggregation::Linear }
-}
-
-fn bounds(given: &schema::Scale, faults: &mut Faults) -> Bounds {
-    let (min, max) = (count(given.min), count(given.max));
-    if max > 0 && min > max {
-        faults.add(format!("scale.min: {min} is above scale.max, {max}"));
-    }
-    let start = faults.span("scale.startTimeout", given.start_timeout.as_deref());
-    Bounds {
-        min_scale: min,
-        max_scale: max,
-        scale_to_zero: given.to_zero.unwrap_or(true),
-        grace: faults.span("scale.grace", given.grace.as_deref()).unwrap_or(Duration::from_secs(30)),
-        retention: faults.span("scale.retention", given.retention.as_deref()).unwrap_or_default(),
-        progress_deadline: start.unwrap_or(Duration::from_secs(600)),
-    }
-}
-
-fn count(given: Option<u32>) -> i32 {
-    i32::try_from(given.unwrap_or(0)).unwrap_or(i32::MAX)
+    rewritten.map_or(text.into(), Cow::Owned)
 }
 
 /// What makes no sense, and where.
@@ -239,6 +193,7 @@ fn count(given: Option<u32>) -> i32 {
 struct Faults {
     revision: String,
     lines: Vec<String>,
+    warnings: Vec<String>,
 }
 
 impl Faults {
@@ -252,15 +207,6 @@ impl Faults {
 
     fn span(&mut self, name: &str, given: Option<&str>) -> Option<Duration> {
         duration::parse(given?).map_err(|fault| self.add(format!("{name}: {fault}"))).ok()
-    }
-
-    fn number(&mut self, name: &str, given: Option<f64>, least: f64, most: f64) -> Option<f64> {
-        let given = given?;
-        if given.is_finite() && given >= least && given <= most {
-            return Some(given);
-        }
-        self.add(format!("{name}: {given} does not lie between {least} and {most}"));
-        None
     }
 
     fn unless<T>(mut self, value: T) -> Result<T, String> {

@@ -3,6 +3,7 @@
 use routes::{Affinity, StaticResponse, WaitingPage};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
+use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
 #[derive(Debug, Deserialize)]
@@ -30,14 +31,13 @@ pub(super) struct Revision {
     pub(super) hosts: Vec<String>,
     #[serde(default, deserialize_with = "or_default")]
     pub(super) fallback: bool,
-    #[serde(default, deserialize_with = "or_default")]
-    pub(super) container_concurrency: u32,
+    pub(super) container_concurrency: Option<String>,
     #[serde(default, deserialize_with = "or_default")]
     pub(super) path: Path,
     #[serde(default, deserialize_with = "or_default")]
-    pub(super) timeouts: Timeouts,
+    pub(super) timeouts: Section,
     #[serde(default, deserialize_with = "or_default")]
-    pub(super) scale: Scale,
+    pub(super) scale: Section,
     pub(super) trouble: Option<Trouble>,
     #[serde(default, deserialize_with = "or_default")]
     pub(super) without_room: u32,
@@ -53,6 +53,9 @@ pub(super) struct Revision {
     pub(super) affinity: Option<Affinity>,
 }
 
+/// Values by key. The table of settings has their names and types.
+pub(super) type Section = BTreeMap<String, Option<String>>;
+
 #[derive(Clone, Copy, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum Path {
@@ -61,47 +64,6 @@ pub(super) enum Path {
     Activator,
     #[serde(alias = "Direct")]
     Direct,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "camelCase")]
-pub(super) struct Timeouts {
-    pub(super) total: Option<String>,
-    pub(super) response_start: Option<String>,
-    pub(super) idle: Option<String>,
-    pub(super) upgrade: Option<String>,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "camelCase")]
-pub(super) struct Scale {
-    #[serde(default, deserialize_with = "or_default")]
-    pub(super) metric: Metric,
-    pub(super) target: Option<f64>,
-    pub(super) target_utilization_percentage: Option<Percent>,
-    pub(super) target_burst_capacity: Option<f64>,
-    pub(super) min: Option<u32>,
-    pub(super) max: Option<u32>,
-    pub(super) initial: Option<u32>,
-    pub(super) activation: Option<u32>,
-    pub(super) window: Option<String>,
-    pub(super) panic_window_percentage: Option<Percent>,
-    pub(super) panic_threshold_percentage: Option<Percent>,
-    pub(super) scale_down_delay: Option<String>,
-    pub(super) grace: Option<String>,
-    pub(super) retention: Option<String>,
-    pub(super) start_timeout: Option<String>,
-    pub(super) to_zero: Option<bool>,
-}
-
-#[derive(Clone, Copy, Debug, Default, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) enum Metric {
-    #[default]
-    #[serde(alias = "Concurrency")]
-    Concurrency,
-    #[serde(alias = "RPS", alias = "Rps")]
-    Rps,
 }
 
 #[derive(Debug, Deserialize)]
@@ -162,24 +124,5 @@ impl TryFrom<String> for Address {
         let bare = text.trim().trim_start_matches("http://").trim_end_matches('/').to_ascii_lowercase();
         let address = bare.replace("localhost:", "127.0.0.1:").parse();
         address.map(Address).map_err(|_| format!("the address `{text}` is neither IP:PORT nor localhost:PORT"))
-    }
-}
-
-/// `70` or `70%`.
-#[derive(Clone, Copy, Debug, Deserialize)]
-#[serde(try_from = "String")]
-pub(super) struct Percent(f64);
-
-impl TryFrom<String> for Percent {
-    type Error = String;
-
-    fn try_from(text: String) -> Result<Percent, String> {
-        policy::percent::parse(&text).map(Percent)
-    }
-}
-
-impl From<Percent> for f64 {
-    fn from(percent: Percent) -> f64 {
-        percent.0
     }
 }

@@ -1,7 +1,9 @@
 use super::*;
 use policy::revision::RevisionId;
+use policy::world::Snapshot;
 use policy::world::{Network, Order, Path as Way, PodPhase};
 use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
 
 const PATIENCE: Duration = Duration::from_secs(10);
 

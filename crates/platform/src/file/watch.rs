@@ -77,7 +77,7 @@ impl Watch {
             if self.differs() {
                 return;
             }
-            self.eye.hint(if self.eye.sees() { super::LOOK_SELDOM } else { POLL_EVERY }).await;
+            self.eye.hint(if self.eye.sees() { super::follow::LOOK_SELDOM } else { POLL_EVERY }).await;
             // Apps may write to the same directory all the time.
             tokio::time::sleep(FRESH / 2).await;
         }

@@ -3,10 +3,10 @@
 use super::backoff::Backoff;
 use super::output::Output;
 use http::{HeaderName, HeaderValue};
+use policy::internal::ServiceSpec;
 use policy::moment::Moment;
-use policy::revision::{RevisionId, RevisionSpec};
-use policy::world::{Holding, PodName, Protocol, Routes};
-use std::collections::BTreeMap;
+use policy::revision::RevisionId;
+use policy::world::{Holding, PodName, Routes};
 use std::ffi::OsString;
 use std::io;
 use std::net::SocketAddr;
@@ -16,114 +16,91 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
-/// Everything the process platform is told at start.
 #[derive(Clone, Debug)]
+#[doc(hidden)]
 pub struct Config {
-    /// The services; each revision at most once.
-    pub services: Vec<Service>,
+    /// Each revision at most once.
+    pub apps: Vec<App>,
     /// Passed on in every snapshot.
     pub routes: Routes,
-    /// Most pods of all services together, ending ones included; 0 = none
-    /// (then [`super::HARD_MAX_PODS`] holds). Default: 64.
+    /// Most pods of all services together, terminating ones included; 0 = [`super::HARD_MAX_PODS`].
     pub max_pods: u32,
-    /// How the guard process is started.
     pub guard: GuardCommand,
-    /// Waits between failed starts.
+    /// Pauses between failed starts.
     pub backoff: Backoff,
-    /// How readiness is asked for.
-    pub probing: Probing,
-    /// Where the apps' output goes, and how much of it.
     pub output: Output,
-    /// Longest wait for a sidecar to close once it was told to.
-    pub seat_timeout: Duration,
-}
-
-impl Config {
-    /// The defaults for these services.
-    pub fn new(services: Vec<Service>, routes: Routes, guard: GuardCommand) -> Config {
-        Config {
-            services,
-            routes,
-            max_pods: 64,
-            guard,
-            backoff: Backoff::default(),
-            probing: Probing::default(),
-            output: Output::default(),
-            seat_timeout: Duration::from_secs(10),
-        }
-    }
-}
-
-/// Settings for [`super::start_with`]; all are off by default.
-#[derive(Clone, Debug, Default)]
-#[non_exhaustive]
-pub struct Options {
+    /// Longest wait for a sidecar to close.
+    pub sidecar_timeout: Duration,
     /// Gives apps a stdin that never ends instead of `/dev/null`. Development
     /// servers such as esbuild exit at end of file.
     pub keep_stdin_open: bool,
     /// Fails [`Readiness::Tcp`] while the port closes new connections at once, as
     /// a port forwarder does until the app behind it listens.
     pub wait_for_forwarders: bool,
-    /// The ports of apps that ignore `PORT`. Their `max_scale` should be 1.
-    pub fixed_ports: BTreeMap<RevisionId, u16>,
-    /// Further settings of the revisions in [`Config::services`].
-    pub extras: BTreeMap<RevisionId, Extras>,
 }
 
-/// Optional settings of one [`Service`].
-#[derive(Clone, Debug, Default)]
-#[non_exhaustive]
-pub struct Extras {
-    /// It serves no requests, so it has no port, sidecar or probe, and is ready once started.
-    pub worker: bool,
-    /// Expands `$(NAME)` in its command and variables, as Kubernetes does.
-    pub expand: bool,
-    /// Replaces [`Config::probing`].
-    pub probing: Option<Probing>,
-    /// Sent with each [`Readiness::Http`] probe.
-    pub probe_headers: Vec<(HeaderName, HeaderValue)>,
-    /// What the app is declared to speak, for whoever starts its sidecar.
-    pub protocol: Option<Protocol>,
+#[doc(hidden)]
+impl Config {
+    pub fn new(apps: Vec<App>, routes: Routes, guard: GuardCommand) -> Config {
+        Config {
+            apps,
+            routes,
+            max_pods: 64,
+            guard,
+            backoff: Backoff::default(),
+            output: Output::default(),
+            sidecar_timeout: Duration::from_secs(10),
+            keep_stdin_open: true,
+            wait_for_forwarders: true,
+        }
+    }
 }
 
-/// One revision, and how a process of it is started and stopped.
+/// One revision, and how its processes are started and probed.
 #[derive(Clone, Debug)]
-pub struct Service {
-    /// Which revision.
+#[doc(hidden)]
+pub struct App {
     pub revision: RevisionId,
-    /// Its limits and scaling.
-    pub spec: Arc<RevisionSpec>,
+    pub spec: Arc<ServiceSpec>,
     /// Program and arguments; `{port}` is replaced in each.
     pub command: Vec<OsString>,
     /// Working directory; `None` = that of `zeroscale`.
     pub cwd: Option<PathBuf>,
-    /// Added to the inherited environment; `PORT`, `K_SERVICE`, `K_REVISION`
-    /// and `K_CONFIGURATION` are set after these.
+    /// Added to the inherited environment, before `PORT` and the `K_` variables.
     pub env: Vec<(OsString, OsString)>,
-    /// What makes a pod ready.
+    /// Expands `$(NAME)` in the command and the variables, as Kubernetes does.
+    pub expand: bool,
+    /// It serves no requests, so it has no port, sidecar or probe, and is ready once started.
+    pub worker: bool,
+    /// The port of an app that ignores `PORT`, which then can have only one pod.
+    pub fixed_port: Option<u16>,
     pub readiness: Readiness,
-    /// A start that takes longer has failed, and is tried again. A pod that turns
-    /// unready for as long is replaced.
+    pub probing: Probing,
+    /// Sent with each [`Readiness::Http`] probe.
+    pub probe_headers: Vec<(HeaderName, HeaderValue)>,
+    /// A pod that takes longer to start, or stays unready for as long, is replaced.
     pub start_timeout: Duration,
-    /// From TERM to KILL.
-    pub stop_timeout: Duration,
-    /// Pods to start before the first order (0, or the lower bound).
+    /// Pods to start before the first order.
     pub initial: u32,
 }
 
-impl Service {
-    /// The defaults for this command.
-    pub fn new(revision: RevisionId, spec: Arc<RevisionSpec>, command: Vec<OsString>) -> Service {
-        Service {
+#[doc(hidden)]
+impl App {
+    pub fn new(revision: RevisionId, spec: ServiceSpec, command: Vec<OsString>) -> App {
+        App {
             revision,
-            spec,
             command,
             cwd: None,
             env: Vec::new(),
+            expand: false,
+            worker: false,
+            fixed_port: None,
             readiness: Readiness::Tcp,
-            start_timeout: Duration::from_secs(60),
-            stop_timeout: Duration::from_secs(10),
-            initial: 0,
+            probing: Probing::default(),
+            probe_headers: Vec::new(),
+            start_timeout: spec.bounds.progress_deadline,
+            initial: spec.bounds.min_scale.max(spec.scale.initial_scale).unsigned_abs(),
+            spec: Arc::new(spec),
         }
     }
 }
@@ -175,31 +152,25 @@ impl GuardCommand {
     }
 }
 
-/// What the process platform is linked to.
 #[derive(Clone, Debug)]
+#[doc(hidden)]
 pub struct Links {
-    /// Who makes sidecars. One is asked for at each start of a process, while
-    /// the app starts.
-    pub seats: mpsc::Sender<SeatRequest>,
-    /// What senders of requests still hold; when its sender is gone, nothing.
+    /// Gets a request at each start of a process, so that sidecar and app start together.
+    pub sidecars: mpsc::Sender<SidecarRequest>,
+    /// The terminating pods that still serve requests; none once its sender is gone.
     pub holding: watch::Receiver<Arc<Holding>>,
-    /// The time.
     pub now: fn() -> Moment,
 }
 
-/// Asks for a sidecar in front of one process.
+/// Requests a sidecar in front of one process.
 #[derive(Debug)]
-pub struct SeatRequest {
-    /// The pod.
+#[doc(hidden)]
+pub struct SidecarRequest {
     pub pod: PodName,
-    /// Its revision.
-    pub revision: RevisionId,
-    /// Where the app listens, or will.
-    pub app: SocketAddr,
-    /// Limits and scaling.
-    pub spec: Arc<RevisionSpec>,
-    /// Takes the sidecar. When nobody listens any more, the [`Seat`] comes
-    /// back and closes itself as it is dropped.
+    pub app: Arc<App>,
+    /// Where the process is going to listen.
+    pub upstream: SocketAddr,
+    /// If the pod is gone by then, the [`Seat`] is dropped, which stops the sidecar.
     pub reply: oneshot::Sender<io::Result<Seat>>,
 }
 

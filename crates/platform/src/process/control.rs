@@ -1,6 +1,6 @@
 //! Changes and inspects a running process platform.
 
-use super::config::{Extras, Service};
+use super::config::App;
 use super::inspect::Tree;
 use parking_lot::Mutex;
 use policy::revision::RevisionId;
@@ -37,7 +37,7 @@ impl PodProcess {
 /// What can be read without waiting for the reconciler.
 #[derive(Debug, Default)]
 pub(super) struct Registry {
-    pub(super) services: BTreeMap<RevisionId, (Arc<Service>, Arc<Extras>)>,
+    pub(super) apps: BTreeMap<RevisionId, Arc<App>>,
     pub(super) pids: BTreeMap<PodName, (RevisionId, u32)>,
     pub(super) environment: Vec<(OsString, OsString)>,
 }
@@ -47,15 +47,15 @@ pub(super) type Reply = oneshot::Sender<Result<(), String>>;
 
 #[derive(Debug)]
 pub(super) enum Command {
-    Update(Vec<(Service, Extras)>, Vec<RevisionId>, Reply),
+    Update(Vec<App>, Vec<RevisionId>, Reply),
     Pause(RevisionId, bool, Reply),
     Restart(RevisionId, Reply),
 }
 
 impl Control {
     /// How a revision's pods are started.
-    pub fn service(&self, revision: &RevisionId) -> Option<(Arc<Service>, Arc<Extras>)> {
-        self.registry.lock().services.get(revision).cloned()
+    pub fn app(&self, revision: &RevisionId) -> Option<Arc<App>> {
+        self.registry.lock().apps.get(revision).cloned()
     }
 
     /// The processes of a revision's pods, from their first readiness until they exit.
@@ -75,7 +75,7 @@ impl Control {
     ///
     /// # Errors
     /// If the platform has stopped.
-    pub async fn update(&self, put: Vec<(Service, Extras)>, remove: Vec<RevisionId>) -> Result<(), String> {
+    pub async fn update(&self, put: Vec<App>, remove: Vec<RevisionId>) -> Result<(), String> {
         self.ask(|reply| Command::Update(put, remove, reply)).await
     }
 

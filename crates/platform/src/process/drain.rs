@@ -40,11 +40,11 @@ pub(super) async fn stop(pod: &mut PodTask, launched: &mut Launched, seat: Optio
             () = let_go(pod) => {}
         }
         seat.shutdown.cancel();
-        if timeout(pod.shared.seat_timeout, &mut seat.ended).await.is_err() {
+        if timeout(pod.shared.config.sidecar_timeout, &mut seat.ended).await.is_err() {
             warn!(pod = %pod.name, "the sidecar did not close in time");
         }
     }
-    launched.process.stop(pod.service.stop_timeout).await;
+    launched.process.stop(pod.app.spec.stop_timeout).await;
     // For the order of the log: the app's last lines before the pod's end.
     launched.finish_output().await;
 }
@@ -59,7 +59,7 @@ async fn let_go(pod: &mut PodTask) {
     };
     let name = Arc::clone(&pod.name);
     let has_let_go = |holding: &Arc<Holding>| holding.has_let_go(&name, version);
-    let limit = longest_request(&pod.service.spec.timeouts);
+    let limit = longest_request(&pod.app.spec.timeouts);
     tokio::select! {
         // An error means that nobody sends requests any more.
         _ = holding.wait_for(has_let_go) => {}

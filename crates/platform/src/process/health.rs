@@ -18,7 +18,7 @@ const REOPEN_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Reports changes of readiness, and returns when the pod has been unready for too long.
 pub(super) async fn watch(pod: &PodTask, app: SocketAddr, sidecar: SocketAddr, start_took: Duration) {
-    let (probing, start_timeout) = (pod.probing(), pod.service.start_timeout);
+    let (probing, start_timeout) = (pod.probing(), pod.app.start_timeout);
     let mut last_passed = Instant::now();
     let mut unready_since: Option<Instant> = None;
     loop {
@@ -52,7 +52,7 @@ async fn check(pod: &PodTask, app: SocketAddr, sidecar: SocketAddr) -> Result<()
     if !is_bound(app) {
         Probe { app, readiness: &Readiness::Tcp, headers: &[], attempt }.once().await?;
     }
-    match &pod.service.readiness {
+    match &pod.app.readiness {
         Readiness::Tcp => Ok(()),
         readiness => Probe { app: sidecar, readiness, headers: &[], attempt }.through_sidecar().await,
     }

@@ -1,7 +1,7 @@
 //! Launches a pod's process with its port, arguments, environment and output pipes.
 
 use super::Shared;
-use super::config::{Extras, Service};
+use super::config::App;
 use super::expand::expand;
 use super::guard::{Launch, Process, Spawn};
 use super::output::{LastWords, Pump, Stream};
@@ -38,23 +38,18 @@ pub(super) struct Launched {
 const OUTPUT_LIMIT: Duration = Duration::from_millis(100);
 
 impl Launched {
-    /// Asks the guard for a process of `service`.
-    pub(super) async fn start(
-        shared: &Shared,
-        pod: &PodName,
-        service: &Service,
-        extras: &Extras,
-    ) -> io::Result<Launched> {
-        let port = match shared.options.fixed_ports.get(&service.revision) {
-            _ if extras.worker => None,
-            Some(number) => Some(Port::fixed(*number).await?),
+    /// Asks the guard for a process of `app`.
+    pub(super) async fn start(shared: &Shared, pod: &PodName, app: &App) -> io::Result<Launched> {
+        let port = match app.fixed_port {
+            _ if app.worker => None,
+            Some(number) => Some(Port::fixed(number).await?),
             None => Some(Port::take()?),
         };
         let number = port.as_ref().map(Port::number);
-        let env = environment(shared, service, extras, number);
-        let mut line = service.command.iter().map(|part| {
+        let env = environment(shared, app, number);
+        let mut line = app.command.iter().map(|part| {
             let part = number.map_or_else(|| part.clone(), |number| with_port(part, number));
-            if extras.expand { expand(&part, &env) } else { part }
+            if app.expand { expand(&part, &env) } else { part }
         });
         let program = line.next().unwrap_or_default();
         let args: Vec<OsString> = line.collect();
@@ -65,9 +60,9 @@ impl Launched {
             let (from, to) = pipe_with(PipeFlags::CLOEXEC)?;
             let pump = Pump {
                 pod: Arc::clone(pod),
-                revision: service.revision.clone(),
+                revision: app.revision.clone(),
                 stream,
-                output: shared.output.clone(),
+                output: shared.config.output.clone(),
                 last_words,
             };
             pumps.spawn(pump.run(pipe::Receiver::from_owned_fd(from)?));
@@ -81,9 +76,9 @@ impl Launched {
                 program,
                 args,
                 env,
-                cwd: service.cwd.clone(),
-                soft_nofile: shared.soft_nofile,
-                keep_stdin_open: shared.options.keep_stdin_open,
+                cwd: app.cwd.clone(),
+                soft_nofile: shared.config.guard.soft_nofile,
+                keep_stdin_open: shared.config.keep_stdin_open,
             },
         };
         let since = Instant::now();
@@ -107,14 +102,14 @@ impl Launched {
 
 /// Reports a command that cannot run before any request needs it. This is not
 /// fatal, because a build may still be producing the file.
-pub(super) fn warn_if_missing(service: &Service) {
-    let Some(program) = service.command.first().filter(|program| !program.as_bytes().contains(&b'$')) else { return };
-    let cwd = service.cwd.clone().unwrap_or_default();
+pub(super) fn warn_if_missing(app: &App) {
+    let Some(program) = app.command.first().filter(|program| !program.as_bytes().contains(&b'$')) else { return };
+    let cwd = app.cwd.clone().unwrap_or_default();
     let runs = |file: PathBuf| file.is_file() && access(&file, Access::EXEC_OK).is_ok();
     let (found, problem) = if program.as_bytes().contains(&b'/') {
         (runs(cwd.join(program)), "is missing or not executable")
     } else {
-        let own = service.env.iter().rfind(|(name, _)| name == "PATH").map(|(_, path)| path.clone());
+        let own = app.env.iter().rfind(|(name, _)| name == "PATH").map(|(_, path)| path.clone());
         let Some(path) = own.or_else(|| std::env::var_os("PATH")) else { return };
         (std::env::split_paths(&path).any(|folder| runs(cwd.join(folder).join(program))), "is not in PATH")
     };
@@ -124,19 +119,19 @@ pub(super) fn warn_if_missing(service: &Service) {
 }
 
 /// Later entries take precedence.
-fn environment(shared: &Shared, service: &Service, extras: &Extras, port: Option<u16>) -> Vec<(OsString, OsString)> {
+fn environment(shared: &Shared, app: &App, port: Option<u16>) -> Vec<(OsString, OsString)> {
     let ours = [
-        ("K_SERVICE", service.spec.service.to_string()),
-        ("K_CONFIGURATION", service.spec.configuration.to_string()),
-        ("K_REVISION", service.revision.name.to_string()),
+        ("K_SERVICE", app.spec.service.to_string()),
+        ("K_CONFIGURATION", app.spec.configuration.to_string()),
+        ("K_REVISION", app.revision.name.to_string()),
     ];
     let ours = port.map(|port| ("PORT", port.to_string())).into_iter().chain(ours);
     let ours = ours.map(|(name, value)| (name.into(), value.into()));
     let mut all = shared.registry.lock().environment.clone();
     // Ours also come first, so that the service's variables can refer to them.
     all.extend(ours.clone());
-    for (name, value) in &service.env {
-        all.push((name.clone(), if extras.expand { expand(value, &all) } else { value.clone() }));
+    for (name, value) in &app.env {
+        all.push((name.clone(), if app.expand { expand(value, &all) } else { value.clone() }));
     }
     all.extend(ours);
     all

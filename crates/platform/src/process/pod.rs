@@ -2,7 +2,7 @@
 //! to the reconciler.
 
 use super::Shared;
-use super::config::{Extras, Probing, Seat, SeatRequest, Service};
+use super::config::{App, Probing, Seat, SidecarRequest};
 use super::drain::{self, Wish};
 use super::guard::{End, Exit};
 use super::inspect::Tree;
@@ -55,8 +55,7 @@ pub(super) struct Failure {
 /// The task of one pod.
 pub(super) struct PodTask {
     pub(super) name: PodName,
-    pub(super) service: Arc<Service>,
-    pub(super) extras: Arc<Extras>,
+    pub(super) app: Arc<App>,
     pub(super) shared: Arc<Shared>,
     pub(super) wish: watch::Receiver<Wish>,
     pub(super) notes: mpsc::Sender<Told>,
@@ -87,7 +86,7 @@ impl PodTask {
     pub(super) async fn run(mut self) {
         while !self.one_process().await {
             self.shared.registry.lock().pids.remove(&self.name);
-            let wait = self.shared.backoff.wait(self.failures);
+            let wait = self.shared.config.backoff.wait(self.failures);
             tokio::select! {
                 () = drain::wished(&mut self.wish) => break,
                 () = sleep(wait) => {}
@@ -98,7 +97,7 @@ impl PodTask {
 
     /// From the start of a process to its end; true when the pod was stopped.
     async fn one_process(&mut self) -> bool {
-        let mut launched = match Launched::start(&self.shared, &self.name, &self.service, &self.extras).await {
+        let mut launched = match Launched::start(&self.shared, &self.name, &self.app).await {
             Ok(launched) => launched,
             Err(error) => {
                 let text = format!("cannot start pod {}: {error}", self.name);
@@ -111,7 +110,7 @@ impl PodTask {
             Some(app) => self.serve(&mut launched, app, &mut seat).await,
             None => self.work(&mut launched).await,
         };
-        if ready_for.is_some_and(|time| time >= self.shared.backoff.reset_after) {
+        if ready_for.is_some_and(|time| time >= self.shared.config.backoff.reset_after) {
             self.failures = 0;
         }
         let was_ready = ready_for.is_some_and(|time| time >= MOMENT);
@@ -129,7 +128,7 @@ impl PodTask {
                 self.note(Note::Lost).await;
                 drop(seat);
                 self.failed(failure).await;
-                launched.process.stop(self.service.stop_timeout).await;
+                launched.process.stop(self.app.spec.stop_timeout).await;
                 launched.finish_output().await;
             }
         }
@@ -137,7 +136,7 @@ impl PodTask {
     }
 
     pub(super) fn probing(&self) -> &Probing {
-        self.extras.probing.as_ref().unwrap_or(&self.shared.probing)
+        &self.app.probing
     }
 
     /// Runs a server. Returns what ended it, and how long it was ready if it accepted a connection.
@@ -181,7 +180,7 @@ impl PodTask {
 
     async fn ready(&self, pid: Option<u32>, port: Option<u16>, address: SocketAddr, start_took: Duration) {
         info!(pod = %self.name, pid, port, took_ms = start_took.as_secs_f64() * 1e3, "pod ready");
-        let entry = pid.map(|pid| (self.name.clone(), (self.service.revision.clone(), pid)));
+        let entry = pid.map(|pid| (self.name.clone(), (self.app.revision.clone(), pid)));
         self.shared.registry.lock().pids.extend(entry);
         self.note(Note::Ready { address, start_took }).await;
     }
@@ -191,12 +190,12 @@ impl PodTask {
     async fn start_up(&self, launched: &mut Launched, app: SocketAddr) -> Result<(Duration, Passed, Seat), Cut> {
         let since = launched.since;
         let progress = Mutex::new(Progress::default());
-        let (readiness, headers) = (&self.service.readiness, &self.extras.probe_headers);
+        let (readiness, headers) = (&self.app.readiness, &self.app.probe_headers);
         let probe = Probe { app, readiness, headers, attempt: self.probing().attempt };
         let started = launched.process.started();
         let passed = async {
             let missed = |miss| progress.lock().miss = Some(miss);
-            let pid = if self.shared.options.wait_for_forwarders { started.await } else { None };
+            let pid = if self.shared.config.wait_for_forwarders { started.await } else { None };
             let passed = probe.until_passed(&self.shared.crowd, pid, missed).await;
             let took = since.elapsed();
             progress.lock().passed = true;
@@ -213,7 +212,7 @@ impl PodTask {
             biased;
             end = launched.process.ended() => Err(Cut::Ended(end)),
             () = drain::wished(&mut wish) => Err(Cut::Stop),
-            outcome = timeout(self.service.start_timeout, both) => match outcome {
+            outcome = timeout(self.app.start_timeout, both) => match outcome {
                 Ok(Ok(both)) => Ok(both),
                 Ok(Err(error)) => Err(Cut::Useless(self.without_seat(&error))),
                 Err(_) => Err(Cut::Useless(self.too_slow(launched, app.port(), &progress.lock()))),
@@ -223,15 +222,9 @@ impl PodTask {
 
     async fn ask_for_seat(&self, app: SocketAddr) -> io::Result<Seat> {
         let (reply, seat) = oneshot::channel();
-        let request = SeatRequest {
-            pod: Arc::clone(&self.name),
-            revision: self.service.revision.clone(),
-            app,
-            spec: Arc::clone(&self.service.spec),
-            reply,
-        };
+        let request = SidecarRequest { pod: self.name.clone(), app: self.app.clone(), upstream: app, reply };
         let gone = || io::Error::new(io::ErrorKind::BrokenPipe, "the sidecar launcher has stopped");
-        self.shared.links.seats.send(request).await.map_err(|_| gone())?;
+        self.shared.links.sidecars.send(request).await.map_err(|_| gone())?;
         seat.await.unwrap_or_else(|_| Err(gone()))
     }
 
@@ -302,9 +295,9 @@ impl PodTask {
     }
 
     fn too_slow(&self, launched: &Launched, port: u16, progress: &Progress) -> Failure {
-        let limit = self.service.start_timeout;
+        let limit = self.app.start_timeout;
         let command = &launched.command;
-        let text = match (progress.passed, &self.service.readiness, progress.miss) {
+        let text = match (progress.passed, &self.app.readiness, progress.miss) {
             (true, ..) => format!("the sidecar of pod {} did not start within {limit:?}", self.name),
             (_, _, None) => format!("`{command}` did not respond on port {port} within {limit:?}"),
             (_, super::Readiness::Tcp, Some(miss)) => {
@@ -322,7 +315,7 @@ impl PodTask {
 
     pub(super) async fn note(&self, note: Note) {
         // Refused only when the reconciler is gone, and with it all pods.
-        let (revision, pod) = (self.service.revision.clone(), Arc::clone(&self.name));
+        let (revision, pod) = (self.app.revision.clone(), Arc::clone(&self.name));
         let _ = self.notes.send(Told { revision, pod, note }).await;
     }
 }

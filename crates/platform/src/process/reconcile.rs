@@ -1,15 +1,16 @@
 //! The reconciler: one task that receives orders and pod events, starts and stops pods, and
 //! publishes snapshots.
 
-use super::config::{Config, Extras, Service};
+use super::config::App;
 use super::control::{Command, Reply};
 use super::drain::Wish;
 use super::names::Names;
 use super::pod::{PodTask, Told};
 use super::revision::Revision;
 use super::{HARD_MAX_PODS, Shared, launch};
+use policy::internal::{Order, Snapshot};
 use policy::revision::RevisionId;
-use policy::world::{Order, PodName, Routes, Snapshot};
+use policy::world::PodName;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
@@ -24,7 +25,6 @@ const NOTES: usize = 1024;
 pub(super) struct Reconciler {
     shared: Arc<Shared>,
     revisions: BTreeMap<RevisionId, Revision>,
-    routes: Routes,
     max_pods: usize,
     names: Names,
     /// Tasks of pods, and whose they are.
@@ -43,13 +43,13 @@ pub(super) struct Reconciler {
 
 impl Reconciler {
     /// With its first pods and its first snapshot made.
-    pub(super) fn new(config: Config, shared: Arc<Shared>) -> Reconciler {
+    pub(super) fn new(apps: Vec<App>, shared: Arc<Shared>) -> Reconciler {
+        let config = &shared.config;
         let limit = if config.max_pods == 0 { HARD_MAX_PODS } else { config.max_pods };
         let (told, notes) = mpsc::channel(NOTES);
         let mut reconciler = Reconciler {
             shared,
             revisions: BTreeMap::new(),
-            routes: config.routes,
             max_pods: limit.min(HARD_MAX_PODS) as usize,
             names: Names::new(),
             tasks: JoinSet::new(),
@@ -62,10 +62,7 @@ impl Reconciler {
             version: 0,
             stopping: false,
         };
-        for service in config.services {
-            let extras = reconciler.shared.options.extras.get(&service.revision).cloned();
-            reconciler.put(service, extras.unwrap_or_default());
-        }
+        apps.into_iter().for_each(|app| reconciler.put(app));
         reconciler.settle();
         reconciler
     }
@@ -146,7 +143,7 @@ impl Reconciler {
         let now = self.now();
         match command {
             Command::Update(put, remove, reply) => {
-                put.into_iter().for_each(|(service, extras)| self.put(service, extras));
+                put.into_iter().for_each(|app| self.put(app));
                 for id in remove {
                     if let Some(revision) = self.revisions.get_mut(&id) {
                         revision.removed = true;
@@ -173,14 +170,14 @@ impl Reconciler {
         }
     }
 
-    fn put(&mut self, service: Service, extras: Extras) {
-        let (id, service, extras) = (service.revision.clone(), Arc::new(service), Arc::new(extras));
-        self.shared.registry.lock().services.insert(id.clone(), (service.clone(), extras.clone()));
+    fn put(&mut self, app: App) {
+        let (id, app) = (app.revision.clone(), Arc::new(app));
+        self.shared.registry.lock().apps.insert(id.clone(), app.clone());
         if let Some(revision) = self.revisions.get_mut(&id) {
-            (revision.service, revision.extras, revision.removed) = (service, extras, false);
+            (revision.app, revision.removed) = (app, false);
         } else {
-            launch::warn_if_missing(&service);
-            self.revisions.insert(id, Revision::new(service, extras, self.now()));
+            launch::warn_if_missing(&app);
+            self.revisions.insert(id, Revision::new(app, self.now()));
         }
     }
 
@@ -213,7 +210,7 @@ impl Reconciler {
             self.replies.extend(revision.advance_restart(now));
             let gone = revision.removed && revision.len() == 0;
             if gone {
-                self.shared.registry.lock().services.remove(id);
+                self.shared.registry.lock().apps.remove(id);
             }
             !gone
         });
@@ -255,8 +252,7 @@ impl Reconciler {
         let name = self.names.next(&id.name);
         let task = PodTask {
             name: Arc::clone(&name),
-            service: Arc::clone(&revision.service),
-            extras: Arc::clone(&revision.extras),
+            app: Arc::clone(&revision.app),
             shared: Arc::clone(&self.shared),
             wish: revision.add(Arc::clone(&name), now),
             notes: self.told.clone(),
@@ -278,7 +274,7 @@ impl Reconciler {
         }
         if changed {
             self.version += 1;
-            let routes = self.routes.clone();
+            let routes = self.shared.config.routes.clone();
             let snapshot = Snapshot { version: self.version, revisions, routes };
             self.world.send_replace(Arc::new(snapshot));
         }

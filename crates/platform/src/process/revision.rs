@@ -1,11 +1,12 @@
 //! The reconciler's state for one revision, and its view in a snapshot.
 
-use super::config::{Extras, Service};
+use super::config::App;
 use super::control::Reply;
 use super::drain::Wish;
 use super::pod::{Failure, Note};
+use policy::internal::{Pod, PodState, ServiceView};
 use policy::moment::Moment;
-use policy::world::{Network, Path, Pod, PodName, PodPhase, RevisionView, Trouble};
+use policy::world::{Path, PodName, Trouble};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -15,8 +16,7 @@ pub(super) const NOWHERE: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4
 
 /// One revision.
 pub(super) struct Revision {
-    pub(super) service: Arc<Service>,
-    pub(super) extras: Arc<Extras>,
+    pub(super) app: Arc<App>,
     pub(super) wanted: u32,
     /// Orders cannot start pods.
     pub(super) paused: bool,
@@ -28,7 +28,7 @@ pub(super) struct Revision {
     path_since: Moment,
     trouble: Option<Trouble>,
     pods: Vec<Entry>,
-    view: Arc<RevisionView>,
+    view: Arc<ServiceView>,
 }
 
 /// One pod: what is shown of it, and how its task is told to stop.
@@ -40,29 +40,18 @@ struct Entry {
 }
 
 impl Revision {
-    pub(super) fn new(service: Arc<Service>, extras: Arc<Extras>, now: Moment) -> Revision {
-        let path = Path::Activator;
-        let view = RevisionView {
-            spec: Arc::clone(&service.spec),
-            pods: Vec::new(),
-            path,
-            path_since: now,
-            trouble: None,
-            without_room: 0,
-            network: Network::default(),
-        };
+    pub(super) fn new(app: Arc<App>, now: Moment) -> Revision {
         Revision {
-            extras,
-            wanted: service.initial,
+            wanted: app.initial,
             paused: false,
             removed: false,
             restarts: Vec::new(),
-            path,
+            path: Path::Activator,
             path_since: now,
             trouble: None,
             pods: Vec::new(),
-            view: Arc::new(view),
-            service,
+            view: Arc::new(ServiceView::new(app.spec.clone(), now)),
+            app,
         }
     }
 
@@ -73,7 +62,7 @@ impl Revision {
 
     /// Pods that are neither terminating nor being replaced.
     pub(super) fn staying(&self) -> u32 {
-        self.count(|entry| entry.pod.phase != PodPhase::Terminating && !entry.stale)
+        self.count(|entry| !entry.pod.is_leaving() && !entry.stale)
     }
 
     fn count(&self, is: impl Fn(&Entry) -> bool) -> u32 {
@@ -82,13 +71,13 @@ impl Revision {
 
     /// Pods that are wanted and not there.
     pub(super) fn missing(&self) -> u32 {
-        self.wanted.saturating_sub(self.count(|entry| entry.pod.phase != PodPhase::Terminating))
+        self.wanted.saturating_sub(self.count(|entry| !entry.pod.is_leaving()))
     }
 
     /// Whether a missing pod may start now. Terminating pods count toward
     /// `max_scale`, because they may still hold a port, a lock or a GPU.
     pub(super) fn may_grow(&self) -> bool {
-        let max_scale = u32::try_from(self.service.spec.bounds.max_scale).unwrap_or(0);
+        let max_scale = u32::try_from(self.app.spec.bounds.max_scale).unwrap_or(0);
         self.staying() < self.wanted && (max_scale == 0 || self.len() < max_scale.max(self.wanted) as usize)
     }
 
@@ -118,7 +107,7 @@ impl Revision {
     /// Adds a pod that starts now; its task follows what is returned.
     pub(super) fn add(&mut self, name: PodName, now: Moment) -> watch::Receiver<Wish> {
         let (wish, seen) = watch::channel(Wish::Run);
-        let pod = Pod { name, address: NOWHERE, phase: PodPhase::Starting, since: now, start_took: None };
+        let pod = Pod::new(name, NOWHERE, PodState::Starting, now);
         self.pods.push(Entry { pod, wish, stale: false });
         seen
     }
@@ -133,15 +122,15 @@ impl Revision {
     pub(super) fn shrink(&mut self, go_first: &[PodName], now: Moment) {
         let excess = self.staying().saturating_sub(self.wanted);
         let mut leaving: Vec<usize> =
-            (0..self.pods.len()).filter(|index| self.pods[*index].pod.phase != PodPhase::Terminating).collect();
+            (0..self.pods.len()).filter(|index| !self.pods[*index].pod.is_leaving()).collect();
         leaving.retain(|index| !self.pods[*index].stale);
         leaving.sort_by_key(|index| {
             let pod = &self.pods[*index].pod;
             let named = go_first.contains(&pod.name);
-            (!named, pod.phase == PodPhase::Ready, std::cmp::Reverse(*index))
+            (!named, pod.takes_requests(), std::cmp::Reverse(*index))
         });
         for index in leaving.into_iter().take(excess as usize) {
-            self.pods[index].enter(PodPhase::Terminating, now);
+            self.pods[index].enter(PodState::Terminating, now);
         }
     }
 
@@ -150,9 +139,9 @@ impl Revision {
         self.restarts.retain(|reply| !reply.is_closed());
         self.restarts.push(reply);
         for entry in &mut self.pods {
-            entry.stale = entry.pod.phase == PodPhase::Ready;
+            entry.stale = entry.pod.takes_requests();
             if !entry.stale {
-                entry.enter(PodPhase::Terminating, now);
+                entry.enter(PodState::Terminating, now);
             }
         }
     }
@@ -163,7 +152,7 @@ impl Revision {
         if self.restarts.is_empty() {
             return Vec::new();
         }
-        let fresh = self.count(|entry| !entry.stale && entry.pod.phase == PodPhase::Ready);
+        let fresh = self.count(|entry| !entry.stale && entry.pod.takes_requests());
         let mut needed = self.wanted.saturating_sub(fresh) as usize;
         let stale = self.count(|entry| entry.stale) as usize;
         // No pod is starting or terminating, so only an old pod can make room.
@@ -171,7 +160,7 @@ impl Revision {
             needed = needed.min(stale.saturating_sub(1));
         }
         for entry in self.pods.iter_mut().filter(|entry| entry.stale).skip(needed) {
-            entry.enter(PodPhase::Terminating, now);
+            entry.enter(PodState::Terminating, now);
         }
         let complete = self.count(|entry| entry.stale) == 0 && (fresh > 0 || self.wanted == 0);
         if complete { std::mem::take(&mut self.restarts) } else { Vec::new() }
@@ -189,21 +178,21 @@ impl Revision {
     /// Takes in what a pod tells of itself; what a terminating one tells is past.
     pub(super) fn take_in(&mut self, name: &PodName, note: Note, now: Moment) {
         let found = self.pods.iter_mut().find(|entry| entry.pod.name == *name);
-        let Some(entry) = found.filter(|entry| entry.pod.phase != PodPhase::Terminating) else {
+        let Some(entry) = found.filter(|entry| !entry.pod.is_leaving()) else {
             return;
         };
         match note {
             Note::Ready { address, start_took } => {
                 entry.pod.address = address;
                 entry.pod.start_took = Some(start_took);
-                entry.enter(PodPhase::Ready, now);
+                entry.enter(PodState::Ready, now);
                 self.trouble = None;
             }
-            Note::Unready => entry.enter(PodPhase::Starting, now),
-            Note::Replace => entry.enter(PodPhase::Terminating, now),
+            Note::Unready => entry.enter(PodState::Starting, now),
+            Note::Replace => entry.enter(PodState::Terminating, now),
             Note::Lost => {
                 entry.pod.address = NOWHERE;
-                entry.enter(PodPhase::Starting, now);
+                entry.enter(PodState::Starting, now);
             }
             Note::Failed(failure) => self.fail(failure, now),
         }
@@ -213,7 +202,7 @@ impl Revision {
     fn fail(&mut self, failure: Failure, now: Moment) {
         self.abandon_restart(&failure, now);
         // While another pod is ready, requests are served: no trouble.
-        if self.pods.iter().any(|entry| entry.pod.phase == PodPhase::Ready) {
+        if self.pods.iter().any(|entry| entry.pod.takes_requests()) {
             return;
         }
         let Failure { kind, text } = failure;
@@ -223,15 +212,13 @@ impl Revision {
     }
 
     /// As it is shown now, and whether that is new.
-    pub(super) fn show(&mut self) -> (&Arc<RevisionView>, bool) {
-        let view = RevisionView {
-            spec: Arc::clone(&self.service.spec),
+    pub(super) fn show(&mut self) -> (&Arc<ServiceView>, bool) {
+        let view = ServiceView {
             pods: self.pods.iter().map(|entry| entry.pod.clone()).collect(),
             path: self.path,
-            path_since: self.path_since,
             trouble: self.trouble.clone(),
-            without_room: self.missing(),
-            network: Network::default(),
+            over_limit: self.missing(),
+            ..ServiceView::new(self.app.spec.clone(), self.path_since)
         };
         let changed = *self.view != view;
         if changed {
@@ -242,7 +229,7 @@ impl Revision {
 
     /// Tells the tasks of terminating pods, which everybody can see by now.
     pub(super) fn dismiss(&self, wish: Wish) {
-        let leaving = self.pods.iter().filter(|entry| entry.pod.phase == PodPhase::Terminating);
+        let leaving = self.pods.iter().filter(|entry| entry.pod.is_leaving());
         for entry in leaving {
             entry.wish.send_if_modified(|current| {
                 let on = *current == Wish::Run || wish == Wish::EndNow && *current != wish;
@@ -256,10 +243,10 @@ impl Revision {
 }
 
 impl Entry {
-    fn enter(&mut self, phase: PodPhase, now: Moment) {
-        self.stale &= phase != PodPhase::Terminating;
-        if self.pod.phase != phase {
-            self.pod.phase = phase;
+    fn enter(&mut self, state: PodState, now: Moment) {
+        self.stale &= state != PodState::Terminating;
+        if self.pod.state != state {
+            self.pod.state = state;
             self.pod.since = now;
         }
     }

@@ -5,9 +5,10 @@
 //! replaces that estimate.
 
 use crate::collect::{Collection, Dropped};
+use crate::model::service::Pod;
 use crate::moment::Moment;
 use crate::stat::Stat;
-use crate::world::{Pod, PodName, PodPhase};
+use crate::world::PodName;
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
@@ -255,7 +256,7 @@ impl Reporters {
 
     /// Other pods are `there`: those of `before` that are not among them are
     /// gone, with all they had.
-    pub fn follow(&mut self, before: &[Pod], there: &[Pod], now: Moment) {
+    pub(crate) fn set_pods(&mut self, before: &[Pod], there: &[Pod], now: Moment) {
         if self.list.is_empty() && self.gone.is_empty() && before.is_empty() {
             return;
         }
@@ -325,15 +326,14 @@ impl Reporters {
 
     /// So many pods to take away, by name: those that start first, then those
     /// without work, then those with the least; of equal ones the youngest.
-    pub fn go_first(&self, pods: &[Pod], excess: usize, now: Moment) -> Vec<PodName> {
+    pub(crate) fn surplus(&self, pods: &[Pod], excess: usize, now: Moment) -> Vec<PodName> {
         let work = |pod: &Pod| match self.place(&pod.name).map(|place| &self.list[place]) {
             Some(last) if now.since(last.at) <= FRESH => last.inside,
             // It may have anything.
             _ => f64::INFINITY,
         };
-        let staying = pods.iter().enumerate().filter(|(_, pod)| pod.phase != PodPhase::Terminating);
-        let mut all: Vec<(bool, f64, usize)> =
-            staying.map(|(at, pod)| (pod.phase == PodPhase::Ready, work(pod), at)).collect();
+        let staying = pods.iter().enumerate().filter(|(_, pod)| !pod.is_leaving());
+        let mut all: Vec<(bool, f64, usize)> = staying.map(|(at, pod)| (pod.takes_requests(), work(pod), at)).collect();
         let order = |a: &(bool, f64, usize), b: &(bool, f64, usize)| {
             let work = if a.0 && b.0 { a.1.total_cmp(&b.1) } else { a.0.cmp(&b.0) };
             work.then(b.2.cmp(&a.2))
@@ -465,6 +465,7 @@ mod tests {
     use super::*;
     use crate::collect::{Load, Silence};
     use crate::compat::Compat;
+    use crate::model::service::PodState;
     use crate::revision::{Aggregation, Metric, WindowSpec};
     use crate::timeline::{Meter, MeterReport};
     use std::net::{Ipv4Addr, SocketAddr};
@@ -494,14 +495,9 @@ mod tests {
         all.record(heard, at, stat, urgent, load).unwrap();
     }
 
-    fn pods(phases: &[PodPhase]) -> Vec<Pod> {
-        let pod = |(at, phase): (usize, &PodPhase)| Pod {
-            name: format!("p{at}").into(),
-            address: SocketAddr::from((Ipv4Addr::LOCALHOST, 1)),
-            phase: *phase,
-            since: ms(0),
-            start_took: None,
-        };
+    fn pods(phases: &[PodState]) -> Vec<Pod> {
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
+        let pod = |(at, state): (usize, &PodState)| Pod::new(format!("p{at}").into(), address, *state, ms(0));
         phases.iter().enumerate().map(pod).collect()
     }
 
@@ -625,14 +621,14 @@ mod tests {
     #[test]
     fn who_has_pushed_lately_pushes() {
         let (mut all, mut load) = (Reporters::default(), load());
-        let pods = pods(&[PodPhase::Ready]);
+        let pods = pods(&[PodState::Ready]);
         let name = &pods[0].name;
         let pod = || Some(name.clone());
         assert!(all.hear(name, None, ms(10_000), pod).begins && !all.hear(name, None, ms(11_000), pod).begins);
         assert!(all.push("p0", ms(12_000)) && !all.push("p1", ms(12_000)) && !all.push("p0", ms(12_500)));
         assert!(all.hear(name, None, ms(12_500), pod).begins);
         // What it pushes last may come after it is gone.
-        all.follow(&pods, &[], ms(13_000));
+        all.set_pods(&pods, &[], ms(13_000));
         assert!(!all.hear(name, None, ms(13_500), || None).begins && all.hear(name, None, ms(15_000), || None).begins);
         assert!(!all.push("p0", ms(15_000)));
         all.fill(ms(73_000), &mut load, |_| false);
@@ -640,7 +636,7 @@ mod tests {
         // One that began before it was known to be a pod.
         record(&mut all, ms(80_000), &stat("p0", 1.0, 0.0), false, &mut load);
         assert!(!all.push("p0", ms(80_000)));
-        all.follow(&[], &pods, ms(80_500));
+        all.set_pods(&[], &pods, ms(80_500));
         assert!(all.hear(name, None, ms(81_000), || None).begins && all.push("p0", ms(81_000)));
     }
 
@@ -672,12 +668,12 @@ mod tests {
     #[test]
     fn those_that_start_go_first_then_the_idle_and_then_the_least_busy() {
         let pods =
-            pods(&[PodPhase::Ready, PodPhase::Ready, PodPhase::Starting, PodPhase::Ready, PodPhase::Terminating]);
+            pods(&[PodState::Ready, PodState::Ready, PodState::Starting, PodState::Ready, PodState::Terminating]);
         let (mut all, mut load) = (Reporters::default(), load());
         for (name, inside) in [("p0", 3.0), ("p1", 0.0), ("p3", 0.5)] {
             record(&mut all, ms(10_000), &stat(name, inside, inside), false, &mut load);
         }
-        let names = |count| all.go_first(&pods, count, ms(10_100)).join(" ");
+        let names = |count| all.surplus(&pods, count, ms(10_100)).join(" ");
         assert_eq!((names(1), names(3), names(9)), ("p2".into(), "p2 p1 p3".into(), "p2 p1 p3 p0".to_owned()));
     }
 }

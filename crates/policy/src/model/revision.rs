@@ -1,5 +1,7 @@
 //! A revision's identity, limits and scaling settings.
 
+pub use crate::released::model::RevisionSpec;
+
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,25 +30,6 @@ impl fmt::Display for RevisionId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}/{}", self.namespace, self.name)
     }
-}
-
-/// Everything the components need to know of a revision.
-#[derive(Clone, Debug, PartialEq)]
-pub struct RevisionSpec {
-    /// Name of the service that owns the revision.
-    pub service: Arc<str>,
-    /// Name of the configuration that made it.
-    pub configuration: Arc<str>,
-    /// Requests at one pod at a time (`containerConcurrency`); 0 = no limit.
-    pub container_concurrency: u32,
-    /// The app's limits for one request.
-    pub timeouts: Timeouts,
-    /// How the wished number of pods is computed.
-    pub scale: ScaleSpec,
-    /// Windows over which load is averaged.
-    pub windows: WindowSpec,
-    /// Bounds and rules of the way to zero.
-    pub bounds: Bounds,
 }
 
 /// Limits of one request, counted from when a pod has it; waiting at the

@@ -1,45 +1,15 @@
-//! The platform interface: observed state ([`Snapshot`]) and desired state ([`Order`]). Both are
-//! complete and level-triggered, so the next one repairs a lost one.
+//! The parts of snapshots and orders: paths, start failures, routes and a cluster's addresses.
+
+pub use crate::released::model::{Frontend, Frontends, Order, Pod, PodPhase, RevisionView, Snapshot};
 
 use crate::moment::Moment;
-use crate::revision::{RevisionId, RevisionSpec};
+use crate::revision::RevisionId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 /// Name of a pod, unique among all that are or were.
 pub type PodName = Arc<str>;
-
-/// What a platform knows, at one moment.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Snapshot {
-    /// Grows by one with each snapshot that a platform publishes.
-    pub version: u64,
-    /// All revisions.
-    pub revisions: BTreeMap<RevisionId, Arc<RevisionView>>,
-    /// Which revision a request is for.
-    pub routes: Routes,
-}
-
-/// One revision as the platform sees it.
-#[derive(Clone, Debug, PartialEq)]
-pub struct RevisionView {
-    /// Limits and scaling.
-    pub spec: Arc<RevisionSpec>,
-    /// Pods that exist, in the order in which they were made.
-    pub pods: Vec<Pod>,
-    /// How requests reach it now.
-    pub path: Path,
-    /// Since when `path` has that value.
-    pub path_since: Moment,
-    /// Set while its pods cannot be started.
-    pub trouble: Option<Trouble>,
-    /// Pods that are wanted and not made, because all the room is taken
-    /// (`--max-pods`).
-    pub without_room: u32,
-    /// Its place in the network of a cluster.
-    pub network: Network,
-}
 
 /// What the network of a cluster knows of a revision. Where there is none,
 /// nothing of it is known or needed.
@@ -63,39 +33,6 @@ impl Default for Network {
     fn default() -> Network {
         Network { private_service: None, activators: BTreeSet::new(), trust_probe: true }
     }
-}
-
-impl RevisionView {
-    /// Pods that take new requests.
-    pub fn ready_pods(&self) -> impl Iterator<Item = &Pod> {
-        self.pods.iter().filter(|pod| pod.phase == PodPhase::Ready)
-    }
-}
-
-/// One pod.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Pod {
-    /// Its name.
-    pub name: PodName,
-    /// Where its sidecar listens.
-    pub address: SocketAddr,
-    /// How far it is in its life.
-    pub phase: PodPhase,
-    /// Since when it is in that phase.
-    pub since: Moment,
-    /// How long the app took from exec to its first passed readiness probe.
-    pub start_took: Option<std::time::Duration>,
-}
-
-/// How far a pod is in its life.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PodPhase {
-    /// Made, and its readiness probe has not passed yet, or fails now.
-    Starting,
-    /// Takes new requests.
-    Ready,
-    /// Gets no new request; ends when its last one has.
-    Terminating,
 }
 
 /// How requests reach a revision.
@@ -136,22 +73,6 @@ pub struct Routes {
     pub fallback: Option<RevisionId>,
 }
 
-/// What the autoscaler wants of one revision. Idempotent; the answer is the
-/// next snapshot.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Order {
-    /// Of which revision.
-    pub revision: RevisionId,
-    /// How many pods there should be.
-    pub wanted: u32,
-    /// How requests should reach it.
-    pub path: Path,
-    /// Why, in a few words, for the platform's log.
-    pub reason: &'static str,
-    /// Pods to remove first when there are too many; unknown names are ignored.
-    pub go_first: Vec<PodName>,
-}
-
 /// Pods that are still in somebody's hands: published by whoever sends
 /// requests to pods, so that a platform stops a pod only when nobody holds it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -168,25 +89,6 @@ impl Holding {
         self.version >= version && !self.pods.contains(pod)
     }
 }
-
-/// How a revision is reached where it has an activator port of its own. A
-/// platform publishes it before the snapshot that has the revision's view.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Frontend {
-    /// Tells a recreated revision from the deleted one of the same name.
-    pub uid: Arc<str>,
-    /// Every request on this activator port is for the revision.
-    pub port: u16,
-    /// How long a request may wait for a pod.
-    pub wait_limit: std::time::Duration,
-    /// The protocol that the app is declared to speak, if any.
-    pub protocol: Option<Protocol>,
-    /// Pods whose address is the app's own, because they have no sidecar.
-    pub without_sidecar: BTreeSet<PodName>,
-}
-
-/// The frontends of all revisions that have one.
-pub type Frontends = BTreeMap<RevisionId, Arc<Frontend>>;
 
 /// An HTTP version in clear text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,9 +5,10 @@ use crate::collect::{Collection, Load};
 use crate::compat::Compat;
 use crate::decider::Status;
 use crate::limit::Overrides;
+use crate::model::service::ServiceSpec;
 use crate::moment::Moment;
 use crate::overload::{Capacity, Overload, Second, WishBounds};
-use crate::revision::{Bounds, Metric, RevisionSpec, ScaleSpec};
+use crate::revision::{Bounds, Metric, ScaleSpec};
 use crate::scale::{self, Decision, Memory, Observed, Ready, Undecided};
 use crate::signal::{Demand, Requests, Signals, Situation};
 use crate::zero::{ZeroInput, ZeroState, ZeroVerdict};
@@ -62,7 +63,7 @@ pub struct Evaluation {
 
 /// Evaluates a revision. The caller fills in missing reports first ([`crate::reporters`]).
 pub fn evaluate(
-    spec: &RevisionSpec,
+    spec: &ServiceSpec,
     inputs: &ScaleInputs,
     mut state: ScalerState<'_>,
     compat: Compat,
@@ -78,7 +79,7 @@ pub fn evaluate(
 /// the last order's pod count. The decision's limits are those of the request load, and the
 /// [`Demand`] continues from there.
 pub fn evaluate_with_signals(
-    spec: &RevisionSpec,
+    spec: &ServiceSpec,
     inputs: &ScaleInputs,
     mut state: ScalerState<'_>,
     signals: &mut Signals,
@@ -131,7 +132,7 @@ pub fn evaluate_with_signals(
 }
 
 fn observe(
-    spec: &RevisionSpec,
+    spec: &ServiceSpec,
     inputs: &ScaleInputs,
     state: &mut ScalerState<'_>,
     compat: Compat,
@@ -184,7 +185,7 @@ fn conclude(
 
 /// Feeds completed seconds to the overload detector, and returns its cap on the desired pods.
 fn overload_cap(
-    spec: &RevisionSpec,
+    spec: &ServiceSpec,
     inputs: &ScaleInputs,
     collection: &mut Collection,
     overload: &mut Overload,

@@ -7,13 +7,13 @@ use super::demand::{Demand, Rule, State};
 use super::sources::{Source, UNKNOWN};
 use super::{Requests, SignalSpec, Signals};
 use crate::hpa::{self, Controller, Metric, Reason, Scale, Select, Settings};
+use crate::model::service::ServiceSpec;
 use crate::moment::Moment;
-use crate::revision::RevisionSpec;
 
 /// What a decision knows apart from the signals.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Situation<'a> {
-    pub(crate) revision: &'a RevisionSpec,
+    pub(crate) revision: &'a ServiceSpec,
     /// Pods ordered or, before the first order, running.
     pub(crate) current: i32,
     /// Pods that requests ask for, if that is known.

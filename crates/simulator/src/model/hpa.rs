@@ -4,7 +4,7 @@ use super::cluster::{self, Cluster, Phase};
 use super::traffic::Sums;
 use super::{STEPS, State, elapsed};
 use crate::load::Demand;
-use crate::scenario::{PODS_MAX, Scenario};
+use crate::scenario::{PODS_MAX, Setup};
 use policy::hpa::{self, Container, ContainerKind, ContainerUsage, PodMetrics, Quantities, Readiness, Resource};
 use policy::revision::Metric;
 use policy::signal::Usage;
@@ -28,8 +28,8 @@ pub struct HpaSync {
 }
 
 /// The scaling metric's value per ready pod. The load is shared equally.
-pub(super) struct Meter<'a> {
-    scenario: &'a Scenario,
+pub(super) struct Meter {
+    scenario: Arc<Setup>,
     container: Arc<str>,
     /// Each second of the metric window, in thousandths.
     window: VecDeque<f64>,
@@ -37,20 +37,20 @@ pub(super) struct Meter<'a> {
     cpu_load: Option<i64>,
 }
 
-pub(super) struct Hpa<'a> {
-    scenario: &'a Scenario,
+pub(super) struct Hpa {
+    scenario: Arc<Setup>,
     controller: hpa::Controller,
     pub(super) last: Option<HpaSync>,
 }
 
-impl<'a> Meter<'a> {
-    pub(super) fn new(scenario: &'a Scenario) -> Meter<'a> {
+impl Meter {
+    pub(super) fn new(scenario: Arc<Setup>) -> Meter {
         Meter { scenario, container: "app".into(), window: VecDeque::new(), cpu_load: None }
     }
 
     /// Takes in the second that has ended, and the load of the one that begins.
     pub(super) fn add(&mut self, ended: &Sums, offered: f64, ready: u32) {
-        let Scenario { requests, pods, revision, demand, hpa, .. } = self.scenario;
+        let Setup { requests, pods, service: revision, demand, hpa, .. } = &*self.scenario;
         let total = match (pods.cpu_target, revision.scale.metric) {
             (Some(_), _) if *demand == Demand::Cpu => {
                 self.cpu_load = Some((offered * requests.cores * 1000.0).round() as i64);
@@ -103,14 +103,14 @@ impl<'a> Meter<'a> {
     }
 }
 
-impl<'a> Hpa<'a> {
-    pub(super) fn new(scenario: &'a Scenario) -> Hpa<'a> {
+impl Hpa {
+    pub(super) fn new(scenario: Arc<Setup>) -> Hpa {
         Hpa { scenario, controller: hpa::Controller::default(), last: None }
     }
 
     /// Runs a sync if one is due. A request metric becomes a custom metric of the pods.
-    pub(super) fn sync(&mut self, meter: &Meter<'_>, cluster: &mut Cluster) {
-        let Scenario { hpa: settings, revision, pods, .. } = self.scenario;
+    pub(super) fn sync(&mut self, meter: &Meter, cluster: &mut Cluster) {
+        let Setup { hpa: settings, service: revision, pods, .. } = &*self.scenario;
         if !cluster.step.is_multiple_of(settings.sync_period.as_secs() * STEPS) {
             return;
         }

@@ -14,16 +14,19 @@ mod tests;
 mod traffic;
 mod zeroscale;
 
+pub use crate::released::due;
 pub use events::{Event, EventKind};
 pub use hpa::HpaSync;
 pub use outcome::{Outcome, State, Summary};
-pub use zeroscale::{DOWNTIME, due};
+pub use zeroscale::DOWNTIME;
 
-use crate::scenario::{Policy, Scenario};
+use crate::scenario::{Policy, Setup};
 use cluster::Cluster;
 use hpa::{Hpa, Meter};
 use outcome::Totals;
 use policy::moment::Moment;
+use std::marker::PhantomData;
+use std::sync::Arc;
 use std::time::Duration;
 use traffic::Traffic;
 use zeroscale::Zeroscale;
@@ -36,40 +39,43 @@ const BEGINS: Moment = Moment::from_unix_millis(1_700_000_000_000);
 
 /// One run in progress.
 pub struct Simulation<'a> {
-    scenario: &'a Scenario,
+    scenario: Arc<Setup>,
     step: u64,
-    scaler: Scaler<'a>,
+    scaler: Scaler,
     cluster: Cluster,
     traffic: Traffic,
-    meter: Meter<'a>,
+    meter: Meter,
     totals: Totals,
+    /// The released type borrows its scenario.
+    borrowed: PhantomData<&'a ()>,
 }
 
-enum Scaler<'a> {
-    Zeroscale(Box<Zeroscale<'a>>),
-    Hpa(Box<Hpa<'a>>),
+enum Scaler {
+    Zeroscale(Box<Zeroscale>),
+    Hpa(Box<Hpa>),
     Fixed(u32),
 }
 
 impl<'a> Simulation<'a> {
     /// A run before its first step.
-    pub fn new(scenario: &'a Scenario) -> Simulation<'a> {
+    pub(crate) fn of(scenario: Arc<Setup>) -> Simulation<'a> {
         let scaler = match scenario.policy {
             Policy::Zeroscale { compat, silence, burst_reports } => {
                 let config = autoscaler::Config { compat, silence, ..autoscaler::Config::default() };
-                Scaler::Zeroscale(Zeroscale::new(scenario, config, burst_reports).into())
+                Scaler::Zeroscale(Zeroscale::new(scenario.clone(), config, burst_reports).into())
             }
-            Policy::Hpa => Scaler::Hpa(Hpa::new(scenario).into()),
+            Policy::Hpa => Scaler::Hpa(Hpa::new(scenario.clone()).into()),
             Policy::Fixed(replicas) => Scaler::Fixed(replicas),
         };
         Simulation {
-            scenario,
             step: 0,
             scaler,
             cluster: Cluster::new(&scenario.pods, scenario.nodes),
             traffic: Traffic::new(scenario.requests),
-            meter: Meter::new(scenario),
+            meter: Meter::new(scenario.clone()),
             totals: Totals::default(),
+            scenario,
+            borrowed: PhantomData,
         }
     }
 
@@ -82,7 +88,7 @@ impl<'a> Simulation<'a> {
 
     /// Advances by one step, or returns false at the end of the load.
     pub fn step(&mut self) -> bool {
-        let Simulation { scenario, step, scaler, cluster, traffic, meter, totals } = self;
+        let Simulation { scenario, step, scaler, cluster, traffic, meter, totals, .. } = self;
         let Some(second) = scenario.load.seconds.get((*step / STEPS) as usize) else { return false };
         let second_begins = step.is_multiple_of(STEPS);
         cluster.step = *step;
@@ -104,7 +110,7 @@ impl<'a> Simulation<'a> {
         if second_begins {
             cluster.autoscale_nodes();
         }
-        let slots = match (cluster.counts.ready, scenario.revision.container_concurrency) {
+        let slots = match (cluster.counts.ready, scenario.service.container_concurrency) {
             (1.., 0) => f64::INFINITY,
             (ready, limit) => f64::from(ready) * f64::from(limit),
         };

@@ -1,7 +1,7 @@
 use super::*;
 
 fn run(yaml: &str) -> Outcome {
-    Simulation::new(&Scenario::parse(yaml).unwrap()).finish()
+    Simulation::of(Setup::parse(yaml).unwrap().into()).finish()
 }
 
 fn events(outcome: &Outcome, word: &str) -> Vec<String> {

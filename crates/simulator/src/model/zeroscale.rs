@@ -5,17 +5,19 @@ use super::STEPS;
 use super::cluster::{self, Cluster, Phase};
 use super::hpa::Meter;
 use super::traffic::{Sums, Traffic};
-use crate::scenario::Scenario;
+use crate::scenario::Setup;
 use autoscaler::diagnostics::record::{Ask, Recording};
+use autoscaler::internal::{apply, evaluate_due, record_stats};
 use autoscaler::{Autoscaler, Config};
 use policy::hpa::Resource;
+use policy::internal::{Order, Pod, PodState, ServiceSpec, ServiceView, Snapshot};
 use policy::moment::Moment;
-use policy::revision::{Metric, RevisionId, RevisionSpec};
+use policy::revision::{Metric, RevisionId};
 use policy::saved::Saved;
 use policy::scale::burst_threshold;
 use policy::signal::{Reading, Requests, ResourceSpec, SignalSpec};
 use policy::stat::{Stat, StatBatch};
-use policy::world::{Network, Order, Path, Pod, PodName, PodPhase, RevisionView, Snapshot};
+use policy::world::{Path, PodName};
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -25,12 +27,11 @@ pub const DOWNTIME: usize = 3;
 /// The shortest time between two reports of a burst, in steps.
 const BURST_INTERVAL: u64 = 2;
 
-pub(super) struct Zeroscale<'a> {
-    scenario: &'a Scenario,
+pub(super) struct Zeroscale {
+    scenario: Arc<Setup>,
     config: Config,
     /// Steps between decisions, and their offset after the reports.
     tick: (u64, u64),
-    spec: Arc<RevisionSpec>,
     id: RevisionId,
     /// `None` before the first step and during a restart.
     autoscaler: Option<Autoscaler>,
@@ -59,20 +60,12 @@ struct Activator {
     burst: (f64, u64),
 }
 
-/// Evaluates every revision that is due.
-pub fn due(autoscaler: &Autoscaler, now: Moment) -> Vec<Order> {
-    let mut orders = Vec::new();
-    autoscaler.decide(usize::MAX, now, |order| orders.push(order));
-    orders
-}
-
-impl<'a> Zeroscale<'a> {
-    pub(super) fn new(scenario: &'a Scenario, config: Config, reports_bursts: bool) -> Zeroscale<'a> {
+impl Zeroscale {
+    pub(super) fn new(scenario: Arc<Setup>, config: Config, reports_bursts: bool) -> Zeroscale {
         Zeroscale {
-            scenario,
+            scenario: scenario.clone(),
             tick: (super::steps(config.tick.as_secs_f64()), super::steps(config.after_reports.as_secs_f64())),
             config,
-            spec: Arc::new(scenario.revision.clone()),
             id: RevisionId::new("default", "load"),
             autoscaler: None,
             saved: BTreeMap::new(),
@@ -103,7 +96,7 @@ impl<'a> Zeroscale<'a> {
     /// Starts or kills the autoscaler, and sends the reports of the second that has ended.
     pub(super) fn begin_second(&mut self, ended: &Sums, inside: f64, cluster: &mut Cluster) {
         self.read_recording();
-        let (second, restarts) = ((cluster.step / STEPS) as usize, &self.scenario.load.restarts);
+        let (second, restarts) = ((cluster.step / STEPS) as usize, self.scenario.load.restarts.clone());
         if second == 0 {
             self.start(cluster);
         }
@@ -158,7 +151,7 @@ impl<'a> Zeroscale<'a> {
     }
 
     /// Follows changes of the pods, and decides if it is time.
-    pub(super) fn decide(&mut self, meter: &Meter<'_>, cluster: &mut Cluster) {
+    pub(super) fn decide(&mut self, meter: &Meter, cluster: &mut Cluster) {
         if self.published != cluster.version {
             self.publish(cluster);
         }
@@ -169,7 +162,7 @@ impl<'a> Zeroscale<'a> {
             autoscaler.observe(&self.id, &Reading::Usage(Ok(meter.usage(cluster).into())), cluster.now());
         }
         autoscaler.tick();
-        self.apply(due(autoscaler, cluster.now()), cluster);
+        self.apply(evaluate_due(autoscaler, cluster.now()), cluster);
     }
 
     /// Requests have arrived. The activator reports the first one at once, and also a burst that is
@@ -182,7 +175,7 @@ impl<'a> Zeroscale<'a> {
             self.activator.tracked = true;
             self.poke((1.0, 1.0), cluster);
         }
-        let RevisionSpec { scale, bounds, .. } = &*self.spec;
+        let ServiceSpec { scale, bounds, .. } = &*self.scenario.service;
         let Activator { reports_bursts, announced, reported, burst: (level, earliest), .. } = self.activator;
         let can_grow = bounds.max_scale == 0 || cluster.wanted < bounds.max_scale.unsigned_abs();
         if !reports_bursts || scale.metric != Metric::Concurrency || !can_grow || cluster.step < earliest {
@@ -207,7 +200,7 @@ impl<'a> Zeroscale<'a> {
 
     fn send(&mut self, stats: Vec<(RevisionId, Stat)>, poke: bool, cluster: &mut Cluster) {
         if let Some(autoscaler) = &self.autoscaler {
-            let orders = autoscaler.ingest(&StatBatch { at: cluster.now(), stats, poke }, cluster.now());
+            let orders = record_stats(autoscaler, &StatBatch { at: cluster.now(), stats, poke }, cluster.now());
             self.apply(orders, cluster);
         }
     }
@@ -228,29 +221,25 @@ impl<'a> Zeroscale<'a> {
     fn publish(&mut self, cluster: &mut Cluster) {
         self.published = cluster.version;
         let Some(autoscaler) = &self.autoscaler else { return };
-        let view = RevisionView {
-            spec: self.spec.clone(),
+        let view = ServiceView {
             pods: cluster.pods.iter().map(pod).collect(),
             path: self.path,
-            path_since: self.path_since,
-            trouble: None,
-            without_room: 0,
-            network: Network::default(),
+            ..ServiceView::new(self.scenario.service.clone(), self.path_since)
         };
         let revisions = BTreeMap::from([(self.id.clone(), Arc::new(view))]);
-        autoscaler.follow(&Snapshot { version: cluster.step, revisions, ..Snapshot::default() }, cluster.now());
-        self.apply(due(autoscaler, cluster.now()), cluster);
+        apply(autoscaler, &Snapshot { version: cluster.step, revisions, ..Snapshot::default() }, cluster.now());
+        self.apply(evaluate_due(autoscaler, cluster.now()), cluster);
     }
 }
 
 fn pod(pod: &cluster::Pod) -> Pod {
-    let phase = match pod.phase {
-        Phase::Pending | Phase::Starting => PodPhase::Starting,
-        Phase::Ready => PodPhase::Ready,
-        Phase::Terminating => PodPhase::Terminating,
+    let state = match pod.phase {
+        Phase::Pending | Phase::Starting => PodState::Starting,
+        Phase::Ready => PodState::Ready,
+        Phase::Terminating => PodState::Terminating,
     };
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
-    Pod { name: pod.name.clone(), address, phase, since: pod.since, start_took: None }
+    Pod::new(pod.name.clone(), address, state, pod.since)
 }
 
 fn stat(name: &PodName, concurrency: f64, requests: f64, proxied: bool) -> Stat {

@@ -5,7 +5,7 @@ mod figures;
 mod html;
 
 use crate::model::{Event, Outcome, Summary};
-use crate::scenario::{PODS_MAX, Policy, Scenario};
+use crate::scenario::{PODS_MAX, Policy, Setup};
 use crate::text;
 use charts::Curves;
 use figures::Figure;
@@ -39,7 +39,7 @@ impl Report {
         Report { name: name.to_owned(), seconds, notes, runs: Vec::new() }
     }
 
-    pub(crate) fn add(&mut self, label: &str, settings: Vec<(String, String)>, scenario: &Scenario, outcome: Outcome) {
+    pub(crate) fn add(&mut self, label: &str, settings: Vec<(String, String)>, scenario: &Setup, outcome: Outcome) {
         let policy = match scenario.policy {
             Policy::Zeroscale { compat: Compat::Better, .. } => "zeroscale",
             Policy::Zeroscale { compat: Compat::Strict, .. } => "knative",
@@ -51,7 +51,7 @@ impl Report {
             _ if policy == "fixed" => None,
             PODS_MAX => Some(format!("The pods reached the simulator's limit of {PODS_MAX}.")),
             peak @ 1..
-                if peak.cast_signed() == scenario.revision.bounds.max_scale && !settings.contains_key("max-scale") =>
+                if peak.cast_signed() == scenario.service.bounds.max_scale && !settings.contains_key("max-scale") =>
             {
                 Some(format!("The pods reached max-scale, which is {peak} unless you set it."))
             }

@@ -1,28 +1,21 @@
 //! The keys of a scenario. `*` stands for a time or a list index.
 
-const KEYS: &[&str] = &[
+use policy::internal::settings::{ALL, Setting, WAIT_LIMIT};
+use std::sync::LazyLock;
+
+static KEYS: LazyLock<Vec<&str>> = LazyLock::new(|| settings().map(|it| it.name).chain(OWN.iter().copied()).collect());
+
+/// The settings of a service that the model has a use for.
+pub(super) fn settings() -> impl Iterator<Item = &'static &'static Setting> {
+    ALL.iter().filter(|setting| setting.decides || ***setting == WAIT_LIMIT)
+}
+
+const OWN: &[&str] = &[
     "name",
     "duration",
     "policy",
     "compat",
     "replicas",
-    // The scaling flags of `zeroscale run`.
-    "metric",
-    "container-concurrency",
-    "target",
-    "target-utilization-percentage",
-    "min-scale",
-    "max-scale",
-    "activation-scale",
-    "window",
-    "panic-window-percentage",
-    "panic-threshold-percentage",
-    "scale-down-delay",
-    "target-burst-capacity",
-    "grace",
-    "retention",
-    "start-timeout",
-    "wait-limit",
     "held-max",
     // The app.
     "initial-pods",
@@ -152,7 +145,7 @@ mod tests {
     #[test]
     fn the_manual_names_every_key() {
         let manual = include_str!("../../../../docs/simulator.md");
-        for key in KEYS.iter().filter(|key| !key.starts_with("behavior.")) {
+        for key in OWN.iter().filter(|key| !key.starts_with("behavior.")) {
             let name = key.trim_end_matches(".*").rsplit('.').next().unwrap();
             assert!(manual.contains(&format!("`{name}`")) || manual.contains(&format!("{name}: ")), "{key}");
         }

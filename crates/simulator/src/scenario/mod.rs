@@ -8,11 +8,14 @@ pub(crate) mod scaling;
 mod tests;
 pub(crate) mod values;
 
+pub use crate::released::Scenario;
+
 use crate::load::{Demand, Load};
 use policy::collect::Silence;
 use policy::compat::Compat;
 use policy::hpa;
-use policy::revision::RevisionSpec;
+use policy::internal::ServiceSpec;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The most pods that the model creates, whatever a policy orders.
@@ -20,24 +23,24 @@ pub const PODS_MAX: u32 = 10_000;
 
 /// Everything that determines a run.
 #[derive(Clone, Debug)]
-pub struct Scenario {
+pub(crate) struct Setup {
     /// The offered load.
-    pub load: Load,
+    pub(crate) load: Load,
     /// What the load was given as. A CPU load is the pods' usage as it stands; otherwise usage
     /// follows from the requests in progress.
-    pub demand: Demand,
+    pub(crate) demand: Demand,
     /// How requests arrive and wait.
-    pub requests: Requests,
+    pub(crate) requests: Requests,
     /// What decides the number of pods.
-    pub policy: Policy,
+    pub(crate) policy: Policy,
     /// The service's concurrency limit and scaling settings.
-    pub revision: RevisionSpec,
+    pub(crate) service: Arc<ServiceSpec>,
     /// The pods.
-    pub pods: Pods,
+    pub(crate) pods: Pods,
     /// The settings of the HPA algorithm.
-    pub hpa: Hpa,
+    pub(crate) hpa: Hpa,
     /// The nodes; without them there is room for every pod.
-    pub nodes: Option<NodeGroup>,
+    pub(crate) nodes: Option<NodeGroup>,
 }
 
 /// What decides the number of pods.

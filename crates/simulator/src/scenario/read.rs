@@ -2,8 +2,9 @@
 
 use super::document::Document;
 use super::values::{self, choice, count, cpu, duration, whole_seconds};
-use super::{Arrivals, Clients, NodeGroup, PODS_MAX, Pods, Policy, Requests, Scenario, scaling};
+use super::{Arrivals, Clients, NodeGroup, PODS_MAX, Pods, Policy, Requests, Setup, scaling};
 use crate::load::{Demand, Load, Profile, Second};
+use policy::internal::ServiceSpec;
 use std::time::Duration;
 
 const NODES_MAX: u32 = 5000;
@@ -14,20 +15,20 @@ pub(super) const SECOND: Duration = Duration::from_secs(1);
 pub(super) const HOUR: Duration = Duration::from_secs(3600);
 pub(super) const DAY: Duration = Duration::from_secs(86_400);
 
-impl Scenario {
+impl Setup {
     /// Reads a scenario whose load consists of shapes.
     ///
     /// # Errors
     /// A message that names the line and the key.
-    pub fn parse(yaml: &str) -> Result<Scenario, String> {
+    pub(crate) fn parse(yaml: &str) -> Result<Setup, String> {
         let document = Document::parse("scenario", yaml)?;
-        Scenario::read(&document, &Profile::read(&document, None, scaling::default_unit(&document)?)?)
+        Setup::read(&document, &Profile::read(&document, None, scaling::default_unit(&document)?)?)
     }
 
-    pub(crate) fn read(document: &Document, profile: &Profile) -> Result<Scenario, String> {
+    pub(crate) fn read(document: &Document, profile: &Profile) -> Result<Setup, String> {
         let demand = profile.unit.demand();
         let scaling::Scaling { policy, revision, cpu_target, hpa } = scaling::read(document)?;
-        let requests = requests(document, profile, cpu_target.is_some())?;
+        let requests = requests(document, profile, &revision, cpu_target.is_some())?;
         let at_least = revision.bounds.min_scale.unsigned_abs();
         let initial = match policy {
             Policy::Zeroscale { .. } => at_least,
@@ -50,11 +51,16 @@ impl Scenario {
             restarts: Vec::new(),
         };
         let nodes = document.has("nodes").then(|| nodes(document, &pods)).transpose()?;
-        Ok(Scenario { load, demand, requests, policy, revision, pods, hpa, nodes })
+        Ok(Setup { load, demand, requests, policy, service: revision.into(), pods, hpa, nodes })
     }
 }
 
-fn requests(document: &Document, profile: &Profile, scales_on_cpu: bool) -> Result<Requests, String> {
+fn requests(
+    document: &Document,
+    profile: &Profile,
+    service: &ServiceSpec,
+    scales_on_cpu: bool,
+) -> Result<Requests, String> {
     let demand = profile.unit.demand();
     let at_pod = profile.request_duration.unwrap_or(100 * MILLISECOND);
     let at_pod = document.or("request-duration", at_pod, duration(MILLISECOND, HOUR))?;
@@ -75,7 +81,7 @@ fn requests(document: &Document, profile: &Profile, scales_on_cpu: bool) -> Resu
         cores: cpu_time.unwrap_or(at_pod).div_duration_f64(at_pod),
         clients,
         arrivals: document.or("arrivals", Arrivals::Even, choice(&arrivals))?,
-        wait_limit: document.or("wait-limit", 300 * SECOND, duration(MILLISECOND, DAY))?,
+        wait_limit: service.wait_limit.unwrap_or(DAY),
         held_max: document.or("held-max", 10_000, count(0, u32::MAX))?.into(),
     })
 }

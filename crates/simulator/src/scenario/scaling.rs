@@ -2,14 +2,15 @@
 
 use super::document::Document;
 use super::read::{CPU_MAX, DAY, HOUR, SECOND};
-use super::values::{choice, count, cpu, duration, fraction, number, percentage, whole_seconds};
-use super::{Hpa, PODS_MAX, Policy};
+use super::values::{choice, count, cpu, duration, fraction, whole_seconds};
+use super::{Hpa, PODS_MAX, Policy, keys};
 use crate::load::Unit;
-use knative::config::{TARGET_LOWEST, WINDOW_LONGEST, WINDOW_SHORTEST};
 use policy::collect::Silence;
 use policy::compat::Compat;
 use policy::hpa::{self, Behavior, PolicyKind, ResourceTarget, Rules, Select};
-use policy::revision::{Aggregation, Bounds, Metric, NO_LIMIT, RevisionSpec, ScaleSpec, Timeouts, WindowSpec};
+use policy::internal::ServiceSpec;
+use policy::internal::settings::{Given, Kind, METRIC, Platform, Problem, TARGET, Value};
+use policy::revision::NO_LIMIT;
 use std::time::Duration;
 
 const CPU_TARGET: ResourceTarget = ResourceTarget::Utilization(80);
@@ -17,7 +18,7 @@ const INT_MAX: u32 = i32::MAX.unsigned_abs();
 
 pub(super) struct Scaling {
     pub(super) policy: Policy,
-    pub(super) revision: RevisionSpec,
+    pub(super) revision: ServiceSpec,
     pub(super) cpu_target: Option<ResourceTarget>,
     pub(super) hpa: Hpa,
 }
@@ -66,66 +67,25 @@ pub(super) fn read(document: &Document) -> Result<Scaling, String> {
     Ok(Scaling { policy, revision, cpu_target, hpa })
 }
 
-fn revision(document: &Document, unit: Unit) -> Result<RevisionSpec, String> {
-    let limit = document.or("container-concurrency", 0, count(0, INT_MAX))?;
-    let metric = if unit == Unit::Rps { Metric::Rps } else { Metric::Concurrency };
-    let target = match unit {
-        Unit::Cores => None,
-        _ => document.get("target", number(TARGET_LOWEST, INT_MAX.into()))?,
-    };
-    let total = target.unwrap_or(metric.default_total(limit));
-    if metric == Metric::Concurrency && limit > 0 && total > limit.into() {
-        return Err(document.error("target", format!("{total} is above container-concurrency {limit}")));
-    }
-    let stable = document.or("window", 60 * SECOND, whole_seconds(WINDOW_SHORTEST, WINDOW_LONGEST))?;
-    let max_scale = document.or("max-scale", 10, count(0, PODS_MAX))?;
-    let within_max = |key, default| match document.or(key, default, count(0, PODS_MAX))? {
-        pods if max_scale > 0 && pods > max_scale => {
-            Err(document.error(key, format!("{pods} is above max-scale {max_scale}")))
+fn revision(document: &Document, unit: Unit) -> Result<ServiceSpec, String> {
+    let mut given = Given::default();
+    for &setting in keys::settings() {
+        let parse = |text: &str| match setting.kind {
+            Kind::Duration => duration(Duration::ZERO, NO_LIMIT)(text).map(Value::from),
+            Kind::Count if setting.name.ends_with("-scale") => count(0, PODS_MAX)(text).map(Value::from),
+            _ => setting.parse(text).map_err(|problem| input::printable(&problem)),
+        };
+        // With `metric: cpu`, these two describe the HPA's target.
+        if (unit != Unit::Cores || ![&METRIC, &TARGET].contains(&setting))
+            && let Some(value) = document.get(setting.name, parse)?
+        {
+            given.set(setting, value);
         }
-        pods => Ok(pods.cast_signed()),
-    };
-    let min_scale = within_max("min-scale", 0)?;
-    let delay = |key| document.or(key, Duration::ZERO, duration(Duration::ZERO, DAY));
-    let burst = |text: &str| if text == "-1" { Ok(-1.0) } else { number(0.0, INT_MAX.into())(text) };
-    let utilization = document.or("target-utilization-percentage", 70.0, percentage(1.0, 100.0))?;
-    let panic_window = document.or("panic-window-percentage", 10.0, percentage(1.0, 100.0))?;
-    Ok(RevisionSpec {
-        service: "load".into(),
-        configuration: "load".into(),
-        container_concurrency: limit,
-        timeouts: Timeouts { total: NO_LIMIT, response_start: None, idle: None, upgrade: None },
-        scale: ScaleSpec {
-            metric,
-            target: (total * utilization / 100.0).max(TARGET_LOWEST),
-            total,
-            target_burst_capacity: document.or(
-                "target-burst-capacity",
-                ScaleSpec::KNATIVE.target_burst_capacity,
-                burst,
-            )?,
-            panic_threshold: document.or("panic-threshold-percentage", 200.0, percentage(110.0, 1000.0))? / 100.0,
-            stable_window: stable,
-            scale_down_delay: delay("scale-down-delay")?,
-            initial_scale: min_scale,
-            activation_scale: within_max("activation-scale", 1)?,
-            ..ScaleSpec::KNATIVE
-        },
-        windows: WindowSpec {
-            stable,
-            panic: WindowSpec::panic_of(stable, panic_window),
-            aggregation: Aggregation::Linear,
-        },
-        bounds: Bounds {
-            min_scale,
-            max_scale: max_scale.cast_signed(),
-            scale_to_zero: true,
-            grace: delay("grace")?,
-            retention: delay("retention")?,
-            // Unlike `run`'s 60 s, Knative's default leaves time for a node to boot.
-            progress_deadline: document.or("start-timeout", 600 * SECOND, duration(SECOND, DAY))?,
-        },
-    })
+    }
+    let (spec, problems) = given.resolve("load", Platform::Simulator);
+    let error =
+        |problem: &Problem| document.error(problem.setting.name, problem.message(|bound| bound.name.to_owned()));
+    problems.first().map_or(Ok(spec), |problem| Err(error(problem)))
 }
 
 /// A percentage of the request, or an amount such as `500m`.

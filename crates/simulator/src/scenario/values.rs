@@ -23,11 +23,6 @@ pub(crate) fn count(least: u32, most: u32) -> impl Fn(&str) -> Result<u32, Strin
     }
 }
 
-/// `70` or `70%`.
-pub(crate) fn percentage(least: f64, most: f64) -> impl Fn(&str) -> Result<f64, String> + Copy {
-    move |text| number(least, most)(text.trim_end_matches('%').trim_end())
-}
-
 /// `0.1`, `10%`, or `100m` as in a Kubernetes quantity.
 pub(crate) fn fraction(text: &str) -> Result<f64, String> {
     match (text.strip_suffix('%'), text.strip_suffix('m')) {

@@ -4,19 +4,19 @@ mod rig;
 
 use crate::diagnostics::why::tests::id;
 use crate::diagnostics::why::words;
-use crate::{Autoscaler, Config, Links, run};
+use crate::{Autoscaler, Config};
 use jiff::tz::TimeZone;
 use plumbing::runtime::clock;
 use plumbing::runtime::shutdown::Shutdown;
 use policy::collect::Silence;
 use policy::compat::Compat;
 use policy::hpa::{Behavior, Policy, PolicyKind, Resource, ResourceTarget, Rules, Select};
+use policy::internal::Snapshot;
 use policy::moment::Moment;
 use policy::signal::{
     Fallback, FallbackBehavior, MetricType, Reading, Requests, ResourceSpec, SignalSpec, TriggerSpec, TriggerValue,
     Usage,
 };
-use policy::world::Snapshot;
 use rig::{Rig, queue};
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
@@ -240,7 +240,7 @@ fn pods_that_report_no_request_load_are_not_taken_for_idle() {
 #[test]
 fn signals_and_readings_outlast_an_absence_from_the_snapshot() {
     let mut rig = running(worker(), 0);
-    rig.autoscaler.follow(&Snapshot::default(), rig.now);
+    rig.autoscaler.apply(&Snapshot::default(), rig.now);
     rig.poll("jobs", Ok(queue(10.0)));
     rig.publish();
     assert_eq!(rig.decide(), 2);
@@ -304,9 +304,13 @@ async fn a_reading_wakes_the_running_decision_loop() {
     let autoscaler = Autoscaler::new(Config { tick: 3600 * SECOND, ..Config::default() });
     autoscaler.set_signals(&id(), Some(worker().into()), clock::now());
     let (_world, world) = watch::channel(Rig::new(worker()).snapshot().into());
-    let (orders, mut ordered) = mpsc::channel(8);
+    let (orders, mut ordered) = mpsc::channel::<policy::internal::Order>(8);
     let (_stats, stats) = plumbing::telemetry::stats::link();
-    tokio::spawn(run(autoscaler.clone(), Links { world, orders, stats }, Shutdown::new()));
+    tokio::spawn(crate::internal::run(
+        autoscaler.clone(),
+        crate::internal::Links { world, orders, stats },
+        Shutdown::new(),
+    ));
     while autoscaler.decisions() == 0 {
         tokio::task::yield_now().await;
     }

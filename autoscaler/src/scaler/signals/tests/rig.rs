@@ -7,11 +7,11 @@ use crate::diagnostics::why::tests::{id, spec};
 use crate::{Autoscaler, Config};
 use policy::collect::Silence;
 use policy::hpa::{self, Container, ContainerKind, ContainerUsage, Phase, PodMetrics, Quantities, Readiness};
+use policy::internal::{Order, Pod, PodState, ServiceSpec, ServiceView, Snapshot};
 use policy::moment::Moment;
-use policy::revision::{Metric, RevisionSpec};
+use policy::revision::Metric;
 use policy::signal::{MetricType, Reading, SignalSpec, TriggerValue, Usage};
 use policy::stat::{Stat, StatBatch};
-use policy::world::{Network, Order, Path, Pod, PodPhase, RevisionView, Snapshot};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ const SECOND: Duration = Duration::from_secs(1);
 /// recordings replay without a difference.
 pub(super) struct Rig {
     pub(super) autoscaler: Autoscaler,
-    pub(super) spec: RevisionSpec,
+    pub(super) spec: ServiceSpec,
     pub(super) now: Moment,
     /// When each pod became ready.
     pods: Vec<Moment>,
@@ -64,28 +64,20 @@ impl Rig {
 
     pub(super) fn snapshot(&self) -> Snapshot {
         let address = ([127, 0, 0, 1], 1).into();
-        let pod =
-            |(number, &since)| Pod { name: name(number), address, phase: PodPhase::Ready, since, start_took: None };
-        let view = RevisionView {
-            spec: self.spec.clone().into(),
-            pods: self.pods.iter().enumerate().map(pod).collect(),
-            path: Path::Activator,
-            path_since: Moment::default(),
-            trouble: None,
-            without_room: 0,
-            network: Network::default(),
-        };
+        let pod = |(number, &since)| Pod::new(name(number), address, PodState::Ready, since);
+        let pods = self.pods.iter().enumerate().map(pod).collect();
+        let view = ServiceView { pods, ..ServiceView::new(self.spec.clone().into(), Moment::default()) };
         Snapshot { revisions: [(id(), view.into())].into(), ..Snapshot::default() }
     }
 
     pub(super) fn publish(&self) {
-        self.autoscaler.follow(&self.snapshot(), self.now);
+        self.autoscaler.apply(&self.snapshot(), self.now);
     }
 
     /// Carries out the decisions that are due, and returns the pods.
     pub(super) fn decide(&mut self) -> usize {
         let mut orders = Vec::new();
-        self.autoscaler.decide(usize::MAX, self.now, |order| orders.push(order));
+        self.autoscaler.evaluate_due(usize::MAX, self.now, |order| orders.push(order));
         self.obey(&orders);
         self.pods.len()
     }
@@ -145,7 +137,7 @@ impl Rig {
             proxied_request_count: 0.0,
         };
         let orders =
-            self.autoscaler.ingest(&StatBatch { at: self.now, stats: vec![(id(), stat)], poke: false }, self.now);
+            self.autoscaler.record_stats(&StatBatch { at: self.now, stats: vec![(id(), stat)], poke: false }, self.now);
         self.obey(&orders);
     }
 

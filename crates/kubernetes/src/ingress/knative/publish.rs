@@ -5,7 +5,7 @@ use crate::cluster::clients::Clients;
 use crate::ingress::publish::Publisher;
 use crate::ingress::sources::{Id, Kind, Sources};
 use crate::ingress::{Origin, Problem, Translation, dns};
-use policy::world::Snapshot;
+use policy::internal::Snapshot;
 use routes::RouteConfig;
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -14,24 +14,21 @@ mod ingress;
 mod objects;
 mod replicas;
 pub mod settings;
+pub(crate) mod start;
 mod status;
 mod tls;
 mod tokens;
 mod view;
 mod world;
 
+pub use crate::released::knative_activator::{Platform, start};
 pub use replicas::Replicas;
 pub use tls::Certificates;
 
-use super::Installation;
-use crate::ingress::knative::publish::Links;
-use policy::world::Snapshot;
-use routes::RouteConfig;
 use settings::Network;
 use std::net::IpAddr;
 use std::sync::Arc;
 use tokio::sync::watch;
-use tokio::task::JoinSet;
 
 /// What the platform must know of its activator.
 pub struct Config {
@@ -49,33 +46,4 @@ pub struct Config {
     pub network: watch::Receiver<Network>,
     /// The version of the routes that requests are served by.
     pub routes_applied: watch::Receiver<u64>,
-}
-
-/// What the platform gives its activator.
-pub struct Platform {
-    /// The revisions.
-    pub world: watch::Receiver<Arc<Snapshot>>,
-    /// The KIngresses.
-    pub routes: watch::Receiver<Arc<RouteConfig>>,
-    /// For `system-internal-tls`.
-    pub certificates: Arc<Certificates>,
-    /// To be served on the replica port.
-    pub replicas: Replicas,
-}
-
-/// Starts the watches in `tasks`, and resolves once the first snapshot and routes are complete.
-pub async fn start(installation: &Installation, config: Config, tasks: &mut JoinSet<()>) -> Platform {
-    let clients = &installation.clients;
-    let objects = objects::Objects::watch(clients, tasks);
-    let certificates = Certificates::start(clients, config.network.clone(), tasks).await;
-    let mut world = world::start(objects.clone(), config.address, config.network.clone(), tasks);
-    let announcing = config.announcements.then(|| announce::start(installation, objects.clone(), config.bind, tasks));
-    let (routes, states) = (watch::Sender::default(), watch::Sender::default());
-    let replicas = Replicas { objects: objects.clone(), announcing, states: states.subscribe() };
-    let mut published = routes.subscribe();
-    let links = Links { world: world.clone(), routes, applied: config.routes_applied.clone(), states };
-    tasks.spawn(ingress::run(clients.clone(), objects, config, links));
-    let _ = world.wait_for(|world| world.version > 0).await;
-    let _ = published.wait_for(|routes: &Arc<RouteConfig>| routes.version > 0).await;
-    Platform { world, routes: published, certificates, replicas }
 }

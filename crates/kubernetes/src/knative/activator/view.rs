@@ -1,13 +1,13 @@
 //! From a Revision and its Endpoints to a revision's view. No I/O.
 
 use super::objects::{Announced, PrivateService, RevisionEndpoints, RevisionInfo};
+use policy::internal::{Pod, PodState, ServiceSpec, ServiceView};
 use policy::moment::Moment;
-use policy::revision::{Aggregation, Bounds, RevisionSpec, ScaleSpec, WindowSpec};
-use policy::world::{Network, Path, Pod, PodName, PodPhase, RevisionView};
+use policy::revision::ScaleSpec;
+use policy::world::{Network, PodName};
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use std::time::Duration;
 
 /// The activator does not read how long a state has lasted, and a constant keeps equal views equal.
 const SINCE: Moment = Moment::from_unix_nanos(0);
@@ -27,7 +27,7 @@ pub(super) struct Inputs<'a> {
 }
 
 impl Inputs<'_> {
-    pub(super) fn view(&self) -> RevisionView {
+    pub(super) fn view(&self) -> ServiceView {
         let port = if self.internal_tls { "https" } else { self.revision.port };
         let private_service = self.service.and_then(|service| service.address.zip(service.ports.get(port)));
         let network = Network {
@@ -35,14 +35,13 @@ impl Inputs<'_> {
             activators: self.activators().iter().map(|address| address.to_string().into()).collect(),
             trust_probe: self.revision.sidecar_knows_readiness,
         };
-        let (spec, pods) = (Arc::new(spec(self.revision)), self.pods(port));
-        RevisionView { spec, pods, path: Path::Activator, path_since: SINCE, trouble: None, without_room: 0, network }
+        ServiceView { pods: self.pods(port), network, ..ServiceView::new(Arc::new(spec(self.revision)), SINCE) }
     }
 
     fn pods(&self, port: &str) -> Vec<Pod> {
         let pod = |name: &PodName, address: (IpAddr, u16), ready| {
-            let phase = if ready { PodPhase::Ready } else { PodPhase::Starting };
-            Pod { name: name.clone(), address: address.into(), phase, since: SINCE, start_took: None }
+            let state = if ready { PodState::Ready } else { PodState::Starting };
+            Pod::new(name.clone(), address.into(), state, SINCE)
         };
         let mut pods = Vec::new();
         for subset in self.private.iter().flat_map(|endpoints| &endpoints.subsets) {
@@ -74,24 +73,14 @@ impl Inputs<'_> {
 }
 
 /// Scaling is the autoscaler's matter. Only the target is read, to tell when a burst is worth an early report.
-fn spec(revision: &RevisionInfo) -> RevisionSpec {
-    let unused = Duration::ZERO;
+fn spec(revision: &RevisionInfo) -> ServiceSpec {
     let limit = Some(f64::from(revision.container_concurrency)).filter(|limit| *limit > 0.0);
-    RevisionSpec {
-        service: revision.service.clone(),
+    ServiceSpec {
         configuration: revision.configuration.clone(),
         container_concurrency: revision.container_concurrency,
         timeouts: revision.timeouts,
         scale: ScaleSpec { target: limit.unwrap_or(ScaleSpec::KNATIVE.target), ..ScaleSpec::KNATIVE },
-        windows: WindowSpec { stable: unused, panic: unused, aggregation: Aggregation::Linear },
-        bounds: Bounds {
-            min_scale: 0,
-            max_scale: 0,
-            scale_to_zero: true,
-            grace: unused,
-            retention: unused,
-            progress_deadline: unused,
-        },
+        ..ServiceSpec::named(&revision.service)
     }
 }
 
@@ -132,7 +121,7 @@ mod tests {
         }
     }
 
-    fn addresses(view: &RevisionView) -> Vec<String> {
+    fn addresses(view: &ServiceView) -> Vec<String> {
         view.pods.iter().map(|pod| pod.address).chain(view.network.private_service).map(|at| at.to_string()).collect()
     }
 
@@ -151,7 +140,7 @@ mod tests {
         let at = |last: u8| (IpAddr::from([10, 244, 0, last]), std::time::Instant::now());
         let announced = Announced::from([("new".into(), at(99)), ("same-address".into(), at(36))]);
         let pods = Inputs { announced: Some(&announced), ..Recorded::read("plain.1-ready").inputs() }.view().pods;
-        assert_eq!(Vec::from_iter(pods.iter().map(|pod| pod.phase)), [PodPhase::Ready, PodPhase::Starting]);
+        assert_eq!(Vec::from_iter(pods.iter().map(|pod| pod.state)), [PodState::Ready, PodState::Starting]);
         assert_eq!(pods[1].address.to_string(), "10.244.0.99:8012");
     }
 

@@ -6,9 +6,9 @@ use super::settings::Network;
 use super::view::Inputs;
 use crate::announce::VALID_FOR;
 use crate::cluster::Name;
-use crate::snapshots::PAUSE_PER_SERVICE;
+use crate::publish::PAUSE_PER_SERVICE;
+use policy::internal::{ServiceView, Snapshot};
 use policy::names::private_service;
-use policy::world::{RevisionView, Snapshot};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -68,7 +68,7 @@ async fn run(
     }
 }
 
-fn view(objects: &Objects, name: &Name, own: IpAddr, internal_tls: bool) -> Option<RevisionView> {
+fn view(objects: &Objects, name: &Name, own: IpAddr, internal_tls: bool) -> Option<ServiceView> {
     let private_name = Name::new(name.namespace.clone(), private_service(&name.name));
     let (private, public) = (objects.endpoints.get(&private_name), objects.endpoints.get(name));
     let mut announced = objects.announced.lock();

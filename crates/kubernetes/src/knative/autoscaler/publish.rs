@@ -6,15 +6,16 @@ use super::{Context, worker};
 use crate::cluster::Name;
 use crate::cluster::pod::PodInfo;
 use crate::controller::ERRORS;
-use crate::snapshots::PAUSE_PER_SERVICE;
+use crate::publish::PAUSE_PER_SERVICE;
 use crate::view::{self, NO_ADDRESS, Stall};
 use k8s_openapi::jiff::Timestamp;
 use knative::annotations::Resolved;
 use plumbing::runtime::clock;
+use policy::internal::{Pod, PodState, ServiceSpec, ServiceView, Snapshot};
 use policy::moment::Moment;
 use policy::own;
-use policy::revision::{NO_LIMIT, RevisionSpec, Timeouts};
-use policy::world::{Network, Path, Pod, PodPhase, RevisionView, Snapshot, Trouble, TroubleKind};
+use policy::revision::{NO_LIMIT, Timeouts};
+use policy::world::{Path, Trouble, TroubleKind};
 use std::collections::HashMap;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -106,17 +107,17 @@ impl Publisher {
     }
 }
 
-fn view(family: &Family, resolved: &Resolved, previous: Option<&RevisionView>, now: Moment) -> RevisionView {
+fn view(family: &Family, resolved: &Resolved, previous: Option<&ServiceView>, now: Moment) -> ServiceView {
     let pa = family.pa();
     let label = |key| Arc::from(pa.meta.labels.get(key).map_or("", String::as_str));
-    let spec = RevisionSpec {
-        service: label(SERVICE_LABEL),
+    let spec = ServiceSpec {
         configuration: label(CONFIGURATION_LABEL),
         container_concurrency: pa.spec.container_concurrency,
         timeouts: NO_TIMEOUTS,
         scale: resolved.scale,
         windows: resolved.windows,
         bounds: resolved.bounds,
+        ..ServiceSpec::named(&label(SERVICE_LABEL))
     };
     let mut pods = family.pods.clone();
     pods.sort_by_key(|pod| pod.created);
@@ -130,29 +131,26 @@ fn view(family: &Family, resolved: &Resolved, previous: Option<&RevisionView>, n
         let known = previous.and_then(|view| view.trouble.as_ref()).filter(|known| known.kind == kind);
         Trouble { kind, text: text.into(), since: known.map_or(now, |known| known.since) }
     });
-    RevisionView {
-        spec: Arc::new(spec),
+    ServiceView {
         pods: pods.iter().map(|pod| pod_view(pod, pa.spec.protocol.sidecar_port(), previous, now)).collect(),
         path: if proxied_since.is_some() { Path::Activator } else { Path::Direct },
-        path_since: proxied_since.unwrap_or(direct_since),
         trouble,
-        without_room: 0,
-        network: Network::default(),
+        ..ServiceView::new(Arc::new(spec), proxied_since.unwrap_or(direct_since))
     }
 }
 
-fn pod_view(pod: &PodInfo, port: u16, previous: Option<&RevisionView>, now: Moment) -> Pod {
-    let phase = match pod {
-        _ if pod.terminating => PodPhase::Terminating,
-        _ if pod.is_serving() => PodPhase::Ready,
-        _ => PodPhase::Starting,
+fn pod_view(pod: &PodInfo, port: u16, previous: Option<&ServiceView>, now: Moment) -> Pod {
+    let state = match pod {
+        _ if pod.terminating => PodState::Terminating,
+        _ if pod.is_serving() => PodState::Ready,
+        _ => PodState::Starting,
     };
     let name = pod.name.name.clone();
     let since = match previous {
-        Some(view) => view.pods.iter().find(|known| known.name == name && known.phase == phase).map(|pod| pod.since),
+        Some(view) => view.pods.iter().find(|known| known.name == name && known.state == state).map(|pod| pod.since),
         // Scraping prefers old pods, so those found at a takeover keep their age.
         None => pod.started.map(|started| clock::from_wall(Moment::from_unix_millis(started.as_millisecond()))),
     };
     let address = pod.ips.first().map_or(NO_ADDRESS, |ip| (*ip, port).into());
-    Pod { name, address, phase, since: since.unwrap_or(now), start_took: None }
+    Pod::new(name, address, state, since.unwrap_or(now))
 }

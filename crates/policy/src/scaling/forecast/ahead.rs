@@ -2,9 +2,9 @@
 
 use super::Course;
 use super::search::Search;
-use crate::evaluate::{Evaluation, ScaleInputs, ScalerState, evaluate};
 use crate::limit::{LimitKind, Steps};
 use crate::moment::Moment;
+use crate::scaling::evaluate::{Evaluation, ScaleInputs, ScalerState, evaluate};
 use crate::world::Path;
 use std::time::Duration;
 

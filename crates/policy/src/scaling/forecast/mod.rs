@@ -18,9 +18,10 @@ use crate::collect::Collection;
 use crate::compat::Compat;
 use crate::decider::Status;
 use crate::limit::LimitKind;
+use crate::model::service::ServiceSpec;
 use crate::moment::Moment;
 use crate::overload::Overload;
-use crate::revision::{Metric, RevisionSpec};
+use crate::revision::Metric;
 use crate::scale::Memory;
 use crate::zero::ZeroState;
 use search::{Search, Way};
@@ -30,7 +31,7 @@ use std::time::Duration;
 #[derive(Clone, Debug)]
 pub struct Course<'a> {
     /// Its limits.
-    pub spec: &'a RevisionSpec,
+    pub spec: &'a ServiceSpec,
     /// Whose rules apply.
     pub compat: Compat,
     /// The windows.

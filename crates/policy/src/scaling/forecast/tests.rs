@@ -2,8 +2,9 @@
 
 use super::*;
 use crate::collect::Silence;
-use crate::evaluate::{Evaluation, ScaleInputs, ScalerState, evaluate};
-use crate::revision::{Aggregation, Bounds, RevisionSpec, ScaleSpec, Timeouts, WindowSpec};
+use crate::model::service::ServiceSpec;
+use crate::revision::{Aggregation, Bounds, ScaleSpec, WindowSpec};
+use crate::scaling::evaluate::{Evaluation, ScaleInputs, ScalerState, evaluate};
 use crate::world::Path;
 
 /// Draws, the same each time.
@@ -28,16 +29,13 @@ fn second(seconds: i64) -> Moment {
     Moment::from_unix_millis(seconds * 1000)
 }
 
-fn spec(draw: &mut Draw) -> RevisionSpec {
+fn spec(draw: &mut Draw) -> ServiceSpec {
     let limit = draw.of(&[0, 0, 1, 10]);
     let total = if limit > 0 { f64::from(limit) } else { draw.of(&[1.0, 10.0, 100.0]) };
     let stable = Duration::from_secs(draw.of(&[6, 10, 30, 60]));
     let min = draw.of(&[0, 0, 0, 2]);
-    RevisionSpec {
-        service: "shop".into(),
-        configuration: "shop".into(),
+    ServiceSpec {
         container_concurrency: limit,
-        timeouts: Timeouts { total: Duration::from_secs(300), response_start: None, idle: None, upgrade: None },
         scale: ScaleSpec {
             metric: draw.of(&[Metric::Concurrency, Metric::Concurrency, Metric::Rps]),
             target: total * draw.of(&[0.7, 1.0]),
@@ -63,6 +61,7 @@ fn spec(draw: &mut Draw) -> RevisionSpec {
             retention: Duration::from_secs(draw.of(&[0, 0, 45])),
             progress_deadline: Duration::from_secs(60),
         },
+        ..ServiceSpec::named("shop")
     }
 }
 
@@ -142,7 +141,7 @@ impl World<'_> {
     }
 }
 
-fn world<'a>(spec: &'a RevisionSpec, draw: &mut Draw) -> World<'a> {
+fn world<'a>(spec: &'a ServiceSpec, draw: &mut Draw) -> World<'a> {
     let compat = draw.of(&[Compat::Better, Compat::Better, Compat::Strict]);
     let began = second(1000);
     let course = Course {

@@ -7,7 +7,8 @@ use crate::signals::Sources;
 use crate::view::{self, Inputs, Stall};
 use k8s_openapi::jiff::Timestamp;
 use plumbing::runtime::clock;
-use policy::world::{Frontends, Snapshot, TroubleKind};
+use policy::internal::{ServiceView, Snapshot};
+use policy::world::TroubleKind;
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -31,23 +32,12 @@ pub enum Reader {
     Autoscaler(Arc<Sources>),
 }
 
-/// The published state.
-pub struct Snapshots {
-    /// Version 0 until the first lists are complete.
-    pub world: watch::Receiver<Arc<Snapshot>>,
-    /// Published before `world`.
-    pub frontends: watch::Receiver<Arc<Frontends>>,
-}
-
-/// Starts publishing in `tasks`.
-pub fn start(cluster: Arc<Cluster>, reader: Reader, tasks: &mut JoinSet<()>) -> Snapshots {
+/// Starts publishing in `tasks`. The version is 0 until the first lists are complete.
+pub fn start(cluster: Arc<Cluster>, reader: Reader, tasks: &mut JoinSet<()>) -> watch::Receiver<Arc<Snapshot>> {
     metrics::describe_gauge!(SYNC_SECONDS, "Time from start to the first complete snapshot.");
     metrics::describe_gauge!(SERVICES, "ScaledServices in the last snapshot.");
-    let (world, frontends) = (watch::Sender::default(), watch::Sender::default());
-    let snapshots = Snapshots { world: world.subscribe(), frontends: frontends.subscribe() };
-    let publisher =
-        Publisher { cluster, reader, world: Arc::default(), frontends: Arc::default(), starting: HashSet::new() };
-    tasks.spawn(publisher.run(world, frontends));
+    let (sender, snapshots) = watch::channel(Arc::default());
+    tasks.spawn(Publisher { cluster, reader, world: Arc::default(), starting: HashSet::new() }.run(sender));
     snapshots
 }
 
@@ -55,13 +45,12 @@ struct Publisher {
     cluster: Arc<Cluster>,
     reader: Reader,
     world: Arc<Snapshot>,
-    frontends: Arc<Frontends>,
     /// Services whose view can change by time alone.
     starting: HashSet<Name>,
 }
 
 impl Publisher {
-    async fn run(mut self, world: watch::Sender<Arc<Snapshot>>, frontends: watch::Sender<Arc<Frontends>>) {
+    async fn run(mut self, world: watch::Sender<Arc<Snapshot>>) {
         let began = Instant::now();
         self.cluster.synced().await;
         let changes = self.cluster.subscribe();
@@ -75,7 +64,6 @@ impl Publisher {
             // A change has copied the snapshot away from the published one.
             if !Arc::ptr_eq(&self.world, &world.borrow()) {
                 Arc::make_mut(&mut self.world).version += 1;
-                frontends.send_replace(self.frontends.clone());
                 world.send_replace(self.world.clone());
                 let services = self.world.revisions.len() as f64;
                 metrics::gauge!(SERVICES).set(services);
@@ -99,8 +87,7 @@ impl Publisher {
             Reader::Activator(_) => scaled.route().is_some(),
             Reader::Autoscaler(_) => scaled.binding.is_some(),
         }) else {
-            if self.frontends.contains_key(&name) {
-                Arc::make_mut(&mut self.frontends).remove(&name);
+            if self.world.revisions.contains_key(&name) {
                 Arc::make_mut(&mut self.world).revisions.remove(&name);
             }
             return;
@@ -126,14 +113,11 @@ impl Publisher {
                 _ => None,
             },
         };
-        let old_frontend = self.frontends.get(&name).filter(|old| old.uid == scaled.uid).map(Arc::as_ref);
-        let old_view = old_frontend.and(self.world.revisions.get(&name)).map(Arc::as_ref);
-        let (frontend, view) = (inputs.frontend(), inputs.view(old_view, clock::now()));
-        if old_frontend != Some(&frontend) {
-            Arc::make_mut(&mut self.frontends).insert(name.clone(), Arc::new(frontend));
-        } else if old_view == Some(&view) {
-            return;
+        let is_same_object = |old: &&ServiceView| old.port.as_ref().is_some_and(|port| port.uid == scaled.uid);
+        let old = self.world.revisions.get(&name).map(Arc::as_ref).filter(is_same_object);
+        let view = inputs.view(old, clock::now());
+        if old != Some(&view) {
+            Arc::make_mut(&mut self.world).revisions.insert(name, Arc::new(view));
         }
-        Arc::make_mut(&mut self.world).revisions.insert(name, Arc::new(view));
     }
 }

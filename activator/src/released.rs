@@ -1,0 +1,42 @@
+//! What releases made public and the product no longer uses. It converts to the current model.
+
+use crate::{Activator, Sockets, internal};
+use platform::internal::bridge;
+use plumbing::runtime::shutdown::Shutdown;
+use plumbing::server::worker::Workers;
+use policy::internal::Converter;
+use policy::world::{Frontends, Snapshot};
+use std::net::IpAddr;
+use std::sync::{Arc, OnceLock};
+use tokio::sync::watch;
+
+/// An activator's inputs.
+pub struct Links {
+    /// The platform's snapshots.
+    pub world: watch::Receiver<Arc<Snapshot>>,
+    /// The threads that serve its connections.
+    pub workers: Workers,
+}
+
+#[derive(Default)]
+pub(crate) struct Inputs {
+    frontends: OnceLock<watch::Receiver<Arc<Frontends>>>,
+}
+
+impl Activator {
+    /// Makes [`run`] listen on `bind` at the port of each revision's frontend.
+    pub fn listen_per_revision(&self, frontends: watch::Receiver<Arc<Frontends>>, bind: IpAddr) {
+        let _ = self.shared.released.frontends.set(frontends);
+        internal::listen_on_own_ports(self, bind);
+    }
+}
+
+/// Serves until `shutdown` drains and the last request has ended, or until it stops.
+pub async fn run(activator: Activator, sockets: Sockets, Links { world, workers }: Links, shutdown: Shutdown) {
+    let (shared, mut converter) = (activator.shared.clone(), Converter::default());
+    let (world, routes) = bridge::mirror(world, activator.routes(), move |snapshot| {
+        let frontends = shared.released.frontends.get().map(|all| all.borrow().clone());
+        converter.import(snapshot, &frontends.unwrap_or_default())
+    });
+    internal::run_on(activator, sockets, internal::Links { world, workers }, routes, shutdown).await;
+}

@@ -1,0 +1,35 @@
+//! What the workspace's crates need of this one beyond its public API. It may change in any release.
+
+pub use crate::keda::server::serve as serve_keda;
+pub use crate::scaler::run::{Links, run};
+pub use crate::stats::grpc::intake::Intake;
+
+use crate::Autoscaler;
+use crate::stats::grpc::{Access, Limits};
+use plumbing::runtime::shutdown::Shutdown;
+use policy::internal::{Order, Snapshot};
+use policy::moment::Moment;
+use policy::stat::StatBatch;
+use tokio::net::TcpListener;
+
+/// Serves the gRPC stat port to the callers that `access` admits, until `shutdown` drains.
+pub async fn serve_stats(listener: TcpListener, intake: Intake, limits: Limits, access: Access, shutdown: Shutdown) {
+    crate::stats::grpc::accept(listener, intake, limits, access, shutdown).await;
+}
+
+/// Applies a snapshot. This and the next two functions let a caller drive the decisions with its own clock.
+pub fn apply(autoscaler: &Autoscaler, snapshot: &Snapshot, now: Moment) {
+    autoscaler.apply(snapshot, now);
+}
+
+/// Records stats, and returns the orders that pokes among them caused.
+pub fn record_stats(autoscaler: &Autoscaler, batch: &StatBatch, now: Moment) -> Vec<Order> {
+    autoscaler.record_stats(batch, now)
+}
+
+/// Evaluates every revision that is due.
+pub fn evaluate_due(autoscaler: &Autoscaler, now: Moment) -> Vec<Order> {
+    let mut orders = Vec::new();
+    autoscaler.evaluate_due(usize::MAX, now, |order| orders.push(order));
+    orders
+}

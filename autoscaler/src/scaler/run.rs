@@ -1,0 +1,79 @@
+//! The decision loop.
+
+use super::Autoscaler;
+use crate::stats::forward::Owners;
+use plumbing::runtime::clock;
+use plumbing::runtime::shutdown::Shutdown;
+use plumbing::telemetry::stats::StatSource;
+use policy::internal::{Order, Snapshot};
+use std::sync::Arc;
+use tokio::sync::{mpsc, watch};
+
+/// Revisions evaluated before yielding to stats and pokes.
+const SLICE: usize = 256;
+
+/// An autoscaler's input and output channels.
+pub struct Links<O = Order> {
+    /// What the platform knows.
+    pub world: watch::Receiver<Arc<Snapshot>>,
+    /// Where its orders go.
+    pub orders: mpsc::Sender<O>,
+    /// Stats of sidecars and activators.
+    pub stats: StatSource,
+}
+
+/// Decides until `shutdown` stops.
+pub async fn run(autoscaler: Autoscaler, links: Links<impl From<Order>>, shutdown: Shutdown) {
+    decision_loop(&autoscaler, links, shutdown).await;
+    autoscaler.end_recordings();
+}
+
+async fn decision_loop(autoscaler: &Autoscaler, links: Links<impl From<Order>>, shutdown: Shutdown) {
+    let Links { mut world, orders, mut stats } = links;
+    let mut owners = autoscaler.owners.clone();
+    let mut ticks = clock::ticks(autoscaler.config.tick, autoscaler.config.after_reports);
+    let slice = SLICE.min(orders.max_capacity());
+    world.mark_changed();
+    loop {
+        tokio::select! {
+            changed = world.changed() => {
+                if changed.is_err() {
+                    return;
+                }
+                let snapshot = world.borrow_and_update().clone();
+                autoscaler.apply(&snapshot, clock::now());
+            }
+            () = changed(&mut owners) => {
+                let snapshot = world.borrow().clone();
+                autoscaler.apply(&snapshot, clock::now());
+            }
+            batch = stats.next() => {
+                let Some(batch) = batch else { return };
+                autoscaler.give(autoscaler.record_stats(&batch, clock::now()), &orders);
+            }
+            () = autoscaler.some_are_due.notified() => {}
+            _ = ticks.tick() => autoscaler.tick(),
+            // Evaluate only when the platform can accept the orders. Stats are recorded regardless.
+            permits = orders.reserve_many(slice), if autoscaler.are_due() => {
+                let Ok(mut permits) = permits else { return };
+                autoscaler.evaluate_due(slice, clock::now(), |order| {
+                    if let Some(permit) = permits.next() {
+                        permit.send(order.into());
+                    }
+                });
+            }
+            () = shutdown.stopping() => return,
+        }
+    }
+}
+
+/// Ready once a bucket has another owner.
+async fn changed(owners: &mut Option<watch::Receiver<Arc<Owners>>>) {
+    let changed = match owners {
+        Some(owners) => owners.changed().await.is_ok(),
+        None => false,
+    };
+    if !changed {
+        std::future::pending::<()>().await;
+    }
+}

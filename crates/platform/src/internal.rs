@@ -1,0 +1,31 @@
+//! What the workspace's crates share beyond the public API. It may change in any release.
+
+pub use crate::released::bridge;
+
+use policy::internal::{Order, Snapshot};
+use std::sync::Arc;
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinHandle;
+
+/// A running platform.
+#[derive(Debug)]
+pub struct Platform {
+    pub world: watch::Receiver<Arc<Snapshot>>,
+    /// An order for an unknown revision is logged and dropped.
+    pub orders: mpsc::Sender<Order>,
+    /// Resolves once the platform has shut down.
+    pub ended: JoinHandle<()>,
+}
+
+/// The file platform.
+pub mod file {
+    pub use crate::file::follow::{Snapshots, follow};
+    pub use crate::file::orders::write_orders;
+}
+
+/// The process platform.
+pub mod process {
+    pub use crate::process::config::{App, Config, Links, SidecarRequest};
+    pub use crate::process::control::Control;
+    pub use crate::process::start::start;
+}

@@ -1,0 +1,277 @@
+//! The process platform's released configuration and entry points.
+
+use super::{Platform, bridge};
+use crate::internal::process::{self as current, App, SidecarRequest};
+use crate::process::{Backoff, GuardCommand, Output, PodProcess, Probing, Readiness, Seat};
+use http::{HeaderName, HeaderValue};
+use policy::internal::{ServiceSpec, Snapshot};
+use policy::moment::Moment;
+use policy::revision::{RevisionId, RevisionSpec};
+use policy::world::{self, Holding, PodName, Protocol, Routes};
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::io;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio_util::sync::CancellationToken;
+
+/// Everything the process platform is told at start.
+#[derive(Clone, Debug)]
+pub struct Config {
+    /// The services; each revision at most once.
+    pub services: Vec<Service>,
+    /// Passed on in every snapshot.
+    pub routes: Routes,
+    /// Most pods of all services together, ending ones included; 0 = none
+    /// (then [`crate::process::HARD_MAX_PODS`] holds). Default: 64.
+    pub max_pods: u32,
+    /// How the guard process is started.
+    pub guard: GuardCommand,
+    /// Waits between failed starts.
+    pub backoff: Backoff,
+    /// How readiness is asked for.
+    pub probing: Probing,
+    /// Where the apps' output goes, and how much of it.
+    pub output: Output,
+    /// Longest wait for a sidecar to close once it was told to.
+    pub seat_timeout: Duration,
+}
+
+impl Config {
+    /// The defaults for these services.
+    pub fn new(services: Vec<Service>, routes: Routes, guard: GuardCommand) -> Config {
+        Config {
+            services,
+            routes,
+            max_pods: 64,
+            guard,
+            backoff: Backoff::default(),
+            probing: Probing::default(),
+            output: Output::default(),
+            seat_timeout: Duration::from_secs(10),
+        }
+    }
+}
+
+/// Settings for [`start_with`]; all are off by default.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Options {
+    /// Gives apps a stdin that never ends instead of `/dev/null`. Development
+    /// servers such as esbuild exit at end of file.
+    pub keep_stdin_open: bool,
+    /// Fails [`Readiness::Tcp`] while the port closes new connections at once, as
+    /// a port forwarder does until the app behind it listens.
+    pub wait_for_forwarders: bool,
+    /// The ports of apps that ignore `PORT`. Their `max_scale` should be 1.
+    pub fixed_ports: BTreeMap<RevisionId, u16>,
+    /// Further settings of the revisions in [`Config::services`].
+    pub extras: BTreeMap<RevisionId, Extras>,
+}
+
+/// Optional settings of one [`Service`].
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Extras {
+    /// It serves no requests, so it has no port, sidecar or probe, and is ready once started.
+    pub worker: bool,
+    /// Expands `$(NAME)` in its command and variables, as Kubernetes does.
+    pub expand: bool,
+    /// Replaces [`Config::probing`].
+    pub probing: Option<Probing>,
+    /// Sent with each [`Readiness::Http`] probe.
+    pub probe_headers: Vec<(HeaderName, HeaderValue)>,
+    /// What the app is declared to speak, for whoever starts its sidecar.
+    pub protocol: Option<Protocol>,
+}
+
+/// One revision, and how a process of it is started and stopped.
+#[derive(Clone, Debug)]
+pub struct Service {
+    /// Which revision.
+    pub revision: RevisionId,
+    /// Its limits and scaling.
+    pub spec: Arc<RevisionSpec>,
+    /// Program and arguments; `{port}` is replaced in each.
+    pub command: Vec<OsString>,
+    /// Working directory; `None` = that of `zeroscale`.
+    pub cwd: Option<PathBuf>,
+    /// Added to the inherited environment; `PORT`, `K_SERVICE`, `K_REVISION`
+    /// and `K_CONFIGURATION` are set after these.
+    pub env: Vec<(OsString, OsString)>,
+    /// What makes a pod ready.
+    pub readiness: Readiness,
+    /// A start that takes longer has failed, and is tried again. A pod that turns
+    /// unready for as long is replaced.
+    pub start_timeout: Duration,
+    /// From TERM to KILL.
+    pub stop_timeout: Duration,
+    /// Pods to start before the first order (0, or the lower bound).
+    pub initial: u32,
+}
+
+impl Service {
+    /// The defaults for this command.
+    pub fn new(revision: RevisionId, spec: Arc<RevisionSpec>, command: Vec<OsString>) -> Service {
+        Service {
+            revision,
+            spec,
+            command,
+            cwd: None,
+            env: Vec::new(),
+            readiness: Readiness::Tcp,
+            start_timeout: Duration::from_secs(60),
+            stop_timeout: Duration::from_secs(10),
+            initial: 0,
+        }
+    }
+}
+
+/// What the process platform is linked to.
+#[derive(Clone, Debug)]
+pub struct Links {
+    /// Who makes sidecars. One is asked for at each start of a process, while
+    /// the app starts.
+    pub seats: mpsc::Sender<SeatRequest>,
+    /// What senders of requests still hold; when its sender is gone, nothing.
+    pub holding: watch::Receiver<Arc<Holding>>,
+    /// The time.
+    pub now: fn() -> Moment,
+}
+
+/// Asks for a sidecar in front of one process.
+#[derive(Debug)]
+pub struct SeatRequest {
+    /// The pod.
+    pub pod: PodName,
+    /// Its revision.
+    pub revision: RevisionId,
+    /// Where the app listens, or will.
+    pub app: SocketAddr,
+    /// Limits and scaling.
+    pub spec: Arc<RevisionSpec>,
+    /// Takes the sidecar. When nobody listens any more, the [`Seat`] comes
+    /// back and closes itself as it is dropped.
+    pub reply: oneshot::Sender<io::Result<Seat>>,
+}
+
+/// Starts the guard process and the platform's tasks, on the current tokio runtime. Cancelling
+/// `shutdown` stops all pods. This process becomes a child subreaper.
+///
+/// # Errors
+/// If the guard cannot be started, or a service is listed twice, has no command or has an invalid readiness path.
+pub fn start(config: Config, links: Links, shutdown: CancellationToken) -> io::Result<Platform> {
+    start_with(config, Options::default(), links, shutdown)
+}
+
+/// Like [`start`], with options.
+pub fn start_with(config: Config, options: Options, links: Links, shutdown: CancellationToken) -> io::Result<Platform> {
+    start_controlled(config, options, links, shutdown).map(|(platform, _)| platform)
+}
+
+/// Like [`start_with`], and also returns a handle that changes the running platform.
+pub fn start_controlled(
+    config: Config,
+    options: Options,
+    links: Links,
+    shutdown: CancellationToken,
+) -> io::Result<(Platform, Control)> {
+    let Config { services, routes, max_pods, guard, backoff, probing, output, seat_timeout } = config;
+    let Options { keep_stdin_open, wait_for_forwarders, fixed_ports, mut extras } = options;
+    let app = |service: Service| {
+        let extras = extras.remove(&service.revision).unwrap_or_default();
+        app(service, extras, probing, &fixed_ports)
+    };
+    let (apps, sidecar_timeout) = (services.into_iter().map(app).collect(), seat_timeout);
+    let config = current::Config {
+        apps,
+        routes,
+        max_pods,
+        guard,
+        backoff,
+        output,
+        sidecar_timeout,
+        keep_stdin_open,
+        wait_for_forwarders,
+    };
+    let sidecars = bridge::relay(links.seats, |SidecarRequest { pod, app, upstream, reply }| SeatRequest {
+        pod,
+        revision: app.revision.clone(),
+        app: upstream,
+        spec: Arc::new((&*app.spec).into()),
+        reply,
+    });
+    let links = current::Links { sidecars, holding: links.holding, now: links.now };
+    let (platform, current) = current::start(config, links, shutdown)?;
+    let (published, platform) = (platform.world.clone(), Platform::from(platform));
+    let control = Control { current, probing, fixed_ports, published, converted: platform.world.clone() };
+    Ok((platform, control))
+}
+
+fn app(service: Service, extras: Extras, probing: Probing, fixed_ports: &BTreeMap<RevisionId, u16>) -> App {
+    let Service { revision, spec, command, cwd, env, readiness, start_timeout, stop_timeout, initial } = service;
+    let Extras { worker, expand, probe_headers, protocol, .. } = extras;
+    let (fixed_port, probing) = (fixed_ports.get(&revision).copied(), extras.probing.unwrap_or(probing));
+    let base = App::new(revision, ServiceSpec { stop_timeout, protocol, ..(&*spec).into() }, command);
+    App { cwd, env, expand, worker, fixed_port, readiness, probing, probe_headers, start_timeout, initial, ..base }
+}
+
+/// A handle to a process platform. Clones share it.
+#[derive(Clone, Debug)]
+pub struct Control {
+    current: current::Control,
+    probing: Probing,
+    fixed_ports: BTreeMap<RevisionId, u16>,
+    published: watch::Receiver<Arc<Snapshot>>,
+    converted: watch::Receiver<Arc<world::Snapshot>>,
+}
+
+impl Control {
+    /// How a revision's pods are started.
+    pub fn service(&self, revision: &RevisionId) -> Option<(Arc<Service>, Arc<Extras>)> {
+        let app = Arc::unwrap_or_clone(self.current.app(revision)?);
+        let App {
+            revision, command, cwd, env, readiness, start_timeout, initial, worker, expand, probe_headers, ..
+        } = app;
+        let (spec, stop_timeout) = (Arc::new((&*app.spec).into()), app.spec.stop_timeout);
+        let service = Service { revision, spec, command, cwd, env, readiness, start_timeout, stop_timeout, initial };
+        let probing = Some(app.probing).filter(|own| *own != self.probing);
+        Some((service.into(), Extras { worker, expand, probing, probe_headers, protocol: app.spec.protocol }.into()))
+    }
+
+    /// The processes of a revision's pods, from their first readiness until they exit.
+    pub fn processes(&self, revision: &RevisionId) -> Vec<PodProcess> {
+        self.current.processes(revision)
+    }
+
+    /// Sets variables for every pod that starts from now on. A service's own take precedence.
+    pub fn set_environment(&self, environment: Vec<(OsString, OsString)>) {
+        self.current.set_environment(environment);
+    }
+
+    /// Adds or replaces the revisions in `put`, and drains those in `remove`. Fails if the platform has stopped.
+    pub async fn update(&self, put: Vec<(Service, Extras)>, remove: Vec<RevisionId>) -> Result<(), String> {
+        let put = put.into_iter().map(|(service, extras)| app(service, extras, self.probing, &self.fixed_ports));
+        self.shown(self.current.update(put.collect(), remove).await).await
+    }
+
+    /// While paused, a revision's pods drain and none start. Fails for an unknown revision.
+    pub async fn pause(&self, revision: &RevisionId, paused: bool) -> Result<(), String> {
+        self.shown(self.current.pause(revision, paused).await).await
+    }
+
+    /// Replaces a revision's pods. Fails, and keeps the remaining old ones, if a new one does not start.
+    pub async fn restart(&self, revision: &RevisionId) -> Result<(), String> {
+        self.shown(self.current.restart(revision).await).await
+    }
+
+    /// Returns `outcome` once the converted snapshots show it.
+    async fn shown(&self, outcome: Result<(), String>) -> Result<(), String> {
+        let version = self.published.borrow().version;
+        let _ = self.converted.clone().wait_for(|snapshot| snapshot.version >= version).await;
+        outcome
+    }
+}

@@ -1,0 +1,192 @@
+//! The model of a service that all components share: its settings, its pods and its orders.
+//!
+//! A platform publishes a [`Snapshot`] and carries out each [`Order`]. Both state the whole
+//! situation, so the next one repairs a lost one. These types may gain fields and variants; their
+//! frozen counterparts are in `released`.
+
+use crate::moment::Moment;
+use crate::revision::{Aggregation, Bounds, RevisionId, ScaleSpec, Timeouts, WindowSpec};
+use crate::world::{Network, Path, PodName, Protocol, Routes, Trouble};
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The resolved settings of one revision of a service. `settings` defines their names, ranges and defaults.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ServiceSpec {
+    /// The name of the service that owns the revision.
+    pub service: Arc<str>,
+    /// The name of the Knative Configuration, or of the workload.
+    pub configuration: Arc<str>,
+    /// Most requests at one pod at a time; 0 = no limit.
+    pub container_concurrency: u32,
+    pub timeouts: Timeouts,
+    pub scale: ScaleSpec,
+    pub windows: WindowSpec,
+    pub bounds: Bounds,
+    /// How long a request may wait for a pod; `None` = the activator's own limit.
+    pub wait_limit: Option<Duration>,
+    /// Time for the app to exit after its last request.
+    pub stop_timeout: Duration,
+    /// What the app is declared to speak; `None` = detect it.
+    pub protocol: Option<Protocol>,
+}
+
+impl ServiceSpec {
+    /// A starting point for `settings`, whose rows overwrite every zero.
+    pub(super) fn blank(name: &str) -> ServiceSpec {
+        let zero = Duration::ZERO;
+        ServiceSpec {
+            service: name.into(),
+            configuration: name.into(),
+            container_concurrency: 0,
+            timeouts: Timeouts { total: zero, response_start: None, idle: None, upgrade: None },
+            scale: ScaleSpec::KNATIVE,
+            windows: WindowSpec { stable: zero, panic: zero, aggregation: Aggregation::Linear },
+            bounds: Bounds {
+                min_scale: 0,
+                max_scale: 0,
+                scale_to_zero: true,
+                grace: zero,
+                retention: zero,
+                progress_deadline: zero,
+            },
+            wait_limit: None,
+            stop_timeout: zero,
+            protocol: None,
+        }
+    }
+}
+
+/// Everything that a platform knows at one moment.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Snapshot {
+    /// Grows with each published snapshot; 0 until the first complete one.
+    pub version: u64,
+    /// An unchanged view keeps its `Arc`, so that readers can skip it.
+    pub revisions: BTreeMap<RevisionId, Arc<ServiceView>>,
+    pub routes: Routes,
+}
+
+/// One revision of a service, as its platform sees it.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ServiceView {
+    pub spec: Arc<ServiceSpec>,
+    /// Oldest first.
+    pub pods: Vec<Pod>,
+    pub path: Path,
+    /// When `path` last changed.
+    pub path_since: Moment,
+    /// Set while its pods cannot be started.
+    pub trouble: Option<Trouble>,
+    /// Pods that are ordered but not started, because of `--max-pods`.
+    pub over_limit: u32,
+    pub network: Network,
+    /// Set on Kubernetes, where requests are routed by port.
+    pub port: Option<OwnPort>,
+}
+
+impl ServiceView {
+    /// A view without pods, whose requests pass through the activator since `now`.
+    pub fn new(spec: Arc<ServiceSpec>, now: Moment) -> ServiceView {
+        let (pods, path, network) = (Vec::new(), Path::Activator, Network::default());
+        ServiceView { spec, pods, path, path_since: now, trouble: None, over_limit: 0, network, port: None }
+    }
+
+    /// Counts the pods for which `question` holds.
+    pub fn count(&self, question: impl Fn(&Pod) -> bool) -> u32 {
+        u32::try_from(self.pods.iter().filter(|pod| question(pod)).count()).unwrap_or(u32::MAX)
+    }
+
+    pub fn ready_pods(&self) -> impl Iterator<Item = &Pod> {
+        self.pods.iter().filter(|pod| pod.takes_requests())
+    }
+}
+
+/// An activator port on which every request is for one revision.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OwnPort {
+    /// Distinguishes a recreated service from the deleted one of the same name.
+    pub uid: Arc<str>,
+    /// 0 for a worker, which activators never see.
+    pub number: u16,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Pod {
+    pub name: PodName,
+    /// Where requests are sent. The port is 0 while that is unknown.
+    pub address: SocketAddr,
+    pub state: PodState,
+    /// When `state` last changed.
+    pub since: Moment,
+    /// Time from the app's start to its first passed readiness probe.
+    pub start_took: Option<Duration>,
+    /// Whether `address` is a sidecar's rather than the app's; `None` if the platform does not know.
+    pub has_sidecar: Option<bool>,
+}
+
+/// Only platforms and file formats name a state. All other code asks a [`Pod`]'s questions, whose
+/// matches make a new state a compile error until each has been decided for it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PodState {
+    /// Its readiness probe has not passed yet, or fails now.
+    Starting,
+    Ready,
+    /// It gets no new requests, and exits after its last one.
+    Terminating,
+}
+
+impl PodState {
+    /// The name in `status` and in metrics.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            PodState::Starting => "starting",
+            PodState::Ready => "ready",
+            PodState::Terminating => "terminating",
+        }
+    }
+}
+
+impl Pod {
+    pub fn new(name: PodName, address: SocketAddr, state: PodState, since: Moment) -> Pod {
+        Pod { name, address, state, since, start_took: None, has_sidecar: None }
+    }
+
+    pub fn takes_requests(&self) -> bool {
+        match self.state {
+            PodState::Ready => true,
+            PodState::Starting | PodState::Terminating => false,
+        }
+    }
+
+    /// Whether it is expected to take requests once its probe passes.
+    pub fn is_starting(&self) -> bool {
+        match self.state {
+            PodState::Starting => true,
+            PodState::Ready | PodState::Terminating => false,
+        }
+    }
+
+    /// Whether it is on its way out, and so no longer counts toward an order.
+    pub fn is_leaving(&self) -> bool {
+        match self.state {
+            PodState::Terminating => true,
+            PodState::Starting | PodState::Ready => false,
+        }
+    }
+}
+
+/// The desired state of one revision. It is idempotent, and a later snapshot shows its effect.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Order {
+    pub revision: RevisionId,
+    /// The desired number of pods.
+    pub wanted: u32,
+    pub path: Path,
+    /// A few words for the platform's log.
+    pub reason: &'static str,
+    /// Pods to remove first when there are too many; unknown names are ignored.
+    pub go_first: Vec<PodName>,
+}

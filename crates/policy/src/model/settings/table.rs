@@ -1,0 +1,240 @@
+//! The settings. They are applied in this order, so a row may depend on those above it.
+
+use super::Fallback::{Derived, Text};
+use super::Kind::{Choice, Count, Duration, Number, Percent};
+use super::Platform::{File, Local, Simulator};
+use super::{Setting, Value};
+use crate::revision::{Metric, WindowSpec};
+
+/// An upper bound from here on only guards against overflow, and is not documented.
+pub(super) const UNBOUNDED: f64 = i32::MAX as f64;
+const ANY: f64 = u32::MAX as f64;
+/// The least step above a bound that is itself excluded.
+const STEP: f64 = 1e-9;
+const TARGET_MIN: f64 = 0.01;
+
+/// What a row has unless it says otherwise.
+const ROW: Setting = Setting {
+    name: "",
+    help: "",
+    kind: Count,
+    range: 0.0..=ANY,
+    default: Text("0"),
+    except: &[],
+    heading: "Scaling",
+    shared: false,
+    file: "",
+    resource: "",
+    annotation: "",
+    config: "",
+    decides: true,
+    get: |_| Value(0.0),
+    set: |_, _| {},
+};
+
+macro_rules! table {
+    ($($id:ident { $($field:ident: $value:expr),* $(,)? })*) => {
+        $(pub static $id: Setting = Setting { $($field: $value,)* ..ROW };)*
+        pub static ALL: &[&Setting] = &[$(&$id),*];
+    };
+}
+
+table! {
+    CONCURRENCY {
+        name: "container-concurrency", file: "containerConcurrency", resource: "containerConcurrency",
+        help: "Most requests that one pod gets at a time; 0 = no limit",
+        get: |spec| spec.container_concurrency.into(),
+        set: |spec, value| spec.container_concurrency = value.0 as u32,
+    }
+    METRIC {
+        name: "metric", file: "scale.metric", resource: "scaling.metric", annotation: "autoscaling.knative.dev/metric",
+        help: "What load is measured in: requests in progress, or requests per second",
+        kind: Choice(&["concurrency", "rps"]), default: Text("concurrency"),
+        get: |spec| (spec.scale.metric == Metric::Rps).into(),
+        set: |spec, value| spec.scale.metric = if value.0 == 0.0 { Metric::Concurrency } else { Metric::Rps },
+    }
+    TARGET {
+        name: "target", file: "scale.target", resource: "scaling.target", annotation: "autoscaling.knative.dev/target",
+        help: "Load that one pod can handle, at most the concurrency limit",
+        kind: Number, range: TARGET_MIN..=UNBOUNDED,
+        default: Derived("the concurrency limit, else 100; 200 for rps", |spec| {
+            spec.scale.metric.default_total(spec.container_concurrency).into()
+        }),
+        get: |spec| spec.scale.total.into(),
+        set: |spec, value| spec.scale.total = match (spec.scale.metric, spec.container_concurrency) {
+            (Metric::Concurrency, limit @ 1..) => value.0.min(limit.into()),
+            _ => value.0,
+        },
+    }
+    UTILIZATION {
+        name: "target-utilization-percentage", config: "container-concurrency-target-percentage",
+        file: "scale.targetUtilizationPercentage", resource: "scaling.targetUtilizationPercentage",
+        annotation: "autoscaling.knative.dev/target-utilization-percentage",
+        help: "Share of a concurrency or rps target to aim for",
+        kind: Percent, range: 1.0..=100.0, default: Text("70"),
+        get: |spec| (spec.scale.target / spec.scale.total * 100.0).into(),
+        set: |spec, value| spec.scale.target = (spec.scale.total * value.0 / 100.0).max(TARGET_MIN),
+    }
+    MIN_SCALE {
+        name: "min-scale", file: "scale.min", resource: "scaling.minScale",
+        annotation: "autoscaling.knative.dev/min-scale", config: "min-scale",
+        help: "Minimum number of pods",
+        get: |spec| spec.bounds.min_scale.into(),
+        set: |spec, value| spec.bounds.min_scale = value.pods(),
+    }
+    MAX_SCALE {
+        name: "max-scale", file: "scale.max", resource: "scaling.maxScale",
+        annotation: "autoscaling.knative.dev/max-scale", config: "max-scale",
+        help: "Maximum number of pods; 0 = no limit",
+        default: Text("10"), except: &[(File, "0")],
+        get: |spec| spec.bounds.max_scale.into(),
+        set: |spec, value| spec.bounds.max_scale = value.pods(),
+    }
+    ACTIVATION_SCALE {
+        name: "activation-scale", file: "scale.activation", resource: "scaling.activationScale",
+        annotation: "autoscaling.knative.dev/activation-scale",
+        help: "Minimum number of pods while the service has load",
+        default: Text("1"),
+        get: |spec| spec.scale.activation_scale.into(),
+        set: |spec, value| spec.scale.activation_scale = value.pods(),
+    }
+    INITIAL_SCALE {
+        name: "initial-scale", file: "scale.initial", heading: "",
+        annotation: "autoscaling.knative.dev/initial-scale", config: "initial-scale",
+        help: "Pods to reach once, when the revision is new",
+        default: Derived("the minimum", |spec| spec.bounds.min_scale.into()),
+        get: |spec| spec.scale.initial_scale.into(),
+        set: |spec, value| spec.scale.initial_scale = value.pods(),
+    }
+    WINDOW {
+        name: "window", file: "scale.window", resource: "scaling.window",
+        annotation: "autoscaling.knative.dev/window", config: "stable-window",
+        help: "Stable window: the whole seconds over which load is averaged, and the least idle time before zero",
+        kind: Duration, range: 6.0..=3600.0, default: Text("60s"),
+        get: |spec| spec.windows.stable.into(),
+        set: |spec, value| (spec.windows.stable, spec.scale.stable_window) = (value.duration(), value.duration()),
+    }
+    PANIC_WINDOW {
+        name: "panic-window-percentage", file: "scale.panicWindowPercentage", resource: "scaling.panicWindowPercentage",
+        annotation: "autoscaling.knative.dev/panic-window-percentage", config: "panic-window-percentage",
+        help: "Length of the panic window as a share of the stable one, rounded to seconds",
+        kind: Percent, range: 1.0..=100.0, default: Text("10"),
+        get: |spec| (spec.windows.panic.div_duration_f64(spec.windows.stable) * 100.0).into(),
+        set: |spec, value| spec.windows.panic = WindowSpec::panic_of(spec.windows.stable, value.0),
+    }
+    PANIC_THRESHOLD {
+        name: "panic-threshold-percentage", config: "panic-threshold-percentage",
+        file: "scale.panicThresholdPercentage", resource: "scaling.panicThresholdPercentage",
+        annotation: "autoscaling.knative.dev/panic-threshold-percentage",
+        help: "Panic mode starts when the panic window needs this share of the ready pods",
+        kind: Percent, range: 110.0..=1000.0, default: Text("200"),
+        get: |spec| (spec.scale.panic_threshold * 100.0).into(),
+        set: |spec, value| spec.scale.panic_threshold = value.0 / 100.0,
+    }
+    SCALE_DOWN_DELAY {
+        name: "scale-down-delay", file: "scale.scaleDownDelay", resource: "scaling.scaleDownDelay",
+        annotation: "autoscaling.knative.dev/scale-down-delay", config: "scale-down-delay",
+        help: "How long load must stay lower before pods are removed, the last one too",
+        kind: Duration, default: Text("0s"),
+        get: |spec| spec.scale.scale_down_delay.into(),
+        set: |spec, value| spec.scale.scale_down_delay = value.duration(),
+    }
+    BURST_CAPACITY {
+        name: "target-burst-capacity", file: "scale.targetBurstCapacity", resource: "scaling.targetBurstCapacity",
+        annotation: "autoscaling.knative.dev/target-burst-capacity", config: "target-burst-capacity",
+        help: "Spare capacity needed before requests bypass the activator's queue; 0 = any ready pod, -1 = never",
+        kind: Number, range: -1.0..=UNBOUNDED, default: Text("211"),
+        get: |spec| spec.scale.target_burst_capacity.into(),
+        set: |spec, value| spec.scale.target_burst_capacity = value.0,
+    }
+    SCALE_UP_RATE {
+        name: "max-scale-up-rate", config: "max-scale-up-rate", heading: "",
+        help: "Largest growth factor per decision",
+        kind: Number, range: 1.0 + f64::EPSILON..=UNBOUNDED, default: Text("1000"),
+        get: |spec| spec.scale.max_scale_up_rate.into(),
+        set: |spec, value| spec.scale.max_scale_up_rate = value.0,
+    }
+    SCALE_DOWN_RATE {
+        name: "max-scale-down-rate", config: "max-scale-down-rate", heading: "",
+        help: "Largest shrink factor per decision",
+        kind: Number, range: 1.0 + f64::EPSILON..=UNBOUNDED, default: Text("2"),
+        get: |spec| spec.scale.max_scale_down_rate.into(),
+        set: |spec, value| spec.scale.max_scale_down_rate = value.0,
+    }
+    SCALE_TO_ZERO {
+        name: "enable-scale-to-zero", file: "scale.toZero", config: "enable-scale-to-zero", heading: "",
+        help: "Whether the last pod may be removed",
+        kind: Choice(&["false", "true"]), default: Text("true"),
+        get: |spec| spec.bounds.scale_to_zero.into(),
+        set: |spec, value| spec.bounds.scale_to_zero = value.0 != 0.0,
+    }
+    GRACE {
+        name: "grace", file: "scale.grace", resource: "scaling.grace", config: "scale-to-zero-grace-period",
+        help: "Time for traffic to move to the activator before the last pod is removed",
+        kind: Duration, default: Text("30s"), except: &[(Local, "0s"), (Simulator, "0s")],
+        get: |spec| spec.bounds.grace.into(),
+        set: |spec, value| spec.bounds.grace = value.duration(),
+    }
+    RETENTION {
+        name: "retention", file: "scale.retention", resource: "scaling.retention",
+        annotation: "autoscaling.knative.dev/scale-to-zero-pod-retention-period",
+        config: "scale-to-zero-pod-retention-period",
+        help: "Minimum time that the last pod stays after the load ends",
+        kind: Duration, default: Text("0s"),
+        get: |spec| spec.bounds.retention.into(),
+        set: |spec, value| spec.bounds.retention = value.duration(),
+    }
+    START_TIMEOUT {
+        name: "start-timeout", file: "scale.startTimeout", resource: "timeouts.start", heading: "Pods", shared: true,
+        annotation: "serving.knative.dev/progress-deadline",
+        help: "A pod that takes longer than this to become ready has failed",
+        // In a cluster, a node may have to boot first.
+        kind: Duration, range: STEP..=ANY, default: Text("600s"), except: &[(Local, "60s")],
+        get: |spec| spec.bounds.progress_deadline.into(),
+        set: |spec, value| spec.bounds.progress_deadline = value.duration(),
+    }
+    STOP_TIMEOUT {
+        name: "stop-timeout", resource: "timeouts.stop", heading: "Pods", shared: true, decides: false,
+        help: "Time for the app to exit after its last request, before it is killed",
+        kind: Duration, default: Text("30s"), except: &[(Local, "10s")],
+        get: |spec| spec.stop_timeout.into(),
+        set: |spec, value| spec.stop_timeout = value.duration(),
+    }
+    WAIT_LIMIT {
+        name: "wait-limit", resource: "timeouts.wait", heading: "Requests", shared: true, decides: false,
+        help: "Longest time that a request is held waiting for a pod",
+        // With a snapshot file, the activator's own limit applies.
+        kind: Duration, range: STEP..=ANY, default: Text("300s"), except: &[(File, "0s")],
+        get: |spec| spec.wait_limit.into(),
+        set: |spec, value| spec.wait_limit = value.timeout(),
+    }
+    TIMEOUT {
+        name: "timeout", file: "timeouts.total", resource: "timeouts.total", heading: "Requests", decides: false,
+        help: "Request timeout, counted from when the request reaches a pod",
+        kind: Duration, range: STEP..=ANY, default: Text("300s"),
+        get: |spec| spec.timeouts.total.into(),
+        set: |spec, value| spec.timeouts.total = value.duration(),
+    }
+    RESPONSE_START_TIMEOUT {
+        name: "response-start-timeout", file: "timeouts.responseStart", resource: "timeouts.responseStart",
+        help: "Timeout for the first byte of a response; 0 = off",
+        kind: Duration, default: Text("0s"), heading: "Requests", decides: false,
+        get: |spec| spec.timeouts.response_start.into(),
+        set: |spec, value| spec.timeouts.response_start = value.timeout(),
+    }
+    IDLE_TIMEOUT {
+        name: "idle-timeout", file: "timeouts.idle", resource: "timeouts.idle",
+        help: "Timeout for a pause within a response; 0 = off",
+        kind: Duration, default: Text("0s"), heading: "Requests", decides: false,
+        get: |spec| spec.timeouts.idle.into(),
+        set: |spec, value| spec.timeouts.idle = value.timeout(),
+    }
+    UPGRADE_TIMEOUT {
+        name: "upgrade-timeout", file: "timeouts.upgrade", resource: "timeouts.upgrade",
+        annotation: "zeroscale.dev/upgrade-timeout", heading: "Requests", decides: false,
+        help: "Longest life of a WebSocket or other upgraded connection; 0 = no limit",
+        kind: Duration, default: Derived("the request timeout", |spec| spec.timeouts.total.into()),
+        get: |spec| spec.timeouts.upgrade.into(),
+        set: |spec, value| spec.timeouts.upgrade = value.timeout(),
+    }
+}

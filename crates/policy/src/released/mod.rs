@@ -1,0 +1,31 @@
+//! What releases made public and the product no longer uses. It converts to the current model.
+
+#[doc(hidden)]
+pub(crate) mod convert;
+pub mod evaluate;
+pub mod forecast;
+pub(crate) mod model;
+
+use crate::moment::Moment;
+use crate::reporters::Reporters;
+use crate::world::PodName;
+use model::Pod;
+
+/// Now [`evaluate`].
+#[doc(hidden)]
+pub mod judge {
+    pub use super::evaluate::{Evaluation as Judged, ScaleInputs as Sight, ScalerState as Mind, evaluate as judge};
+}
+
+impl Reporters {
+    /// Forgets the pods of `before` that are not `there`.
+    pub fn follow(&mut self, before: &[Pod], there: &[Pod], now: Moment) {
+        let [before, there] = [before, there].map(|pods| Vec::from_iter(pods.iter().map(Into::into)));
+        self.set_pods(&before, &there, now);
+    }
+
+    /// Chooses `excess` pods to remove: starting ones, then those with the fewest requests, then the youngest.
+    pub fn go_first(&self, pods: &[Pod], excess: usize, now: Moment) -> Vec<PodName> {
+        self.surplus(&Vec::from_iter(pods.iter().map(Into::into)), excess, now)
+    }
+}

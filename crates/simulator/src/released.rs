@@ -1,0 +1,57 @@
+//! What releases made public and the product no longer uses. It converts to the current model.
+
+use crate::Simulation;
+use crate::load::{Demand, Load};
+use crate::scenario::{Hpa, NodeGroup, Pods, Policy, Requests, Setup};
+use autoscaler::Autoscaler;
+use policy::moment::Moment;
+use policy::revision::RevisionSpec;
+use policy::world::Order;
+use std::sync::Arc;
+
+/// Everything that determines a run.
+#[derive(Clone, Debug)]
+pub struct Scenario {
+    /// The offered load.
+    pub load: Load,
+    /// What the load was given as. A CPU load is the pods' usage as it stands; otherwise usage
+    /// follows from the requests in progress.
+    pub demand: Demand,
+    /// How requests arrive and wait.
+    pub requests: Requests,
+    /// What decides the number of pods.
+    pub policy: Policy,
+    /// The service's concurrency limit and scaling settings.
+    pub revision: RevisionSpec,
+    /// The pods.
+    pub pods: Pods,
+    /// The settings of the HPA algorithm.
+    pub hpa: Hpa,
+    /// The nodes; without them there is room for every pod.
+    pub nodes: Option<NodeGroup>,
+}
+
+impl Scenario {
+    /// Reads the text of a scenario file without a trace.
+    ///
+    /// # Errors
+    /// A message that names the line and the key.
+    pub fn parse(yaml: &str) -> Result<Scenario, String> {
+        let Setup { load, demand, requests, policy, service, pods, hpa, nodes } = Setup::parse(yaml)?;
+        Ok(Scenario { load, demand, requests, policy, revision: (&*service).into(), pods, hpa, nodes })
+    }
+}
+
+impl<'a> Simulation<'a> {
+    /// A run before its first step.
+    pub fn new(scenario: &'a Scenario) -> Simulation<'a> {
+        let Scenario { load, demand, requests, policy, revision, pods, hpa, nodes } = scenario.clone();
+        let service = Arc::new((&revision).into());
+        Simulation::of(Arc::new(Setup { load, demand, requests, policy, service, pods, hpa, nodes }))
+    }
+}
+
+/// Evaluates every revision that is due.
+pub fn due(autoscaler: &Autoscaler, now: Moment) -> Vec<Order> {
+    autoscaler::internal::evaluate_due(autoscaler, now).into_iter().map(Order::from).collect()
+}

@@ -1,0 +1,59 @@
+//! The flags of the table of settings.
+
+use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
+use policy::internal::settings::{ALL, Given, Kind, METRIC, Platform, Problem, Setting, TARGET, Value};
+
+/// With `SHARED`, the flags that `up` takes too; without, those of `run` alone.
+#[derive(Clone, Debug)]
+pub(crate) struct SettingFlags<const SHARED: bool>(pub(crate) Given);
+
+impl<const SHARED: bool> SettingFlags<SHARED> {
+    fn settings() -> impl Iterator<Item = &'static Setting> {
+        // `run` defines these two itself, because they also describe CPU and memory targets.
+        let plain = ALL.iter().copied().filter(|setting| ![&METRIC, &TARGET].contains(setting));
+        plain.filter(|setting| !setting.heading.is_empty() && setting.shared == SHARED)
+    }
+}
+
+impl<const SHARED: bool> Args for SettingFlags<SHARED> {
+    fn augment_args(command: Command) -> Command {
+        command.args(Self::settings().map(|setting| {
+            let value_name = match setting.kind {
+                Kind::Count | Kind::Number => "N",
+                Kind::Percent => "PERCENT",
+                Kind::Duration => "DURATION",
+                Kind::Choice(_) => "VALUE",
+            };
+            Arg::new(setting.name)
+                .long(setting.name)
+                .value_name(value_name)
+                .value_parser(|text: &str| setting.parse(text))
+                .allow_negative_numbers(true)
+                .help_heading(setting.heading)
+                .help(format!("{} [default: {}]", setting.help, setting.default_text(Platform::Local)))
+        }))
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Self::augment_args(command)
+    }
+}
+
+impl<const SHARED: bool> FromArgMatches for SettingFlags<SHARED> {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let mut flags = SettingFlags(Given::default());
+        flags.update_from_arg_matches(matches).map(|()| flags)
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        for setting in Self::settings() {
+            matches.get_one::<Value>(setting.name).into_iter().for_each(|value| self.0.set(setting, *value));
+        }
+        Ok(())
+    }
+}
+
+/// A problem as an error that names its flag.
+pub(crate) fn error(problem: &Problem) -> String {
+    format!("--{}: {}", problem.setting.name, problem.message(|bound| format!("--{}", bound.name)))
+}
