@@ -67,14 +67,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_first_break_off_is_looked_into() {
+    fn only_the_first_reset_pauses_a_pod() {
         assert_eq!(look(FailureKind::Reset, 1), Some(PAUSE_MAX));
         assert_eq!(look(FailureKind::Reset, 2), None);
         assert!([FailureKind::Late, FailureKind::Unreachable].iter().all(|&kind| look(kind, 1).is_none()));
     }
 
     #[test]
-    fn at_most_half_are_out_on_a_doubtful_sign_and_never_the_last() {
+    fn resets_eject_at_most_half_of_the_pods_and_never_the_last() {
         for (pods, most) in [(1, 0), (2, 1), (3, 1), (4, 2), (10, 5)] {
             let out = (0..pods).find(|&out| !may_eject(FailureKind::Reset, pods, out));
             assert_eq!(out, Some(most), "{pods} pods");
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn a_first_failure_is_looked_into_at_once_and_further_ones_later_and_later() {
+    fn a_first_failure_is_probed_at_once_and_later_ones_back_off() {
         let rests = |kind| [1, 2, 3, 4, 99].map(|n| rest(kind, n).as_millis());
         assert_eq!(rests(FailureKind::Reset), [0, 100, 200, 400, 10_000]);
         assert_eq!(rests(FailureKind::Unreachable), rests(FailureKind::Reset));

@@ -12,7 +12,7 @@ pub struct Key {
 }
 
 impl Key {
-    /// Its place in the table, which is another's once the entry is removed.
+    /// The entry's index, which is reused after removal.
     pub fn index(self) -> usize {
         self.index as usize
     }
@@ -30,14 +30,13 @@ struct Node<T> {
     value: Option<T>,
 }
 
-/// The table of entries. An entry may stand in one list or in none.
+/// The table of entries. An entry is in at most one list.
 #[derive(Debug)]
 pub struct Arena<T> {
     nodes: Vec<Node<T>>,
     free: u32,
     len: usize,
-    /// Generation of a node that is added to the table: above all that a
-    /// dropped table had, so that keys given out before stay stale.
+    /// Initial generation of new nodes. It exceeds those of any freed table, so that old keys stay stale.
     first_generation: u32,
 }
 
@@ -48,7 +47,7 @@ impl<T> Default for Arena<T> {
 }
 
 impl<T> Arena<T> {
-    /// Adds an entry that stands in no list yet.
+    /// Adds an unlinked entry.
     ///
     /// # Panics
     /// Beyond 2^32 - 1 entries; every caller has a bound far below.
@@ -67,7 +66,7 @@ impl<T> Arena<T> {
         Key { index, generation: node.generation }
     }
 
-    /// Removes an entry that stands in no list.
+    /// Removes an unlinked entry.
     pub fn remove(&mut self, key: Key) -> Option<T> {
         let free = self.free;
         let node = self.node_mut(key)?;
@@ -196,7 +195,7 @@ impl List {
 
     fn link<T>(&mut self, arena: &mut Arena<T>, key: Key, prev: u32, next: u32) {
         let Some(node) = arena.node_mut(key) else { return };
-        debug_assert!(!node.linked, "an entry stands in one list at most");
+        debug_assert!(!node.linked, "an entry is in one list at most");
         (node.prev, node.next, node.linked) = (prev, next, true);
         match prev {
             NONE => self.head = key.index,

@@ -3,7 +3,7 @@
 /// The rule by which a pod is chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {
-    /// The less loaded of two drawn pods: where there is no limit.
+    /// Power of two choices, for pods without a concurrency limit.
     LeastOfTwo,
     /// The first pod with a free slot: for limits of 1 to 3, so that few pods are warm.
     FirstFree,
@@ -22,7 +22,7 @@ impl Rule {
     }
 }
 
-/// What the choice needs to know of a pod.
+/// A pod's load, as the load balancer sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Candidate {
     /// Requests at the pod now.
@@ -33,8 +33,7 @@ pub struct Candidate {
 
 /// The position of the pod to take, if any is free.
 ///
-/// `cursor` is the round-robin memory. `draw` is 64 random bits: two positions
-/// are drawn from it; a tie between them goes to the first drawn.
+/// `cursor` is the round-robin position. `draw` is 64 random bits that select two pods; the first wins a tie.
 pub fn pick(rule: Rule, pods: &[Candidate], cursor: &mut usize, draw: u64) -> Option<usize> {
     match rule {
         Rule::FirstFree => pods.iter().position(|pod| pod.free),
@@ -92,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn round_robin_begins_anew_once_there_were_fewer_pods() {
+    fn round_robin_restarts_after_the_pod_list_shrinks() {
         let mut cursor = 3;
         assert_eq!(pick(Rule::RoundRobin, &[], &mut cursor, 0), None);
         assert_eq!(pick(Rule::RoundRobin, &pods(&[(0, true); 4]), &mut cursor, 0), Some(0));

@@ -3,20 +3,20 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// Wake-ups that are remembered.
+/// Number of cold starts kept.
 const REMEMBERED: usize = 16;
-/// Nobody is told to come back sooner or later than this.
+/// Bounds of `Retry-After`.
 const RETRY_MIN: Duration = Duration::from_secs(1);
 const RETRY_MAX: Duration = Duration::from_secs(60);
 
-/// The last wake-ups of one revision.
+/// The recent cold-start times of one revision.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WakeHistory {
     took: VecDeque<Duration>,
 }
 
 impl WakeHistory {
-    /// Notes how long a wake-up took, from the first request to a ready pod.
+    /// Records a cold start's duration, from the first request to a ready pod.
     pub fn note(&mut self, took: Duration) {
         if self.took.len() == REMEMBERED {
             self.took.pop_front();
@@ -24,16 +24,15 @@ impl WakeHistory {
         self.took.push_back(took);
     }
 
-    /// How long the next one is likely to take: three of four were not longer.
+    /// The expected duration of the next cold start: the 75th percentile.
     pub fn expected(&self) -> Option<Duration> {
         let mut sorted: Vec<Duration> = self.took.iter().copied().collect();
         sorted.sort_unstable();
         sorted.get((sorted.len() * 3).div_ceil(4).checked_sub(1)?).copied()
     }
 
-    /// When a refused client should come back to a revision without pods that
-    /// has been waking for `waking`: when it is likely to be up. One that takes
-    /// longer than ever is given as long again.
+    /// `Retry-After` during a cold start that has lasted `waking`: the expected remainder, or `waking` again if the
+    /// start is overdue.
     pub fn retry_while_waking(&self, waking: Duration) -> Duration {
         let left = match self.expected() {
             Some(expected) if expected > waking => expected - waking,
@@ -43,8 +42,7 @@ impl WakeHistory {
     }
 }
 
-/// When to come back to a revision whose pods are all busy: when those who
-/// wait now are likely to have been served, as the oldest of them shows.
+/// `Retry-After` while all pods are busy: the age of the oldest queued request, which estimates the queue's delay.
 pub fn retry_while_busy(oldest_waits: Duration) -> Duration {
     bounded(oldest_waits)
 }
@@ -80,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_come_back_when_it_is_likely_to_be_up() {
+    fn retry_after_is_the_expected_remainder_of_the_start() {
         let history = history(&[10, 10]);
         assert_eq!(history.retry_while_waking(Duration::from_millis(2500)), s(8));
         assert_eq!(history.retry_while_waking(s(15)), s(15), "longer than ever: as long again");

@@ -5,35 +5,33 @@ use std::sync::Arc;
 
 /// `host:port`, an IPv6 address in brackets.
 ///
-/// The order of pods among activators is that of this text, so that
-/// `10.0.0.10:8012` comes before `10.0.0.2:8012`: all activators of a fleet,
-/// Knative's among them, have to see the same order.
+/// Pods sort by this text, so `10.0.0.10:8012` precedes `10.0.0.2:8012`. All activators, including Knative's, must
+/// agree on the order.
 pub type Destination = Arc<str>;
 
-/// What is known to answer now.
+/// The healthy upstreams of a revision.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Backends {
-    /// Each of these pods.
+    /// Pods that are addressed directly.
     Pods(BTreeSet<Destination>),
-    /// Pods are not reached one by one (a mesh is between), but all of them
-    /// together behind one address.
+    /// A mesh prevents direct access, so all pods are reached through one address.
     ClusterIp {
         /// The address of the private service.
         address: Destination,
-        /// Pods behind it that Kubernetes holds for ready.
+        /// The ready pods behind the address.
         ready: BTreeSet<Destination>,
     },
 }
 
 impl Default for Backends {
-    /// Nothing answers.
+    /// No healthy upstream.
     fn default() -> Backends {
         Backends::Pods(BTreeSet::new())
     }
 }
 
 impl Backends {
-    /// Pods, reached one by one or behind the one address.
+    /// The number of pods.
     pub fn count(&self) -> usize {
         match self {
             Backends::Pods(pods) => pods.len(),

@@ -13,19 +13,18 @@ use std::time::Duration;
 pub struct Subset {
     /// Ports of each address.
     pub ports: Vec<Port>,
-    /// IP addresses that Kubernetes holds for ready.
+    /// IP addresses that Kubernetes marks ready.
     pub ready: Vec<Arc<str>>,
-    /// IP addresses that it does not.
+    /// IP addresses that Kubernetes marks not ready.
     pub not_ready: Vec<Arc<str>>,
 }
 
-/// A port with its name. For requests to a revision it is the revision's
-/// protocol: `http`, or `http2` for h2c.
+/// A named port of an Endpoints subset.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Port {
-    /// Its name.
+    /// For a serving port, the revision's protocol: `http`, or `http2` for h2c.
     pub name: Arc<str>,
-    /// Its number.
+    /// The TCP port number.
     pub number: u16,
 }
 
@@ -36,17 +35,17 @@ impl Subset {
     }
 }
 
-/// The pods of a revision, by what Kubernetes holds of them.
+/// The pods of a revision, by their readiness in Kubernetes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Listed {
-    /// Ready.
+    /// Pods marked ready.
     pub ready: BTreeSet<Destination>,
-    /// Not ready.
+    /// Pods marked not ready.
     pub not_ready: BTreeSet<Destination>,
 }
 
 impl Listed {
-    /// From the subsets of the private Endpoints.
+    /// Reads the subsets of the private Endpoints.
     pub fn new(subsets: &[Subset], protocol: &str) -> Listed {
         let mut listed = Listed::default();
         for subset in subsets {
@@ -68,57 +67,52 @@ impl Listed {
     }
 }
 
-/// An address of its own text, with a port.
+/// Joins a host and a port, bracketing an IPv6 address.
 pub fn destination(host: &str, port: u16) -> Destination {
     if host.contains([':', '%']) { format!("[{host}]:{port}").into() } else { format!("{host}:{port}").into() }
 }
 
-/// Where an activator stands among those in the path of a revision.
+/// An activator's position among those in a revision's request path.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Place {
     /// Activators in the path; 0 = not known yet.
     pub activators: u32,
-    /// The position of this one in the order of their addresses' text; `None`
-    /// = not known.
+    /// This activator's index, with addresses sorted as text; `None` if unknown.
     pub index: Option<u32>,
-    /// It has left the path, and serves what still comes to it.
+    /// This activator has left the path, and serves only late requests.
     pub left: bool,
 }
 
-/// How long the last place stands after the own address has gone from the
-/// list. By then those that stay have their new shares too, and most of what
-/// was under way to this one has arrived.
+/// How long an activator keeps its position after its address is unlisted. By then the others have their new shares,
+/// and most requests in transit have arrived.
 pub const LEFT_AFTER: Duration = Duration::from_secs(10);
 
-/// The own place in the path of one revision, from its public Endpoints.
+/// Tracks this activator's position in a revision's path, from the public Endpoints.
 ///
-/// Knative keeps the last place when its own address has gone from the
-/// list, and goes on with only its old share of the pods for what still comes
-/// to it. The better mode takes all pods then, a little of each, after
-/// [`LEFT_AFTER`].
+/// An unlisted Knative activator keeps its old share of the pods forever. The default mode instead takes a small share
+/// of every pod after [`LEFT_AFTER`].
 #[derive(Clone, Debug)]
 pub struct Seat {
     own: Arc<str>,
     compat: Compat,
     place: Place,
-    /// Since when the own address is not listed, though it was.
+    /// When this activator's address was unlisted.
     missing: Option<Moment>,
 }
 
 impl Seat {
-    /// Of the activator with that IP address; its place is not known yet.
+    /// Starts tracking the activator with IP address `own`, at an unknown position.
     pub fn new(own: Arc<str>, compat: Compat) -> Seat {
         Seat { own, compat, place: Place::default(), missing: None }
     }
 
-    /// The public Endpoints were made or changed. When the revision is reached
-    /// directly they list its pods, and the own address is not among them.
+    /// Applies a change to the public Endpoints. In serve mode they list the revision's pods instead of activators.
     pub fn observe(&mut self, subsets: &[Subset], protocol: &str, now: Moment) {
         let in_path = subsets.iter().filter(|subset| subset.port(protocol).is_some());
         self.listed(in_path.flat_map(|subset| subset.ready.iter().map(|ip| &**ip)), now);
     }
 
-    /// The same, where it is known already whose addresses are meant.
+    /// Like [`Seat::observe`], given the activators' addresses.
     pub fn listed<'a>(&mut self, addresses: impl IntoIterator<Item = &'a str>, now: Moment) {
         let addresses: BTreeSet<&str> = addresses.into_iter().collect();
         match addresses.iter().position(|&address| address == &*self.own) {
@@ -132,7 +126,7 @@ impl Seat {
         }
     }
 
-    /// The place now.
+    /// The current position.
     pub fn place(&self, now: Moment) -> Place {
         match self.leaves_at() {
             Some(at) if now >= at => Place { index: None, left: true, ..self.place },
@@ -140,7 +134,7 @@ impl Seat {
         }
     }
 
-    /// When the place changes by time alone, if it does.
+    /// When an unlisted activator gives up its position, if it does.
     pub fn leaves_at(&self) -> Option<Moment> {
         let missing = self.missing.filter(|_| self.compat == Compat::Better)?;
         Some(missing + LEFT_AFTER)
@@ -176,18 +170,18 @@ mod tests {
     }
 
     #[test]
-    fn the_place_is_that_of_the_own_address_in_the_order_of_text() {
+    fn the_position_follows_the_text_order_of_addresses() {
         let mut seat = Seat::new("10.1.0.9".into(), Compat::Better);
         assert_eq!(seat.place(seconds(0)), Place::default());
         let of = |ready: &[&str]| [subset("http2", 8013, ready, &[]), subset("http2", 8013, ready, &[])];
         seat.observe(&of(&["10.1.0.9", "10.1.0.10", "10.1.0.2"]), "http2", seconds(0));
         assert_eq!(seat.place(seconds(0)), place(3, 2), "each address counts once");
         seat.observe(&of(&["10.1.0.9"]), "http", seconds(0));
-        assert_eq!(seat.place(seconds(0)), place(3, 2), "another protocol says nothing");
+        assert_eq!(seat.place(seconds(0)), place(3, 2), "another protocol is ignored");
     }
 
     #[test]
-    fn one_that_left_the_path_keeps_its_place_for_a_while_or_in_strict_mode_for_ever() {
+    fn an_unlisted_activator_keeps_its_position_briefly_or_in_strict_mode_forever() {
         for (compat, left) in [(Compat::Strict, false), (Compat::Better, true)] {
             let mut seat = Seat::new("b".into(), compat);
             let both = [subset("http", 8012, &["a", "b"], &[])];

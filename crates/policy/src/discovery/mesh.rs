@@ -3,18 +3,17 @@
 /// How pods are reached.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum MeshMode {
-    /// Found out: pods are asked, and what stands for all of them if none can
-    /// be reached.
+    /// Probe pods directly, and fall back to the cluster IP if none is reachable.
     #[default]
     Auto,
-    /// There is one: only through the service.
+    /// A mesh is present: always use the service.
     Enabled,
-    /// There is none: pods, whatever they answer.
+    /// No mesh is present: always address pods directly.
     Disabled,
 }
 
 impl MeshMode {
-    /// From the text of the setting; what it does not know means `auto`.
+    /// Parses the setting. Unknown values mean `auto`.
     pub fn from_setting(text: &str) -> MeshMode {
         text.parse().unwrap_or_default()
     }

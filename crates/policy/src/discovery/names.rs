@@ -2,10 +2,9 @@
 
 use md5::{Digest, Md5};
 
-/// Longest name of a service: a label of DNS.
+/// Longest Service name, which is a DNS label.
 const LONGEST: usize = 63;
 
-/// How the private service's name ends.
 const PRIVATE: &str = "-private";
 
 /// Name of the Service that selects a revision's pods. As in Knative, a name that would be too long
@@ -39,8 +38,7 @@ pub fn is_pod_of(pod: &str, revision: &str) -> bool {
     }
 }
 
-/// The host under which a pod is asked where a mesh routes to single pods
-/// (`enable-mesh-pod-addressability`).
+/// The `Host` of direct requests to pods when the mesh routes them (`enable-mesh-pod-addressability`).
 pub fn passthrough_host(revision: &str, namespace: &str) -> String {
     format!("{}.{namespace}", private_service(revision))
 }
@@ -50,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_short_name_is_whole_and_a_long_one_is_told_by_its_digest() {
+    fn a_long_name_is_truncated_and_ends_in_its_digest() {
         assert_eq!(private_service("rev"), "rev-private");
         let (fits, long) = ("a".repeat(55), "a".repeat(56));
         assert_eq!(private_service(&fits), format!("{fits}-private"));

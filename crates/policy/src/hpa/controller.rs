@@ -74,12 +74,12 @@ pub enum WriteError {
     Failed(String),
 }
 
-/// Whose fault a failed sync is.
+/// The cause of a failed sync.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SyncError {
-    /// The specification's.
+    /// The specification is invalid.
     Spec,
-    /// Anything else's.
+    /// Any other failure.
     Internal,
 }
 

@@ -89,7 +89,7 @@ pub enum TotalTarget {
     AverageValue(i64),
 }
 
-/// What one metric asks for.
+/// One metric's proposed pod count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Proposal {
     /// Pods, before stabilisation and limits.

@@ -53,7 +53,7 @@ impl Quantities {
 /// A pod of the scaled workload.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pod {
-    /// Its name.
+    /// `metadata.name`.
     pub name: PodName,
     /// `status.phase`.
     pub phase: Phase,
@@ -94,7 +94,7 @@ pub struct Readiness {
 /// A container of a pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Container {
-    /// Its name.
+    /// The name, which is unique within the pod.
     pub name: Arc<str>,
     /// When it runs.
     pub kind: ContainerKind,

@@ -14,7 +14,7 @@ const NO_SAMPLES: &str = "no ready pod has a sample";
 /// A value per pod name.
 type Values<'a> = BTreeMap<&'a str, i64>;
 
-/// Computes the pods that one metric asks for.
+/// Computes the pod count that one metric proposes.
 ///
 /// # Errors
 /// If the source failed, or the pods lack samples or requests.

@@ -21,11 +21,11 @@ pub struct Status {
 /// One condition of a [`Status`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Condition {
-    /// Its type.
+    /// The condition's type.
     pub kind: ConditionKind,
     /// Whether it holds.
     pub status: bool,
-    /// Why.
+    /// The reason for the status.
     pub reason: Reason,
     /// Details that the reason does not give; often empty.
     pub message: String,

@@ -7,17 +7,15 @@ use crate::revision::{Aggregation, Metric, WindowSpec};
 use crate::stat::Stat;
 use crate::window::{SavedWindow, Window};
 
-/// A report with a number beyond this (requests in progress, or per second)
-/// is taken for a fault of the reporter.
+/// A concurrency or rate above this is treated as a reporter bug.
 const ABSURD: f64 = 1e9;
 
-/// Lowest count per second that a sound reporter sends: Knative's
-/// activator subtracts the request it has announced at once, and may do so
-/// before it has counted it.
+/// The lowest valid request count. Knative's activator subtracts the request that it poked for, possibly before
+/// counting it.
 const LOWEST_COUNT: f64 = -1.0;
 
-/// So many reports may wait to be put into the windows.
-const OPEN_MAX: usize = 8;
+/// Most reports buffered before they are written to the windows.
+const BUFFER_MAX: usize = 8;
 
 /// The smallest average that survives the windows' rounding.
 const LOAD_MIN: f64 = 1e-6;
@@ -25,8 +23,7 @@ const LOAD_MIN: f64 = 1e-6;
 /// Load as the scale decision sees it.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Load {
-    /// Averages over the two windows, in the unit of the metric asked for
-    /// (requests in progress, or requests per second).
+    /// Averages over the two windows, in the metric's unit: concurrent requests or requests per second.
     Average {
         /// Over the stable window.
         stable: f64,
@@ -39,22 +36,21 @@ pub enum Load {
     NotCollecting,
 }
 
-/// What silence means.
+/// How a window without reports is interpreted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Silence {
-    /// The pods should have answered, so nothing is known.
+    /// The pods should have reported, so the load is unknown.
     Unknown,
-    /// Nobody is asked (Knative's empty scrape target, with
-    /// `target-burst-capacity` -1), so nothing reported is no load.
+    /// No pod is scraped (`target-burst-capacity` -1), so no reports mean no load.
     Idle,
 }
 
 /// Why a report was not recorded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Dropped {
-    /// It contains an infinite number, or one that is none.
+    /// It contains an infinity or a NaN.
     NotFinite,
-    /// It contains less than nothing.
+    /// It contains a negative number.
     Negative,
     /// It contains a number beyond any real load.
     Absurd,
@@ -64,7 +60,7 @@ impl Dropped {
     /// All reasons, for counters.
     pub const ALL: [Dropped; 3] = [Dropped::NotFinite, Dropped::Negative, Dropped::Absurd];
 
-    /// The word for it in logs and metrics.
+    /// The reason's label in logs and metrics.
     pub const fn as_str(self) -> &'static str {
         match self {
             Dropped::NotFinite => "not-finite",
@@ -76,26 +72,25 @@ impl Dropped {
 
 /// The four windows of one revision: concurrency and requests per second,
 /// each over the stable and over the panic window.
-// In this order: most reports need the first alone.
+// The buffer comes first, because most reports touch nothing else.
 #[derive(Clone, Debug, PartialEq)]
 #[repr(C)]
 pub struct Collection {
-    open: Open,
+    buffer: Buffer,
     concurrency: Pair,
     rps: Pair,
     silence: Silence,
     compat: Compat,
 }
 
-/// What has come of one second, in turn. It goes into the windows at once for
-/// all of it: they lie elsewhere in memory, and many reports come of a second.
+/// Buffered reports of one second. Writing them to the windows in one batch saves cache misses.
 #[derive(Clone, Debug, Default, PartialEq)]
 #[repr(C)]
-struct Open {
+struct Buffer {
     second: i64,
     count: usize,
     /// Concurrency and rate.
-    values: [(f64, f64); OPEN_MAX],
+    values: [(f64, f64); BUFFER_MAX],
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -104,25 +99,23 @@ struct Pair {
     panic: Window,
 }
 
-/// All that a [`Collection`] holds, as plain values.
+/// A [`Collection`]'s state, for persistence.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SavedCollection {
-    /// Concurrency over the stable and over the panic window, and requests per
-    /// second over both.
+    /// In order: stable concurrency, panic concurrency, stable rate, panic rate.
     pub windows: [SavedWindow; 4],
-    /// How seconds were weighed when the windows were made.
+    /// The aggregation that the windows were created with.
     pub aggregation: Aggregation,
 }
 
 impl Collection {
-    /// Empty windows. How seconds are weighed stays as it is now, whatever
-    /// [`Collection::resize`] says later.
+    /// Creates empty windows. Their aggregation is fixed: [`Collection::resize`] does not change it.
     pub fn new(spec: &WindowSpec, silence: Silence, compat: Compat) -> Collection {
-        let open = Open::default();
-        Collection { open, concurrency: Pair::new(spec), rps: Pair::new(spec), silence, compat }
+        let buffer = Buffer::default();
+        Collection { buffer, concurrency: Pair::new(spec), rps: Pair::new(spec), silence, compat }
     }
 
-    /// All that it holds.
+    /// Exports the state.
     pub fn save(&self) -> SavedCollection {
         let mut settled = self.clone();
         settled.settle();
@@ -131,7 +124,7 @@ impl Collection {
         SavedCollection { windows: windows.map(Window::save), aggregation: concurrency.stable.aggregation() }
     }
 
-    /// Windows of these lengths that go on with what others have held.
+    /// Restores saved state into windows of the lengths in `spec`.
     pub fn restore(spec: &WindowSpec, silence: Silence, compat: Compat, saved: &SavedCollection) -> Collection {
         let [stable, panic, rps_stable, rps_panic] = &saved.windows;
         let pair = |stable, panic| Pair {
@@ -139,18 +132,15 @@ impl Collection {
             panic: Window::restore(spec.panic, saved.aggregation, panic),
         };
         let (concurrency, rps) = (pair(stable, panic), pair(rps_stable, rps_panic));
-        Collection { open: Open::default(), concurrency, rps, silence, compat }
+        Collection { buffer: Buffer::default(), concurrency, rps, silence, compat }
     }
 
-    /// Takes in what one reporter saw in the second that ended `at`.
+    /// Records one reporter's stat for the second that ended `at`.
     ///
-    /// Only the part that did not come through an activator is counted, since
-    /// the activators report the rest themselves; the difference of a single
-    /// report may be negative.
+    /// Proxied load is subtracted, because activators report it themselves. One report's difference may be negative.
     ///
     /// # Errors
-    /// [`Dropped`] when the report makes no sense and was not recorded
-    /// ([`Compat::Better`] only: one such number would poison the windows).
+    /// [`Dropped`] if the report is invalid and would corrupt the windows. Strict mode records it anyway.
     pub fn record(&mut self, at: Moment, stat: &Stat) -> Result<(), Dropped> {
         if self.compat == Compat::Better {
             check(stat)?;
@@ -164,33 +154,32 @@ impl Collection {
     /// Adds to what was recorded in the second of `at`.
     pub(crate) fn add(&mut self, at: Moment, concurrency: f64, rps: f64) {
         let second = at.unix_seconds();
-        if self.open.second != second || self.open.count == OPEN_MAX {
+        if self.buffer.second != second || self.buffer.count == BUFFER_MAX {
             self.settle();
-            self.open.second = second;
+            self.buffer.second = second;
         }
-        self.open.values[self.open.count] = (concurrency, rps);
-        self.open.count += 1;
+        self.buffer.values[self.buffer.count] = (concurrency, rps);
+        self.buffer.count += 1;
     }
 
-    /// Looks at the memory that a report of the second of `at` will need, so that
-    /// it is there by then.
+    /// Prefetches the memory that a report for the second of `at` will write.
     pub fn touch(&self, at: Moment) -> u64 {
-        let Open { second, count, .. } = self.open;
-        if second == at.unix_seconds() && count < OPEN_MAX {
+        let Buffer { second, count, .. } = self.buffer;
+        if second == at.unix_seconds() && count < BUFFER_MAX {
             return second.cast_unsigned();
         }
         let of = |pair: &Pair| pair.stable.touch(second) ^ pair.panic.touch(second);
         of(&self.concurrency) ^ of(&self.rps)
     }
 
-    /// Puts into the windows what has come. Reading an average does it too.
+    /// Flushes buffered reports into the windows. Reading an average also does this.
     pub fn settle(&mut self) {
-        let Open { second, count, values } = &self.open;
+        let Buffer { second, count, values } = &self.buffer;
         if *count > 0 {
             let values = values[..*count].iter();
             self.concurrency.record_all(*second, values.clone().map(|both| both.0));
             self.rps.record_all(*second, values.map(|both| both.1));
-            self.open.count = 0;
+            self.buffer.count = 0;
         }
     }
 
@@ -222,8 +211,7 @@ impl Collection {
         (&pair.stable, &pair.panic)
     }
 
-    /// Requests in progress and arrivals as recorded in one second (whole ones
-    /// since 1970); `None` when nothing was, or it is past.
+    /// Concurrency and arrivals in the Unix second `index`; `None` if unrecorded or outside the window.
     pub fn second(&mut self, index: i64) -> Option<(f64, f64)> {
         self.settle();
         Some((self.concurrency.stable.second(index)?, self.rps.stable.second(index)?))
@@ -238,13 +226,13 @@ impl Collection {
         }
     }
 
-    /// Gives up memory of windows in which nothing is left at `now`.
+    /// Frees the buckets of windows that are empty at `now`.
     pub fn release(&mut self, now: Moment) {
         self.settle();
         self.windows().for_each(|window| window.release(now));
     }
 
-    /// Bytes held beside its own size.
+    /// Bytes allocated on the heap.
     pub fn heap_bytes(&self) -> usize {
         let of = |pair: &Pair| pair.stable.heap_bytes() + pair.panic.heap_bytes();
         of(&self.concurrency) + of(&self.rps)
@@ -271,10 +259,10 @@ impl Pair {
     }
 }
 
-/// Whether a report makes sense.
+/// Validates a report.
 ///
 /// # Errors
-/// [`Dropped`] when it does not.
+/// [`Dropped`] if a number is not finite, negative or implausibly large.
 pub fn check(stat: &Stat) -> Result<(), Dropped> {
     let averages = [stat.average_concurrency, stat.average_proxied_concurrency];
     let counts = [stat.request_count, stat.proxied_request_count];
@@ -291,20 +279,19 @@ pub fn check(stat: &Stat) -> Result<(), Dropped> {
     Ok(())
 }
 
-/// How many of `population` pods to ask for their load: 0 to 16, enough for
-/// an error of 5 requests at 95 % confidence if loads vary by 10. All of up to
-/// three; a fraction counts as one more.
+/// How many of `population` pods to scrape: at most 16, which gives an error of 5 requests at 95 % confidence if loads
+/// vary by 10. Up to three pods are all scraped. Fractions round up.
 pub fn sample_size(population: f64) -> u32 {
     // 1.96² (95 % confidence) × 100 (variance) ÷ 25 (error squared).
     const FACTOR: f64 = 15.3664;
     let size = if population > 3.0 {
-        // Bounded, so that an infinite one is not divided by itself.
+        // Capped to avoid dividing infinity by infinity.
         let n = population.min(1e12);
         n * FACTOR / (n + FACTOR - 1.0)
     } else {
         population
     };
-    // `as` takes the nearest that fits, and 0 for no number.
+    // `as` saturates, and maps NaN to 0.
     size.ceil() as u32
 }
 
@@ -347,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn silence_is_unknown_or_no_load_as_told() {
+    fn silence_means_unknown_or_idle_as_configured() {
         let mut load = Collection::new(&windows(60, 6), Silence::Unknown, Compat::Better);
         assert_eq!(load.load(Metric::Rps, second(1)), Load::NoData);
         load.set_silence(Silence::Idle);
@@ -396,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn never_more_than_sixteen_pods_are_asked() {
+    fn at_most_sixteen_pods_are_scraped() {
         let sizes = [-5.0, 3.0, 5.0, 1000.0, 1e300, f64::INFINITY].map(sample_size);
         assert_eq!(sizes, [0, 3, 4, 16, 16, 16]);
         assert_eq!(sample_size(f64::NAN), 0);

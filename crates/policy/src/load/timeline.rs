@@ -8,15 +8,13 @@ use std::time::Duration;
 /// time that really passed, as Knative does.
 pub const REPORT_PERIOD: Duration = Duration::from_secs(1);
 
-/// How far one report may be moved towards the beginning of a second; small
-/// enough for a period to count as whole.
+/// The largest shift of one report towards the start of a second. It is small enough that the period counts as whole.
 const SLEW_MAX: Duration = Duration::from_millis(20);
 
-/// When the report after the one at `previous` is due: a period later, moved
-/// little by little until reports begin with the second. The receiver has a
-/// bucket for each second of wall time; a reporter that has its own second
-/// leaves one empty and fills another twice whenever timers slip. It is moved
-/// slowly, so that whoever reads it sees whole periods from the first on.
+/// When the next report is due: one period after `previous`, slewed towards the start of a second.
+///
+/// The receiver has one bucket per wall-clock second. An unaligned reporter would skip one bucket and fill another
+/// twice whenever its timer slips.
 pub fn next_report(previous: Moment) -> Moment {
     let due = previous + REPORT_PERIOD;
     let past = due.since(due.truncated_to_second());
@@ -34,46 +32,44 @@ pub fn report_time(made: Moment) -> Moment {
     made.max((made + CLOCK_SKEW_MAX).truncated_to_second())
 }
 
-/// Up to this share of a period a report is on time: timers are not exact, and
-/// counts should be whole numbers.
+/// A report late by up to this fraction of a period counts as on time, so that timer jitter keeps counts whole.
 const SLIP_MAX: f64 = 0.1;
 
-/// How a request came.
+/// The route by which a request reached the pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// Through an activator, which counts it too (`K-Proxy-Request: activator`).
     Proxied,
-    /// Straight.
+    /// Directly from the client or ingress.
     Direct,
 }
 
-/// What happened since the report before.
+/// The load since the previous report.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Report {
-    /// Requests in progress, on average over the time that really passed.
+    /// Requests in flight, averaged over the elapsed time.
     pub average_concurrency: f64,
-    /// The proxied part of them.
+    /// The part of the concurrency that came through an activator.
     pub average_proxied_concurrency: f64,
     /// Requests that arrived, per second of the nominal period.
     pub request_count: f64,
-    /// The proxied part of them.
+    /// The part of the arrivals that came through an activator.
     pub proxied_request_count: f64,
 }
 
 /// What an activator reports of a revision at a tick.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct MeterReport {
-    /// Requests in progress on average, less the one announced at once.
+    /// Average requests in flight, less those already announced.
     pub average_concurrency: f64,
-    /// Requests that arrived, less the one announced at once.
+    /// Arrivals, less those already announced.
     pub request_count: f64,
-    /// True when the revision was idle: nothing is reported of it any more,
-    /// and its next request is announced at once.
+    /// The revision was idle: reports stop, and its next request triggers a poke.
     pub drop: bool,
 }
 
 impl MeterReport {
-    /// What is sent at once of a revision's first request after idleness.
+    /// The poke that is sent for a revision's first request after idleness.
     pub const ANNOUNCEMENT: MeterReport = MeterReport { average_concurrency: 1.0, request_count: 1.0, drop: false };
 }
 
@@ -82,13 +78,13 @@ impl MeterReport {
 pub struct Timeline {
     last: Moment,
     measured: u64,
-    /// The app has said that it works by itself until then.
+    /// The end of the app's busy lease.
     busy_until: Option<Moment>,
     all: Counter,
     proxied: Counter,
 }
 
-/// Requests of one kind: in progress, arrived, and the former over time.
+/// Tracks requests of one kind: in flight, arrivals, and concurrency integrated over time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Counter {
     current: u32,
@@ -98,19 +94,18 @@ struct Counter {
 }
 
 impl Timeline {
-    /// Nothing in progress, counted from `now` on.
+    /// Starts an empty timeline at `now`.
     pub fn new(now: Moment) -> Timeline {
         Timeline { last: now, measured: 0, busy_until: None, all: Counter::default(), proxied: Counter::default() }
     }
 
-    /// The app works in the background until then, which counts as one in
-    /// progress and as no arrival; `None` = no longer. It ends by itself.
+    /// Counts background work as one request in flight, but no arrival, until `until`. `None` ends it early.
     pub fn busy(&mut self, now: Moment, until: Option<Moment>) {
         self.advance(now);
         self.busy_until = until;
     }
 
-    /// A request arrived; it counts from here, while it waits too.
+    /// Counts a request from its arrival, including time in the queue.
     pub fn enter(&mut self, now: Moment, kind: Kind) {
         self.advance(now);
         self.all.enter();
@@ -119,7 +114,7 @@ impl Timeline {
         }
     }
 
-    /// A request ended, in whatever way.
+    /// Records the end of a request, whatever its outcome.
     pub fn leave(&mut self, now: Moment, kind: Kind) {
         self.advance(now);
         self.all.leave();
@@ -133,7 +128,7 @@ impl Timeline {
         self.all.current
     }
 
-    /// What happened since the report before; what is in progress stays.
+    /// Returns the load since the previous report, and starts a new period.
     pub fn report(&mut self, now: Moment) -> Report {
         self.advance(now);
         let measured = std::mem::take(&mut self.measured);
@@ -142,9 +137,7 @@ impl Timeline {
         Report { average_concurrency, average_proxied_concurrency, request_count, proxied_request_count }
     }
 
-    /// Like [`Timeline::report`], but arrivals are divided by the time that
-    /// really passed when that is much more than a period: the report comes
-    /// late, and what it counts did not arrive within a second.
+    /// Like [`Timeline::report`], but a late report divides arrivals by the elapsed time instead of one period.
     pub fn report_measured(&mut self, now: Moment) -> Report {
         self.advance(now);
         let periods = self.measured as f64 / REPORT_PERIOD.as_nanos() as f64;
@@ -191,7 +184,7 @@ impl Counter {
         self.area += u128::from(self.current) * u128::from(nanos);
     }
 
-    /// Average in progress, and arrivals per second; both start anew.
+    /// Returns average concurrency and arrivals per second, and resets both.
     fn report(&mut self, measured: u64) -> (f64, f64) {
         let area = std::mem::take(&mut self.area) as f64;
         let arrived = std::mem::take(&mut self.arrived) as f64;
@@ -200,10 +193,8 @@ impl Counter {
     }
 }
 
-/// An activator's view of one revision. The first request after idleness is
-/// announced at once (as one request in progress, one arrived), so that pods
-/// start without waiting for the tick; the report that follows is that much
-/// lower.
+/// An activator's load counter for one revision. The first request after idleness is announced immediately (a poke), so
+/// that pods start before the next tick. The next report subtracts it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Meter {
     tracked: Option<Tracked>,
@@ -223,14 +214,13 @@ struct Announced {
 }
 
 impl Meter {
-    /// Of an idle revision.
+    /// Creates the meter of an idle revision.
     pub fn new() -> Meter {
         Meter::default()
     }
 
-    /// A request came in, before anything is done with it. True when it has
-    /// to be announced at once.
-    #[must_use = "true means that the autoscaler has to be told now"]
+    /// Counts an arriving request. Returns true if the autoscaler must be poked.
+    #[must_use = "true means that the autoscaler must be poked now"]
     pub fn enter(&mut self, now: Moment) -> bool {
         let first = self.tracked.is_none();
         let announced = Announced { inside: 1, arrived: 1 };
@@ -239,7 +229,7 @@ impl Meter {
         first
     }
 
-    /// A request went out, in whatever way.
+    /// Records the end of a request, whatever its outcome.
     pub fn leave(&mut self, now: Moment) {
         debug_assert!(self.tracked.is_some(), "a request that left had entered");
         if let Some(tracked) = &mut self.tracked {
@@ -247,7 +237,7 @@ impl Meter {
         }
     }
 
-    /// False while it is idle: then a tick has nothing to say.
+    /// False while the revision is idle, when a tick reports nothing.
     pub fn is_tracked(&self) -> bool {
         self.tracked.is_some()
     }
@@ -257,8 +247,7 @@ impl Meter {
         self.tracked.as_ref().map_or(0, |tracked| tracked.timeline.in_progress())
     }
 
-    /// What is in progress beyond what was announced since the last tick, to
-    /// be told before the next one; `None` when all is known.
+    /// The requests in flight that have not been announced since the last tick, for an early report; `None` if none.
     pub fn announce(&mut self, now: Moment) -> Option<MeterReport> {
         self.announce_beyond(0.0, now)
     }
@@ -282,19 +271,18 @@ impl Meter {
         })
     }
 
-    /// What to report at a tick, each second; `None` when there is nothing to
-    /// say. An idle revision is reported once with zeros, then no more.
+    /// The report for a one-second tick. An idle revision reports zeros once, and `None` afterwards.
     pub fn tick(&mut self, now: Moment) -> Option<MeterReport> {
         let tracked = self.tracked.as_mut()?;
         let report = tracked.timeline.report(now);
-        let told = std::mem::take(&mut tracked.announced);
+        let announced = std::mem::take(&mut tracked.announced);
         let drop = report.average_concurrency == 0.0 && tracked.timeline.in_progress() == 0;
         if drop {
             self.tracked = None;
         }
         Some(MeterReport {
-            average_concurrency: (report.average_concurrency - f64::from(told.inside)).max(0.0),
-            request_count: report.request_count - told.arrived as f64,
+            average_concurrency: (report.average_concurrency - f64::from(announced.inside)).max(0.0),
+            request_count: report.request_count - announced.arrived as f64,
             drop,
         })
     }
@@ -424,21 +412,21 @@ mod tests {
     }
 
     #[test]
-    fn a_crowd_is_announced_as_it_grows_and_then_subtracted() {
+    fn a_burst_is_announced_as_it_grows_and_then_subtracted() {
         let mut meter = Meter::new();
         assert_eq!(meter.announce(ms(0)), None);
         let first = meter.enter(ms(0));
         assert!(first && meter.announce(ms(1)).is_none(), "the first one is known");
         (0..9).for_each(|n| assert!(!meter.enter(ms(n))));
-        let told = meter.announce(ms(10)).unwrap();
-        assert_eq!((told.average_concurrency, told.request_count), (9.0, 9.0));
+        let burst = meter.announce(ms(10)).unwrap();
+        assert_eq!((burst.average_concurrency, burst.request_count), (9.0, 9.0));
         assert_eq!(meter.announce(ms(11)), None);
         let report = meter.tick(ms(1000)).unwrap();
         assert_eq!((report.average_concurrency, report.request_count), (0.0, 0.0));
         // In the next second they are in progress still, and one more comes.
         let _ = meter.enter(ms(1000));
-        let told = meter.announce(ms(1010)).unwrap();
-        assert_eq!((told.average_concurrency, told.request_count), (11.0, 1.0));
+        let burst = meter.announce(ms(1010)).unwrap();
+        assert_eq!((burst.average_concurrency, burst.request_count), (11.0, 1.0));
         let report = meter.tick(ms(2000)).unwrap();
         assert_eq!((report.average_concurrency, report.request_count), (0.0, 0.0));
     }
@@ -473,7 +461,7 @@ mod tests {
     }
 
     #[test]
-    fn the_ends_of_time_do_not_panic() {
+    fn extreme_times_do_not_panic() {
         let mut line = Timeline::new(Moment::MIN);
         for at in [i64::MIN, i64::MAX, 0].map(Moment::from_unix_nanos) {
             line.enter(at, Kind::Proxied);

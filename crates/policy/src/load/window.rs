@@ -14,19 +14,17 @@ use std::time::Duration;
 
 const NANOS_PER_SECOND: i64 = 1_000_000_000;
 
-/// The most buckets that a window has, whatever its settings say: a day of
-/// seconds. Settings end at an hour.
+/// Caps a window at a day of seconds. Valid settings allow at most an hour.
 const MOST_BUCKETS: i64 = 86_400;
 
 /// A ring of time buckets with their running total.
 ///
-/// The total is kept by adding and subtracting, never summed anew:
-/// Knative does so, and the order of operations shows in the last digits.
+/// The total is updated incrementally, never recomputed, to match Knative's floating-point results exactly.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Window {
-    /// None of them while there is nothing in the window.
+    /// Unallocated while the window is empty.
     buckets: Vec<f64>,
-    /// How many there are of them otherwise.
+    /// The number of buckets when allocated.
     length: usize,
     /// Seconds in one bucket.
     granularity: i64,
@@ -40,23 +38,21 @@ pub struct Window {
     aggregation: Aggregation,
 }
 
-/// All that a [`Window`] holds, as plain values: with it another one goes on
-/// to the last digit.
+/// A [`Window`]'s state, for persistence. A restored window gives bit-identical results.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SavedWindow {
     /// Bucket of the earliest write that counts.
     pub first: Option<i64>,
     /// Bucket of the latest write.
     pub last: Option<i64>,
-    /// The running total, which is not the sum of the buckets to the last digit.
+    /// The running total, which rounding can make differ from the buckets' sum.
     pub total: f64,
-    /// The buckets, that of the latest write last; what is missing is zero.
+    /// The buckets, oldest first, without leading zeros.
     pub buckets: Vec<f64>,
 }
 
 impl Window {
-    /// An empty window of one-second buckets (`stable-window`, or the panic
-    /// share of it).
+    /// An empty window of one-second buckets.
     pub fn new(span: Duration, aggregation: Aggregation) -> Window {
         Window::with_granularity(span, 1, aggregation)
     }
@@ -68,7 +64,7 @@ impl Window {
         Window { buckets: Vec::new(), length, granularity, span, first: None, last: None, total: 0.0, aggregation }
     }
 
-    /// All that it holds.
+    /// Exports the state.
     pub fn save(&self) -> SavedWindow {
         let last = self.last.unwrap_or_default();
         let buckets = (0..as_index(self.buckets.len())).rev().map(|back| self.bucket(last - back));
@@ -77,8 +73,7 @@ impl Window {
         SavedWindow { first: self.first, last: self.last, total: self.total, buckets }
     }
 
-    /// One of that length that goes on with what another has held; buckets
-    /// beyond its length are left out.
+    /// Restores saved state into a window of length `span`, dropping buckets that do not fit.
     pub fn restore(span: Duration, aggregation: Aggregation, saved: &SavedWindow) -> Window {
         let mut window = Window::new(span, aggregation);
         (window.first, window.last, window.total) = (saved.first.min(saved.last), saved.last, saved.total);
@@ -93,21 +88,19 @@ impl Window {
         window
     }
 
-    /// How it weighs its seconds.
+    /// How the buckets are weighted.
     pub fn aggregation(&self) -> Aggregation {
         self.aggregation
     }
 
-    /// Adds `value` to the bucket of `at`, also to an earlier one that is
-    /// still within the window of the latest write; earlier than that it is
-    /// dropped.
+    /// Adds `value` to the bucket of `at`. A value a whole window older than the latest write is dropped.
     pub fn record(&mut self, at: Moment, value: f64) {
         self.record_all(self.index(at), [value]);
     }
 
     /// Adds values to a bucket, one after the other.
     pub(crate) fn record_all(&mut self, index: i64, values: impl IntoIterator<Item = f64>) {
-        if self.last != Some(index) && !self.make_room(index) {
+        if self.last != Some(index) && !self.advance_to(index) {
             return;
         }
         if self.buckets.is_empty() {
@@ -120,19 +113,19 @@ impl Window {
         }
     }
 
-    /// Looks at the bucket that a record of that index would go to.
+    /// Prefetches the bucket for `index`.
     pub(crate) fn touch(&self, index: i64) -> u64 {
         self.bucket(index).to_bits()
     }
 
-    /// Gives its buckets up if it [is empty](Window::is_empty) at `now`.
+    /// Frees the buckets if the window [is empty](Window::is_empty) at `now`.
     pub fn release(&mut self, now: Moment) {
         if !self.buckets.is_empty() && self.is_empty(now) {
             (self.buckets, self.total) = (Vec::new(), 0.0);
         }
     }
 
-    /// Bytes held beside its own size.
+    /// Bytes allocated on the heap.
     pub fn heap_bytes(&self) -> usize {
         self.buckets.capacity() * size_of::<f64>()
     }
@@ -147,16 +140,14 @@ impl Window {
         }
     }
 
-    /// What was recorded in that second, of windows with a bucket for each;
-    /// `None` before the first record, after the last, and out of the window.
+    /// The value of one second; `None` outside the recorded range, or if buckets are longer than a second.
     pub fn second(&self, index: i64) -> Option<f64> {
         let (first, last) = (self.first?, self.last?);
         let within = index >= first && index <= last && last - index < as_index(self.buckets.len());
         (self.granularity == 1 && within).then(|| self.buckets[self.slot(index)])
     }
 
-    /// What was recorded in each second of the window up to `now`, the oldest
-    /// first; `None` where nothing is known.
+    /// The value of each second up to `now`, oldest first; `None` where unknown.
     pub fn seconds(&self, now: Moment) -> Vec<Option<f64>> {
         let newest = self.index(now);
         (newest - as_index(self.length) + 1..=newest).map(|index| self.second(index)).collect()
@@ -204,8 +195,8 @@ impl Window {
         });
     }
 
-    /// Moves the window so that `index` is in it; false when it is too late.
-    fn make_room(&mut self, index: i64) -> bool {
+    /// Advances the window to include `index`. Returns false if `index` is too old.
+    fn advance_to(&mut self, index: i64) -> bool {
         let Some(last) = self.last else {
             self.restart(index);
             return true;
@@ -289,9 +280,7 @@ impl Window {
     }
 }
 
-/// How much of its value the newest bucket of `buckets` contributes to a
-/// weighted average: such that all of them together contribute 99.99 %, but
-/// at least a fifth.
+/// The weight of the newest of `buckets` buckets: chosen so that all weights sum to 99.99 %, but at least 0.2.
 pub fn weighted_coefficient(buckets: usize) -> f64 {
     const UNSEEN: f64 = 1.0 - 0.9999;
     (1.0 - UNSEEN.powf(1.0 / buckets as f64)).max(0.2)
@@ -304,8 +293,7 @@ pub fn decay(coefficient: f64, buckets: i64) -> f64 {
 
 /// The largest of the values recorded within a span (`scale-down-delay`).
 ///
-/// It ages only when something is recorded, by the bucket: a value leaves when
-/// as many buckets have begun as fit into the span, rounded up.
+/// Values expire only when another is recorded, and by whole buckets, with the span rounded up.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DelayWindow {
     /// Candidates, oldest first, each larger than all that follow.
@@ -315,14 +303,13 @@ pub struct DelayWindow {
 }
 
 impl DelayWindow {
-    /// An empty one over `span`, in buckets of whole seconds (`granularity`,
-    /// at least one second).
+    /// An empty window over `span`. `granularity` is truncated to whole seconds, and is at least one.
     pub fn new(span: Duration, granularity: Duration) -> DelayWindow {
         let granularity = Duration::from_secs(granularity.as_secs().max(1));
         DelayWindow { values: VecDeque::new(), buckets: fitting(span, granularity), granularity }
     }
 
-    /// Records `value` and answers with the largest that is still in.
+    /// Records `value` and returns the window's maximum.
     pub fn record(&mut self, at: Moment, value: i32) -> i32 {
         let seconds = i64::try_from(self.granularity.as_secs()).unwrap_or(i64::MAX);
         let index = self.push(at.unix_seconds().div_euclid(seconds), value);
@@ -332,10 +319,9 @@ impl DelayWindow {
         self.values.front().map_or(value, |&(_, largest)| largest)
     }
 
-    /// Adds a candidate; the bucket that it came to lie in.
+    /// Adds a candidate and returns its bucket.
     fn push(&mut self, index: i64, value: i32) -> i64 {
-        // Time does not go back in a process; if it does, the value counts as
-        // of the newest bucket, so that the order of `values` stays.
+        // If time goes back, the value joins the newest bucket, which keeps `values` sorted.
         let index = self.values.back().map_or(index, |&(newest, _)| newest.max(index));
         while self.values.back().is_some_and(|&(_, smaller)| smaller <= value) {
             self.values.pop_back();
@@ -347,22 +333,21 @@ impl DelayWindow {
         index
     }
 
-    /// Bucket and value of each that may still become the largest, the oldest
-    /// first.
+    /// The bucket and value of each candidate for the maximum, oldest first.
     pub fn values(&self) -> Vec<(i64, i32)> {
         self.values.iter().copied().collect()
     }
 
-    /// With values that another one had.
+    /// Restores the output of [`DelayWindow::values`].
     pub fn with_values(mut self, values: &[(i64, i32)]) -> DelayWindow {
-        // What is too old goes with the next recording, as it did there.
+        // The next `record` removes expired values.
         for &(index, value) in values {
             self.push(index, value);
         }
         self
     }
 
-    /// Gives up values that are all too old `now`.
+    /// Frees the values if all have expired.
     pub fn release(&mut self, now: Moment) {
         let seconds = i64::try_from(self.granularity.as_secs()).unwrap_or(i64::MAX);
         let index = now.unix_seconds().div_euclid(seconds);
@@ -371,7 +356,7 @@ impl DelayWindow {
         }
     }
 
-    /// Bytes held beside its own size.
+    /// Bytes allocated on the heap.
     pub fn heap_bytes(&self) -> usize {
         self.values.capacity() * size_of::<(i64, i32)>()
     }
@@ -381,7 +366,7 @@ impl DelayWindow {
         self.values.front().map(|&(_, largest)| largest)
     }
 
-    /// Changes the span; what it has seen stays until it is too old.
+    /// Changes the span, and keeps the recorded values.
     pub fn resize(&mut self, span: Duration) {
         self.buckets = fitting(span, self.granularity);
     }
@@ -409,7 +394,7 @@ fn as_index(length: usize) -> i64 {
     i64::try_from(length).unwrap_or(i64::MAX)
 }
 
-/// Hides the error that a running total gathers.
+/// Hides the rounding error that a running total accumulates.
 fn round6(number: f64) -> f64 {
     (number * 1e6).round() / 1e6
 }
@@ -507,7 +492,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_given_up_because_it_was_empty_is_as_if_it_had_not_been() {
+    fn releasing_an_empty_window_does_not_change_later_results() {
         for aggregation in [Aggregation::Linear, Aggregation::WeightedExponential] {
             let mut kept = Window::new(Duration::from_secs(10), aggregation);
             let mut given_up = kept.clone();

@@ -19,7 +19,7 @@ pub enum Active {
 /// Kinds of [`Active::Starting`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Starting {
-    /// Just made: nothing was decided yet (no reason).
+    /// Newly created, with no decision yet (empty reason).
     New,
     /// Requests are held while pods start (`Queued`).
     Queued,
@@ -28,11 +28,11 @@ pub enum Starting {
 /// Kinds of [`Active::No`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Idle {
-    /// Nobody asks for it (`NoTraffic`).
+    /// There are no requests (`NoTraffic`).
     NoTraffic,
     /// It did not start in time (`TimedOut`).
     TimedOut,
-    /// As found in an object that gives none of these reasons.
+    /// The stored condition has no reason.
     Unsaid,
 }
 
@@ -58,8 +58,7 @@ impl Active {
 }
 
 impl Active {
-    /// From the condition's status and reason; `None` for a status that there
-    /// is not.
+    /// Parses the condition's status and reason; `None` for an invalid status.
     pub fn parse(status: &str, reason: &str) -> Option<Active> {
         Some(match (status, reason) {
             ("Unknown", "") => Active::Starting(Starting::New),
@@ -73,7 +72,7 @@ impl Active {
     }
 }
 
-/// The condition with its memory.
+/// The `Active` condition, its last transition, and whether the initial scale was reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Activity {
     active: Active,
@@ -81,7 +80,7 @@ pub struct Activity {
     initialized: bool,
 }
 
-/// What decides the next state.
+/// The inputs of a state transition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Standing {
     /// Pods wanted, after bounds; -1 = unknown, 0 = none.
@@ -95,27 +94,27 @@ pub struct Standing {
 }
 
 impl Activity {
-    /// Of a revision just made: starting, never started.
+    /// The state of a new revision: starting, and not initialized.
     pub fn new(now: Moment) -> Activity {
         Activity::restore(Active::Starting(Starting::New), now, false)
     }
 
-    /// As it was written down before.
+    /// Rebuilds stored state.
     pub fn restore(active: Active, since: Moment, initialized: bool) -> Activity {
         Activity { active, since, initialized }
     }
 
-    /// What it is now.
+    /// The current state.
     pub fn active(&self) -> Active {
         self.active
     }
 
-    /// Since when; a change of the reason alone counts.
+    /// The last transition. A change of reason alone counts as one.
     pub fn since(&self) -> Moment {
         self.since
     }
 
-    /// For how long.
+    /// The time since the last transition.
     pub fn lasts(&self, now: Moment) -> Duration {
         now.since(self.since)
     }
@@ -128,8 +127,8 @@ impl Activity {
 
     /// How many ready pods make it active.
     pub fn enough(&self, seen: &Standing) -> i32 {
-        let floor = if self.initialized { 1 } else { seen.initial_scale };
-        seen.min_scale.max(floor)
+        let least = if self.initialized { 1 } else { seen.initial_scale };
+        seen.min_scale.max(least)
     }
 
     /// Moves to the next state, and returns whether the state changed.
@@ -163,8 +162,7 @@ fn next(active: Active, want: i32, ready: bool, enough: i32, compat: Compat) -> 
     }
 }
 
-/// Idle for want of traffic. Knative forgets within a second that a
-/// start had failed; the default mode keeps saying so until the next start.
+/// The idle state. Knative overwrites `TimedOut` within a second; the default mode keeps it until the next start.
 fn idle(active: Active, compat: Compat) -> Active {
     match (active, compat) {
         (Active::No(Idle::TimedOut), Compat::Better) => active,
@@ -209,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_start_is_told_until_the_next_one_unless_strict() {
+    fn a_failed_start_is_reported_until_the_next_one_unless_strict() {
         let failed = settled(Active::Starting(Starting::Queued), 0, 0, Compat::Better).active();
         assert_eq!(failed, Active::No(Idle::TimedOut));
         assert_eq!(settled(failed, 0, 0, Compat::Better).active(), failed);
@@ -226,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_number_wakes_nobody() {
+    fn an_unknown_scale_does_not_wake_a_revision() {
         let idle = Active::No(Idle::NoTraffic);
         assert_eq!(settled(idle, -1, 5, Compat::Strict).active(), idle);
         assert_eq!(settled(Active::Yes, -1, 5, Compat::Strict).active(), Active::Yes);

@@ -8,15 +8,14 @@ use crate::scale::{Decision, whole};
 /// The outcome of the last valid decision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Status {
-    /// Pods wished for; -1 until the first valid decision.
+    /// Desired pods; -1 until the first valid decision.
     pub desired: i32,
     /// Spare load beyond `target-burst-capacity`.
     pub excess_burst_capacity: i32,
 }
 
 impl Status {
-    /// Of a revision just made, before any decision: as if its initial scale
-    /// were ready and idle.
+    /// The status before any decision, as if the initial scale were ready and idle.
     pub fn initial(spec: &ScaleSpec, compat: Compat) -> Status {
         let burst = spec.target_burst_capacity;
         let excess =
@@ -24,9 +23,8 @@ impl Status {
         Status { desired: -1, excess_burst_capacity: whole(excess, compat) }
     }
 
-    /// Takes in a decision, `None` for one that could not be made. True when
-    /// whoever acts on it should be told: the number of pods changed, or the
-    /// spare load changed its sign (0 counts as positive).
+    /// Stores a decision (`None` if none was made). Returns whether to publish it: the pod count changed, or the excess
+    /// burst capacity changed sign (0 counts as positive).
     pub fn inform(&mut self, latest: Option<Status>) -> bool {
         let Some(latest) = latest else { return false };
         let path_may_change = (latest.excess_burst_capacity < 0) != (self.excess_burst_capacity < 0);
@@ -35,10 +33,8 @@ impl Status {
         changed
     }
 
-    /// True when a report of that many requests in progress, on average,
-    /// should cause a decision at once: there are no pods, and now there is
-    /// load. Knative does not do so before its first decision, when
-    /// `desired` is -1; the default mode does.
+    /// Whether a stat triggers an immediate decision: it shows load while no pods are desired. Unlike Knative, the
+    /// default mode also does this before the first decision.
     pub fn poke(&self, average_concurrency: f64, compat: Compat) -> bool {
         match compat {
             Compat::Strict => self.desired == 0 && average_concurrency != 0.0,
@@ -64,16 +60,16 @@ mod tests {
     }
 
     #[test]
-    fn only_a_new_number_of_pods_or_a_new_sign_is_told() {
+    fn only_a_changed_count_or_sign_is_published() {
         let mut last = AT_ZERO;
-        let told = [status(0, 5), status(0, -1), status(0, -9), status(0, 0), status(1, 0), None]
+        let published = [status(0, 5), status(0, -1), status(0, -9), status(0, 0), status(1, 0), None]
             .map(|latest| last.inform(latest));
-        assert_eq!(told, [false, true, false, true, true, false]);
+        assert_eq!(published, [false, true, false, true, true, false]);
         assert_eq!(Some(last), status(1, 0));
     }
 
     #[test]
-    fn the_spare_load_is_kept_even_when_nobody_is_told() {
+    fn excess_capacity_is_stored_even_when_not_published() {
         let mut last = AT_ZERO;
         assert!(!last.inform(status(0, 7)));
         assert_eq!(last.excess_burst_capacity, 7);

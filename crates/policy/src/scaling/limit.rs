@@ -106,7 +106,7 @@ impl LimitKind {
 /// held back its execution (grace, retention).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Step {
-    /// Which one.
+    /// The limit that applied.
     pub limit: LimitKind,
     /// Pods before it.
     pub from: i32,
@@ -126,13 +126,13 @@ impl Steps {
     /// The most that one decision or one verdict can produce.
     pub const CAPACITY: usize = 8;
 
-    /// None yet.
+    /// An empty list.
     pub const fn new() -> Steps {
         let unused = Step { limit: LimitKind::Override, from: 0, to: 0 };
         Steps { list: [unused; Steps::CAPACITY], len: 0 }
     }
 
-    /// Notes a limit that took the number `from` somewhere `to`.
+    /// Records a limit that moved the count `from` one value `to` another.
     pub fn push(&mut self, limit: LimitKind, from: i32, to: i32) {
         debug_assert!(self.len < Steps::CAPACITY, "more limits than there are");
         if let Some(place) = self.list.get_mut(self.len) {
@@ -141,7 +141,7 @@ impl Steps {
         }
     }
 
-    /// Notes a limit only when it changed the number; returns `to`.
+    /// Records a limit only if it changed the count. Returns `to`.
     pub fn change(&mut self, limit: LimitKind, from: i32, to: i32) -> i32 {
         if from != to {
             self.push(limit, from, to);

@@ -11,30 +11,29 @@ use crate::moment::Moment;
 use crate::window::DelayWindow;
 use std::time::Duration;
 
-/// What is asked for, of what the arrivals need.
+/// Headroom over the capacity that arrivals need, which drains the queue.
 const MARGIN: f64 = 1.2;
-/// Arrivals jump when they were below this share of it two seconds before.
+/// The arrival rate has jumped if it was below this fraction of its value in either of the last two seconds.
 const JUMP: f64 = 0.6;
-/// They stay where they are up to this much of it.
+/// Rates within this factor of each other count as unchanged.
 const SAME: f64 = 1.25;
-/// What is known of how long requests take halves in so many seconds.
+/// Half-life of the service-time estimate, in seconds.
 const HALF_LIFE: f64 = 60.0;
-/// It is learned when no queue was left out for so many seconds.
+/// The service time is sampled only this many seconds after a queue was last discounted.
 const UNDISTURBED: i64 = 5;
-/// So many requests must have ended for that to be known.
+/// Completed requests needed for a service-time estimate.
 const ENDED_MIN: f64 = 1.0;
-/// A queue that does not get shorter for so long, though no pod is on its way,
-/// is load after all.
+/// A queue that does not shrink for this many seconds, with no pod starting, counts as load.
 const STUCK: u32 = 10;
-/// The same, once the arrivals are what they were before.
+/// Replaces [`STUCK`] once the arrival rate has fallen again.
 const STUCK_AFTER: u32 = 3;
-/// A pause of more seconds than this is a new beginning.
+/// A gap of more seconds than this resets the jump detection.
 const PAUSE_MAX: i64 = 10;
 
 /// One second of a revision, as it was reported.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Second {
-    /// Which one: whole seconds since 1970.
+    /// The Unix second.
     pub index: i64,
     /// Requests in progress on average, waiting ones included.
     pub inside: f64,
@@ -42,80 +41,74 @@ pub struct Second {
     pub arrived: f64,
 }
 
-/// What pods there are for them.
+/// A revision's serving capacity.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Capacity {
-    /// Requests that all ready pods serve at a time.
+    /// Concurrent requests that the ready pods can serve in total.
     pub slots: f64,
-    /// Load that they should carry.
+    /// The total target load of the ready pods.
     pub carried: f64,
-    /// Pods that start.
+    /// Pods that are starting.
     pub starting: u32,
     /// Load that one pod should carry.
     pub target: f64,
 }
 
-/// The most pods to wish for, by window.
+/// Caps on the desired pod count, per window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WishBounds {
-    /// For the wish of the stable window.
+    /// The cap for the stable window.
     pub stable: i32,
-    /// For the wish of the panic window.
+    /// The cap for the panic window.
     pub panic: i32,
 }
 
-/// Arrivals a second.
+/// A step up in the arrival rate, in requests per second.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Jump {
-    /// In the first second after a jump.
+    /// The rate in the first second after the step.
     pub first: f64,
-    /// At most since.
+    /// The highest rate since.
     pub most: f64,
 }
 
-/// All that an [`Overload`] holds, as plain values.
+/// An [`Overload`]'s state, for persistence.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SavedOverload {
     /// The last two seconds, the older one first.
     pub last: [Option<Second>; 2],
-    /// Request-seconds at pods of late.
+    /// Request-seconds spent at pods, exponentially decayed.
     pub served: f64,
-    /// Requests that ended of late.
+    /// Completed requests, exponentially decayed.
     pub ended: f64,
-    /// Set while arrivals stay where a jump has brought them.
+    /// The current step in the arrival rate, if any.
     pub jump: Option<Jump>,
-    /// Seconds for which the queue has not got shorter.
+    /// Consecutive seconds in which the queue did not shrink.
     pub stuck: u32,
-    /// The last second with a queue that was left out.
+    /// The last second whose queue was discounted.
     pub left_out: Option<i64>,
-    /// Pods that seconds asked for without their queue, by second: the largest
-    /// of the stable window.
+    /// The stable window's candidates for the maximum: a second, and its pod count without the queue.
     pub stable: Vec<(i64, i32)>,
-    /// The same of the panic window.
+    /// The panic window's candidates.
     pub panic: Vec<(i64, i32)>,
 }
 
-/// A revision's arrivals and its queue.
+/// Tracks a revision's arrival rate, service time and queue. [`SavedOverload`] describes the fields.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Overload {
-    /// The last two seconds, the older one first.
     last: [Option<Second>; 2],
-    /// Request-seconds at pods, and requests that ended, of late.
     served: f64,
     ended: f64,
-    /// Set while arrivals stay where a jump has brought them.
     jump: Option<Jump>,
     stuck: u32,
-    /// Pods that each second asked for without its queue: the most of a window.
     stable: DelayWindow,
     panic: DelayWindow,
-    /// The last second with a queue that was left out.
     left_out: Option<i64>,
     window: Duration,
 }
 
 impl Overload {
-    /// Nothing is known yet.
+    /// Starts without history, for windows of these lengths.
     pub fn new(stable: Duration, panic: Duration) -> Overload {
         let of = |window| DelayWindow::new(window, Duration::from_secs(1));
         Overload {
@@ -131,7 +124,7 @@ impl Overload {
         }
     }
 
-    /// All that it holds.
+    /// Exports the state.
     pub fn save(&self) -> SavedOverload {
         let Overload { last, served, ended, jump, stuck, stable, panic, left_out, window: _ } = self;
         SavedOverload {
@@ -146,7 +139,7 @@ impl Overload {
         }
     }
 
-    /// One for windows of these lengths that goes on with what another has held.
+    /// Restores saved state for windows of these lengths.
     pub fn restore(stable: Duration, panic: Duration, saved: &SavedOverload) -> Overload {
         let Overload { stable: by_stable, panic: by_panic, window, .. } = Overload::new(stable, panic);
         let SavedOverload { last, served, ended, jump, stuck, left_out, stable, panic } = saved;
@@ -163,30 +156,30 @@ impl Overload {
         }
     }
 
-    /// The windows have other lengths from now on.
+    /// Changes the window lengths.
     pub fn resize(&mut self, stable: Duration, panic: Duration) {
         self.stable.resize(stable);
         self.panic.resize(panic);
         self.window = stable;
     }
 
-    /// Gives up what says nothing any more.
+    /// Frees expired values.
     pub fn release(&mut self, now: Moment) {
         self.stable.release(now);
         self.panic.release(now);
     }
 
-    /// Bytes held beside its own size.
+    /// Bytes allocated on the heap.
     pub fn heap_bytes(&self) -> usize {
         self.stable.heap_bytes() + self.panic.heap_bytes()
     }
 
-    /// The first second that was not seen yet.
+    /// The next second to record.
     pub fn next(&self) -> Option<i64> {
         self.last[1].map(|last| last.index + 1)
     }
 
-    /// Takes in a second that is over.
+    /// Records a completed second.
     pub fn see(&mut self, second: Second, capacity: &Capacity) {
         if self.next().is_some_and(|next| second.index < next) {
             return;
@@ -198,8 +191,7 @@ impl Overload {
         self.follow(second.arrived);
         let waits = second.inside > capacity.slots;
         let shorter = self.last[1].is_some_and(|last| second.inside < last.inside);
-        // After a burst of arrivals its queue gets shorter; clients that wait for
-        // their answers before they ask again make one that stays.
+        // A burst's queue shrinks afterwards. Closed-loop clients, which wait for each response, keep theirs.
         let over = self.jump.is_some_and(|jump| second.arrived * SAME < jump.first);
         self.stuck = if waits && !shorter && (over || capacity.starting == 0) { self.stuck + 1 } else { 0 };
         if self.stuck > if over { STUCK_AFTER } else { STUCK } {
@@ -209,7 +201,7 @@ impl Overload {
         if load < second.inside {
             self.left_out = Some(second.index);
         } else if !waits && self.jump.is_some_and(|jump| second.arrived * SAME < jump.first) {
-            // The queue is gone, and so is what made it.
+            // The burst and its queue are both over.
             self.jump = None;
         }
         let (at, pods) = (Moment::from_unix_millis(second.index.saturating_mul(1000)), pods(load, capacity));
@@ -218,8 +210,7 @@ impl Overload {
         self.last = [self.last[1], Some(second)];
     }
 
-    /// The most pods to wish for in the second of which so far `inside` is
-    /// known; `None` = no bound.
+    /// The caps for the current second, given its concurrency so far; `None` if uncapped.
     pub fn bounds(&self, index: i64, inside: f64, capacity: &Capacity) -> Option<WishBounds> {
         let window = i64::try_from(self.window.as_secs()).unwrap_or(i64::MAX);
         self.left_out.filter(|&last| index.saturating_sub(last) <= window)?;
@@ -227,8 +218,7 @@ impl Overload {
         Some(WishBounds { stable: now.max(self.stable.largest()?), panic: now.max(self.panic.largest()?) })
     }
 
-    /// The load of which so much is inside. Requests wait, or did a second ago,
-    /// and are all at pods now.
+    /// Concurrency with the queue discounted, if requests are queued or were a second ago.
     fn load(&self, index: i64, inside: f64, capacity: &Capacity) -> f64 {
         let queue = inside > capacity.slots || self.left_out == Some(index.saturating_sub(1));
         match (self.jump, self.service()) {
@@ -237,14 +227,14 @@ impl Overload {
         }
     }
 
-    /// Seconds that a request takes at a pod.
+    /// The mean service time in seconds.
     fn service(&self) -> Option<f64> {
         (self.ended >= ENDED_MIN).then(|| self.served / self.ended)
     }
 
-    /// From seconds in which nobody waits: all that are inside are at pods.
+    /// Updates the service-time estimate from a second without a queue.
     fn learn(&mut self, second: &Second, capacity: &Capacity) {
-        // What a queue looks like while it grows and goes says little of that.
+        // Samples taken while a queue grows or drains are unreliable.
         let disturbed = self.left_out.is_some_and(|last| second.index - last < UNDISTURBED);
         if disturbed || second.inside > capacity.slots {
             return;
@@ -252,11 +242,11 @@ impl Overload {
         let fading = 0.5_f64.powf(1.0 / HALF_LIFE);
         (self.served, self.ended) = (self.served * fading, self.ended * fading);
         let [Some(before), Some(last)] = self.last else { return };
-        // What was inside at the end of a second, from averages over seconds.
+        // Extrapolates the concurrency at the end of a second from per-second averages.
         let end = |before: f64, now: f64| now + (now - before) / 2.0;
         let grown = end(last.inside, second.inside) - end(before.inside, last.inside);
         self.served += second.inside.max(0.0);
-        // With its sign: what one second has too much of, another has too little.
+        // Not clamped, so that the errors of adjacent seconds cancel.
         self.ended += second.arrived - grown;
     }
 
@@ -272,7 +262,7 @@ impl Overload {
 }
 
 fn pods(load: f64, capacity: &Capacity) -> i32 {
-    // `as` takes the nearest that fits, and 0 for no number.
+    // `as` saturates, and maps NaN to 0.
     (load / capacity.target).ceil() as i32
 }
 
@@ -286,8 +276,7 @@ mod tests {
         Capacity { slots: f64::from(ready) * 10.0, carried: f64::from(ready) * TARGET, starting, target: TARGET }
     }
 
-    /// Requests of a second each, `arrivals` a second, at `ready` pods that
-    /// serve ten at a time: seconds `from..to`.
+    /// Simulates seconds `from..to` with `arrivals` one-second requests in each.
     fn course(of: &mut Overload, from: i64, to: i64, inside: &mut f64, arrivals: f64, pods: &Capacity) {
         for index in from..to {
             let before = *inside;

@@ -13,22 +13,22 @@ use crate::scale::SavedMemory;
 use crate::world::Path;
 use std::time::Duration;
 
-/// Older than this, nothing of it is used.
+/// Older state is ignored.
 pub const AGE_MAX: Duration = Duration::from_secs(600);
 
-/// The seconds whose average stands for those that nobody saw.
+/// The downtime is filled with the average of this many last seconds.
 const LAST: usize = 5;
-/// After more silence than this nobody was reporting: there is nothing to go on.
+/// If reports had stopped for more seconds than this, the downtime is not filled.
 const SILENT_MAX: u32 = 2;
 
-/// One revision's memory.
+/// One revision's saved state.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Saved {
-    /// When it was taken.
+    /// When the state was saved.
     pub at: Moment,
     /// The seconds in the windows.
     pub load: SavedLoad,
-    /// Panic, the delay window, and what holds a number.
+    /// Panic, delay-window and hysteresis state.
     pub memory: SavedMemory,
     /// The last decision.
     pub status: Status,
@@ -51,13 +51,12 @@ impl Saved {
     }
 }
 
-/// How much of a saved memory may be used.
+/// How much of the saved state may be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Use {
     /// It is too old, or from the future.
     Nothing,
-    /// The load has been unknown for more than a stable window: only whether
-    /// the revision was started, active or idle.
+    /// Only the activity, because the load has been unknown for more than a stable window.
     Activity,
     /// All of it.
     All,
@@ -66,9 +65,9 @@ pub enum Use {
 /// The seconds of a revision's windows.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SavedLoad {
-    /// Requests in progress and arrivals of each, the newest last.
+    /// Concurrency and arrivals per second, oldest first.
     pub seconds: Vec<(f64, f64)>,
-    /// So many seconds lay between the newest and the time of saving.
+    /// Seconds between the newest sample and the save.
     pub silent: u32,
 }
 
@@ -88,8 +87,8 @@ impl SavedLoad {
         SavedLoad { seconds, silent: newest.map_or(0, |newest| u32::try_from(end - newest).unwrap_or(0)) }
     }
 
-    /// Puts them, saved `at`, into empty windows. The seconds since then get
-    /// the average of the last few; the present one is left to new reports.
+    /// Writes the samples, saved `at`, into empty windows. The downtime gets the average of the last few, and the
+    /// current second is left to new reports.
     pub fn put_into(&self, load: &mut Collection, at: Moment, now: Moment) {
         let newest = at.unix_seconds() - i64::from(self.silent);
         let count = i64::try_from(self.seconds.len()).unwrap_or(i64::MAX);
@@ -128,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn the_time_between_counts_as_the_last_that_was_seen() {
+    fn downtime_is_filled_with_the_last_load() {
         let mut load = empty();
         for at in 0..90 {
             let stat = Stat {

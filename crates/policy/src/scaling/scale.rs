@@ -144,9 +144,9 @@ pub struct Why {
     pub ready: u32,
     /// Load that one pod should carry.
     pub target: f64,
-    /// Pods that `stable` asks for, before any limit.
+    /// Pods that `stable` needs, before any limit.
     pub wish_stable: f64,
-    /// Pods that `panic` asks for, before any limit.
+    /// Pods that `panic` needs, before any limit.
     pub wish_panic: f64,
     /// `wish_panic` divided by the ready pods (at least 1), compared with the panic threshold.
     pub ratio: f64,
@@ -347,9 +347,11 @@ fn panic_mode(spec: &ScaleSpec, ratio: f64, memory: &mut Memory, now: Moment) {
 /// The pods to retain after a panic, until the stable window catches up. The count follows the
 /// panic window, but exceeds `held` only while load is still rising.
 fn after_panic(held: i32, by_stable: &Limited, by_panic: &Limited) -> Option<i32> {
-    let asked = by_panic.pods;
-    let rises = f64::from(asked) > f64::from(by_stable.pods) * BEHIND;
-    (asked > by_stable.pods).then(|| if rises { asked } else { held.min(asked) }).filter(|&held| held > by_stable.pods)
+    let needed = by_panic.pods;
+    let rises = f64::from(needed) > f64::from(by_stable.pods) * BEHIND;
+    (needed > by_stable.pods)
+        .then(|| if rises { needed } else { held.min(needed) })
+        .filter(|&held| held > by_stable.pods)
 }
 
 /// The range of pod counts that the scale-up and scale-down rates allow.
@@ -374,22 +376,22 @@ impl Rates {
         Rates { up, down: if spec.reachable { lower(down, up) } else { 0.0 } }
     }
 
-    fn limit(&self, wish: f64, most: Option<i32>, spec: &ScaleSpec, compat: Compat) -> Limited {
+    fn limit(&self, desired: f64, most: Option<i32>, spec: &ScaleSpec, compat: Compat) -> Limited {
         let mut steps = Steps::new();
-        let wish = match most {
-            Some(most) if wish > f64::from(most) => {
-                steps.change(LimitKind::StartingPods, whole(wish, Compat::Better), most);
+        let desired = match most {
+            Some(most) if desired > f64::from(most) => {
+                steps.change(LimitKind::StartingPods, whole(desired, Compat::Better), most);
                 f64::from(most)
             }
-            _ => wish,
+            _ => desired,
         };
-        let mut pods = whole(lower(higher(wish, self.down), self.up), compat);
-        if wish < self.down {
-            steps.change(LimitKind::RateDown, whole(wish, Compat::Better), pods);
-        } else if wish > self.up {
-            steps.change(LimitKind::RateUp, whole(wish, Compat::Better), pods);
+        let mut pods = whole(lower(higher(desired, self.down), self.up), compat);
+        if desired < self.down {
+            steps.change(LimitKind::RateDown, whole(desired, Compat::Better), pods);
+        } else if desired > self.up {
+            steps.change(LimitKind::RateUp, whole(desired, Compat::Better), pods);
         }
-        if spec.activation_scale > 1 && wish > 0.0 && spec.activation_scale > pods {
+        if spec.activation_scale > 1 && desired > 0.0 && spec.activation_scale > pods {
             pods = steps.change(LimitKind::ActivationScale, pods, spec.activation_scale);
         }
         Limited { pods, steps }
@@ -456,13 +458,13 @@ mod tests {
     }
 
     #[test]
-    fn an_exact_multiple_of_the_target_may_ask_for_one_more() {
+    fn an_exact_multiple_of_the_target_may_round_up() {
         let spec = ScaleSpec { target: 0.7, total: 1.0, ..spec() };
         assert_eq!(at(&spec, &seen(2.1, 2.1, 3), &mut calm(&spec), 0).desired, 4);
     }
 
     #[test]
-    fn rates_limit_both_ways_and_say_so() {
+    fn rates_limit_both_directions_and_are_reported() {
         let spec = ScaleSpec { max_scale_up_rate: 2.0, panic_threshold: 1e9, ..spec() };
         let up = at(&spec, &seen(7000.0, 0.0, 3), &mut calm(&spec), 0);
         assert_eq!((up.desired, limits(&up)), (6, vec![LimitKind::RateUp]));

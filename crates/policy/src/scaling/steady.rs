@@ -7,40 +7,40 @@
 use crate::moment::Moment;
 use std::time::Duration;
 
-/// The load may be lower by this share.
+/// The count is held while the load is within this fraction of needing it.
 const BAND: f64 = 0.05;
-/// The load falls, and is not at an edge, when its newest part is lower than
-/// the rest by this share.
+/// The load is falling, and no count is held, if the panic window is this fraction below the stable one.
 const FALLING: f64 = 0.1;
 /// Share of all pod-seconds that may go into holding.
 const SHARE: f64 = 0.035;
-/// What there is of it from the start, and at most: seconds of the pods there.
+/// The initial and the largest budget, in seconds per desired pod.
 const FIRST: f64 = 6.0;
 const MOST: f64 = 60.0;
-/// The longest time between two decisions that counts.
+/// Caps the interval between two decisions in the budget's accounting.
 const APART_MAX: Duration = Duration::from_secs(10);
 
-/// What was decided last, and what may be spent on holding it.
+/// The last pod count, and the budget for holding it.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Steady {
-    /// The number.
+    /// The last pod count.
     pub pods: i32,
-    /// Pod-seconds.
+    /// The remaining budget, in pod-seconds.
     pub credit: f64,
-    /// When it was decided.
+    /// The time of the last decision.
     pub at: Option<Moment>,
-    /// Since when it is this number.
+    /// When the count last changed.
     pub since: Option<Moment>,
 }
 
 impl Steady {
-    /// The number to have where the load asks for `wish` pods; the load over the
-    /// stable window and over the panic window, in pods, and how long a number
-    /// must have been there to be held; `None` = not held at all.
-    pub fn hold(&mut self, wish: i32, (load, newest): (f64, f64), after: Option<Duration>, now: Moment) -> i32 {
+    /// Returns the previous count if it should be held, otherwise `desired`.
+    ///
+    /// `load` and `newest` are the stable and panic averages, in pods. A count is held only once it has lasted for
+    /// `after`; `None` disables holding.
+    pub fn hold(&mut self, desired: i32, (load, newest): (f64, f64), after: Option<Duration>, now: Moment) -> i32 {
         let apart = self.at.map_or(Duration::ZERO, |at| now.since(at).min(APART_MAX)).as_secs_f64();
-        let most = f64::from(wish.max(1));
-        if self.pods == 0 && wish > 0 {
+        let most = f64::from(desired.max(1));
+        if self.pods == 0 && desired > 0 {
             self.credit = self.credit.max(FIRST * most);
         }
         self.credit = (self.credit + SHARE * most * apart).min(MOST * most);
@@ -48,11 +48,11 @@ impl Steady {
         let falls = newest * (1.0 + FALLING) < load;
         let near = !falls && (load * (1.0 + BAND)).ceil() >= f64::from(self.pods);
         let long = after.is_some_and(|after| self.since.is_some_and(|since| now.since(since) >= after));
-        let cost = f64::from(self.pods.saturating_sub(wish)) * apart;
-        if long && wish > 0 && wish < self.pods && near && cost <= self.credit {
+        let cost = f64::from(self.pods.saturating_sub(desired)) * apart;
+        if long && desired > 0 && desired < self.pods && near && cost <= self.credit {
             self.credit -= cost;
-        } else if wish != self.pods {
-            (self.pods, self.since) = (wish, Some(now));
+        } else if desired != self.pods {
+            (self.pods, self.since) = (desired, Some(now));
         }
         self.pods
     }

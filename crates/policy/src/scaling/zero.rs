@@ -381,7 +381,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_wish_changes_nothing_once_started() {
+    fn an_unknown_desired_count_changes_nothing_once_started() {
         let verdict = after(Active::Yes, 0, &input(-1, &BOUNDS, &SPEC), Compat::Better);
         assert_eq!((verdict.want, verdict.order, kinds(&verdict)), (-1, None, vec![]));
     }
@@ -416,7 +416,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_keeps_pods_of_an_unreachable_revision() {
+    fn an_unreachable_revision_keeps_no_pods() {
         let spec = ScaleSpec { reachable: false, ..SPEC };
         let day = Duration::from_secs(86_400);
         let bounds = Bounds { min_scale: 3, retention: day, ..BOUNDS };
@@ -477,8 +477,7 @@ mod tests {
         assert_eq!((verdict.order, verdict.probe), (Some(0), Probe::Unused));
     }
 
-    /// The local floor: initial scale 0, no grace, and a path that switches
-    /// with the next snapshot.
+    /// Local mode: initial scale 0, no grace period, and a path that switches with the next snapshot.
     #[test]
     fn a_local_revision_wakes_serves_and_goes_back_to_zero() {
         let bounds = Bounds { grace: Duration::ZERO, ..BOUNDS };
@@ -511,7 +510,7 @@ mod tests {
     }
 
     #[test]
-    fn turning_idle_asks_for_the_next_step_at_once() {
+    fn turning_idle_schedules_the_next_step_at_once() {
         let activity = Activity::restore(Active::Yes, second(0), true);
         let mut state = ZeroState::restore(activity, Path::Direct, Compat::Better);
         let got = state.step(&input(0, &BOUNDS, &SPEC), second(60));

@@ -11,36 +11,34 @@
 use crate::backends::{Backends, Destination};
 use crate::endpoints::Place;
 
-/// Most slots of a revision, and what stands for no limit.
+/// The largest capacity, which also means unlimited.
 pub const CAPACITY_MAX: u32 = i32::MAX as u32;
 
-/// Where requests may go.
+/// The upstreams and concurrency that one activator may use for a revision.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
-    /// The pods, or the one address.
+    /// The pods or the cluster IP.
     pub to: Target,
-    /// Requests at a time to all of them together: 0 = hold everything,
-    /// [`CAPACITY_MAX`] = no limit.
+    /// Total concurrent requests: 0 queues everything, and [`CAPACITY_MAX`] is unlimited.
     pub capacity: u32,
 }
 
 /// The destinations of a [`Plan`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Target {
-    /// Pods, one by one.
+    /// Pods that are addressed directly.
     Pods {
-        /// In the order in which they are chosen from.
+        /// The pods, in load-balancing order.
         pods: Vec<Destination>,
-        /// Requests at a time at each of them; `None` = no limit.
+        /// The concurrency limit per pod; `None` is unlimited.
         limit: Option<u32>,
     },
     /// All pods behind one address.
     ClusterIp(Destination),
 }
 
-/// The plan of the activator at `place` for a revision with a container
-/// concurrency of `limit` (0 = none). `hands_back` says of a pod whether its
-/// sidecar hands back what it has no room for; for strict mode it says no.
+/// The plan of the activator at `place`, for a container concurrency of `limit` (0 is unlimited). `hands_back` is
+/// whether a pod's sidecar supports handback; it is always false in strict mode.
 pub fn plan(limit: u32, backends: &Backends, place: Place, hands_back: impl Fn(&Destination) -> bool) -> Plan {
     match backends {
         Backends::Pods(all) => {
@@ -58,14 +56,12 @@ pub fn plan(limit: u32, backends: &Backends, place: Place, hands_back: impl Fn(&
     }
 }
 
-/// One that has left the path has no share, and takes a part of each pod's
-/// limit instead: the others use the rest.
+/// An activator that has left the path takes only a fraction of each pod's limit, since the others use the rest.
 fn pod_limit(limit: u32, place: Place) -> u32 {
     if place.left { (limit / place.activators.max(1)).max(1) } else { limit }
 }
 
-/// Slots of so many pods, divided by so many activators, at least one if
-/// there is any.
+/// One activator's share of the pods' slots: at least one, if there is a pod.
 fn slots(limit: Option<u32>, pods: usize, activators: u32) -> u32 {
     let pods = u64::try_from(pods).unwrap_or(u64::MAX);
     let all = match limit {
@@ -82,7 +78,7 @@ fn slots(limit: Option<u32>, pods: usize, activators: u32) -> u32 {
 struct Share {
     from: usize,
     to: usize,
-    /// One of those that are left over when pods are divided.
+    /// One of the remainder pods of an uneven division.
     extra: Option<usize>,
 }
 
@@ -153,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_limit_or_a_known_place_all_pods_are_ones_own() {
+    fn an_activator_uses_all_pods_without_a_limit_or_a_known_position() {
         assert_eq!(share(0, 5, at(3, 1)).len(), 5);
         assert_eq!(share(2, 5, Place { activators: 3, ..Place::default() }).len(), 5);
         assert_eq!(share(2, 5, Place::default()).len(), 5);
@@ -167,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_that_hands_back_is_everybodys() {
+    fn a_pod_that_hands_back_is_shared_by_all_activators() {
         let ours: Destination = "10.0.0.1:8012".into();
         for index in 0..2 {
             let plan = plan(2, &Backends::Pods(pods(4)), at(2, index), |pod| *pod == ours);

@@ -4,43 +4,41 @@ use crate::moment::Moment;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// Between two attempts.
+/// The delay between attempts.
 pub const PAUSE: Duration = Duration::from_millis(500);
-/// Attempts at most: the first, and 30 more. Knative names this bound
-/// and goes on beyond it; here it holds.
+/// The first attempt and 30 retries. Knative declares this limit but does not enforce it.
 pub const ATTEMPTS_MAX: u32 = 31;
-/// Older than this, a stat is not sent on any more: it may go in circles
-/// between replicas that disagree on who owns it.
+/// Older stats are not forwarded, because they may loop between replicas that disagree on the owner.
 pub const AGE_MAX: Duration = Duration::from_secs(20);
 
-/// Something that is to be sent.
+/// A queued item with its retry state.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Parcel<T> {
-    /// What.
+    /// The payload.
     pub load: T,
     /// Attempts that failed.
     failed: u32,
     due: Moment,
 }
 
-/// What waits to be sent to one owner, in the order in which it is due.
+/// The send queue for one owner, ordered by due time.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Outbox<T> {
     waiting: VecDeque<Parcel<T>>,
     most: usize,
 }
 
-/// Something was given up.
+/// Why an item was dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GivenUp {
-    /// There is no room: one that had failed went, else the oldest.
+    /// The queue was full. A failed item is dropped first, otherwise the oldest.
     Full,
-    /// It was tried often enough.
+    /// The item reached [`ATTEMPTS_MAX`].
     Attempts,
 }
 
 impl GivenUp {
-    /// The word for it in metrics.
+    /// The reason's label in metrics.
     pub const fn as_str(self) -> &'static str {
         match self {
             GivenUp::Full => "full",
@@ -50,21 +48,20 @@ impl GivenUp {
 }
 
 impl<T> Outbox<T> {
-    /// Of so many parcels at most.
+    /// An empty queue with capacity `most`.
     pub fn new(most: usize) -> Outbox<T> {
         Outbox { waiting: VecDeque::new(), most: most.max(1) }
     }
 
-    /// Takes something in, due at once. What is new comes before what has
-    /// failed already, so one that cannot be delivered holds nothing up.
+    /// Queues an item, due immediately. New items precede retries, so an undeliverable one blocks nothing.
     ///
     /// # Errors
-    /// When something had to be given up for it.
+    /// If another item was dropped to make space.
     pub fn put(&mut self, load: T, now: Moment) -> Result<(), GivenUp> {
         self.insert(Parcel { load, failed: 0, due: now })
     }
 
-    /// The same, due after a pause.
+    /// Queues an item, due after [`PAUSE`].
     ///
     /// # Errors
     /// As [`Outbox::put`].
@@ -72,7 +69,7 @@ impl<T> Outbox<T> {
         self.insert(Parcel { load, failed: 0, due: now + PAUSE })
     }
 
-    /// The next one that is due.
+    /// Removes the next item that is due.
     pub fn next(&mut self, now: Moment) -> Option<Parcel<T>> {
         if self.waiting.front()?.due > now {
             return None;
@@ -80,10 +77,10 @@ impl<T> Outbox<T> {
         self.waiting.pop_front()
     }
 
-    /// An attempt failed: the parcel waits for the next one.
+    /// Schedules a retry after a failed attempt.
     ///
     /// # Errors
-    /// When it was the last.
+    /// If that was the last attempt, or the queue is full.
     pub fn failed(&mut self, mut parcel: Parcel<T>, now: Moment) -> Result<(), GivenUp> {
         parcel.failed += 1;
         if parcel.failed >= ATTEMPTS_MAX {
@@ -93,17 +90,17 @@ impl<T> Outbox<T> {
         self.insert(parcel)
     }
 
-    /// When the next one is due.
+    /// When the next item is due.
     pub fn due(&self) -> Option<Moment> {
         self.waiting.front().map(|parcel| parcel.due)
     }
 
-    /// How many wait.
+    /// The number of queued items.
     pub fn len(&self) -> usize {
         self.waiting.len()
     }
 
-    /// True when none waits.
+    /// Whether the queue is empty.
     pub fn is_empty(&self) -> bool {
         self.waiting.is_empty()
     }
@@ -111,7 +108,7 @@ impl<T> Outbox<T> {
     fn insert(&mut self, parcel: Parcel<T>) -> Result<(), GivenUp> {
         let full = self.waiting.len() >= self.most;
         if full {
-            // What has failed says less than what is new; else the oldest goes.
+            // A retry is staler than a new item, so it goes first.
             match self.waiting.back() {
                 Some(last) if last.failed > 0 => self.waiting.pop_back(),
                 _ => self.waiting.pop_front(),
@@ -149,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn what_fails_does_not_hold_up_what_comes_and_goes_first_when_there_is_no_room() {
+    fn retries_do_not_block_new_items_and_are_dropped_first_when_full() {
         let mut outbox = Outbox::new(2);
         outbox.put(1, ms(0)).unwrap();
         let first = outbox.next(ms(0)).unwrap();

@@ -5,36 +5,34 @@
 use crate::revision::RevisionId;
 use crate::subset;
 
-/// How the names of all buckets begin, and the hosts by which they are reached.
+/// The prefix of bucket names and of their host names.
 const PREFIX: &str = "autoscaler-bucket";
 
-/// The names of so many buckets, in order: `autoscaler-bucket-00-of-02`, and
-/// so on.
+/// The names of `count` buckets, in order: `autoscaler-bucket-00-of-02`, and so on.
 pub fn bucket_names(count: u32) -> Vec<String> {
     (0..count).map(|ordinal| format!("{PREFIX}-{ordinal:02}-of-{count:02}")).collect()
 }
 
 /// The bucket that a revision belongs to; `None` without buckets.
 ///
-/// All replicas come to the same one, whatever the order of the names.
+/// The result does not depend on the order of the names.
 pub fn bucket_of<'a>(revision: &RevisionId, buckets: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     subset::choose(buckets, &revision.to_string(), 1).into_iter().next()
 }
 
-/// True when a request for this host means one bucket, and not just any
-/// replica.
+/// Whether a host addresses a specific bucket rather than any replica.
 pub fn is_bucket_host(host: &str) -> bool {
     host.starts_with(PREFIX)
 }
 
-/// The bucket that a host means: its name up to the first dot. A host without
-/// dots keeps its port, and so names no bucket that there is.
+/// The bucket in a host name: the text before the first dot. A host without dots keeps its port, and so matches no
+/// bucket.
 pub fn bucket_in_host(host: &str) -> Option<&str> {
     let named = is_bucket_host(host).then(|| host.split('.').next());
     named.flatten()
 }
 
-/// Who holds a lease: a replica, by its pod.
+/// The replica that holds a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Holder<'a> {
     /// Name of the pod.
@@ -44,7 +42,7 @@ pub struct Holder<'a> {
 }
 
 impl<'a> Holder<'a> {
-    /// From a lease's `holderIdentity`; `None` when it is not of an autoscaler.
+    /// Parses a lease's `holderIdentity`; `None` unless it has the form `POD_IP`.
     pub fn parse(identity: &'a str) -> Option<Holder<'a>> {
         let (pod, ip) = identity.split_once('_')?;
         Some(Holder { pod, ip })
@@ -56,8 +54,7 @@ impl<'a> Holder<'a> {
     }
 }
 
-/// Replicas that are the pods of a StatefulSet: each owns one bucket, for as
-/// long as it is there, and nobody holds a lease.
+/// Replicas that run as a StatefulSet. Each owns the bucket of its ordinal, without leases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StatefulSet<'a> {
     /// Name of the set.
@@ -68,15 +65,14 @@ pub struct StatefulSet<'a> {
     pub namespace: &'a str,
     /// Domain of the cluster, such as `cluster.local`.
     pub domain: &'a str,
-    /// What is spoken with the others; `ws` for stats to arrive.
+    /// The URL scheme between replicas. Stats need `ws`.
     pub protocol: &'a str,
-    /// Port of the others.
+    /// The replicas' stats port.
     pub port: u16,
 }
 
 impl StatefulSet<'_> {
-    /// The names of so many buckets, in order: each is where its owner is
-    /// reached.
+    /// The names of `count` buckets, in order. Each is its owner's URL.
     pub fn bucket_names(&self, count: u32) -> Vec<String> {
         let StatefulSet { name, service, namespace, domain, protocol, port } = self;
         let bucket = |ordinal| format!("{protocol}://{name}-{ordinal}.{service}.{namespace}.svc.{domain}:{port}");
@@ -84,8 +80,7 @@ impl StatefulSet<'_> {
     }
 }
 
-/// Name of the set and ordinal of the replica, from the name of a pod of a
-/// StatefulSet.
+/// Splits a StatefulSet pod's name into the set's name and the ordinal.
 pub fn ordinal(pod: &str) -> Option<(&str, u32)> {
     let (set, ordinal) = pod.rsplit_once('-')?;
     Some((set, ordinal.parse().ok()?))

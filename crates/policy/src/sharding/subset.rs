@@ -2,16 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Places on the circle on which activators stand.
+/// Positions on the hash ring.
 const UNIVERSE: u64 = 2048;
 
-/// `count` of the activators with these addresses, for a revision of that
-/// name; all of them with a `count` of 0.
+/// Chooses `count` of the activators for a revision, or all if `count` is 0.
 ///
-/// Whoever reckons comes to the same ones: each activator has a place on a
-/// circle, by a hash of its address and the revision's name, and they are
-/// taken in strides around it. Beyond 2,048 activators there is no place for
-/// more, and the last ones in the order of text are never chosen.
+/// The choice is deterministic: each activator is hashed with the revision's name onto a ring, which is walked in fixed
+/// strides. Only the first 2,048 addresses in text order fit on the ring.
 pub fn choose<'a>(addresses: impl IntoIterator<Item = &'a str>, revision: &str, count: usize) -> BTreeSet<&'a str> {
     let all: BTreeSet<&str> = addresses.into_iter().collect();
     if count == 0 || count >= all.len() {
@@ -30,8 +27,7 @@ pub fn choose<'a>(addresses: impl IntoIterator<Item = &'a str>, revision: &str, 
     chosen
 }
 
-/// The activators by their place. One whose place is taken moves on by hashing
-/// again, so the order in which they come counts.
+/// Places the activators on the ring. A collision is rehashed, so the insertion order matters.
 fn circle<'a>(addresses: &BTreeSet<&'a str>, revision: &str) -> BTreeMap<u64, &'a str> {
     let mut circle = BTreeMap::new();
     for &address in addresses.iter().take(UNIVERSE as usize) {

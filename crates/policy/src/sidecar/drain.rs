@@ -1,7 +1,7 @@
 //! The sidecar's drain state machine: wait for a quiet period, then close.
 //!
 //! ```text
-//! serving --hook--> asked --TERM--> quiet --no request for a while--> closing --> closed
+//! serving --hook--> hooked -TERM--> quiet --no request for a while--> closing --> closed
 //!    ^                |
 //!    +--no TERM-------+   (the app's container is restarted, not the pod)
 //! ```
@@ -14,33 +14,29 @@ use crate::compat::Compat;
 use crate::moment::Moment;
 use std::time::Duration;
 
-/// Longest quiet time that is taken unless one is set; Knative's.
+/// The longest default quiet period, as in Knative.
 pub const QUIET_MAX: Duration = Duration::from_secs(30);
-/// How long a call of the hook may precede TERM; Knative's.
+/// How long the preStop hook may precede SIGTERM, as in Knative.
 pub const HOOK_WATCH: Duration = Duration::from_secs(1);
 
-/// How a drain goes.
+/// The timing of a drain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rules {
     /// Time without a request after which everything is closed.
     pub quiet: Duration,
-    /// Late requests make the whole quiet time at most this long; `None` = a
-    /// client with steady traffic can keep it up for ever.
+    /// The most that late requests can extend the quiet period to; with `None`, steady traffic extends it forever.
     pub longest: Option<Duration>,
-    /// A drain that the hook began is called off when no TERM follows in this
-    /// time.
+    /// A drain that the hook started is cancelled unless SIGTERM follows within this time.
     pub hook_watch: Duration,
-    /// Strict: a second call of the hook is cut short by the first one's watch.
+    /// In strict mode, a second hook call does not extend `hook_watch`.
     pub compat: Compat,
 }
 
 impl Rules {
-    /// For requests that may take `limit` (`None` = for ever), with the settle
-    /// time that was set, if one was.
+    /// The rules for a request timeout of `limit` (`None` is unlimited). `settle` overrides the quiet period.
     ///
-    /// A pod's grace period is its request limit. A third of it for the quiet
-    /// time, two thirds at most, leaves time for what still runs; Knative
-    /// takes 30 s always, and short-lived pods are killed in the middle of it.
+    /// A pod's grace period equals its request timeout. The quiet period takes a third of it, and at most two thirds,
+    /// so that requests can finish. Knative always takes 30 s, which can outlast a short grace period.
     pub fn new(compat: Compat, settle: Option<Duration>, limit: Option<Duration>) -> Rules {
         let third = limit.map_or(QUIET_MAX, |limit| limit / 3);
         let quiet = match (settle, compat) {
@@ -55,42 +51,41 @@ impl Rules {
         Rules { quiet, longest, hook_watch: HOOK_WATCH, compat }
     }
 
-    /// Without a quiet time: whoever asks for the drain has already seen to it
-    /// that no new request comes.
+    /// Rules without a quiet period, for a caller that has already stopped new requests.
     pub fn at_once() -> Rules {
         Rules::new(Compat::Better, Some(Duration::ZERO), Some(Duration::ZERO))
     }
 }
 
-/// How far a drain is.
+/// The progress of a drain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
     /// No drain.
     Serving,
     /// Requests are served, health probes fail.
     Quiet,
-    /// Nothing new is accepted; what runs is finished.
+    /// New requests are refused, and those in flight finish.
     Closing,
-    /// All is over.
+    /// The drain is complete.
     Closed,
 }
 
-/// A drain, or none yet.
+/// The drain state machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Drain {
     rules: Rules,
     state: State,
-    /// Drains that the hook began and nobody followed up.
+    /// Drains that the hook started and no SIGTERM followed.
     called_off: u64,
-    /// Nothing closes before.
+    /// The end of the app's busy lease.
     held: Option<Moment>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Serving,
-    /// The hook was called; it is watched for TERM until `watched`.
-    Asked {
+    /// The hook was called, and SIGTERM is expected by `watched`.
+    Hooked {
         began: Moment,
         last: Moment,
         watched: Moment,
@@ -104,28 +99,27 @@ enum State {
 }
 
 impl Drain {
-    /// Serving.
+    /// Starts in [`Phase::Serving`].
     pub fn new(rules: Rules) -> Drain {
         Drain { rules, state: State::Serving, called_off: 0, held: None }
     }
 
-    /// Its rules.
+    /// The drain's timing.
     pub fn rules(&self) -> &Rules {
         &self.rules
     }
 
-    /// How far it is.
+    /// The current phase.
     pub fn phase(&self) -> Phase {
         match self.state {
             State::Serving => Phase::Serving,
-            State::Asked { .. } | State::Quiet { .. } => Phase::Quiet,
+            State::Hooked { .. } | State::Quiet { .. } => Phase::Quiet,
             State::Closing => Phase::Closing,
             State::Closed => Phase::Closed,
         }
     }
 
-    /// Drains that were called off so far. Whoever waits for a drain that the
-    /// hook began waits no longer when this changes.
+    /// The number of cancelled drains. A waiting hook call returns when it changes.
     pub fn called_off(&self) -> u64 {
         self.called_off
     }
@@ -134,43 +128,42 @@ impl Drain {
     pub fn hook(&mut self, now: Moment) {
         let until = now + self.rules.hook_watch;
         match &mut self.state {
-            State::Serving => self.state = State::Asked { began: now, last: now, watched: until },
-            State::Asked { watched, .. } if self.rules.compat == Compat::Better => *watched = until,
-            State::Asked { .. } | State::Quiet { .. } | State::Closing | State::Closed => {}
+            State::Serving => self.state = State::Hooked { began: now, last: now, watched: until },
+            State::Hooked { watched, .. } if self.rules.compat == Compat::Better => *watched = until,
+            State::Hooked { .. } | State::Quiet { .. } | State::Closing | State::Closed => {}
         }
     }
 
-    /// TERM has come. A drain that the hook began goes on as it is.
+    /// Handles SIGTERM. A drain that the hook started keeps its timers.
     pub fn terminate(&mut self, now: Moment) {
         match self.state {
             State::Serving => self.state = State::Quiet { began: now, last: now },
-            State::Asked { began, last, .. } => self.state = State::Quiet { began, last },
+            State::Hooked { began, last, .. } => self.state = State::Quiet { began, last },
             State::Quiet { .. } | State::Closing | State::Closed => {}
         }
     }
 
-    /// A request has come that is no probe.
+    /// Restarts the quiet period for a request other than a probe.
     pub fn request(&mut self, now: Moment) {
-        if let State::Asked { last, .. } | State::Quiet { last, .. } = &mut self.state {
+        if let State::Hooked { last, .. } | State::Quiet { last, .. } = &mut self.state {
             *last = now.max(*last);
         }
     }
 
-    /// The app works until then, whoever asks for a drain: nothing closes
-    /// before, not even at [`Rules::longest`]. `None` = no longer.
+    /// Sets the app's busy lease, which postpones closing even beyond [`Rules::longest`]. `None` releases it.
     pub fn hold(&mut self, until: Option<Moment>) {
         self.held = until;
     }
 
-    /// Until when the app has said that it works.
+    /// The end of the app's busy lease.
     pub fn held(&self) -> Option<Moment> {
         self.held
     }
 
-    /// When [`Drain::advance`] has something to do; `None` = not by itself.
+    /// When to call [`Drain::advance`]; `None` if no timer is pending.
     pub fn due(&self) -> Option<Moment> {
         match self.state {
-            State::Asked { watched, .. } => Some(watched),
+            State::Hooked { watched, .. } => Some(watched),
             State::Quiet { began, last } => {
                 let due = last + self.rules.quiet;
                 let due = self.rules.longest.map_or(due, |longest| due.min(began + longest));
@@ -180,11 +173,11 @@ impl Drain {
         }
     }
 
-    /// Does what is due.
+    /// Runs the timer, and returns the resulting phase.
     pub fn advance(&mut self, now: Moment) -> Phase {
         if self.due().is_some_and(|due| due <= now) {
             match self.state {
-                State::Asked { .. } => {
+                State::Hooked { .. } => {
                     self.state = State::Serving;
                     self.called_off += 1;
                 }
@@ -195,7 +188,7 @@ impl Drain {
         self.phase()
     }
 
-    /// What ran has ended.
+    /// Records that all requests have finished.
     pub fn close(&mut self) {
         self.state = State::Closed;
     }
@@ -247,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn steady_traffic_keeps_only_the_reference_alive_for_ever() {
+    fn steady_traffic_postpones_closing_forever_only_in_strict_mode() {
         let mut better = drain(Compat::Better, 60);
         let mut strict = drain(Compat::Strict, 60);
         better.terminate(at(0));
@@ -292,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn work_that_was_announced_puts_the_close_off_and_can_be_called_off() {
+    fn a_busy_lease_postpones_closing_and_can_be_released() {
         let mut drain = drain(Compat::Better, 60);
         drain.hold(Some(at(500)));
         assert_eq!((drain.phase(), drain.due()), (Phase::Serving, None));

@@ -3,13 +3,13 @@
 use crate::moment::Moment;
 use std::time::Duration;
 
-/// Time from one eager attempt to the next; Knative's.
+/// The interval between eager attempts, as in Knative.
 pub const EAGER_EVERY: Duration = Duration::from_millis(50);
-/// Longest eager attempt; Knative's.
+/// The timeout of an eager attempt, as in Knative.
 pub const EAGER_ATTEMPT_MAX: Duration = Duration::from_millis(100);
-/// How long an eager check goes on before it fails; Knative's.
+/// The deadline of an eager check, as in Knative.
 pub const EAGER_MAX: Duration = Duration::from_secs(10);
-/// Longest attempt where the probe does not say; Kubernetes' default.
+/// Kubernetes' default `timeoutSeconds`.
 pub const ATTEMPT_MAX: Duration = Duration::from_secs(1);
 
 /// The pause before the next probe of an app that has been responding "not ready"
@@ -18,18 +18,17 @@ pub fn backoff(unready_for: Duration) -> Duration {
     (unready_for / 8).clamp(Duration::from_millis(5), Duration::from_millis(150))
 }
 
-/// How one check goes.
+/// The mode of a readiness check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Manner {
-    /// Attempts in quick succession until enough have passed in a row: for
-    /// probes without a period (Knative's mode "aggressive").
+    /// Retries rapidly until enough consecutive attempts pass. For probes without a period (Knative's "aggressive").
     Eager {
         /// Successes in a row that are needed (`successThreshold`).
         threshold: u32,
     },
-    /// One attempt decides: whoever asks does so periodically, and counts.
+    /// One attempt decides. The kubelet repeats the check and applies the thresholds.
     Once {
-        /// Longest time for it (`timeoutSeconds`).
+        /// The attempt's timeout (`timeoutSeconds`).
         limit: Duration,
     },
 }
@@ -44,7 +43,7 @@ impl Manner {
         Manner::Once { limit }
     }
 
-    /// Longest time for one attempt.
+    /// The timeout of one attempt.
     pub fn attempt_max(self) -> Duration {
         match self {
             Manner::Eager { .. } => EAGER_ATTEMPT_MAX,
@@ -53,8 +52,7 @@ impl Manner {
     }
 }
 
-/// Successes in a row. It outlives a check: an app that has passed once need
-/// not pass `threshold` times each time it is asked.
+/// Consecutive successes. They carry over between checks, so a ready app need not reach `threshold` each time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Streak(u32);
 
@@ -66,7 +64,7 @@ impl Streak {
     }
 }
 
-/// An eager check while it runs.
+/// An eager check in progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Eager {
     began: Moment,
@@ -74,7 +72,7 @@ pub struct Eager {
 }
 
 impl Eager {
-    /// Begins with an attempt at once.
+    /// Starts a check, whose first attempt is due immediately.
     pub fn new(now: Moment) -> Eager {
         Eager { began: now, failed: 0 }
     }
@@ -89,13 +87,12 @@ impl Eager {
         self.failed
     }
 
-    /// When the check has failed for good.
+    /// The check's deadline.
     pub fn ends(&self) -> Moment {
         self.began + EAGER_MAX
     }
 
-    /// When the next attempt is made, after one that began at `attempt`;
-    /// `None` when the check has failed for good.
+    /// When to retry after an attempt that began at `attempt`; `None` past the deadline.
     pub fn next(&self, attempt: Moment, now: Moment) -> Option<Moment> {
         let next = now.max(attempt + EAGER_EVERY);
         (next < self.ends()).then_some(next)

@@ -1,4 +1,4 @@
-//! What each signal asked for in one decision, and how that became the pod count.
+//! Each signal's demand in one decision, and how that became the pod count.
 
 use super::Requests;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use std::time::Duration;
 pub struct Demand {
     /// The part that requests play.
     pub requests: Requests,
-    /// Pods that requests ask for; `None` while the request load is not known.
+    /// Pods that the request load needs; `None` while it is unknown.
     pub by_requests: Option<i32>,
     /// The resources, then the triggers.
     pub signals: Vec<SignalDemand>,
@@ -37,7 +37,7 @@ pub struct SignalDemand {
     pub value: Option<f64>,
     /// Its target, if that is known.
     pub target: Option<f64>,
-    /// Pods that it asks for. `None` if it fails, or if nothing keeps the revision from zero.
+    /// Pods that it needs. `None` if it fails, or if nothing keeps the revision from zero.
     pub pods: Option<i32>,
     /// Failed or missed polls in a row.
     pub failures: u32,
@@ -117,7 +117,7 @@ impl Unit {
 /// A rule that can change the count of a revision with signals, in the order in which they apply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {
-    /// A signal asks for more pods than requests do.
+    /// A signal needs more pods than requests do.
     Signal,
     /// A stabilisation window of `behavior`.
     Stabilization,

@@ -1,6 +1,6 @@
 //! Scaling on signals other than request load: CPU, memory and triggers.
 //!
-//! A [`SignalSpec`] says what a revision scales on, and [`Reading`]s bring the values. Both travel
+//! A [`SignalSpec`] defines what a revision scales on, and [`Reading`]s bring the values. Both travel
 //! beside the platform's snapshot. [`Signals`] keeps the latest readings, and
 //! [`crate::evaluate::evaluate_with_signals`] decides on them and explains itself with a [`Demand`].
 

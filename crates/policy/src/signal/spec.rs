@@ -22,7 +22,7 @@ pub struct SignalSpec {
     pub behavior: Behavior,
     /// How long all triggers must be inactive before the revision scales to zero.
     pub cooldown: Duration,
-    /// What a trigger asks for once it has failed too often.
+    /// A trigger's pod count once it has failed too often.
     pub fallback: Option<Fallback>,
 }
 
@@ -44,9 +44,9 @@ impl Default for SignalSpec {
 /// The part that requests play for a revision with signals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Requests {
-    /// Request load asks for pods, like any signal.
+    /// Request load sets a pod count, like any signal.
     Scale,
-    /// Requests wake the revision and keep it from zero, but ask for one pod only.
+    /// Requests wake the revision and keep it from zero, but need only one pod.
     Wake,
     /// The revision is a worker, which receives no requests.
     Never,
@@ -111,7 +111,7 @@ impl TriggerSpec {
 pub struct Fallback {
     /// It applies after more than this many failures in a row.
     pub failure_threshold: u32,
-    /// The pods to ask for.
+    /// The pod count to use.
     pub replicas: i32,
     /// How `replicas` combines with the current count.
     pub behavior: FallbackBehavior,
@@ -157,7 +157,7 @@ impl FallbackBehavior {
 }
 
 impl Fallback {
-    /// The pods that a trigger asks for after `failures` in a row, if the fallback applies.
+    /// A trigger's pod count after `failures` in a row, if the fallback applies.
     pub fn pods(&self, failures: u32, current: i32) -> Option<i32> {
         (failures > self.failure_threshold).then(|| match self.behavior {
             FallbackBehavior::Static => self.replicas,

@@ -97,7 +97,7 @@ impl Signals {
                 let Some(state) = self.trigger(name) else { return };
                 let value = value.clone().map_err(bounded).and_then(usable);
                 let failures = if value.is_ok() { 0 } else { state.failures.saturating_add(1) };
-                // The decision that a push asked for may still be due, so the push must not be lost.
+                // The decision that a push triggered may still be due, so the push must not be lost.
                 let was_pushed = std::mem::take(&mut state.pushed);
                 *state = TriggerState { at: now, value: Some(value), ready, failures, pushed: false };
                 if was_pushed {

@@ -1,17 +1,13 @@
-//! Who may go to which pod, and who waits: one state, first in first out.
+//! Admission control: a FIFO queue in front of pods with concurrency limits.
 //!
-//! The sidecar uses it with a single pod of fixed capacity (its app), the
-//! activator with all pods of a revision. A slot that frees is handed straight
-//! to the oldest waiter together with its pod, so a newcomer cannot overtake
-//! and nobody is woken for nothing. The shell keeps one waker for each ticket.
+//! The sidecar uses it with a single pod (its app), the activator with all pods of a revision. A freed slot goes
+//! straight to the oldest waiter, so new requests cannot overtake and there are no spurious wake-ups. The caller keeps
+//! one waker per ticket.
 //!
-//! What holds after every call (see [`Admission::check`]):
-//! - a pod has at most its capacity in flight, but for requests that were
-//!   there when the capacity was lowered;
-//! - nobody waits while a pod that takes work has a free slot;
-//! - each slot that was handed out comes back exactly once: through
-//!   [`Admission::release`], or [`Admission::abandon`] when its waiter left
-//!   before claiming it.
+//! Invariants (see [`Admission::check`]):
+//! - a pod has at most its capacity in flight, except just after the capacity is lowered;
+//! - no request waits while an available pod has a free slot;
+//! - each slot is returned exactly once: by [`Admission::release`], or by [`Admission::abandon`] if unclaimed.
 
 #[cfg(test)]
 mod tests;
@@ -22,12 +18,12 @@ use crate::moment::Moment;
 use crate::pick::{Candidate, Rule, pick};
 use std::collections::BTreeMap;
 
-/// Bounds on how many may be inside.
+/// Limits on the number of admitted requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bounds {
-    /// Waiting at most (the activator's held requests).
+    /// Most queued requests.
     pub waiting_max: usize,
-    /// Running and waiting together at most (the sidecar's 11 times its limit).
+    /// Most running and queued requests together. The sidecar allows 11 times its concurrency limit.
     pub places_max: usize,
 }
 
@@ -35,23 +31,22 @@ pub struct Bounds {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PodKey(Key);
 
-/// The right to have one request at a pod. Give it back exactly once.
+/// A permit for one request at a pod. It must be released exactly once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Slot {
     /// The pod that the slot belongs to.
     pub pod: PodKey,
-    /// Order and time of arrival, kept so that a request handed back finds its
-    /// place again.
+    /// Arrival order and time, which restore the queue position after a handback.
     seq: u64,
     since: Moment,
 }
 
-/// A place in the queue.
+/// A queued request's handle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ticket(Key);
 
 impl Ticket {
-    /// Tells it from all others that are not spent; small, and used again.
+    /// A small index, unique among live tickets and reused afterwards.
     pub fn number(self) -> usize {
         self.0.index()
     }
@@ -60,58 +55,57 @@ impl Ticket {
 /// Why a request was refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refused {
-    /// As many are inside as may be.
+    /// The queue is at its limit.
     QueueFull,
     /// Pods of the revision cannot be started.
     StartFailed,
     /// Pods of the revision do not become ready in time.
     StartTimeout,
-    /// The revision is gone.
+    /// The revision was deleted.
     RevisionRemoved,
-    /// Whoever admits ends, and nobody waits any longer.
+    /// The process is shutting down and no longer queues requests.
     Draining,
 }
 
-/// Answer to [`Admission::ask`].
+/// The result of [`Admission::ask`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// Go to the slot's pod now.
+    /// Send the request to the slot's pod.
     Go(Slot),
     /// Wait until the ticket is woken, then [`Admission::claim`].
     Wait(Ticket),
-    /// Leave.
+    /// Reject the request.
     Refuse(Refused),
 }
 
-/// What has become of a ticket.
+/// The state of a ticket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Claim {
     /// Still waiting.
     Pending,
-    /// Go to the slot's pod now; the ticket is spent.
+    /// A slot was granted; the ticket is consumed.
     Go(Slot),
-    /// Leave; the ticket is spent.
+    /// The request was rejected; the ticket is consumed.
     Refused(Refused),
 }
 
 #[derive(Debug)]
 struct Pod {
-    /// Requests at a time; `None` = no limit.
+    /// Concurrency limit; `None` is unlimited.
     capacity: Option<u32>,
     in_flight: u32,
-    /// Requests of ours that it has room for, where others use it as well and
-    /// it has turned out to be full; `None` = as many as its capacity.
+    /// This process's share of a pod that other activators have filled; `None` is the whole capacity.
     share: Option<u32>,
-    /// Set while the pod is doubted: it gets no new work.
+    /// The pod is ejected and gets no new requests.
     suspended: bool,
-    /// Set once it was removed; kept until its last request ended.
-    gone: bool,
+    /// The pod was removed, and is kept until its last request ends.
+    removed: bool,
 }
 
 impl Pod {
     fn candidate(&self) -> Candidate {
-        let room = self.capacity.is_none_or(|capacity| self.in_flight < capacity) && !self.is_full_by_others();
-        Candidate { in_flight: self.in_flight, free: room && !self.suspended && !self.gone }
+        let has_slot = self.capacity.is_none_or(|capacity| self.in_flight < capacity) && !self.is_full_by_others();
+        Candidate { in_flight: self.in_flight, free: has_slot && !self.suspended && !self.removed }
     }
 }
 
@@ -125,7 +119,7 @@ impl Pod {
 struct Waiter {
     seq: u64,
     since: Moment,
-    /// A pod had it and gave it back: it waits beyond the bounds, if need be.
+    /// A pod returned the request unserved, so it may exceed the queue's bounds.
     handed_back: bool,
     outcome: Outcome,
 }
@@ -139,8 +133,7 @@ enum Outcome {
 
 /// The state of one limiter.
 ///
-/// In this order: what a request touches that need not wait stands first and
-/// together, since each of ten thousand revisions has one.
+/// Fields that an unqueued request touches come first, to share a cache line: there can be 10,000 revisions.
 #[derive(Debug)]
 #[repr(C)]
 pub struct Admission {
@@ -158,7 +151,7 @@ pub struct Admission {
 }
 
 impl Admission {
-    /// Without pods: everybody waits.
+    /// Creates a limiter without pods, so every request queues.
     pub fn new(bounds: Bounds, rule: Rule) -> Admission {
         Admission {
             bounds,
@@ -174,22 +167,21 @@ impl Admission {
         }
     }
 
-    /// Adds a pod; `capacity` in requests at a time, `None` = no limit.
-    /// Tickets that may go now are appended to `woken`, oldest first.
+    /// Adds a pod with a concurrency limit (`None` is unlimited). Appends granted tickets to `woken`, oldest first.
     pub fn add_pod(&mut self, capacity: Option<u32>, woken: &mut Vec<Ticket>) -> PodKey {
-        let key = PodKey(self.pods.insert(Pod { capacity, in_flight: 0, share: None, suspended: false, gone: false }));
+        let key =
+            PodKey(self.pods.insert(Pod { capacity, in_flight: 0, share: None, suspended: false, removed: false }));
         self.order.push(key);
         self.hand_out(woken);
         key
     }
 
-    /// Takes a pod out of the choice. Requests at it go on. Returns true when
-    /// there are none, so that the pod is let go of already.
+    /// Stops routing to a pod; its requests continue. Returns true if it has none and is dropped immediately.
     pub fn remove_pod(&mut self, pod: PodKey) -> bool {
         self.order.retain(|&other| other != pod);
         match self.pods.get_mut(pod.0) {
             Some(state) if state.in_flight > 0 => {
-                state.gone = true;
+                state.removed = true;
                 false
             }
             Some(_) => self.pods.remove(pod.0).is_some(),
@@ -197,24 +189,22 @@ impl Admission {
         }
     }
 
-    /// Takes a removed pod into the choice again, with the requests that it
-    /// still has and nothing held against it. False when it was let go of.
+    /// Undoes a removal, keeping the pod's requests and clearing its ejection. Returns false if it was dropped.
     pub fn restore_pod(&mut self, pod: PodKey, capacity: Option<u32>, woken: &mut Vec<Ticket>) -> bool {
-        let Some(state) = self.pods.get_mut(pod.0).filter(|state| state.gone) else { return false };
-        *state = Pod { capacity, in_flight: state.in_flight, share: None, suspended: false, gone: false };
+        let Some(state) = self.pods.get_mut(pod.0).filter(|state| state.removed) else { return false };
+        *state = Pod { capacity, in_flight: state.in_flight, share: None, suspended: false, removed: false };
         self.order.push(pod);
         self.hand_out(woken);
         true
     }
 
-    /// Brings the pods into this order, in which they are chosen from; those
-    /// that it does not name come after it.
+    /// Sets the order in which pods are picked. Pods missing from `first` come last.
     pub fn arrange(&mut self, first: &[PodKey]) {
         let places: BTreeMap<PodKey, usize> = first.iter().copied().zip(0..).collect();
         self.order.sort_by_key(|pod| places.get(pod).copied().unwrap_or(usize::MAX));
     }
 
-    /// Changes a pod's capacity; requests beyond a lowered one go on.
+    /// Changes a pod's capacity. Requests above a lowered limit continue.
     pub fn resize_pod(&mut self, pod: PodKey, capacity: Option<u32>, woken: &mut Vec<Ticket>) {
         if let Some(state) = self.pods.get_mut(pod.0) {
             state.capacity = capacity;
@@ -230,11 +220,10 @@ impl Admission {
         }
     }
 
-    /// Does [`Admission::suspend_pod`] where so many of the pods may be out on
-    /// that sign. False where not; also for a pod that is out already.
-    pub fn eject_pod(&mut self, pod: PodKey, sign: FailureKind) -> bool {
+    /// Suspends a pod if [`may_eject`] allows it. Returns false otherwise, or if the pod is already suspended.
+    pub fn eject_pod(&mut self, pod: PodKey, kind: FailureKind) -> bool {
         let out = self.order.iter().filter_map(|key| self.pods.get(key.0)).filter(|pod| pod.suspended).count();
-        let may = may_eject(sign, self.order.len(), out);
+        let may = may_eject(kind, self.order.len(), out);
         match self.pods.get_mut(pod.0) {
             Some(state) if may && !state.suspended => {
                 state.suspended = true;
@@ -257,17 +246,16 @@ impl Admission {
         self.hand_out(woken);
     }
 
-    /// The pod is full, though it has fewer requests of ours than it can take:
-    /// others use it too. To be called before the request that has met it so is
-    /// handed back. Until more is known, the pod has room for the others that it
-    /// has of ours, so that the end of one of them lets the next go there.
+    /// Records that other activators have filled the pod. Call it before handing back the rejected request.
+    ///
+    /// The pod's share becomes our remaining requests there, so each one that ends admits the next.
     pub fn note_full(&mut self, pod: PodKey) {
         if let Some(state) = self.pods.get_mut(pod.0) {
             state.share = Some(state.in_flight.saturating_sub(1));
         }
     }
 
-    /// A pod that was full has so many free slots now.
+    /// Records that a full pod now has `free` slots.
     pub fn note_free(&mut self, pod: PodKey, free: u32, woken: &mut Vec<Ticket>) {
         if let Some(state) = self.pods.get_mut(pod.0) {
             let share = state.in_flight.saturating_add(free);
@@ -276,14 +264,13 @@ impl Admission {
         self.hand_out(woken);
     }
 
-    /// True while requests wait and a pod is kept from them by nothing but
-    /// what others have there.
+    /// Whether to poll a pod for free slots: requests are queued, and other activators have filled it.
     pub fn is_worth_asking(&self, pod: PodKey) -> bool {
-        let full = |pod: &Pod| !pod.gone && !pod.suspended && pod.is_full_by_others();
+        let full = |pod: &Pod| !pod.removed && !pod.suspended && pod.is_full_by_others();
         !self.queue.is_empty() && self.pods.get(pod.0).is_some_and(full)
     }
 
-    /// Slots that a newcomer could have now; `None` = no limit.
+    /// Slots available to a new request; `None` is unlimited.
     pub fn free(&self) -> Option<u64> {
         if !self.queue.is_empty() {
             return Some(0);
@@ -291,7 +278,7 @@ impl Admission {
         Some(self.capacity()?.saturating_sub(self.running as u64))
     }
 
-    /// A request has come. `draw` is 64 random bits for the choice of pod.
+    /// Admits, queues or rejects a new request. `draw` is 64 random bits for the choice of pod.
     pub fn ask(&mut self, now: Moment, draw: u64) -> Verdict {
         if self.running + self.queue.len() >= self.bounds.places_max {
             return Verdict::Refuse(Refused::QueueFull);
@@ -310,7 +297,7 @@ impl Admission {
         Verdict::Wait(Ticket(key))
     }
 
-    /// Takes a slot if one is free now and nobody waits; never queues.
+    /// Takes a slot if one is free and the queue is empty. Never queues.
     pub fn try_take(&mut self, now: Moment, draw: u64) -> Option<Slot> {
         if self.running + self.queue.len() >= self.bounds.places_max {
             return None;
@@ -321,9 +308,8 @@ impl Admission {
         Some(self.take(pod, seq, now))
     }
 
-    /// Takes a slot whatever the pods' capacities: the direct path, on which
-    /// the pods keep their own limits. Still counted, so that nobody stops a
-    /// pod under a request. `None` without a pod that takes work.
+    /// Takes a slot regardless of capacity, for the direct path, where pods enforce their own limits. The request is
+    /// still counted, so that its pod is not stopped under it. `None` if no pod is available.
     pub fn take_beyond_limit(&mut self, now: Moment, draw: u64) -> Option<Slot> {
         self.note_candidates(|pod| Candidate { in_flight: pod.in_flight, free: !pod.suspended });
         let at = pick(Rule::LeastOfTwo, &self.candidates, &mut self.cursor, draw)?;
@@ -337,7 +323,7 @@ impl Admission {
         self.pods.get(pod.0)?.candidate().free.then(|| self.take(pod, slot.seq, slot.since))
     }
 
-    /// What has become of a ticket. Anything but `Pending` spends it.
+    /// Polls a ticket. Any result but `Pending` consumes it.
     pub fn claim(&mut self, ticket: Ticket) -> Claim {
         let claim = match self.waiters.get(ticket.0) {
             None => return Claim::Refused(Refused::RevisionRemoved),
@@ -349,9 +335,7 @@ impl Admission {
         claim
     }
 
-    /// The waiter has left, whatever had become of its ticket: its place is
-    /// free, and a slot it had been granted goes to the next. Returns the pod
-    /// that is let go of by it, if that slot was the last of a removed one.
+    /// Cancels a ticket and passes on any slot it was granted. Returns the pod if this drops a removed one.
     pub fn abandon(&mut self, ticket: Ticket, woken: &mut Vec<Ticket>) -> Option<PodKey> {
         if let Some(Waiter { outcome: Outcome::Waiting, .. }) = self.waiters.get(ticket.0) {
             self.queue.unlink(&mut self.waiters, ticket.0);
@@ -364,8 +348,7 @@ impl Admission {
         }
     }
 
-    /// The request at a slot has ended. Returns true when its pod had been
-    /// removed and this was its last request: the pod is let go of.
+    /// Frees a slot. Returns true if this was the last request of a removed pod, which is then dropped.
     pub fn release(&mut self, slot: Slot, woken: &mut Vec<Ticket>) -> bool {
         let Some(pod) = self.pods.get_mut(slot.pod.0) else {
             debug_assert!(false, "a slot is given back once");
@@ -373,20 +356,19 @@ impl Admission {
         };
         debug_assert!(pod.in_flight > 0, "a slot is given back once");
         pod.in_flight = pod.in_flight.saturating_sub(1);
-        let let_go = pod.gone && pod.in_flight == 0;
+        let dropped = pod.removed && pod.in_flight == 0;
         self.running = self.running.saturating_sub(1);
-        if let_go {
+        if dropped {
             self.pods.remove(slot.pod.0);
         }
         self.hand_out(woken);
-        let_go
+        dropped
     }
 
-    /// The pod gave the request back unserved: its slot is free again and the
-    /// request waits at its old place. Suspend the pod first when it is the
-    /// pod that failed, or the request may be granted the same slot. When the
-    /// pod had been removed and this was its last request, it is let go of:
-    /// [`Admission::holds`] is false then.
+    /// Frees the slot of a request that the pod returned unserved, and requeues the request at its old position.
+    ///
+    /// Suspend a failed pod first, or the request may get the same slot again. This can drop a removed pod; see
+    /// [`Admission::holds`].
     pub fn hand_back(&mut self, slot: Slot, woken: &mut Vec<Ticket>) -> Ticket {
         let waiter = Waiter { seq: slot.seq, since: slot.since, handed_back: true, outcome: Outcome::Waiting };
         let key = self.waiters.insert(waiter);
@@ -402,7 +384,7 @@ impl Admission {
         Ticket(key)
     }
 
-    /// Refuses everybody who waits; their tickets are appended to `woken`.
+    /// Rejects every queued request and appends its ticket to `woken`.
     pub fn refuse_all(&mut self, why: Refused, woken: &mut Vec<Ticket>) {
         while let Some(key) = self.queue.pop_front(&mut self.waiters) {
             if let Some(waiter) = self.waiters.get_mut(key) {
@@ -412,22 +394,22 @@ impl Admission {
         }
     }
 
-    /// Requests that wait.
+    /// The number of queued requests.
     pub fn waiting(&self) -> usize {
         self.queue.len()
     }
 
-    /// When the oldest of those who wait came.
+    /// The arrival time of the oldest queued request.
     pub fn oldest_since(&self) -> Option<Moment> {
         self.queue.front(&self.waiters).and_then(|key| self.waiters.get(key)).map(|waiter| waiter.since)
     }
 
-    /// Slots that are taken.
+    /// The number of slots in use.
     pub fn running(&self) -> usize {
         self.running
     }
 
-    /// False once a pod was let go of: removed, and its last request gone.
+    /// False once a removed pod's last request has ended.
     pub fn holds(&self, pod: PodKey) -> bool {
         self.pods.get(pod.0).is_some()
     }
@@ -437,7 +419,7 @@ impl Admission {
         self.pods.get(pod.0).map_or(0, |pod| pod.in_flight)
     }
 
-    /// Slots of all pods that take work, taken ones included; `None` = no limit.
+    /// Total slots of all pods that were not removed; `None` is unlimited.
     pub fn capacity(&self) -> Option<u64> {
         let mut sum = 0u64;
         for pod in self.order.iter().filter_map(|key| self.pods.get(key.0)) {
@@ -451,10 +433,10 @@ impl Admission {
         self.order.len()
     }
 
-    /// Checks the invariants of the module's head; for tests and simulation.
+    /// Checks the module's invariants, for tests and simulation.
     ///
     /// # Errors
-    /// The invariant that does not hold, in words.
+    /// Describes the violated invariant.
     pub fn check(&self) -> Result<(), String> {
         let held = self.order.iter().filter_map(|key| self.pods.get(key.0));
         if !self.queue.is_empty() && held.clone().any(|pod| pod.candidate().free) {
@@ -471,7 +453,7 @@ impl Admission {
         Ok(())
     }
 
-    /// Those who wait, oldest first.
+    /// The queued requests, oldest first.
     fn queued(&self) -> impl Iterator<Item = &Waiter> {
         let first = self.queue.front(&self.waiters);
         let keys = std::iter::successors(first, |&key| self.queue.after(&self.waiters, key));
@@ -486,13 +468,13 @@ impl Admission {
         Slot { pod, seq, since }
     }
 
-    /// A pod for a newcomer: none while anybody waits, so nobody overtakes.
+    /// Picks a pod for a new request, unless that would overtake the queue.
     fn free_pod(&mut self, draw: u64) -> Option<PodKey> {
         if !self.queue.is_empty() { None } else { self.choose(draw) }
     }
 
     fn choose(&mut self, draw: u64) -> Option<PodKey> {
-        // The sidecar's case, and the local floor's commonest.
+        // The common case: the sidecar, and most local services.
         if let [only] = self.order[..] {
             return self.pods.get(only.0).filter(|pod| pod.candidate().free).map(|_| only);
         }
@@ -509,7 +491,7 @@ impl Admission {
 
     fn hand_out(&mut self, woken: &mut Vec<Ticket>) {
         while !self.queue.is_empty() {
-            // Waiters are handed out in a row: the sequence itself spreads them.
+            // The sequence number stands in for a random draw, which spreads consecutive waiters over the pods.
             let draw = self.next_seq.wrapping_add(woken.len() as u64).wrapping_mul(0x9E37_79B9_7F4A_7C15);
             let Some(pod) = self.choose(draw) else { return };
             let Some(key) = self.queue.pop_front(&mut self.waiters) else { return };

@@ -1,9 +1,9 @@
-//! Who gets which slot, in which order, and that none is lost.
+//! Slot assignment, queue order and slot accounting.
 
 use super::*;
 
 const NOW: Moment = Moment::from_unix_millis(1_000);
-const ROOMY: Bounds = Bounds { waiting_max: 100, places_max: usize::MAX };
+const LARGE: Bounds = Bounds { waiting_max: 100, places_max: usize::MAX };
 
 fn go(verdict: Verdict) -> Slot {
     match verdict {
@@ -27,7 +27,7 @@ fn claimed(state: &mut Admission, ticket: Ticket) -> Slot {
 }
 
 fn with_pods(capacities: &[Option<u32>]) -> (Admission, Vec<PodKey>) {
-    let mut state = Admission::new(ROOMY, Rule::FirstFree);
+    let mut state = Admission::new(LARGE, Rule::FirstFree);
     let pods = capacities.iter().map(|&capacity| state.add_pod(capacity, &mut Vec::new())).collect();
     (state, pods)
 }
@@ -78,7 +78,7 @@ fn a_new_pod_takes_as_many_waiters_as_it_has_slots() {
 }
 
 #[test]
-fn places_bound_those_who_run_and_wait_together() {
+fn places_max_bounds_running_and_queued_requests_together() {
     let mut state = Admission::new(Bounds { waiting_max: 100, places_max: 11 }, Rule::FirstFree);
     state.add_pod(Some(1), &mut Vec::new());
     go(state.ask(NOW, 0));
@@ -122,20 +122,20 @@ fn a_request_handed_back_finds_its_old_place_and_not_the_suspended_pod() {
 }
 
 #[test]
-fn a_pod_that_others_have_filled_gets_as_much_of_ours_as_it_says() {
+fn a_pod_filled_by_other_activators_gets_only_its_reported_share() {
     let (mut state, pods) = with_pods(&[Some(3)]);
     let (one, two) = (go(state.ask(NOW, 0)), go(state.ask(NOW, 0)));
     let mut woken = Vec::new();
-    // It had room for one of them.
+    // The pod accepted only one of the two.
     state.note_full(pods[0]);
     let back = state.hand_back(two, &mut woken);
     assert!(woken.is_empty() && state.is_worth_asking(pods[0]));
     let later: Vec<Ticket> = (0..3).map(|_| wait(state.ask(NOW, 0))).collect();
-    // The end of our own request there is room for the next.
+    // When our own request ends, the next takes its slot.
     state.release(one, &mut woken);
     assert_eq!(woken, [back]);
     let two = claimed(&mut state, back);
-    // The others have left one slot.
+    // The other activators have freed one slot.
     woken.clear();
     state.note_free(pods[0], 1, &mut woken);
     assert_eq!(woken, [later[0]]);
@@ -151,7 +151,7 @@ fn a_pod_that_others_have_filled_gets_as_much_of_ours_as_it_says() {
 }
 
 #[test]
-fn a_removed_pod_is_let_go_of_with_its_last_request() {
+fn a_removed_pod_is_dropped_with_its_last_request() {
     let (mut state, pods) = with_pods(&[Some(2)]);
     let (one, two) = (go(state.ask(NOW, 0)), go(state.ask(NOW, 0)));
     let ticket = wait(state.ask(NOW, 0));
@@ -165,7 +165,7 @@ fn a_removed_pod_is_let_go_of_with_its_last_request() {
 }
 
 #[test]
-fn a_pod_that_comes_back_has_what_it_had() {
+fn a_restored_pod_keeps_its_requests() {
     let (mut state, pods) = with_pods(&[Some(2)]);
     let (one, two) = (go(state.ask(NOW, 0)), go(state.ask(NOW, 0)));
     let first = wait(state.ask(NOW, 0));
@@ -178,12 +178,12 @@ fn a_pod_that_comes_back_has_what_it_had() {
     assert_eq!(woken, [first]);
     let first = claimed(&mut state, first);
     assert!(!state.release(two, &mut Vec::new()) && !state.release(first, &mut Vec::new()));
-    assert!(state.remove_pod(pods[0]) && !state.restore_pod(pods[0], Some(2), &mut woken), "it was let go of");
+    assert!(state.remove_pod(pods[0]) && !state.restore_pod(pods[0], Some(2), &mut woken), "it was dropped");
     state.check().unwrap();
 }
 
 #[test]
-fn pods_are_chosen_from_in_the_order_into_which_they_are_brought() {
+fn pods_are_picked_in_the_arranged_order() {
     let (mut state, pods) = with_pods(&[Some(1), Some(1), Some(1)]);
     state.arrange(&[pods[2], pods[0]]);
     let chosen: Vec<PodKey> = (0..3).map(|_| go(state.ask(NOW, 0)).pod).collect();
@@ -191,7 +191,7 @@ fn pods_are_chosen_from_in_the_order_into_which_they_are_brought() {
 }
 
 #[test]
-fn a_removed_pod_is_let_go_of_too_when_its_last_slot_was_never_claimed() {
+fn a_removed_pod_is_dropped_when_its_last_slot_is_abandoned() {
     let (mut state, pods) = with_pods(&[Some(1)]);
     let slot = go(state.ask(NOW, 0));
     let granted = wait(state.ask(NOW, 0));
@@ -203,7 +203,7 @@ fn a_removed_pod_is_let_go_of_too_when_its_last_slot_was_never_claimed() {
 }
 
 #[test]
-fn a_removed_pod_is_let_go_of_too_when_it_gives_its_last_request_back() {
+fn a_removed_pod_is_dropped_when_its_last_request_is_handed_back() {
     let (mut state, pods) = with_pods(&[Some(2)]);
     let (one, two) = (go(state.ask(NOW, 0)), go(state.ask(NOW, 0)));
     assert!(!state.remove_pod(pods[0]));
@@ -229,7 +229,7 @@ fn requests_that_were_handed_back_wait_beyond_the_bounds() {
 
 #[test]
 fn without_a_limit_all_go_and_the_direct_path_is_counted_too() {
-    let mut state = Admission::new(ROOMY, Rule::LeastOfTwo);
+    let mut state = Admission::new(LARGE, Rule::LeastOfTwo);
     assert!(state.take_beyond_limit(NOW, 3).is_none());
     let pod = state.add_pod(None, &mut Vec::new());
     for draw in 0..50 {
@@ -241,7 +241,7 @@ fn without_a_limit_all_go_and_the_direct_path_is_counted_too() {
 }
 
 #[test]
-fn everybody_who_waits_can_be_refused_at_once() {
+fn refuse_all_rejects_every_waiter() {
     let (mut state, _) = with_pods(&[]);
     let tickets: Vec<Ticket> = (0..3).map(|_| wait(state.ask(NOW, 0))).collect();
     let mut woken = Vec::new();

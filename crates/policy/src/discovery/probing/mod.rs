@@ -7,44 +7,42 @@
 //! Pods are probed before Kubernetes marks them ready, which shortens cold starts. If a mesh
 //! prevents direct access to pods, requests use the cluster IP.
 //!
-//! Strict mode probes in `rounds`, as Knative does. The default mode probes pods `singly`.
+//! Strict mode probes in `rounds`, as Knative does. The default mode schedules probes `per_pod`.
 
-mod asking;
-mod pace;
+mod backoff;
+mod in_flight;
+mod per_pod;
 mod rounds;
-mod singly;
 
 use crate::backends::{Backends, Destination};
 use crate::compat::Compat;
 use crate::endpoints::Listed;
 use crate::mesh::MeshMode;
 use crate::moment::Moment;
-pub use pace::step;
+pub use backoff::step;
+use per_pod::PerPod;
 use rounds::Rounds;
-use singly::Singly;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// How pods of a revision are asked.
+/// How a revision's pods are probed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Settings {
-    /// Whether a mesh may be between.
+    /// Whether pods may be behind a mesh.
     pub mesh: MeshMode,
-    /// The mesh routes to single pods (`enable-mesh-pod-addressability`): the
-    /// cluster IP is never used.
+    /// The mesh routes to individual pods (`enable-mesh-pod-addressability`), so the cluster IP is never used.
     pub passthrough: bool,
-    /// A pod that passes counts even if Kubernetes does not hold it for ready
-    /// yet. Not so where the sidecar cannot know: with an exec readiness probe
-    /// of the main container, or a startup probe of any.
+    /// A pod that passes is used before Kubernetes marks it ready. False if the sidecar cannot determine readiness: the
+    /// main container has an exec readiness probe, or any container has a startup probe.
     pub trust_probe: bool,
-    /// Time between two questions (`PROBE_FREQUENCY`).
+    /// Probe interval (`PROBE_FREQUENCY`).
     pub every: Duration,
-    /// Longest time for an answer (`PROBE_TIMEOUT`).
+    /// Probe timeout (`PROBE_TIMEOUT`).
     pub answer_max: Duration,
 }
 
 impl Default for Settings {
-    /// Knative's.
+    /// Knative's defaults.
     fn default() -> Settings {
         Settings {
             mesh: MeshMode::Auto,
@@ -60,21 +58,20 @@ impl Default for Settings {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ProbeId(u64);
 
-/// A question to send.
+/// A probe to send.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Probe {
-    /// To be given back with the answer.
+    /// Passed to [`Watch::answered`] with the result.
     pub id: ProbeId,
-    /// Whom to ask.
+    /// The address to probe.
     pub to: Destination,
-    /// What that is.
+    /// Whether the address is a pod or the cluster IP.
     pub subject: Subject,
-    /// When it has failed without an answer. The watch sees to that itself;
-    /// the connection can be given up.
+    /// When the probe times out. The watch records the failure itself, so the caller only closes the connection.
     pub deadline: Moment,
 }
 
-/// Who is asked.
+/// The kind of target that a probe has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Subject {
     /// A pod.
@@ -83,26 +80,26 @@ pub enum Subject {
     ClusterIp,
 }
 
-/// What came of a probe.
+/// The result of a probe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// Ready.
+    /// The sidecar reports ready.
     Passed,
-    /// The pod's sidecar itself says that it is not.
+    /// The sidecar reports not ready.
     Unready,
-    /// A 502 or 503 that may be a mesh's.
+    /// A 502 or 503 that may come from a mesh.
     Between,
-    /// Any other answer: no mesh is between, but neither was it a pass.
+    /// Any other response: not a pass, and not from a mesh.
     Odd,
-    /// None: refused, reset, or too late.
+    /// No response: refused, reset or timed out.
     Failed,
 }
 
 impl Answer {
-    /// From a response. `ours` = it says that the sidecar is ours
-    /// (`x-zeroscale-proxy`). Knative's sidecar tells of itself as well: its
-    /// 503 has no body, or one that says that it is shutting down, while those
-    /// of a mesh say what they could not reach.
+    /// Classifies a response. `ours` means that it has the `x-zeroscale-proxy` header.
+    ///
+    /// A 503 from Knative's sidecar has an empty body or `shutting down`, whereas a mesh names the unreachable
+    /// upstream.
     pub fn new(status: u16, body: &[u8], ours: bool) -> Answer {
         match status {
             200 if body == b"queue" => Answer::Passed,
@@ -113,168 +110,160 @@ impl Answer {
     }
 }
 
-/// The watch over the pods of one revision.
+/// The probing state of one revision.
 #[derive(Debug)]
 pub struct Watch {
-    way: Way,
+    strategy: Strategy,
 }
 
 #[derive(Debug)]
-enum Way {
+enum Strategy {
     Rounds(Rounds),
-    Singly(Singly),
+    PerPod(PerPod),
 }
 
 impl Watch {
-    /// Without pods. `seed` moves the questions of several activators apart.
+    /// Starts without pods. `seed` gives each activator its own jitter.
     pub fn new(settings: Settings, compat: Compat, seed: u64, now: Moment) -> Watch {
-        let way = match compat {
-            Compat::Strict => Way::Rounds(Rounds::new(settings, now)),
-            Compat::Better => Way::Singly(Singly::new(settings, seed)),
+        let strategy = match compat {
+            Compat::Strict => Strategy::Rounds(Rounds::new(settings, now)),
+            Compat::Better => Strategy::PerPod(PerPod::new(settings, seed)),
         };
-        Watch { way }
+        Watch { strategy }
     }
 
-    /// The cluster IP of the private service, with the port of the revision's
-    /// protocol, or that there is none.
+    /// Sets the private service's cluster IP and serving port, if it has one.
     pub fn service(&mut self, address: Option<Destination>, now: Moment) {
-        match &mut self.way {
-            Way::Rounds(way) => way.service = address,
-            Way::Singly(way) => way.set_service(address, now),
+        match &mut self.strategy {
+            Strategy::Rounds(strategy) => strategy.service = address,
+            Strategy::PerPod(strategy) => strategy.set_service(address, now),
         }
     }
 
-    /// Whether a pod that passes counts before Kubernetes holds it for ready
-    /// ([`Settings::trust_probe`]); for what happens from now on.
+    /// Changes [`Settings::trust_probe`] for future results.
     pub fn set_trust_probe(&mut self, trust: bool) {
-        match &mut self.way {
-            Way::Rounds(way) => way.settings.trust_probe = trust,
-            Way::Singly(way) => way.settings.trust_probe = trust,
+        match &mut self.strategy {
+            Strategy::Rounds(strategy) => strategy.settings.trust_probe = trust,
+            Strategy::PerPod(strategy) => strategy.settings.trust_probe = trust,
         }
     }
 
-    /// The private Endpoints were made or changed.
+    /// Applies a change to the private Endpoints.
     pub fn endpoints(&mut self, listed: Listed, now: Moment) {
-        match &mut self.way {
-            Way::Rounds(way) => way.endpoints(listed, now),
-            Way::Singly(way) => way.endpoints(&listed, now),
+        match &mut self.strategy {
+            Strategy::Rounds(strategy) => strategy.endpoints(listed, now),
+            Strategy::PerPod(strategy) => strategy.endpoints(&listed, now),
         }
     }
 
-    /// The private Endpoints are gone; the watch is not needed any more.
-    /// Knative goes on with the pods that it knew.
+    /// Stops probing because the private Endpoints were deleted. Strict mode keeps the known pods, as Knative does.
     pub fn end(&mut self) {
-        match &mut self.way {
-            Way::Rounds(way) => way.end(),
-            Way::Singly(way) => way.end(),
+        match &mut self.strategy {
+            Strategy::Rounds(strategy) => strategy.end(),
+            Strategy::PerPod(strategy) => strategy.end(),
         }
     }
 
-    /// Asks those that do not answer yet at once, as when a request begins to
-    /// wait for them.
+    /// Probes all unconfirmed pods immediately, for example when a request starts to wait.
     pub fn check_now(&mut self, now: Moment) {
-        match &mut self.way {
-            Way::Rounds(way) => way.check(now),
-            Way::Singly(way) => way.check_now(now),
+        match &mut self.strategy {
+            Strategy::Rounds(strategy) => strategy.check(now),
+            Strategy::PerPod(strategy) => strategy.check_now(now),
         }
     }
 
-    /// A request could not be sent to that destination. The better mode gives
-    /// it no more until it has passed again; it is asked after `rest`.
+    /// Ejects an unreachable destination until it passes a probe, first sent after `rest`. Strict mode ignores this.
     pub fn doubt(&mut self, destination: &Destination, rest: Duration, now: Moment) {
-        match &mut self.way {
-            Way::Rounds(_) => {}
-            Way::Singly(way) => way.doubt(destination, rest, now),
+        match &mut self.strategy {
+            Strategy::Rounds(_) => {}
+            Strategy::PerPod(strategy) => strategy.eject(destination, rest, now),
         }
     }
 
-    /// What came of a probe. One that is too late, or of a pod that is gone,
-    /// changes nothing.
+    /// Records a probe's result. Late results and those of removed pods are ignored.
     pub fn answered(&mut self, probe: ProbeId, answer: Answer, now: Moment) {
-        match &mut self.way {
-            Way::Rounds(way) => way.answered(probe, answer, now),
-            Way::Singly(way) => way.answered(probe, answer, now),
+        match &mut self.strategy {
+            Strategy::Rounds(strategy) => strategy.on_result(probe, answer, now),
+            Strategy::PerPod(strategy) => strategy.on_result(probe, answer, now),
         }
     }
 
-    /// [`Watch::wake_at`] has come. Does no harm before.
+    /// Runs the timers. It is safe to call before [`Watch::wake_at`].
     pub fn wake(&mut self, now: Moment) {
-        match &mut self.way {
-            Way::Rounds(way) => way.wake(now),
-            Way::Singly(way) => way.wake(now),
+        match &mut self.strategy {
+            Strategy::Rounds(strategy) => strategy.wake(now),
+            Strategy::PerPod(strategy) => strategy.wake(now),
         }
     }
 
-    /// When to call [`Watch::wake`]; `None` = only an event changes anything.
+    /// When to call [`Watch::wake`]; `None` if no timer is pending.
     pub fn wake_at(&self) -> Option<Moment> {
-        match &self.way {
-            Way::Rounds(way) => way.wake_at(),
-            Way::Singly(way) => way.wake_at(),
+        match &self.strategy {
+            Strategy::Rounds(strategy) => strategy.wake_at(),
+            Strategy::PerPod(strategy) => strategy.wake_at(),
         }
     }
 
-    /// The next question, which is sent now.
+    /// Returns the next probe, which the caller must send now.
     pub fn next_probe(&mut self, now: Moment) -> Option<Probe> {
-        match &mut self.way {
-            Way::Rounds(way) => way.asking.next(now + way.settings.answer_max),
-            Way::Singly(way) => way.asking.next(now + way.settings.answer_max),
+        match &mut self.strategy {
+            Strategy::Rounds(strategy) => strategy.in_flight.next(now + strategy.settings.answer_max),
+            Strategy::PerPod(strategy) => strategy.in_flight.next(now + strategy.settings.answer_max),
         }
     }
 
-    /// True while there is a question to send.
+    /// Whether a probe is waiting to be sent.
     pub fn has_probe(&self) -> bool {
-        match &self.way {
-            Way::Rounds(way) => way.asking.has_next(),
-            Way::Singly(way) => way.asking.has_next(),
+        match &self.strategy {
+            Strategy::Rounds(strategy) => strategy.in_flight.has_next(),
+            Strategy::PerPod(strategy) => strategy.in_flight.has_next(),
         }
     }
 
-    /// Pods that are asked again and again, since they do not answer yet.
+    /// The number of pods that are being polled because they have not passed yet.
     pub fn asked(&self) -> usize {
-        match &self.way {
-            Way::Rounds(way) => way.missing(),
-            Way::Singly(way) => way.missing(),
+        match &self.strategy {
+            Strategy::Rounds(strategy) => strategy.missing(),
+            Strategy::PerPod(strategy) => strategy.missing(),
         }
     }
 
-    /// How many pods are asked by this process, those of other revisions
-    /// included: the more there are, the less often the default mode asks each.
+    /// Sets how many pods this process polls across all revisions. The default mode slows down as the number grows.
     pub fn set_crowd(&mut self, pods: usize) {
-        if let Way::Singly(way) = &mut self.way {
-            way.crowd = pods;
+        if let Strategy::PerPod(strategy) = &mut self.strategy {
+            strategy.polled = pods;
         }
     }
 
-    /// What may get requests, if there is news since the last call.
+    /// The healthy backends, if they changed since the last call.
     pub fn update(&mut self) -> Option<Backends> {
-        match &mut self.way {
-            Way::Rounds(way) => way.update.take(),
-            Way::Singly(way) => way.update(),
+        match &mut self.strategy {
+            Strategy::Rounds(strategy) => strategy.update.take(),
+            Strategy::PerPod(strategy) => strategy.update(),
         }
     }
 
-    /// Pods that may get requests one by one.
+    /// The healthy pods that are addressed directly.
     pub fn healthy(&self) -> BTreeSet<Destination> {
-        match &self.way {
-            Way::Rounds(way) => way.healthy.clone(),
-            Way::Singly(way) => way.healthy(),
+        match &self.strategy {
+            Strategy::Rounds(strategy) => strategy.healthy.clone(),
+            Strategy::PerPod(strategy) => strategy.healthy(),
         }
     }
 
-    /// The pods are used behind their cluster IP.
+    /// Whether requests go through the cluster IP.
     pub fn cluster_ip_healthy(&self) -> bool {
-        match &self.way {
-            Way::Rounds(way) => way.cluster_ip_healthy,
-            Way::Singly(way) => way.by_cluster_ip(),
+        match &self.strategy {
+            Strategy::Rounds(strategy) => strategy.cluster_ip_healthy,
+            Strategy::PerPod(strategy) => strategy.by_cluster_ip(),
         }
     }
 
-    /// Pods are held for reachable one by one. In strict mode never again
-    /// once their cluster IP was used.
+    /// Whether pods are considered directly reachable. In strict mode, using the cluster IP clears this for good.
     pub fn pods_addressable(&self) -> bool {
-        match &self.way {
-            Way::Rounds(way) => way.pods_addressable,
-            Way::Singly(way) => !way.by_cluster_ip(),
+        match &self.strategy {
+            Strategy::Rounds(strategy) => strategy.pods_addressable,
+            Strategy::PerPod(strategy) => !strategy.by_cluster_ip(),
         }
     }
 }

@@ -3,7 +3,7 @@
 //! Knative's flaws are kept: updates wait for the round, the fallback to the cluster IP is
 //! permanent, and unready pods are probed and reported again on every tick.
 
-use super::asking::Asking;
+use super::in_flight::InFlight;
 use super::{Answer, ProbeId, Settings, Subject};
 use crate::backends::{Backends, Destination};
 use crate::endpoints::Listed;
@@ -15,23 +15,23 @@ use std::time::Duration;
 #[derive(Debug)]
 pub(super) struct Rounds {
     pub(super) settings: Settings,
-    pub(super) asking: Asking,
+    pub(super) in_flight: InFlight,
     pub(super) service: Option<Destination>,
     previous: Listed,
     current: Listed,
-    /// What was listed during a check: looked at when that has ended.
+    /// An Endpoints update that arrived during a check, applied afterwards.
     next: Option<Listed>,
     pub(super) healthy: BTreeSet<Destination>,
     pub(super) cluster_ip_healthy: bool,
     pub(super) pods_addressable: bool,
     stage: Stage,
     pub(super) update: Option<Backends>,
-    /// The ticker runs from the beginning, listened to or not.
+    /// The ticker's origin. Like Go's ticker, it runs even while no tick is consumed.
     began: Moment,
-    listened: Moment,
+    last_tick: Moment,
 }
 
-/// How far a check is.
+/// The progress of a check.
 #[derive(Debug)]
 enum Stage {
     Idle,
@@ -41,11 +41,11 @@ enum Stage {
 
 #[derive(Debug)]
 struct Round {
-    /// What was healthy before, and what has passed.
+    /// The previously healthy pods, plus those that passed.
     healthy: BTreeSet<Destination>,
-    /// Some answer cannot have been a mesh's.
+    /// Some response cannot have come from a mesh.
     not_mesh: bool,
-    /// A healthy pod went not ready: told of whatever comes of it.
+    /// A healthy pod became unready, so an update is published whatever the results.
     lost_some: bool,
 }
 
@@ -53,7 +53,7 @@ impl Rounds {
     pub(super) fn new(settings: Settings, now: Moment) -> Rounds {
         Rounds {
             settings,
-            asking: Asking::default(),
+            in_flight: InFlight::default(),
             service: None,
             previous: Listed::default(),
             current: Listed::default(),
@@ -64,7 +64,7 @@ impl Rounds {
             stage: Stage::Idle,
             update: None,
             began: now,
-            listened: now,
+            last_tick: now,
         }
     }
 
@@ -78,24 +78,24 @@ impl Rounds {
     }
 
     pub(super) fn end(&mut self) {
-        self.asking.clear();
+        self.in_flight.clear();
         self.stage = Stage::Idle;
         self.next = None;
         self.current = Listed::default();
     }
 
     pub(super) fn wake(&mut self, now: Moment) {
-        for probe in self.asking.expired(now) {
-            self.answered(probe, Answer::Failed, now);
+        for probe in self.in_flight.expired(now) {
+            self.on_result(probe, Answer::Failed, now);
         }
         if self.is_idle() && self.is_armed() && self.next_tick() <= now {
-            self.listened = now;
+            self.last_tick = now;
             self.check(now);
         }
     }
 
     pub(super) fn wake_at(&self) -> Option<Moment> {
-        if self.is_idle() { self.is_armed().then(|| self.next_tick()) } else { self.asking.first_deadline() }
+        if self.is_idle() { self.is_armed().then(|| self.next_tick()) } else { self.in_flight.first_deadline() }
     }
 
     /// Pods that are listed and not healthy.
@@ -103,7 +103,7 @@ impl Rounds {
         self.current.all().difference(&self.healthy).count()
     }
 
-    /// Looks at all pods, unless that is under way.
+    /// Starts a check of all pods, unless one is running.
     pub(super) fn check(&mut self, now: Moment) {
         if !self.is_idle() {
             return;
@@ -113,39 +113,39 @@ impl Rounds {
             self.healthy.clear();
             self.update = Some(Backends::default());
         } else if self.pods_addressable && self.settings.mesh != MeshMode::Enabled {
-            self.ask_pods(now);
+            self.probe_pods(now);
         } else {
             self.try_cluster_ip(now);
         }
     }
 
-    pub(super) fn answered(&mut self, probe: ProbeId, answer: Answer, now: Moment) {
-        let Some((to, _)) = self.asking.take(probe) else { return };
+    pub(super) fn on_result(&mut self, probe: ProbeId, result: Answer, now: Moment) {
+        let Some((to, _)) = self.in_flight.take(probe) else { return };
         match &mut self.stage {
             Stage::Idle => {}
             Stage::Pods(round) => {
-                round.not_mesh |= matches!(answer, Answer::Passed | Answer::Odd);
+                round.not_mesh |= matches!(result, Answer::Passed | Answer::Odd);
                 let counts = self.settings.trust_probe || self.current.ready.contains(&to);
-                if answer == Answer::Passed && counts {
+                if result == Answer::Passed && counts {
                     round.healthy.insert(to);
                 }
-                if self.asking.is_empty() {
+                if self.in_flight.is_empty() {
                     self.end_round(now);
                 }
             }
             Stage::ClusterIp => {
-                if answer == Answer::Passed {
+                if result == Answer::Passed {
                     self.pods_addressable = false;
                     self.cluster_ip_healthy = true;
                     self.healthy.clear();
-                    self.tell_cluster_ip(to);
+                    self.publish_cluster_ip(to);
                 }
                 self.end_check(now);
             }
         }
     }
 
-    fn ask_pods(&mut self, now: Moment) {
+    fn probe_pods(&mut self, now: Moment) {
         let lost: Vec<&Destination> = self.previous.ready.intersection(&self.current.not_ready).collect();
         self.healthy.retain(|pod| !lost.contains(&pod));
         let mut round = Round { healthy: self.healthy.clone(), not_mesh: false, lost_some: !lost.is_empty() };
@@ -155,11 +155,11 @@ impl Rounds {
                 round.healthy.extend(self.current.ready.iter().cloned());
             }
             for pod in all.difference(&round.healthy) {
-                self.asking.ask(pod.clone(), Subject::Pod);
+                self.in_flight.start(pod.clone(), Subject::Pod);
             }
         }
         self.stage = Stage::Pods(round);
-        if self.asking.is_empty() {
+        if self.in_flight.is_empty() {
             self.end_round(now);
         }
     }
@@ -183,18 +183,18 @@ impl Rounds {
         let never = self.settings.passthrough || self.settings.mesh == MeshMode::Disabled;
         match self.service.clone() {
             Some(address) if !never && self.cluster_ip_healthy => {
-                self.tell_cluster_ip(address);
+                self.publish_cluster_ip(address);
                 self.end_check(now);
             }
             Some(address) if !never => {
                 self.stage = Stage::ClusterIp;
-                self.asking.ask(address, Subject::ClusterIp);
+                self.in_flight.start(address, Subject::ClusterIp);
             }
             _ => self.end_check(now),
         }
     }
 
-    fn tell_cluster_ip(&mut self, address: Destination) {
+    fn publish_cluster_ip(&mut self, address: Destination) {
         self.update = Some(Backends::ClusterIp { address, ready: self.current.ready.clone() });
     }
 
@@ -209,16 +209,15 @@ impl Rounds {
         matches!(self.stage, Stage::Idle)
     }
 
-    /// The ticker is listened to.
+    /// Whether ticks start a check.
     fn is_armed(&self) -> bool {
         !self.current.is_empty() && !self.cluster_ip_healthy && self.current.all() != self.healthy
     }
 
-    /// The first tick after the last one listened to: it waits if it has
-    /// passed, and those after it are dropped.
+    /// The first tick after the last consumed one. As in Go, one missed tick is buffered and the rest are dropped.
     fn next_tick(&self) -> Moment {
         let every = self.settings.every.max(Duration::from_millis(1));
-        let ticks = self.listened.since(self.began).as_nanos() / every.as_nanos() + 1;
+        let ticks = self.last_tick.since(self.began).as_nanos() / every.as_nanos() + 1;
         self.began + every.saturating_mul(u32::try_from(ticks).unwrap_or(u32::MAX))
     }
 }

@@ -22,60 +22,60 @@ use service::Service;
 use std::time::Duration;
 use way::Way;
 
-/// The name under which the answers of several pods are reported as one.
+/// The pod name of the stat that is extrapolated from a sample.
 pub const SCRAPER: &str = "service-scraper";
 
-/// A pod that may be asked: ready, and not on its way out.
+/// A pod that may be scraped: ready and not terminating.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Candidate {
     /// When it started.
     pub since: Moment,
 }
 
-/// Whom to ask.
+/// A scrape target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ask {
-    /// The pod in this place among the candidates.
+    /// The pod at this index among the candidates.
     Pod(usize),
-    /// The service, whoever answers; on whose account is for [`Scrape::answer`].
+    /// Any pod behind the Service. The number identifies the sample slot to [`Scrape::answer`].
     Service(usize),
 }
 
-/// What somebody answered.
+/// A pod's scrape response.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Said {
-    /// Its last second.
+    /// The pod's load in the last second.
     pub stat: Stat,
-    /// Seconds since it started.
+    /// Seconds since the pod started.
     pub uptime: f64,
 }
 
-/// Why there is no answer.
+/// Why a scrape failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Missed {
-    /// As a mesh refuses who addresses a pod itself (502, 503).
+    /// A mesh rejected the direct request to the pod (502 or 503).
     Mesh,
     /// Anything else.
     Other,
 }
 
-/// Why a round came to nothing.
+/// Why a round produced no stat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ScrapeError {
-    /// All were asked, and too few answered.
+    /// All pods were scraped, and too few responded.
     PodsExhausted,
-    /// All answered as if a mesh hid them.
+    /// Every failure looked like a mesh's rejection.
     DirectNotAvailable,
-    /// The service let too few different pods answer.
+    /// Too few distinct pods responded through the Service.
     DidNotReceiveStat,
     /// The pods are not known.
     FailedGetEndpoints,
-    /// The service did not answer.
+    /// The Service did not respond.
     Other,
 }
 
 impl ScrapeError {
-    /// The word for it in logs and metrics.
+    /// The error's label in logs and metrics.
     pub const fn as_str(self) -> &'static str {
         match self {
             ScrapeError::PodsExhausted => "pods-exhausted",
@@ -87,34 +87,31 @@ impl ScrapeError {
     }
 }
 
-/// What came of a round.
+/// The result of a round.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Outcome {
-    /// What all pods carry together; `None` = there is nobody to ask.
+    /// The total load of all pods; `None` if there is no pod to scrape.
     pub stat: Result<Option<Stat>, ScrapeError>,
-    /// Fewer answered than should have: the rest is taken to carry as much as
-    /// they do on average.
+    /// The sample is incomplete, and the missing pods' load was estimated.
     pub partial: bool,
 }
 
 impl Outcome {
-    /// True when there is something for the windows; the stat of a revision
-    /// without pods is no zero.
+    /// Whether there is a stat to record. A revision without pods has none, rather than a zero.
     pub fn is_recorded(&self) -> bool {
         matches!(self.stat, Ok(Some(_)))
     }
 }
 
-/// What is known of the candidates beside their answers.
+/// What the caller knows about the candidates from outside this round.
 pub trait Known {
-    /// The pod in that place pushes its stats: it is left out of what is
-    /// counted.
+    /// Whether the pod at this index pushes its stats, which excludes it from the estimate.
     fn pushes(&self, place: usize) -> bool;
-    /// What it said last, if that is not too long ago.
+    /// The pod's last stat, if it is recent.
     fn last(&self, place: usize) -> Option<Stat>;
 }
 
-/// Nothing.
+/// A [`Known`] with no pushing pods and no earlier stats.
 #[derive(Clone, Copy, Debug)]
 pub struct Nothing;
 
@@ -145,8 +142,7 @@ enum Stage {
 }
 
 impl Scrape {
-    /// Of the pods that there are. `window`: the stable one; pods older than
-    /// it are preferred. `draw(n)` is a random number below `n`.
+    /// Starts a round. Pods older than the stable `window` are preferred. `draw(n)` is a random number below `n`.
     pub fn new(
         way: Way,
         pods: &[Candidate],
@@ -162,31 +158,30 @@ impl Scrape {
         Scrape { way, compat, stage, window, ready: pods.len() }
     }
 
-    /// Whom to ask next; `None` while nobody more should be. What is named is
-    /// on its way from then on.
+    /// Returns the next target and counts it as in flight; `None` while no more are needed.
     pub fn ask(&mut self) -> Option<Ask> {
         match &mut self.stage {
-            Stage::Pods(pods) => pods.ask().map(Ask::Pod),
-            Stage::Service(service) => service.ask().map(Ask::Service),
+            Stage::Pods(pods) => pods.next_target().map(Ask::Pod),
+            Stage::Service(service) => service.next_target().map(Ask::Service),
         }
     }
 
-    /// Takes in what came of asking.
+    /// Records a scrape's result.
     pub fn answer(&mut self, asked: Ask, answer: Result<Said, Missed>) {
         match (&mut self.stage, asked) {
             (Stage::Pods(pods), Ask::Pod(place)) => {
-                pods.answer(place, answer);
+                pods.record(place, answer);
                 if pods.is_over() && self.way.falls_back(pods.conclude(self.compat, &Nothing).stat.as_ref().err()) {
                     self.stage = Stage::Service(Service::new(self.ready, self.window));
                 }
             }
-            (Stage::Service(service), Ask::Service(account)) => service.answer(account, answer),
-            // An answer from before the fall-back.
+            (Stage::Service(service), Ask::Service(slot)) => service.record(slot, answer),
+            // A late response from before the fallback.
             (Stage::Service(_), Ask::Pod(_)) | (Stage::Pods(_), Ask::Service(_)) => {}
         }
     }
 
-    /// True once no answer can change anything.
+    /// Whether the outcome is final.
     pub fn is_over(&self) -> bool {
         match &self.stage {
             Stage::Pods(pods) => pods.is_over(),
@@ -194,14 +189,14 @@ impl Scrape {
         }
     }
 
-    /// What it came to, also before it is over. `way` learns from it.
+    /// The outcome so far. Records in `way` if only the Service was reachable.
     pub fn conclude(&self, way: &mut Way, known: &dyn Known) -> Outcome {
         match &self.stage {
             Stage::Pods(pods) => pods.conclude(self.compat, known),
             Stage::Service(service) => {
                 let outcome = service.conclude();
                 if self.way.asks_pods() && outcome.is_recorded() {
-                    way.learn_that_pods_are_hidden();
+                    way.mark_unaddressable();
                 }
                 outcome
             }
@@ -209,7 +204,7 @@ impl Scrape {
     }
 }
 
-/// Sums of what several pods said.
+/// The sum of several pods' stats.
 #[derive(Clone, Copy, Debug, Default)]
 struct Sum {
     numbers: [f64; 4],
@@ -230,7 +225,7 @@ impl Sum {
         self.of += 1;
     }
 
-    /// What `population` pods carry if all are like these.
+    /// Scales the sample's mean to `population` pods.
     fn extrapolated(self, population: usize) -> Stat {
         let [average_concurrency, average_proxied_concurrency, request_count, proxied_request_count] =
             self.numbers.map(|sum| sum / self.of as f64 * population as f64);

@@ -3,13 +3,12 @@
 use super::ScrapeError;
 use crate::compat::Compat;
 
-/// An error as Knative has it: one of its few constants, or a new value
-/// that wraps one, made for this very round.
+/// A scrape error as Knative represents it: a sentinel, or a fresh value that wraps one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Told {
-    /// Which.
+    /// The kind of error.
     pub error: ScrapeError,
-    /// Made anew.
+    /// Knative would allocate this error anew in each round.
     pub wrapped: bool,
 }
 
@@ -20,9 +19,8 @@ pub struct News {
 }
 
 impl News {
-    /// Takes in what the last round came to; true when that is told.
-    /// Knative compares by identity, so it tells of an error that wraps
-    /// another one each time.
+    /// Records a round's error, or its absence, and returns whether to report it. Knative compares errors by identity,
+    /// so strict mode reports a wrapped one every time.
     pub fn note(&mut self, now: Option<Told>, compat: Compat) -> bool {
         let known = match (self.last, now) {
             (None, None) => true,

@@ -9,64 +9,63 @@ use std::time::Duration;
 
 #[derive(Debug)]
 pub(super) struct Pods {
-    /// Places of candidates, in the order in which they are asked.
+    /// Candidate indices in scrape order.
     order: Vec<usize>,
-    asked: usize,
-    under_way: usize,
-    /// How many should answer.
+    started: usize,
+    in_flight: usize,
+    /// The sample size.
     wanted: usize,
-    said: Vec<(usize, Stat)>,
-    missed: [usize; 2],
+    stats: Vec<(usize, Stat)>,
+    failures: [usize; 2],
 }
 
 impl Pods {
     pub(super) fn new(pods: &[Candidate], window: Duration, now: Moment, draw: &mut dyn FnMut(usize) -> usize) -> Pods {
-        let is_old = |place: &usize| now.since(pods[*place].since) >= window;
+        let is_old = |pod: &usize| now.since(pods[*pod].since) >= window;
         let (mut old, mut young): (Vec<usize>, Vec<usize>) = (0..pods.len()).partition(is_old);
         let wanted = sample_size(pods.len() as f64) as usize;
-        // The old are asked first; who is asked at all is drawn.
+        // Old pods go first. Only the group that the sample does not exhaust needs shuffling.
         let drawn = if old.len() < wanted { &mut young } else { &mut old };
         shuffle(drawn, draw);
         old.append(&mut young);
-        Pods { order: old, asked: 0, under_way: 0, wanted, said: Vec::with_capacity(wanted), missed: [0; 2] }
+        Pods { order: old, started: 0, in_flight: 0, wanted, stats: Vec::with_capacity(wanted), failures: [0; 2] }
     }
 
-    pub(super) fn ask(&mut self) -> Option<usize> {
-        if self.said.len() + self.under_way >= self.wanted {
+    pub(super) fn next_target(&mut self) -> Option<usize> {
+        if self.stats.len() + self.in_flight >= self.wanted {
             return None;
         }
-        let place = *self.order.get(self.asked)?;
-        self.asked += 1;
-        self.under_way += 1;
-        Some(place)
+        let pod = *self.order.get(self.started)?;
+        self.started += 1;
+        self.in_flight += 1;
+        Some(pod)
     }
 
-    pub(super) fn answer(&mut self, place: usize, answer: Result<Said, Missed>) {
-        self.under_way = self.under_way.saturating_sub(1);
-        match answer {
-            Ok(said) => self.said.push((place, said.stat)),
-            Err(why) => self.missed[usize::from(why == Missed::Mesh)] += 1,
+    pub(super) fn record(&mut self, pod: usize, result: Result<Said, Missed>) {
+        self.in_flight = self.in_flight.saturating_sub(1);
+        match result {
+            Ok(response) => self.stats.push((pod, response.stat)),
+            Err(why) => self.failures[usize::from(why == Missed::Mesh)] += 1,
         }
     }
 
     pub(super) fn is_over(&self) -> bool {
-        self.said.len() >= self.wanted || (self.under_way == 0 && self.asked == self.order.len())
+        self.stats.len() >= self.wanted || (self.in_flight == 0 && self.started == self.order.len())
     }
 
     pub(super) fn conclude(&self, compat: Compat, known: &dyn Known) -> Outcome {
-        let pushes = |place: &usize| known.pushes(*place);
-        let population = self.order.iter().filter(|place| !pushes(place)).count();
+        let pushes = |pod: &usize| known.pushes(*pod);
+        let population = self.order.iter().filter(|pod| !pushes(pod)).count();
         if population == 0 {
             return Outcome { stat: Ok(None), partial: false };
         }
         let mut sum = Sum::default();
-        self.said.iter().filter(|(place, _)| !pushes(place)).for_each(|(_, stat)| sum.add(stat));
-        let enough = self.said.len() >= self.wanted;
-        let [other, mesh] = self.missed;
+        self.stats.iter().filter(|(pod, _)| !pushes(pod)).for_each(|(_, stat)| sum.add(stat));
+        let enough = self.stats.len() >= self.wanted;
+        let [other, mesh] = self.failures;
         let stat = match (enough, compat) {
-            _ if self.said.is_empty() && mesh > 0 && other == 0 => Err(ScrapeError::DirectNotAvailable),
-            // Those who answered have begun to push meanwhile: nothing is
-            // known of the rest.
+            _ if self.stats.is_empty() && mesh > 0 && other == 0 => Err(ScrapeError::DirectNotAvailable),
+            // Every pod that responded has started pushing, so the sample is empty.
             _ if sum.of == 0 => Err(ScrapeError::PodsExhausted),
             (true, _) => Ok(Some(sum.extrapolated(population))),
             (false, Compat::Better) => Ok(Some(self.with_silent(sum, known).extrapolated(population))),
@@ -78,15 +77,13 @@ impl Pods {
 }
 
 impl Pods {
-    /// Who was asked and has not answered is taken to carry as much as the
-    /// others, and no less than it did last: it may be silent because it has
-    /// too much to do.
+    /// Counts each pod that did not respond at the sample's mean, or at its last load if higher: it may be overloaded.
     fn with_silent(&self, mut sum: Sum, known: &dyn Known) -> Sum {
         let average = sum.extrapolated(1);
-        let silent = |place: &&usize| !known.pushes(**place) && self.said.iter().all(|(other, _)| other != *place);
-        for place in self.order[..self.asked].iter().filter(silent) {
+        let silent = |pod: &&usize| !known.pushes(**pod) && self.stats.iter().all(|(other, _)| other != *pod);
+        for pod in self.order[..self.started].iter().filter(silent) {
             let mut stat = average.clone();
-            if let Some(last) = known.last(*place) {
+            if let Some(last) = known.last(*pod) {
                 let more = last.average_concurrency - last.average_proxied_concurrency
                     > stat.average_concurrency - stat.average_proxied_concurrency;
                 stat = if more { last } else { stat };
@@ -97,8 +94,8 @@ impl Pods {
     }
 }
 
-fn shuffle(places: &mut [usize], draw: &mut dyn FnMut(usize) -> usize) {
-    for last in (1..places.len()).rev() {
-        places.swap(last, draw(last + 1).min(last));
+fn shuffle(pods: &mut [usize], draw: &mut dyn FnMut(usize) -> usize) {
+    for last in (1..pods.len()).rev() {
+        pods.swap(last, draw(last + 1).min(last));
     }
 }

@@ -7,25 +7,25 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Questions on one account.
+/// Most attempts per sample slot.
 const TRIES_MAX: u32 = 10;
 
 #[derive(Debug)]
 pub(super) struct Service {
     population: usize,
     window: Duration,
-    accounts: Vec<Account>,
+    slots: Vec<Slot>,
     seen: BTreeSet<Arc<str>>,
     old: Vec<Stat>,
-    /// Of pods younger than the window: used only where the old ones are few.
+    /// Stats of pods younger than the window, used only if old pods are too few.
     young: Vec<Stat>,
 }
 
-/// One of those that are to find a pod each.
+/// One index in the sample, retried until it reaches a new pod.
 #[derive(Clone, Copy, Debug, Default)]
-struct Account {
+struct Slot {
     tries: u32,
-    under_way: bool,
+    in_flight: bool,
     ended: Option<Result<(), ScrapeError>>,
 }
 
@@ -35,52 +35,54 @@ impl Service {
         Service {
             population: ready,
             window,
-            accounts: vec![Account::default(); wanted],
+            slots: vec![Slot::default(); wanted],
             seen: BTreeSet::new(),
             old: Vec::new(),
             young: Vec::new(),
         }
     }
 
-    pub(super) fn ask(&mut self) -> Option<usize> {
+    pub(super) fn next_target(&mut self) -> Option<usize> {
         if self.is_over() {
             return None;
         }
-        let open = |account: &Account| account.ended.is_none() && !account.under_way;
-        let place = self.accounts.iter().position(open)?;
-        self.accounts[place].under_way = true;
-        self.accounts[place].tries += 1;
-        Some(place)
+        let open = |slot: &Slot| slot.ended.is_none() && !slot.in_flight;
+        let index = self.slots.iter().position(open)?;
+        self.slots[index].in_flight = true;
+        self.slots[index].tries += 1;
+        Some(index)
     }
 
-    pub(super) fn answer(&mut self, place: usize, answer: Result<Said, Missed>) {
-        let full = self.accounts.len();
-        let Some(account) = self.accounts.get_mut(place) else { return };
-        account.under_way = false;
-        let last = account.tries >= TRIES_MAX;
-        let ended = match answer {
+    pub(super) fn record(&mut self, index: usize, result: Result<Said, Missed>) {
+        let full = self.slots.len();
+        let Some(slot) = self.slots.get_mut(index) else { return };
+        slot.in_flight = false;
+        let last = slot.tries >= TRIES_MAX;
+        let ended = match result {
             Err(_) => last.then_some(Err(ScrapeError::Other)),
-            Ok(said) if self.seen.contains(&said.stat.pod_name) => last.then_some(Err(ScrapeError::DidNotReceiveStat)),
-            Ok(said) => {
-                self.seen.insert(said.stat.pod_name.clone());
-                if said.uptime >= self.window.as_secs_f64() {
-                    self.old.push(said.stat);
+            Ok(response) if self.seen.contains(&response.stat.pod_name) => {
+                last.then_some(Err(ScrapeError::DidNotReceiveStat))
+            }
+            Ok(response) => {
+                self.seen.insert(response.stat.pod_name.clone());
+                if response.uptime >= self.window.as_secs_f64() {
+                    self.old.push(response.stat);
                     Some(Ok(()))
                 } else if self.young.len() < full {
-                    self.young.push(said.stat);
+                    self.young.push(response.stat);
                     last.then_some(Ok(()))
                 } else {
                     Some(Ok(()))
                 }
             }
         };
-        account.ended = ended;
+        slot.ended = ended;
     }
 
-    /// Who failed ends it for all, as nobody can make up for it.
+    /// One failed slot ends the round, because the sample cannot be completed.
     pub(super) fn is_over(&self) -> bool {
-        let failed = self.accounts.iter().any(|account| matches!(account.ended, Some(Err(_))));
-        failed || self.accounts.iter().all(|account| account.ended.is_some())
+        let failed = self.slots.iter().any(|slot| matches!(slot.ended, Some(Err(_))));
+        failed || self.slots.iter().all(|slot| slot.ended.is_some())
     }
 
     pub(super) fn conclude(&self) -> Outcome {
@@ -88,10 +90,10 @@ impl Service {
         if self.population == 0 {
             return nothing(Ok(None));
         }
-        if self.accounts.iter().any(|account| account.ended == Some(Err(ScrapeError::Other))) {
+        if self.slots.iter().any(|slot| slot.ended == Some(Err(ScrapeError::Other))) {
             return nothing(Err(ScrapeError::Other));
         }
-        let wanted = self.accounts.len();
+        let wanted = self.slots.len();
         if self.old.len() + self.young.len() < wanted {
             return nothing(Err(ScrapeError::DidNotReceiveStat));
         }

@@ -46,7 +46,7 @@ impl<P: Fn(usize) -> bool> Known for Of<P> {
 }
 
 #[test]
-fn no_more_are_under_way_than_are_to_answer() {
+fn scrapes_in_flight_never_exceed_the_sample_size() {
     for count in [1, 4, 100, 5000] {
         let mut round = scrape(count, Compat::Strict);
         let asked: Vec<Ask> = std::iter::from_fn(|| round.ask()).collect();
@@ -60,7 +60,7 @@ fn no_more_are_under_way_than_are_to_answer() {
 }
 
 #[test]
-fn one_that_does_not_answer_voids_the_others_in_strict_mode_only() {
+fn a_failed_pod_voids_the_round_only_in_strict_mode() {
     for (compat, expected) in [(Compat::Strict, None), (Compat::Better, Some(6.0))] {
         let mut round = scrape(3, compat);
         let asked: Vec<Ask> = std::iter::from_fn(|| round.ask()).collect();
@@ -78,7 +78,7 @@ fn one_that_does_not_answer_voids_the_others_in_strict_mode_only() {
 }
 
 #[test]
-fn who_is_silent_carries_as_much_as_the_others_and_no_less_than_it_did() {
+fn a_silent_pod_counts_as_the_mean_or_its_last_load_if_higher() {
     let mut round = scrape(3, Compat::Better);
     let asked: Vec<Ask> = std::iter::from_fn(|| round.ask()).collect();
     round.answer(asked[0], said(1.0));
@@ -92,7 +92,7 @@ fn who_is_silent_carries_as_much_as_the_others_and_no_less_than_it_did() {
 }
 
 #[test]
-fn nobody_answered_is_no_zero() {
+fn a_round_without_responses_is_an_error_not_a_zero() {
     let mut round = scrape(2, Compat::Better);
     while let Some(ask) = round.ask() {
         round.answer(ask, Err(Missed::Other));
@@ -105,7 +105,7 @@ fn nobody_answered_is_no_zero() {
 }
 
 #[test]
-fn who_pushes_is_left_out_of_the_sum_and_of_the_number() {
+fn a_pushing_pod_is_excluded_from_the_sum_and_the_population() {
     let mut round = scrape(4, Compat::Better);
     let asked: Vec<Ask> = std::iter::from_fn(|| round.ask()).collect();
     for (n, ask) in asked.iter().enumerate() {
@@ -119,7 +119,7 @@ fn who_pushes_is_left_out_of_the_sum_and_of_the_number() {
 }
 
 #[test]
-fn the_service_is_asked_once_all_pods_look_hidden_and_from_then_on() {
+fn scraping_falls_back_to_the_service_for_good_when_a_mesh_rejects_all_pods() {
     let mut way = Way::new(AUTO, false);
     let mut round = scrape(2, Compat::Better);
     let asked: Vec<Ask> = std::iter::from_fn(|| round.ask()).collect();
@@ -130,12 +130,12 @@ fn the_service_is_asked_once_all_pods_look_hidden_and_from_then_on() {
         name += 1;
         round.answer(ask, Ok(Said { stat: stat(&format!("pod-{name}"), 2.0), uptime: 100.0 }));
     }
-    // An answer that comes late from before is nobody's.
+    // A late response from before the fallback is ignored.
     round.answer(asked[0], said(1e6));
     assert_eq!(average(&round.conclude(&mut way, &Nothing)), 4.0);
     assert!(!way.pods_are_addressable() && !way.asks_pods());
     let mut passthrough = Way::new(AUTO, true);
-    passthrough.learn_that_pods_are_hidden();
+    passthrough.mark_unaddressable();
     assert!(passthrough.asks_pods());
 }
 
@@ -153,7 +153,7 @@ fn a_service_that_fails_ten_times_has_failed() {
 }
 
 #[test]
-fn an_error_is_told_once_but_one_made_anew_each_time_in_strict_mode() {
+fn an_error_is_reported_once_unless_wrapped_in_strict_mode() {
     let plain = Told { error: ScrapeError::DidNotReceiveStat, wrapped: false };
     let wrapped = Told { wrapped: true, ..plain };
     let course = [Some(wrapped), Some(wrapped), Some(plain), Some(plain), Some(wrapped), None, None];

@@ -3,7 +3,7 @@
 use super::ScrapeError;
 use crate::mesh::MeshMode;
 
-/// How the pods of one revision are reached, and what was learned of that.
+/// The scrape mode of one revision: direct, or through its Service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Way {
     mode: MeshMode,
@@ -12,8 +12,7 @@ pub struct Way {
 }
 
 impl Way {
-    /// Nothing is learned yet. `passthrough`: pods can be addressed in a mesh
-    /// too (`enable-mesh-pod-addressability`).
+    /// Assumes that pods are addressable. `passthrough` is `enable-mesh-pod-addressability`.
     pub fn new(mode: MeshMode, passthrough: bool) -> Way {
         Way { mode, passthrough, addressable: true }
     }
@@ -23,7 +22,7 @@ impl Way {
         self.addressable
     }
 
-    /// Pods are asked one by one.
+    /// Whether pods are scraped directly.
     pub fn asks_pods(&self) -> bool {
         match self.mode {
             MeshMode::Auto => self.addressable || self.passthrough,
@@ -32,13 +31,13 @@ impl Way {
         }
     }
 
-    /// After this the service is asked at once.
+    /// Whether this error makes the round fall back to the Service.
     pub(super) fn falls_back(&self, error: Option<&ScrapeError>) -> bool {
         let hidden = error == Some(&ScrapeError::DirectNotAvailable);
         hidden && self.mode == MeshMode::Auto && !self.passthrough
     }
 
-    pub(super) fn learn_that_pods_are_hidden(&mut self) {
+    pub(super) fn mark_unaddressable(&mut self) {
         self.addressable = false;
     }
 }

@@ -5,16 +5,15 @@ use crate::backends::Destination;
 use crate::moment::Moment;
 use std::collections::{BTreeMap, VecDeque};
 
-/// Questions that are out, or about to be sent.
+/// Probes that are in flight or waiting to be sent.
 #[derive(Debug, Default)]
-pub(super) struct Asking {
+pub(super) struct InFlight {
     next_id: u64,
     open: BTreeMap<ProbeId, Open>,
     to_send: VecDeque<ProbeId>,
 }
 
-/// A question, and until when it may be answered; it has no time of its own
-/// before it is sent.
+/// A probe. Its deadline is set when it is sent.
 #[derive(Debug)]
 struct Open {
     to: Destination,
@@ -22,8 +21,8 @@ struct Open {
     deadline: Option<Moment>,
 }
 
-impl Asking {
-    pub(super) fn ask(&mut self, to: Destination, subject: Subject) -> ProbeId {
+impl InFlight {
+    pub(super) fn start(&mut self, to: Destination, subject: Subject) -> ProbeId {
         let id = ProbeId(self.next_id);
         self.next_id += 1;
         self.open.insert(id, Open { to, subject, deadline: None });
@@ -31,8 +30,7 @@ impl Asking {
         id
     }
 
-    /// The next one to send, to be answered by `deadline`; one that was let go
-    /// of meanwhile is not.
+    /// Returns the next probe to send and sets its deadline. Skips cancelled probes.
     pub(super) fn next(&mut self, deadline: Moment) -> Option<Probe> {
         while let Some(id) = self.to_send.pop_front() {
             if let Some(open) = self.open.get_mut(&id) {
@@ -43,23 +41,21 @@ impl Asking {
         None
     }
 
-    /// True while one is to be sent.
     pub(super) fn has_next(&self) -> bool {
         self.to_send.iter().any(|id| self.open.contains_key(id))
     }
 
-    /// Whom the probe of that name asked, which is over now.
+    /// Removes a probe and returns its target.
     pub(super) fn take(&mut self, id: ProbeId) -> Option<(Destination, Subject)> {
         self.open.remove(&id).map(|open| (open.to, open.subject))
     }
 
-    /// Lets go of all: what is answered to them does not count.
+    /// Cancels all probes, so that their results are ignored.
     pub(super) fn clear(&mut self) {
         self.open.clear();
         self.to_send.clear();
     }
 
-    /// Those whose time is over.
     pub(super) fn expired(&self, now: Moment) -> Vec<ProbeId> {
         let late = self.open.iter().filter(|(_, open)| open.deadline.is_some_and(|deadline| deadline <= now));
         late.map(|(id, _)| *id).collect()
