@@ -7,7 +7,7 @@ use std::net::IpAddr;
 /// Port of the stat server.
 pub const PORT: u16 = 8080;
 
-/// The service to make; that there is one already is no fault.
+/// The bucket's Service. The caller ignores an AlreadyExists error.
 pub fn service(bucket: &str, namespace: &str) -> Value {
     json!({
         "apiVersion": "v1",
@@ -17,7 +17,7 @@ pub fn service(bucket: &str, namespace: &str) -> Value {
     })
 }
 
-/// Its endpoint: the pod that owns the bucket now.
+/// The Service's EndpointSlice, which points to the bucket's owner.
 pub fn endpoint_slice(bucket: &str, namespace: &str, owner: IpAddr) -> Value {
     json!({
         "apiVersion": "discovery.k8s.io/v1",
@@ -36,7 +36,7 @@ pub fn endpoint_slice(bucket: &str, namespace: &str, owner: IpAddr) -> Value {
     })
 }
 
-/// The same as Endpoints, for releases whose autoscaler has no EndpointSlices.
+/// The equivalent Endpoints, for Knative releases whose autoscaler does not use EndpointSlices.
 pub fn endpoints(bucket: &str, namespace: &str, owner: IpAddr) -> Value {
     json!({
         "apiVersion": "v1",
@@ -49,8 +49,7 @@ pub fn endpoints(bucket: &str, namespace: &str, owner: IpAddr) -> Value {
     })
 }
 
-/// Where stats for a bucket go: to its owner, and if that does not work by its
-/// service, since a mesh may not route to single pods.
+/// The URLs for a bucket's stats: the owner's IP, then the Service, because a mesh may not route to individual pods.
 pub fn addresses(bucket: &str, namespace: &str, domain: &str, owner: IpAddr) -> [String; 2] {
     let host = if owner.is_ipv4() { owner.to_string() } else { format!("[{owner}]") };
     [format!("ws://{host}:{PORT}"), format!("ws://{bucket}.{namespace}.svc.{domain}:{PORT}")]

@@ -3,26 +3,25 @@
 use policy::moment::Moment;
 use std::cmp::Reverse;
 
-/// The condition that sums an object up.
+/// The summary condition.
 pub const READY: &str = "Ready";
 
-/// Reason of `Ready` from when an object's spec has changed until somebody has
-/// looked at it.
+/// `Ready`'s reason and message between a spec change and its reconciliation.
 const NEW_GENERATION: (&str, &str) = ("NewObservedGenFailure", "unsuccessfully observed a new generation");
 
-/// Whether a condition holds.
+/// A condition's status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Truth {
-    /// It does.
+    /// The condition holds.
     True,
-    /// It does not.
+    /// The condition does not hold.
     False,
-    /// That is not known.
+    /// The status is not known yet.
     Unknown,
 }
 
 impl Truth {
-    /// The word for it.
+    /// The name in the API.
     pub const fn as_str(self) -> &'static str {
         match self {
             Truth::True => "True",
@@ -35,31 +34,30 @@ impl Truth {
 /// One condition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Condition {
-    /// Which one.
+    /// The condition's `type`.
     pub kind: String,
     /// Whether it holds.
     pub truth: Truth,
-    /// True for one that tells, and from which nothing follows.
+    /// The condition has severity `Info`, and does not affect `Ready`.
     pub info: bool,
-    /// Why, in a word.
+    /// A CamelCase reason.
     pub reason: String,
-    /// Why, in a sentence.
+    /// A human-readable explanation.
     pub message: String,
-    /// Since when it is as it is (`lastTransitionTime`).
+    /// `lastTransitionTime`.
     pub since: Moment,
 }
 
 impl Condition {
-    /// The same but for the time.
-    fn says_the_same(&self, other: &Condition) -> bool {
-        let words = |it: &Condition| (it.truth, it.info);
-        words(self) == words(other)
+    /// Compares everything but the transition time.
+    fn same_state(&self, other: &Condition) -> bool {
+        let status = |it: &Condition| (it.truth, it.info);
+        status(self) == status(other)
             && (&self.kind, &self.reason, &self.message) == (&other.kind, &other.reason, &other.message)
     }
 }
 
-/// The conditions of an object, by kind. Those in `needed` must all hold for
-/// it to be ready.
+/// An object's conditions, sorted by type. It is ready when all those in `needed` are true.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Conditions {
     needed: &'static [&'static str],
@@ -67,12 +65,12 @@ pub struct Conditions {
 }
 
 impl Conditions {
-    /// None yet, of an object that is ready when those in `needed` hold.
+    /// An empty set, for an object that is ready when those in `needed` are true.
     pub const fn new(needed: &'static [&'static str]) -> Conditions {
         Conditions { needed, list: Vec::new() }
     }
 
-    /// As they were written down before.
+    /// Rebuilds the set from a stored status.
     pub fn restore(needed: &'static [&'static str], list: impl IntoIterator<Item = Condition>) -> Conditions {
         let mut conditions = Conditions::new(needed);
         conditions.list.extend(list);
@@ -80,12 +78,12 @@ impl Conditions {
         conditions
     }
 
-    /// All there are, in the order of their kinds.
+    /// All conditions, sorted by type.
     pub fn iter(&self) -> impl Iterator<Item = &Condition> {
         self.list.iter()
     }
 
-    /// One of them.
+    /// The condition of one type.
     pub fn get(&self, kind: &str) -> Option<&Condition> {
         self.list.iter().find(|condition| condition.kind == kind)
     }
@@ -95,8 +93,7 @@ impl Conditions {
         self.get(kind).is_some_and(|condition| condition.truth == Truth::True)
     }
 
-    /// Before an object is looked at: all conditions are there, and an object
-    /// whose spec has changed is not known to be ready.
+    /// Starts a reconciliation: adds missing conditions, and resets `Ready` if the spec has changed.
     pub fn begin(&mut self, new_generation: bool, now: Moment) {
         if self.get(READY).is_none() {
             self.set(READY, Truth::Unknown, "", "", now);
@@ -113,17 +110,15 @@ impl Conditions {
         }
     }
 
-    /// After an object was looked at: what says the same as `before` has not
-    /// changed, and keeps its time; what does not has changed now.
+    /// Ends a reconciliation: conditions unchanged since `before` keep their transition time, and the others get `now`.
     pub fn settle(&mut self, before: &Conditions, now: Moment) {
         for condition in &mut self.list {
-            let same = before.get(&condition.kind).filter(|before| before.says_the_same(condition));
+            let same = before.get(&condition.kind).filter(|before| before.same_state(condition));
             condition.since = same.map_or(now, |before| before.since);
         }
     }
 
-    /// It holds. `Ready` then says what the first of the others says that does
-    /// not, if there is one.
+    /// Sets a condition to true. `Ready` copies the most relevant condition that is not true, or becomes true.
     pub fn mark_true(&mut self, kind: &str, now: Moment) {
         self.set(kind, Truth::True, "", "", now);
         match self.unhappy().cloned() {
@@ -132,7 +127,7 @@ impl Conditions {
         }
     }
 
-    /// It is not known. So is `Ready`, unless something is known not to hold.
+    /// Sets a condition to unknown, and `Ready` too unless a needed condition is false.
     pub fn mark_unknown(&mut self, kind: &str, reason: &str, message: &str, now: Moment) {
         self.set(kind, Truth::Unknown, reason, message, now);
         let is = |kind: &str, truth| self.get(kind).is_some_and(|condition| condition.truth == truth);
@@ -145,7 +140,7 @@ impl Conditions {
         }
     }
 
-    /// It does not hold, and the object is not ready.
+    /// Sets a condition to false, and `Ready` too if the condition is needed.
     pub fn mark_false(&mut self, kind: &str, reason: &str, message: &str, now: Moment) {
         self.set(kind, Truth::False, reason, message, now);
         if self.needed.contains(&kind) {
@@ -153,14 +148,14 @@ impl Conditions {
         }
     }
 
-    /// One from which nothing follows.
+    /// Sets an informational condition, without updating `Ready`.
     pub fn tell(&mut self, kind: &str, holds: bool, reason: &str, message: &str, now: Moment) {
         let truth = if holds { Truth::True } else { Truth::False };
         self.set(kind, truth, reason, message, now);
     }
 
-    /// The needed one that says most about why the object is not ready: false
-    /// before unknown, then what changed last, then the order of kinds.
+    /// The needed condition that best explains why the object is not ready: false before unknown, then the most
+    /// recently changed, then by type.
     fn unhappy(&self) -> Option<&Condition> {
         let of = |truth| {
             let needed = self.list.iter().filter(|condition| self.needed.contains(&condition.kind.as_str()));
@@ -180,7 +175,7 @@ impl Conditions {
             since: now,
         };
         match self.list.binary_search_by(|condition| condition.kind.as_str().cmp(kind)) {
-            Ok(place) if self.list[place].says_the_same(&new) => {}
+            Ok(place) if self.list[place].same_state(&new) => {}
             Ok(place) => self.list[place] = new,
             Err(place) => self.list.insert(place, new),
         }
@@ -258,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_ready_object_lacks_is_taken_to_hold() {
+    fn a_missing_condition_of_a_ready_object_starts_true() {
         let mut conditions = fresh();
         for kind in NEEDED {
             conditions.mark_true(kind, second(1));
@@ -270,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_changed_in_the_end_has_a_new_time() {
+    fn only_a_net_change_updates_the_transition_time() {
         let before = fresh();
         let mut conditions = before.clone();
         conditions.mark_unknown("Active", "Queued", "", second(5));

@@ -5,19 +5,22 @@
 //! | --- | --- |
 //! | parsing settings | [`text`], [`config`], [`annotations`] |
 //! | metadata and status | [`object`], [`conditions`] |
-//! | reconciling PodAutoscalers | [`pa`], [`hpa`], [`metric`], [`pods`] |
-//! | reconciling ServerlessServices | [`sks`] |
+//! | reconciling PodAutoscalers | [`pa`], [`metric`], [`pods`] |
+//! | ServerlessService objects | [`sks`] |
 //! | electing and publishing a bucket's owner | [`lease`], [`bucket`] |
+//! | released, but used by no program | [`hpa`], [`sks::reconcile()`] |
 
 pub mod annotations;
 pub mod bucket;
 pub mod conditions;
 pub mod config;
-pub mod hpa;
 pub mod lease;
 pub mod metric;
 pub mod object;
 pub mod pa;
 pub mod pods;
+mod released;
 pub mod sks;
 pub mod text;
+
+pub use released::hpa;

@@ -5,56 +5,56 @@ use policy::moment::Moment;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
-/// What any object says of itself.
+/// The fields of `metadata` that reconciliation uses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Meta {
-    /// Namespace.
+    /// The object's namespace.
     pub namespace: String,
-    /// Name.
+    /// The name, unique per kind and namespace.
     pub name: String,
-    /// Unique among all objects that there ever were.
+    /// The UID, which owner references carry.
     pub uid: String,
     /// Counts changes of the spec.
     pub generation: i64,
-    /// Labels.
+    /// Labels, which children inherit.
     pub labels: BTreeMap<String, String>,
-    /// Annotations.
+    /// Annotations, which children inherit.
     pub annotations: BTreeMap<String, String>,
 }
 
-/// Which object of which kind, in the same namespace.
+/// A reference to an object in the same namespace.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ObjectRef {
     /// Group and version of the kind.
     pub api_version: String,
-    /// Kind.
+    /// The kind, such as `Deployment`.
     pub kind: String,
-    /// Name.
+    /// The referenced object's name.
     pub name: String,
 }
 
 impl ObjectRef {
-    /// As it stands in a spec.
+    /// The reference as a spec field.
     pub fn json(&self) -> Value {
         json!({ "apiVersion": self.api_version, "kind": self.kind, "name": self.name })
     }
 }
 
-/// An object that is there, where one is to be.
+/// A child object that already exists.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Existing<T> {
-    /// What it says.
+    /// Its contents.
     pub is: T,
-    /// It belongs to the object that is looked at, and not to somebody else.
+    /// Whether the object being reconciled owns it.
     pub owned: bool,
 }
 
-/// A kind of objects.
+/// A resource type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Kind {
     /// Group and version.
     pub api_version: &'static str,
-    /// Name.
+    /// The `kind` field.
     pub name: &'static str,
 }
 
@@ -73,20 +73,20 @@ pub const SERVICE: Kind = Kind { api_version: "v1", name: "Service" };
 /// `Endpoints`.
 pub const ENDPOINTS: Kind = Kind { api_version: "v1", name: "Endpoints" };
 
-/// An object that is to be made: all but its body.
+/// The metadata of a child object to create.
 #[derive(Clone, Debug)]
 pub struct Child<'a> {
-    /// What it is.
+    /// The child's type.
     pub kind: Kind,
-    /// Its name.
+    /// The child's name.
     pub name: &'a str,
-    /// What its owner is.
+    /// The owner's type.
     pub owner_kind: Kind,
-    /// Its owner, whose labels and annotations it has.
+    /// The owner, whose labels and annotations the child inherits.
     pub owner: &'a Meta,
-    /// Labels besides.
+    /// Additional labels.
     pub labels: &'a [(&'a str, &'a str)],
-    /// An annotation that it does not have.
+    /// An annotation that is not inherited.
     pub without: Option<&'a str>,
 }
 
@@ -121,7 +121,7 @@ impl Child<'_> {
     }
 }
 
-/// Conditions as they stand in a status. Times are whole seconds there.
+/// The `conditions` field of a status. Times are truncated to seconds.
 pub fn conditions_json(conditions: &Conditions) -> Value {
     conditions.iter().map(condition_json).collect()
 }

@@ -3,40 +3,40 @@
 /// `status.phase` of a pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
-    /// It has no node, or its containers do not run yet.
+    /// The pod is unscheduled, or its containers have not started.
     Pending,
-    /// It runs.
+    /// The pod is running.
     Running,
-    /// It has ended, or nobody knows.
+    /// Succeeded, failed or unknown.
     Other,
 }
 
-/// What counts of a pod.
+/// The state of one pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pod {
-    /// Its phase.
+    /// `status.phase`.
     pub phase: Phase,
-    /// It is being deleted.
+    /// The pod has a deletion timestamp.
     pub deleting: bool,
-    /// Its condition `Ready` holds.
+    /// The `Ready` condition is true.
     pub ready: bool,
 }
 
-/// How many there are.
+/// Pod counts by state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Take requests.
+    /// Pods that are running and ready, and not being deleted.
     pub ready: u32,
-    /// Do not, for whatever reason.
+    /// All other pending or running pods.
     pub not_ready: u32,
-    /// Of those, have not begun to run.
+    /// The unready pods that are pending.
     pub pending: u32,
-    /// Of those, are being deleted.
+    /// The unready pods that are running and being deleted.
     pub terminating: u32,
 }
 
 impl Counts {
-    /// Of these pods.
+    /// Counts `pods`.
     pub fn of(pods: impl IntoIterator<Item = Pod>) -> Counts {
         let mut counts = Counts::default();
         for pod in pods {

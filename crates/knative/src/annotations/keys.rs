@@ -2,18 +2,17 @@
 
 use super::Annotations;
 
-/// One annotation, which may have had another spelling once.
+/// An annotation's name, with its legacy spelling if it has one.
 #[derive(Clone, Copy, Debug)]
 pub struct Key {
-    /// The spelling that counts.
+    /// The current spelling.
     pub name: &'static str,
-    /// The one that is read where the other is absent.
+    /// The legacy spelling, read if the current one is absent.
     pub old: Option<&'static str>,
 }
 
 impl Key {
-    /// Its value, with the spelling that was used. The newer one counts even
-    /// if its value makes no sense.
+    /// The spelling in use and its value. The current spelling wins even if its value is invalid.
     pub fn find<'a>(&self, annotations: &'a Annotations) -> Option<(&'static str, &'a str)> {
         let find = |name: &'static str| annotations.get(name).map(|value| (name, value.as_str()));
         find(self.name).or_else(|| find(self.old?))
@@ -27,7 +26,7 @@ macro_rules! keys {
             old: keys!(@old $($old)?),
         };)*
 
-        /// All of them, but for [`PROGRESS_DEADLINE`].
+        /// All keys except [`PROGRESS_DEADLINE`].
         pub const ALL: &[Key] = &[$($constant),*];
     };
     (@old) => { None };
@@ -35,35 +34,35 @@ macro_rules! keys {
 }
 
 keys! {
-    /// Whose reconciler it belongs to.
+    /// The autoscaler class.
     CLASS = "class";
-    /// What load is measured in.
+    /// The metric to scale on.
     METRIC = "metric";
-    /// How seconds of a window are weighed.
+    /// How a window's seconds are weighted.
     ALGORITHM = "metric-aggregation-algorithm", "metricAggregationAlgorithm";
     /// Lower bound, in pods.
     MIN_SCALE = "min-scale", "minScale";
     /// Upper bound, in pods.
     MAX_SCALE = "max-scale", "maxScale";
-    /// Pods to reach once.
+    /// The pods that a new revision must reach once.
     INITIAL_SCALE = "initial-scale", "initialScale";
-    /// Pods to start when any is wanted.
+    /// The minimum pod count when waking from zero.
     ACTIVATION_SCALE = "activation-scale";
     /// Load that one pod can carry.
     TARGET = "target";
-    /// How much of it to aim for, in percent.
+    /// The percentage of the target to aim for.
     TARGET_UTILIZATION = "target-utilization-percentage", "targetUtilizationPercentage";
     /// Spare load before the activator leaves the path.
     TARGET_BURST_CAPACITY = "target-burst-capacity", "targetBurstCapacity";
     /// Length of the stable window.
     WINDOW = "window";
-    /// Length of the panic window, in percent of it.
+    /// The panic window, as a percentage of the stable window.
     PANIC_WINDOW = "panic-window-percentage", "panicWindowPercentage";
-    /// Load from which on there is panic, in percent of what ready pods carry.
+    /// The load that triggers panic mode, as a percentage of the ready pods' target.
     PANIC_THRESHOLD = "panic-threshold-percentage", "panicThresholdPercentage";
     /// Shortest life of the last pod after the load has ended.
     RETENTION = "scale-to-zero-pod-retention-period", "scaleToZeroPodRetentionPeriod";
-    /// How long a lower load must last before pods go.
+    /// How long a lower load must last before pods are removed.
     SCALE_DOWN_DELAY = "scale-down-delay", "scaleDownDelay";
 }
 
@@ -82,13 +81,13 @@ mod tests {
             assert!(text.contains(&format!("`{name}`")), "{name} is not in docs/autoscaling.md");
         }
         assert!(text.contains(&format!("`{}`", PROGRESS_DEADLINE.name)));
-        // Which have no older spelling is told there.
+        // The page lists the keys that have no legacy spelling.
         let without: Vec<&str> = ALL.iter().filter(|key| key.old.is_none()).map(|key| &key.name[24..]).collect();
         assert_eq!(without, ["class", "metric", "activation-scale", "target", "window"]);
     }
 
     #[test]
-    fn the_newer_spelling_counts_whatever_its_value() {
+    fn the_current_spelling_wins_whatever_its_value() {
         let both = [("autoscaling.knative.dev/min-scale", "x"), ("autoscaling.knative.dev/minScale", "2")];
         let mut annotations: Annotations = both.iter().map(|(k, v)| (k.to_string(), v.to_string())).collect();
         assert_eq!(MIN_SCALE.find(&annotations), Some((MIN_SCALE.name, "x")));

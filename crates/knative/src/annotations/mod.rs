@@ -14,17 +14,17 @@ use std::collections::BTreeMap;
 /// Annotations of an object.
 pub type Annotations = BTreeMap<String, String>;
 
-/// Whose reconciler a revision belongs to.
+/// Autoscaler classes.
 pub mod class {
-    /// Scaled by us.
+    /// Knative Pod Autoscaler: scaled by us.
     pub const KPA: &str = "kpa.autoscaling.knative.dev";
     /// Scaled by Kubernetes.
     pub const HPA: &str = "hpa.autoscaling.knative.dev";
-    /// How the names of both end, and of no other class.
+    /// The suffix reserved for Knative's own classes.
     pub(super) const OURS: &str = ".knative.dev";
 }
 
-/// What load is measured in.
+/// Metric names.
 pub mod metric {
     /// Requests in progress.
     pub const CONCURRENCY: &str = "concurrency";
@@ -36,12 +36,12 @@ pub mod metric {
     pub const MEMORY: &str = "memory";
 }
 
-/// How seconds of a window are weighed (`metric-aggregation-algorithm`).
+/// Values of `metric-aggregation-algorithm`.
 pub mod algorithm {
-    /// All the same; also what anything unknown means.
+    /// Equal weights. Unknown values also mean this.
     pub const LINEAR: &str = "linear";
-    /// The newer the more.
+    /// Newer seconds weigh more.
     pub const WEIGHTED: &str = "weighted-exponential";
-    /// The same, as it was spelled once.
+    /// The legacy spelling of [`WEIGHTED`].
     pub const WEIGHTED_OLD: &str = "weightedExponential";
 }

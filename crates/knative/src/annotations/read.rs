@@ -22,13 +22,13 @@ impl<'a> Reader<'a> {
         text::int32(self.text(key)?).ok()
     }
 
-    /// In strict mode also infinite, or no number.
+    /// Only strict mode accepts infinity and NaN.
     pub(super) fn number(self, key: Key) -> Option<f64> {
         let value = text::float(self.text(key)?).ok()?;
         (value.is_finite() || self.compat == Compat::Strict).then_some(value)
     }
 
-    /// Less than nothing is nothing: no such span is admitted.
+    /// A negative duration, which admission rejects, becomes zero.
     pub(super) fn span(self, key: Key) -> Option<Duration> {
         let nanos = text::duration(self.text(key)?).ok()?;
         Some(Duration::from_nanos(u64::try_from(nanos).unwrap_or(0)))

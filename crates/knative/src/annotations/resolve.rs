@@ -10,17 +10,17 @@ use std::time::Duration;
 /// Whether a route leads to a revision (`spec.reachability`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Reachability {
-    /// It is not known yet; as good as reachable.
+    /// Not known yet, and treated as reachable.
     #[default]
     Unknown,
-    /// One does.
+    /// A route references the revision.
     Reachable,
-    /// None does.
+    /// No route references the revision.
     Unreachable,
 }
 
 impl Reachability {
-    /// From the field's text.
+    /// Parses the field. Other values mean `Unknown`.
     pub fn parse(text: &str) -> Reachability {
         match text {
             "Reachable" => Reachability::Reachable,
@@ -30,43 +30,41 @@ impl Reachability {
     }
 }
 
-/// What a revision says of its scaling.
+/// A revision's requested scaling settings.
 #[derive(Clone, Copy, Debug)]
 pub struct Wish<'a> {
-    /// Its annotations.
+    /// The revision's annotations.
     pub annotations: &'a Annotations,
-    /// Requests at one pod at a time; 0 = no limit.
+    /// The concurrency limit per pod; 0 is unlimited.
     pub container_concurrency: u32,
-    /// Whether a route leads to it.
+    /// Whether a route references the revision.
     pub reachability: Reachability,
 }
 
-/// What follows from it.
+/// A revision's effective scaling settings.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Resolved {
-    /// Whose it is; where it does not say, ours.
+    /// The autoscaler class; KPA by default.
     pub class: String,
-    /// What load is measured in, by name. All but `rps` is taken for
-    /// concurrency by our windows.
+    /// The metric's name. Our windows treat everything but `rps` as concurrency.
     pub metric: String,
-    /// How seconds are weighed, by name; empty where it is not said.
+    /// The aggregation algorithm's name; empty if unset.
     pub algorithm: String,
     /// Input of the decision.
     pub scale: ScaleSpec,
     /// The windows over which load is averaged.
     pub windows: WindowSpec,
-    /// Bounds, and the way to zero.
+    /// Scale bounds and scale-to-zero settings.
     pub bounds: Bounds,
 }
 
 impl Wish<'_> {
-    /// Whose it is; where it does not say, ours.
+    /// The autoscaler class; KPA by default.
     pub fn class(&self) -> &str {
         self.annotations.get(keys::CLASS.name).map_or(class::KPA, String::as_str)
     }
 
-    /// What load is measured in; where it does not say, what is usual for its
-    /// class.
+    /// The metric's name, or the class's default metric.
     pub fn metric(&self) -> &str {
         let usual = match self.class() {
             class::KPA => metric::CONCURRENCY,
@@ -77,8 +75,7 @@ impl Wish<'_> {
     }
 }
 
-/// What the decisions take for a revision that says `wish`, where it does not
-/// say otherwise by `config` and the deployments' `progress_deadline`.
+/// Resolves a revision's settings, with defaults from `config` and `config-deployment`'s `progress_deadline`.
 pub fn resolve(wish: &Wish<'_>, config: &AutoscalerConfig, progress_deadline: Duration, compat: Compat) -> Resolved {
     let read = Reader { annotations: wish.annotations, compat };
     let algorithm = match read.text(keys::ALGORITHM) {
@@ -115,7 +112,7 @@ fn scale(wish: &Wish<'_>, config: &AutoscalerConfig, read: Reader<'_>) -> ScaleS
     }
 }
 
-/// What a pod should carry, and what it can carry.
+/// The per-pod target and capacity.
 fn target(wish: &Wish<'_>, config: &AutoscalerConfig, read: Reader<'_>) -> (f64, f64) {
     let limit = wish.container_concurrency;
     let (usual, mut utilization) = match wish.metric() {
@@ -132,11 +129,11 @@ fn target(wish: &Wish<'_>, config: &AutoscalerConfig, read: Reader<'_>) -> (f64,
         utilization = percentage / 100.0;
     }
     let target = total * utilization;
-    // No number stays none.
+    // Not `f64::max`, which would discard a NaN.
     (if target < TARGET_LOWEST { TARGET_LOWEST } else { target }, total)
 }
 
-/// The lesser one; no number if one of them is none.
+/// Like [`f64::min`], but propagates NaN.
 fn least(a: f64, b: f64) -> f64 {
     if a.is_nan() || a < b { a } else { b }
 }
@@ -185,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_read_is_as_if_it_were_not_there() {
+    fn an_invalid_annotation_is_ignored() {
         let keys = [
             keys::TARGET,
             keys::TARGET_UTILIZATION,
@@ -210,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_number_counts_only_in_strict_mode() {
+    fn non_finite_numbers_apply_only_in_strict_mode() {
         for key in [keys::TARGET, keys::TARGET_UTILIZATION, keys::TARGET_BURST_CAPACITY, keys::PANIC_THRESHOLD] {
             for value in ["nan", "inf"] {
                 assert_eq!(resolved(&[(key, value)], Compat::Better), resolved(&[], Compat::Better));
@@ -222,14 +219,14 @@ mod tests {
     }
 
     #[test]
-    fn the_deadline_of_a_start_can_be_its_own() {
+    fn an_annotation_overrides_the_progress_deadline() {
         assert_eq!(resolved(&[], Compat::Strict).bounds.progress_deadline, DEADLINE);
         let own = resolved(&[(keys::PROGRESS_DEADLINE, "1m")], Compat::Strict);
         assert_eq!(own.bounds.progress_deadline.as_secs(), 60);
     }
 
     #[test]
-    fn the_weights_are_known_by_two_spellings() {
+    fn the_weighted_algorithm_has_two_spellings() {
         for (spelling, name, weighted) in [
             ("weightedExponential", "weighted-exponential", true),
             ("weighted-exponential", "weighted-exponential", true),

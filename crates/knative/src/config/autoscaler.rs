@@ -9,27 +9,25 @@ use policy::revision::ScaleSpec;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-/// Lowest load that a pod may be said to carry.
+/// The lowest valid per-pod target.
 pub const TARGET_LOWEST: f64 = 0.01;
 
 /// Shortest stable window.
 pub const WINDOW_SHORTEST: Duration = Duration::from_secs(6);
 
-/// Longest stable window; also the longest retention and scale-down delay that
-/// a revision may ask for.
+/// Longest stable window, and the longest retention and scale-down delay in an annotation.
 pub const WINDOW_LONGEST: Duration = Duration::from_secs(3600);
 
 /// Length of the panic window, in percent of the stable one.
 pub const PANIC_WINDOW_PERCENTAGE: RangeInclusive<f64> = 1.0..=100.0;
 
-/// Utilisation to aim for where load is not measured as concurrency; no key
-/// changes it.
+/// The fixed target utilization of metrics other than concurrency.
 pub const NOT_CONCURRENCY_UTILIZATION: f64 = 0.7;
 
-/// The settings, checked.
+/// The validated contents of `config-autoscaler`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct AutoscalerConfig {
-    /// `pod-autoscaler-class`: whose a revision is that does not say.
+    /// `pod-autoscaler-class`: the class of a revision without a class annotation.
     pub pod_autoscaler_class: String,
     /// `enable-scale-to-zero`.
     pub enable_scale_to_zero: bool,
@@ -49,20 +47,19 @@ pub struct AutoscalerConfig {
     pub max_scale_down_rate: f64,
     /// `container-concurrency-target-percentage`, as a fraction.
     pub container_concurrency_target_fraction: f64,
-    /// `container-concurrency-target-default`: what a pod without a limit
-    /// carries, in requests at a time.
+    /// `container-concurrency-target-default`: the concurrency target of a pod without a limit.
     pub container_concurrency_target_default: f64,
-    /// `requests-per-second-target-default`: what a pod carries.
+    /// `requests-per-second-target-default`: the rate target per pod.
     pub requests_per_second_target_default: f64,
-    /// `target-burst-capacity`, in requests at a time; -1 = without bound.
+    /// `target-burst-capacity`, in concurrent requests; -1 is unlimited.
     pub target_burst_capacity: f64,
-    /// `activator-capacity`: what one activator carries, in requests at a time.
+    /// `activator-capacity`: concurrent requests per activator.
     pub activator_capacity: f64,
     /// `stable-window`.
     pub stable_window: Duration,
     /// `panic-window-percentage`, of the stable window.
     pub panic_window_percentage: f64,
-    /// `panic-threshold-percentage`, of what the ready pods carry.
+    /// `panic-threshold-percentage`, of the ready pods' target.
     pub panic_threshold_percentage: f64,
     /// `scale-to-zero-grace-period`.
     pub scale_to_zero_grace_period: Duration,
@@ -100,7 +97,7 @@ impl Default for AutoscalerConfig {
     }
 }
 
-/// Spans as they were read, in nanoseconds: they may be negative still.
+/// Parsed durations in nanoseconds, before validation, so possibly negative.
 pub(super) struct Spans {
     pub(super) stable_window: i64,
     pub(super) scale_down_delay: i64,
@@ -109,11 +106,11 @@ pub(super) struct Spans {
 }
 
 impl AutoscalerConfig {
-    /// From the map's text.
+    /// Parses and validates the ConfigMap's data.
     ///
     /// # Errors
-    /// The first value that does not read, by kind of value (text, boolean,
-    /// fraction, whole number, span); else the first that is not allowed.
+    /// The first parse error, in Knative's order (strings, booleans, floats, integers, durations), or else the first
+    /// validation error.
     pub fn parse(data: &Data, compat: Compat) -> Result<AutoscalerConfig, ConfigFault> {
         let base = AutoscalerConfig::default();
         let nanos = |span: Duration| i64::try_from(span.as_nanos()).unwrap_or(i64::MAX);
@@ -161,7 +158,7 @@ impl AutoscalerConfig {
             max_scale_limit,
             max_scale_up_rate,
             max_scale_down_rate,
-            // So `1` is all of it, and `1.01` very little.
+            // As in Knative, `1` means 100 % and `1.01` means 1.01 %.
             container_concurrency_target_fraction: if percentage > 1.0 { percentage / 100.0 } else { percentage },
             container_concurrency_target_default,
             requests_per_second_target_default,
@@ -208,14 +205,14 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_read_is_told_before_what_is_not_allowed() {
+    fn parse_errors_precede_validation_errors() {
         let fault = parse(&[("min-scale", "-1"), ("stable-window", "60")], Compat::Better).unwrap_err();
         let text = "failed to parse data: failed to parse \"stable-window\": time: missing unit in duration \"60\"";
         assert_eq!(fault, ConfigFault::Parse(text.to_owned()));
     }
 
     #[test]
-    fn what_is_not_finite_is_refused_unless_strict() {
+    fn non_finite_numbers_are_refused_unless_strict() {
         for (key, value) in [
             ("max-scale-up-rate", "nan"),
             ("max-scale-down-rate", "inf"),

@@ -9,20 +9,20 @@ use std::time::Duration;
 
 const SECOND: i64 = 1_000_000_000;
 
-/// The first fault, in Knative's order and words. Comparisons are such
-/// that no number passes, as it does there; the default mode refuses it first.
+/// Returns the first error, in Knative's order and wording. As in Knative, NaN passes the comparisons; the default mode
+/// rejects it first.
 pub(super) fn check(config: &AutoscalerConfig, spans: &Spans, compat: Compat) -> Result<(), String> {
     if compat == Compat::Better {
         finite(config)?;
     }
-    way_to_zero(spans)?;
+    scale_down(spans)?;
     targets(config)?;
     rates(config)?;
     windows(config, spans)?;
     scales(config)
 }
 
-/// A number that is none poisons whatever is computed with it.
+/// Rejects infinity and NaN, which would corrupt every calculation.
 fn finite(config: &AutoscalerConfig) -> Result<(), String> {
     let numbers = [
         ("max-scale-up-rate", config.max_scale_up_rate),
@@ -45,7 +45,7 @@ fn refuse_if(refused: bool, why: impl FnOnce() -> String) -> Result<(), String> 
     if refused { Err(why()) } else { Ok(()) }
 }
 
-fn way_to_zero(spans: &Spans) -> Result<(), String> {
+fn scale_down(spans: &Spans) -> Result<(), String> {
     let Spans { grace, retention, scale_down_delay: delay, .. } = *spans;
     refuse_if(grace <= 0, || format!("scale-to-zero-grace-period must be positive, was: {}", show_duration(grace)))?;
     refuse_if(retention < 0, || {

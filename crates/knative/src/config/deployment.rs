@@ -11,7 +11,7 @@ const DEFAULT: i64 = 600 * SECOND;
 /// The key `progress-deadline` (600 s).
 ///
 /// # Errors
-/// When it does not read, is not positive, or has parts of seconds.
+/// If it is malformed, not positive, or not a whole number of seconds.
 pub fn progress_deadline(data: &Data) -> Result<Duration, ConfigFault> {
     let nanos = read_either(data, ["progressDeadline", "progress-deadline"], DEFAULT, span)?;
     let shown = show_duration(nanos);
@@ -35,7 +35,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newer_spelling_counts_and_the_older_one_must_read_too() {
+    fn the_current_spelling_wins_and_the_legacy_one_must_parse_too() {
         assert_eq!(parse(&[]), Ok(Duration::from_secs(600)));
         assert_eq!(parse(&[("progressDeadline", "1m")]), Ok(Duration::from_secs(60)));
         assert_eq!(parse(&[("progressDeadline", "1m"), ("progress-deadline", "2m")]), Ok(Duration::from_secs(120)));

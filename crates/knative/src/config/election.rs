@@ -5,27 +5,27 @@ use super::{ConfigFault, Data};
 use crate::text::int32;
 use std::time::Duration;
 
-/// Most buckets that there may be.
+/// The largest valid `buckets`.
 const BUCKETS_MOST: i32 = 10;
 
-/// The settings, checked.
+/// The validated contents of `config-leader-election`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ElectionConfig {
-    /// `buckets`: into how many parts the work is divided (1 to 10).
+    /// `buckets`: the number of shards (1 to 10).
     pub buckets: u32,
-    /// `lease-duration`: how long a lease stands that is not renewed (60 s).
+    /// `lease-duration`: how long a lease lasts without renewal (60 s).
     pub lease_duration: Duration,
     /// `renew-deadline`: how long its holder tries to renew it (40 s).
     pub renew_deadline: Duration,
-    /// `retry-period`: time between two tries (10 s).
+    /// `retry-period`: the interval between attempts (10 s).
     pub retry_period: Duration,
 }
 
 impl ElectionConfig {
-    /// From the map's text.
+    /// Parses and validates the ConfigMap's data.
     ///
     /// # Errors
-    /// The first value that does not read, else the first that is not allowed.
+    /// The first parse error, or else the first validation error.
     pub fn parse(data: &Data) -> Result<ElectionConfig, ConfigFault> {
         const SECOND: i64 = 1_000_000_000;
         let time = |spellings, default: i64| read_either(data, spellings, default * SECOND, span);

@@ -17,8 +17,7 @@ pub(super) fn read<T>(
     })
 }
 
-/// The value of a key that had another spelling once. Both must read, and the
-/// newer one counts.
+/// Reads a key that has a legacy spelling. Both must parse, and the current one wins.
 pub(super) fn read_either<T: Copy>(
     data: &Data,
     [old, new]: [&str; 2],
@@ -29,12 +28,11 @@ pub(super) fn read_either<T: Copy>(
     read(data, new, older, parse)
 }
 
-/// A text, without the blanks around it.
 pub(super) fn trimmed(text: &str) -> Result<String, Misread> {
     Ok(text.trim().to_owned())
 }
 
-/// A span in nanoseconds; its bounds are checked afterwards.
+/// A duration in nanoseconds. Its range is checked later.
 pub(super) fn span(text: &str) -> Result<i64, Misread> {
     text::duration(text)
 }

@@ -20,20 +20,20 @@ pub use network::MeshConfig;
 
 use std::collections::BTreeMap;
 
-/// What a config map holds.
+/// A ConfigMap's `data`.
 pub type Data = BTreeMap<String, String>;
 
 /// Why a config map is refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ConfigFault {
-    /// A value does not read.
+    /// A value is malformed.
     Parse(String),
-    /// A value reads, but is not allowed.
+    /// A value is out of range.
     Validate(String),
 }
 
 impl ConfigFault {
-    /// The sentence.
+    /// The error message.
     pub fn as_str(&self) -> &str {
         match self {
             ConfigFault::Parse(text) | ConfigFault::Validate(text) => text,

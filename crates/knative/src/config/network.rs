@@ -6,20 +6,20 @@ use super::map::read;
 use crate::text::boolean;
 use policy::mesh::MeshMode;
 
-/// How pods can be asked.
+/// The mesh settings that determine how pods are scraped.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MeshConfig {
-    /// `mesh-compatibility-mode`, in any case.
+    /// `mesh-compatibility-mode`, case-insensitive.
     pub mode: MeshMode,
     /// `enable-mesh-pod-addressability`: the mesh routes to single pods.
     pub pod_addressability: bool,
 }
 
 impl MeshConfig {
-    /// From the map's text. A mode that is not known is `auto`.
+    /// Parses the ConfigMap's data. An unknown mode means `auto`.
     ///
     /// # Errors
-    /// When `enable-mesh-pod-addressability` does not read.
+    /// If `enable-mesh-pod-addressability` is not a boolean.
     pub fn parse(data: &Data) -> Result<MeshConfig, ConfigFault> {
         let mode = data.get("mesh-compatibility-mode").map_or(MeshMode::Auto, |mode| MeshMode::from_setting(mode));
         let pod_addressability = read(data, "enable-mesh-pod-addressability", false, boolean)?;

@@ -28,9 +28,8 @@ pub(super) fn activity(conditions: &Conditions, now: Moment) -> Activity {
     Activity::restore(state, active.since, initialized)
 }
 
-/// Says what follows from what is wanted and what is there. A revision that
-/// cannot be reached yet has not been started.
-pub(super) fn tell(conditions: &mut Conditions, seen: &Standing, reached: bool, now: Moment, compat: Compat) {
+/// Updates `Active` and `ScaleTargetInitialized`. A revision without a Service (`reached`) is not initialized.
+pub(super) fn mark_active(conditions: &mut Conditions, seen: &Standing, reached: bool, now: Moment, compat: Compat) {
     let mut activity = activity(conditions, now);
     let ready = i64::from(seen.ready) >= i64::from(activity.enough(seen));
     let stays = seen.want < 0 && ready && activity.enough(seen) > 0 && matches!(activity.active(), Active::No(_));
@@ -38,7 +37,7 @@ pub(super) fn tell(conditions: &mut Conditions, seen: &Standing, reached: bool, 
     if activity.initialized() && reached {
         conditions.mark_true(SCALE_TARGET_INITIALIZED, now);
     }
-    // An idle revision with enough pods of which nothing is known is left alone.
+    // An idle revision with enough pods and no decision keeps its condition.
     if stays {
         return;
     }
@@ -51,8 +50,8 @@ pub(super) fn tell(conditions: &mut Conditions, seen: &Standing, reached: bool, 
     }
 }
 
-/// Says whether its service is ready, and else why not.
-pub(super) fn tell_of_service(conditions: &mut Conditions, sks: &ServerlessService, now: Moment) {
+/// Sets `SKSReady` from the ServerlessService's status.
+pub(super) fn mark_service(conditions: &mut Conditions, sks: &ServerlessService, now: Moment) {
     if sks.is_ready() {
         conditions.mark_true(SKS_READY, now);
     } else {
@@ -60,13 +59,13 @@ pub(super) fn tell_of_service(conditions: &mut Conditions, sks: &ServerlessServi
     }
 }
 
-/// Says that it has no service yet.
-pub(super) fn tell_of_no_service(conditions: &mut Conditions, now: Moment) {
+/// Sets `SKSReady` to unknown, because there is no private Service yet.
+pub(super) fn mark_no_service(conditions: &mut Conditions, now: Moment) {
     conditions.mark_unknown(SKS_READY, "NotReady", "No Private Service Name", now);
 }
 
-/// Says that what belongs to it belongs to somebody else.
-pub(crate) fn tell_of_owner(conditions: &mut Conditions, kind: &str, name: &str, now: Moment) {
+/// Sets `Active` to false, because a child has another owner.
+pub(crate) fn mark_not_owned(conditions: &mut Conditions, kind: &str, name: &str, now: Moment) {
     let message = format!("There is an existing {kind} {name:?} that we do not own.");
     conditions.mark_false(ACTIVE, "NotOwned", &message, now);
 }

@@ -6,7 +6,7 @@ mod reconcile;
 mod tests;
 mod write;
 
-pub(super) use activity::tell_of_owner;
+pub(super) use activity::mark_not_owned;
 pub use reconcile::{Fault, Outcome, Seen, reconcile};
 pub use write::Write;
 
@@ -18,43 +18,43 @@ use policy::active::Activity;
 use policy::moment::Moment;
 use serde_json::{Map, Value};
 
-/// Conditions that must hold.
+/// The conditions that `Ready` depends on.
 pub const NEEDED: &[&str] = &[ACTIVE, SCALE_TARGET_INITIALIZED, SKS_READY];
 
-/// It serves requests.
+/// The condition that the revision is serving requests.
 pub const ACTIVE: &str = "Active";
 
-/// It was started once.
+/// The condition that the initial scale has been reached.
 pub const SCALE_TARGET_INITIALIZED: &str = "ScaleTargetInitialized";
 
-/// Its service is ready.
+/// The condition that the ServerlessService is ready.
 pub const SKS_READY: &str = "SKSReady";
 
-/// What is asked for.
+/// The spec of a PodAutoscaler.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PaSpec {
-    /// Requests at one pod at a time; 0 = no limit.
+    /// The concurrency limit per pod; 0 is unlimited.
     pub container_concurrency: u32,
     /// Whether a route leads to the revision.
     pub reachability: Reachability,
-    /// What requests speak.
+    /// `protocolType`.
     pub protocol: Protocol,
-    /// What is scaled.
+    /// `scaleTargetRef`.
     pub target: ObjectRef,
 }
 
-/// How far it has come.
+/// The status of a PodAutoscaler.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PaStatus {
-    /// Pods wanted; -1 = unknown, `None` before the first look.
+    /// Desired pods; -1 if unknown, and `None` before the first reconciliation.
     pub desired_scale: Option<i32>,
-    /// Ready pods; `None` before the first look.
+    /// Ready pods; `None` before the first reconciliation.
     pub actual_scale: Option<u32>,
-    /// The service by which the revision is reached; empty while there is none.
+    /// The public Service; empty until it exists.
     pub service_name: String,
-    /// The service whose endpoints are its pods; empty while there is none.
+    /// The private Service, which selects the pods; empty until it exists.
     pub metrics_service_name: String,
-    /// The generation of the spec that it is about.
+    /// The generation of the spec that this status describes.
     pub observed_generation: i64,
     /// See [`NEEDED`].
     pub conditions: Conditions,
@@ -79,7 +79,7 @@ impl PaStatus {
         activity::activity(&self.conditions, now)
     }
 
-    /// As it stands in the object.
+    /// The object's `status` field.
     pub fn json(&self) -> Value {
         let mut json = Map::new();
         let mut put = |key: &str, value: Option<Value>| {
@@ -98,19 +98,19 @@ impl PaStatus {
     }
 }
 
-/// An object of this kind.
+/// A PodAutoscaler object.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PodAutoscaler {
     /// Name, labels, annotations and generation.
     pub meta: Meta,
-    /// What is asked for.
+    /// The desired state.
     pub spec: PaSpec,
-    /// How far it has come.
+    /// The observed state.
     pub status: PaStatus,
 }
 
 impl PodAutoscaler {
-    /// What it says of its scaling.
+    /// The revision's requested scaling settings.
     pub fn wish(&self) -> Wish<'_> {
         Wish {
             annotations: &self.meta.annotations,

@@ -16,48 +16,48 @@ use policy::zero::{self, Probe, Target, Verdict, ZeroInput};
 use std::fmt;
 use std::time::Duration;
 
-/// Activators of a revision about whose pods nothing is known.
+/// The activator count before the revision's pods are known.
 const ACTIVATORS_AT_FIRST: u32 = 2;
 
-/// Labels without which nobody knows what is scaled.
+/// Labels that identify the revision. Both are required.
 const LABELS: [&str; 2] = ["serving.knative.dev/configuration", "serving.knative.dev/revision"];
 
-/// All that is known.
+/// The inputs of [`reconcile`].
 #[derive(Clone, Copy, Debug)]
 pub struct Seen<'a> {
-    /// The object.
+    /// The PodAutoscaler to reconcile.
     pub pa: &'a PodAutoscaler,
     /// `config-autoscaler`.
     pub config: &'a AutoscalerConfig,
     /// `progress-deadline` of `config-deployment`.
     pub progress_deadline: Duration,
-    /// The service of the revision.
+    /// Its ServerlessService.
     pub sks: Option<&'a Existing<ServerlessService>>,
-    /// What is collected of it.
+    /// Its Metric.
     pub metric: Option<&'a Existing<MetricSpec>>,
-    /// The last decision; `None` where nobody decides on it yet.
+    /// The last decision; `None` until the autoscaler tracks the revision.
     pub decision: Option<Status>,
     /// Its pods.
     pub pods: Counts,
-    /// How many pods its target asks for now.
+    /// The scale target's current replica count.
     pub target: Target,
-    /// A probe through its service is answered by an activator.
+    /// A probe through the public Service reached an activator.
     pub activator_answers: bool,
 }
 
-/// Why there is no more to do for now.
+/// An error that ends a reconciliation early.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// It lacks this label.
+    /// A required label is missing.
     NoLabel(&'static str),
-    /// An object of that kind and name belongs to somebody else.
+    /// A child has another owner.
     NotOwned {
-        /// Kind of the object.
+        /// The child's kind.
         kind: &'static str,
-        /// Its name.
+        /// The child's name.
         name: String,
     },
-    /// There is nothing of that name to scale.
+    /// The named scale target does not exist.
     NoTarget(String),
 }
 
@@ -66,28 +66,27 @@ impl fmt::Display for Fault {
         match self {
             Fault::NoLabel(label) => write!(f, "label {label:?} not found or empty"),
             Fault::NotOwned { kind, name } => write!(f, "PA: {name} does not own {kind}: {name}"),
-            Fault::NoTarget(name) => write!(f, "nothing of the name {name:?} to scale"),
+            Fault::NoTarget(name) => write!(f, "scale target {name:?} not found"),
         }
     }
 }
 
-/// What comes of it.
+/// The result of [`reconcile`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
     /// The next status.
     pub status: PaStatus,
-    /// What is to be written, in order; the status last, where it changed.
+    /// The writes, in order. The status comes last, if it changed.
     pub writes: Vec<Write>,
-    /// Look again after that long, if nothing else happens before.
+    /// Reconcile again after this delay at the latest.
     pub recheck_after: Option<Duration>,
-    /// Whether the answer of an activator counted. Where it was missing, one
-    /// should be asked for, and the object looked at again after that.
+    /// Whether the activator probe was used. If it failed, the caller probes and reconciles again.
     pub probe: Probe,
-    /// Why it ended early.
+    /// The error that ended the pass early.
     pub fault: Option<Fault>,
 }
 
-/// Looks at one object once.
+/// Reconciles one PodAutoscaler.
 pub fn reconcile(seen: &Seen<'_>, now: Moment, compat: Compat) -> Outcome {
     let before = &seen.pa.status;
     let generation = seen.pa.meta.generation;
@@ -133,20 +132,20 @@ impl Step<'_> {
         };
         self.service(path, zero::num_activators(ready, &self.resolved.scale))?;
         self.outcome.status.service_name = sks.status.service_name.clone();
-        activity::tell_of_service(&mut self.outcome.status.conditions, sks, self.now);
-        self.told(verdict.want, ready);
+        activity::mark_service(&mut self.outcome.status.conditions, sks, self.now);
+        self.record_scale(verdict.want, ready);
         Ok(())
     }
 
-    /// Nothing is decided before the pods can be found.
+    /// Handles a revision without a private Service, whose pods cannot be found yet.
     fn without_service(&mut self) -> Result<(), Fault> {
         self.service(Path::Activator, ACTIVATORS_AT_FIRST)?;
-        activity::tell_of_no_service(&mut self.outcome.status.conditions, self.now);
-        self.told(-1, 0);
+        activity::mark_no_service(&mut self.outcome.status.conditions, self.now);
+        self.record_scale(-1, 0);
         Ok(())
     }
 
-    /// The last decision, or what counts before the first.
+    /// The last decision, or the initial one.
     fn decision(&self) -> Result<Status, Fault> {
         if let Some(decision) = self.seen.decision {
             return Ok(decision);
@@ -171,8 +170,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// How many pods there should be; and the order for them, where the target
-    /// asks for another number.
+    /// Computes the pod count, and adds a scale write if the target's count differs.
     fn scale(&mut self, sks: &ServerlessService, decision: Status) -> Result<Verdict, Fault> {
         let through_activators = sks.status.through_activators_since().map(|since| self.now.since(since));
         let input = ZeroInput {
@@ -182,7 +180,7 @@ impl Step<'_> {
             bounds: &self.resolved.bounds,
             spec: &self.resolved.scale,
             path_through_activator_for: through_activators,
-            // Where there is no name to ask by, nobody answers.
+            // Without a Service name there is nothing to probe.
             probe_ok: self.seen.activator_answers && !self.outcome.status.service_name.is_empty(),
         };
         let activity = activity::activity(&self.outcome.status.conditions, self.now);
@@ -207,7 +205,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    fn told(&mut self, want: i32, ready: u32) {
+    fn record_scale(&mut self, want: i32, ready: u32) {
         let status = &mut self.outcome.status;
         status.actual_scale = Some(ready);
         status.desired_scale = Some(zero::shown_scale(status.desired_scale, want));
@@ -218,12 +216,12 @@ impl Step<'_> {
             initial_scale: self.resolved.scale.initial_scale,
         };
         let reached = !status.service_name.is_empty();
-        activity::tell(&mut status.conditions, &standing, reached, self.now, self.compat);
+        activity::mark_active(&mut status.conditions, &standing, reached, self.now, self.compat);
     }
 
     fn not_owned(&mut self, kind: &'static str) -> Fault {
         let name = &self.seen.pa.meta.name;
-        activity::tell_of_owner(&mut self.outcome.status.conditions, kind, name, self.now);
+        activity::mark_not_owned(&mut self.outcome.status.conditions, kind, name, self.now);
         Fault::NotOwned { kind, name: name.clone() }
     }
 }

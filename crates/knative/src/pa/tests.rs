@@ -41,8 +41,8 @@ fn service(path: Path, num_activators: u32) -> Existing<ServerlessService> {
     Existing { is: ServerlessService { meta: pa().meta, spec, status }, owned: true }
 }
 
-/// What a test gives; the rest is as it mostly is.
-struct World {
+/// The reconciler's inputs, with typical defaults.
+struct Fixture {
     pa: PodAutoscaler,
     sks: Option<Existing<ServerlessService>>,
     metric: Option<Existing<MetricSpec>>,
@@ -53,9 +53,9 @@ struct World {
     compat: Compat,
 }
 
-impl World {
-    fn new() -> World {
-        World {
+impl Fixture {
+    fn new() -> Fixture {
+        Fixture {
             pa: pa(),
             sks: Some(service(Path::Activator, 4)),
             metric: None,
@@ -67,7 +67,7 @@ impl World {
         }
     }
 
-    fn look(&self, now: i64) -> Outcome {
+    fn run(&self, now: i64) -> Outcome {
         let seen = Seen {
             pa: &self.pa,
             config: &AutoscalerConfig::default(),
@@ -82,9 +82,9 @@ impl World {
         reconcile(&seen, second(now), self.compat)
     }
 
-    /// Looks, and keeps what is written.
-    fn turn(&mut self, now: i64) -> Outcome {
-        let outcome = self.look(now);
+    /// Reconciles and applies the writes.
+    fn apply(&mut self, now: i64) -> Outcome {
+        let outcome = self.run(now);
         self.pa.status = outcome.status.clone();
         for write in &outcome.writes {
             match write {
@@ -104,127 +104,127 @@ fn condition<'a>(outcome: &'a Outcome, kind: &str) -> &'a Condition {
     outcome.status.conditions.get(kind).unwrap()
 }
 
-fn words<'a>(outcome: &'a Outcome, kind: &str) -> (Truth, &'a str) {
+fn state<'a>(outcome: &'a Outcome, kind: &str) -> (Truth, &'a str) {
     let condition = condition(outcome, kind);
     (condition.truth, &condition.reason)
 }
 
 #[test]
-fn what_is_as_it_should_be_needs_no_write() {
-    let mut world = World::new();
-    let first = world.turn(10);
+fn a_converged_object_needs_no_write() {
+    let mut fixture = Fixture::new();
+    let first = fixture.apply(10);
     assert!(matches!(&first.writes[..], [Write::CreateMetric(_), Write::Status(_)]), "{:?}", first.writes);
-    let again = world.turn(20);
+    let again = fixture.apply(20);
     assert_eq!((again.writes, again.fault), (vec![], None));
 }
 
 #[test]
-fn without_a_decision_that_of_the_beginning_counts_and_labels_are_needed() {
-    let mut world = World { decision: None, ..World::new() };
-    let outcome = world.look(10);
+fn without_a_decision_the_initial_one_applies_and_labels_are_required() {
+    let mut fixture = Fixture { decision: None, ..Fixture::new() };
+    let outcome = fixture.run(10);
     assert_eq!((outcome.fault, outcome.status.desired_scale), (None, Some(-1)));
-    world.pa.meta.labels.remove("serving.knative.dev/revision");
-    let outcome = world.look(10);
+    fixture.pa.meta.labels.remove("serving.knative.dev/revision");
+    let outcome = fixture.run(10);
     assert_eq!(outcome.fault, Some(Fault::NoLabel("serving.knative.dev/revision")));
     assert!(matches!(&outcome.writes[..], [Write::Status(_)]), "{:?}", outcome.writes);
-    // Once somebody decides on it, nobody asks for labels.
-    world.decision = Some(Status { desired: 1, excess_burst_capacity: 0 });
-    assert_eq!(world.look(10).fault, None);
+    // Labels are not checked once there is a decision.
+    fixture.decision = Some(Status { desired: 1, excess_burst_capacity: 0 });
+    assert_eq!(fixture.run(10).fault, None);
 }
 
 #[test]
-fn what_belongs_to_somebody_else_is_a_fault() {
-    let mut world = World::new();
-    world.sks.as_mut().unwrap().owned = false;
-    let outcome = world.look(10);
+fn a_child_with_another_owner_is_an_error() {
+    let mut fixture = Fixture::new();
+    fixture.sks.as_mut().unwrap().owned = false;
+    let outcome = fixture.run(10);
     assert_eq!(outcome.fault, Some(Fault::NotOwned { kind: "ServerlessService", name: "rev".into() }));
-    assert_eq!(words(&outcome, ACTIVE), (Truth::False, "NotOwned"));
-    assert_eq!(words(&outcome, READY), (Truth::False, "NotOwned"));
+    assert_eq!(state(&outcome, ACTIVE), (Truth::False, "NotOwned"));
+    assert_eq!(state(&outcome, READY), (Truth::False, "NotOwned"));
 
-    let mut world = World::new();
+    let mut fixture = Fixture::new();
     let windows = MetricSpec { stable_window: Duration::ZERO, panic_window: Duration::ZERO, scrape_target: "".into() };
-    world.metric = Some(Existing { is: windows, owned: false });
-    let outcome = world.look(10);
+    fixture.metric = Some(Existing { is: windows, owned: false });
+    let outcome = fixture.run(10);
     assert_eq!(outcome.fault, Some(Fault::NotOwned { kind: "Metric", name: "rev".into() }));
     assert!(matches!(&outcome.writes[..], [Write::Status(_)]), "{:?}", outcome.writes);
 
     // Also where it has no private service yet.
-    let mut world = World::new();
-    let sks = world.sks.as_mut().unwrap();
+    let mut fixture = Fixture::new();
+    let sks = fixture.sks.as_mut().unwrap();
     (sks.owned, sks.is.status) = (false, SksStatus::default());
-    assert!(matches!(world.look(10).fault, Some(Fault::NotOwned { .. })));
+    assert!(matches!(fixture.run(10).fault, Some(Fault::NotOwned { .. })));
 }
 
 #[test]
-fn a_missing_target_is_a_fault_and_the_service_stays() {
-    let mut world = World { target: Target::Missing, ..World::new() };
-    world.sks = Some(service(Path::Direct, 9));
-    let outcome = world.look(10);
+fn a_missing_target_is_an_error_and_the_service_stays() {
+    let mut fixture = Fixture { target: Target::Missing, ..Fixture::new() };
+    fixture.sks = Some(service(Path::Direct, 9));
+    let outcome = fixture.run(10);
     assert!(matches!(outcome.fault, Some(Fault::NoTarget(_))));
     assert!(matches!(&outcome.writes[..], [Write::CreateMetric(_), Write::Status(_)]), "{:?}", outcome.writes);
-    // Nobody has looked at the new generation to the end.
-    assert_eq!(words(&outcome, READY), (Truth::Unknown, "NewObservedGenFailure"));
+    // The new generation was not reconciled completely.
+    assert_eq!(state(&outcome, READY), (Truth::Unknown, "NewObservedGenFailure"));
     assert_eq!(outcome.status.observed_generation, 1);
 }
 
 #[test]
 fn a_service_whose_spec_has_changed_is_not_ready() {
-    let mut world = World::new();
-    world.sks.as_mut().unwrap().is.meta.generation = 2;
-    let outcome = world.look(10);
-    assert_eq!(words(&outcome, SKS_READY), (Truth::Unknown, "NotReady"));
-    assert_eq!(words(&outcome, ACTIVE), (Truth::True, ""));
-    assert_eq!(words(&outcome, READY), (Truth::Unknown, "NotReady"));
+    let mut fixture = Fixture::new();
+    fixture.sks.as_mut().unwrap().is.meta.generation = 2;
+    let outcome = fixture.run(10);
+    assert_eq!(state(&outcome, SKS_READY), (Truth::Unknown, "NotReady"));
+    assert_eq!(state(&outcome, ACTIVE), (Truth::True, ""));
+    assert_eq!(state(&outcome, READY), (Truth::Unknown, "NotReady"));
 }
 
 #[test]
-fn a_new_generation_of_an_idle_one_is_looked_at_in_one_go() {
-    let mut world = World::new();
-    world.turn(10);
-    world.decision = Some(Status { desired: 0, excess_burst_capacity: -1 });
-    let idle = world.turn(70);
-    assert_eq!((words(&idle, ACTIVE), idle.recheck_after), ((Truth::False, "NoTraffic"), Some(Duration::from_secs(3))));
-    world.pa.meta.generation = 2;
-    let outcome = world.look(80);
-    assert_eq!(words(&outcome, READY), (Truth::False, "NoTraffic"));
+fn a_new_generation_of_an_idle_revision_is_reconciled_in_one_pass() {
+    let mut fixture = Fixture::new();
+    fixture.apply(10);
+    fixture.decision = Some(Status { desired: 0, excess_burst_capacity: -1 });
+    let idle = fixture.apply(70);
+    assert_eq!((state(&idle, ACTIVE), idle.recheck_after), ((Truth::False, "NoTraffic"), Some(Duration::from_secs(3))));
+    fixture.pa.meta.generation = 2;
+    let outcome = fixture.run(80);
+    assert_eq!(state(&outcome, READY), (Truth::False, "NoTraffic"));
     assert_eq!((condition(&outcome, READY).since, outcome.status.observed_generation), (second(70), 2));
 }
 
 #[test]
-fn nobody_answers_where_there_is_no_name_to_ask_by() {
-    let mut world = World::new();
-    world.turn(10);
-    world.decision = Some(Status { desired: 0, excess_burst_capacity: -1 });
-    world.turn(70);
-    assert_eq!(world.look(110).probe, Probe::Passed);
-    world.pa.status.service_name.clear();
-    let outcome = world.look(110);
+fn the_probe_fails_without_a_service_name() {
+    let mut fixture = Fixture::new();
+    fixture.apply(10);
+    fixture.decision = Some(Status { desired: 0, excess_burst_capacity: -1 });
+    fixture.apply(70);
+    assert_eq!(fixture.run(110).probe, Probe::Passed);
+    fixture.pa.status.service_name.clear();
+    let outcome = fixture.run(110);
     assert_eq!((outcome.probe, outcome.recheck_after), (Probe::Failed, None));
 }
 
 #[test]
-fn a_start_that_failed_is_told_until_the_next_one_unless_strict() {
+fn a_failed_start_is_reported_until_the_next_one_unless_strict() {
     for (compat, reason) in [(Compat::Strict, "NoTraffic"), (Compat::Better, "TimedOut")] {
-        let mut world = World { ready: 0, compat, ..World::new() };
-        world.turn(0);
-        world.decision = Some(Status { desired: 0, excess_burst_capacity: -1 });
-        let failed = world.turn(631);
-        assert_eq!(words(&failed, ACTIVE), (Truth::False, "TimedOut"));
+        let mut fixture = Fixture { ready: 0, compat, ..Fixture::new() };
+        fixture.apply(0);
+        fixture.decision = Some(Status { desired: 0, excess_burst_capacity: -1 });
+        let failed = fixture.apply(631);
+        assert_eq!(state(&failed, ACTIVE), (Truth::False, "TimedOut"));
         assert_eq!(condition(&failed, ACTIVE).message, "The target could not be activated.");
-        assert_eq!(words(&world.turn(632), ACTIVE), (Truth::False, reason));
-        world.decision = Some(Status { desired: 1, excess_burst_capacity: -1 });
-        assert_eq!(words(&world.turn(640), ACTIVE), (Truth::Unknown, "Queued"));
+        assert_eq!(state(&fixture.apply(632), ACTIVE), (Truth::False, reason));
+        fixture.decision = Some(Status { desired: 1, excess_burst_capacity: -1 });
+        assert_eq!(state(&fixture.apply(640), ACTIVE), (Truth::Unknown, "Queued"));
     }
 }
 
 #[test]
 fn a_restart_moves_no_path_unless_strict() {
     for (compat, moves) in [(Compat::Strict, true), (Compat::Better, false)] {
-        let mut world = World { sks: Some(service(Path::Direct, 4)), compat, ..World::new() };
-        world.decision = Some(Status { desired: 1, excess_burst_capacity: 5 });
-        world.turn(10);
-        world.decision = None;
-        let outcome = world.turn(20);
+        let mut fixture = Fixture { sks: Some(service(Path::Direct, 4)), compat, ..Fixture::new() };
+        fixture.decision = Some(Status { desired: 1, excess_burst_capacity: 5 });
+        fixture.apply(10);
+        fixture.decision = None;
+        let outcome = fixture.apply(20);
         let moved =
             outcome.writes.iter().any(|write| matches!(write, Write::UpdateSks(spec) if spec.path == Path::Activator));
         assert_eq!(moved, moves);
@@ -232,18 +232,18 @@ fn a_restart_moves_no_path_unless_strict() {
 }
 
 #[test]
-fn an_idle_one_with_enough_pods_of_which_nothing_is_known_is_left_alone() {
-    let mut world = World::new();
-    world.turn(10);
-    let conditions = world.pa.status.conditions.iter().cloned().map(|mut condition| {
+fn an_idle_revision_with_enough_pods_and_no_decision_is_left_alone() {
+    let mut fixture = Fixture::new();
+    fixture.apply(10);
+    let conditions = fixture.pa.status.conditions.iter().cloned().map(|mut condition| {
         if condition.kind == ACTIVE {
             (condition.truth, condition.reason) = (Truth::False, "Elsewhere".into());
         }
         condition
     });
-    world.pa.status.conditions = Conditions::restore(NEEDED, conditions);
-    world.decision = None;
-    assert_eq!(words(&world.look(20), ACTIVE), (Truth::False, "Elsewhere"));
+    fixture.pa.status.conditions = Conditions::restore(NEEDED, conditions);
+    fixture.decision = None;
+    assert_eq!(state(&fixture.run(20), ACTIVE), (Truth::False, "Elsewhere"));
 }
 
 #[test]

@@ -5,33 +5,32 @@ use crate::metric::MetricSpec;
 use crate::sks::SksSpec;
 use serde_json::{Value, json};
 
-/// One thing to write. Objects have the name of the PodAutoscaler.
+/// One API write. Children are named after the PodAutoscaler.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Write {
-    /// A ServerlessService is to be made.
+    /// Create the ServerlessService.
     CreateSks(SksSpec),
-    /// It is to become this.
+    /// Update the ServerlessService's spec.
     UpdateSks(SksSpec),
-    /// A Metric is to be made.
+    /// Create the Metric.
     CreateMetric(MetricSpec),
-    /// It is to become this.
+    /// Update the Metric's spec.
     UpdateMetric(MetricSpec),
-    /// So many pods: for the subresource `scale` of the target.
+    /// Set the replicas in the target's `scale` subresource.
     Scale(u32),
-    /// The status, for the subresource `status`.
+    /// Update the `status` subresource.
     Status(PaStatus),
 }
 
 impl Write {
-    /// What is to be sent: an object to make, a merge patch, or for the scale
-    /// a JSON patch.
+    /// The request body: a new object, a merge patch, or for the scale a JSON patch.
     pub fn body(&self, pa: &PodAutoscaler) -> Value {
         match self {
             Write::CreateSks(spec) => spec.object(&pa.meta),
             Write::UpdateSks(spec) => json!({ "spec": spec.json() }),
             Write::CreateMetric(spec) => spec.object(&pa.meta),
             Write::UpdateMetric(spec) => json!({ "spec": spec.json() }),
-            // `add` also replaces, and needs no value that was there.
+            // Unlike `replace`, `add` works whether or not the field exists.
             Write::Scale(pods) => json!([{ "op": "add", "path": "/spec/replicas", "value": pods }]),
             Write::Status(status) => json!({ "status": status.json() }),
         }

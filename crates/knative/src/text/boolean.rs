@@ -2,7 +2,7 @@
 
 use super::Misread;
 
-/// Reads one of the twelve spellings, and nothing else.
+/// Parses one of Go's twelve spellings.
 ///
 /// # Errors
 /// [`Misread::Syntax`].

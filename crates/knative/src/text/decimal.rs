@@ -2,7 +2,7 @@
 
 use super::Misread;
 
-/// Reads a number of 32 bits.
+/// Parses a 32-bit integer.
 ///
 /// # Errors
 /// [`Misread::Range`] for one that does not fit, else [`Misread::Syntax`].
@@ -10,7 +10,7 @@ pub fn int32(text: &str) -> Result<i32, Misread> {
     i32::try_from(whole(text, "ParseInt")?).map_err(|_| Misread::range("ParseInt", text))
 }
 
-/// Reads a number of 64 bits.
+/// Parses a 64-bit integer.
 ///
 /// # Errors
 /// [`Misread::Range`] for one that does not fit, else [`Misread::Syntax`].
@@ -39,7 +39,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_told_apart() {
+    fn overflow_is_a_range_error() {
         let range = "strconv.ParseInt: parsing \"2147483648\": value out of range";
         assert_eq!(int32("2147483648"), Err(Misread::Range(range.into())));
         assert_eq!(int64("2147483648"), Ok(2_147_483_648));

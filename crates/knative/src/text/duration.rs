@@ -15,7 +15,7 @@ const UNITS: [(&str, u64); 8] = [
     ("h", 3_600_000_000_000),
 ];
 
-/// Reads a span, such as `1m30s`, `1.5h`, `-1s` or a bare `0`, in nanoseconds.
+/// Parses a duration such as `1m30s`, `1.5h`, `-1s` or a bare `0` into nanoseconds.
 ///
 /// # Errors
 /// [`Misread::Syntax`], also for one beyond 292 years.
@@ -24,37 +24,37 @@ pub fn duration(text: &str) -> Result<i64, Misread> {
     if unsigned == "0" {
         return Ok(0);
     }
-    let nanos = nanos(unsigned).map_err(|fault| fault.misread(text))?;
+    let nanos = nanos(unsigned).map_err(|error| error.misread(text))?;
     let negative = text.starts_with('-');
     match (negative, i64::try_from(nanos)) {
         (true, Ok(nanos)) => Ok(-nanos),
         (false, Ok(nanos)) => Ok(nanos),
         (true, Err(_)) if nanos == i64::MIN.unsigned_abs() => Ok(i64::MIN),
-        _ => Err(Fault::Invalid.misread(text)),
+        _ => Err(ParseError::Invalid.misread(text)),
     }
 }
 
-enum Fault<'a> {
+enum ParseError<'a> {
     Invalid,
     NoUnit,
     Unit(&'a str),
 }
 
-impl Fault<'_> {
+impl ParseError<'_> {
     fn misread(&self, text: &str) -> Misread {
         let text = quoted(text);
         Misread::Syntax(match self {
-            Fault::Invalid => format!("time: invalid duration {text}"),
-            Fault::NoUnit => format!("time: missing unit in duration {text}"),
-            Fault::Unit(unit) => format!("time: unknown unit {} in duration {text}", quoted(unit)),
+            ParseError::Invalid => format!("time: invalid duration {text}"),
+            ParseError::NoUnit => format!("time: missing unit in duration {text}"),
+            ParseError::Unit(unit) => format!("time: unknown unit {} in duration {text}", quoted(unit)),
         })
     }
 }
 
-fn nanos(text: &str) -> Result<u64, Fault<'_>> {
+fn nanos(text: &str) -> Result<u64, ParseError<'_>> {
     const FARTHEST: u64 = i64::MIN.unsigned_abs();
     if text.is_empty() {
-        return Err(Fault::Invalid);
+        return Err(ParseError::Invalid);
     }
     let (mut rest, mut sum) = (text, 0_u64);
     while !rest.is_empty() {
@@ -64,23 +64,23 @@ fn nanos(text: &str) -> Result<u64, Fault<'_>> {
             None => ("", after),
         };
         if whole.is_empty() && fraction.is_empty() {
-            return Err(Fault::Invalid);
+            return Err(ParseError::Invalid);
         }
         let end = after.find(|c: char| c == '.' || c.is_ascii_digit()).unwrap_or(after.len());
         let (name, after) = after.split_at(end);
         if name.is_empty() {
-            return Err(Fault::NoUnit);
+            return Err(ParseError::NoUnit);
         }
-        let (_, unit) = UNITS.iter().find(|(unit, _)| *unit == name).ok_or(Fault::Unit(name))?;
-        let whole: u64 = if whole.is_empty() { 0 } else { whole.parse().map_err(|_| Fault::Invalid)? };
+        let (_, unit) = UNITS.iter().find(|(unit, _)| *unit == name).ok_or(ParseError::Unit(name))?;
+        let whole: u64 = if whole.is_empty() { 0 } else { whole.parse().map_err(|_| ParseError::Invalid)? };
         let part = whole.checked_mul(*unit).and_then(|part| part.checked_add(of_fraction(fraction, *unit)));
-        sum = part.and_then(|part| sum.checked_add(part)).filter(|&sum| sum <= FARTHEST).ok_or(Fault::Invalid)?;
+        sum = part.and_then(|part| sum.checked_add(part)).filter(|&sum| sum <= FARTHEST).ok_or(ParseError::Invalid)?;
         rest = after;
     }
     Ok(sum)
 }
 
-/// Digits at the beginning, and what follows.
+/// Splits off the leading digits.
 fn digits(text: &str) -> (&str, &str) {
     text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()))
 }
@@ -98,7 +98,7 @@ mod tests {
 
     const SECOND: i64 = 1_000_000_000;
 
-    fn fault(text: &str) -> String {
+    fn error(text: &str) -> String {
         duration(text).unwrap_err().as_str().to_owned()
     }
 
@@ -112,14 +112,14 @@ mod tests {
     }
 
     #[test]
-    fn each_fault_has_its_sentence() {
-        assert_eq!(fault("60"), "time: missing unit in duration \"60\"");
-        assert_eq!(fault("5x"), "time: unknown unit \"x\" in duration \"5x\"");
-        assert_eq!(fault("-5 s"), "time: unknown unit \" s\" in duration \"-5 s\"");
+    fn each_error_has_the_message_of_go() {
+        assert_eq!(error("60"), "time: missing unit in duration \"60\"");
+        assert_eq!(error("5x"), "time: unknown unit \"x\" in duration \"5x\"");
+        assert_eq!(error("-5 s"), "time: unknown unit \" s\" in duration \"-5 s\"");
         for text in ["", "-", "abc", ".s", "1s.", "9223372037s", "99999999999999999999s", "1s-1s"] {
             assert!(duration(text).is_err(), "{text:?}: {:?}", duration(text));
         }
-        assert_eq!(fault("abc"), "time: invalid duration \"abc\"");
+        assert_eq!(error("abc"), "time: invalid duration \"abc\"");
         assert_eq!(duration("-9223372036854775808ns"), Ok(i64::MIN));
     }
 }

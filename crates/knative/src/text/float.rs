@@ -4,12 +4,11 @@ use super::Misread;
 
 const PARSER: &str = "ParseFloat";
 
-/// Reads a number: decimal, or hexadecimal with a binary exponent, with
-/// underscores between digits; also infinity and no number, in any case.
+/// Parses a decimal float, or a hexadecimal one with a binary exponent. Underscores may separate digits. Infinity and
+/// NaN are accepted in any case.
 ///
 /// # Errors
-/// [`Misread::Range`] for one beyond all finite numbers, else
-/// [`Misread::Syntax`].
+/// [`Misread::Range`] on overflow, otherwise [`Misread::Syntax`].
 pub fn float(text: &str) -> Result<f64, Misread> {
     if let Some(value) = named(text) {
         return Ok(value);
@@ -25,7 +24,7 @@ pub fn float(text: &str) -> Result<f64, Misread> {
     }
 }
 
-/// What is no number, and what is beyond all.
+/// Parses NaN and infinity.
 fn named(text: &str) -> Option<f64> {
     let lower = text.to_ascii_lowercase();
     match lower.as_str() {
@@ -36,8 +35,7 @@ fn named(text: &str) -> Option<f64> {
     }
 }
 
-/// Without its underscores, in lower case; `None` where one of them does not
-/// stand between two digits (the prefix of a hexadecimal number counts as one).
+/// Removes underscores and lowercases. `None` if an underscore is not between two digits (`0x` counts as one).
 fn plain(text: &str) -> Option<String> {
     let lower = text.to_ascii_lowercase();
     let unsigned = lower.strip_prefix(['+', '-']).unwrap_or(&lower);
@@ -54,7 +52,7 @@ fn plain(text: &str) -> Option<String> {
 }
 
 fn decimal(text: &str) -> Option<f64> {
-    // Names are read before; the rest has the grammar of our own parser.
+    // With infinity and NaN excluded, Rust's grammar matches Go's.
     let numeric = text.bytes().all(|byte| byte.is_ascii_digit() || b"+-.e".contains(&byte));
     numeric.then(|| text.parse().ok()).flatten()
 }
@@ -65,7 +63,7 @@ fn hexadecimal_digits(text: &str) -> Option<(bool, &str)> {
     Some((text.starts_with('-'), digits))
 }
 
-/// A hexadecimal number; its exponent, to the base of 2, must be there.
+/// Parses a hexadecimal float. The binary exponent is mandatory.
 fn hexadecimal(text: &str) -> Option<f64> {
     let (mantissa, exponent) = text.split_once('p')?;
     let unsigned = exponent.strip_prefix(['+', '-']).unwrap_or(exponent);
@@ -79,7 +77,7 @@ fn hexadecimal(text: &str) -> Option<f64> {
     if whole.len() + fraction.len() == 0 {
         return None;
     }
-    // 64 bits, the last of which also stands for all that were dropped.
+    // Keeps 64 bits. The lowest is a sticky bit for the dropped digits, so that rounding is correct.
     let (mut bits, mut scale) = (0_u64, -4 * i64::try_from(fraction.len()).ok()?);
     for digit in whole.chars().chain(fraction.chars()) {
         let digit = u64::from(digit.to_digit(16)?);
@@ -98,7 +96,7 @@ fn scaled(bits: u64, exponent: i64) -> f64 {
     if bits == 0 {
         return 0.0;
     }
-    // In steps, since the power alone may be out of reach where the product is not.
+    // Multiplies in steps, because the power alone may overflow when the product does not.
     const STEP: i64 = 1000;
     let mut value = bits as f64;
     let mut left = exponent.clamp(-4 * STEP, 4 * STEP);
@@ -126,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_number_has_names() {
+    fn nan_and_infinity_are_parsed_by_name() {
         assert!(float("NaN").is_ok_and(f64::is_nan));
         assert_eq!(
             ["inf", "+Inf", "-INFINITY"].map(float),

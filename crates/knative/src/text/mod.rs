@@ -14,17 +14,17 @@ pub use duration::duration;
 pub use float::float;
 pub use show::{show_duration, show_float};
 
-/// Why a text is no value, in Knative's words.
+/// A parse error, with Go's message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Misread {
-    /// It does not have the form of one.
+    /// The text is malformed.
     Syntax(String),
-    /// It has, but the value does not fit.
+    /// The value does not fit its type.
     Range(String),
 }
 
 impl Misread {
-    /// The sentence.
+    /// The error message.
     pub fn as_str(&self) -> &str {
         match self {
             Misread::Syntax(text) | Misread::Range(text) => text,

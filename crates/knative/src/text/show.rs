@@ -2,8 +2,7 @@
 
 const SECOND: u64 = 1_000_000_000;
 
-/// The shortest text that reads as the same number, with an exponent for
-/// those below 0.0001 and from a million on.
+/// Formats like Go's `%v`: the shortest exact text, with an exponent below 0.0001 and from a million.
 pub fn show_float(value: f64) -> String {
     if value.is_nan() {
         return "NaN".to_owned();
@@ -20,7 +19,7 @@ pub fn show_float(value: f64) -> String {
     format!("{mantissa}e{}{:02}", if exponent < 0 { '-' } else { '+' }, exponent.unsigned_abs())
 }
 
-/// A span given in nanoseconds: `1h0m0s`, `1m30s`, `1.5s`, `500ms`, `-1ns`.
+/// Formats nanoseconds: `1h0m0s`, `1m30s`, `1.5s`, `500ms`, `-1ns`.
 pub fn show_duration(nanos: i64) -> String {
     let sign = if nanos < 0 { "-" } else { "" };
     let span = nanos.unsigned_abs();

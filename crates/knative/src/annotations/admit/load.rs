@@ -41,8 +41,7 @@ fn share(annotations: &Annotations, key: Key, bounds: &RangeInclusive<f64>, comp
     }
 }
 
-/// The key as spelled, the text, and the number; `None` also where it is
-/// refused.
+/// The key as spelled, its text and its value; `None` if absent or invalid.
 fn number<'a>(
     annotations: &'a Annotations,
     key: Key,

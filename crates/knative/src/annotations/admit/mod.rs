@@ -14,7 +14,7 @@ use crate::config::AutoscalerConfig;
 use policy::compat::Compat;
 use refusal::Refusals;
 
-/// What is wrong with annotations; nothing if they are admitted.
+/// Validates annotations, and returns every error.
 pub fn admit(annotations: &Annotations, config: &AutoscalerConfig, compat: Compat) -> Vec<Refusal> {
     let mut refusals = Refusals::default();
     class(annotations, &mut refusals);
@@ -27,7 +27,7 @@ pub fn admit(annotations: &Annotations, config: &AutoscalerConfig, compat: Compa
     refusals.merged()
 }
 
-/// Names in Knative's own domain are its own.
+/// Rejects unknown classes in Knative's domain.
 fn class(annotations: &Annotations, refusals: &mut Refusals) {
     let Some((key, value)) = keys::CLASS.find(annotations) else { return };
     if value.ends_with(class::OURS) && ![class::KPA, class::HPA].contains(&value) {
@@ -48,7 +48,7 @@ fn measure(annotations: &Annotations, config: &AutoscalerConfig, refusals: &mut 
     }
 }
 
-/// Only where the class is said to be ours.
+/// Checks the aggregation algorithm, but only if the KPA class is explicit.
 fn weights(annotations: &Annotations, refusals: &mut Refusals) {
     let ours = keys::CLASS.find(annotations).is_some_and(|(_, class)| class == class::KPA);
     let Some((key, value)) = keys::ALGORITHM.find(annotations).filter(|_| ours) else { return };
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn faults_with_the_same_words_are_one_with_all_keys() {
+    fn errors_with_the_same_message_are_merged() {
         let both = strict(&[
             (keys::WINDOW, "60.5s"),
             (keys::SCALE_DOWN_DELAY, "1.5s"),
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_finite_is_refused_unless_strict() {
+    fn non_finite_numbers_are_refused_unless_strict() {
         let floats = [
             keys::TARGET,
             keys::TARGET_UTILIZATION,
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_does_not_read_is_not_taken_for_unlimited() {
+    fn an_invalid_max_scale_is_not_treated_as_unlimited() {
         let config = AutoscalerConfig { max_scale: 5, max_scale_limit: 10, ..AutoscalerConfig::default() };
         let got = refused(&[(keys::MAX_SCALE, "x")], &config, Compat::Strict);
         assert_eq!(got, ["invalid value: x: autoscaling.knative.dev/max-scale"]);

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-/// One fault.
+/// One validation error.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
-    /// What is wrong.
+    /// The error message.
     pub message: String,
-    /// With which annotations, sorted.
+    /// The annotations that it applies to, sorted.
     pub paths: Vec<String>,
 }
 
@@ -18,7 +18,7 @@ impl fmt::Display for Refusal {
     }
 }
 
-/// Faults while they are looked for.
+/// Collects errors by message.
 #[derive(Default)]
 pub(super) struct Refusals(BTreeMap<String, BTreeSet<String>>);
 
@@ -27,17 +27,17 @@ impl Refusals {
         self.0.entry(message).or_default().extend(paths.iter().map(|path| path.to_string()));
     }
 
-    /// A value that does not read, or is none of those there are.
+    /// Adds an error for a malformed or unknown value.
     pub(super) fn invalid(&mut self, value: &str, path: &str) {
         self.add(format!("invalid value: {value}"), &[path]);
     }
 
-    /// A value beyond its bounds, all as they are to be shown.
+    /// Adds an error for a value outside its range.
     pub(super) fn out_of_bounds(&mut self, value: &str, [least, most]: [&str; 2], path: &str) {
         self.add(format!("expected {least} <= {value} <= {most}"), &[path]);
     }
 
-    /// Sorted, those with the same words as one.
+    /// The errors, sorted by message.
     pub(super) fn merged(self) -> Vec<Refusal> {
         let refusal =
             |(message, paths): (String, BTreeSet<String>)| Refusal { message, paths: paths.into_iter().collect() };

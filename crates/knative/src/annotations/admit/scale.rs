@@ -5,8 +5,7 @@ use super::{Annotations, Refusals};
 use crate::config::AutoscalerConfig;
 use crate::text::{Misread, int32, int64};
 
-/// `min-scale`, `max-scale`, and `activation-scale` between them. One that
-/// does not read counts as 0 for the others.
+/// Checks `min-scale`, `max-scale` and `activation-scale`. An invalid one counts as 0 in the other checks.
 pub(super) fn bounds(annotations: &Annotations, config: &AutoscalerConfig, refusals: &mut Refusals) {
     let min = count(annotations, keys::MIN_SCALE, refusals).unwrap_or(0);
     let own_max = count(annotations, keys::MAX_SCALE, refusals);
@@ -21,7 +20,7 @@ pub(super) fn bounds(annotations: &Annotations, config: &AutoscalerConfig, refus
     activation(annotations, min, max, refusals);
 }
 
-/// A number that is not negative; `None` also where it is refused.
+/// A non-negative count; `None` if absent or invalid.
 fn count(annotations: &Annotations, key: Key, refusals: &mut Refusals) -> Option<i32> {
     let (key, value) = key.find(annotations)?;
     match int32(value) {
@@ -32,7 +31,7 @@ fn count(annotations: &Annotations, key: Key, refusals: &mut Refusals) -> Option
     None
 }
 
-/// Where the cluster has a limit, nobody may be without one.
+/// Enforces `max-scale-limit`, which also forbids an unlimited `max-scale`.
 fn below_limit(annotations: &Annotations, max: i32, limit: i32, refusals: &mut Refusals) {
     let Some((key, _)) = keys::MAX_SCALE.find(annotations) else { return };
     if max == 0 {
@@ -57,8 +56,7 @@ fn activation(annotations: &Annotations, min: i32, max: i32, refusals: &mut Refu
     refusals.add(why, &[key]);
 }
 
-/// `initial-scale`: any number of 64 bits, though one that does not fit into
-/// 32 has no effect later.
+/// Checks `initial-scale`. It accepts 64-bit values, though one beyond 32 bits is later ignored.
 pub(super) fn initial(annotations: &Annotations, config: &AutoscalerConfig, refusals: &mut Refusals) {
     let Some((key, value)) = keys::INITIAL_SCALE.find(annotations) else { return };
     match int64(value) {

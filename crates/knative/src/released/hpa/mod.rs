@@ -7,43 +7,41 @@ mod reconcile;
 pub use quantity::Quantity;
 pub use reconcile::{Outcome, Replicas, Seen, Write, reconcile};
 
-use super::annotations::{Annotations, Wish, keys, metric};
-use super::object::{Child, HORIZONTAL_POD_AUTOSCALER, Meta, ObjectRef, POD_AUTOSCALER};
-use super::text::{duration, float};
+use crate::annotations::{Annotations, Wish, keys, metric};
+use crate::object::{Child, HORIZONTAL_POD_AUTOSCALER, Meta, ObjectRef, POD_AUTOSCALER};
+use crate::text::{duration, float};
 use policy::compat::Compat;
 use policy::revision::Bounds;
 use serde_json::{Value, json};
 
-/// What Kubernetes is asked for.
+/// The spec of a HorizontalPodAutoscaler.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HpaSpec {
-    /// What is scaled.
+    /// `scaleTargetRef`.
     pub target: ObjectRef,
-    /// Lower bound; `None` = Kubernetes' own, which is 1.
+    /// `minReplicas`; `None` for Kubernetes' default of 1.
     pub min_replicas: Option<i32>,
-    /// Upper bound.
+    /// `maxReplicas`.
     pub max_replicas: i32,
-    /// What is measured, and how much of it one pod should have; `None` =
-    /// Kubernetes' own choice.
+    /// The metric and its target; `None` for Kubernetes' default.
     pub goal: Option<Goal>,
-    /// For how many seconds both a lower and a higher number must have been
-    /// right; `None` = Kubernetes' own.
+    /// The stabilization window of both directions; `None` for Kubernetes' defaults.
     pub stabilization_seconds: Option<i32>,
 }
 
-/// What is measured, and how much of it one pod should have.
+/// A metric and its per-pod target.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Goal {
-    /// CPU time, in percent of what it asks for.
+    /// CPU usage, as a percentage of the request.
     CpuUtilization(i32),
-    /// Memory.
+    /// Average memory usage.
     Memory(Quantity),
-    /// Something that pods tell, by its name.
+    /// A custom per-pod metric, by name.
     Pods(String, Quantity),
 }
 
 impl HpaSpec {
-    /// For a revision that says `wish`, within these bounds.
+    /// Builds the spec from a revision's settings and bounds.
     pub fn new(wish: &Wish<'_>, bounds: &Bounds, target: &ObjectRef, compat: Compat) -> HpaSpec {
         HpaSpec {
             target: target.clone(),
@@ -54,7 +52,7 @@ impl HpaSpec {
         }
     }
 
-    /// As it stands in the object.
+    /// The object's `spec` field.
     pub fn json(&self) -> Value {
         let mut json = json!({ "scaleTargetRef": self.target.json(), "maxReplicas": self.max_replicas });
         if let Some(pods) = self.min_replicas {
@@ -70,7 +68,7 @@ impl HpaSpec {
         json
     }
 
-    /// The object for the revision of this pod autoscaler.
+    /// The whole object, owned by the PodAutoscaler `pa`.
     pub fn object(&self, pa: &Meta) -> Value {
         let child = Child {
             kind: HORIZONTAL_POD_AUTOSCALER,
@@ -84,11 +82,11 @@ impl HpaSpec {
     }
 }
 
-/// Only where a target is given, and reads.
+/// `None` without a valid target annotation.
 fn goal(wish: &Wish<'_>, compat: Compat) -> Option<Goal> {
     let (_, text) = keys::TARGET.find(wish.annotations)?;
     let target = float(text).ok().filter(|target| target.is_finite() || compat == Compat::Strict)?;
-    // `as` takes the nearest that fits, and 0 for no number.
+    // `as` saturates, and maps NaN to 0.
     let whole = target as i64;
     Some(match wish.metric() {
         metric::CPU => Goal::CpuUtilization(target.ceil() as i32),
@@ -97,7 +95,7 @@ fn goal(wish: &Wish<'_>, compat: Compat) -> Option<Goal> {
     })
 }
 
-/// Whole seconds of the window; the cluster's own window does not count here.
+/// The window annotation in whole seconds. The cluster's default window does not apply.
 fn stabilization(annotations: &Annotations) -> Option<i32> {
     let (_, text) = keys::WINDOW.find(annotations)?;
     let seconds = duration(text).ok()? / 1_000_000_000;

@@ -2,13 +2,12 @@
 
 use std::fmt;
 
-/// An amount. It is written as short as it can be without a fraction: 2048 MiB
-/// are `2Gi`, and 1536 MiB are `1536Mi`.
+/// A quantity, formatted with the largest unit that needs no fraction: 2048 MiB is `2Gi`, and 1536 MiB is `1536Mi`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Quantity {
-    /// So many of something: `1500`, `2k`.
+    /// A count with decimal suffixes: `1500`, `2k`.
     Count(i64),
-    /// So many MiB.
+    /// A size in MiB.
     Mebibytes(i64),
 }
 

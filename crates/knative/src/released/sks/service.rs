@@ -1,7 +1,7 @@
 //! A revision's two Services. Kubernetes fills the private one with pods; we fill the public one
 //! with pods or activators.
 
-use super::{HTTPS_PORT, Protocol};
+use crate::sks::{HTTPS_PORT, Protocol};
 use serde_json::{Value, json};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -9,13 +9,13 @@ use std::collections::BTreeMap;
 /// A port of a service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServicePort {
-    /// Its name.
+    /// The name, from which meshes infer the protocol.
     pub name: Cow<'static, str>,
-    /// Where clients connect.
+    /// The port that clients connect to.
     pub port: u16,
-    /// Where they get to.
+    /// `targetPort`.
     pub target: TargetPort,
-    /// What is spoken there (`appProtocol`), where it is said.
+    /// `appProtocol`, if set.
     pub speaks: Option<Cow<'static, str>>,
 }
 
@@ -28,17 +28,17 @@ pub enum TargetPort {
     Name(Cow<'static, str>),
 }
 
-/// What a service is for.
+/// The spec of a Service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServiceSpec {
-    /// Labels of the pods behind it; none where endpoints are written by hand.
+    /// The pod selector; empty if the reconciler writes the endpoints itself.
     pub selector: BTreeMap<String, String>,
-    /// Its ports.
+    /// `ports`.
     pub ports: Vec<ServicePort>,
 }
 
 impl ServiceSpec {
-    /// The service behind which are the pods with these labels.
+    /// The private Service, which selects the pods with these labels.
     pub fn private(selector: &BTreeMap<String, String>, protocol: Protocol) -> ServiceSpec {
         let named = |name: &'static str, port| {
             let target = TargetPort::Name(name.into());
@@ -62,7 +62,7 @@ impl ServiceSpec {
         }
     }
 
-    /// The service by which a revision is reached.
+    /// The public Service, which clients use.
     pub fn public(protocol: Protocol) -> ServiceSpec {
         let port = match protocol {
             Protocol::Http1 => 80,
@@ -71,7 +71,7 @@ impl ServiceSpec {
         ServiceSpec { selector: BTreeMap::new(), ports: vec![requests(protocol, port), https()] }
     }
 
-    /// As it stands in the object.
+    /// The object's `spec` field.
     pub fn json(&self) -> Value {
         let ports: Vec<Value> = self.ports.iter().map(ServicePort::json).collect();
         let mut json = json!({ "ports": ports });

@@ -12,45 +12,45 @@ use policy::world::Path;
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// What Kubernetes says of its scaling.
+/// A HorizontalPodAutoscaler's status.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Replicas {
-    /// Pods that there are.
+    /// `currentReplicas`.
     pub current: i32,
-    /// Pods that it wants.
+    /// `desiredReplicas`.
     pub desired: i32,
 }
 
-/// All that is known.
+/// The inputs of [`reconcile`].
 #[derive(Clone, Copy, Debug)]
 pub struct Seen<'a> {
-    /// The object.
+    /// The PodAutoscaler to reconcile.
     pub pa: &'a PodAutoscaler,
     /// `config-autoscaler`.
     pub config: &'a AutoscalerConfig,
     /// Its HorizontalPodAutoscaler.
     pub hpa: Option<&'a Existing<(HpaSpec, Replicas)>>,
-    /// The service of the revision.
+    /// Its ServerlessService.
     pub sks: Option<&'a Existing<ServerlessService>>,
 }
 
-/// One thing to write. Objects have the name of the PodAutoscaler.
+/// One API write. Children are named after the PodAutoscaler.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Write {
-    /// A HorizontalPodAutoscaler is to be made.
+    /// Create the HorizontalPodAutoscaler.
     CreateHpa(HpaSpec),
-    /// It is to become this.
+    /// Update the HorizontalPodAutoscaler's spec.
     UpdateHpa(HpaSpec),
-    /// A ServerlessService is to be made.
+    /// Create the ServerlessService.
     CreateSks(SksSpec),
-    /// It is to become this.
+    /// Update the ServerlessService's spec.
     UpdateSks(SksSpec),
-    /// The status, for the subresource `status`.
+    /// Update the `status` subresource.
     Status(PaStatus),
 }
 
 impl Write {
-    /// What is to be sent: an object to make, or a merge patch.
+    /// The request body: a new object or a merge patch.
     pub fn body(&self, pa: &PodAutoscaler) -> Value {
         match self {
             Write::CreateHpa(spec) => spec.object(&pa.meta),
@@ -62,18 +62,18 @@ impl Write {
     }
 }
 
-/// What comes of it.
+/// The result of [`reconcile`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
     /// The next status.
     pub status: PaStatus,
-    /// What is to be written, in order; the status last, where it changed.
+    /// The writes, in order. The status comes last, if it changed.
     pub writes: Vec<Write>,
-    /// Why it ended early.
+    /// The error that ended the pass early.
     pub fault: Option<pa::Fault>,
 }
 
-/// Looks at one object once.
+/// Reconciles one PodAutoscaler.
 pub fn reconcile(seen: &Seen<'_>, now: Moment, compat: Compat) -> Outcome {
     let before = &seen.pa.status;
     let generation = seen.pa.meta.generation;
@@ -90,7 +90,7 @@ pub fn reconcile(seen: &Seen<'_>, now: Moment, compat: Compat) -> Outcome {
 
 fn step(seen: &Seen<'_>, outcome: &mut Outcome, now: Moment, compat: Compat) -> Result<(), pa::Fault> {
     let (pa, wish) = (seen.pa, seen.pa.wish());
-    // Nobody gives a start up here.
+    // The progress deadline does not apply to the HPA class.
     let resolved = resolve(&wish, seen.config, Duration::MAX, compat);
     let wanted = HpaSpec::new(&wish, &resolved.bounds, &pa.spec.target, compat);
     match seen.hpa {
@@ -125,7 +125,7 @@ fn step(seen: &Seen<'_>, outcome: &mut Outcome, now: Moment, compat: Compat) -> 
 }
 
 fn not_owned(outcome: &mut Outcome, pa: &PodAutoscaler, kind: &'static str, now: Moment) -> pa::Fault {
-    pa::tell_of_owner(&mut outcome.status.conditions, kind, &pa.meta.name, now);
+    pa::mark_not_owned(&mut outcome.status.conditions, kind, &pa.meta.name, now);
     pa::Fault::NotOwned { kind, name: pa.meta.name.clone() }
 }
 
@@ -155,7 +155,7 @@ mod tests {
         Existing { is: ServerlessService { meta, spec, status }, owned: true }
     }
 
-    fn look(
+    fn run(
         pa: &PodAutoscaler,
         hpa: Option<&Existing<(HpaSpec, Replicas)>>,
         sks: Option<&Existing<ServerlessService>>,
@@ -164,9 +164,9 @@ mod tests {
     }
 
     #[test]
-    fn a_new_one_gets_what_it_needs_and_is_active_though_not_ready() {
+    fn a_new_autoscaler_creates_its_children_and_is_active_but_not_ready() {
         let pa = pa(&[]);
-        let outcome = look(&pa, None, None);
+        let outcome = run(&pa, None, None);
         let [Write::CreateHpa(hpa), Write::CreateSks(sks), Write::Status(status)] = &outcome.writes[..] else {
             panic!("{:?}", outcome.writes);
         };
@@ -177,26 +177,26 @@ mod tests {
     }
 
     #[test]
-    fn it_was_started_when_it_had_enough_pods_once() {
+    fn the_target_is_initialized_once_enough_pods_exist() {
         let pa = pa(&[("min-scale", "2"), ("target", "70")]);
-        let first = look(&pa, None, None);
+        let first = run(&pa, None, None);
         let Write::CreateHpa(spec) = first.writes[0].clone() else { panic!() };
         let sks = ready_service(Path::Direct);
         for (current, started) in [(1, false), (2, true)] {
             let hpa = Existing { is: (spec.clone(), Replicas { current, desired: 3 }), owned: true };
-            let outcome = look(&pa, Some(&hpa), Some(&sks));
+            let outcome = run(&pa, Some(&hpa), Some(&sks));
             assert_eq!(outcome.status.conditions.holds(SCALE_TARGET_INITIALIZED), started);
             assert_eq!(outcome.status.conditions.holds(READY), started);
             assert_eq!((outcome.status.desired_scale, outcome.status.actual_scale), (Some(3), Some(current as u32)));
             assert!(matches!(&outcome.writes[..], [Write::Status(_)]));
             // Nothing changes, so nothing is written.
             let again = PodAutoscaler { status: outcome.status, ..pa.clone() };
-            assert_eq!(look(&again, Some(&hpa), Some(&sks)).writes, []);
+            assert_eq!(run(&again, Some(&hpa), Some(&sks)).writes, []);
         }
     }
 
     #[test]
-    fn what_differs_is_written_anew_and_what_is_not_its_own_is_a_fault() {
+    fn a_differing_child_is_updated_and_a_foreign_one_is_an_error() {
         let pa = pa(&[]);
         let spec = HpaSpec {
             target: Default::default(),
@@ -206,10 +206,10 @@ mod tests {
             stabilization_seconds: None,
         };
         let hpa = Existing { is: (spec, Replicas::default()), owned: true };
-        let outcome = look(&pa, Some(&hpa), Some(&ready_service(Path::Activator)));
+        let outcome = run(&pa, Some(&hpa), Some(&ready_service(Path::Activator)));
         assert!(matches!(&outcome.writes[..], [Write::UpdateHpa(_), Write::UpdateSks(_), Write::Status(_)]));
         let foreign = Existing { owned: false, ..hpa };
-        let outcome = look(&pa, Some(&foreign), None);
+        let outcome = run(&pa, Some(&foreign), None);
         assert!(matches!(outcome.fault, Some(pa::Fault::NotOwned { kind: "HorizontalPodAutoscaler", .. })));
         assert_eq!(outcome.status.conditions.get(ACTIVE).unwrap().reason, "NotOwned");
     }
@@ -217,7 +217,7 @@ mod tests {
     #[test]
     fn the_object_has_the_form_that_kubernetes_takes() {
         let pa = pa(&[("metric", "queue_depth"), ("target", "2000"), ("window", "90s"), ("max-scale", "9")]);
-        let outcome = look(&pa, None, None);
+        let outcome = run(&pa, None, None);
         let body = outcome.writes[0].body(&pa);
         assert_eq!(body["kind"], "HorizontalPodAutoscaler");
         assert_eq!(body["spec"]["metrics"][0]["pods"]["target"]["averageValue"], "2k");

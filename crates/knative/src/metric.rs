@@ -8,26 +8,25 @@ use policy::scrape::ScrapeError;
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// What is asked for.
+/// The spec of a Metric.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetricSpec {
     /// Length of the stable window.
     pub stable_window: Duration,
     /// Length of the panic window.
     pub panic_window: Duration,
-    /// The service whose pods are asked; empty: nobody is.
+    /// The Service whose pods are scraped; empty disables scraping.
     pub scrape_target: String,
 }
 
 impl MetricSpec {
-    /// For a revision with these windows, whose pods `service` stands for.
-    /// Where the activator never leaves the path, it knows all there is.
+    /// Builds the spec. With unlimited burst capacity the activator sees every request, so nothing is scraped.
     pub fn new(windows: &WindowSpec, service: &str, target_burst_capacity: f64) -> MetricSpec {
         let scrape_target = if target_burst_capacity == -1.0 { "" } else { service }.to_owned();
         MetricSpec { stable_window: windows.stable, panic_window: windows.panic, scrape_target }
     }
 
-    /// As it stands in the object.
+    /// The object's `spec` field.
     pub fn json(&self) -> Value {
         let nanos = |span: Duration| u64::try_from(span.as_nanos()).unwrap_or(u64::MAX);
         json!({
@@ -37,7 +36,7 @@ impl MetricSpec {
         })
     }
 
-    /// The object for the revision of this pod autoscaler.
+    /// The whole object, owned by the PodAutoscaler `pa`.
     pub fn object(&self, pa: &Meta) -> Value {
         let child =
             Child { kind: METRIC, name: &pa.name, owner_kind: POD_AUTOSCALER, owner: pa, labels: &[], without: None };
@@ -45,16 +44,16 @@ impl MetricSpec {
     }
 }
 
-/// How the last collection went.
+/// The result of the last scrape.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Collected {
-    /// Well.
+    /// The scrape succeeded.
     Fine,
     /// The pods of the revision could not be counted.
     NoEndpoints(String),
-    /// Not enough different pods answered.
+    /// Too few distinct pods responded.
     NoStat(String),
-    /// Anything else.
+    /// Any other error.
     Failed(String),
 }
 
@@ -70,12 +69,12 @@ impl From<Option<ScrapeError>> for Collected {
     }
 }
 
-/// What is said of a collection.
+/// The status of a Metric.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetricStatus {
-    /// The generation of the spec that it is about.
+    /// The generation of the spec that this status describes.
     pub observed_generation: i64,
-    /// `Ready`, and no other.
+    /// Only `Ready`.
     pub conditions: Conditions,
 }
 
@@ -86,7 +85,7 @@ impl Default for MetricStatus {
 }
 
 impl MetricStatus {
-    /// The next status: it never fails, it only says how collection went.
+    /// The status after a scrape with this result.
     pub fn after(&self, generation: i64, collected: &Collected, now: Moment) -> MetricStatus {
         let mut next = self.clone();
         next.conditions.begin(self.observed_generation != generation, now);
@@ -104,7 +103,7 @@ impl MetricStatus {
         next
     }
 
-    /// As it stands in the object.
+    /// The object's `status` field.
     pub fn json(&self) -> Value {
         json!({
             "observedGeneration": self.observed_generation,
@@ -119,7 +118,7 @@ mod tests {
     use policy::revision::Aggregation;
 
     #[test]
-    fn nobody_is_asked_where_the_activator_never_leaves() {
+    fn nothing_is_scraped_with_unlimited_burst_capacity() {
         let windows = WindowSpec {
             stable: Duration::from_secs(60),
             panic: Duration::from_secs(6),

@@ -1,15 +1,6 @@
 //! ServerlessServices, which route a revision's traffic through activators or directly to its pods.
-//! [`reconcile()`] computes their writes.
 
-mod endpoints;
-mod reconcile;
-mod service;
-#[cfg(test)]
-mod tests;
-
-pub use endpoints::{ready_addresses, subsets_json};
-pub use reconcile::{Fault, Outcome, Seen, Write, reconcile};
-pub use service::{ServicePort, ServiceSpec, TargetPort};
+pub use crate::released::sks::*;
 
 use super::conditions::Conditions;
 use super::object::{Child, Meta, ObjectRef, POD_AUTOSCALER, SERVERLESS_SERVICE, conditions_json};
@@ -17,17 +8,16 @@ use policy::moment::Moment;
 use policy::world::Path;
 use serde_json::{Map, Value, json};
 
-/// Conditions that must hold.
+/// The conditions that `Ready` depends on.
 pub const NEEDED: &[&str] = &[ENDPOINTS_POPULATED];
 
-/// There is somebody to serve requests.
+/// The condition that the revision has ready pods.
 pub const ENDPOINTS_POPULATED: &str = "EndpointsPopulated";
 
-/// Requests go through activators; since when that is so counts on the way to
-/// zero.
+/// The condition that requests go through activators. The scale-to-zero grace period starts at its transition.
 pub const ACTIVATOR_ENDPOINTS_POPULATED: &str = "ActivatorEndpointsPopulated";
 
-/// What requests to a revision speak (`spec.protocolType`).
+/// A revision's request protocol (`spec.protocolType`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Protocol {
     /// HTTP/1.1.
@@ -38,12 +28,12 @@ pub enum Protocol {
 }
 
 impl Protocol {
-    /// From the field's text.
+    /// Parses the field. Anything but `h2c` is HTTP/1.1.
     pub fn parse(text: &str) -> Protocol {
         if text == "h2c" { Protocol::H2c } else { Protocol::Http1 }
     }
 
-    /// As the field's text.
+    /// The name in the API.
     pub const fn as_str(self) -> &'static str {
         match self {
             Protocol::Http1 => "http1",
@@ -51,7 +41,7 @@ impl Protocol {
         }
     }
 
-    /// Port of the sidecar for such requests.
+    /// The sidecar's port for this protocol.
     pub const fn sidecar_port(self) -> u16 {
         match self {
             Protocol::Http1 => 8012,
@@ -63,7 +53,7 @@ impl Protocol {
 /// Port of the sidecar, and of the activator, for requests with TLS.
 pub const HTTPS_PORT: u16 = 8112;
 
-/// The word for a path in `spec.mode`.
+/// A path's name in `spec.mode`.
 pub const fn mode(path: Path) -> &'static str {
     match path {
         Path::Activator => "Proxy",
@@ -71,21 +61,21 @@ pub const fn mode(path: Path) -> &'static str {
     }
 }
 
-/// What is asked for.
+/// The spec of a ServerlessService.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SksSpec {
-    /// How requests should go.
+    /// `mode`.
     pub path: Path,
     /// Activators in the path; 0 = all.
     pub num_activators: u32,
-    /// What runs the pods.
+    /// The workload that runs the pods (`objectRef`).
     pub target: ObjectRef,
-    /// What requests speak.
+    /// `protocolType`.
     pub protocol: Protocol,
 }
 
 impl SksSpec {
-    /// As it stands in the object.
+    /// The object's `spec` field.
     pub fn json(&self) -> Value {
         json!({
             "mode": mode(self.path),
@@ -95,7 +85,7 @@ impl SksSpec {
         })
     }
 
-    /// The object for the revision of this pod autoscaler.
+    /// The whole object, owned by the PodAutoscaler `pa`.
     pub fn object(&self, pa: &Meta) -> Value {
         let child = Child {
             kind: SERVERLESS_SERVICE,
@@ -109,14 +99,14 @@ impl SksSpec {
     }
 }
 
-/// What was found.
+/// The status of a ServerlessService.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SksStatus {
-    /// The service by which the revision is reached; empty while there is none.
+    /// The public Service; empty until it exists.
     pub service_name: String,
-    /// The service whose endpoints are its pods; empty while there is none.
+    /// The private Service, which selects the pods; empty until it exists.
     pub private_service_name: String,
-    /// The generation of the spec that it is about.
+    /// The generation of the spec that this status describes.
     pub observed_generation: i64,
     /// See [`NEEDED`].
     pub conditions: Conditions,
@@ -134,7 +124,7 @@ impl Default for SksStatus {
 }
 
 impl SksStatus {
-    /// As it stands in the object.
+    /// The object's `status` field.
     pub fn json(&self) -> Value {
         let mut json = Map::new();
         for (key, name) in [("serviceName", &self.service_name), ("privateServiceName", &self.private_service_name)] {
@@ -147,32 +137,32 @@ impl SksStatus {
         Value::Object(json)
     }
 
-    /// Since when requests go through activators; `None` when they do not.
+    /// When activators entered the request path; `None` if they are not in it.
     pub fn through_activators_since(&self) -> Option<Moment> {
         let condition = self.conditions.get(ACTIVATOR_ENDPOINTS_POPULATED)?;
         (condition.truth == super::conditions::Truth::True).then_some(condition.since)
     }
 }
 
-/// An object of this kind.
+/// A ServerlessService object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServerlessService {
     /// Name and generation.
     pub meta: Meta,
-    /// What is asked for.
+    /// The desired state.
     pub spec: SksSpec,
-    /// What was found.
+    /// The observed state.
     pub status: SksStatus,
 }
 
 impl ServerlessService {
-    /// True when it is ready, and what is said of it is about its present spec.
+    /// Whether `Ready` is true for the current generation.
     pub fn is_ready(&self) -> bool {
         let current = self.status.observed_generation == self.meta.generation;
         current && self.status.conditions.holds(super::conditions::READY)
     }
 
-    /// Why it is not ready, in a sentence.
+    /// The message of the `Ready` condition.
     pub fn why_not_ready(&self) -> &str {
         self.status.conditions.get(super::conditions::READY).map_or("", |ready| &ready.message)
     }

@@ -2,8 +2,11 @@
 
 use super::*;
 use crate::conditions::{READY, Truth};
-use crate::object::Existing;
+use crate::object::{Existing, Meta, ObjectRef};
+use crate::sks::{ACTIVATOR_ENDPOINTS_POPULATED, Protocol, ServerlessService, SksSpec, SksStatus};
 use policy::endpoints::{Port, Subset};
+use policy::moment::Moment;
+use policy::world::Path;
 use std::collections::BTreeMap;
 
 fn second(seconds: i64) -> Moment {
@@ -15,8 +18,8 @@ fn subset(ready: &[&str]) -> Vec<Subset> {
     vec![Subset { ports: vec![port], ready: ready.iter().map(|&ip| ip.into()).collect(), not_ready: vec![] }]
 }
 
-/// All that a ServerlessService can find.
-struct World {
+/// The reconciler's inputs.
+struct Fixture {
     sks: ServerlessService,
     selector: BTreeMap<String, String>,
     private_service: Option<Existing<ServiceSpec>>,
@@ -26,16 +29,16 @@ struct World {
     activators: Option<Vec<Subset>>,
 }
 
-impl World {
-    /// In which nothing is to do.
-    fn at_rest(path: Path) -> World {
+impl Fixture {
+    /// A converged state, which needs no write.
+    fn at_rest(path: Path) -> Fixture {
         let selector = BTreeMap::from([("app".to_owned(), "rev".to_owned())]);
         let spec = SksSpec { path, num_activators: 2, target: ObjectRef::default(), protocol: Protocol::Http1 };
         let meta = Meta { name: "rev".into(), generation: 1, ..Meta::default() };
         let (pods, activators) = (subset(&["10.0.0.1"]), subset(&["10.1.0.1"]));
         let behind = if path == Path::Direct { pods.clone() } else { activators.clone() };
         let owned = |is| Existing { is, owned: true };
-        World {
+        Fixture {
             private_service: Some(owned(ServiceSpec::private(&selector, Protocol::Http1))),
             public_service: Some(owned(ServiceSpec::public(Protocol::Http1))),
             sks: ServerlessService { meta, spec, status: SksStatus::default() },
@@ -46,7 +49,7 @@ impl World {
         }
     }
 
-    fn look(&self, now: i64) -> Outcome {
+    fn run(&self, now: i64) -> Outcome {
         let seen = Seen {
             sks: &self.sks,
             selector: &self.selector,
@@ -59,76 +62,76 @@ impl World {
         reconcile(&seen, second(now))
     }
 
-    fn turn(&mut self, now: i64) -> Outcome {
-        let outcome = self.look(now);
+    fn apply(&mut self, now: i64) -> Outcome {
+        let outcome = self.run(now);
         self.sks.status = outcome.status.clone();
         outcome
     }
 }
 
-fn words<'a>(outcome: &'a Outcome, kind: &str) -> (Truth, &'a str) {
+fn state<'a>(outcome: &'a Outcome, kind: &str) -> (Truth, &'a str) {
     let condition = outcome.status.conditions.get(kind).unwrap();
     (condition.truth, &condition.reason)
 }
 
 #[test]
-fn what_is_as_it_should_be_needs_no_write_and_keeps_its_times() {
+fn a_converged_object_needs_no_write_and_keeps_its_times() {
     for path in [Path::Direct, Path::Activator] {
-        let mut world = World::at_rest(path);
-        let first = world.turn(10);
+        let mut fixture = Fixture::at_rest(path);
+        let first = fixture.apply(10);
         assert_eq!((&first.writes[..], &first.fault), (&[][..], &None));
-        assert!(world.sks.is_ready());
-        let through = world.sks.status.through_activators_since();
+        assert!(fixture.sks.is_ready());
+        let through = fixture.sks.status.through_activators_since();
         assert_eq!(through, (path == Path::Activator).then_some(second(10)));
-        assert_eq!(world.turn(20), first);
+        assert_eq!(fixture.apply(20), first);
     }
 }
 
 #[test]
-fn a_service_that_differs_is_written_anew() {
-    let mut world = World::at_rest(Path::Direct);
-    world.selector.insert("more".into(), "labels".into());
-    world.public_service.as_mut().unwrap().is.ports.clear();
-    // The last word is that somebody serves.
-    let outcome = world.look(10);
+fn a_service_that_differs_is_updated() {
+    let mut fixture = Fixture::at_rest(Path::Direct);
+    fixture.selector.insert("more".into(), "labels".into());
+    fixture.public_service.as_mut().unwrap().is.ports.clear();
+    // The ready pods override the interim condition.
+    let outcome = fixture.run(10);
     assert!(
         matches!(&outcome.writes[..], [Write::UpdateService(private, _), Write::UpdateService(public, _)]
             if private == "rev-private" && public == "rev"),
         "{:?}",
         outcome.writes
     );
-    assert_eq!(words(&outcome, READY), (Truth::True, ""));
-    // Where it ends before that, it says what was written last.
-    world.private_endpoints = None;
-    assert_eq!(words(&world.look(10), READY), (Truth::Unknown, "UpdatingPrivateService"));
+    assert_eq!(state(&outcome, READY), (Truth::True, ""));
+    // If the pass ends early, the interim condition remains.
+    fixture.private_endpoints = None;
+    assert_eq!(state(&fixture.run(10), READY), (Truth::Unknown, "UpdatingPrivateService"));
 }
 
 #[test]
-fn a_public_service_of_somebody_else_is_a_fault() {
-    let mut world = World::at_rest(Path::Direct);
-    world.public_service.as_mut().unwrap().owned = false;
-    let outcome = world.look(10);
+fn a_public_service_with_another_owner_is_an_error() {
+    let mut fixture = Fixture::at_rest(Path::Direct);
+    fixture.public_service.as_mut().unwrap().owned = false;
+    let outcome = fixture.run(10);
     assert_eq!(outcome.fault.unwrap().to_string(), "SKS: rev does not own Service: rev");
     assert_eq!(outcome.status.private_service_name, "rev-private");
     assert_eq!(outcome.status.service_name, "");
 }
 
 #[test]
-fn the_path_that_was_asked_for_is_told_even_where_pods_stand_in() {
-    let mut world = World::at_rest(Path::Activator);
-    world.activators = Some(vec![]);
-    let outcome = world.look(10);
+fn the_requested_path_is_reported_even_when_pods_substitute_for_activators() {
+    let mut fixture = Fixture::at_rest(Path::Activator);
+    fixture.activators = Some(vec![]);
+    let outcome = fixture.run(10);
     let [Write::UpdateEndpoints(_, behind)] = &outcome.writes[..] else { panic!("{:?}", outcome.writes) };
     assert_eq!(*behind, subset(&["10.0.0.1"]));
-    assert_eq!(words(&outcome, ACTIVATOR_ENDPOINTS_POPULATED).0, Truth::True);
+    assert_eq!(state(&outcome, ACTIVATOR_ENDPOINTS_POPULATED).0, Truth::True);
 }
 
 #[test]
 fn the_private_service_of_a_long_name_has_a_short_one() {
-    let mut world = World::at_rest(Path::Direct);
-    world.sks.meta.name = "r".repeat(60);
-    world.private_service = None;
-    let outcome = world.look(10);
+    let mut fixture = Fixture::at_rest(Path::Direct);
+    fixture.sks.meta.name = "r".repeat(60);
+    fixture.private_service = None;
+    let outcome = fixture.run(10);
     let Write::CreateService(name, _) = &outcome.writes[0] else { panic!() };
     assert!(name.len() <= 63 && name.ends_with("-private"), "{name}");
     assert_eq!(outcome.status.private_service_name, *name);

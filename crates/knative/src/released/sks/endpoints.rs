@@ -1,29 +1,27 @@
 //! Selects the public Service's endpoints: pods or activators.
 
-use super::{HTTPS_PORT, Protocol, SksSpec};
+use crate::sks::{HTTPS_PORT, Protocol, SksSpec};
 use policy::endpoints::Subset;
 use policy::subset::choose;
 use policy::world::Path;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-/// Addresses that Kubernetes holds for ready, each once.
+/// The number of distinct ready addresses.
 pub fn ready_addresses(subsets: &[Subset]) -> usize {
     subsets.iter().flat_map(|subset| &subset.ready).collect::<BTreeSet<_>>().len()
 }
 
-/// Whose addresses the public endpoints should have: where nobody is ready on
-/// one side, those of the other, whatever was asked for.
-pub(super) fn source(asked: Path, ready_pods: usize, ready_activators: usize) -> Path {
+/// The source of the public endpoints: the requested one, unless it has no ready address.
+pub(super) fn source(requested: Path, ready_pods: usize, ready_activators: usize) -> Path {
     match (ready_pods, ready_activators) {
         (_, 0) => Path::Direct,
         (0, _) => Path::Activator,
-        _ => asked,
+        _ => requested,
     }
 }
 
-/// The public endpoints: pods with those that are not ready, or some of the
-/// activators; of each only the ports by which requests come.
+/// The public endpoints, with only the serving ports: all pods including unready ones, or a subset of the activators.
 pub(super) fn public(name: &str, spec: &SksSpec, source: Path, pods: &[Subset], activators: &[Subset]) -> Vec<Subset> {
     let from = match source {
         Path::Direct => pods.to_vec(),
@@ -32,7 +30,7 @@ pub(super) fn public(name: &str, spec: &SksSpec, source: Path, pods: &[Subset], 
     from.into_iter().map(|subset| for_requests(subset, spec.protocol)).collect()
 }
 
-/// So many of the activators, the same whoever reckons.
+/// A deterministic subset of `count` activators.
 fn chosen(name: &str, count: u32, activators: &[Subset]) -> Vec<Subset> {
     let all = activators.iter().flat_map(|subset| subset.ready.iter().map(|address| &**address));
     let count = usize::try_from(count).unwrap_or(usize::MAX);
@@ -52,7 +50,7 @@ fn for_requests(mut subset: Subset, protocol: Protocol) -> Subset {
     subset
 }
 
-/// As they stand in an Endpoints object.
+/// The `subsets` field of an Endpoints object.
 pub fn subsets_json(subsets: &[Subset]) -> Value {
     let subset = |subset: &Subset| {
         let addresses = |list: &[std::sync::Arc<str>]| list.iter().map(|ip| json!({ "ip": &**ip })).collect::<Value>();
@@ -88,12 +86,12 @@ mod tests {
     }
 
     #[test]
-    fn where_nobody_is_ready_on_one_side_it_is_the_other() {
+    fn a_source_without_ready_addresses_falls_back_to_the_other() {
         assert_eq!(source(Path::Direct, 0, 3), Path::Activator);
         assert_eq!(source(Path::Activator, 2, 0), Path::Direct);
         assert_eq!(source(Path::Activator, 0, 0), Path::Direct);
-        for asked in [Path::Activator, Path::Direct] {
-            assert_eq!(source(asked, 1, 1), asked);
+        for requested in [Path::Activator, Path::Direct] {
+            assert_eq!(source(requested, 1, 1), requested);
         }
     }
 

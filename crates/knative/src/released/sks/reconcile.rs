@@ -1,9 +1,9 @@
 //! Reconciles a ServerlessService's private Service, public Service and public Endpoints, in that
 //! order, and stops at the first error.
 
-use super::{ACTIVATOR_ENDPOINTS_POPULATED, ENDPOINTS_POPULATED, ServerlessService, ServiceSpec, SksStatus};
-use super::{endpoints, ready_addresses, subsets_json};
+use super::{ServiceSpec, endpoints, ready_addresses, subsets_json};
 use crate::object::{Child, ENDPOINTS, Existing, Kind, SERVERLESS_SERVICE, SERVICE};
+use crate::sks::{ACTIVATOR_ENDPOINTS_POPULATED, ENDPOINTS_POPULATED, ServerlessService, SksStatus};
 use policy::endpoints::Subset;
 use policy::moment::Moment;
 use policy::names::private_service;
@@ -15,16 +15,16 @@ use std::fmt;
 /// The service of all activators.
 const ACTIVATORS: &str = "activator-service";
 
-/// All that is known.
+/// The inputs of [`reconcile`].
 #[derive(Clone, Copy, Debug)]
 pub struct Seen<'a> {
-    /// The object.
+    /// The ServerlessService to reconcile.
     pub sks: &'a ServerlessService,
-    /// Labels by which its target finds its pods.
+    /// The workload's pod selector.
     pub selector: &'a BTreeMap<String, String>,
-    /// The service whose endpoints are the pods.
+    /// The Service that selects the pods.
     pub private_service: Option<&'a Existing<ServiceSpec>>,
-    /// The service by which the revision is reached.
+    /// The Service that clients use.
     pub public_service: Option<&'a Existing<ServiceSpec>>,
     /// Endpoints of the private service.
     pub private_endpoints: Option<&'a [Subset]>,
@@ -34,36 +34,36 @@ pub struct Seen<'a> {
     pub activator_endpoints: Option<&'a [Subset]>,
 }
 
-/// One thing to write.
+/// One API write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Write {
-    /// A service of that name is to be made.
+    /// Create the named Service.
     CreateService(String, ServiceSpec),
-    /// A service of that name is to become this.
+    /// Update the named Service's spec.
     UpdateService(String, ServiceSpec),
-    /// Endpoints of that name are to be made.
+    /// Create the named Endpoints.
     CreateEndpoints(String, Vec<Subset>),
-    /// Endpoints of that name are to become these.
+    /// Update the named Endpoints.
     UpdateEndpoints(String, Vec<Subset>),
 }
 
-/// Why there is no more to do for now.
+/// An error that ends a reconciliation early.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// An object of that kind and name belongs to somebody else.
+    /// A child has another owner.
     NotOwned {
         /// Name of the ServerlessService.
         sks: String,
-        /// Kind of the object.
+        /// The child's kind.
         kind: &'static str,
-        /// Its name.
+        /// The child's name.
         name: String,
     },
-    /// There are no endpoints of that name.
+    /// A required Endpoints object is missing.
     NoEndpoints {
-        /// Whose they are.
+        /// The role of its Service, for the message.
         whose: &'static str,
-        /// Their name.
+        /// The missing object's name.
         name: String,
     },
 }
@@ -79,18 +79,18 @@ impl fmt::Display for Fault {
     }
 }
 
-/// What comes of it.
+/// The result of [`reconcile`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
-    /// The next status; to be written if it is not the one before.
+    /// The next status, which the caller writes if it changed.
     pub status: SksStatus,
-    /// What is to be written besides, in order.
+    /// The other writes, in order.
     pub writes: Vec<Write>,
-    /// Why it ended early.
+    /// The error that ended the pass early.
     pub fault: Option<Fault>,
 }
 
-/// Looks at one object once.
+/// Reconciles one ServerlessService.
 pub fn reconcile(seen: &Seen<'_>, now: Moment) -> Outcome {
     let before = &seen.sks.status;
     let generation = seen.sks.meta.generation;
@@ -181,12 +181,12 @@ impl Step<'_> {
             self.not_ready("NoHealthyBackends");
         }
         let through_activators = ready_pods == 0 || spec.path == Path::Activator;
-        self.told_of_activators(through_activators);
+        self.mark_activators(through_activators);
         Ok(())
     }
 
-    /// The words are the same whether it holds or not.
-    fn told_of_activators(&mut self, through: bool) {
+    /// As in Knative, the message is the same whether the condition is true or false.
+    fn mark_activators(&mut self, through: bool) {
         let message = "Revision is backed by Activator";
         let kind = ACTIVATOR_ENDPOINTS_POPULATED;
         self.status.conditions.tell(kind, through, ACTIVATOR_ENDPOINTS_POPULATED, message, self.now);
