@@ -15,11 +15,11 @@ use prost::encoding::{DecodeContext, WireType, check_wire_type, decode_key, deco
 pub struct Entry<'a> {
     /// Namespace of the revision.
     pub namespace: &'a [u8],
-    /// Its name.
+    /// Name of the revision.
     pub name: &'a [u8],
-    /// Who reports.
+    /// The reporting pod.
     pub pod_name: &'a [u8],
-    /// Its numbers, without a name; an entry without says nothing.
+    /// The stat's values. An entry without them is ignored.
     pub stat: Option<Numbers>,
 }
 
@@ -38,21 +38,21 @@ pub struct Numbers {
     pub timestamp: i64,
 }
 
-/// What a [`crate::report::Batch`] says beside its entries.
+/// The fields of a [`crate::report::Batch`] other than its entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Head {
-    /// One more than the last one's.
+    /// The sequence number: one more than the previous batch's.
     pub number: u64,
-    /// True for the first sign of load at zero.
+    /// The batch requests an immediate decision.
     pub poke: bool,
-    /// How old it was when it left, in milliseconds.
+    /// The batch's age when sent, in milliseconds.
     pub age_millis: u64,
 }
 
-/// Reads a [`crate::report::Batch`]; each entry is given to `take` in turn.
+/// Decodes a [`crate::report::Batch`], passing each entry to `take`.
 ///
 /// # Errors
-/// When it is none. Entries before the fault have been given.
+/// If the bytes are malformed. Entries before the error have already been passed.
 pub fn batch<'a>(mut bytes: &'a [u8], mut take: impl FnMut(Entry<'a>)) -> Result<Head, Malformed> {
     let mut head = Head::default();
     while bytes.has_remaining() {
@@ -68,11 +68,10 @@ pub fn batch<'a>(mut bytes: &'a [u8], mut take: impl FnMut(Entry<'a>)) -> Result
     Ok(head)
 }
 
-/// Reads what a [`crate::report::Batch`] says beside its entries, and skips
-/// them.
+/// Decodes a [`crate::report::Batch`], skipping its entries.
 ///
 /// # Errors
-/// When it is none, as far as that shows.
+/// If the batch is malformed. The entries are not validated.
 pub fn head(mut bytes: &[u8]) -> Result<Head, Malformed> {
     let mut head = Head::default();
     while bytes.has_remaining() {
@@ -88,11 +87,10 @@ pub fn head(mut bytes: &[u8]) -> Result<Head, Malformed> {
     Ok(head)
 }
 
-/// Reads [`crate::stats::WireStatMessages`]; each entry is given to `take` in
-/// turn.
+/// Decodes [`crate::stats::WireStatMessages`], passing each entry to `take`.
 ///
 /// # Errors
-/// When it is none. Entries before the fault have been given.
+/// If the bytes are malformed. Entries before the error have already been passed.
 pub fn messages<'a>(mut bytes: &'a [u8], mut take: impl FnMut(Entry<'a>)) -> Result<(), Malformed> {
     while bytes.has_remaining() {
         let (tag, kind) = key(&mut bytes)?;
@@ -113,7 +111,7 @@ fn entry(mut bytes: &[u8]) -> Result<Entry<'_>, Malformed> {
             2 => entry.name = inner(kind, &mut bytes)?,
             3 => {
                 let Entry { pod_name, stat, .. } = &mut entry;
-                // Several are parts of one.
+                // Protobuf merges repeated occurrences of a message field.
                 numbers(inner(kind, &mut bytes)?, pod_name, stat.get_or_insert_default())?;
             }
             _ => skip(tag, kind, &mut bytes)?,
@@ -139,8 +137,7 @@ fn numbers<'a>(mut bytes: &'a [u8], pod_name: &mut &'a [u8], into: &mut Numbers)
     Ok(())
 }
 
-/// A number that most of the time is one byte: of them there are a dozen in
-/// each entry.
+/// Decodes a varint, with a fast path for one byte: each entry has a dozen of those.
 #[inline]
 fn short(bytes: &mut &[u8]) -> Result<u64, DecodeError> {
     match **bytes {
@@ -152,7 +149,7 @@ fn short(bytes: &mut &[u8]) -> Result<u64, DecodeError> {
     }
 }
 
-/// A field's tag and type, which most of the time are one byte too.
+/// Decodes a field's tag and wire type, with a fast path for one byte.
 #[inline]
 fn key(bytes: &mut &[u8]) -> Result<(u32, WireType), DecodeError> {
     match **bytes {
@@ -188,7 +185,7 @@ fn skip(tag: u32, kind: WireType, bytes: &mut &[u8]) -> Result<(), DecodeError> 
 }
 
 impl Numbers {
-    /// When it was taken; `received` where it does not say.
+    /// The stat's timestamp, or `received` if it has none.
     pub fn at(&self, received: policy::moment::Moment) -> policy::moment::Moment {
         Stat { timestamp: self.timestamp, ..Stat::default() }.at(received)
     }
@@ -203,7 +200,7 @@ mod tests {
 
     const MOST: usize = 1 << 16;
 
-    /// Both readers, and whether they agree.
+    /// Asserts that the borrowed and the generated decoders agree.
     fn same(bytes: &[u8]) {
         let mut entries = Vec::new();
         let alone = head(bytes);
@@ -255,7 +252,7 @@ mod tests {
     fn a_batch_is_read_as_the_messages_are() {
         same(&example());
         same(&[]);
-        // Twice: the later number counts, entries and parts add up.
+        // In concatenated batches the later number wins, and the entries are merged.
         same(&[example(), example()].concat());
         same(b"\x12\x0f\x0a\x0d\x1a\x03\x0a\x01a\x1a\x02\x38\x05\x12\x02\x72\x72");
     }

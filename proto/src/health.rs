@@ -2,13 +2,13 @@
 
 pub use health_check_response::ServingStatus;
 
-/// Path of the one call.
+/// The path of the `Check` call.
 pub const CHECK: &str = "/grpc.health.v1.Health/Check";
 
 include!("generated/health.rs");
 
 impl ServingStatus {
-    /// The name that the protocol gives a status; its number where it has none.
+    /// A status's name in the protocol, or its number if it is unknown.
     pub fn name(status: i32) -> String {
         ServingStatus::try_from(status).map_or_else(|_| status.to_string(), |known| known.as_str_name().to_owned())
     }

@@ -15,21 +15,21 @@ pub mod stats;
 
 use prost::Message;
 
-/// Why bytes are no message.
+/// A decoding error.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Malformed {
-    /// More than the reader takes.
+    /// The message exceeds the size limit.
     #[error("message of {bytes} bytes exceeds the limit of {most}")]
     TooLong {
-        /// Its length.
+        /// The message's length in bytes.
         bytes: usize,
-        /// What is taken.
+        /// The limit in bytes.
         most: usize,
     },
-    /// Shorter than it says of itself.
+    /// The message is truncated.
     #[error("the message ends in the middle of a field")]
     CutOff,
-    /// Not in the format.
+    /// The bytes are not valid protobuf.
     #[error("{0}")]
     Format(#[from] prost::DecodeError),
 }
@@ -37,7 +37,7 @@ pub enum Malformed {
 /// Reads one message of at most `most` bytes.
 ///
 /// # Errors
-/// When it is longer, or no message of this kind.
+/// If the message is too long or malformed.
 pub fn decode<M: Message + Default>(bytes: &[u8], most: usize) -> Result<M, Malformed> {
     if bytes.len() > most {
         return Err(Malformed::TooLong { bytes: bytes.len(), most });
@@ -45,8 +45,7 @@ pub fn decode<M: Message + Default>(bytes: &[u8], most: usize) -> Result<M, Malf
     Ok(M::decode(bytes)?)
 }
 
-/// The message's bytes. Zero values are left out, fields stand in the order
-/// of their numbers.
+/// Encodes a message, omitting zero values, with fields in number order.
 pub fn encode<M: Message>(message: &M) -> Vec<u8> {
     message.encode_to_vec()
 }

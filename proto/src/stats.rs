@@ -8,13 +8,12 @@ use std::time::Duration;
 include!("generated/stats.rs");
 
 impl Stat {
-    /// Before anything was measured: only the name.
+    /// The stat before the first measurement, which has only the pod's name.
     pub fn of_pod(pod_name: &str) -> Stat {
         Stat { pod_name: pod_name.as_bytes().to_vec(), ..Stat::default() }
     }
 
-    /// A report, from a process that has been up for `uptime`. The timestamp
-    /// is not set: sidecars do not.
+    /// The wire form of a report. Like Knative's sidecar, it sets no timestamp.
     pub fn of(stat: &Observed, uptime: Duration) -> Stat {
         Stat {
             average_concurrent_requests: stat.average_concurrency,
@@ -26,7 +25,7 @@ impl Stat {
         }
     }
 
-    /// What it means to the decisions.
+    /// Converts to `policy`'s stat.
     pub fn observed(&self) -> Observed {
         Observed {
             pod_name: text(&self.pod_name).into(),
@@ -37,7 +36,7 @@ impl Stat {
         }
     }
 
-    /// When it was taken; `received` where it does not say.
+    /// The stat's timestamp, or `received` if it has none.
     pub fn at(&self, received: Moment) -> Moment {
         match self.timestamp {
             0 => received.truncated_to_second(),
@@ -47,14 +46,14 @@ impl Stat {
 }
 
 impl WireStatMessage {
-    /// Of which revision.
+    /// The revision that the stat belongs to.
     pub fn revision(&self) -> RevisionId {
         RevisionId::new(text(&self.namespace), text(&self.name))
     }
 }
 
 impl From<&StatBatch> for WireStatMessages {
-    /// Neither uptimes nor times travel: Knative's senders leave them out.
+    /// Omits uptimes and timestamps, as Knative's senders do.
     fn from(batch: &StatBatch) -> WireStatMessages {
         let message = |(revision, stat): &(RevisionId, Observed)| WireStatMessage {
             namespace: revision.namespace.as_bytes().to_vec(),
@@ -96,13 +95,13 @@ mod tests {
     }
 
     #[test]
-    fn odd_names_are_no_reason_to_lose_a_batch() {
+    fn invalid_utf8_in_a_name_does_not_lose_the_batch() {
         let message: WireStatMessage = decode(b"\x12\x01\xff\x1a\x00", 64).unwrap();
         assert_eq!(&*message.revision().name, "\u{fffd}");
     }
 
     #[test]
-    fn what_is_longer_than_taken_or_malformed_is_refused() {
+    fn oversized_and_malformed_messages_are_refused() {
         assert_eq!(decode::<Stat>(&[0; 337], 336), Err(Malformed::TooLong { bytes: 337, most: 336 }));
         for bad in [&b"\x02\x00"[..], b"\x08\x01", b"\x0a\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01", b"\x0a\x4e\x0a"] {
             assert!(matches!(decode::<WireStatMessages>(bad, 64), Err(Malformed::Format(_))), "{bad:?}");
@@ -110,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_that_is_not_said_is_the_receivers_second() {
+    fn a_missing_timestamp_defaults_to_the_receivers_second() {
         let received = Moment::from_unix_millis(12_345);
         assert_eq!(Stat::of_pod("p").at(received), Moment::from_unix_millis(12_000));
         let told = Stat { timestamp: 7, ..Stat::of_pod("p") };

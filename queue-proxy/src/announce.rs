@@ -41,7 +41,7 @@ const KNATIVE_TOKEN: &str = "/var/run/secrets/tokens/zeroscale.dev";
 const KNATIVE_LIST_PORT: u16 = 8008;
 const LIST_BYTES_MAX: usize = 4096;
 
-/// Whom to announce to.
+/// How the activators are found.
 pub(crate) struct Activators {
     name: Target,
     /// The name leads to one activator, which lists all. Otherwise it resolves to all.
@@ -88,7 +88,7 @@ pub(crate) async fn run(sidecar: Arc<Sidecar>, worker: Worker, activators: Activ
     let ready = watch::Sender::new(false);
     let probing = async {
         let began = Instant::now();
-        while !sidecar.prober.ask(&worker, &sidecar.closing).await {
+        while !sidecar.prober.probe(&worker, &sidecar.closing).await {
             sleep((began.elapsed() / 100).clamp(PROBE_PAUSE.0, PROBE_PAUSE.1)).await;
         }
         ready.send_replace(true);

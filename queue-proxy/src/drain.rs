@@ -8,17 +8,15 @@ use std::pin::pin;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// How long the responses to the stop hook may take to get out before their
-/// port is closed.
-const HOOK_ANSWERS: Duration = Duration::from_millis(10);
-/// How long a side port's client may delay shutdown.
+/// How long responses to the preStop hook get to be written before the admin port closes.
+const HOOK_RESPONSES: Duration = Duration::from_millis(10);
+/// How long a client of the admin or metrics ports may delay shutdown.
 const SIDE_PORT_MAX: Duration = Duration::from_millis(200);
 
-/// Ready when it is time to close: `asked` has drained, and the quiet time
-/// after that is over.
-pub(crate) async fn quiet(sidecar: &Sidecar, asked: &Shutdown) {
+/// Completes when `shutdown` drains and the quiet period after it has ended.
+pub(crate) async fn quiet(sidecar: &Sidecar, shutdown: &Shutdown) {
     let terminated = async {
-        asked.draining().await;
+        shutdown.draining().await;
         sidecar.drain.terminate();
     };
     tokio::join!(terminated, sidecar.drain.drive());
@@ -48,12 +46,12 @@ async fn finish_connections(sidecar: &Sidecar) {
     finished.await;
 }
 
-/// Closes the side ports in order, dropping clients that stall.
+/// Closes the admin and metrics ports in order, dropping clients that stall.
 pub(crate) async fn close(ports: &[Shutdown]) {
     if ports.is_empty() {
         return;
     }
-    sleep(HOOK_ANSWERS).await;
+    sleep(HOOK_RESPONSES).await;
     for port in ports {
         port.drain();
         let _ = tokio::time::timeout(SIDE_PORT_MAX, port.finished()).await;

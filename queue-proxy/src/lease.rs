@@ -16,7 +16,7 @@ pub(crate) const LEASE_MAX: Duration = Duration::from_secs(3600);
 /// Reads the length of a lease; zero ends it.
 ///
 /// # Errors
-/// What is wrong with it.
+/// If the text is not a duration, or exceeds [`LEASE_MAX`].
 pub(crate) fn span(text: &str) -> Result<Duration, String> {
     let span = duration::parse(text)?;
     if span > LEASE_MAX {
@@ -32,7 +32,7 @@ pub(crate) fn take_from_response(sidecar: &Sidecar, fields: &mut HeaderMap) {
     match span(&String::from_utf8_lossy(value.as_bytes())) {
         Ok(span) => sidecar.lease(span),
         // Log once, since every response is likely to repeat it.
-        Err(fault) if sidecar.lease_fault.set(()).is_ok() => {
+        Err(fault) if sidecar.invalid_lease_logged.set(()).is_ok() => {
             tracing::warn!(fault, "the app sent an invalid lease; further ones are not logged ({LEASE})");
         }
         Err(_) => {}
@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lease_is_at_most_an_hour_and_what_makes_no_sense_is_named() {
+    fn a_lease_is_at_most_an_hour_and_invalid_values_are_rejected() {
         assert_eq!(span("10m"), Ok(Duration::from_secs(600)));
         assert_eq!((span("1h"), span("0")), (Ok(LEASE_MAX), Ok(Duration::ZERO)));
         for wrong in ["", "10", "-5s", "soon", "61m", "3600001ms"] {

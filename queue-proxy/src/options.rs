@@ -7,7 +7,7 @@ use plumbing::config::env::Env;
 use plumbing::internal::ClientTimeouts;
 use std::path::PathBuf;
 
-/// By default a sidecar behaves as [`crate::run`] has it.
+/// The defaults are those of [`crate::run`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Options {

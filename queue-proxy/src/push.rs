@@ -17,23 +17,21 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-/// What we call ourselves.
+/// The `User-Agent` of our calls.
 pub(crate) const AGENT: &str = concat!("zeroscale-queue-proxy/", env!("CARGO_PKG_VERSION"));
-/// How long the receiver may take to be connected to.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long it may take to answer: longer, and what it has is stale.
+/// After this long, the report in flight is stale.
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// The response is empty.
-const ANSWER_BYTES_MAX: usize = 1024;
-/// The pause after the first failure; it doubles with each.
+const RESPONSE_BYTES_MAX: usize = 1024;
+/// The first retry delay, which doubles with each failure.
 const PAUSE_FIRST: Duration = Duration::from_millis(500);
-/// The longest pause.
 const PAUSE_MAX: Duration = Duration::from_secs(16);
 
-/// How often the replicas of a receiver are looked up. It is below the shortest
-/// window, so a new replica hears of a pod before it could take it for idle.
+/// How often the receiver's replicas are resolved. It is below the shortest window, so a new replica gets a pod's stats
+/// before it could consider the pod idle.
 const RESOLVE_EVERY: Duration = Duration::from_secs(5);
-/// Most addresses that are used of one name.
+/// Most addresses used per name.
 const REPLICAS_MAX: usize = 64;
 
 /// The addresses behind a headless Service, in one IP family so that each replica is there once.
@@ -42,7 +40,7 @@ pub(crate) async fn resolve(name: &Target) -> std::io::Result<BTreeSet<SocketAdd
     Ok(all.iter().filter(|address| address.is_ipv4() == all[0].is_ipv4()).take(REPLICAS_MAX).copied().collect())
 }
 
-/// Whose stats, and to whom.
+/// Pushes one revision's stats to a receiver.
 #[derive(Clone)]
 pub(crate) struct Push {
     pub(crate) receiver: Target,
@@ -83,7 +81,7 @@ impl Push {
         let mut failures = None;
         loop {
             let (error, taken) = self.connection(&receiver, failures).await;
-            // One that took stats and went away is likely to be back soon.
+            // A receiver that accepted stats before failing is likely to be back soon.
             let row = failures.filter(|_| !taken).unwrap_or(0);
             if row == 0 {
                 tracing::warn!(receiver, error, "stats cannot be pushed");
@@ -91,13 +89,12 @@ impl Push {
                 tracing::debug!(receiver, error, "stats cannot be pushed still");
             }
             failures = Some(row.saturating_add(1));
-            // Sidecars that lost the same receiver must not come back as one.
+            // Jitter keeps sidecars that lost the same receiver from reconnecting together.
             sleep(pause(row).mul_f64(0.5 + fastrand::f64() / 2.0)).await;
         }
     }
 
-    /// Pushes over one connection until it fails: why, and whether anything
-    /// was taken.
+    /// Pushes over one connection until it fails. Returns the error, and whether any report was accepted.
     async fn connection(&mut self, receiver: &str, failures: Option<u32>) -> (String, bool) {
         let opened = timeout(CONNECT_TIMEOUT, async {
             let stream = connect(&self.receiver).await?;
@@ -128,7 +125,7 @@ impl Push {
                 fields: &headers,
                 message: &message,
                 timeout: CALL_TIMEOUT,
-                answer_max: ANSWER_BYTES_MAX,
+                answer_max: RESPONSE_BYTES_MAX,
             };
             match timeout(CALL_TIMEOUT, link.call(&call)).await {
                 Ok(Ok(_)) if taken => {}
@@ -143,7 +140,7 @@ impl Push {
         }
     }
 
-    /// The newest report.
+    /// Encodes the newest report.
     fn message(&mut self) -> Vec<u8> {
         let message = WireStatMessage {
             namespace: self.revision.namespace.as_bytes().to_vec(),
@@ -154,7 +151,7 @@ impl Push {
     }
 }
 
-/// The pause after this many failures in a row before this one.
+/// The retry delay after `row` earlier consecutive failures.
 fn pause(row: u32) -> Duration {
     PAUSE_FIRST.saturating_mul(2_u32.saturating_pow(row)).min(PAUSE_MAX)
 }

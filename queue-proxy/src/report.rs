@@ -16,10 +16,10 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, Interval};
 
-/// The latest report, for whoever scrapes or follows.
+/// The latest report, for scrapes and pushes.
 pub(crate) struct Latest {
     began: Instant,
-    /// The name alone while there is no report.
+    /// Holds only the pod's name until the first report.
     report: watch::Sender<WireStat>,
 }
 
@@ -28,13 +28,12 @@ impl Latest {
         Latest { began: Instant::now(), report: watch::Sender::new(WireStat::of_pod(pod)) }
     }
 
-    /// The report, unchanged however often it is asked for.
+    /// The latest report. Reading does not reset it.
     pub(crate) fn stat(&self) -> WireStat {
         self.report.borrow().clone()
     }
 
-    /// Tells of each report from the next one on; of several that were not
-    /// looked at, only the last.
+    /// Subscribes to future reports. A slow subscriber sees only the newest.
     pub(crate) fn follow(&self) -> watch::Receiver<WireStat> {
         self.report.subscribe()
     }
@@ -46,9 +45,9 @@ impl Latest {
 
 /// Reports for ever: to `latest`, and to the sink if there is one.
 pub(crate) async fn run(sidecar: Arc<Sidecar>, latest: Arc<Latest>, sink: Option<StatSink>) {
-    let mut beat = Beat::of(&sidecar.config);
+    let mut schedule = Schedule::of(&sidecar.config);
     loop {
-        beat.tick().await;
+        schedule.tick().await;
         let report = sidecar.report();
         let stat = Stat {
             pod_name: sidecar.config.pod.clone(),
@@ -65,45 +64,43 @@ pub(crate) async fn run(sidecar: Arc<Sidecar>, latest: Arc<Latest>, sink: Option
     }
 }
 
-/// When reports are due.
-enum Beat {
-    /// With the wall clock's second: inside `zeroscale`, where all report to
-    /// one autoscaler in the same process.
+/// The report schedule.
+enum Schedule {
+    /// Aligned to the wall clock's second, inside `zeroscale`, where the autoscaler is in the same process.
     Second(Interval),
-    /// A whole second after the start and after the report at `previous`.
+    /// One period after the start, and then after each report.
     InPod {
         previous: Moment,
-        /// The report after one at a given moment.
+        /// Computes the next report time from the previous one.
         next: fn(Moment) -> Moment,
         alarm: Alarm,
     },
 }
 
-impl Beat {
-    fn of(config: &Config) -> Beat {
+impl Schedule {
+    fn of(config: &Config) -> Schedule {
         if config.in_pod {
-            return Beat::in_pod(config.compat, Alarm::new());
+            return Schedule::in_pod(config.compat, Alarm::new());
         }
-        Beat::Second(clock::ticks(REPORT_PERIOD, Duration::ZERO))
+        Schedule::Second(clock::ticks(REPORT_PERIOD, Duration::ZERO))
     }
 
-    /// Little by little with the wall clock's second; strict: as the
-    /// reference, each second from the start on.
-    fn in_pod(compat: Compat, alarm: Alarm) -> Beat {
+    /// Slews towards the wall clock's second. Strict mode, like Knative, keeps the phase of the start.
+    fn in_pod(compat: Compat, alarm: Alarm) -> Schedule {
         let next = match compat {
             Compat::Better => next_report,
             Compat::Strict => |previous| previous + REPORT_PERIOD,
         };
-        Beat::InPod { previous: clock::now(), next, alarm }
+        Schedule::InPod { previous: clock::now(), next, alarm }
     }
 
     async fn tick(&mut self) {
         match self {
-            Beat::Second(ticks) => drop(ticks.tick().await),
-            Beat::InPod { previous, next, alarm } => {
+            Schedule::Second(ticks) => drop(ticks.tick().await),
+            Schedule::InPod { previous, next, alarm } => {
                 let (due, now) = (next(*previous), clock::now());
                 alarm.after(due.since(now)).await;
-                // After a standstill nothing is made up for.
+                // Reports missed during a stall are skipped.
                 *previous = if now.since(due) > REPORT_PERIOD { now } else { due };
             }
         }
@@ -115,7 +112,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn before_the_first_report_the_name_is_told_and_then_the_latest_stays() {
+    async fn the_stat_has_only_a_name_until_the_first_report_and_then_stays() {
         let latest = Latest::new(&"pod-1".into());
         assert_eq!(proto::encode(&latest.stat()), b"\x0a\x05pod-1");
         tokio::time::advance(Duration::from_millis(400)).await;
@@ -128,17 +125,17 @@ mod tests {
         };
         latest.set(&stat);
         for _ in 0..2 {
-            let told = latest.stat();
-            assert_eq!((told.request_count, told.process_uptime, told.timestamp), (2.0, 0.4, 0));
+            let stat = latest.stat();
+            assert_eq!((stat.request_count, stat.process_uptime, stat.timestamp), (2.0, 0.4, 0));
         }
     }
 
     #[tokio::test(start_paused = true)]
     async fn in_a_pod_the_first_period_is_whole_and_reports_reach_the_second() {
-        let mut beat = Beat::in_pod(Compat::Better, Alarm::of_the_runtime());
+        let mut schedule = Schedule::in_pod(Compat::Better, Alarm::of_the_runtime());
         let mut before = clock::now();
         for _ in 0..30 {
-            beat.tick().await;
+            schedule.tick().await;
             let period = clock::now().since(before).as_millis();
             assert!((979..=1022).contains(&period), "{period} ms");
             before = clock::now();
@@ -147,7 +144,7 @@ mod tests {
         assert!(past < Duration::from_millis(3), "{past:?} into the second");
         tokio::time::advance(Duration::from_secs(60)).await;
         for _ in 0..2 {
-            beat.tick().await;
+            schedule.tick().await;
         }
         assert!(clock::now().since(before) < Duration::from_secs(63), "a standstill is not made up for");
     }

@@ -39,7 +39,7 @@ pub(crate) struct Sidecar {
     pub(crate) finished: SetOnce<()>,
     timeline: Mutex<Timeline>,
     /// Set once an invalid lease has been logged.
-    pub(crate) lease_fault: OnceLock<()>,
+    pub(crate) invalid_lease_logged: OnceLock<()>,
 }
 
 impl Sidecar {
@@ -71,7 +71,7 @@ impl Sidecar {
             tunnels: Shutdown::new(),
             finished: SetOnce::new(),
             timeline,
-            lease_fault: OnceLock::new(),
+            invalid_lease_logged: OnceLock::new(),
         }
     }
 

@@ -2,12 +2,12 @@
 
 use crate::metrics::Scope;
 
-/// Who is observed.
+/// The program that produces the telemetry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Component {
-    /// In front of one app.
+    /// The queue-proxy sidecar.
     Sidecar,
-    /// In front of the pods of all revisions.
+    /// The activator.
     Activator,
 }
 
@@ -28,7 +28,7 @@ impl Component {
         }
     }
 
-    /// The field of `OBSERVABILITY_CONFIG` that says where its metrics go.
+    /// The field of `OBSERVABILITY_CONFIG` that configures its metrics.
     pub(crate) fn metrics_field(self) -> &'static str {
         match self {
             Component::Sidecar => "requestMetrics",
@@ -36,7 +36,7 @@ impl Component {
         }
     }
 
-    /// Where its metrics are served when nobody says.
+    /// The default Prometheus port.
     pub(crate) fn metrics_port(self) -> u16 {
         match self {
             Component::Sidecar => 9091,
@@ -44,7 +44,7 @@ impl Component {
         }
     }
 
-    /// The span of the time that a request waits for its place.
+    /// The name of the span for time in the queue.
     pub(crate) fn wait_span(self) -> &'static str {
         match self {
             Component::Sidecar => "kn.queueproxy.wait",
@@ -52,7 +52,7 @@ impl Component {
         }
     }
 
-    /// The span of the time that it is proxied; at a sidecar the wait is a part of it.
+    /// The name of the proxy span. In the sidecar it includes the wait.
     pub(crate) fn proxy_span(self) -> &'static str {
         match self {
             Component::Sidecar => "kn.queueproxy.proxy",

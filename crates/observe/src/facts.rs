@@ -19,8 +19,7 @@ const DEFAULT_ROUTE: &str = "knative-serving-default-route";
 pub struct RequestFacts<'a> {
     /// Its head, before targets and headers are rewritten for the app.
     pub parts: &'a request::Parts,
-    /// The target as it stood in the request line, where the parts' URI could
-    /// not hold it; else `None`.
+    /// The raw request target, if the URI could not represent it.
     pub target: Option<&'a str>,
     /// The client's address.
     pub peer: SocketAddr,
@@ -37,13 +36,13 @@ impl<'a> RequestFacts<'a> {
     ///
     /// As in Knative, any `K-Network-Probe` counts, even if the request is forwarded.
     /// `K-Kubelet-Probe` counts only in strict mode.
-    pub(super) fn is_any_probe(&self, marks: HeaderFlags, compat: Compat) -> bool {
+    pub(super) fn is_any_probe(&self, flags: HeaderFlags, compat: Compat) -> bool {
         let fields = &self.parts.headers;
-        let may_be = marks.have(HeaderFlags::PROBE) || (self.by_agent && marks.have(HeaderFlags::AGENT));
+        let may_be = flags.have(HeaderFlags::PROBE) || (self.by_agent && flags.have(HeaderFlags::AGENT));
         if !may_be {
             return false;
         }
-        let marked = marks.have(HeaderFlags::PROBE);
+        let marked = flags.have(HeaderFlags::PROBE);
         let filled = |name: HeaderName| marked && fields.get(name).is_some_and(|value| !value.is_empty());
         let agent = fields.get(header::USER_AGENT).map_or(&b""[..], HeaderValue::as_bytes);
         let hidden = compat == Compat::Strict && filled(KUBELET_PROBE);
@@ -57,10 +56,10 @@ impl<'a> RequestFacts<'a> {
         authority.unwrap_or_else(field)
     }
 
-    /// The label by which traffic to tagged routes is told apart.
-    pub(super) fn route_tag(&self, marks: HeaderFlags) -> &'a str {
+    /// The route tag label, which distinguishes traffic to tagged routes.
+    pub(super) fn route_tag(&self, flags: HeaderFlags) -> &'a str {
         let fields = &self.parts.headers;
-        if !marks.have(HeaderFlags::ROUTE) {
+        if !flags.have(HeaderFlags::ROUTE) {
             return NO_ROUTE;
         }
         let default = fields.get(DEFAULT_ROUTE).map_or(&b""[..], HeaderValue::as_bytes);
@@ -72,7 +71,7 @@ impl<'a> RequestFacts<'a> {
         }
     }
 
-    /// The target as it stood in the request line; of HTTP/2 the path.
+    /// The target from the request line, or HTTP/2's `:path`.
     pub fn target(&self) -> Cow<'a, str> {
         if let Some(target) = self.target {
             return Cow::Borrowed(target);
@@ -96,7 +95,7 @@ impl<'a> RequestFacts<'a> {
         }
     }
 
-    /// The peer's address, IPv4 where it is one.
+    /// The peer's address, with IPv4-mapped addresses converted to IPv4.
     pub fn peer(&self) -> SocketAddr {
         SocketAddr::new(self.peer.ip().to_canonical(), self.peer.port())
     }
@@ -107,8 +106,7 @@ pub(crate) fn text(fields: &HeaderMap, name: impl AsHeaderName) -> &str {
     fields.get(name).and_then(|value| value.to_str().ok()).unwrap_or("")
 }
 
-/// Splits `host:port`. Without a valid port the whole is the host; brackets
-/// of IPv6 addresses fall.
+/// Splits `host:port`, and strips an IPv6 address's brackets.
 pub(crate) fn split_host(host: &str) -> (&str, Option<u16>) {
     let bare = |host: &str| -> (usize, usize) {
         let inner = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
@@ -171,7 +169,7 @@ mod tests {
         assert!(!probe("k-kubelet-probe", ""));
         assert!(!probe("user-agent", "Knative-Activator-Probe"));
         let header = parts(&[("k-kubelet-probe", "x")]);
-        assert!(!is_probe(&facts(&header), Compat::Better), "nobody hides by a header");
+        assert!(!is_probe(&facts(&header), Compat::Better), "a client cannot hide behind a header");
         let agent = parts(&[("user-agent", "kube-probe/1")]);
         let stranger = RequestFacts { by_agent: false, ..facts(&agent) };
         assert!(is_probe(&facts(&agent), Compat::Better) && !is_probe(&stranger, Compat::Better));

@@ -39,7 +39,7 @@ pub fn rfc3339(out: &mut String, at: Moment) {
     out.push('Z');
 }
 
-/// `time.RFC3339Nano`: trailing zeros fall.
+/// `time.RFC3339Nano`, which omits trailing zeros.
 pub fn rfc3339_nanos(out: &mut String, at: Moment) {
     whole_seconds(out, at);
     let nanos = nanos_of_second(at);

@@ -5,9 +5,8 @@ use crate::metrics::Attribute;
 use policy::compat::Compat;
 use std::sync::Arc;
 
-/// Of a sidecar: the names that stand in every metric, span and log line. Of
-/// an activator: its own namespace and pod; those of a revision go with each
-/// request.
+/// The names in every metric, span and log line. An activator sets only its own namespace and pod, because the revision
+/// varies per request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Identity {
     /// `SERVING_NAMESPACE`.
@@ -25,7 +24,7 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// The revision's names, as series and spans of its requests have them; sorted.
+    /// The revision's attributes for series and spans, sorted.
     pub fn attributes(&self) -> Vec<(&'static str, Attribute)> {
         let text = |text: &Arc<str>| Attribute::Text(text.to_string());
         vec![
@@ -112,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn the_pods_name_is_known_without_further_variables_but_in_strict_mode() {
+    fn the_pod_name_needs_no_extra_variable_unless_strict() {
         let strict = Resource::default().resolve(Component::Sidecar, &who(), Compat::Strict);
         assert_eq!(value(&strict, "k8s.pod.name"), "");
         assert_eq!(value(&strict, "service.instance.id"), "");
@@ -128,8 +127,8 @@ mod tests {
         assert_eq!(named(Resource::default(), who()), "svc1");
         assert_eq!(named(Resource::default(), Identity { service: "".into(), ..who() }), "cfg1");
         let attributes = vec![("service.name".to_owned(), "attribute".to_owned())];
-        let told = Resource { service_name: Some("other".to_owned()), attributes, ..Resource::default() };
-        assert_eq!(named(told, who()), "other");
+        let explicit = Resource { service_name: Some("other".to_owned()), attributes, ..Resource::default() };
+        assert_eq!(named(explicit, who()), "other");
     }
 
     #[test]

@@ -5,7 +5,7 @@ use super::config::{Config, Metrics as MetricsConfig, Tracing};
 use super::facts::RequestFacts;
 use super::identity::Identity;
 use super::metrics::{Dropped, Metrics, More, Setup as MetricsSetup};
-use super::otlp::{Signal, Uplink};
+use super::otlp::{Exporter, Signal};
 use super::request::RequestTelemetry;
 use super::request_log::{RequestLog, Template};
 use super::trace::{self, RequestTrace, Sampler, SpanQueue};
@@ -52,7 +52,7 @@ pub struct Observer {
     inner: Option<Arc<Inner>>,
 }
 
-/// What is switched on.
+/// The enabled telemetry.
 pub(super) struct Inner {
     pub(super) compat: Compat,
     pub(super) component: Component,
@@ -60,7 +60,7 @@ pub(super) struct Inner {
     pub(super) metrics: Option<Arc<Metrics>>,
     pub(super) tracer: Option<Arc<Tracer>>,
     pub(super) log: Option<RequestLog>,
-    metrics_to: Option<(Uplink, Duration)>,
+    metrics_to: Option<(Exporter, Duration)>,
     spans_to: Option<SpansTo>,
     resource: Vec<(String, String)>,
     lines: Option<LogWriter>,
@@ -74,7 +74,7 @@ pub(super) struct Tracer {
 
 enum SpansTo {
     Stdout(LogWriter),
-    Collector(Box<Uplink>),
+    Collector(Box<Exporter>),
 }
 
 impl Observer {
@@ -83,7 +83,7 @@ impl Observer {
         Observer { inner: None }
     }
 
-    /// Starts what the configuration asks for, as far as it can be done.
+    /// Starts the configured telemetry, and reports the settings that could not be applied.
     pub fn start(config: Config, setup: Setup) -> (Observer, Unmet) {
         let Setup { component, compat, .. } = setup;
         let mut unmet = Unmet { errors: Vec::new(), notices: config.notices };
@@ -91,8 +91,8 @@ impl Observer {
         let resource = config.resource.resolve(component, &setup.who, compat);
         let template = config.request_log.and_then(|log| match Template::compile(&log.template) {
             Ok(template) => Some((template, log.probes)),
-            Err(faults) => {
-                unmet.errors.extend(faults.iter().map(|fault| format!("{NO_REQUEST_LOG} requestLogTemplate: {fault}")));
+            Err(errors) => {
+                unmet.errors.extend(errors.iter().map(|error| format!("{NO_REQUEST_LOG} requestLogTemplate: {error}")));
                 None
             }
         });
@@ -109,7 +109,7 @@ impl Observer {
         });
         let metrics_to = match config.metrics {
             MetricsConfig::Otlp { export, every } => {
-                Some((Uplink::new(export, component, Signal::Metrics, dropped.clone()), every))
+                Some((Exporter::new(export, component, Signal::Metrics, dropped.clone()), every))
             }
             MetricsConfig::Off | MetricsConfig::Prometheus(_) => None,
         };
@@ -117,7 +117,7 @@ impl Observer {
             Tracing::Off | Tracing::Unrecorded => None,
             Tracing::Stdout => lines.clone().map(SpansTo::Stdout),
             Tracing::Otlp(export) => {
-                Some(SpansTo::Collector(Box::new(Uplink::new(export, component, Signal::Traces, dropped.clone()))))
+                Some(SpansTo::Collector(Box::new(Exporter::new(export, component, Signal::Traces, dropped.clone()))))
             }
         };
         let queue = SpanQueue::new(dropped.clone());
@@ -181,10 +181,10 @@ impl Observer {
     }
 
     /// [`Observer::begin`] with a known time, and a superset of the head's flags.
-    pub fn begin_at(&self, facts: &RequestFacts<'_>, marks: HeaderFlags, at: Moment) -> RequestTelemetry {
+    pub fn begin_at(&self, facts: &RequestFacts<'_>, flags: HeaderFlags, at: Moment) -> RequestTelemetry {
         let Some(inner) = &self.inner else { return RequestTelemetry::off() };
-        let probe = facts.is_any_probe(marks, inner.compat);
-        let labels = inner.metrics.as_ref().filter(|_| !probe).map(|metrics| metrics.labels(facts, marks));
+        let probe = facts.is_any_probe(flags, inner.compat);
+        let labels = inner.metrics.as_ref().filter(|_| !probe).map(|metrics| metrics.labels(facts, flags));
         let begin = |tracer: &Tracer| RequestTrace::begin(facts, inner.component, tracer.sampler);
         let trace = inner.tracer.as_deref().filter(|_| !probe).map(begin);
         let capture = |log: &RequestLog| log.capture(facts, trace.as_ref());
@@ -283,8 +283,8 @@ impl Inner {
     }
 
     async fn send_metrics_now(&self) {
-        if let (Some((uplink, _)), Some(metrics)) = (&self.metrics_to, &self.metrics) {
-            uplink.send_metrics(metrics).await;
+        if let (Some((exporter, _)), Some(metrics)) = (&self.metrics_to, &self.metrics) {
+            exporter.send_metrics(metrics).await;
         }
     }
 
@@ -306,7 +306,7 @@ impl Inner {
                     }
                     true
                 }
-                SpansTo::Collector(uplink) => uplink.send_spans(batch.spans(), &self.resource).await,
+                SpansTo::Collector(exporter) => exporter.send_spans(batch.spans(), &self.resource).await,
             };
             batch.settle(taken);
         }

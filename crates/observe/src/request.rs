@@ -3,7 +3,7 @@
 use super::component::Component;
 use super::facts::RequestFacts;
 use super::identity::Identity;
-use super::metrics::{Book, Labels, Series, Status};
+use super::metrics::{Labels, Registry, Series, Status};
 use super::observer::Inner;
 use super::request_log::Captured;
 use super::trace::{Ended, RequestTrace};
@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// The status of requests whose client has left, as nginx has it.
+/// The status for a client disconnect, as in nginx.
 const CLIENT_GONE: u16 = 499;
 const TIMED_OUT: u16 = 504;
 const CUT: u16 = 500;
@@ -28,7 +28,7 @@ const OK: u16 = 200;
 
 /// Follows a request to its last byte. Dropping it without [`RequestTelemetry::finish`] records a
 /// client disconnect.
-#[must_use = "a request that is not watched to its end counts as left by its client"]
+#[must_use = "dropping it records a client disconnect"]
 pub struct RequestTelemetry {
     /// Boxed, to keep queued requests small.
     live: Option<Box<Live>>,
@@ -44,7 +44,7 @@ struct Live {
     grpc_status: Option<u8>,
     labels: Option<Labels>,
     /// The revision's metrics, once an activator has routed the request.
-    book: Option<Arc<Book>>,
+    registry: Option<Arc<Registry>>,
     /// Bytes of the request's body that were read.
     read: Option<Arc<AtomicU64>>,
     trace: Option<Box<RequestTrace>>,
@@ -67,11 +67,11 @@ struct Destination {
 /// How a request ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum End {
-    /// With its last byte, the app's response or one of ours.
+    /// The response was sent completely, whether it was the app's or ours.
     Whole,
     /// A timeout expired.
     TimedOut,
-    /// Its client left.
+    /// The client disconnected.
     ClientGone,
     /// The app's response body failed.
     Cut,
@@ -167,9 +167,9 @@ impl RequestTelemetry {
     /// Assigns the request to a revision. `who` is called only for a trace or log entry.
     pub fn is_for(&mut self, who: impl FnOnce() -> Arc<Identity>, series: &Series) {
         let Some(live) = &mut self.live else { return };
-        live.book = live.inner.metrics.as_ref().map(|metrics| series.book(metrics));
+        live.registry = live.inner.metrics.as_ref().map(|metrics| series.registry(metrics));
         if let Some(host) = live.destination.take().and_then(|destination| destination.host) {
-            live.asks_for(host.as_bytes());
+            live.set_host(host.as_bytes());
         }
         if live.trace.is_some() || live.logged.is_some() {
             live.destination = Some(Box::new(Destination { who: Some(who()), ..Destination::default() }));
@@ -179,15 +179,15 @@ impl RequestTelemetry {
     /// Sets a fast request's host label at an activator. Call it after routing.
     pub fn asks_for(&mut self, host: &[u8]) {
         if let Some(live) = &mut self.live {
-            live.asks_for(host);
+            live.set_host(host);
         }
     }
 
     /// Makes headers that the proxy added visible to the log template.
-    pub fn marked<'a>(&mut self, marks: impl Iterator<Item = (&'a HeaderName, &'a HeaderValue)>) {
+    pub fn marked<'a>(&mut self, headers: impl Iterator<Item = (&'a HeaderName, &'a HeaderValue)>) {
         let Some(live) = &mut self.live else { return };
         if let (Some(captured), Some(log)) = (&mut live.logged, &live.inner.log) {
-            marks.for_each(|(name, value)| log.capture_header(captured, name, value));
+            headers.for_each(|(name, value)| log.capture_header(captured, name, value));
         }
     }
 
@@ -378,7 +378,7 @@ impl Live {
             answered: None,
             grpc_status: None,
             labels,
-            book: None,
+            registry: None,
             read: None,
             trace: None,
             logged: None,
@@ -387,15 +387,15 @@ impl Live {
     }
 
     /// The metrics that this request counts in.
-    fn book(&self) -> Option<&Book> {
+    fn registry(&self) -> Option<&Registry> {
         let metrics = self.inner.metrics.as_ref()?;
-        Some(self.book.as_deref().unwrap_or(&metrics.own))
+        Some(self.registry.as_deref().unwrap_or(&metrics.own))
     }
 
     /// Sets the host label.
-    fn asks_for(&mut self, host: &[u8]) {
-        if let (Some(book), Some(labels)) = (self.book(), self.labels) {
-            self.labels = Some(labels.with_host(book.host_by_bytes(host)));
+    fn set_host(&mut self, host: &[u8]) {
+        if let (Some(registry), Some(labels)) = (self.registry(), self.labels) {
+            self.labels = Some(labels.with_host(registry.host_by_bytes(host)));
         }
     }
 
@@ -407,9 +407,9 @@ impl Live {
     fn call_ended(&mut self, now: Moment) -> Option<Duration> {
         let called = self.called.take()?;
         let (until, status) = self.answered.map_or((now, 0), |(at, status)| (at, status.get()));
-        if let (Some(book), Some(labels)) = (self.book(), self.labels) {
+        if let (Some(registry), Some(labels)) = (self.registry(), self.labels) {
             let pod = self.destination.as_ref().and_then(|destination| destination.pod.as_deref());
-            book.called(labels, pod, status, until.since(called), self.bytes_read());
+            registry.called(labels, pod, status, until.since(called), self.bytes_read());
         }
         Some(now.since(called))
     }
@@ -419,14 +419,14 @@ impl Live {
         let called = self.call_ended(now);
         // The request matched no revision.
         if let Some(host) = self.destination.as_mut().and_then(|destination| destination.host.take()) {
-            self.asks_for(host.as_bytes());
+            self.set_host(host.as_bytes());
         }
-        if let (Some(book), Some(labels)) = (self.book(), self.labels) {
+        if let (Some(registry), Some(labels)) = (self.registry(), self.labels) {
             if let (Some(span), Component::Sidecar) = (called, self.inner.component) {
-                book.invoked(Status::new(reported.invocation, self.grpc_status), span);
+                registry.invoked(Status::new(reported.invocation, self.grpc_status), span);
             }
             let status = Status::new(reported.server, self.grpc_status);
-            book.served(labels, status, now.since(self.began), self.bytes_read(), outcome.response_bytes);
+            registry.served(labels, status, now.since(self.began), self.bytes_read(), outcome.response_bytes);
         }
         let who = self.destination.as_ref().and_then(|destination| destination.who.as_deref());
         if let (Some(trace), Some(tracer)) = (self.trace.take(), &self.inner.tracer) {

@@ -10,12 +10,12 @@ use std::time::Duration;
 const LAST_MESSAGES: Duration = Duration::from_millis(500);
 /// Knative's value.
 const LAST_MESSAGES_STRICT: Duration = Duration::from_secs(10);
-/// How long the last lines of standard output may take, when nobody reads.
+/// How long flushing standard output may delay the exit.
 const LAST_LINES: Duration = Duration::from_millis(200);
 
-/// An observer, and the task that sends.
+/// An observer and its export task.
 pub struct Sending {
-    /// What the request path is given.
+    /// The handle for the request path.
     pub observer: Observer,
     stop: Shutdown,
 }
@@ -41,7 +41,7 @@ impl Sending {
         Sending { observer, stop }
     }
 
-    /// Sends and writes what is left.
+    /// Flushes the remaining telemetry.
     pub async fn end(self) {
         self.stop.drain();
         self.stop.finished().await;

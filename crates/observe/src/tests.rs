@@ -50,11 +50,11 @@ fn statuses(observer: &Observer) -> (Vec<String>, Vec<String>) {
 
 fn seen(compat: Compat, end: Option<Outcome>) -> (String, String) {
     let observer = counting(compat);
-    let mut watch = begin(&observer, &parts(&[]));
-    watch.at_app(&mut HeaderMap::new(), plumbing::runtime::clock::now());
+    let mut telemetry = begin(&observer, &parts(&[]));
+    telemetry.at_app(&mut HeaderMap::new(), plumbing::runtime::clock::now());
     match end {
-        Some(outcome) => watch.finish(outcome),
-        None => drop(watch),
+        Some(outcome) => telemetry.finish(outcome),
+        None => drop(telemetry),
     }
     let (server, invocation) = statuses(&observer);
     (server.concat(), invocation.concat())
@@ -69,7 +69,7 @@ fn a_request_that_timed_out_is_a_504_and_in_strict_mode_a_200_at_the_app() {
     let gone = Some(outcome(502, End::ClientGone));
     assert_eq!(seen(Compat::Better, gone), pair("499", "499"));
     assert_eq!(seen(Compat::Strict, gone), pair("502", "200"));
-    assert_eq!(seen(Compat::Better, None), pair("499", "499"), "a watch that is dropped");
+    assert_eq!(seen(Compat::Better, None), pair("499", "499"), "dropped telemetry");
     assert_eq!(seen(Compat::Better, Some(outcome(200, End::Cut))), pair("500", "500"));
     let tunnel = Some(outcome(101, End::Tunnel));
     assert_eq!((seen(Compat::Better, tunnel), seen(Compat::Strict, tunnel)), (pair("101", "101"), pair("200", "200")));
@@ -78,14 +78,14 @@ fn a_request_that_timed_out_is_a_504_and_in_strict_mode_a_200_at_the_app() {
 #[test]
 fn a_refused_request_is_in_the_servers_counts_alone() {
     let observer = counting(Compat::Better);
-    let mut watch = begin(&observer, &parts(&[]));
-    watch.queued();
-    watch.finish(outcome(503, End::Whole));
+    let mut telemetry = begin(&observer, &parts(&[]));
+    telemetry.queued();
+    telemetry.finish(outcome(503, End::Whole));
     assert_eq!(statuses(&observer), (vec!["503".to_owned()], Vec::new()));
 }
 
 #[test]
-fn probes_are_not_watched_and_neither_is_anything_when_all_is_off() {
+fn probes_and_disabled_observers_record_nothing() {
     let probe = parts(&[("user-agent", "kube-probe/1"), ("k-network-probe", "queue")]);
     assert!(begin(&counting(Compat::Better), &probe).is_off());
     assert!(begin(&start("", Compat::Better).0, &parts(&[])).is_off());
@@ -96,19 +96,19 @@ fn probes_are_not_watched_and_neither_is_anything_when_all_is_off() {
 fn trace_headers_pass_untouched_when_traces_are_off() {
     let observer = counting(Compat::Better);
     let mut parts = parts(&[("traceparent", PARENT)]);
-    let mut watch = begin(&observer, &parts);
-    watch.at_app(&mut parts.headers, plumbing::runtime::clock::now());
+    let mut telemetry = begin(&observer, &parts);
+    telemetry.at_app(&mut parts.headers, plumbing::runtime::clock::now());
     assert_eq!(parts.headers["traceparent"], PARENT);
-    watch.finish(outcome(200, End::Whole));
+    telemetry.finish(outcome(200, End::Whole));
 }
 
 /// The `traceparent` that the app sees.
 fn passed_on(rate: &str, parent: &[(&str, &str)]) -> String {
     let text = format!(r#"{{"tracing":{{"protocol":"http/protobuf","samplingRate":{rate}}}}}"#);
     let mut parts = parts(parent);
-    let mut watch = begin(&start(&text, Compat::Better).0, &parts);
-    watch.at_app(&mut parts.headers, plumbing::runtime::clock::now());
-    watch.finish(outcome(200, End::Whole));
+    let mut telemetry = begin(&start(&text, Compat::Better).0, &parts);
+    telemetry.at_app(&mut parts.headers, plumbing::runtime::clock::now());
+    telemetry.finish(outcome(200, End::Whole));
     parts.headers["traceparent"].to_str().unwrap().to_owned()
 }
 
@@ -125,7 +125,7 @@ fn the_app_gets_the_trace_with_a_span_of_ours() {
 }
 
 #[test]
-fn a_template_that_is_not_supported_is_told_and_the_log_stays_off() {
+fn an_unsupported_template_is_reported_and_the_log_stays_off() {
     let text = r#"{"enableRequestLog":true,"requestLogTemplate":"{{.Request.TLS}}"}"#;
     let (observer, Unmet { errors, notices }) = start(text, Compat::Better);
     assert!(begin(&observer, &parts(&[])).is_off());
@@ -134,6 +134,6 @@ fn a_template_that_is_not_supported_is_told_and_the_log_stays_off() {
 }
 
 #[test]
-fn what_is_not_watched_takes_a_pointers_room() {
+fn request_telemetry_is_pointer_sized() {
     assert_eq!(size_of::<RequestTelemetry>(), size_of::<usize>(), "each request that waits has one");
 }

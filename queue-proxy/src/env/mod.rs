@@ -32,21 +32,21 @@ const CERT_DIR: &str = "/var/lib/knative/certs";
 pub struct Settings {
     /// Proxy settings.
     pub config: Config,
-    /// What it listens on.
+    /// The listen addresses.
     pub ports: Ports,
     /// TLS of the main port; `None` when there are no certificates.
     pub tls: Option<plumbing::net::tls::Settings>,
-    /// Who the sidecar is, for telemetry.
+    /// The pod and revision names, for telemetry.
     pub identity: Identity,
     /// Request metrics, traces and logs.
     pub observe: observe::Config,
     /// The HTTP/1 implementation (`ZEROSCALE_HTTP1`).
     pub http1: Http1,
-    /// How the process's log is written.
+    /// The process log's settings.
     pub log: Log,
 }
 
-/// The process's log, as the controller describes it.
+/// The process log's settings, as the controller passes them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Log {
     /// `SERVING_LOGGING_CONFIG`: JSON, or empty.
@@ -164,7 +164,7 @@ fn app(env: &mut Env, compat: Compat) -> SocketAddr {
     SocketAddr::new(ip, port)
 }
 
-/// Below 1: no limit.
+/// The concurrency limit. Values below 1 mean unlimited.
 fn concurrency(env: &mut Env) -> u32 {
     let limit = env.required_int("CONTAINER_CONCURRENCY").max(0);
     u32::try_from(limit)

@@ -21,7 +21,7 @@ pub struct Ports {
     pub serving_tls: u16,
     /// The stop hook (8022; `ZEROSCALE_ADMIN_PORT`).
     pub admin: u16,
-    /// What the autoscaler scrapes (9090; `ZEROSCALE_METRICS_PORT`).
+    /// The stats that the autoscaler scrapes (9090; `ZEROSCALE_METRICS_PORT`).
     pub autometric: u16,
     /// The busy lease (`ZEROSCALE_LEASE_PORT`); `None` if disabled, as it always is in strict mode.
     pub lease: Option<u16>,
@@ -44,7 +44,7 @@ impl Ports {
         if self.bind.is_loopback() { self.bind } else { IpAddr::V4(Ipv4Addr::LOCALHOST) }
     }
 
-    /// Where to listen on one of them.
+    /// The listen address for `port`.
     pub fn address(&self, port: u16) -> SocketAddr {
         SocketAddr::new(self.bind, port)
     }
@@ -108,7 +108,7 @@ fn listeners(ports: &Ports, tls: bool) -> [(&'static str, SocketAddr); 5] {
     ]
 }
 
-/// True when two listeners cannot be on both.
+/// Whether two listeners would conflict.
 fn clash(one: SocketAddr, other: SocketAddr) -> bool {
     let everywhere = one.ip().is_unspecified() || other.ip().is_unspecified();
     one.port() == other.port() && (everywhere || one.ip() == other.ip())

@@ -38,11 +38,11 @@ fn with(changes: &[(&str, &str)], removed: &[&str], files: bool) -> Result<Setti
 }
 
 fn settings(changes: &[(&str, &str)]) -> Settings {
-    with(changes, &[], false).unwrap_or_else(|faults| panic!("{faults}"))
+    with(changes, &[], false).unwrap_or_else(|errors| panic!("{errors}"))
 }
 
-fn faults(changes: &[(&str, &str)]) -> Vec<String> {
-    with(changes, &[], false).map(|_| Vec::new()).unwrap_or_else(|faults| faults.lines().to_vec())
+fn errors(changes: &[(&str, &str)]) -> Vec<String> {
+    with(changes, &[], false).map(|_| Vec::new()).unwrap_or_else(|errors| errors.lines().to_vec())
 }
 
 const STRICT: (&str, &str) = ("ZEROSCALE_COMPAT", "strict");
@@ -69,7 +69,7 @@ fn the_stock_environment_is_read() {
 }
 
 #[test]
-fn all_that_is_missing_is_told_at_once_in_the_words_of_the_reference() {
+fn all_missing_variables_are_reported_together_in_knatives_wording() {
     let required = [
         "QUEUE_SERVING_PORT",
         "QUEUE_SERVING_TLS_PORT",
@@ -85,14 +85,14 @@ fn all_that_is_missing_is_told_at_once_in_the_words_of_the_reference() {
         "REVISION_TIMEOUT_SECONDS",
     ];
     for strict in [&[][..], &[STRICT]] {
-        let faults = with(strict, &required, false).map(|_| ()).unwrap_err();
+        let errors = with(strict, &required, false).map(|_| ()).unwrap_err();
         let expected: Vec<String> = required.iter().map(|name| format!("required key {name} missing value")).collect();
-        assert_eq!(faults.lines(), expected);
+        assert_eq!(errors.lines(), expected);
     }
 }
 
 #[test]
-fn each_fault_names_its_variable() {
+fn each_error_names_its_variable() {
     for (name, value) in [
         ("CONTAINER_CONCURRENCY", "ten"),
         ("CONTAINER_CONCURRENCY", ""),
@@ -124,24 +124,24 @@ fn each_fault_names_its_variable() {
         ("ZEROSCALE_METRICS_PORT", "x"),
         ("ZEROSCALE_STATS_ADDR", "autoscaler"),
     ] {
-        let told = faults(&[(name, value)]);
-        assert_eq!(told.len(), 1, "{name}={value}: {told:?}");
-        assert!(told[0].contains(name), "{name}={value}: {told:?}");
+        let found = errors(&[(name, value)]);
+        assert_eq!(found.len(), 1, "{name}={value}: {found:?}");
+        assert!(found[0].contains(name), "{name}={value}: {found:?}");
     }
 }
 
 #[test]
-fn all_faults_of_telemetry_are_told_with_the_rest() {
+fn telemetry_errors_are_reported_with_the_others() {
     let text = r#"{"requestMetrics":{"protocol":"statsd"},"tracing":{"protocol":"grpc","endpoint":7}}"#;
-    let told = faults(&[("OBSERVABILITY_CONFIG", text), ("USER_PORT", "x")]);
+    let found = errors(&[("OBSERVABILITY_CONFIG", text), ("USER_PORT", "x")]);
     for name in ["requestMetrics.protocol", "tracing.endpoint", "USER_PORT"] {
-        assert!(told.iter().any(|line| line.contains(name)), "{name}: {told:?}");
+        assert!(found.iter().any(|line| line.contains(name)), "{name}: {found:?}");
     }
-    assert_eq!(told.len(), 3, "{told:?}");
+    assert_eq!(found.len(), 3, "{found:?}");
 }
 
 #[test]
-fn strict_mode_takes_what_the_reference_takes() {
+fn strict_mode_accepts_what_knative_accepts() {
     let odd = [
         STRICT,
         ("USER_PORT", ""),
@@ -202,20 +202,20 @@ fn our_own_settings_are_read() {
 fn tls_is_on_where_its_files_are_and_only_then_its_settings_count() {
     let bad = [("QUEUE_PROXY_TLS_MIN_VERSION", "1.1"), ("QUEUE_PROXY_TLS_CURVE_PREFERENCES", "X25519, P-255")];
     assert!(settings(&bad).tls.is_none());
-    let faults = with(&bad, &[], true).map(|_| ()).unwrap_err();
-    assert!(faults.lines()[0].contains("MIN_VERSION") && faults.lines()[1].contains("P-255"), "{faults}");
+    let errors = with(&bad, &[], true).map(|_| ()).unwrap_err();
+    assert!(errors.lines()[0].contains("MIN_VERSION") && errors.lines()[1].contains("P-255"), "{errors}");
     let same = ("QUEUE_SERVING_TLS_PORT", "8012");
     assert!(with(&[same], &[], false).is_ok(), "nothing listens there");
-    let faults = with(&[same], &[], true).map(|_| ()).unwrap_err();
-    assert_eq!(faults.lines(), ["QUEUE_SERVING_TLS_PORT: 8012 is taken by QUEUE_SERVING_PORT"]);
+    let errors = with(&[same], &[], true).map(|_| ()).unwrap_err();
+    assert_eq!(errors.lines(), ["QUEUE_SERVING_TLS_PORT: 8012 is taken by QUEUE_SERVING_PORT"]);
     let suites = ("QUEUE_PROXY_TLS_CIPHER_SUITES", "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,TLS_FAST");
-    let faults = with(&[suites], &[], true).map(|_| ()).unwrap_err();
-    assert_eq!(faults.lines(), ["QUEUE_PROXY_TLS_CIPHER_SUITES: unknown cipher suite `TLS_FAST`"]);
+    let errors = with(&[suites], &[], true).map(|_| ()).unwrap_err();
+    assert_eq!(errors.lines(), ["QUEUE_PROXY_TLS_CIPHER_SUITES: unknown cipher suite `TLS_FAST`"]);
     let tls = with(&[("ZEROSCALE_CERT_DIR", "/c"), ("QUEUE_PROXY_TLS_MIN_VERSION", "1.2")], &[], true)
-        .unwrap_or_else(|faults| panic!("{faults}"));
+        .unwrap_or_else(|errors| panic!("{errors}"));
     let tls = tls.tls.unwrap();
     assert_eq!(tls.check_every, CHECK_EVERY);
-    let strict = with(&[STRICT], &[], true).unwrap_or_else(|faults| panic!("{faults}")).tls.unwrap();
+    let strict = with(&[STRICT], &[], true).unwrap_or_else(|errors| panic!("{errors}")).tls.unwrap();
     assert_eq!(strict.check_every, CHECK_EVERY_STRICT);
     assert_eq!((tls.certificate.to_str(), tls.min, tls.max), (Some("/c/tls.crt"), Version::Tls12, Version::Tls13));
 }

@@ -13,7 +13,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::net::TcpListener;
 
-/// Where the kubelet's preStop hook of each app container calls.
+/// The path that each app container's preStop hook calls.
 const WAIT_FOR_DRAIN: &str = "/wait-for-drain";
 
 /// Serves until `shutdown` drains.
@@ -21,7 +21,7 @@ pub(crate) async fn serve(sidecar: Arc<Sidecar>, listener: TcpListener, shutdown
     side::serve(listener, shutdown, move |request| answer(sidecar.clone(), request)).await;
 }
 
-/// Any method will do, as in Knative.
+/// Accepts any method, as Knative does.
 async fn answer(sidecar: Arc<Sidecar>, request: Request<Incoming>) -> Response<Body> {
     if request.uri().path() != WAIT_FOR_DRAIN {
         return side::not_found();

@@ -16,7 +16,7 @@ const METRICS: &str = "/metrics";
 /// The autoscaler compares the whole value: no parameter may be added.
 const PROTOBUF: HeaderValue = HeaderValue::from_static("application/protobuf");
 
-/// Serves until `shutdown` drains; goes on answering while the sidecar does.
+/// Serves until `shutdown` drains, which is after the main port has closed.
 pub(crate) async fn serve(latest: Arc<Latest>, listener: TcpListener, shutdown: Shutdown) {
     side::serve(listener, shutdown, move |request| {
         let answer = answer(&latest, &request);
@@ -25,7 +25,7 @@ pub(crate) async fn serve(latest: Arc<Latest>, listener: TcpListener, shutdown: 
     .await;
 }
 
-/// Any method and any `Accept` will do, as in Knative.
+/// Accepts any method and any `Accept`, as Knative does.
 fn answer(latest: &Latest, request: &Request<Incoming>) -> Response<Body> {
     if request.uri().path() != METRICS {
         return side::not_found();

@@ -19,7 +19,7 @@ const METHODS: HeaderValue = HeaderValue::from_static("GET, HEAD, POST");
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 const TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
 
-/// The one parameter.
+/// The query parameter for the lease's duration.
 const FOR: &str = "for";
 
 /// Serves until `shutdown` drains.
@@ -37,9 +37,9 @@ fn answer(sidecar: &Sidecar, request: &Request<Incoming>) -> Response<Body> {
     }
     match *request.method() {
         Method::GET | Method::HEAD => {}
-        Method::POST => match asked(request.uri().query().unwrap_or_default()) {
+        Method::POST => match parse_duration(request.uri().query().unwrap_or_default()) {
             Ok(span) => sidecar.lease(span),
-            Err(fault) => return text(StatusCode::BAD_REQUEST, fault),
+            Err(error) => return text(StatusCode::BAD_REQUEST, error),
         },
         _ => {
             let mut refused = text(StatusCode::METHOD_NOT_ALLOWED, "POST sets the lease, GET shows what is left of it");
@@ -53,8 +53,8 @@ fn answer(sidecar: &Sidecar, request: &Request<Incoming>) -> Response<Body> {
     response
 }
 
-/// For how long, as the query of a request says.
-fn asked(query: &str) -> Result<Duration, String> {
+/// Parses the lease's duration from the query.
+fn parse_duration(query: &str) -> Result<Duration, String> {
     let mut found = None;
     for part in query.split('&').filter(|part| !part.is_empty()) {
         match part.split_once('=').unwrap_or((part, "")) {
@@ -64,7 +64,7 @@ fn asked(query: &str) -> Result<Duration, String> {
         }
     }
     let text = found.ok_or_else(|| format!("{FOR}: is missing, as in {LEASE}?{FOR}=10m"))?;
-    lease::span(text).map_err(|fault| format!("{FOR}: {fault}"))
+    lease::span(text).map_err(|error| format!("{FOR}: {error}"))
 }
 
 fn text(status: StatusCode, text: impl Into<String>) -> Response<Body> {
@@ -79,17 +79,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_wrong_is_told_by_the_name_of_the_parameter() {
-        assert_eq!(asked("for=10m&"), Ok(Duration::from_secs(600)));
-        for (query, told) in [
+    fn errors_name_the_parameter() {
+        assert_eq!(parse_duration("for=10m&"), Ok(Duration::from_secs(600)));
+        for (query, expected) in [
             ("", "for: is missing"),
             ("for", "for: `` is not a duration"),
             ("for=2h", "for: `2h` is more than 1h0m0s"),
             ("for=1s&for=2s", "for: stands twice"),
             ("until=1s", "until: there is no such parameter"),
         ] {
-            let fault = asked(query).unwrap_err();
-            assert!(fault.starts_with(told), "{query}: {fault}");
+            let error = parse_duration(query).unwrap_err();
+            assert!(error.starts_with(expected), "{query}: {error}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The port of the user metrics (9091), in the text form of Prometheus.
+//! The request metrics port (9091), in Prometheus' text format.
 
 use observe::metrics::{self, Metrics};
 use plumbing::body::Body;
@@ -7,7 +7,7 @@ use plumbing::server::side;
 use std::sync::Arc;
 use tokio::net::TcpListener;
 
-/// Serves until `shutdown` drains; goes on answering while the sidecar does.
+/// Serves until `shutdown` drains, which is after the main port has closed.
 pub(crate) async fn serve(metrics: Arc<Metrics>, listener: TcpListener, shutdown: Shutdown) {
     side::serve(listener, shutdown, move |request| {
         let answer = metrics::answer(&metrics, request.method(), request.uri().path()).map(Body::full);

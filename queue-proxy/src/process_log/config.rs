@@ -1,23 +1,23 @@
-//! zap's config as Knative gives it.
+//! Parses the zap logger configuration that Knative passes.
 
 use serde_json::{Map, Value};
 
-/// Levels, zap's.
+/// zap's log levels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
     /// For developers.
     Debug,
     /// State changes.
     Info,
-    /// Something is odd.
+    /// Something is unexpected, but work continues.
     Warn,
     /// Something failed.
     Error,
-    /// Failed, and a developer's process would panic.
+    /// An error that panics in zap's development mode.
     DPanic,
-    /// Panics.
+    /// An error after which zap panics.
     Panic,
-    /// The process ends.
+    /// An error after which the process exits.
     Fatal,
 }
 
@@ -46,7 +46,7 @@ pub(super) enum Severity {
     Lower,
     /// `INFO`, `WARN`.
     Capital,
-    /// The same with colours of terminals.
+    /// Like `Lower`, with terminal colours.
     LowerColour,
     CapitalColour,
 }
@@ -62,12 +62,12 @@ pub(super) enum Time {
     EpochNanos,
 }
 
-/// What to write, and where. An empty key leaves its field out.
+/// The log's format and outputs. An empty key omits its field.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Config {
     pub(super) level: Level,
     pub(super) outputs: Vec<String>,
-    /// For people, not JSON.
+    /// Console encoding instead of JSON.
     pub(super) console: bool,
     pub(super) caller: bool,
     pub(super) full_caller: bool,
@@ -83,7 +83,7 @@ pub(super) struct Config {
 }
 
 impl Default for Config {
-    /// Knative's built-in one.
+    /// Knative's built-in configuration.
     fn default() -> Config {
         let text = str::to_owned;
         Config {
@@ -106,7 +106,7 @@ impl Default for Config {
 }
 
 impl Config {
-    /// Reads a config; what it leaves out is as in the built-in one.
+    /// Parses a configuration. Omitted fields keep their built-in values.
     pub(super) fn parse(text: &str) -> Result<Config, String> {
         let mut config = Config::default();
         if text.is_empty() {
@@ -151,7 +151,7 @@ impl Config {
                 value.clone_into(key);
             }
         }
-        // Unknown encoders are the plainest one, as in zap.
+        // An unknown encoder selects zap's fallback.
         self.severity = match text_of(encoder, "levelEncoder")? {
             None => self.severity,
             Some("capital") => Severity::Capital,
@@ -183,7 +183,7 @@ impl Config {
 fn text_of<'a>(map: &'a Map<String, Value>, name: &str) -> Result<Option<&'a str>, String> {
     match map.get(name) {
         None | Some(Value::Null) => Ok(None),
-        // Times may also be objects with a layout; nobody sets them so.
+        // zap also accepts an object with a time layout, which is not supported here.
         Some(value) => value.as_str().map(Some).ok_or_else(|| format!("{name}: {value} is not a string")),
     }
 }

@@ -3,7 +3,7 @@
 
 use super::ProcessLog;
 use super::config::Level;
-use super::line::{Line, Place};
+use super::line::{Line, Location};
 use plumbing::runtime::clock;
 use std::fmt::{Debug, Write};
 use tracing::field::{Field, Visit};
@@ -16,7 +16,7 @@ pub(super) struct Events {
     log: ProcessLog,
 }
 
-/// The one name of all spans: nothing is kept of them.
+/// The ID of every span, since spans are not recorded.
 const SPAN: u64 = 1;
 
 impl Events {
@@ -30,7 +30,7 @@ impl Events {
             Level::Info => LevelFilter::INFO,
             Level::Warn => LevelFilter::WARN,
             Level::Error => LevelFilter::ERROR,
-            // Nothing that is traced is worse than an error.
+            // `tracing` has no level above error.
             Level::DPanic | Level::Panic | Level::Fatal => LevelFilter::OFF,
         }
     }
@@ -67,8 +67,8 @@ impl Subscriber for Events {
         };
         let mut message = Message(String::new());
         event.record(&mut message);
-        let place = metadata.file().zip(metadata.line()).map(|(file, line)| Place { file, line });
-        let mut line = self.log.form.begin(level, clock::to_wall(clock::now()), place.as_ref(), &message.0);
+        let location = metadata.file().zip(metadata.line()).map(|(file, line)| Location { file, line });
+        let mut line = self.log.form.begin(level, clock::to_wall(clock::now()), location.as_ref(), &message.0);
         event.record(&mut Fields(&mut line));
         self.log.write(&line.end());
     }
@@ -87,7 +87,7 @@ impl Visit for Message {
     }
 }
 
-/// All else.
+/// Writes an event's fields other than the message.
 struct Fields<'a, 'b>(&'a mut Line<'b>);
 
 impl Visit for Fields<'_, '_> {

@@ -7,8 +7,8 @@ use observe::go_time;
 use policy::moment::Moment;
 use std::fmt::Write;
 
-/// How lines look; what is the same in each is made once.
-pub(super) struct Form {
+/// The line format, with the constant fields rendered once.
+pub(super) struct Format {
     config: Config,
     logger: &'static str,
     /// Fields of each line, as JSON members.
@@ -17,20 +17,20 @@ pub(super) struct Form {
 
 /// A line that is being written. Fields follow the message.
 pub(super) struct Line<'a> {
-    form: &'a Form,
+    form: &'a Format,
     out: String,
-    /// Of a line for people, the fields are gathered apart.
+    /// The event's fields, collected separately because console lines end with them.
     fields: String,
 }
 
-/// Where in the source.
-pub(super) struct Place<'a> {
+/// A source location.
+pub(super) struct Location<'a> {
     pub(super) file: &'a str,
     pub(super) line: u32,
 }
 
-impl Form {
-    pub(super) fn new(config: Config, logger: &'static str, who: &Identity, commit: &str) -> Form {
+impl Format {
+    pub(super) fn new(config: Config, logger: &'static str, who: &Identity, commit: &str) -> Format {
         let mut context = String::new();
         for (name, value) in &config.initial {
             member(&mut context, config.console, name, &value.to_string());
@@ -41,27 +41,28 @@ impl Form {
                 member(&mut context, config.console, name, &quoted(value));
             }
         }
-        Form { config, logger, context }
+        Format { config, logger, context }
     }
 
-    pub(super) fn begin(&self, level: Level, at: Moment, place: Option<&Place<'_>>, message: &str) -> Line<'_> {
-        let place = place.filter(|_| self.config.caller).map(|place| self.caller(place)).unwrap_or_default();
+    pub(super) fn begin(&self, level: Level, at: Moment, location: Option<&Location<'_>>, message: &str) -> Line<'_> {
+        let location =
+            location.filter(|_| self.config.caller).map(|location| self.caller(location)).unwrap_or_default();
         let mut line = Line { form: self, out: String::with_capacity(256), fields: self.context.clone() };
         if self.config.console {
-            line.begin_for_people(level, at, &place, message);
+            line.begin_for_people(level, at, &location, message);
         } else {
-            line.begin_json(level, at, &place, message);
+            line.begin_json(level, at, &location, message);
         }
         line
     }
 
     /// The file with its folder, as Go's packages show it.
-    fn caller(&self, place: &Place<'_>) -> String {
-        let short = match place.file.rmatch_indices('/').nth(1) {
-            Some((at, _)) if !self.config.full_caller => &place.file[at + 1..],
-            _ => place.file,
+    fn caller(&self, location: &Location<'_>) -> String {
+        let short = match location.file.rmatch_indices('/').nth(1) {
+            Some((at, _)) if !self.config.full_caller => &location.file[at + 1..],
+            _ => location.file,
         };
-        format!("{short}:{}", place.line)
+        format!("{short}:{}", location.line)
     }
 
     fn severity(&self, level: Level) -> String {
@@ -83,7 +84,7 @@ impl Form {
         }
     }
 
-    /// The time, and whether it is text.
+    /// The formatted time, and whether it is a string.
     fn time(&self, at: Moment) -> (String, bool) {
         let mut out = String::new();
         #[expect(clippy::cast_precision_loss, reason = "zap writes these times as floats")]
@@ -129,7 +130,7 @@ fn quoted(text: &str) -> String {
     out
 }
 
-/// Adds a member; zap puts a space between them for people only.
+/// Adds a JSON member. Like zap, only the console encoding puts spaces between members.
 fn member(out: &mut String, spaced: bool, name: &str, value: &str) {
     if !out.is_empty() {
         out.push_str(if spaced { ", " } else { "," });
@@ -141,14 +142,14 @@ fn member(out: &mut String, spaced: bool, name: &str, value: &str) {
 }
 
 impl Line<'_> {
-    fn begin_json(&mut self, level: Level, at: Moment, place: &str, message: &str) {
+    fn begin_json(&mut self, level: Level, at: Moment, location: &str, message: &str) {
         let config = &self.form.config;
         let (time, is_text) = self.form.time(at);
         let parts = [
             (&config.level_key, quoted(&self.form.severity(level))),
             (&config.time_key, if is_text { quoted(&time) } else { time }),
             (&config.name_key, quoted(self.form.logger)),
-            (&config.caller_key, if place.is_empty() { String::new() } else { quoted(place) }),
+            (&config.caller_key, if location.is_empty() { String::new() } else { quoted(location) }),
             (&config.message_key, quoted(message)),
         ];
         for (key, value) in parts {
@@ -158,13 +159,13 @@ impl Line<'_> {
         }
     }
 
-    fn begin_for_people(&mut self, level: Level, at: Moment, place: &str, message: &str) {
+    fn begin_for_people(&mut self, level: Level, at: Moment, location: &str, message: &str) {
         let config = &self.form.config;
         let parts = [
             (&config.time_key, self.form.time(at).0),
             (&config.level_key, self.form.severity(level)),
             (&config.name_key, self.form.logger.to_owned()),
-            (&config.caller_key, place.to_owned()),
+            (&config.caller_key, location.to_owned()),
             (&config.message_key, message.to_owned()),
         ];
         let shown = parts.into_iter().filter(|(key, value)| !key.is_empty() && !value.is_empty());
@@ -175,7 +176,7 @@ impl Line<'_> {
         self.raw(name, &quoted(value));
     }
 
-    /// A value that is JSON already.
+    /// Adds a field whose value is already JSON.
     pub(super) fn raw(&mut self, name: &str, value: &str) {
         member(&mut self.fields, self.form.config.console, name, value);
     }

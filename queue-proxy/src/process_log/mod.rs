@@ -1,7 +1,7 @@
-//! The process's own log, in the form that Knative's logging config asks for.
+//! The process log, formatted according to Knative's logging configuration.
 //!
-//! The config is that of zap, Go's logger, laid over Knative's built-in one:
-//! JSON lines to standard error with severities in capitals.
+//! The configuration is that of zap, Go's logger. It overrides Knative's built-in one, which writes JSON lines to
+//! standard error with upper-case severities.
 
 mod config;
 mod events;
@@ -12,7 +12,7 @@ mod tests;
 
 use config::Config;
 use events::Events;
-use line::Form;
+use line::Format;
 use observe::Identity;
 #[cfg(test)]
 use parking_lot::Mutex;
@@ -24,31 +24,31 @@ use std::sync::{Arc, OnceLock};
 
 pub use config::Level;
 
-/// Whose log it is.
+/// The logger's name.
 const LOGGER: &str = "queueproxy";
-/// Its name when the config could not be used.
+/// The logger's name if the configuration is invalid.
 const FALLBACK: &str = "fallback-logger.queueproxy";
 
 static INSTALLED: OnceLock<ProcessLog> = OnceLock::new();
 
-/// A log; clones write to the same places.
+/// The process log. Clones share its outputs.
 #[derive(Clone)]
 pub struct ProcessLog {
-    form: Arc<Form>,
+    form: Arc<Format>,
     targets: Arc<[Target]>,
     level: Level,
 }
 
 enum Target {
     Writer(LogWriter),
-    /// Lines of tests.
+    /// A buffer for tests.
     #[cfg(test)]
     Kept(Arc<Mutex<Vec<u8>>>),
 }
 
 impl ProcessLog {
-    /// By `SERVING_LOGGING_CONFIG` and `SERVING_LOGGING_LEVEL`, either of which
-    /// may be empty. The second part is why the config was not used, if so.
+    /// Builds the log from `SERVING_LOGGING_CONFIG` and `SERVING_LOGGING_LEVEL`, which may be empty. Also returns the
+    /// error if it fell back to the built-in configuration.
     pub fn new(config: &str, level: &str, who: &Identity, commit: &str) -> (ProcessLog, Option<String>) {
         let read = Config::parse(config).and_then(|config| Ok((targets(&config.outputs)?, config)));
         let (targets, mut config, logger, fault) = match read {
@@ -61,7 +61,7 @@ impl ProcessLog {
             config.level = level;
         }
         let level = config.level;
-        let form = Arc::new(Form::new(config, logger, who, commit));
+        let form = Arc::new(Format::new(config, logger, who, commit));
         (ProcessLog { form, targets: targets.into(), level }, fault)
     }
 
@@ -73,15 +73,14 @@ impl ProcessLog {
 
     /// Reports a config that could not be used, with Knative's logger name and message.
     pub fn warn_of_fallback(&self, error: &str, who: &Identity, commit: &str) {
-        let form = Form::new(Config::default(), "fallback-logger", who, commit);
+        let form = Format::new(Config::default(), "fallback-logger", who, commit);
         let message = "Failed to parse logging config - using default zap production config";
         let mut line = form.begin(Level::Warn, clock::to_wall(clock::now()), None, message);
         line.text("error", error);
         self.write(&line.end());
     }
 
-    /// The last line of a process that cannot go on; the caller ends it.
-    /// `tracing` has no such level.
+    /// Logs at the fatal level, which `tracing` lacks. The caller exits.
     pub fn fatal(&self, message: &str, error: &str) {
         let mut line = self.form.begin(Level::Fatal, clock::to_wall(clock::now()), None, message);
         if !error.is_empty() {
@@ -102,8 +101,7 @@ impl ProcessLog {
     }
 }
 
-/// The last line of the process, through the installed log; to standard
-/// error as it is when there is none yet.
+/// Logs a fatal error to the installed log, or as plain text to standard error if there is none yet.
 pub fn fatal(message: &str, error: &str) {
     match INSTALLED.get() {
         Some(log) => log.fatal(message, error),

@@ -16,8 +16,8 @@ fn who() -> Identity {
 fn line(config: &str, level: Level) -> String {
     let (log, fault) = ProcessLog::new(config, "", &who(), "");
     assert_eq!(fault, None);
-    let place = line::Place { file: "/tmp/oracle-zap/main.go", line: 22 };
-    let mut line = log.form.begin(level, AT, Some(&place), "hello \"x\"\n<>&é \u{1}");
+    let location = line::Location { file: "/tmp/oracle-zap/main.go", line: 22 };
+    let mut line = log.form.begin(level, AT, Some(&location), "hello \"x\"\n<>&é \u{1}");
     line.raw("n", "1");
     line.raw("f", "1.5");
     line.raw("b", "true");
@@ -63,7 +63,7 @@ fn other_encoders_read_as_zaps() {
 }
 
 #[test]
-fn a_bad_config_falls_back_and_says_why() {
+fn a_bad_config_falls_back_and_reports_why() {
     for bad in ["{bad", r#"{"level":"loud"}"#, r#"{"encoding":"xml"}"#, r#"{"outputPaths":["/nowhere/x"]}"#, "[]"] {
         let (log, fault) = ProcessLog::new(bad, "debug", &who(), "");
         assert!(fault.is_some(), "{bad}");

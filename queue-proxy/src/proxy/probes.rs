@@ -24,7 +24,7 @@ pub(super) async fn respond(
     fields: &HeaderMap,
 ) -> Response<Body> {
     if sidecar.drain.is_draining() {
-        // Tell the prober to stop sending traffic here.
+        // Makes the prober stop sending traffic here.
         return Refusal::new(Reason::Draining).response();
     }
     match kind {
@@ -38,7 +38,7 @@ pub(super) async fn respond(
     }
 }
 
-/// How long an activator that met this pod full will wait for a slot here.
+/// How long an activator that found this pod full will wait for a slot.
 fn slot_wait(sidecar: &Sidecar, fields: &HeaderMap) -> Option<Duration> {
     if !sidecar.settings.offers {
         return None;
@@ -66,7 +66,7 @@ async fn free_slot(sidecar: &Sidecar, downstream: &Downstream, timeout: Duration
 
 async fn readiness(sidecar: &Sidecar, downstream: &Downstream) -> Response<Body> {
     let mut response = Response::new(Body::empty());
-    let probing = sidecar.prober.ask(&downstream.worker, &sidecar.closing);
+    let probing = sidecar.prober.probe(&downstream.worker, &sidecar.closing);
     if Box::pin(downstream.worker.pool().unblocking(sidecar.config.app, probing, |_| false)).await {
         *response.body_mut() = Body::full(Bytes::from_static(b"queue"));
         let plain = HeaderValue::from_static("text/plain; charset=utf-8");

@@ -75,7 +75,7 @@ pub(super) fn relay(ctx: RequestContext<'_>, response: Source, home: Home) -> Bo
     Box::new(Relay::new(response, home, deadlines, telemetry.meter(status, |at| slot.release(at))))
 }
 
-/// The app may switch only to protocols that the client asked for. The message is Knative's.
+/// The app may switch only to protocols that the client offered. The message is Knative's.
 fn check_upgrade(expected: &Expected, got: Option<&HeaderValue>) -> Result<(), Refusal> {
     let wanted = expected.upgrade.as_deref().map(|(_, protocol)| protocol);
     let is_offered = |name: &[u8]| wanted.into_iter().flat_map(upgrade_offers).any(|it| it.eq_ignore_ascii_case(name));

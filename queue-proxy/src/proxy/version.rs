@@ -103,7 +103,7 @@ pub(crate) async fn send(
     sent
 }
 
-/// True if the request asks for another protocol, such as a websocket. An offer of `h2c`, which
+/// True if the request upgrades to another protocol, such as a websocket. An offer of `h2c`, which
 /// only strict mode forwards, does not count.
 fn is_upgrade(parts: &request::Parts) -> bool {
     parts.headers.get(UPGRADE).is_some_and(|protocol| !protocol.as_bytes().eq_ignore_ascii_case(b"h2c"))

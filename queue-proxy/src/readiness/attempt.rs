@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 /// Starts the error of an attempt that never reached the app.
 pub(super) const DIAL_FAILED: &str = "dial tcp";
 
-/// What an attempt needs to know beside the probe itself.
+/// The settings of an attempt, besides the probe itself.
 pub(crate) struct Terms<'a> {
     /// Strict: HTTP probes have Knative's flaws.
     pub(crate) compat: Compat,
@@ -20,13 +20,13 @@ pub(crate) struct Terms<'a> {
     pub(crate) detect_http2: bool,
     /// True once the app has shown that it speaks HTTP/1 only.
     pub(crate) http1_only: &'a AtomicBool,
-    /// Told to gRPC servers; whoever calls keeps to it by dropping the attempt.
+    /// Sent as `grpc-timeout`. The caller enforces it by dropping the attempt.
     pub(crate) limit: Duration,
     /// When to stop reading a response body: before `limit`, so that a slow body cannot fail the probe.
     pub(crate) body_deadline: tokio::time::Instant,
 }
 
-/// Asks once.
+/// Probes once.
 ///
 /// # Errors
 /// Why the app is not ready, in one line.
@@ -34,7 +34,7 @@ pub(crate) async fn attempt(check: &Check, terms: &Terms<'_>) -> Result<(), Stri
     match check {
         Check::Tcp(target) => connect(target).await.map(drop),
         Check::Http(probe) => get::ask(probe, terms).await,
-        Check::Grpc { target, service } => grpc::ask(target, service, terms.limit).await,
+        Check::Grpc { target, service } => grpc::check(target, service, terms.limit).await,
         Check::Exec => Err("exec probe not supported".to_owned()),
         Check::Nothing => Err("no probe found".to_owned()),
     }
@@ -45,11 +45,10 @@ pub(crate) async fn connect(target: &Target) -> Result<TcpStream, String> {
     let authority = target.authority();
     let stream = match literal(&target.host) {
         Some(ip) => plumbing::client::dial(SocketAddr::new(ip, target.port)).await,
-        // Looking a name up costs a thread for a moment; probes name one only
-        // by a redirect to another host.
+        // Name resolution costs a blocking thread, so IP addresses skip it.
         None => TcpStream::connect(authority.as_str()).await,
     };
-    let stream = stream.map_err(|error| format!("{DIAL_FAILED} {authority}: connect: {}", words(&error)))?;
+    let stream = stream.map_err(|error| format!("{DIAL_FAILED} {authority}: connect: {}", describe(&error)))?;
     let _ = stream.set_nodelay(true);
     Ok(stream)
 }
@@ -58,7 +57,7 @@ fn literal(host: &str) -> Option<IpAddr> {
     if host == "localhost" { Some(IpAddr::from([127, 0, 0, 1])) } else { host.parse().ok() }
 }
 
-fn words(error: &Error) -> String {
+fn describe(error: &Error) -> String {
     match error.kind() {
         ErrorKind::ConnectionRefused => "connection refused".to_owned(),
         ErrorKind::TimedOut => "connection timed out".to_owned(),

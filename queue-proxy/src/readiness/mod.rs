@@ -27,14 +27,14 @@ use std::sync::atomic::AtomicBool;
 use std::task::Poll;
 use std::time::Duration;
 
-/// Asks the app. Clones share what is known of it.
+/// Probes the app. Clones share their state.
 #[derive(Clone)]
 pub(crate) struct Prober {
     containers: Arc<[Container]>,
     detect_http2: bool,
     compat: Compat,
-    /// True in a pod of its own: a failure is worth a line in the log. Inside
-    /// `zeroscale` the platform asks each millisecond until the app is up.
+    /// Whether failures are logged. Inside `zeroscale` they are not, because the platform probes every millisecond
+    /// until the app is up.
     in_pod: bool,
     share: Share,
 }
@@ -43,8 +43,8 @@ struct Container {
     probe: Probe,
     streak: Mutex<Streak>,
     http1_only: AtomicBool,
-    /// Why it was not ready when it was asked last.
-    trouble: Mutex<Option<String>>,
+    /// The last probe's error.
+    last_error: Mutex<Option<String>>,
     /// First and last of the consecutive failures that reached the app.
     unready: Mutex<Option<(Moment, Moment)>>,
 }
@@ -55,7 +55,7 @@ impl Prober {
             probe: probe.clone(),
             streak: Mutex::default(),
             http1_only: AtomicBool::new(false),
-            trouble: Mutex::default(),
+            last_error: Mutex::default(),
             unready: Mutex::default(),
         };
         let containers = readiness.probes.iter().map(container).collect();
@@ -63,7 +63,7 @@ impl Prober {
     }
 
     /// True when all containers are ready.
-    pub(crate) async fn ask(&self, worker: &Worker, end: &Shutdown) -> bool {
+    pub(crate) async fn probe(&self, worker: &Worker, end: &Shutdown) -> bool {
         if self.containers.is_empty() {
             return true;
         }
@@ -71,10 +71,10 @@ impl Prober {
             let (prober, wheel) = (self.clone(), worker.wheel().clone());
             async move { prober.check(&wheel).await }
         };
-        self.share.ask(worker, end, check).await
+        self.share.run(worker, end, check).await
     }
 
-    /// All containers at once; waits for all, so that each failure is told.
+    /// Probes all containers concurrently, and waits for all, so that every failure is logged.
     async fn check(&self, wheel: &Wheel) -> bool {
         let mut running: Vec<Pin<Box<dyn Future<Output = bool> + Send + '_>>> = Vec::new();
         for container in self.containers.iter() {
@@ -97,7 +97,7 @@ impl Prober {
 
     async fn check_one(&self, container: &Container, wheel: &Wheel) -> bool {
         let manner = match container.probe.check {
-            // Asking again does not help.
+            // Retrying these cannot succeed.
             Check::Exec | Check::Nothing => Manner::Once { limit: EAGER_ATTEMPT_MAX },
             _ => container.probe.manner,
         };
@@ -141,8 +141,8 @@ impl Prober {
             }
             let now = clock::now();
             let Some(next) = check.next(began, now) else {
-                let told = format!("aggressive probe error (failed {} times): {reason}", check.failures());
-                return self.failed(container, &reason, &told);
+                let message = format!("aggressive probe error (failed {} times): {reason}", check.failures());
+                return self.failed(container, &reason, &message);
             };
             if next > now {
                 wheel.sleep(next.since(now)).await;
@@ -161,21 +161,21 @@ impl Prober {
         }
     }
 
-    /// Told once, not each time: it is asked every second or so.
-    fn failed(&self, container: &Container, reason: &str, told: &str) -> bool {
-        let new = container.trouble.lock().replace(reason.to_owned()).is_none_or(|before| before != reason);
+    /// Records a failure. The default mode logs only a changed error, since probes repeat every second or so.
+    fn failed(&self, container: &Container, reason: &str, message: &str) -> bool {
+        let new = container.last_error.lock().replace(reason.to_owned()).is_none_or(|before| before != reason);
         match (self.in_pod, self.compat) {
-            // As Knative: a bare line each time, also where lines are JSON.
-            (true, Compat::Strict) => plumbing::telemetry::log_writer::stderr().push(format!("{told}\n").as_bytes()),
-            (true, Compat::Better) if new => tracing::warn!(error = told, "the app is not ready"),
+            // Like Knative, strict mode writes a plain line each time, even into a JSON log.
+            (true, Compat::Strict) => plumbing::telemetry::log_writer::stderr().push(format!("{message}\n").as_bytes()),
+            (true, Compat::Better) if new => tracing::warn!(error = message, "the app is not ready"),
             (true, Compat::Better) => {}
-            (false, _) => tracing::debug!(error = told, "the app is not ready"),
+            (false, _) => tracing::debug!(error = message, "the app is not ready"),
         }
         false
     }
 
     fn recovered(&self, container: &Container) -> bool {
-        if container.trouble.lock().take().is_some() && self.in_pod && self.compat == Compat::Better {
+        if container.last_error.lock().take().is_some() && self.in_pod && self.compat == Compat::Better {
             tracing::info!("the app is ready again");
         }
         true
@@ -194,11 +194,11 @@ mod tests {
         Readiness { probes: vec![probe], detect_http2: false }
     }
 
-    async fn asked(readiness: &Readiness) -> (bool, Duration) {
+    async fn timed_probe(readiness: &Readiness) -> (bool, Duration) {
         let end = Shutdown::new();
         let worker = Worker::here(&end, Budget::unlimited());
         let began = Instant::now();
-        let ready = Prober::new(readiness, Compat::Strict, false).ask(&worker, &end).await;
+        let ready = Prober::new(readiness, Compat::Strict, false).probe(&worker, &end).await;
         (ready, began.elapsed())
     }
 
@@ -210,25 +210,25 @@ mod tests {
     async fn an_eager_check_fails_after_ten_seconds_and_a_plain_one_at_once() {
         tokio::time::pause();
         let app = nobody().await;
-        let (ready, took) = asked(&eager(app, 1)).await;
+        let (ready, took) = timed_probe(&eager(app, 1)).await;
         assert!(!ready && took >= Duration::from_millis(9_900) && took <= Duration::from_secs(12), "{took:?}");
-        let (ready, took) = asked(&Readiness::tcp(app)).await;
+        let (ready, took) = timed_probe(&Readiness::tcp(app)).await;
         assert!(!ready && took < Duration::from_secs(1), "{took:?}");
     }
 
     #[tokio::test]
     async fn an_eager_check_waits_for_enough_successes_in_a_row() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (ready, took) = asked(&eager(listener.local_addr().unwrap(), 3)).await;
+        let (ready, took) = timed_probe(&eager(listener.local_addr().unwrap(), 3)).await;
         assert!(ready && took >= Duration::from_millis(100), "{took:?}");
     }
 
     #[tokio::test]
-    async fn nothing_configured_is_ready_and_nothing_to_ask_is_not() {
-        assert!(asked(&Readiness::none()).await.0);
+    async fn no_probe_is_ready_and_a_probe_without_a_handler_is_not() {
+        assert!(timed_probe(&Readiness::none()).await.0);
         for check in [Check::Exec, Check::Nothing] {
             let probe = Probe { check, manner: Manner::Eager { threshold: 1 } };
-            let (ready, took) = asked(&Readiness { probes: vec![probe], detect_http2: false }).await;
+            let (ready, took) = timed_probe(&Readiness { probes: vec![probe], detect_http2: false }).await;
             assert!(!ready && took < Duration::from_secs(5));
         }
     }
@@ -237,8 +237,8 @@ mod tests {
     async fn all_containers_must_pass() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut both = Readiness::tcp(listener.local_addr().unwrap());
-        assert!(asked(&both).await.0);
+        assert!(timed_probe(&both).await.0);
         both.probes.extend(Readiness::tcp(nobody().await).probes);
-        assert!(!asked(&both).await.0);
+        assert!(!timed_probe(&both).await.0);
     }
 }

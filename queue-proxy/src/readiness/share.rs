@@ -7,17 +7,16 @@ use std::future::Future;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// The check that runs, if one does. Clones share it.
+/// The check in progress, if any. Clones share it.
 #[derive(Clone, Default)]
 pub(crate) struct Share {
     running: Arc<Mutex<Option<watch::Receiver<Option<bool>>>>>,
 }
 
 impl Share {
-    /// Joins the check that runs, or begins one. It runs on `worker` and does
-    /// not end when the caller does: the next one wants its result. It fails
-    /// when `end` drains, since nobody needs it then.
-    pub(crate) async fn ask<F>(&self, worker: &Worker, end: &Shutdown, check: impl FnOnce() -> F) -> bool
+    /// Joins the check in progress, or starts one on `worker`. It outlives a cancelled caller, so that the next can use
+    /// its result, and fails when `end` drains.
+    pub(crate) async fn run<F>(&self, worker: &Worker, end: &Shutdown, check: impl FnOnce() -> F) -> bool
     where
         F: Future<Output = bool> + Send + 'static,
     {
@@ -49,7 +48,7 @@ impl Share {
     }
 }
 
-/// Forgets the check however it ends, so that the next caller begins again.
+/// Clears the check however it ends, so that the next caller starts a new one.
 struct Done(Share);
 
 impl Drop for Done {
@@ -66,7 +65,7 @@ mod tests {
     use std::time::Duration;
 
     #[tokio::test(start_paused = true)]
-    async fn callers_share_one_check_and_those_who_leave_do_not_end_it() {
+    async fn callers_share_one_check_and_cancelled_ones_do_not_end_it() {
         let end = Shutdown::new();
         let worker = Worker::here(&end, Budget::unlimited());
         let share = Share::default();
@@ -78,22 +77,22 @@ mod tests {
                 true
             }
         };
-        let gone = tokio::time::timeout(Duration::from_millis(100), share.ask(&worker, &end, check));
+        let gone = tokio::time::timeout(Duration::from_millis(100), share.run(&worker, &end, check));
         assert!(gone.await.is_err());
-        let (one, two) = tokio::join!(share.ask(&worker, &end, check), share.ask(&worker, &end, check));
+        let (one, two) = tokio::join!(share.run(&worker, &end, check), share.run(&worker, &end, check));
         assert_eq!((one, two, checks.load(Ordering::SeqCst)), (true, true, 1));
-        assert!(share.ask(&worker, &end, check).await);
+        assert!(share.run(&worker, &end, check).await);
         assert_eq!(checks.load(Ordering::SeqCst), 2);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_end_and_a_panic_fail_a_check_and_the_next_begins_anew() {
+    async fn a_drain_or_a_panic_fails_a_check_and_the_next_starts_afresh() {
         let end = Shutdown::new();
         let worker = Worker::here(&end, Budget::unlimited());
         let share = Share::default();
-        assert!(!share.ask(&worker, &end, || async { panic!("a check that fails of itself") }).await);
-        assert!(share.ask(&worker, &end, || async { true }).await);
+        assert!(!share.run(&worker, &end, || async { panic!("a check that fails of itself") }).await);
+        assert!(share.run(&worker, &end, || async { true }).await);
         end.drain();
-        assert!(!share.ask(&worker, &end, std::future::pending).await);
+        assert!(!share.run(&worker, &end, std::future::pending).await);
     }
 }

@@ -7,41 +7,41 @@ use serde::Deserialize;
 use serde_json::Value;
 use std::net::SocketAddr;
 
-/// What must pass for the pod to be ready: all probes.
+/// The probes that must all pass for the pod to be ready.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Readiness {
-    /// One for each container that has one; none = always ready.
+    /// One per container with a probe. Without any, the pod is always ready.
     pub probes: Vec<Probe>,
     /// HTTP probes try HTTP/2 first (`ENABLE_HTTP2_AUTO_DETECTION`).
     pub detect_http2: bool,
 }
 
-/// How one container is asked.
+/// One container's readiness probe.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Probe {
-    /// What is asked.
+    /// The probe's handler.
     pub check: Check,
-    /// How often.
+    /// Whether it is retried, and its timeout.
     pub manner: Manner,
 }
 
-/// What is asked.
+/// A probe's handler.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Check {
-    /// It accepts a connection.
+    /// Passes if a connection is accepted.
     Tcp(Target),
-    /// It answers a GET with 200 to 399.
+    /// Passes if a GET returns 200 to 399.
     Http(HttpGet),
-    /// It says that it is serving, by gRPC's health protocol.
+    /// Passes if gRPC's health check returns `SERVING`.
     Grpc {
-        /// Whom to ask.
+        /// The server to check.
         target: Target,
-        /// Which service; empty = the server as a whole.
+        /// The service name; empty for the whole server.
         service: String,
     },
     /// A command: only the kubelet can run it, in the app's container.
     Exec,
-    /// A probe that says nothing of how to ask.
+    /// A probe without a handler, which always fails.
     Nothing,
 }
 
@@ -50,18 +50,18 @@ pub enum Check {
 pub struct Target {
     /// Address or name.
     pub host: String,
-    /// Its port.
+    /// The TCP port.
     pub port: u16,
 }
 
-/// A GET.
+/// An `httpGet` handler.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HttpGet {
-    /// Whom to ask.
+    /// The server to probe.
     pub target: Target,
     /// Path and query, with its leading slash.
     pub path: String,
-    /// True: over TLS.
+    /// Whether to use TLS.
     pub https: bool,
     /// Configured headers.
     pub headers: Vec<(HeaderName, HeaderValue)>,
@@ -103,11 +103,10 @@ impl Readiness {
         Readiness { probes: vec![probe], detect_http2: false }
     }
 
-    /// Reads the JSON of a probe, or of a list of probes (`several`). Empty:
-    /// always ready. Loopback and what is left out stand for `app`.
+    /// Parses one probe, or a list if `several`. Empty JSON means always ready. Loopback and omitted hosts mean `app`.
     ///
     /// # Errors
-    /// What is wrong.
+    /// If the JSON or a field is invalid.
     pub fn parse(json: &str, several: bool, app: SocketAddr, compat: Compat) -> Result<Readiness, String> {
         if json.trim().is_empty() {
             return Ok(Readiness::none());
@@ -126,7 +125,7 @@ impl Readiness {
     }
 }
 
-/// The fields of a Kubernetes probe that count here; others are left alone.
+/// The fields of a Kubernetes probe that are used. Others are ignored.
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 struct Form {
@@ -266,8 +265,7 @@ fn target(host: &str, port: &PortForm, app: SocketAddr) -> Result<Target, String
     Ok(Target { host, port })
 }
 
-/// A path as it stands in a request: one leading slash, nothing that would
-/// end the request line.
+/// Normalizes a path for the request line: adds a leading slash, and escapes characters that would end the line.
 pub(super) fn rooted(path: &str) -> String {
     let mut rooted = String::from("/");
     for byte in path.strip_prefix('/').unwrap_or(path).bytes() {
@@ -332,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn faults_say_what_is_wrong() {
+    fn errors_name_the_problem() {
         for (json, named) in [
             ("nonsense", "is not JSON"),
             ("7", "not a Kubernetes probe: 7"),

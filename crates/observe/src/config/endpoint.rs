@@ -9,7 +9,7 @@ pub struct Endpoint {
     pub tls: bool,
     /// Name or address, without brackets.
     pub host: String,
-    /// Port.
+    /// The TCP port, by default the scheme's.
     pub port: u16,
     /// Path and query.
     pub path: String,
@@ -49,7 +49,7 @@ impl Endpoint {
         Some(Endpoint { tls, host: host.to_owned(), port, path: path.to_owned() })
     }
 
-    /// As it stands in a `Host` header.
+    /// The value of the `Host` header.
     pub fn authority(&self) -> String {
         if self.host.contains(':') {
             format!("[{}]:{}", self.host, self.port)

@@ -3,14 +3,14 @@
 
 use serde_json::{Map, Value};
 
-/// One object and its place.
+/// A JSON object, and its path for error messages.
 pub(super) struct Fields {
     path: String,
     map: Map<String, Value>,
 }
 
 impl Fields {
-    pub(super) fn parse(text: &str, faults: &mut Vec<String>) -> Fields {
+    pub(super) fn parse(text: &str, errors: &mut Vec<String>) -> Fields {
         let map = if text.trim().is_empty() {
             Map::new()
         } else {
@@ -18,11 +18,11 @@ impl Fields {
                 Ok(Value::Object(map)) => map,
                 Ok(Value::Null) => Map::new(),
                 Ok(_) => {
-                    faults.push("OBSERVABILITY_CONFIG: is not a JSON object".to_owned());
+                    errors.push("OBSERVABILITY_CONFIG: is not a JSON object".to_owned());
                     Map::new()
                 }
                 Err(error) => {
-                    faults.push(format!("OBSERVABILITY_CONFIG: is not JSON: {error}"));
+                    errors.push(format!("OBSERVABILITY_CONFIG: is not JSON: {error}"));
                     Map::new()
                 }
             }
@@ -30,14 +30,14 @@ impl Fields {
         Fields { path: String::new(), map }
     }
 
-    /// An error of one of the fields.
-    pub(super) fn fault(&self, name: &str, text: &str) -> String {
+    /// Formats an error for one field.
+    pub(super) fn error(&self, name: &str, text: &str) -> String {
         format!("OBSERVABILITY_CONFIG: {}{name}: {text}", self.path)
     }
 
     fn get(&self, name: &str) -> Option<&Value> {
         let exact = self.map.get(name);
-        // Go's decoder does not look at the case of names.
+        // Go's decoder matches names case-insensitively.
         let found = exact.or_else(|| self.map.iter().find(|(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, v)| v));
         found.filter(|value| !value.is_null())
     }
@@ -46,39 +46,39 @@ impl Fields {
         &self,
         name: &str,
         what: &str,
-        faults: &mut Vec<String>,
+        errors: &mut Vec<String>,
         as_type: impl Fn(&Value) -> Option<T>,
     ) -> Option<T> {
         let value = self.get(name)?;
         let read = as_type(value);
         if read.is_none() {
-            faults.push(self.fault(name, &format!("{value} is not a JSON {what}")));
+            errors.push(self.error(name, &format!("{value} is not a JSON {what}")));
         }
         read
     }
 
-    pub(super) fn object(&self, name: &str, faults: &mut Vec<String>) -> Fields {
-        let map = self.read(name, "object", faults, |value| value.as_object().cloned()).unwrap_or_default();
+    pub(super) fn object(&self, name: &str, errors: &mut Vec<String>) -> Fields {
+        let map = self.read(name, "object", errors, |value| value.as_object().cloned()).unwrap_or_default();
         Fields { path: format!("{}{name}.", self.path), map }
     }
 
-    pub(super) fn string(&self, name: &str, faults: &mut Vec<String>) -> String {
-        self.optional_string(name, faults).unwrap_or_default()
+    pub(super) fn string(&self, name: &str, errors: &mut Vec<String>) -> String {
+        self.optional_string(name, errors).unwrap_or_default()
     }
 
-    pub(super) fn optional_string(&self, name: &str, faults: &mut Vec<String>) -> Option<String> {
-        self.read(name, "string", faults, |value| value.as_str().map(str::to_owned))
+    pub(super) fn optional_string(&self, name: &str, errors: &mut Vec<String>) -> Option<String> {
+        self.read(name, "string", errors, |value| value.as_str().map(str::to_owned))
     }
 
-    pub(super) fn boolean(&self, name: &str, faults: &mut Vec<String>) -> bool {
-        self.read(name, "boolean", faults, Value::as_bool).unwrap_or_default()
+    pub(super) fn boolean(&self, name: &str, errors: &mut Vec<String>) -> bool {
+        self.read(name, "boolean", errors, Value::as_bool).unwrap_or_default()
     }
 
-    pub(super) fn integer(&self, name: &str, faults: &mut Vec<String>) -> i64 {
-        self.read(name, "integer", faults, Value::as_i64).unwrap_or_default()
+    pub(super) fn integer(&self, name: &str, errors: &mut Vec<String>) -> i64 {
+        self.read(name, "integer", errors, Value::as_i64).unwrap_or_default()
     }
 
-    pub(super) fn number(&self, name: &str, faults: &mut Vec<String>) -> f64 {
-        self.read(name, "number", faults, Value::as_f64).unwrap_or_default()
+    pub(super) fn number(&self, name: &str, errors: &mut Vec<String>) -> f64 {
+        self.read(name, "number", errors, Value::as_f64).unwrap_or_default()
     }
 }

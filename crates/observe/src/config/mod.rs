@@ -20,25 +20,25 @@ use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::time::Duration;
 use variables::Variables;
 
-/// How often metrics are sent when nobody says.
+/// The default metrics export interval.
 const EXPORT_EVERY: Duration = Duration::from_secs(60);
 
-/// What is observed, and where it goes.
+/// The telemetry settings.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Config {
-    /// Metrics of requests.
+    /// The exporter of request metrics.
     pub metrics: Metrics,
-    /// Traces.
+    /// The exporter of spans.
     pub tracing: Tracing,
-    /// Which traces.
+    /// The trace sampler.
     pub sampler: Sampler,
-    /// True when the profiling port is asked for.
+    /// Whether profiling is enabled in the settings.
     pub profiling: bool,
-    /// The log of requests; `None` when it is off.
+    /// The request log; `None` if disabled.
     pub request_log: Option<RequestLog>,
-    /// Names from the environment.
+    /// Resource attributes from the environment.
     pub resource: super::identity::Resource,
-    /// What was asked for and is not done; for the log.
+    /// Warnings about ignored settings, for the log.
     pub notices: Vec<String>,
 }
 
@@ -48,13 +48,13 @@ pub enum Metrics {
     /// Nowhere; nothing is counted.
     #[default]
     Off,
-    /// To whoever asks for them.
+    /// To a Prometheus scrape endpoint.
     Prometheus(Listener),
     /// To a collector.
     Otlp {
         /// The collector.
         export: Export,
-        /// How often.
+        /// The export interval.
         every: Duration,
     },
 }
@@ -65,7 +65,7 @@ pub enum Tracing {
     /// Nowhere; trace headers pass untouched.
     #[default]
     Off,
-    /// Nowhere; traces go on, or begin, under a span of ours, of which nothing is kept.
+    /// Nowhere, but trace context is propagated with a new span ID.
     Unrecorded,
     /// To standard output.
     Stdout,
@@ -73,14 +73,14 @@ pub enum Tracing {
     Otlp(Export),
 }
 
-/// The listener of the metrics' page.
+/// The listener of the Prometheus endpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listener {
     /// Address to bind; empty means every interface.
     pub host: String,
     /// Port to bind.
     pub port: u16,
-    /// TLS, if asked for.
+    /// TLS, if configured.
     pub tls: Option<ListenerTls>,
 }
 
@@ -93,8 +93,8 @@ impl Listener {
         if self.host.is_empty() {
             return Ok(SocketAddr::new(bind, self.port));
         }
-        let fault = |error: std::io::Error| format!("{}: {error}", self.host);
-        let mut found = (self.host.as_str(), self.port).to_socket_addrs().map_err(fault)?;
+        let error = |error: std::io::Error| format!("{}: {error}", self.host);
+        let mut found = (self.host.as_str(), self.port).to_socket_addrs().map_err(error)?;
         found.next().ok_or_else(|| format!("{}: no address", self.host))
     }
 }
@@ -102,32 +102,32 @@ impl Listener {
 /// TLS of the metrics' listener (`METRICS_PROMETHEUS_TLS_*`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListenerTls {
-    /// File of the certificate.
+    /// Path of the certificate.
     pub certificate: String,
-    /// File of its key.
+    /// Path of the private key.
     pub key: String,
     /// `none`, `optional` or `require`.
     pub client_auth: String,
-    /// File of the authorities of client certificates.
+    /// Path of the CA bundle for client certificates.
     pub client_ca: Option<String>,
     /// `1.2` or `1.3`.
     pub min_version: Option<String>,
 }
 
-/// A collector.
+/// An OTLP exporter's settings.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Export {
-    /// What it speaks.
+    /// The transport.
     pub protocol: Protocol,
-    /// Where it is.
+    /// The collector's address.
     pub endpoint: Endpoint,
-    /// Headers of each message (`OTEL_EXPORTER_OTLP_HEADERS`).
+    /// Headers of each export (`OTEL_EXPORTER_OTLP_HEADERS`).
     pub headers: Vec<(String, String)>,
-    /// Longest time of one message (`OTEL_EXPORTER_OTLP_TIMEOUT`); `Duration::MAX` for no limit.
+    /// The export timeout (`OTEL_EXPORTER_OTLP_TIMEOUT`); `Duration::MAX` for none.
     pub timeout: Duration,
 }
 
-/// What a collector speaks.
+/// An OTLP transport.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {
     /// Protobuf by POST.
@@ -136,7 +136,7 @@ pub enum Protocol {
     Grpc,
 }
 
-/// The log of requests.
+/// The request log's settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequestLog {
     /// The template's text.
@@ -180,84 +180,84 @@ impl Config {
         text: &str,
         variable: impl Fn(&str) -> Option<String>,
     ) -> (Config, Vec<String>) {
-        let mut faults = Vec::new();
+        let mut errors = Vec::new();
         let mut notices = Vec::new();
-        let root = Fields::parse(text, &mut faults);
+        let root = Fields::parse(text, &mut errors);
         let mut env = Variables::new(&variable);
-        let metrics = read_metrics(component, &root, &mut env, &mut faults);
-        let tracing = root.object("tracing", &mut faults);
-        let (tracing, sampler) = read_tracing(&tracing, &mut env, &mut faults);
-        let runtime = root.object("runtime", &mut faults);
-        let profiling = runtime.string("profiling", &mut faults);
+        let metrics = read_metrics(component, &root, &mut env, &mut errors);
+        let tracing = root.object("tracing", &mut errors);
+        let (tracing, sampler) = read_tracing(&tracing, &mut env, &mut errors);
+        let runtime = root.object("runtime", &mut errors);
+        let profiling = runtime.string("profiling", &mut errors);
         if !matches!(profiling.as_str(), "" | "enabled" | "disabled") {
             notices.push(format!("OBSERVABILITY_CONFIG: runtime.profiling: \"{profiling}\" is unknown; it stays off"));
         }
         if profiling == "enabled" {
             notices.push("OBSERVABILITY_CONFIG: runtime.profiling: there is no profiling port here".to_owned());
         }
-        let request_log = read_request_log(&root, &mut faults);
+        let request_log = read_request_log(&root, &mut errors);
         let resource = env.resource();
-        faults.append(&mut env.faults);
+        errors.append(&mut env.errors);
         notices.append(&mut env.notices);
         let profiling = profiling == "enabled";
-        (Config { metrics, tracing, sampler, profiling, request_log, resource, notices }, faults)
+        (Config { metrics, tracing, sampler, profiling, request_log, resource, notices }, errors)
     }
 }
 
-fn read_metrics(component: Component, root: &Fields, env: &mut Variables, faults: &mut Vec<String>) -> Metrics {
-    let given = root.object(component.metrics_field(), faults);
-    let every = match u64::try_from(given.integer("exportInterval", faults)) {
+fn read_metrics(component: Component, root: &Fields, env: &mut Variables, errors: &mut Vec<String>) -> Metrics {
+    let given = root.object(component.metrics_field(), errors);
+    let every = match u64::try_from(given.integer("exportInterval", errors)) {
         Ok(0) => EXPORT_EVERY,
         Ok(nanos) => Duration::from_nanos(nanos),
         Err(_) => {
-            faults.push(given.fault("exportInterval", "must not be negative"));
+            errors.push(given.error("exportInterval", "must not be negative"));
             EXPORT_EVERY
         }
     };
-    let endpoint = given.string("endpoint", faults);
-    match given.string("protocol", faults).as_str() {
+    let endpoint = given.string("endpoint", errors);
+    match given.string("protocol", errors).as_str() {
         "" | "none" => Metrics::Off,
         "prometheus" => match endpoint::listener(&endpoint, component.metrics_port()) {
             Some((host, port)) => Metrics::Prometheus(env.listener(host, port)),
             None => {
-                faults.push(given.fault("endpoint", &format!("\"{endpoint}\" is not a host:port")));
+                errors.push(given.error("endpoint", &format!("\"{endpoint}\" is not a host:port")));
                 Metrics::Off
             }
         },
         name @ ("http/protobuf" | "grpc") => {
-            let export = env.export("METRICS", protocol(name), &endpoint, &|text| given.fault("endpoint", text));
+            let export = env.export("METRICS", protocol(name), &endpoint, &|text| given.error("endpoint", text));
             export.map_or(Metrics::Off, |export| Metrics::Otlp { export, every: env.interval().unwrap_or(every) })
         }
         other => {
             let text = format!("\"{other}\" is not one of: none, prometheus, http/protobuf, grpc");
-            faults.push(given.fault("protocol", &text));
+            errors.push(given.error("protocol", &text));
             Metrics::Off
         }
     }
 }
 
-fn read_tracing(given: &Fields, env: &mut Variables, faults: &mut Vec<String>) -> (Tracing, Sampler) {
-    let sampler = Sampler::rate(given.number("samplingRate", faults));
-    let endpoint = given.string("endpoint", faults);
-    match given.string("protocol", faults).as_str() {
+fn read_tracing(given: &Fields, env: &mut Variables, errors: &mut Vec<String>) -> (Tracing, Sampler) {
+    let sampler = Sampler::rate(given.number("samplingRate", errors));
+    let endpoint = given.string("endpoint", errors);
+    match given.string("protocol", errors).as_str() {
         "" | "none" => (Tracing::Off, Sampler::Never),
         "stdout" => (Tracing::Stdout, env.sampler().unwrap_or(Sampler::Always)),
         name @ ("http/protobuf" | "grpc") => {
-            let export = env.export("TRACES", protocol(name), &endpoint, &|text| given.fault("endpoint", text));
+            let export = env.export("TRACES", protocol(name), &endpoint, &|text| given.error("endpoint", text));
             (export.map_or(Tracing::Off, Tracing::Otlp), env.sampler().unwrap_or(sampler))
         }
         other => {
             let text = format!("\"{other}\" is not one of: none, http/protobuf, grpc, stdout");
-            faults.push(given.fault("protocol", &text));
+            errors.push(given.error("protocol", &text));
             (Tracing::Off, Sampler::Never)
         }
     }
 }
 
-fn read_request_log(root: &Fields, faults: &mut Vec<String>) -> Option<RequestLog> {
-    let on = root.boolean("enableRequestLog", faults);
-    let probes = root.boolean("enableProbeRequestLog", faults);
-    let given = root.optional_string("requestLogTemplate", faults);
+fn read_request_log(root: &Fields, errors: &mut Vec<String>) -> Option<RequestLog> {
+    let on = root.boolean("enableRequestLog", errors);
+    let probes = root.boolean("enableProbeRequestLog", errors);
+    let given = root.optional_string("requestLogTemplate", errors);
     let template = given.unwrap_or_else(|| super::request_log::DEFAULT_TEMPLATE.to_owned());
     (on && !template.is_empty()).then_some(RequestLog { template, probes })
 }

@@ -20,30 +20,30 @@ fn absent_empty_and_stock_configs_switch_all_off() {
 }
 
 #[test]
-fn bad_json_and_unknown_protocols_are_faults_by_name() {
+fn bad_json_and_unknown_protocols_are_errors_that_name_the_field() {
     assert!(parse("{", &[]).unwrap_err()[0].starts_with("OBSERVABILITY_CONFIG: is not JSON"));
     let text = r#"{"requestMetrics":{"protocol":"opencensus","exportInterval":"1s"},"tracing":{"protocol":"zipkin"},
         "enableRequestLog":"yes"}"#;
-    let faults = parse(text, &[]).unwrap_err();
+    let errors = parse(text, &[]).unwrap_err();
     for field in ["requestMetrics.protocol", "requestMetrics.exportInterval", "tracing.protocol", "enableRequestLog"] {
         let head = format!("OBSERVABILITY_CONFIG: {field}:");
-        assert!(faults.iter().any(|fault| fault.starts_with(&head)), "{field} in {faults:?}");
+        assert!(errors.iter().any(|error| error.starts_with(&head)), "{field} in {errors:?}");
     }
-    assert_eq!(faults.len(), 4);
+    assert_eq!(errors.len(), 4);
 }
 
 #[test]
-fn prometheus_listens_where_it_is_told_and_variables_win() {
+fn prometheus_uses_the_configured_address_and_variables_win() {
     let at = |text: &str, variables: &[(&str, &str)]| match good(text, variables).metrics {
         Metrics::Prometheus(listener) => (listener.host, listener.port),
         other => panic!("{other:?}"),
     };
     let plain = r#"{"requestMetrics":{"protocol":"prometheus"}}"#;
     assert_eq!(at(plain, &[]), (String::new(), 9091));
-    let told = r#"{"requestMetrics":{"protocol":"prometheus","endpoint":"127.0.0.1:9999"}}"#;
-    assert_eq!(at(told, &[]), ("127.0.0.1".to_owned(), 9999));
+    let custom = r#"{"requestMetrics":{"protocol":"prometheus","endpoint":"127.0.0.1:9999"}}"#;
+    assert_eq!(at(custom, &[]), ("127.0.0.1".to_owned(), 9999));
     let variables = [("METRICS_PROMETHEUS_HOST", "::1"), ("METRICS_PROMETHEUS_PORT", "1")];
-    assert_eq!(at(told, &variables), ("::1".to_owned(), 1));
+    assert_eq!(at(custom, &variables), ("::1".to_owned(), 1));
     let lone = parse(plain, &[("METRICS_PROMETHEUS_TLS_CERT", "c")]).unwrap_err();
     assert!(lone[0].starts_with("METRICS_PROMETHEUS_TLS_KEY"));
 }

@@ -6,13 +6,13 @@ use crate::identity::Resource;
 use crate::trace::Sampler;
 use std::time::Duration;
 
-/// Longest time of one message when nobody says, that of the OTLP specification.
+/// The OTLP specification's default export timeout.
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
 const TLS_CERT: &str = "METRICS_PROMETHEUS_TLS_CERT";
 const TLS_KEY: &str = "METRICS_PROMETHEUS_TLS_KEY";
 
-/// Variables that change what is sent and that nothing here follows.
+/// Standard variables that are not supported, and get a warning.
 const IGNORED: &[&str] = &[
     "OTEL_ATTRIBUTE_COUNT_LIMIT",
     "OTEL_ATTRIBUTE_VALUE_LENGTH_LIMIT",
@@ -48,16 +48,16 @@ pub(crate) fn exporter_variable(
     names.into_iter().find_map(|name| get(&name).filter(|value| !value.is_empty()).map(|value| (name, value)))
 }
 
-/// A look at the environment.
+/// Reads variables, and collects errors and warnings.
 pub(super) struct Variables<'a> {
     get: &'a dyn Fn(&str) -> Option<String>,
-    pub(super) faults: Vec<String>,
+    pub(super) errors: Vec<String>,
     pub(super) notices: Vec<String>,
 }
 
 impl<'a> Variables<'a> {
     pub(super) fn new(get: &'a dyn Fn(&str) -> Option<String>) -> Variables<'a> {
-        let mut all = Variables { get, faults: Vec::new(), notices: Vec::new() };
+        let mut all = Variables { get, errors: Vec::new(), notices: Vec::new() };
         for name in IGNORED {
             if let Some(value) = all.get(name) {
                 all.notices.push(format!("{name}={value} has no effect here"));
@@ -66,7 +66,7 @@ impl<'a> Variables<'a> {
         all
     }
 
-    /// An empty value counts as none, as OpenTelemetry has it.
+    /// An empty value counts as unset, as OpenTelemetry specifies.
     fn get(&self, name: &str) -> Option<String> {
         (self.get)(name).filter(|value| !value.is_empty())
     }
@@ -86,7 +86,7 @@ impl<'a> Variables<'a> {
         signal: &str,
         protocol: Protocol,
         given: &str,
-        fault: &dyn Fn(&str) -> String,
+        error: &dyn Fn(&str) -> String,
     ) -> Option<Export> {
         let path = format!("/v1/{}", signal.to_lowercase());
         let endpoint = match self.of_signal(signal, "ENDPOINT") {
@@ -104,7 +104,7 @@ impl<'a> Variables<'a> {
             // Knative puts `https://` before a bare host:port, for both protocols.
             None => {
                 let url = if given.is_empty() { default_url(protocol) } else { given };
-                Endpoint::parse(url, "https", &path).ok_or_else(|| fault(&format!("\"{url}\"")))
+                Endpoint::parse(url, "https", &path).ok_or_else(|| error(&format!("\"{url}\"")))
             }
         };
         let unusable = |setting| format!("{setting} is not an http or https URL; {} are off", signal.to_lowercase());
@@ -121,7 +121,7 @@ impl<'a> Variables<'a> {
         exporter_variable(self.get, signal, suffix)
     }
 
-    /// How often metrics are sent, if a variable says.
+    /// The metrics export interval, if set.
     pub(super) fn interval(&mut self) -> Option<Duration> {
         let millis = self.number("OTEL_METRIC_EXPORT_INTERVAL")?;
         (millis > 0).then(|| Duration::from_millis(millis))
@@ -159,9 +159,9 @@ impl<'a> Variables<'a> {
         let (certificate, key) = (self.get(TLS_CERT), self.get(TLS_KEY));
         if certificate.is_some() != key.is_some() {
             let (given, missing) = if key.is_some() { (TLS_KEY, TLS_CERT) } else { (TLS_CERT, TLS_KEY) };
-            self.faults.push(format!("{missing}: is needed beside {given}"));
+            self.errors.push(format!("{missing}: is needed beside {given}"));
         }
-        // Half a pair still asks for TLS: the port must not open in plain text instead.
+        // Half a key pair still enables TLS: the port must not open in plain text instead.
         let tls = (certificate.is_some() || key.is_some()).then(|| ListenerTls {
             certificate: certificate.unwrap_or_default(),
             key: key.unwrap_or_default(),
@@ -191,7 +191,7 @@ impl<'a> Variables<'a> {
                 Some((key, value)) if !key.trim().is_empty() => {
                     pairs.push((key.trim().to_owned(), decode(value.trim())));
                 }
-                // Such values may be secrets: the entry itself is not told.
+                // The entry is not logged, because it may be a secret.
                 _ => self.notices.push(format!("{name}: an entry without \"=\" has no effect")),
             }
         }

@@ -2,8 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Things dropped since the start: nothing of telemetry may hold a request or
-/// fill the memory, so where there is no room something falls, and is counted.
+/// Counts of dropped telemetry. Telemetry never blocks a request or grows without bound, so a full queue drops.
 #[derive(Debug, Default)]
 pub struct Dropped {
     spans: AtomicU64,
@@ -13,17 +12,17 @@ pub struct Dropped {
 }
 
 impl Dropped {
-    /// Lines of the request log and the process log.
+    /// Dropped lines of the request log and the process log.
     pub fn lines(&self) -> u64 {
         plumbing::telemetry::log_writer::dropped()
     }
 
-    /// Spans.
+    /// Dropped spans.
     pub fn spans(&self) -> u64 {
         self.spans.load(Ordering::Relaxed)
     }
 
-    /// Messages that no collector took.
+    /// Exports that no collector accepted.
     pub fn exports(&self) -> u64 {
         self.exports.load(Ordering::Relaxed)
     }

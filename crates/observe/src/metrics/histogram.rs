@@ -3,10 +3,10 @@
 use super::instruments::Unit;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Bounds in seconds, Knative's.
+/// Knative's bucket bounds, in seconds.
 const SECONDS: [f64; 14] = [0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1.0, 2.5, 5.0, 7.5, 10.0];
 
-/// The same in nanoseconds: what is recorded is whole.
+/// The same bounds in nanoseconds, the unit of recording.
 const NANOS: [u64; 14] = [
     5_000_000,
     10_000_000,
@@ -24,7 +24,7 @@ const NANOS: [u64; 14] = [
     10_000_000_000,
 ];
 
-/// Bounds in bytes, Knative's.
+/// Knative's bucket bounds, in bytes.
 const BYTES: [f64; 15] =
     [0.0, 5.0, 10.0, 25.0, 50.0, 75.0, 100.0, 250.0, 500.0, 750.0, 1000.0, 2500.0, 5000.0, 7500.0, 10_000.0];
 
@@ -32,11 +32,9 @@ const WHOLE_BYTES: [u64; 15] = [0, 5, 10, 25, 50, 75, 100, 250, 500, 750, 1000, 
 
 const NANOS_PER_SECOND: f64 = 1e9;
 
-/// Counts by bound, and a sum. One relaxed add each: a reader may see a
-/// sample in one and not yet in the other.
+/// Bucket counts and a sum. Each is one relaxed add, so a reader may see a sample in only one of them.
 ///
-/// In this order: the sum lies beside the lowest buckets, which are the
-/// commonest, and of ten thousand revisions each line of memory counts.
+/// The sum shares a cache line with the lowest buckets, which are the most used.
 #[repr(C)]
 pub(super) struct Histogram<const N: usize> {
     sum: AtomicU64,
@@ -75,14 +73,14 @@ impl<const N: usize> Histogram<N> {
         }
     }
 
-    /// Counts of each bucket, not added up, and the sum as recorded.
+    /// The non-cumulative bucket counts, and the sum in the recording unit.
     pub(super) fn read(&self) -> (Vec<u64>, u64) {
         let counts = self.buckets.iter().map(|bucket| bucket.load(Ordering::Relaxed)).collect();
         (counts, self.sum.load(Ordering::Relaxed))
     }
 }
 
-/// Bounds as they are shown.
+/// The bucket bounds in the exported unit.
 pub(super) fn bounds(unit: Unit) -> &'static [f64] {
     match unit {
         Unit::Seconds => &SECONDS,
@@ -90,7 +88,7 @@ pub(super) fn bounds(unit: Unit) -> &'static [f64] {
     }
 }
 
-/// A recorded sum as it is shown.
+/// Converts a recorded sum to the exported unit.
 #[expect(clippy::cast_precision_loss, reason = "sums beyond 2^53 are shown rounded")]
 pub(super) fn shown(unit: Unit, sum: u64) -> f64 {
     match unit {

@@ -1,13 +1,13 @@
 //! The instruments' names in Prometheus and OTLP.
 
-/// Who measured.
+/// An OpenTelemetry instrumentation scope.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Scope {
     /// The queue of a sidecar.
     Queue,
     /// The activator.
     Activator,
-    /// HTTP, in and out.
+    /// The HTTP server and client.
     Http,
 }
 
@@ -23,7 +23,7 @@ impl Scope {
         }
     }
 
-    /// Whose version of it this is: ours.
+    /// The scope's version, which is Zeroscale's where Knative reports one.
     pub(crate) fn version(self) -> &'static str {
         match self {
             Scope::Queue | Scope::Activator => "",
@@ -32,14 +32,14 @@ impl Scope {
     }
 }
 
-/// What an instrument counts in.
+/// An instrument's unit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unit {
     /// Seconds.
     Seconds,
     /// Bytes.
     Bytes,
-    /// Things that are called so.
+    /// A count, with its annotation such as `{request}`.
     Of(&'static str),
 }
 
@@ -56,15 +56,15 @@ impl Unit {
 /// One instrument.
 #[derive(Debug)]
 pub struct Instrument {
-    /// With dots.
+    /// The OTLP name, with dots.
     pub name: &'static str,
-    /// In the text form: dots become underscores, the unit a suffix.
+    /// The Prometheus name, with underscores and a unit suffix.
     pub text_name: &'static str,
-    /// What it shows, in a sentence.
+    /// The description.
     pub help: &'static str,
-    /// What it counts in.
+    /// The unit of its values.
     pub unit: Unit,
-    /// Who measured.
+    /// The instrumentation scope.
     pub scope: Scope,
 }
 

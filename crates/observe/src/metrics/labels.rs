@@ -4,7 +4,7 @@ use super::names::OTHER;
 use super::reading::Attribute;
 use crate::facts::RequestFacts;
 
-/// Methods that are labels; all others are one.
+/// Methods with their own label value. All others share one.
 const METHODS: [&str; 9] = ["CONNECT", "DELETE", "GET", "HEAD", "OPTIONS", "PATCH", "POST", "PUT", "TRACE"];
 
 /// The label of other methods.
@@ -46,8 +46,7 @@ impl Status {
     }
 }
 
-/// A set of labels: method, HTTP version, scheme, status, route tag and host,
-/// the last two by their numbers in the book of names.
+/// A label set: method, HTTP version, scheme, status, and the interned route tag and host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct Labels(u64);
 
@@ -58,7 +57,7 @@ const TAG_AT: u32 = 32;
 const HOST_AT: u32 = 48;
 
 impl Labels {
-    /// Of requests beyond the last label set that there is room for.
+    /// Stands for all label sets beyond the cardinality limit.
     pub(super) const OVERFLOW: Labels = Labels(u64::MAX);
 
     pub(super) fn new(method: Method, version: http::Version, tls: bool, tag: u16, host: u16) -> Labels {
@@ -71,7 +70,7 @@ impl Labels {
         Labels(low | u64::from(tag) << TAG_AT | u64::from(host) << HOST_AT)
     }
 
-    /// Of a request whose names are not numbered (yet).
+    /// A request's labels before its tag and host are interned.
     pub(super) fn nameless(facts: &RequestFacts<'_>) -> Labels {
         Labels::new(Method::of(&facts.parts.method), facts.parts.version, facts.tls, OTHER, OTHER)
     }
@@ -84,7 +83,7 @@ impl Labels {
         Labels(self.0 & !(0xffff << STATUS_AT) | u64::from(status.0) << STATUS_AT)
     }
 
-    /// Without what the app's side does not tell apart.
+    /// The labels of the upstream request, which omit host and scheme.
     pub(super) fn of_client(self) -> Labels {
         Labels(self.0 & !(0xffff << HOST_AT) & !(0xf << TLS_AT))
     }

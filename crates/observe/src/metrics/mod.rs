@@ -4,7 +4,6 @@
 //! raw samples, and lack scopes and `target_info`. Here host and route tag are interned on arrival,
 //! and each label set takes one lookup in a per-thread cache.
 
-mod book;
 mod counters;
 mod histogram;
 mod instruments;
@@ -13,6 +12,7 @@ mod names;
 mod page;
 mod process;
 mod reading;
+mod registry;
 mod text;
 
 pub use counters::Dropped;
@@ -21,9 +21,9 @@ pub use page::answer;
 pub use reading::{Attribute, Family, Point, Sample};
 pub use text::{families, page};
 
-pub(crate) use book::Book;
 pub(crate) use labels::{Labels, Method, Status, method_name};
 pub(crate) use reading::Reading;
+pub(crate) use registry::Registry;
 
 use super::component::Component;
 use plumbing::message::flags::HeaderFlags;
@@ -33,46 +33,45 @@ use policy::moment::Moment;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-/// Reads the number of places taken at the app, running and waiting.
+/// Reads the number of running and queued requests.
 pub type Depth = Box<dyn Fn() -> u64 + Send + Sync>;
 
-/// What a component with many revisions shows beside its own counts.
+/// The activator's per-revision metrics, and its additional families.
 #[derive(Default)]
 pub struct More {
-    /// Of each revision what stands in all its series, and its counts.
+    /// Each revision's common attributes and its series.
     pub revisions: Vec<(Vec<(&'static str, Attribute)>, Series)>,
     /// Further series.
     pub families: Vec<Family>,
 }
 
-/// Reads that, as it is now: so a revision that is gone leaves nothing behind.
+/// Reads [`More`] at export time, so that a deleted revision leaves no series behind.
 pub type ReadMore = Box<dyn Fn() -> More + Send + Sync>;
 
-/// The counts of one of many revisions; they begin with its first request. A
-/// clone shares them if they have begun.
+/// One revision's series, allocated at its first request. Clones made after that share them.
 #[derive(Clone, Default)]
-pub struct Series(OnceLock<Arc<Book>>);
+pub struct Series(OnceLock<Arc<Registry>>);
 
 impl Series {
-    pub(crate) fn book(&self, metrics: &Metrics) -> Arc<Book> {
-        self.0.get_or_init(|| Arc::new(Book::new(metrics.compat, metrics.component))).clone()
+    pub(crate) fn registry(&self, metrics: &Metrics) -> Arc<Registry> {
+        self.0.get_or_init(|| Arc::new(Registry::new(metrics.compat, metrics.component))).clone()
     }
 
-    fn begun(&self) -> Option<&Arc<Book>> {
+    fn begun(&self) -> Option<&Arc<Registry>> {
         self.0.get()
     }
 }
 
-/// All counts of one component.
+/// All metrics of one component.
 pub struct Metrics {
-    /// Of a sidecar all; of an activator those of requests for no revision.
-    pub(crate) own: Book,
+    /// All of a sidecar's series; in an activator, those of requests that match no revision.
+    pub(crate) own: Registry,
     compat: Compat,
     component: Component,
-    /// Not set without a limit: there is no queue then.
+    /// Unset without a concurrency limit, since there is no queue.
     depth: OnceLock<Depth>,
-    /// Places when the last request started at the app, plus one; 0 = none
-    /// has. Strict mode shows this instead of the truth.
+    /// The depth when the last request was forwarded, plus one; 0 before the first. Strict mode reports this stale
+    /// value, as Knative does.
     stale_depth: AtomicU64,
     more: OnceLock<ReadMore>,
     resource: Vec<(String, String)>,
@@ -81,7 +80,7 @@ pub struct Metrics {
     dropped: Arc<Dropped>,
 }
 
-/// What the counters are told of where and what they count.
+/// The settings of [`Metrics`].
 pub(crate) struct Setup {
     pub(crate) compat: Compat,
     pub(crate) component: Component,
@@ -94,7 +93,7 @@ pub(crate) struct Setup {
 impl Metrics {
     pub(crate) fn new(setup: Setup) -> Metrics {
         Metrics {
-            own: Book::new(setup.compat, setup.component),
+            own: Registry::new(setup.compat, setup.component),
             compat: setup.compat,
             component: setup.component,
             depth: OnceLock::new(),
@@ -107,26 +106,25 @@ impl Metrics {
         }
     }
 
-    /// There is a queue, and this reads it.
+    /// Registers the reader of the queue depth.
     pub(crate) fn read_depth(&self, depth: Depth) {
         let _ = self.depth.set(depth);
     }
 
-    /// There are revisions, and this reads what there is of them.
+    /// Registers the reader of per-revision metrics.
     pub(crate) fn read_more(&self, more: ReadMore) {
         let _ = self.more.set(more);
     }
 
-    /// The labels of a request, but for its status; at an activator also but
-    /// for its host, since it is not known yet whose it is.
-    pub(crate) fn labels(&self, facts: &super::facts::RequestFacts<'_>, marks: HeaderFlags) -> Labels {
+    /// A request's labels without the status. An activator also omits the host until the revision is known.
+    pub(crate) fn labels(&self, facts: &super::facts::RequestFacts<'_>, flags: HeaderFlags) -> Labels {
         match self.component {
-            Component::Sidecar => self.own.labels(facts, marks),
+            Component::Sidecar => self.own.labels(facts, flags),
             Component::Activator => Labels::nameless(facts),
         }
     }
 
-    /// The same of a request that names no route.
+    /// The labels of a fast-path request, which has no route tag.
     pub(crate) fn plain_labels(&self, method: &http::Method, host: &[u8], tls: bool) -> Labels {
         let version = http::Version::HTTP_11;
         match self.component {
@@ -138,7 +136,7 @@ impl Metrics {
         }
     }
 
-    /// A request starts at the app.
+    /// Samples the queue depth for strict mode when a request is forwarded.
     pub(crate) fn started(&self) {
         if let (Compat::Strict, Some(depth)) = (self.compat, self.depth.get()) {
             self.stale_depth.store(depth() + 1, Ordering::Relaxed);

@@ -3,16 +3,16 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// The number of every name beyond the bound.
+/// The number shared by all names beyond the bound.
 pub(super) const OTHER: u16 = 0;
 
-/// How such names are shown.
+/// The label value of [`OTHER`].
 const OTHER_NAME: &str = "other";
 
-/// Longer names are cut: a label is no place for kilobytes of a client's.
+/// Longer names are truncated, because clients choose them.
 const LONGEST: usize = 256;
 
-/// The first names that came, up to a bound.
+/// The first distinct names, up to a bound.
 pub(super) struct Names {
     bound: usize,
     numbers: HashMap<Arc<str>, u16>,
@@ -24,7 +24,7 @@ impl Names {
         Names { bound: usize::from(bound), numbers: HashMap::new(), names: Vec::new() }
     }
 
-    /// The number of a name; new ones get one while there is room.
+    /// Interns a name, or returns [`OTHER`] if the table is full.
     pub(super) fn number(&mut self, name: &str) -> u16 {
         let name = shortened(name);
         if let Some(number) = self.numbers.get(name) {
@@ -50,15 +50,15 @@ impl Names {
 
 /// A thread's own copy of numbers, so that a known name takes no shared lock.
 #[derive(Default)]
-pub(super) struct Known {
+pub(super) struct NameCache {
     last: Option<(Arc<str>, u16)>,
     numbers: HashMap<Arc<str>, u16>,
-    /// No further name gets a number: what is not here is `other`.
+    /// The table is full, so an unknown name is `other`.
     complete: bool,
 }
 
-impl Known {
-    /// The number, if it is known here.
+impl NameCache {
+    /// Looks up a name without taking the shared lock.
     pub(super) fn number(&mut self, name: &str) -> Option<u16> {
         let name = shortened(name);
         if let Some((last, number)) = &self.last
@@ -76,7 +76,7 @@ impl Known {
         }
     }
 
-    /// Numbers a name for all, and copies what all know.
+    /// Interns a name in the shared table, and refreshes this copy.
     pub(super) fn learn(&mut self, names: &mut Names, name: &str) -> u16 {
         let number = names.number(name);
         self.numbers.clone_from(&names.numbers);
@@ -85,7 +85,7 @@ impl Known {
     }
 }
 
-/// A name as it is kept.
+/// Truncates a name to [`LONGEST`] bytes.
 pub(super) fn shortened(name: &str) -> &str {
     let mut end = name.len().min(LONGEST);
     while !name.is_char_boundary(end) {
@@ -104,7 +104,7 @@ mod tests {
         let numbers: Vec<u16> = ["a", "b", "a", "c", "d"].iter().map(|name| names.number(name)).collect();
         assert_eq!(numbers, [1, 2, 1, OTHER, OTHER]);
         assert_eq!((names.name(2), names.name(OTHER), names.name(99)), ("b", "other", "other"));
-        let mut known = Known::default();
+        let mut known = NameCache::default();
         assert_eq!(known.number("a"), None);
         assert_eq!(known.learn(&mut names, "a"), 1);
         assert_eq!((known.number("a"), known.number("a"), known.number("zzz")), (Some(1), Some(1), Some(OTHER)));

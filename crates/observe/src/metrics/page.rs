@@ -14,7 +14,7 @@ const PLAIN: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8")
 
 const CONTENT_TYPE_OPTIONS: HeaderName = HeaderName::from_static("x-content-type-options");
 
-/// Answers a request. The answer to HEAD has its length and no body.
+/// Handles a request. The response to HEAD has a `Content-Length` and no body.
 pub fn answer(metrics: &Metrics, method: &Method, path: &str) -> Response<Bytes> {
     if path != PATH {
         return refuse(StatusCode::NOT_FOUND, "404 page not found\n");

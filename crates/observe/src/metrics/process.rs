@@ -1,14 +1,14 @@
-//! Figures of the process under the names that Prometheus clients use.
+//! Process metrics, with the Prometheus clients' standard names.
 
 use plumbing::telemetry::prometheus;
 use std::fs;
 
-/// Ticks of a second in `/proc`: `USER_HZ`, 100 on each Linux.
+/// `USER_HZ`, the unit of times in `/proc`, which is 100 on Linux.
 const TICKS_PER_SECOND: f64 = 100.0;
 
 const PAGE_BYTES: u64 = 4096;
 
-/// Writes what can be read; what cannot is left out.
+/// Writes the metrics that `/proc` provides, and skips the others.
 pub(super) fn render(out: &mut String) {
     let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();
     let Some(fields) = fields(&stat) else { return };
@@ -19,7 +19,7 @@ pub(super) fn render(out: &mut String) {
         write_one(out, "process_max_fds", "gauge", limit);
     }
     if let Ok(open) = fs::read_dir("/proc/self/fd") {
-        // One of them is this look itself.
+        // One descriptor is this directory listing's own.
         write_one(out, "process_open_fds", "gauge", whole(open.count().saturating_sub(1) as u64));
     }
     write_one(out, "process_resident_memory_bytes", "gauge", whole(number(21) * page_bytes()));
@@ -29,7 +29,7 @@ pub(super) fn render(out: &mut String) {
     write_one(out, "process_virtual_memory_bytes", "gauge", whole(number(20)));
 }
 
-/// Fields from the third (state) on: the second holds the name, with whatever in it.
+/// The fields from the third (state) on. The second is the process name, which can contain any character.
 fn fields(stat: &str) -> Option<Vec<&str>> {
     let (_, rest) = stat.rsplit_once(')')?;
     Some(rest.split_whitespace().collect())
@@ -45,8 +45,7 @@ fn whole(number: u64) -> f64 {
 }
 
 fn page_bytes() -> u64 {
-    // Exact where it matters: the sidecar's targets have pages of 4 KiB, or
-    // say themselves what they have.
+    // Falls back to 4 KiB if the kernel does not report the page size.
     let smaps = fs::read_to_string("/proc/self/smaps_rollup").unwrap_or_default();
     let kernel = smaps.lines().find_map(|line| line.strip_prefix("KernelPageSize:"));
     let kib = kernel.and_then(|line| line.trim().trim_end_matches(" kB").parse::<u64>().ok());

@@ -1,13 +1,13 @@
 //! A snapshot of all series, for either export format.
 
 use super::Metrics;
-use super::book::Entry;
 use super::histogram::{self, Bytes, Seconds};
 use super::instruments::{
     CLIENT_DURATION, CLIENT_REQUEST_SIZE, INVOCATION_DURATION, Instrument, QUEUE_DEPTH, SERVER_DURATION,
     SERVER_REQUEST_SIZE, SERVER_RESPONSE_SIZE,
 };
 use super::labels::Labels;
+use super::registry::Entry;
 use crate::component::Component;
 use crate::facts::split_host;
 use plumbing::runtime::clock;
@@ -19,60 +19,60 @@ pub(crate) struct Reading {
     pub(crate) began: Moment,
     pub(crate) at: Moment,
     pub(crate) resource: Vec<(String, String)>,
-    /// Sorted by their text names.
+    /// Sorted by Prometheus name.
     pub(crate) families: Vec<Family>,
 }
 
 /// An instrument's series.
 pub struct Family {
-    /// Which.
+    /// The instrument that recorded them.
     pub instrument: &'static Instrument,
-    /// None: it is not shown.
+    /// The series. A family without any is omitted.
     pub points: Vec<Point>,
 }
 
 /// One series.
 pub struct Point {
-    /// Sorted by name; dotted names.
+    /// Labels with dotted names, sorted by name.
     pub attributes: Vec<(&'static str, Attribute)>,
-    /// Its value.
+    /// The current value.
     pub sample: Sample,
 }
 
-/// A label.
+/// A label's value.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Attribute {
-    /// Text.
+    /// A string.
     Text(String),
-    /// A whole number.
+    /// An integer.
     Int(i64),
-    /// A truth.
+    /// A boolean.
     Bool(bool),
 }
 
-/// A value.
+/// A series' value.
 pub enum Sample {
-    /// A number of things now.
+    /// An integer gauge.
     Gauge(u64),
-    /// A measure of now.
+    /// A floating-point gauge.
     Measure(f64),
-    /// What was added and taken away since the start.
+    /// A non-monotonic sum (UpDownCounter).
     UpDown(u64),
-    /// What was counted since the start.
+    /// A monotonic counter.
     Count(u64),
-    /// How values lie.
+    /// A histogram with explicit bounds.
     Histogram {
         /// Upper bounds of all buckets but the last.
         bounds: &'static [f64],
-        /// Of each bucket, not added up.
+        /// The count per bucket, not cumulative.
         counts: Vec<u64>,
-        /// Of all values.
+        /// The sum of all values.
         sum: f64,
     },
 }
 
 impl Sample {
-    /// Its kind in the text form.
+    /// The Prometheus metric type.
     pub(crate) fn kind(&self) -> &'static str {
         match self {
             Sample::Gauge(_) | Sample::Measure(_) | Sample::UpDown(_) => "gauge",
@@ -84,7 +84,7 @@ impl Sample {
 
 type Attributes = Vec<(&'static str, Attribute)>;
 
-/// Series of one kind, each with what stands in it beside its own labels.
+/// Series of one kind, each with its revision's attributes.
 type Entries<'a, S> = Vec<(&'a Attributes, Entry<S>)>;
 
 impl Metrics {
@@ -94,9 +94,9 @@ impl Metrics {
         let mut client: Entries<_> = self.own.client().into_iter().map(|entry| (&own, entry)).collect();
         let mut server: Entries<_> = self.own.server().into_iter().map(|entry| (&own, entry)).collect();
         for (names, series) in &more.revisions {
-            let Some(book) = series.begun() else { continue };
-            client.extend(book.client().into_iter().map(|entry| (names, entry)));
-            server.extend(book.server().into_iter().map(|entry| (names, entry)));
+            let Some(registry) = series.begun() else { continue };
+            client.extend(registry.client().into_iter().map(|entry| (names, entry)));
+            server.extend(registry.server().into_iter().map(|entry| (names, entry)));
         }
         let mut families = Vec::new();
         let of_client = |entry: &Entry<_>| self.client_labels(entry);
@@ -119,7 +119,7 @@ impl Metrics {
         Reading { began: self.began, at: clock::now(), resource: self.resource.clone(), families }
     }
 
-    /// Of the app; of pods, which come and go, the address in strict mode alone.
+    /// Labels of upstream requests. Pod addresses appear only in strict mode, to bound cardinality.
     fn client_labels<S>(&self, entry: &Entry<S>) -> Attributes {
         match (&self.app, self.compat) {
             (Some((host, port)), _) => self.labels_of(entry, Some((host, Some(*port)))),
@@ -172,7 +172,7 @@ fn push<S>(
     push_family(families, instrument, points);
 }
 
-/// An instrument that nothing was recorded with is not shown.
+/// Omits an instrument without series.
 fn push_family(families: &mut Vec<Family>, instrument: &'static Instrument, points: Vec<Point>) {
     if !points.is_empty() {
         families.push(Family { instrument, points });

@@ -2,7 +2,7 @@
 
 use super::histogram::{Bytes, Seconds};
 use super::labels::{Labels, Method, Status};
-use super::names::{Known, Names, shortened};
+use super::names::{NameCache, Names, shortened};
 use crate::component::Component;
 use crate::facts::RequestFacts;
 use parking_lot::Mutex;
@@ -34,7 +34,7 @@ const SETS_STRICT: usize = 20_000;
 /// Threads share a cache only if there are more of them than this.
 const CACHES: usize = 8;
 
-/// What is counted of requests that came in.
+/// The histograms of inbound requests.
 #[derive(Default)]
 pub(super) struct ServerSeries {
     pub(super) duration: Seconds,
@@ -42,7 +42,7 @@ pub(super) struct ServerSeries {
     pub(super) response_size: Bytes,
 }
 
-/// What is counted of requests that went to the app.
+/// The histograms of upstream requests.
 #[derive(Default)]
 pub(super) struct ClientSeries {
     pub(super) duration: Seconds,
@@ -54,7 +54,7 @@ pub(super) struct ClientSeries {
 /// Most requests have the same labels, so the first label set is compared directly. Its fields come
 /// first, for cache locality with thousands of revisions.
 #[repr(C)]
-pub(crate) struct Book {
+pub(crate) struct Registry {
     server: First<Labels, ServerSeries>,
     client: First<Labels, ClientSeries>,
     host: FirstName,
@@ -62,21 +62,21 @@ pub(crate) struct Book {
     invocation: First<Status, Seconds>,
     /// Per-thread caches for all other label sets.
     caches: [OnceLock<Box<Mutex<ThreadCache>>>; CACHES],
-    master: Mutex<Master>,
+    shared: Mutex<Shared>,
     /// Label sets of one instrument, at most.
     sets: usize,
 }
 
 #[derive(Default)]
 struct ThreadCache {
-    hosts: Known,
-    tags: Known,
+    hosts: NameCache,
+    tags: NameCache,
     server: Index<Labels, ServerSeries>,
     client: Index<Labels, ClientSeries>,
     invocation: Index<Status, Seconds>,
 }
 
-struct Master {
+struct Shared {
     hosts: Names,
     tags: Names,
     server: Index<Labels, ServerSeries>,
@@ -84,7 +84,7 @@ struct Master {
     invocation: Index<Status, Seconds>,
 }
 
-/// Keys are small numbers of ours: a client cannot choose them to collide.
+/// Keys are interned numbers, so a client cannot force hash collisions.
 type Index<K, S> = HashMap<K, Arc<S>, foldhash::fast::RandomState>;
 
 /// The label set that came first, and its series.
@@ -93,7 +93,7 @@ type First<K, S> = OnceLock<(K, Arc<S>)>;
 /// The name that came first, and its number.
 type FirstName = OnceLock<(Box<str>, u16)>;
 
-/// A series with its name in full, for readers.
+/// A series with its labels resolved to text, for export.
 pub(super) struct Entry<S> {
     pub(super) labels: Labels,
     pub(super) tag: String,
@@ -108,14 +108,14 @@ thread_local! {
     });
 }
 
-impl Book {
-    pub(super) fn new(compat: Compat, component: Component) -> Book {
+impl Registry {
+    pub(super) fn new(compat: Compat, component: Component) -> Registry {
         let (hosts, tags, sets) = match (compat, component) {
             (Compat::Better, Component::Sidecar) => (HOSTS, TAGS, SETS),
             (Compat::Better, Component::Activator) => (HOSTS, TAGS, SETS_EACH),
             (Compat::Strict, _) => (HOSTS_STRICT, TAGS_STRICT, SETS_STRICT),
         };
-        let mut master = Master {
+        let mut shared = Shared {
             hosts: Names::new(hosts),
             tags: Names::new(tags),
             server: Index::default(),
@@ -124,16 +124,16 @@ impl Book {
         };
         if (compat, component) == (Compat::Better, Component::Sidecar) {
             // `rate()` misses a pod's first requests unless the series was scraped at zero.
-            master.invocation.insert(Status::new(200, None), Arc::default());
+            shared.invocation.insert(Status::new(200, None), Arc::default());
         }
-        Book {
+        Registry {
             server: First::new(),
             client: First::new(),
             host: FirstName::new(),
             tag: FirstName::new(),
             invocation: First::new(),
             caches: std::array::from_fn(|_| OnceLock::new()),
-            master: Mutex::new(master),
+            shared: Mutex::new(shared),
             sets,
         }
     }
@@ -142,10 +142,10 @@ impl Book {
         self.caches[CACHE.get()].get_or_init(Box::default)
     }
 
-    pub(super) fn labels(&self, facts: &RequestFacts<'_>, marks: HeaderFlags) -> Labels {
+    pub(super) fn labels(&self, facts: &RequestFacts<'_>, flags: HeaderFlags) -> Labels {
         let parts = facts.parts;
         let host = self.host(facts.host());
-        self.labels_of((&parts.method, parts.version, facts.tls), host, facts.route_tag(marks))
+        self.labels_of((&parts.method, parts.version, facts.tls), host, facts.route_tag(flags))
     }
 
     /// A request's labels, without the status.
@@ -168,19 +168,19 @@ impl Book {
 
     /// Interns a host or pod address.
     fn host(&self, host: &str) -> u16 {
-        let number = |host: &str| self.master.lock().hosts.number(host);
+        let number = |host: &str| self.shared.lock().hosts.number(host);
         first_number(&self.host, host, number).unwrap_or_else(|| {
             let known = &mut self.cache().lock().hosts;
-            known.number(host).unwrap_or_else(|| known.learn(&mut self.master.lock().hosts, host))
+            known.number(host).unwrap_or_else(|| known.learn(&mut self.shared.lock().hosts, host))
         })
     }
 
     /// The number of a route tag.
     fn tag(&self, tag: &str) -> u16 {
-        let number = |tag: &str| self.master.lock().tags.number(tag);
+        let number = |tag: &str| self.shared.lock().tags.number(tag);
         first_number(&self.tag, tag, number).unwrap_or_else(|| {
             let known = &mut self.cache().lock().tags;
-            known.number(tag).unwrap_or_else(|| known.learn(&mut self.master.lock().tags, tag))
+            known.number(tag).unwrap_or_else(|| known.learn(&mut self.shared.lock().tags, tag))
         })
     }
 
@@ -209,7 +209,7 @@ impl Book {
     }
 
     fn record_served(&self, labels: Labels, record: impl FnOnce(&ServerSeries)) {
-        let fetch = || share(&mut self.master.lock().server, labels, Labels::OVERFLOW, self.sets);
+        let fetch = || share(&mut self.shared.lock().server, labels, Labels::OVERFLOW, self.sets);
         match first(&self.server, labels, fetch) {
             Some(series) => record(series),
             None => with(&mut self.cache().lock().server, labels, self.sets, fetch, record),
@@ -217,7 +217,7 @@ impl Book {
     }
 
     fn record_called(&self, labels: Labels, record: impl FnOnce(&ClientSeries)) {
-        let fetch = || share(&mut self.master.lock().client, labels, Labels::OVERFLOW, self.sets);
+        let fetch = || share(&mut self.shared.lock().client, labels, Labels::OVERFLOW, self.sets);
         match first(&self.client, labels, fetch) {
             Some(series) => record(series),
             None => with(&mut self.cache().lock().client, labels, self.sets, fetch, record),
@@ -225,7 +225,7 @@ impl Book {
     }
 
     fn record_invoked(&self, status: Status, record: impl FnOnce(&Seconds)) {
-        let fetch = || share(&mut self.master.lock().invocation, status, Status::new(0, None), self.sets);
+        let fetch = || share(&mut self.shared.lock().invocation, status, Status::new(0, None), self.sets);
         match first(&self.invocation, status, fetch) {
             Some(series) => record(series),
             None => with(&mut self.cache().lock().invocation, status, self.sets, fetch, record),
@@ -233,21 +233,21 @@ impl Book {
     }
 
     pub(super) fn server(&self) -> Vec<Entry<ServerSeries>> {
-        let master = self.master.lock();
-        master.server.iter().map(|(labels, series)| master.entry(*labels, series)).collect()
+        let shared = self.shared.lock();
+        shared.server.iter().map(|(labels, series)| shared.entry(*labels, series)).collect()
     }
 
     pub(super) fn client(&self) -> Vec<Entry<ClientSeries>> {
-        let master = self.master.lock();
-        master.client.iter().map(|(labels, series)| master.entry(*labels, series)).collect()
+        let shared = self.shared.lock();
+        shared.client.iter().map(|(labels, series)| shared.entry(*labels, series)).collect()
     }
 
     pub(super) fn invocations(&self) -> Vec<(Status, Arc<Seconds>)> {
-        self.master.lock().invocation.iter().map(|(status, series)| (*status, series.clone())).collect()
+        self.shared.lock().invocation.iter().map(|(status, series)| (*status, series.clone())).collect()
     }
 }
 
-impl Master {
+impl Shared {
     fn entry<S>(&self, labels: Labels, series: &Arc<S>) -> Entry<S> {
         let tag = self.tags.name(labels.tag()).to_owned();
         let host = self.hosts.name(labels.host()).to_owned();
@@ -272,7 +272,7 @@ fn first<K: Copy + Eq, S>(first: &First<K, S>, key: K, fetch: impl FnOnce() -> A
     (*first == key).then_some(series)
 }
 
-/// Records in the series that the thread's own index has, or will have.
+/// Records into a series, caching it in the thread's index.
 fn with<K: Copy + Eq + Hash, S>(
     index: &mut Index<K, S>,
     key: K,
@@ -291,7 +291,7 @@ fn with<K: Copy + Eq + Hash, S>(
     }
 }
 
-/// The series that all threads share; beyond the limit that of the overflow.
+/// The shared series of `key`, or the overflow series once `limit` is reached.
 fn share<K: Copy + Eq + Hash, S: Default>(all: &mut Index<K, S>, key: K, overflow: K, limit: usize) -> Arc<S> {
     let key = if all.len() < limit || all.contains_key(&key) { key } else { overflow };
     all.entry(key).or_default().clone()

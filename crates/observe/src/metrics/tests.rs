@@ -50,7 +50,7 @@ fn page(metrics: &Metrics) -> String {
 const HOST: (&str, &str) = ("host", "app.example.com");
 
 #[test]
-fn a_series_reads_as_the_references_does() {
+fn a_series_matches_knatives_format() {
     let metrics = metrics(Compat::Strict, None);
     serve(&metrics, &[HOST, ("knative-serving-tag", "blue")], 200);
     let labels = format!(
@@ -84,7 +84,7 @@ fn a_series_reads_as_the_references_does() {
 }
 
 #[test]
-fn the_apps_side_has_the_apps_address() {
+fn client_metrics_carry_the_app_address() {
     let metrics = metrics(Compat::Strict, None);
     serve(&metrics, &[HOST], 200);
     serve(&metrics, &[HOST], 0);
@@ -96,7 +96,7 @@ fn the_apps_side_has_the_apps_address() {
         })
     };
     assert!(line("http_response_status_code=\"200\","), "{page}");
-    assert!(line(""), "without an answer there is no status");
+    assert!(line(""), "without a response there is no status");
 }
 
 #[test]
@@ -112,7 +112,7 @@ fn target_info_names_the_pod() {
 }
 
 #[test]
-fn the_depth_is_the_truth_but_in_strict_mode() {
+fn the_queue_depth_is_current_unless_strict() {
     let taken = Arc::new(AtomicU64::new(1));
     let depth = |compat| {
         let taken = taken.clone();
@@ -195,16 +195,16 @@ fn a_hosts_port_is_a_label_of_its_own_and_text_is_escaped() {
 #[test]
 fn the_page_is_for_get_and_head_alone() {
     let metrics = metrics(Compat::Better, None);
-    let ask = |method: http::Method, path: &str| answer(&metrics, &method, path);
-    let get = ask(http::Method::GET, "/metrics");
+    let send = |method: http::Method, path: &str| answer(&metrics, &method, path);
+    let get = send(http::Method::GET, "/metrics");
     assert_eq!(get.headers()["content-type"], "text/plain; version=0.0.4; charset=utf-8; escaping=underscores");
-    let head = ask(http::Method::HEAD, "/metrics");
+    let head = send(http::Method::HEAD, "/metrics");
     assert!(head.body().is_empty() && head.headers()["content-length"] != "0");
-    let post = ask(http::Method::POST, "/metrics");
+    let post = send(http::Method::POST, "/metrics");
     assert_eq!(
         (post.status(), post.headers()["allow"].to_str().unwrap()),
         (StatusCode::METHOD_NOT_ALLOWED, "GET, HEAD")
     );
-    let other = ask(http::Method::GET, "/other");
+    let other = send(http::Method::GET, "/other");
     assert_eq!((other.status(), &other.body()[..]), (StatusCode::NOT_FOUND, &b"404 page not found\n"[..]));
 }

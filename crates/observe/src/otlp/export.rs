@@ -18,7 +18,7 @@ use tokio::time::Instant;
 const ATTEMPTS_MAX: u32 = 6;
 /// Mean delay before the first retry; it doubles with each attempt.
 const FIRST_BACKOFF: Duration = Duration::from_secs(1);
-/// Longest delay that a collector can ask for.
+/// Longest delay that a collector can request.
 const THROTTLE_MAX: Duration = Duration::from_secs(300);
 
 /// Why an attempt failed.
@@ -36,7 +36,7 @@ impl SendError {
     }
 }
 
-/// What is sent.
+/// An OTLP signal type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Signal {
     Metrics,
@@ -59,8 +59,8 @@ impl Signal {
     }
 }
 
-/// The way to one collector, for one signal.
-pub(crate) struct Uplink {
+/// The exporter of one signal to one collector.
+pub(crate) struct Exporter {
     export: Export,
     component: Component,
     signal: Signal,
@@ -71,16 +71,16 @@ pub(crate) struct Uplink {
 #[derive(Default)]
 struct State {
     idle: Option<Connection>,
-    /// The end of a delay that the collector asked for. It also holds back later messages.
+    /// The end of a delay that the collector requested. It also holds back later messages.
     throttled_until: Option<Instant>,
     /// Failures and partial successes are logged when they begin, not for each message.
     failing: bool,
     rejecting: bool,
 }
 
-impl Uplink {
-    pub(crate) fn new(export: Export, component: Component, signal: Signal, dropped: Arc<Dropped>) -> Uplink {
-        Uplink { export, component, signal, state: Mutex::default(), dropped }
+impl Exporter {
+    pub(crate) fn new(export: Export, component: Component, signal: Signal, dropped: Arc<Dropped>) -> Exporter {
+        Exporter { export, component, signal, state: Mutex::default(), dropped }
     }
 
     pub(crate) async fn send_metrics(&self, all: &Metrics) -> bool {

@@ -64,7 +64,7 @@ fn request(export: &Export, agent: &str, message: Bytes) -> Result<Request<Full<
     Ok(request)
 }
 
-/// What the operator wants in each message.
+/// The configured export headers. Invalid ones are skipped.
 pub(super) fn fields(export: &Export) -> Vec<(HeaderName, HeaderValue)> {
     let pair =
         |(name, value): &(String, String)| Some((name.parse::<HeaderName>().ok()?, HeaderValue::from_str(value).ok()?));

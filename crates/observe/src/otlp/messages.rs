@@ -3,10 +3,10 @@
 
 use prost::{Message, Oneof};
 
-/// Counts since the start, not since the last message.
+/// `AGGREGATION_TEMPORALITY_CUMULATIVE`.
 pub(super) const CUMULATIVE: i32 = 2;
 
-/// A span's status: it failed.
+/// `STATUS_CODE_ERROR`.
 pub(super) const STATUS_ERROR: i32 = 2;
 
 #[derive(Clone, PartialEq, Message)]
@@ -83,7 +83,7 @@ pub(super) struct NumberDataPoint {
     pub(super) start_time_unix_nano: u64,
     #[prost(fixed64, tag = "3")]
     pub(super) time_unix_nano: u64,
-    /// This or the next.
+    /// Exactly one of `as_double` and `as_int` is set.
     #[prost(double, optional, tag = "4")]
     pub(super) as_double: Option<f64>,
     #[prost(sfixed64, optional, tag = "6")]

@@ -23,7 +23,7 @@ pub(super) fn message(component: Component, reading: &Reading, dropped: &Dropped
     ExportMetricsServiceRequest { resource_metrics: vec![ResourceMetrics { resource, scope_metrics }] }
 }
 
-/// Our own counters: nobody else's scope.
+/// The dropped-telemetry counters, in Zeroscale's own scope.
 fn own(component: Component, reading: &Reading, dropped: &Dropped) -> ScopeMetrics {
     let all = dropped.by_label();
     let point = |(what, count): (&str, u64)| NumberDataPoint {
@@ -77,7 +77,7 @@ fn number(point: &Point, reading: &Reading) -> Option<NumberDataPoint> {
         Sample::Measure(value) => (None, Some(*value)),
         Sample::Histogram { .. } => return None,
     };
-    // A gauge is of now.
+    // A gauge has no start time.
     let since_start = matches!(point.sample, Sample::UpDown(_) | Sample::Count(_));
     Some(NumberDataPoint {
         start_time_unix_nano: if since_start { nanos(reading.began) } else { 0 },

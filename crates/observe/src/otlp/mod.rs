@@ -12,4 +12,4 @@ mod spans;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use export::{Signal, Uplink};
+pub(crate) use export::{Exporter, Signal};

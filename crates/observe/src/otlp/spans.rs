@@ -5,7 +5,7 @@ use super::metrics::{nanos, pair, resource, scope};
 use crate::metrics::Scope;
 use crate::trace;
 
-/// Flags say whether it is known if the parent is another process's, and whether it is.
+/// Span flags: whether the parent's remoteness is known, and whether it is remote.
 const REMOTE_IS_KNOWN: u32 = 0x100;
 const IS_REMOTE: u32 = 0x200;
 
@@ -24,8 +24,8 @@ fn span(span: &trace::Span) -> Span {
     let parent = if span.parent == [0; 8] { Vec::new() } else { span.parent.to_vec() };
     let remote = if span.remote_parent { IS_REMOTE } else { 0 };
     Span {
-        trace_id: span.place.trace.to_vec(),
-        span_id: span.place.span.to_vec(),
+        trace_id: span.context.trace.to_vec(),
+        span_id: span.context.span.to_vec(),
         trace_state: span.state.clone(),
         parent_span_id: parent,
         name: span.name.clone(),
@@ -37,6 +37,6 @@ fn span(span: &trace::Span) -> Span {
             message: span.failed.as_deref().unwrap_or("").to_owned(),
             code: if span.failed.is_some() { STATUS_ERROR } else { 0 },
         }),
-        flags: u32::from(span.place.flags) | REMOTE_IS_KNOWN | remote,
+        flags: u32::from(span.context.flags) | REMOTE_IS_KNOWN | remote,
     }
 }

@@ -20,21 +20,21 @@ use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-/// What a collector got.
+/// One export as a collector received it.
 struct Got {
     path: String,
     headers: HeaderMap,
     message: Bytes,
 }
 
-/// A collector: where it is, and what it got.
+/// A mock collector.
 struct Collector {
     port: u16,
     got: UnboundedReceiver<Got>,
 }
 
 impl Collector {
-    /// Answers the first requests with the statuses, and all others with 200.
+    /// Responds to the first requests with `statuses`, and to the rest with 200.
     async fn http(statuses: &'static [u16]) -> Collector {
         let (listener, port, send, got) = listen().await;
         let count = Arc::new(AtomicUsize::new(0));
@@ -68,7 +68,7 @@ impl Collector {
                 tokio::spawn(async move {
                     let mut connection = h2::server::handshake(stream).await.unwrap();
                     while let Some(Ok((request, respond))) = connection.accept().await {
-                        tokio::spawn(answer(request, respond, send.clone()));
+                        tokio::spawn(handle(request, respond, send.clone()));
                     }
                 });
             }
@@ -76,7 +76,7 @@ impl Collector {
         Collector { port, got }
     }
 
-    /// Takes connections, and never says anything.
+    /// Accepts connections and never responds.
     async fn hanging() -> Collector {
         let (listener, port, _, got) = listen().await;
         tokio::spawn(async move {
@@ -100,7 +100,7 @@ async fn listen() -> (TcpListener, u16, UnboundedSender<Got>, UnboundedReceiver<
     (listener, port, send, got)
 }
 
-async fn answer(
+async fn handle(
     request: Request<h2::RecvStream>,
     mut respond: h2::server::SendResponse<Bytes>,
     send: UnboundedSender<Got>,
@@ -134,18 +134,18 @@ fn observer(text: &str, variables: &[(&str, &str)]) -> Observer {
     observer
 }
 
-/// One request of which the app answers 2 bytes.
+/// Records one request with a 2-byte response.
 fn serve(observer: &Observer) {
     let request = Request::get("/t?x=1").header("host", "app.example.com").header("tracestate", "a=1");
     let parent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
     let mut parts = request.header("traceparent", parent).body(()).unwrap().into_parts().0;
     let peer = "10.1.2.3:99".parse().unwrap();
     let facts = RequestFacts { parts: &parts, target: None, peer, by_agent: true, tls: false, body_length: Some(0) };
-    let mut watch = observer.begin(&facts);
-    watch.queued();
-    watch.at_app(&mut parts.headers, plumbing::runtime::clock::now());
-    watch.answered(200);
-    watch.finish(Outcome { status: 200, end: End::Whole, response_bytes: 2 });
+    let mut telemetry = observer.begin(&facts);
+    telemetry.queued();
+    telemetry.at_app(&mut parts.headers, plumbing::runtime::clock::now());
+    telemetry.answered(200);
+    telemetry.finish(Outcome { status: 200, end: End::Whole, response_bytes: 2 });
 }
 
 fn text<'a>(attributes: &'a [KeyValue], key: &str) -> &'a str {
@@ -268,7 +268,7 @@ async fn spans_go_over_grpc_at_the_end() {
     let mut collector = Collector::grpc().await;
     let text = config("tracing", "grpc", collector.port, "", r#","samplingRate":1"#);
     let observer = observer(&text, &[]);
-    // More than one window of the other side's.
+    // Enough to exceed the collector's flow-control window.
     (0..300).for_each(|_| serve(&observer));
     observer.run(std::future::ready(()), Duration::from_secs(10)).await;
     let mut spans = 0;
@@ -282,7 +282,7 @@ async fn spans_go_over_grpc_at_the_end() {
 }
 
 #[tokio::test]
-async fn a_busy_collector_is_asked_again_and_a_bad_message_is_not() {
+async fn a_busy_collector_is_retried_and_a_bad_message_is_not() {
     let mut busy = Collector::http(&[503, 429]).await;
     let text = config("requestMetrics", "http/protobuf", busy.port, "/", "");
     let again = observer(&text, &[]);
@@ -300,7 +300,7 @@ async fn a_busy_collector_is_asked_again_and_a_bad_message_is_not() {
 }
 
 #[tokio::test]
-async fn a_collector_that_hangs_does_not_hold_the_end() {
+async fn a_hanging_collector_does_not_delay_exit() {
     for protocol in ["http/protobuf", "grpc"] {
         let collector = Collector::hanging().await;
         let text = format!(

@@ -25,10 +25,10 @@ impl Wanted {
     }
 }
 
-/// Headers that Go's server takes out of the map.
+/// Headers that Go's server removes from `Request.Header`.
 const TAKEN_OUT: [&str; 3] = ["host", "transfer-encoding", "trailer"];
 
-/// A request as its line shows it. Parts of it share memory with the request.
+/// The parts of a request that its log line needs. Header values share memory with the request.
 pub(crate) struct Captured {
     pub(super) method: Method,
     pub(super) target: String,
@@ -37,11 +37,11 @@ pub(crate) struct Captured {
     pub(super) peer: SocketAddr,
     pub(super) content_length: i64,
     pub(super) headers: Vec<(HeaderName, HeaderValue)>,
-    /// The trace's id, where it is not to be read from the headers.
+    /// Overrides the trace ID in the headers.
     pub(super) trace: Option<String>,
 }
 
-/// All that a line is made of.
+/// The input of one log line.
 pub(crate) struct Entry<'a> {
     pub(crate) request: &'a Captured,
     pub(crate) code: u16,
@@ -94,7 +94,7 @@ impl Captured {
         text + digits.format(peer.port())
     }
 
-    /// Keeps a header beside those that came, if it is wanted.
+    /// Sets a header, if the template reads it.
     pub(super) fn add(&mut self, wanted: &Wanted, name: &HeaderName, value: &HeaderValue) {
         if wanted.has(name) {
             self.headers.retain(|(known, _)| known != name);

@@ -6,29 +6,29 @@ use super::program::{Base, Branch, Command, Function, Node, Operand, Pipe};
 use super::value::{Member, Object, Type, member};
 use http::HeaderName;
 
-/// Headers that the template reads.
+/// Returns the headers that the template reads.
 ///
 /// # Errors
-/// All that is not supported, by name.
+/// One message per unsupported feature.
 pub(super) fn check(body: &[Node]) -> Result<Wanted, Vec<String>> {
     let mut check =
-        Check { variables: vec![Type::Object(Object::Root)], names: Vec::new(), all: false, faults: Vec::new() };
+        Check { variables: vec![Type::Object(Object::Root)], names: Vec::new(), all: false, errors: Vec::new() };
     check.nodes(body, Type::Object(Object::Root));
-    check.faults.dedup();
-    match (check.faults.is_empty(), check.all) {
-        (false, _) => Err(check.faults),
+    check.errors.dedup();
+    match (check.errors.is_empty(), check.all) {
+        (false, _) => Err(check.errors),
         (true, true) => Ok(Wanted::All),
         (true, false) => Ok(Wanted::Some(check.names)),
     }
 }
 
 struct Check {
-    /// Types of the variables, by their places.
+    /// Variable types, by stack index.
     variables: Vec<Type>,
     names: Vec<HeaderName>,
-    /// A header's name is worked out when it runs.
+    /// The template computes a header name at run time.
     all: bool,
-    faults: Vec<String>,
+    errors: Vec<String>,
 }
 
 impl Check {
@@ -53,7 +53,7 @@ impl Check {
         let scope = self.variables.len();
         let condition = self.pipe(&branch.pipe, dot);
         if condition == Type::Object(Object::Header) {
-            self.fault("the truth of .Request.Header");
+            self.error("the truth of .Request.Header");
         }
         let inside = self.variables.len();
         self.nodes(&branch.then, inner(condition));
@@ -69,14 +69,14 @@ impl Check {
             Type::List => Type::Text,
             Type::Int => Type::Int,
             Type::Object(object) => {
-                self.fault(&format!("range over {}", object.name()));
+                self.error(&format!("range over {}", object.name()));
                 Type::Any
             }
             _ => Type::Any,
         };
-        // What the pipeline set is each element here, not the list.
-        for place in &branch.pipe.sets {
-            if let Some(variable) = self.variables.get_mut(*place) {
+        // Inside a range, the variables hold elements instead of the list.
+        for slot in &branch.pipe.sets {
+            if let Some(variable) = self.variables.get_mut(*slot) {
                 *variable = Type::Any;
             }
         }
@@ -87,16 +87,16 @@ impl Check {
         self.variables.truncate(scope);
     }
 
-    fn fault(&mut self, what: &str) {
-        self.faults.push(format!("unsupported: {what}"));
+    fn error(&mut self, what: &str) {
+        self.errors.push(format!("unsupported: {what}"));
     }
 
-    /// Objects are not printed, but for URLs.
+    /// Rejects printing an object other than a URL.
     fn shown(&mut self, shown: Type) {
         if let Type::Object(object) = shown
             && object != Object::Url
         {
-            self.fault(&format!("{} as text", object.name()));
+            self.error(&format!("{} as text", object.name()));
         }
     }
 
@@ -106,10 +106,10 @@ impl Check {
             last = Some(self.command(command, dot, last));
         }
         let result = last.unwrap_or(Type::Any);
-        for place in &pipe.sets {
+        for slot in &pipe.sets {
             if pipe.declares {
                 self.variables.push(result);
-            } else if let Some(variable) = self.variables.get_mut(*place)
+            } else if let Some(variable) = self.variables.get_mut(*slot)
                 && *variable != result
             {
                 *variable = Type::Any;
@@ -134,12 +134,12 @@ impl Check {
             Operand::Int(_) => Type::Int,
             Operand::Float(_) => Type::Float,
             Operand::Text(_) => Type::Text,
-            // A function without arguments; none of ours works so.
+            // A function call without arguments, which none of ours accepts.
             Operand::Function(_) => Type::Any,
             Operand::Path(base, names) => {
                 let mut at = match base {
                     Base::Dot => dot,
-                    Base::Variable(place) => self.variables.get(*place).copied().unwrap_or(Type::Any),
+                    Base::Variable(slot) => self.variables.get(*slot).copied().unwrap_or(Type::Any),
                     Base::Pipe(pipe) => self.pipe(pipe, dot),
                 };
                 for name in names {
@@ -163,7 +163,7 @@ impl Check {
         match member(object, name) {
             Member::Field(of) | Member::Method(of, _) => of,
             Member::Unsupported => {
-                self.fault(&format!("{}.{name}", if object == Object::Root { "" } else { object.name() }));
+                self.error(&format!("{}.{name}", if object == Object::Root { "" } else { object.name() }));
                 Type::Any
             }
             Member::Unknown => Type::Any,
@@ -172,7 +172,7 @@ impl Check {
 
     fn want(&mut self, names: &[&str]) {
         for name in names {
-            // What is no header's name is in no request.
+            // An invalid header name cannot occur in a request.
             if let Ok(name) = HeaderName::from_bytes(name.as_bytes())
                 && !self.names.contains(&name)
             {
@@ -193,14 +193,14 @@ impl Check {
             Function::And | Function::Or => {
                 let first = types.first().copied().unwrap_or(Type::Any);
                 if types.contains(&Type::Object(Object::Header)) {
-                    self.fault("the truth of .Request.Header");
+                    self.error("the truth of .Request.Header");
                 }
                 if types.iter().all(|of| *of == first) { first } else { Type::Any }
             }
             Function::Not => Type::Bool,
             Function::Len => {
                 if let Some(Type::Object(object)) = types.first() {
-                    self.fault(&format!("len of {}", object.name()));
+                    self.error(&format!("len of {}", object.name()));
                 }
                 Type::Int
             }
@@ -215,7 +215,7 @@ impl Check {
             }
             Function::Eq | Function::Ne | Function::Lt | Function::Le | Function::Gt | Function::Ge => {
                 if let Some(Type::Object(object)) = types.iter().find(|of| matches!(of, Type::Object(_))) {
-                    self.fault(&format!("comparison of {}", object.name()));
+                    self.error(&format!("comparison of {}", object.name()));
                 }
                 Type::Bool
             }
@@ -229,7 +229,7 @@ impl Check {
                 if count == 2 { Type::List } else { Type::Text }
             }
             (Some(Type::Object(object)), _) => {
-                self.fault(&format!("index of {}", object.name()));
+                self.error(&format!("index of {}", object.name()));
                 Type::Any
             }
             (Some(Type::List), 2) => Type::Text,
@@ -240,14 +240,14 @@ impl Check {
     fn format(&mut self, command: &Command, types: &[Type], piped: bool) {
         types.iter().for_each(|of| self.shown(*of));
         let Some(Operand::Text(format)) = command.args.first() else {
-            self.fault("printf with a format that is not a literal");
+            self.error("printf with a format that is not a literal");
             return;
         };
         let values = command.args.len() - 1 + usize::from(piped);
         match printf::verbs(format) {
             Ok(verbs) if verbs == values => {}
-            Ok(verbs) => self.fault(&format!("printf {format:?} with {values} values for {verbs} verbs")),
-            Err(verb) => self.fault(&format!("printf verb {verb}")),
+            Ok(verbs) => self.error(&format!("printf {format:?} with {values} values for {verbs} verbs")),
+            Err(verb) => self.error(&format!("printf verb {verb}")),
         }
     }
 }

@@ -3,9 +3,8 @@
 use policy::compat::Compat;
 use std::fmt::Write;
 
-/// `js`: for a string of JavaScript. Strict mode writes `\'`, and numbers of
-/// five digits, as Knative does; neither is JSON, so the default mode
-/// writes `\u0027` and pairs.
+/// `js`: escapes for a JavaScript string. Like Knative, strict mode writes `\'` and five-digit escapes, which are
+/// invalid JSON. The default mode writes `\u0027` and surrogate pairs.
 pub(super) fn js(out: &mut String, text: &str, compat: Compat) {
     let mut rest = text;
     loop {
@@ -43,8 +42,7 @@ fn code(out: &mut String, code: u32) {
 /// Letters, marks, numbers, punctuation, symbols and the plain space, as
 /// Go's `unicode.IsPrint`.
 pub(super) fn is_print(c: char) -> bool {
-    // Rust asks itself the same for its debug form; as the first character
-    // marks would be escaped too, hence the letter before.
+    // `escape_debug` applies the same test. The leading letter stops it from escaping combining marks.
     let mut buffer = [b'a'; 5];
     let length = c.encode_utf8(&mut buffer[1..]).len();
     let text = std::str::from_utf8(&buffer[..=length]).unwrap_or("a ");

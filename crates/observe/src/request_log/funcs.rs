@@ -11,7 +11,7 @@ use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::fmt::Write;
 
-/// Calls one.
+/// Calls a template function.
 pub(super) fn call<'a>(function: Function, args: &[Value<'a>], compat: Compat) -> Done<Value<'a>> {
     let text = |text: String| Ok(Value::Text(Cow::Owned(text)));
     match function {
@@ -78,7 +78,7 @@ pub(super) fn index<'a>(value: &Value<'a>, at: &Value<'a>) -> Done<Value<'a>> {
     }
 }
 
-/// As conditions see it.
+/// A value's truth in a condition.
 pub(super) fn truth(value: &Value<'_>) -> Done<bool> {
     Ok(match value {
         Value::Missing | Value::Nil => false,
@@ -87,13 +87,13 @@ pub(super) fn truth(value: &Value<'_>) -> Done<bool> {
         Value::Float(value) => *value != 0.0,
         Value::Text(text) => !text.is_empty(),
         Value::List(list) => !list.is_empty(),
-        // Whether it is empty is not known: only some headers are kept.
+        // Only some headers are captured, so emptiness is unknown.
         Value::Object(Object::Header) => return Err(Failed),
         Value::Object(_) => true,
     })
 }
 
-/// As an action shows it.
+/// Prints a value as an action does.
 pub(super) fn print(out: &mut String, value: &Value<'_>) -> Done<()> {
     match value {
         Value::Missing => out.push_str("<no value>"),
@@ -145,10 +145,10 @@ fn equal(args: &[Value<'_>]) -> Done<bool> {
         let same = match (first, other) {
             (Value::Bool(a), Value::Bool(b)) => a == b,
             (Value::Int(a), Value::Int(b)) => a == b,
-            #[expect(clippy::float_cmp, reason = "it is what the template asks for")]
+            #[expect(clippy::float_cmp, reason = "templates compare floats exactly")]
             (Value::Float(a), Value::Float(b)) => a == b,
             (Value::Text(a), Value::Text(b)) => a == b,
-            // Nothing is like nothing, and unlike all else.
+            // Nil equals only nil.
             (Value::Missing | Value::Nil, Value::Missing | Value::Nil) => true,
             (Value::Missing | Value::Nil, _) | (_, Value::Missing | Value::Nil) => false,
             _ => return Err(Failed),

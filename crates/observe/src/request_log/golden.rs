@@ -1,4 +1,4 @@
-//! Every template of `golden.jsonl` beside what Go's `text/template` made of it.
+//! Compares each template in `golden.jsonl` with the output of Go's `text/template`.
 
 use super::capture::{Captured, Entry};
 use super::program::Template;
@@ -8,11 +8,11 @@ use http::Request;
 use policy::compat::Compat;
 use serde_json::Value;
 
-/// Go fails at each request, we at the start.
+/// Templates that fail per request in Go, and at startup here.
 const EARLIER: [&str; 6] =
     ["{{nil}}", "{{js.x}}", "{{.Request .Response}}", "{{printf}}", "{{with $x = 1}}{{end}}", "{{$ .}}"];
 
-/// Go has them and we do not; all are told at the start.
+/// Templates that Go supports, but that are rejected at startup here.
 const UNSUPPORTED: [&str; 3] = ["{{$}}x", "{{1i}}", "{{.Request.Method |}}"];
 
 pub(super) fn who() -> Identity {
@@ -52,7 +52,7 @@ fn outcome(row: &Value) -> String {
     let template = row["template"].as_str().unwrap();
     let template = match Template::compile(template) {
         Ok(template) => template,
-        Err(faults) => return format!("start: {faults:?}"),
+        Err(errors) => return format!("start: {errors:?}"),
     };
     let request = captured(&template, row["target"].as_str().unwrap());
     let who = who();

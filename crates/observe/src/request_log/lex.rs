@@ -11,7 +11,7 @@ const COMMENT_END: &str = "*/";
 /// A piece of a template.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Piece {
-    /// Text between actions, trimmed where markers ask for it.
+    /// Text between actions, after trim markers are applied.
     Text(String),
     /// One action.
     Action(Vec<Token>),
@@ -20,7 +20,7 @@ pub(super) enum Piece {
 /// A piece of an action.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Token {
-    /// `.name`, without its dot; the flag says that white space stood before it.
+    /// `.name`, without its dot; the flag is set if white space precedes it.
     Field(String, bool),
     /// `.` alone.
     Dot,
@@ -44,10 +44,10 @@ pub(super) enum Token {
     Assign,
 }
 
-/// Cuts a template into its pieces.
+/// Splits a template into text and actions.
 ///
 /// # Errors
-/// Why it is no template, or what of it is not supported.
+/// A syntax error, or an unsupported feature.
 pub(super) fn pieces(template: &str) -> Result<Vec<Piece>, String> {
     let mut pieces = Vec::new();
     let mut rest = template;
@@ -126,7 +126,7 @@ fn action_end(action: &str) -> Result<End<'_>, String> {
     Err("an action is not closed".to_owned())
 }
 
-/// Cuts an action into its tokens.
+/// Splits an action into tokens.
 fn tokens(action: &str) -> Result<Vec<Token>, String> {
     let mut tokens = Vec::new();
     let mut rest = action;
@@ -153,7 +153,7 @@ fn tokens(action: &str) -> Result<Vec<Token>, String> {
     }
 }
 
-/// What may follow a word at once.
+/// Whether `c` may directly follow a word.
 fn ends_word(c: char) -> bool {
     is_space(c) || matches!(c, '.' | ',' | '|' | ':' | '=' | ')' | '(')
 }

@@ -59,7 +59,7 @@ thread_local! {
     static LINE: RefCell<String> = const { RefCell::new(String::new()) };
 }
 
-/// The log, switched on.
+/// An enabled request log.
 pub(crate) struct RequestLog {
     template: Template,
     /// The sidecar's identity. At an activator each request has its own.
@@ -114,7 +114,7 @@ impl RequestLog {
         }
     }
 
-    /// Keeps a header that was set on the way, if the template wants it.
+    /// Captures a header that the proxy added, if the template reads it.
     pub(crate) fn capture_header(&self, captured: &mut Captured, name: &HeaderName, value: &HeaderValue) {
         captured.add(self.template.headers(), name, value);
     }

@@ -47,7 +47,7 @@ fn int(text: &str) -> Option<i64> {
     i64::from_str_radix(&signed, radix).ok()
 }
 
-/// Without underscores, which may only stand between digits.
+/// Removes underscores, which are valid only between digits.
 fn plain(digits: &str, prefixed: bool) -> Option<String> {
     let bad = digits.contains("__") || digits.ends_with('_') || digits.starts_with('_') && !prefixed;
     (!bad).then(|| digits.replace('_', ""))
@@ -94,7 +94,7 @@ pub(super) fn quoted(text: &str, quote: char) -> Result<(Token, &str), String> {
     }
 }
 
-/// One escape of Go's, after its backslash.
+/// Parses one Go escape sequence, after its backslash.
 fn escape<'a>(text: &'a str, quote: char, out: &mut Vec<u8>) -> Result<&'a str, String> {
     let c = text.chars().next().ok_or("a string is not closed")?;
     let rest = &text[c.len_utf8()..];

@@ -5,7 +5,7 @@ use super::program::{Base, Branch, Command, Function, Node, Operand, Pipe};
 use std::iter::Peekable;
 use std::vec::IntoIter;
 
-/// Parentheses and blocks inside of each other, at most.
+/// The deepest nesting of parentheses and blocks.
 const DEEPEST: usize = 64;
 
 /// Go's keywords and functions that are not supported.
@@ -27,7 +27,7 @@ type Tokens = Peekable<IntoIter<Token>>;
 
 struct Parser {
     pieces: IntoIter<Piece>,
-    /// Variables in scope, by their places on the stack; `$` is the first.
+    /// Variables in scope, by stack index. `$` is the first.
     names: Vec<String>,
     depth: usize,
 }
@@ -176,8 +176,7 @@ impl Parser {
         Ok(pipe)
     }
 
-    /// `$x :=`, `$x =` or, for a range, `$i, $x :=`, if it is there; `most`
-    /// says how many may be set.
+    /// Parses an optional `$x :=`, `$x =` or, in a range, `$i, $x :=`. At most `most` variables may be set.
     fn declaration(&mut self, tokens: &mut Tokens, most: usize) -> Result<Option<(Vec<String>, bool)>, String> {
         let mut ahead = tokens.clone();
         let mut names = Vec::new();
@@ -192,7 +191,7 @@ impl Parser {
                 _ => return Ok(None),
             };
             if most == 0 {
-                // `and` may never look at it, and its place would be another's.
+                // `and` may skip the declaration, which would shift the stack indices.
                 return Err(format!("unsupported: {} set inside of parentheses", names.join(", ")));
             }
             *tokens = ahead;
@@ -252,7 +251,7 @@ impl Parser {
     }
 }
 
-/// What has no fields.
+/// Finishes an operand that cannot have fields.
 fn constant(operand: Operand, tokens: &mut Tokens) -> Result<Operand, String> {
     match tokens.peek() {
         Some(Token::Field(name, false)) => Err(format!("unexpected .{name} after a constant or a function")),

@@ -6,7 +6,7 @@ use super::run::{Done, Failed};
 use super::value::Value;
 use std::fmt::Write;
 
-/// A wider field is a mistake, and would fill the memory.
+/// The largest width or precision, which bounds memory.
 const WIDEST: usize = 1000;
 
 const SUPPORTED: &str = "%v %s %q %d %t %f %e %g %x %X %%";
@@ -31,13 +31,13 @@ struct Verb {
 /// The number of verbs that take a value.
 ///
 /// # Errors
-/// The first that is not supported.
+/// The first unsupported verb.
 pub(super) fn verbs(format: &str) -> Result<usize, String> {
     let parts = parts(format)?;
     Ok(parts.iter().filter(|part| matches!(part, Part::Verb(_))).count())
 }
 
-/// A format and its values, as text.
+/// Formats `args[1..]` with the format `args[0]`.
 pub(super) fn format(args: &[Value<'_>]) -> Done<String> {
     let (Some(Value::Text(format)), values) = (args.first(), args.get(1..).unwrap_or_default()) else {
         return Err(Failed);
@@ -162,7 +162,7 @@ impl Verb {
         Ok((signed, true))
     }
 
-    /// A precision cuts text, by characters.
+    /// Truncates text to the precision, in characters.
     fn cut<'a>(&self, text: &'a str) -> &'a str {
         let end = self.precision.and_then(|longest| text.char_indices().nth(longest));
         end.map_or(text, |(end, _)| &text[..end])

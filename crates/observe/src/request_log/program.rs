@@ -22,7 +22,7 @@ pub(super) enum Node {
     Range(Branch),
 }
 
-/// A condition or a list, and what is done by it.
+/// An `if`, `with` or `range` block.
 pub(super) struct Branch {
     pub(super) pipe: Pipe,
     pub(super) then: Vec<Node>,
@@ -32,14 +32,14 @@ pub(super) struct Branch {
 /// Commands, each of which gets the value of the one before.
 #[derive(Default)]
 pub(super) struct Pipe {
-    /// Places of variables that are set, by their place on the stack.
+    /// Stack indices of the variables that the pipeline sets.
     pub(super) sets: Vec<usize>,
     /// True when they are declared here.
     pub(super) declares: bool,
     pub(super) commands: Vec<Command>,
 }
 
-/// Something with its arguments.
+/// A function or operand with its arguments.
 pub(super) struct Command {
     pub(super) head: Operand,
     pub(super) args: Vec<Operand>,
@@ -52,7 +52,7 @@ pub(super) enum Operand {
     Float(f64),
     Text(String),
     Function(Function),
-    /// Something, and what is asked of it by name.
+    /// A base value and a chain of member names.
     Path(Base, Vec<String>),
 }
 
@@ -109,15 +109,14 @@ impl Function {
 }
 
 impl Template {
-    /// Reads a template; a newline at its end is added if missing.
+    /// Compiles a template, adding a final newline if it has none.
     ///
     /// # Errors
-    /// All that is wrong with it, or that is Go's and is not supported here,
-    /// by name.
+    /// A syntax error, or every unsupported feature by name.
     pub fn compile(text: &str) -> Result<Template, Vec<String>> {
         let text = if text.ends_with('\n') { text.to_owned() } else { format!("{text}\n") };
-        let pieces = lex::pieces(&text).map_err(|fault| vec![fault])?;
-        let mut body = parse::body(pieces).map_err(|fault| vec![fault])?;
+        let pieces = lex::pieces(&text).map_err(|error| vec![error])?;
+        let mut body = parse::body(pieces).map_err(|error| vec![error])?;
         let wanted = check::check(&body)?;
         for node in &mut body {
             if let Node::Action(pipe) = node
@@ -134,7 +133,7 @@ impl Template {
         &self.wanted
     }
 
-    /// Writes what it makes of a request.
+    /// Renders one request's line into `out`.
     pub(super) fn run(&self, entry: &Entry<'_>, compat: Compat, out: &mut String) -> Result<(), run::Failed> {
         run::run(&self.body, entry, compat, out)
     }

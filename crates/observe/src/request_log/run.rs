@@ -10,19 +10,17 @@ use super::{escape, funcs};
 use policy::compat::Compat;
 use std::borrow::Cow;
 
-/// It cannot go on: an index out of range, a field that is not there.
+/// A run-time error, such as an index out of range or a missing field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Failed;
 
 pub(super) type Done<T> = Result<T, Failed>;
 
-/// Nodes of one run, at most: a range over a large number must not hold the
-/// thread that serves.
+/// The step budget of one run, so that a large range cannot block the serving thread.
 const STEPS: u32 = 100_000;
 
-/// Bytes that one run may make, its variables and all that it throws away
-/// included: a text that is doubled in a loop must not fill the memory. The
-/// longest head that is let in fits, escaped.
+/// The allocation budget of one run, including temporaries, so that a loop cannot exhaust memory. The largest accepted
+/// head fits even when escaped.
 const BYTES: usize = 16 << 20;
 
 /// Runs a template to its end.
@@ -51,7 +49,7 @@ struct Run<'a> {
 }
 
 impl<'a> Run<'a> {
-    /// Pays for this many bytes.
+    /// Charges the allocation budget.
     fn pay(&mut self, bytes: usize) -> Done<()> {
         self.bytes = self.bytes.checked_sub(bytes).ok_or(Failed)?;
         Ok(())
@@ -162,18 +160,18 @@ impl<'a> Run<'a> {
             last = Some(self.command(command, dot, last)?);
         }
         let value = last.ok_or(Failed)?;
-        for place in &pipe.sets {
+        for slot in &pipe.sets {
             if pipe.declares {
                 self.variables.push(value.clone());
             } else {
-                self.set(*place, &value)?;
+                self.set(*slot, &value)?;
             }
         }
         Ok(value)
     }
 
-    fn set(&mut self, place: usize, value: &Value<'a>) -> Done<()> {
-        *self.variables.get_mut(place).ok_or(Failed)? = value.clone();
+    fn set(&mut self, slot: usize, value: &Value<'a>) -> Done<()> {
+        *self.variables.get_mut(slot).ok_or(Failed)? = value.clone();
         Ok(())
     }
 
@@ -184,7 +182,7 @@ impl<'a> Run<'a> {
             }
             Operand::Function(function) => {
                 let args = self.args(command, dot, piped)?;
-                // What is made of them is longer by a factor at most.
+                // A function's result is at most a constant factor larger than its arguments.
                 self.pay(args.iter().map(Value::bytes).sum())?;
                 let made = self.function(*function, args)?;
                 self.pay(made.bytes())?;
@@ -220,7 +218,7 @@ impl<'a> Run<'a> {
         })
     }
 
-    /// `and` and `or` look at no more arguments than they must.
+    /// Evaluates `and` or `or` with short-circuiting.
     fn either(&mut self, or: bool, command: &'a Command, dot: &Value<'a>, piped: Option<Value<'a>>) -> Done<Value<'a>> {
         let mut last = None;
         for arg in &command.args {
@@ -273,12 +271,12 @@ impl<'a> Run<'a> {
         values.filter(|value| !validate || self.accepts_trace_id(value)).collect()
     }
 
-    /// Members one after the other; arguments belong to the last.
+    /// Resolves a chain of members. The arguments go to the last.
     fn path(&mut self, base: &'a Base, names: &'a [String], dot: &Value<'a>, args: Vec<Value<'a>>) -> Done<Value<'a>> {
         let mut at = match base {
             Base::Dot => dot.clone(),
-            Base::Variable(place) => {
-                let value = self.variables.get(*place).cloned().ok_or(Failed)?;
+            Base::Variable(slot) => {
+                let value = self.variables.get(*slot).cloned().ok_or(Failed)?;
                 self.pay(value.bytes())?;
                 value
             }

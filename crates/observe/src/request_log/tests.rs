@@ -14,12 +14,12 @@ fn line_of(template: &str, target: &str, compat: Compat) -> String {
     line
 }
 
-fn faults(template: &str) -> Vec<String> {
+fn errors(template: &str) -> Vec<String> {
     Template::compile(template).err().unwrap_or_default()
 }
 
 #[test]
-fn the_default_line_is_the_references() {
+fn the_default_line_matches_knative() {
     let golden = concat!(
         r#"{"httpRequest": {"requestMethod": "GET", "requestUrl": "/l?x\u003D1\u0026y\u003D\'q\'", "requestSize": "-1", "#,
         r#""status": 200, "responseSize": "2", "userAgent": "u\"a\'\u003Cé\u0009", "remoteIp": "1.2.3.4:5", "#,
@@ -46,7 +46,7 @@ fn the_stock_template_of_the_controller_is_the_default() {
 }
 
 #[test]
-fn a_template_that_fails_says_so_in_its_line() {
+fn a_failing_template_writes_an_error_line() {
     let line = line_of("{{.Request.Method}} {{.Request.Nope}}", "/l", Compat::Better);
     assert_eq!(line, "Invalid request log template: method: GET, response code: 200, latency: 0.00118, url: /l\n");
 }
@@ -78,7 +78,7 @@ fn a_newline_is_added_only_if_it_is_missing() {
 }
 
 #[test]
-fn what_is_not_supported_is_told_by_name() {
+fn unsupported_features_are_reported_by_name() {
     for (template, name) in [
         ("{{define \"x\"}}{{end}}", "{{define}}"),
         ("{{template \"x\"}}", "{{template}}"),
@@ -100,8 +100,8 @@ fn what_is_not_supported_is_told_by_name() {
         ("{{and false ($x := 1)}}", "$x set inside of parentheses"),
         ("{{if .Request.Header}}{{end}}", "the truth of .Request.Header"),
     ] {
-        let faults = faults(template);
-        assert!(faults.iter().any(|fault| fault.contains(name)), "{template}: {faults:?}");
+        let errors = errors(template);
+        assert!(errors.iter().any(|error| error.contains(name)), "{template}: {errors:?}");
     }
 }
 

@@ -3,8 +3,7 @@
 use std::borrow::Cow;
 use std::fmt::Write;
 
-/// A target in its parts. Scheme and host are empty unless the whole URL was
-/// asked for, as of a proxy.
+/// A parsed request target. Scheme and host are empty unless it is in absolute form.
 struct Url<'a> {
     scheme: &'a str,
     host: &'a str,
@@ -79,7 +78,7 @@ pub(super) fn part<'a>(target: &'a str, name: &str) -> Option<Cow<'a, str>> {
     })
 }
 
-/// The path as it came, if it may stand in a URL; else written again.
+/// The path as received if it is validly encoded, otherwise re-encoded.
 fn escaped(path: &str) -> Cow<'_, str> {
     if path.bytes().all(may_stand) && escapes_are_whole(path) {
         return Cow::Borrowed(path);

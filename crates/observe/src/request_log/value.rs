@@ -27,7 +27,7 @@ impl Value<'_> {
     }
 }
 
-/// What has members.
+/// A value that has members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Object {
     Root,
@@ -38,10 +38,10 @@ pub(super) enum Object {
     Url,
 }
 
-/// What a template can know of a value before it runs.
+/// A value's static type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Type {
-    /// It depends.
+    /// Unknown until run time.
     Any,
     Bool,
     Int,
@@ -51,15 +51,15 @@ pub(super) enum Type {
     Object(Object),
 }
 
-/// What there is under a name.
+/// The result of a member lookup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Member {
     Field(Type),
     /// With the number of its arguments.
     Method(Type, usize),
-    /// Go has it; we do not.
+    /// A member of Go's type that is not implemented here.
     Unsupported,
-    /// Nobody has it: in Go it fails when the template runs.
+    /// No such member. As in Go, the template fails at run time.
     Unknown,
 }
 
@@ -120,7 +120,7 @@ const URL_UNSUPPORTED: [&str; 16] = [
 
 const HEADER_UNSUPPORTED: [&str; 6] = ["Add", "Clone", "Del", "Set", "Write", "WriteSubset"];
 
-/// What an object has under a name.
+/// Looks up an object's member.
 pub(super) fn member(object: Object, name: &str) -> Member {
     let text = Member::Field(Type::Text);
     let whole = Member::Field(Type::Int);
@@ -165,7 +165,7 @@ impl Object {
     }
 }
 
-/// A header's name as Go keeps it: `X-A-Bc`.
+/// Whether a header name is in Go's canonical form, such as `X-A-Bc`.
 pub(super) fn is_canonical(name: &str) -> bool {
     let mut first = true;
     name.chars().all(|c| {

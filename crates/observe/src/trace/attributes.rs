@@ -5,7 +5,7 @@ use crate::facts::{RequestFacts, split_host, text};
 use crate::metrics::{Attribute, Method, method_name};
 use plumbing::message::flags::HeaderFlags;
 
-/// The method, and as it stood if it is no known one.
+/// The method attribute, plus the original text if the method is non-standard.
 pub(super) fn of_method(method: &str) -> Vec<(&'static str, Attribute)> {
     let label = method.parse().map_or("", |method| method_name(Method::of(&method)));
     let mut all = vec![("http.request.method", Attribute::Text(label.to_owned()))];
@@ -15,7 +15,7 @@ pub(super) fn of_method(method: &str) -> Vec<(&'static str, Attribute)> {
     all
 }
 
-/// Of one that comes in.
+/// The attributes of a server span.
 pub(super) fn of_request(facts: &RequestFacts<'_>, component: Component) -> Vec<(&'static str, Attribute)> {
     let text_of = |text: &str| Attribute::Text(text.to_owned());
     let fields = &facts.parts.headers;

@@ -1,8 +1,7 @@
-//! Traces of requests: W3C trace context in and out, a handful of spans a request.
+//! Request traces with W3C trace context.
 //!
-//! Off, nothing here runs and trace headers pass as they came. On, the app
-//! gets the trace id that came (or a new one) with a span id of ours;
-//! `tracestate` and `baggage` pass as they are, and so does B3, unread.
+//! With tracing off, trace headers pass through unchanged. With it on, the app gets the incoming trace ID (or a new
+//! one) and our span ID. `tracestate`, `baggage` and B3 headers always pass through.
 
 mod attributes;
 mod queue;

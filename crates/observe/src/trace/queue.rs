@@ -7,27 +7,26 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
 
-/// Spans that wait, at most: OpenTelemetry's own bound.
+/// The queue's capacity, which is OpenTelemetry's default.
 const WAITING: usize = 2048;
 
-/// This many are sent at once, at most.
+/// Most spans per export.
 const BATCH: usize = 512;
 
-/// The first span of a batch waits no longer for others.
+/// The longest wait for a batch to fill.
 const LINGER: Duration = Duration::from_secs(5);
 
-/// Bounded; what does not fit falls and is counted.
+/// Spans awaiting export. Overflow is dropped and counted.
 pub(crate) struct SpanQueue {
     waiting: Mutex<Vec<Span>>,
-    /// The first span has come.
+    /// Notified when the queue becomes non-empty.
     begun: Notify,
     /// A batch is full.
     full: Notify,
     dropped: Arc<Dropped>,
 }
 
-/// Spans that are being sent. Unless something was done with them they go
-/// back: the end of the process cuts a message short and sends it again.
+/// Spans being exported. An unsettled batch is requeued on drop, so that the final flush resends a cancelled export.
 pub(crate) struct Batch<'a> {
     spans: Vec<Span>,
     queue: &'a SpanQueue,
@@ -38,27 +37,26 @@ impl SpanQueue {
         SpanQueue { waiting: Mutex::default(), begun: Notify::new(), full: Notify::new(), dropped }
     }
 
-    /// Takes the spans of one request.
+    /// Queues one request's spans.
     pub(crate) fn push(&self, spans: Vec<Span>) {
         let mut waiting = self.waiting.lock();
         let before = waiting.len();
-        let room = WAITING.saturating_sub(before).min(spans.len());
-        let falls = spans.len() - room;
-        waiting.extend(spans.into_iter().take(room));
+        let accepted = WAITING.saturating_sub(before).min(spans.len());
+        let overflow = spans.len() - accepted;
+        waiting.extend(spans.into_iter().take(accepted));
         drop(waiting);
-        if falls > 0 {
-            self.dropped.add_spans(falls);
+        if overflow > 0 {
+            self.dropped.add_spans(overflow);
         }
-        if before == 0 && room > 0 {
+        if before == 0 && accepted > 0 {
             self.begun.notify_one();
         }
-        if before < BATCH && before + room >= BATCH {
+        if before < BATCH && before + accepted >= BATCH {
             self.full.notify_one();
         }
     }
 
-    /// Waits for a span, and then for a batch or for its time. Nothing wakes
-    /// up while there are none.
+    /// Waits until a batch is full or has lingered. No timer runs while the queue is empty.
     pub(crate) async fn ready(&self) {
         while self.waiting.lock().is_empty() {
             self.begun.notified().await;
@@ -72,7 +70,7 @@ impl SpanQueue {
         }
     }
 
-    /// Takes a batch, if anything waits.
+    /// Removes the next batch, if any.
     pub(crate) fn take(&self) -> Option<Batch<'_>> {
         let mut waiting = self.waiting.lock();
         let count = waiting.len().min(BATCH);
@@ -86,7 +84,7 @@ impl Batch<'_> {
         &self.spans
     }
 
-    /// They have been taken, or never will be.
+    /// Finishes the batch, counting it as dropped unless it was `taken`.
     pub(crate) fn settle(mut self, taken: bool) {
         if !taken {
             self.queue.dropped.add_spans(self.spans.len());
@@ -102,9 +100,9 @@ impl Drop for Batch<'_> {
         }
         let mut waiting = self.queue.waiting.lock();
         self.spans.append(&mut waiting);
-        let falls = self.spans.len().saturating_sub(WAITING);
+        let overflow = self.spans.len().saturating_sub(WAITING);
         self.spans.truncate(WAITING);
-        self.queue.dropped.add_spans(falls);
+        self.queue.dropped.add_spans(overflow);
         *waiting = std::mem::take(&mut self.spans);
     }
 }

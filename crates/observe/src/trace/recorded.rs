@@ -12,14 +12,14 @@ use policy::moment::Moment;
 use std::borrow::Cow;
 use std::time::Duration;
 
-/// The first status that is a server's error.
-const SERVER_FAULT: u16 = 500;
-/// The first status that is an error to whoever asked.
-const CLIENT_FAULT: u16 = 400;
-/// Why a wait ended that nobody refused.
+/// The lowest status that fails a server span.
+const SERVER_ERROR: u16 = 500;
+/// The lowest status that fails a client span.
+const CLIENT_ERROR: u16 = 400;
+/// Knative's status message for a wait that the client abandoned.
 const CLIENT_LEFT: &str = "context canceled";
 
-/// What is kept for the spans.
+/// The spans of a sampled request, as they are built.
 pub(super) struct Recorded {
     component: Component,
     parent: SpanId,
@@ -30,33 +30,33 @@ pub(super) struct Recorded {
     protocol: &'static str,
     server: Context,
     start: Moment,
-    /// Spans that have ended, in the order in which they did.
+    /// Finished spans, in the order in which they ended.
     done: Vec<Span>,
     proxy: Option<Open>,
     wait: Option<Open>,
     call: Option<Call>,
 }
 
-/// A span that goes on.
+/// An unfinished span.
 #[derive(Clone, Copy)]
 struct Open {
-    place: Context,
+    context: Context,
     start: Moment,
 }
 
-/// A try at the app, or at a pod.
+/// The client span of an upstream attempt.
 struct Call {
     open: Open,
     attributes: Vec<(&'static str, Attribute)>,
     name: String,
-    answer: Option<u16>,
+    status: Option<u16>,
 }
 
 /// How a request ended, for its spans.
 pub(crate) struct Ended<'a> {
     pub(crate) status: u16,
     pub(crate) response_bytes: u64,
-    /// The revision that it was for, where there are many.
+    /// The request's revision, at an activator.
     pub(crate) revision: Option<&'a Identity>,
 }
 
@@ -87,7 +87,7 @@ impl Recorded {
     }
 
     fn open(&self) -> Open {
-        Open { place: self.server.child(), start: clock::now() }
+        Open { context: self.server.child(), start: clock::now() }
     }
 
     pub(super) fn proxied(&mut self) {
@@ -105,14 +105,14 @@ impl Recorded {
         }
     }
 
-    pub(super) fn called(&mut self, place: Context, whom: impl FnOnce() -> (String, u16), named_by_path: bool) {
+    pub(super) fn called(&mut self, context: Context, upstream: impl FnOnce() -> (String, u16), named_by_path: bool) {
         if self.call.is_some() {
             return;
         }
-        let (host, port) = whom();
+        let (host, port) = upstream();
         let name = match self.component {
             Component::Sidecar => format!("HTTP {}", self.method),
-            // Knative's: as many names as there are paths.
+            // Knative names the span after the path, which has unbounded cardinality.
             Component::Activator if named_by_path => {
                 format!("{} {}", self.method, self.url.split('?').next().unwrap_or(""))
             }
@@ -123,12 +123,12 @@ impl Recorded {
         attributes.push(("server.address", Attribute::Text(host)));
         attributes.push(("server.port", Attribute::Int(i64::from(port))));
         attributes.push(("network.protocol.version", Attribute::Text(self.protocol.to_owned())));
-        self.call = Some(Call { open: Open { place, start: clock::now() }, attributes, name, answer: None });
+        self.call = Some(Call { open: Open { context, start: clock::now() }, attributes, name, status: None });
     }
 
-    /// Where the wait and the tries stand: below the proxy's span while there is one.
+    /// The parent of the wait and client spans: the proxy span if it is open, otherwise the server span.
     fn within(&self) -> SpanId {
-        self.proxy.map_or(self.server.span, |proxy| proxy.place.span)
+        self.proxy.map_or(self.server.span, |proxy| proxy.context.span)
     }
 
     pub(super) fn waited(&mut self, refused: Option<&str>) {
@@ -138,20 +138,20 @@ impl Recorded {
         self.done.push(span);
     }
 
-    /// The app, or the pod, has answered.
+    /// Records the upstream's response status.
     pub(super) fn answered(&mut self, status: u16) {
         if let Some(call) = &mut self.call {
-            call.answer = Some(status);
+            call.status = Some(status);
         }
     }
 
     pub(super) fn call_ended(&mut self, failed: Option<&str>) {
         let Some(call) = self.call.take() else { return };
-        let Call { open, mut attributes, name, answer } = call;
-        if let Some(status) = answer {
+        let Call { open, mut attributes, name, status } = call;
+        if let Some(status) = status {
             attributes.push(("http.response.status_code", Attribute::Int(i64::from(status))));
         }
-        let blank = || answer.is_none_or(|status| status >= CLIENT_FAULT).then_some(Cow::Borrowed(""));
+        let blank = || status.is_none_or(|status| status >= CLIENT_ERROR).then_some(Cow::Borrowed(""));
         let span = Span {
             name,
             kind: Kind::Client,
@@ -170,25 +170,25 @@ impl Recorded {
     }
 
     pub(super) fn stages(&mut self, name: &'static str, began: Moment, stages: &[(&'static str, Duration)]) {
-        let whole = Open { place: self.server.child(), start: began };
+        let whole = Open { context: self.server.child(), start: began };
         let mut start = began;
         for (name, took) in stages {
-            let open = Open { place: self.server.child(), start };
+            let open = Open { context: self.server.child(), start };
             start = start + *took;
-            let span = Span { end: start, ..self.internal(name, open, whole.place.span) };
+            let span = Span { end: start, ..self.internal(name, open, whole.context.span) };
             self.done.push(span);
         }
         let span = Span { end: start, ..self.internal(name, whole, self.server.span) };
         self.done.push(span);
     }
 
-    /// One that ends now.
-    fn internal(&self, name: &str, Open { place, start }: Open, parent: SpanId) -> Span {
+    /// Builds an internal span that ends now.
+    fn internal(&self, name: &str, Open { context, start }: Open, parent: SpanId) -> Span {
         Span {
             name: name.to_owned(),
             kind: Kind::Internal,
             scope: self.component.scope(),
-            place,
+            context,
             parent,
             remote_parent: false,
             state: self.state.clone(),
@@ -201,7 +201,7 @@ impl Recorded {
     }
 
     pub(super) fn spans(mut self, ended: &Ended<'_>) -> Vec<Span> {
-        // At an activator nothing but its client's leaving ends a wait so.
+        // At an activator, a wait is still open only if the client disconnected.
         let left = (self.component == Component::Activator).then_some(CLIENT_LEFT);
         self.waited(left);
         self.call_ended(None);
@@ -211,8 +211,8 @@ impl Recorded {
             kind: Kind::Server,
             scope: Scope::Http,
             remote_parent: self.parent != [0; 8],
-            failed: (ended.status >= SERVER_FAULT).then_some(Cow::Borrowed("")),
-            ..self.internal("", Open { place: self.server, start: self.start }, self.parent)
+            failed: (ended.status >= SERVER_ERROR).then_some(Cow::Borrowed("")),
+            ..self.internal("", Open { context: self.server, start: self.start }, self.parent)
         };
         let Recorded { done: mut spans, attributes, .. } = self;
         root.attributes = attributes;
@@ -222,7 +222,7 @@ impl Recorded {
         root.attributes.push(("http.response.status_code", Attribute::Int(i64::from(ended.status))));
         spans.push(root);
         for at in 0..spans.len() {
-            let below = spans.iter().filter(|span| span.parent == spans[at].place.span).count();
+            let below = spans.iter().filter(|span| span.parent == spans[at].context.span).count();
             spans[at].children = u32::try_from(below).unwrap_or(u32::MAX);
         }
         spans

@@ -96,18 +96,18 @@ impl RequestTrace {
         }
     }
 
-    /// Starts the client span and sets `traceparent`. `whom` gives the host and port. A repeated
+    /// Starts the client span and sets `traceparent`. `upstream` gives the host and port. A repeated
     /// call continues the same span.
     pub(crate) fn called(
         &mut self,
         head: &mut impl Headers,
-        whom: impl FnOnce() -> (String, u16),
+        upstream: impl FnOnce() -> (String, u16),
         named_by_path: bool,
     ) {
         if let Some(recorded) = &mut self.recorded {
             recorded.waited(None);
             recorded.proxied();
-            recorded.called(self.client, whom, named_by_path);
+            recorded.called(self.client, upstream, named_by_path);
         }
         head.set_header(TRACEPARENT, &self.client.header_bytes());
     }

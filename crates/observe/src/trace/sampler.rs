@@ -2,26 +2,25 @@
 
 use plumbing::telemetry::trace_context::{Context, TraceId};
 
-/// A rule.
+/// A trace sampler.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub enum Sampler {
-    /// None.
+    /// Samples nothing.
     #[default]
     Never,
-    /// All, whatever the caller decided.
+    /// Samples everything, ignoring the parent.
     Always,
-    /// A share of traces, by their ids, whatever the caller decided. The
-    /// number is that of ids (of 2^63) which are recorded.
+    /// Samples by trace ID, ignoring the parent. The value is the ratio times 2^63.
     Share(u64),
-    /// As the caller decided; without one, by the id.
+    /// Follows the parent, and samples root spans by trace ID.
     FollowShare(u64),
-    /// As the caller decided; without one, always.
+    /// Follows the parent, and samples all root spans.
     FollowAlways,
-    /// As the caller decided; without one, never.
+    /// Follows the parent, and samples no root span.
     FollowNever,
 }
 
-/// Ids have 63 bits that count here, as in OpenTelemetry's sampler.
+/// 2^63: like OpenTelemetry's sampler, the ratio uses 63 bits of the trace ID.
 const IDS: f64 = 9_223_372_036_854_775_808.0;
 
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the rate lies between 0 and 1")]
@@ -30,7 +29,7 @@ fn share(rate: f64) -> u64 {
 }
 
 impl Sampler {
-    /// By the rate of `OBSERVABILITY_CONFIG`. Nothing that is a number is refused.
+    /// The sampler for `OBSERVABILITY_CONFIG`'s rate. Out-of-range values are clamped.
     pub fn rate(rate: f64) -> Sampler {
         if rate >= 1.0 {
             Sampler::Always
@@ -41,7 +40,7 @@ impl Sampler {
         }
     }
 
-    /// By the names of `OTEL_TRACES_SAMPLER`.
+    /// The sampler that `OTEL_TRACES_SAMPLER` names.
     pub fn named(name: &str, rate: f64) -> Option<Sampler> {
         Some(match name {
             "always_on" => Sampler::Always,
@@ -54,7 +53,7 @@ impl Sampler {
         })
     }
 
-    /// Is this trace recorded?
+    /// Whether to sample this trace.
     pub(super) fn decides(self, parent: Option<&Context>, trace: &TraceId) -> bool {
         let followed = parent.map(Context::is_sampled);
         match self {
@@ -91,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn always_and_never_do_not_ask_the_parent() {
+    fn always_and_never_ignore_the_parent() {
         assert!(Sampler::rate(1.0).decides(Some(&parent("00")), &[1; 16]));
         assert!(!Sampler::rate(0.0).decides(Some(&parent("01")), &[1; 16]));
         assert_eq!(Sampler::rate(f64::NAN), Sampler::Never);

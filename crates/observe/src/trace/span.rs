@@ -5,7 +5,7 @@ use plumbing::telemetry::trace_context::{Context, SpanId};
 use policy::moment::Moment;
 use std::borrow::Cow;
 
-/// What a span stands for; the numbers are OpenTelemetry's.
+/// A span kind, with OpenTelemetry's numbering.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     Internal = 1,
@@ -13,24 +13,24 @@ pub(crate) enum Kind {
     Client = 3,
 }
 
-/// One of them, ended.
+/// A span that is ready for export.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Span {
     pub(crate) name: String,
     pub(crate) kind: Kind,
     pub(crate) scope: Scope,
-    pub(crate) place: Context,
+    pub(crate) context: Context,
     /// All zeros for a root.
     pub(crate) parent: SpanId,
     /// True when the parent is another process's.
     pub(crate) remote_parent: bool,
-    /// `tracestate`, as it came.
+    /// The incoming `tracestate`.
     pub(crate) state: String,
     pub(crate) start: Moment,
     pub(crate) end: Moment,
     pub(crate) attributes: Vec<(&'static str, Attribute)>,
-    /// Set when it failed: why, or nothing.
+    /// The error description, possibly empty, if the span failed.
     pub(crate) failed: Option<Cow<'static, str>>,
-    /// Spans below it.
+    /// The number of direct children.
     pub(crate) children: u32,
 }

@@ -9,13 +9,13 @@ use std::fmt::Write;
 
 const NO_TRACE: &str = "00000000000000000000000000000000";
 
-/// One span as a line, with its end.
+/// Renders one span as a line, including the newline.
 pub(crate) fn line(span: &Span, resource: &[(String, String)]) -> String {
     let mut out = String::with_capacity(2048);
     out.push_str("{\"Name\":\"");
     go_text::json(&mut out, &span.name);
     out.push_str("\",\"SpanContext\":");
-    write_context(&mut out, span, span.place.span, false);
+    write_context(&mut out, span, span.context.span, false);
     out.push_str(",\"Parent\":");
     write_context(&mut out, span, span.parent, span.remote_parent);
     let _ = write!(out, ",\"SpanKind\":{},\"StartTime\":\"", span.kind as u8);
@@ -54,11 +54,11 @@ fn write_context(out: &mut String, span: &Span, id: SpanId, remote: bool) {
     if absent {
         out.push_str(NO_TRACE);
     } else {
-        hex(out, &span.place.trace);
+        hex(out, &span.context.trace);
     }
     out.push_str("\",\"SpanID\":\"");
     hex(out, &id);
-    let flags = if absent { 0 } else { span.place.flags };
+    let flags = if absent { 0 } else { span.context.flags };
     let _ = write!(out, "\",\"TraceFlags\":\"{flags:02x}\",\"TraceState\":\"");
     if !absent {
         go_text::json(out, &span.state);
@@ -108,12 +108,12 @@ mod tests {
     const GOLDEN: &str = r#"{"Name":"HTTP GET","SpanContext":{"TraceID":"7ed46786f940cb8935e162db55e39549","SpanID":"c9ba8eedae32d245","TraceFlags":"01","TraceState":"","Remote":false},"Parent":{"TraceID":"7ed46786f940cb8935e162db55e39549","SpanID":"8602840099880e9b","TraceFlags":"01","TraceState":"","Remote":false},"SpanKind":3,"StartTime":"2026-11-30T04:19:49.063448397Z","EndTime":"2026-11-30T04:19:49.06397Z","Attributes":[{"Key":"http.request.method","Value":{"Type":"STRING","Value":"GET"}},{"Key":"server.port","Value":{"Type":"INT64","Value":38259}}],"Events":null,"Links":null,"Status":{"Code":"Unset","Description":""},"DroppedAttributes":0,"DroppedEvents":0,"DroppedLinks":0,"ChildSpanCount":0,"Resource":[{"Key":"service.name","Value":{"Type":"STRING","Value":"svc1"}}],"InstrumentationScope":{"Name":"knative.dev/serving/pkg/queue","Version":"","SchemaURL":"","Attributes":null},"InstrumentationLibrary":{"Name":"knative.dev/serving/pkg/queue","Version":"","SchemaURL":"","Attributes":null}}"#;
 
     fn span() -> Span {
-        let place = Context::parse(b"00-7ed46786f940cb8935e162db55e39549-c9ba8eedae32d245-01").unwrap();
+        let context = Context::parse(b"00-7ed46786f940cb8935e162db55e39549-c9ba8eedae32d245-01").unwrap();
         Span {
             name: "HTTP GET".to_owned(),
             kind: Kind::Client,
             scope: Scope::Queue,
-            place,
+            context,
             parent: [0x86, 0x02, 0x84, 0x00, 0x99, 0x88, 0x0e, 0x9b],
             remote_parent: false,
             state: String::new(),
