@@ -54,7 +54,7 @@ impl Budget {
         self.take_for(amount, usize::MAX)
     }
 
-    /// `of_part` is what the asking part would then hold.
+    /// `of_part` is what the requesting part would then hold.
     fn take_for(&self, amount: usize, of_part: usize) -> bool {
         let (used, max) = (self.used.fetch_add(amount, Relaxed).saturating_add(amount), self.max.load(Relaxed));
         let fits = used <= max || of_part <= self.reserve.at(used - max, max);

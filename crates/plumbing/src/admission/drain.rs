@@ -16,13 +16,13 @@ pub struct Drain {
 
 struct Shared {
     state: Mutex<State>,
-    /// True while health probes fail; all that a request looks at.
+    /// True while health probes fail. The request path reads only this flag.
     draining: AtomicBool,
-    /// Told of each change; the state itself is under the lock.
+    /// Notifies waiters of each change. The state itself is under the lock.
     changed: watch::Sender<Seen>,
 }
 
-/// What those who wait look at.
+/// The part of the state that waiters watch.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Seen {
     phase: Phase,
@@ -31,19 +31,19 @@ struct Seen {
 }
 
 impl Drain {
-    /// Serving. Nothing happens by itself unless [`Drain::drive`] runs.
+    /// Starts in the serving phase. Timers run only while [`Drain::drive`] is polled.
     pub fn new(rules: Rules) -> Drain {
         let state = State::new(rules);
         let (changed, _) = watch::channel(seen(&state));
         Drain { shared: Arc::new(Shared { state: Mutex::new(state), draining: AtomicBool::new(false), changed }) }
     }
 
-    /// Its rules.
+    /// The drain's timing.
     pub fn rules(&self) -> Rules {
         *self.shared.state.lock().rules()
     }
 
-    /// How far it is.
+    /// The current phase.
     pub fn phase(&self) -> Phase {
         self.shared.state.lock().phase()
     }
@@ -53,30 +53,30 @@ impl Drain {
         self.shared.draining.load(Ordering::Relaxed)
     }
 
-    /// A request has come that is no probe.
+    /// Restarts the quiet period for a request other than a probe.
     pub fn seen_request(&self) {
         if self.is_draining() {
-            // Whoever drives it finds the later time when the earlier is due.
+            // No wake-up is needed: the driver sees the later deadline when the earlier one fires.
             self.shared.state.lock().request(clock::now());
         }
     }
 
-    /// TERM has come.
+    /// Handles SIGTERM.
     pub fn terminate(&self) {
         self.change(|state| state.terminate(clock::now()));
     }
 
-    /// The app works until then: nothing closes before; `None` = no longer.
+    /// Sets the app's busy lease, which postpones closing. `None` releases it.
     pub fn hold(&self, until: Option<Moment>) {
         self.change(|state| state.hold(until));
     }
 
-    /// Until when the app has said that it works; in the past when that is over.
+    /// The end of the app's busy lease, which may be in the past.
     pub fn held(&self) -> Option<Moment> {
         self.shared.state.lock().held()
     }
 
-    /// Ready when the app does not hold the end any more.
+    /// Completes when the busy lease has ended.
     pub async fn released(&self) {
         let mut changes = self.shared.changed.subscribe();
         loop {
@@ -92,13 +92,12 @@ impl Drain {
         }
     }
 
-    /// What ran has ended.
+    /// Records that all requests have finished.
     pub fn close(&self) {
         self.change(State::close);
     }
 
-    /// The app's stop hook: begins a drain or joins the one that runs. Ready
-    /// when the quiet time is over, or the drain was called off.
+    /// Handles the preStop hook: starts or joins a drain, and completes when its quiet period ends or it is cancelled.
     pub async fn hook(&self) {
         let mut changes = self.shared.changed.subscribe();
         let before = self.change(|state| {
@@ -110,13 +109,13 @@ impl Drain {
         let _ = changes.wait_for(over).await;
     }
 
-    /// Ready when it is time to close.
+    /// Completes when the quiet period has ended.
     pub async fn closing(&self) {
         let mut changes = self.shared.changed.subscribe();
         let _ = changes.wait_for(|seen| matches!(seen.phase, Phase::Closing | Phase::Closed)).await;
     }
 
-    /// Does what is due, until it is time to close.
+    /// Runs the drain's timers until the quiet period ends.
     pub async fn drive(&self) {
         let mut changes = self.shared.changed.subscribe();
         loop {
@@ -124,7 +123,7 @@ impl Drain {
             if matches!(phase, Phase::Closing | Phase::Closed) {
                 return;
             }
-            // What has changed up to here is in `due`.
+            // `due` reflects all changes up to here.
             changes.mark_unchanged();
             let due = self.shared.state.lock().due();
             let sleep = async {
@@ -145,7 +144,7 @@ impl Drain {
         let result = change(&mut state);
         let now = seen(&state);
         self.shared.draining.store(now.phase != Phase::Serving, Ordering::Relaxed);
-        // Under the lock, so that changes are told in their order.
+        // Sent under the lock, so that changes are published in order.
         self.shared.changed.send_if_modified(|before| std::mem::replace(before, now) != now);
         result
     }
@@ -214,7 +213,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_the_app_holds_ends_when_it_says_so_or_by_itself() {
+    async fn a_busy_lease_ends_when_released_or_when_it_expires() {
         let drain = driven(rules(5));
         let began = Instant::now();
         let after = |seconds: u64| Some(clock::now() + Duration::from_secs(seconds));
@@ -225,7 +224,7 @@ mod tests {
         drain.hold(after(20));
         drain.closing().await;
         assert_eq!(began.elapsed().as_secs(), 80);
-        // What was announced while all is being closed holds the end as well.
+        // A lease taken while closing also delays the end.
         drain.hold(after(600));
         let called_off = async {
             tokio::time::sleep(Duration::from_secs(7)).await;

@@ -46,8 +46,8 @@ struct Wakers {
     waiting: usize,
 }
 
-/// Places that are kept although nobody waits.
-const PLACES_KEPT: usize = 1024;
+/// The capacity that the table keeps when it is empty.
+const SLOTS_KEPT: usize = 1024;
 
 impl Wakers {
     fn put(&mut self, ticket: Ticket, waker: &Waker) {
@@ -64,7 +64,7 @@ impl Wakers {
         let waker = self.places.get_mut(ticket.number())?.take()?;
         self.waiting -= 1;
         // Frees the memory of a past burst.
-        if self.waiting == 0 && self.places.len() > PLACES_KEPT {
+        if self.waiting == 0 && self.places.len() > SLOTS_KEPT {
             self.places = Vec::new();
         }
         Some(waker)
@@ -73,23 +73,23 @@ impl Wakers {
 
 /// The result of [`Limiter::ask`].
 pub enum Asked {
-    /// Go now.
+    /// A slot is free.
     Go(Permit),
     /// Wait for the permit.
     Wait(Waiting),
-    /// Leave.
+    /// Reject the request.
     Refuse(Refused),
 }
 
 impl Limiter {
-    /// Without pods.
+    /// Creates a limiter without pods.
     pub fn new(bounds: Bounds, rule: Rule, let_go: Option<LetGo>) -> Limiter {
         let state = State { admission: Admission::new(bounds, rule), wakers: Wakers::default(), woken: Vec::new() };
         let shared = Shared { state: Mutex::new(state), let_go, watchers: AtomicUsize::new(0), freed: Notify::new() };
         Limiter { shared: Arc::new(shared) }
     }
 
-    /// Changes the state, then wakes whoever may go.
+    /// Changes the state, then wakes the requests that were granted or refused.
     pub fn update<R>(&self, change: impl FnOnce(&mut Admission, &mut Vec<Ticket>) -> R) -> R {
         let mut state = self.shared.state.lock();
         let state_ref = &mut *state;
@@ -112,7 +112,7 @@ impl Limiter {
         look(&self.shared.state.lock().admission)
     }
 
-    /// Ready when a newcomer could have a slot: how many there are. Takes none.
+    /// Waits until a slot is free, and returns the number of free slots without taking one.
     pub async fn some_free(&self) -> u64 {
         let _watcher = Watcher::of(&self.shared.watchers);
         loop {
@@ -159,11 +159,11 @@ impl Limiter {
 
     fn release(&self, slot: Slot) {
         if self.update(|admission, woken| admission.release(slot, woken)) {
-            self.tell_let_go(slot.pod);
+            self.notify_dropped(slot.pod);
         }
     }
 
-    fn tell_let_go(&self, pod: PodKey) {
+    fn notify_dropped(&self, pod: PodKey) {
         if let Some(tell) = &self.shared.let_go {
             tell(pod);
         }
@@ -173,11 +173,11 @@ impl Limiter {
 /// Why a pod gave a request back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Back {
-    /// It is no pod any more.
+    /// The pod is gone, and is removed.
     Gone,
-    /// Others have filled it: see [`Admission::note_full`].
+    /// Other activators have filled it: see [`Admission::note_full`].
     Full,
-    /// It gets no new work until it is resumed.
+    /// The pod is ejected until it is resumed.
     Doubted,
 }
 
@@ -217,7 +217,7 @@ impl Permit {
         }
     }
 
-    /// The pod gave the request back: wait at the old place again.
+    /// Requeues the request at its old position after a handback.
     pub fn hand_back(mut self, why: Back) -> Waiting {
         let limiter = self.limiter.clone();
         let ticket = self.slot.take().map(|slot| {
@@ -231,7 +231,7 @@ impl Permit {
                 (ticket, admission.holds(slot.pod))
             });
             if !held {
-                limiter.tell_let_go(slot.pod);
+                limiter.notify_dropped(slot.pod);
             }
             ticket
         });
@@ -247,7 +247,7 @@ impl Drop for Permit {
     }
 }
 
-/// A place in the queue; given up when it is dropped.
+/// A queued request. Dropping it leaves the queue.
 pub struct Waiting {
     limiter: Limiter,
     ticket: Option<Ticket>,
@@ -282,7 +282,7 @@ impl Drop for Waiting {
         if let Some(ticket) = self.ticket.take() {
             self.limiter.shared.state.lock().wakers.take(ticket);
             if let Some(pod) = self.limiter.update(|admission, woken| admission.abandon(ticket, woken)) {
-                self.limiter.tell_let_go(pod);
+                self.limiter.notify_dropped(pod);
             }
         }
     }
@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_last_request_of_a_removed_pod_is_told() {
+    async fn the_last_request_of_a_removed_pod_is_reported() {
         let (send, receive) = std::sync::mpsc::channel();
         let limiter = Limiter::new(BOUNDS, Rule::FirstFree, Some(Box::new(move |pod| send.send(pod).unwrap())));
         let pod = limiter.update(|admission, woken| admission.add_pod(Some(1), woken));
@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_removed_pod_is_told_too_when_its_last_slot_was_never_used() {
+    async fn a_removed_pod_is_reported_when_its_last_slot_was_never_used() {
         let (send, receive) = std::sync::mpsc::channel();
         let limiter = Limiter::new(BOUNDS, Rule::FirstFree, Some(Box::new(move |pod| send.send(pod).unwrap())));
         for leave_unclaimed in [true, false] {
@@ -390,7 +390,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_watcher_is_told_of_a_free_slot_and_takes_none() {
+    async fn a_watcher_is_notified_of_a_free_slot_and_takes_none() {
         let (limiter, _) = one_slot();
         assert_eq!(limiter.some_free().await, 1);
         let held = go(limiter.ask());
@@ -409,7 +409,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_request_handed_back_with_doubt_waits_for_the_pod_to_come_back() {
+    async fn a_request_handed_back_by_an_ejected_pod_waits_for_its_return() {
         let (limiter, pod) = one_slot();
         let mut waiting = go(limiter.ask()).hand_back(Back::Doubted);
         assert!(limiter.try_take().is_none());

@@ -1,4 +1,4 @@
-//! The process's limits on memory that peers can make it hold, whichever service they ask for.
+//! The process's limits on memory that peers can make it hold, whichever service they address.
 //!
 //! | Memory | When it is scarce |
 //! | --- | --- |

@@ -10,11 +10,11 @@ use std::task::{Context, Poll};
 
 /// A request body, with access to 1xx responses and upgrades.
 pub enum Incoming {
-    /// By HTTP/1.
+    /// An HTTP/1 body.
     Http1(h1::Incoming),
-    /// By HTTP/2.
+    /// An HTTP/2 body.
     Http2(http2::Incoming),
-    /// By HTTP/1, which hyper speaks.
+    /// An HTTP/1 body from the hyper fallback.
     #[cfg(feature = "hyper-http1")]
     Hyper(crate::protocol::hyper1::Requested),
 }

@@ -114,12 +114,12 @@ mod tests {
     use http_body_util::BodyExt;
     use std::sync::mpsc::{Sender, channel};
 
-    struct Told {
+    struct Recorder {
         bytes: usize,
         to: Sender<(usize, Ended)>,
     }
 
-    impl Meter for Told {
+    impl Meter for Recorder {
         fn passed(&mut self, bytes: usize) {
             self.bytes += bytes;
         }
@@ -130,13 +130,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_body_tells_its_bytes_and_its_end_once() {
-        let (to, told) = channel();
-        let metered = |body: Body| body.metered(Box::new(Told { bytes: 0, to: to.clone() }));
+    async fn a_body_reports_its_bytes_and_its_end_once() {
+        let (to, ended) = channel();
+        let metered = |body: Body| body.metered(Box::new(Recorder { bytes: 0, to: to.clone() }));
         let _ = metered(Body::full(Bytes::from_static(b"hello"))).collect().await;
         drop(metered(Body::empty()));
         drop(metered(Body::full(Bytes::from_static(b"unread"))));
-        let all: Vec<_> = told.try_iter().collect();
+        let all: Vec<_> = ended.try_iter().collect();
         assert_eq!(all, [(5, Ended::Whole), (0, Ended::Whole), (0, Ended::Left)]);
     }
 }

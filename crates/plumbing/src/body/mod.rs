@@ -28,19 +28,19 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 
-/// Something that is kept until a body has ended: a slot, a count.
+/// A value that is dropped when a body ends, such as a slot.
 pub type Guard = Box<dyn Any + Send>;
 
 /// Why a body failed.
 #[derive(Debug, thiserror::Error)]
 pub enum BodyError {
-    /// The other side of an HTTP/1 connection failed.
+    /// The peer of an HTTP/1 connection failed.
     #[error("{0}")]
     Http1(#[from] h1::BodyError),
-    /// The other side of an HTTP/2 connection failed.
+    /// The peer of an HTTP/2 connection failed.
     #[error("{0}")]
     Http2(#[from] http2::Error),
-    /// The other side of an HTTP/1 connection that hyper serves failed.
+    /// The peer of an HTTP/1 connection that hyper serves failed.
     #[cfg(feature = "hyper-http1")]
     #[error("{0}")]
     Hyper(#[from] hyper::Error),

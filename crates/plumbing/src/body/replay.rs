@@ -48,10 +48,10 @@ impl PrefixBudget {
     }
 }
 
-/// How far reading ahead has come.
+/// The result of reading ahead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Filled {
-    /// The whole body is here.
+    /// The whole body is buffered.
     Whole,
     /// The prefix is full; more of the body is to come.
     Prefix,
@@ -94,7 +94,7 @@ impl Drop for State {
 }
 
 impl ReplayBody {
-    /// Keeps the beginning of `source`.
+    /// Buffers the start of `source`.
     pub fn new(source: Incoming, budget: &PrefixBudget) -> ReplayBody {
         ReplayBody::within(Body::incoming(source), &budget.0)
     }
@@ -140,13 +140,13 @@ impl ReplayBody {
         }
     }
 
-    /// Reads ahead. Ready once nothing more is to be read for now; an error
-    /// means that the client is gone.
+    /// Reads ahead until the body ends, the prefix is full or the budget is exhausted. An error means that the client
+    /// disconnected.
     pub fn poll_fill(&self, cx: &mut Context<'_>) -> Poll<Result<Filled, BodyError>> {
         self.poll_fill_within(cx, |_| {})
     }
 
-    /// [`ReplayBody::poll_fill`], which tells `limit_reads` before each read how much more it wants.
+    /// Like [`ReplayBody::poll_fill`], but calls `limit_reads` before each read with the bytes still wanted.
     pub(super) fn poll_fill_within(
         &self,
         cx: &mut Context<'_>,

@@ -69,7 +69,7 @@ impl Upload {
         self.0.lock().timed_out
     }
 
-    /// True if the body broke off or was slow, so that a failure says nothing about the upstream.
+    /// True if the body failed or was slow, so that a failed request is not the upstream's fault.
     pub fn is_at_fault(&self) -> bool {
         let state = self.0.lock();
         state.failed || state.waiting_since.is_some() || state.waited >= SLOW

@@ -50,7 +50,7 @@ impl Backlogs {
 impl Pool {
     /// Runs `exchange`, which uses a new connection to the app at `address`, and
     /// closes pooled connections for as long as they may be blocking it.
-    /// `responded` says whether the result shows that the app accepted it.
+    /// `responded` returns whether the result shows that the app accepted it.
     pub async fn unblocking<T>(
         &self,
         address: SocketAddr,

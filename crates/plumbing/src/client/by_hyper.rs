@@ -18,7 +18,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-/// How often aged connections are looked for while there are some.
+/// How often expired connections are swept while any are idle.
 const SWEEP: Duration = Duration::from_secs(5);
 
 pub(super) struct ByHyper {
@@ -69,7 +69,7 @@ impl ByHyper {
             send_options.note_connected();
             let copy = send_options.repeatable.then(|| copy_of_head(&request));
             let mut failed = match sender.try_send_request(request).await {
-                Ok(response) => return self.answered(address, sender, response).await,
+                Ok(response) => return self.on_response(address, sender, response).await,
                 Err(failed) => failed,
             };
             let error = failed.error();
@@ -89,7 +89,7 @@ impl ByHyper {
         }
     }
 
-    async fn answered(
+    async fn on_response(
         self: &Arc<Self>,
         address: SocketAddr,
         sender: SendRequest<Body>,
@@ -156,7 +156,7 @@ impl ByHyper {
         }
     }
 
-    /// True while some are left.
+    /// Returns whether any idle connections remain.
     fn sweep_once(&self) -> bool {
         let mut all = self.idle.lock();
         all.retain(|_, idle| {

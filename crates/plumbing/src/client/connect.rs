@@ -14,7 +14,7 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
-/// Longest wait for a connection to be made.
+/// The connect timeout.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The backoff after a refused connection; doubles up to the cap.
 pub(super) const PAUSE: Duration = Duration::from_millis(5);
@@ -30,7 +30,7 @@ pub(super) struct Connector {
     pub(super) backlogs: Arc<Backlogs>,
 }
 
-/// A connection that was made.
+/// A new connection.
 pub(super) struct Made {
     pub(super) stream: TcpStream,
     /// Counts the socket against the descriptor budget.
@@ -52,7 +52,7 @@ impl Connector {
             };
             let again = failed.kind() != io::ErrorKind::TimedOut && until.is_some_and(|until| Instant::now() < until);
             if !again {
-                return Err(format!("dial tcp {address}: connect: {}", words(&failed)));
+                return Err(format!("dial tcp {address}: connect: {}", describe(&failed)));
             }
             self.wheel.sleep(pause).await;
             pause = (pause * 2).min(PAUSE_CAP);
@@ -145,7 +145,7 @@ pub async fn dial(address: SocketAddr) -> io::Result<TcpStream> {
 }
 
 /// Formats an error as Go does: in lower case, without the errno.
-fn words(error: &io::Error) -> String {
+fn describe(error: &io::Error) -> String {
     let text = error.to_string();
     let text = text.split(" (os error").next().unwrap_or_default();
     text.to_lowercase()

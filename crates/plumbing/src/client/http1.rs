@@ -28,7 +28,7 @@ use tokio::time::Instant;
 pub(super) const IDLE_CONNECTIONS_MAX: usize = 1000;
 /// From this many addresses on, those without idle connections are forgotten.
 const LEARNED_MAX: usize = 1024;
-/// Aged connections are closed together, this much late at most.
+/// Expired connections are closed in batches, at most this late.
 const SWEEP_SLACK: Duration = Duration::from_secs(5);
 
 pub(super) struct Http1 {

@@ -64,14 +64,14 @@ impl Drop for Stream {
 }
 
 impl Server {
-    /// A connection with room for one more stream.
-    fn room(&self) -> Option<(Link, Stream)> {
-        let room = |connection: &&Multiplexed| {
+    /// A connection with capacity for one more stream.
+    fn with_capacity(&self) -> Option<(Link, Stream)> {
+        let with_capacity = |connection: &&Multiplexed| {
             !connection.state.closed.load(Ordering::Relaxed)
                 && connection.state.streams.load(Ordering::Relaxed) < STREAMS_PER_CONNECTION as usize
                 && connection.link.has_capacity()
         };
-        self.connections.iter().find(room).map(Multiplexed::stream)
+        self.connections.iter().find(with_capacity).map(Multiplexed::stream)
     }
 
     fn forget_closed(&mut self) {
@@ -108,7 +108,7 @@ impl Http2 {
         let gate = {
             let mut servers = self.servers.lock();
             let server = servers.entry(address).or_default();
-            match server.room() {
+            match server.with_capacity() {
                 Some(found) => return Ok(found),
                 None => server.gate.clone(),
             }
@@ -117,7 +117,7 @@ impl Http2 {
         loop {
             // Checked every tick: a server that takes one connection at a time
             // never greets a second, but streams of the first become free.
-            let free = self.servers.lock().get(&address).and_then(Server::room);
+            let free = self.servers.lock().get(&address).and_then(Server::with_capacity);
             if let Some(found) = free {
                 return Ok(found);
             }
@@ -179,8 +179,7 @@ async fn drive(mut driver: Driver, state: Arc<State>, servers: Arc<Servers>, add
     forget_closed(&servers, address);
 }
 
-/// Forgets connections that have ended, and addresses that none are left for:
-/// pods come and go, the table must not grow.
+/// Removes closed connections, and addresses without any, so that the table does not grow as pods are replaced.
 fn forget_closed(servers: &Servers, address: SocketAddr) {
     let mut servers = servers.lock();
     if let Some(server) = servers.get_mut(&address) {

@@ -37,7 +37,7 @@ pub struct IdleLimit {
 }
 
 impl IdleLimit {
-    /// The server closed a connection that had lain idle for `age`.
+    /// Records that the server closed a connection after `age` idle.
     pub fn closed_after(&mut self, age: Duration) {
         if age < DOUBTFUL {
             self.doubtful += 1;
@@ -49,7 +49,7 @@ impl IdleLimit {
         self.hint(age);
     }
 
-    /// The server says that it closes after `limit` (`Keep-Alive: timeout=…`).
+    /// Records the timeout that the server advertises (`Keep-Alive: timeout=…`).
     pub fn hint(&mut self, limit: Duration) {
         self.shortest = Some(self.shortest.map_or(limit, |known| known.min(limit)));
     }
@@ -59,7 +59,7 @@ impl IdleLimit {
         age > self.kept
     }
 
-    /// A connection that had lain idle for `age` still worked.
+    /// Records that a connection still worked after `age` idle.
     pub fn worked_after(&mut self, age: Duration) {
         self.kept = self.kept.max(age);
         if age >= DOUBTFUL {
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn connections_are_used_for_three_quarters_of_the_shortest_life_seen() {
+    fn connections_are_reused_for_three_quarters_of_the_shortest_idle_timeout_seen() {
         let mut limit = IdleLimit::default();
         assert_eq!((limit.reuse_max(Stake::Nothing), limit.reuse_max(Stake::Request)), (IDLE_MAX, UNPROVEN_MAX));
         limit.closed_after(ms(5000));
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_sent_twice_waits_for_longer_once_that_has_been_seen_to_work() {
+    fn non_retryable_requests_use_older_connections_once_those_have_worked() {
         let mut limit = IdleLimit::default();
         limit.worked_after(ms(190));
         assert_eq!(limit.reuse_max(Stake::Request), UNPROVEN_MAX);
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_ends_is_not_taken_for_one_that_is_always_quick() {
+    fn a_server_exit_is_not_mistaken_for_a_short_idle_timeout() {
         let mut limit = IdleLimit::default();
         limit.closed_after(ms(3));
         limit.closed_after(ms(4));

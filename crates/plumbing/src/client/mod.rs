@@ -46,12 +46,11 @@ pub struct SendOptions {
     /// How long to retry refused connections. If non-zero, a retryable request is also retried once
     /// after the server exits.
     pub patience: Duration,
-    /// Takes interim responses (1xx) to the client.
+    /// Forwards 1xx responses to the client.
     pub interim: Option<Interim>,
-    /// Until when the body of a request that says `Expect` is held back.
+    /// How long the body of a request with `Expect` is withheld.
     pub hold: Hold,
-    /// Largest head of a response, in bytes, where it should be smaller than
-    /// what apps may need (HTTP/1 only).
+    /// A lower limit on the response head's size in bytes than the default (HTTP/1 only).
     pub head_bytes_max: Option<usize>,
     /// Set when the request first gets a connection.
     pub connected: Option<Arc<OnceLock<Instant>>>,
@@ -103,8 +102,8 @@ impl SendError {
         SendError::Broken { error: UNPROCESSED.to_owned(), at: Break::BeforeAnswer }
     }
 
-    /// The response for a failure that concerns only this request and says
-    /// nothing about the server's health: a refused stream or an oversized head.
+    /// The response for a failure that concerns only this request and not the server's health: a refused stream or an
+    /// oversized head.
     pub fn refusal(&self) -> Option<Refusal> {
         let SendError::Broken { error, .. } = self else { return None };
         match error.as_str() {
@@ -172,8 +171,7 @@ impl Pool {
         Pool { shared: Arc::new(shared) }
     }
 
-    /// Closes idle connections that are old, or that the other side has
-    /// closed, for as long as it is polled. Sleeps while there are none.
+    /// Closes idle connections that have expired or that the peer has closed, for as long as it is polled.
     pub async fn sweep(self) {
         #[cfg(feature = "hyper-http1")]
         if let Some(by_hyper) = &self.shared.by_hyper {
@@ -192,8 +190,7 @@ impl Pool {
     /// among its extensions, a new connection uses TLS.
     ///
     /// # Errors
-    /// See [`SendError`]. A reused connection that turned out to be dead is
-    /// not among them where another try is safe.
+    /// See [`SendError`]. A dead pooled connection is retried instead, where that is safe.
     pub fn send(
         &self,
         address: SocketAddr,

@@ -13,7 +13,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::str::FromStr;
 use std::time::Duration;
 
-/// Variables, and what was found wrong with them.
+/// Environment variables, and the errors found in them.
 #[derive(Debug, Default)]
 pub struct Env {
     /// Read once at startup, where a hash map would cost more to set up than it saves.
@@ -115,7 +115,7 @@ impl Env {
         self.own(name, |text| listen::parse_address(text, Ipv4Addr::UNSPECIFIED.into()))
     }
 
-    /// A setting of ours in any form that can be read from text.
+    /// Parses a Zeroscale setting with `FromStr`.
     pub fn own_form<T: FromStr<Err: std::fmt::Display>>(&mut self, name: &str, what: &str) -> Option<T> {
         self.own(name, |text| text.parse().map_err(|error: T::Err| format!("`{text}` is not a valid {what}: {error}")))
     }
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn all_faults_are_told_by_name_together() {
+    fn all_errors_are_reported_together_by_name() {
         let mut env = env(&[("A", "ten"), ("B", ""), ("C", "yes"), ("D", "5"), ("F", "99999999999999999999")]);
         assert_eq!(env.required_int("MISSING"), 0);
         assert_eq!(env.required("ALSO"), "");

@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn faults_come_a_line_each_whatever_they_quote() {
+    fn each_error_is_one_line_whatever_it_quotes() {
         assert_eq!(ConfigErrors::new().unless(7), Ok(7));
         let mut errors = ConfigErrors::new();
         errors.add("A is missing");

@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_is_ours_unless_told_and_a_fault_names_the_setting() {
+    fn the_default_is_our_own_and_an_error_names_the_setting() {
         let read = |value: Option<&str>| {
             let mut env = Env::new(value.map(|value| (SETTING.into(), value.into())));
             let http1 = Http1::read(&mut env);

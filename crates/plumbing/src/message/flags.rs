@@ -22,9 +22,9 @@ impl HeaderFlags {
     pub const HOP: HeaderFlags = HeaderFlags(1 << 4);
     /// `Connection`.
     pub const CONNECTION: HeaderFlags = HeaderFlags(1 << 5);
-    /// What makes a request a probe, with its user agent.
+    /// Probe headers, which mark a probe together with the user agent.
     pub const PROBE: HeaderFlags = HeaderFlags(1 << 6);
-    /// Which route of a service was meant.
+    /// The route tag headers.
     pub const ROUTE: HeaderFlags = HeaderFlags(1 << 7);
     /// `User-Agent`.
     pub const AGENT: HeaderFlags = HeaderFlags(1 << 8);
@@ -35,17 +35,17 @@ impl HeaderFlags {
     /// A forwarding header spelled with an underscore.
     pub(crate) const DISGUISED: HeaderFlags = HeaderFlags(1 << 11);
 
-    /// Looks at each field once.
+    /// Computes the flags in one pass over the headers.
     pub fn of(fields: &HeaderMap) -> HeaderFlags {
         fields.keys().fold(HeaderFlags::NONE, |all, name| all.or(mark(name.as_str().as_bytes())))
     }
 
-    /// True if one of `these` is there.
+    /// True if any of `these` is set.
     pub fn have(self, these: HeaderFlags) -> bool {
         self.0 & these.0 != 0
     }
 
-    /// Both.
+    /// The union of both sets.
     pub const fn or(self, other: HeaderFlags) -> HeaderFlags {
         HeaderFlags(self.0 | other.0)
     }
@@ -58,11 +58,10 @@ const ORIGIN: u32 = HeaderFlags::ORIGIN.0;
 const HOP: u32 = HeaderFlags::HOP.0;
 const PROBE: u32 = HeaderFlags::PROBE.0;
 
-/// The same name, whatever its case: `known` is in lower case, and both are
-/// tokens. Most differ in the first letter.
+/// Compares two tokens case-insensitively. `known` must be in lower case.
 ///
-/// By eight bytes at a time: `0x20` makes a letter small, leaves `-` and digits
-/// as they are, and makes none of the rest of a token one of these.
+/// It works on eight bytes at a time: setting `0x20` lowercases a letter, keeps `-` and digits, and turns no other
+/// token byte into one of those.
 #[inline]
 pub(crate) fn is(known: &[u8], name: &[u8]) -> bool {
     const SMALL: u64 = u64::from_ne_bytes([0x20; 8]);
@@ -78,7 +77,7 @@ pub(crate) fn is(known: &[u8], name: &[u8]) -> bool {
     differ == 0 && known_rest.iter().zip(rest).all(|(one, other)| *one == other | 0x20)
 }
 
-/// True for names that only our parts use.
+/// True for `x-zeroscale-*` names.
 fn is_ours(name: &[u8]) -> bool {
     const OURS: &[u8] = b"x-zeroscale-";
     name.len() > OURS.len() && name[..OURS.len()].eq_ignore_ascii_case(OURS)

@@ -1,5 +1,4 @@
-//! The standard `Forwarded` field (RFC 7239), made of `X-Forwarded-*` for apps
-//! that read only that.
+//! Builds the standard `Forwarded` header (RFC 7239) from `X-Forwarded-*`, for apps that read only the former.
 
 use http::header::{FORWARDED, HeaderMap, HeaderName, HeaderValue};
 use policy::compat::Compat;
@@ -11,9 +10,8 @@ const HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
 const PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
 const LINE_BYTES_USUAL: usize = 128;
 
-/// Adds the field where there is none, or an empty one, and something to make
-/// it of. To be called before our own peer is appended: the field tells what
-/// the hops before us said.
+/// Adds the header if it is missing or empty and there is data for it. Call it before our own peer is appended, because
+/// the header describes only the earlier hops.
 pub fn add(fields: &mut HeaderMap, compat: Compat) {
     if fields.get(FORWARDED).is_some_and(|value| !value.is_empty()) {
         return;
@@ -21,15 +19,15 @@ pub fn add(fields: &mut HeaderMap, compat: Compat) {
     let (host, proto) = (text(fields, &HOST), text(fields, &PROTO));
     let mut line = Vec::with_capacity(LINE_BYTES_USUAL);
     let written = match compat {
-        // The first line alone, without a last comma.
+        // Only the first line, without a trailing comma.
         Compat::Strict => {
             let first = text(fields, &FOR).map(|line| line.strip_suffix(',').unwrap_or(line));
             let nodes = first.into_iter().flat_map(|line| line.split(',')).map(str::trim);
-            Said { nodes, host, proto }.write(compat, &mut line)
+            Hops { nodes, host, proto }.write(compat, &mut line)
         }
         Compat::Better => {
             let nodes = nodes(fields.get_all(FOR).iter().filter_map(|line| line.to_str().ok()));
-            Said { nodes, host, proto }.write(compat, &mut line)
+            Hops { nodes, host, proto }.write(compat, &mut line)
         }
     };
     if written && let Ok(line) = HeaderValue::from_bytes(&line) {
@@ -46,15 +44,15 @@ pub(crate) fn nodes<'a>(lines: impl Iterator<Item = &'a str>) -> impl Iterator<I
     lines.flat_map(|line| line.split(',')).map(str::trim_ascii).filter(|node| !node.is_empty())
 }
 
-/// What the hops before us said.
-pub(crate) struct Said<'a, N> {
+/// The `X-Forwarded-*` values of the earlier hops.
+pub(crate) struct Hops<'a, N> {
     pub(crate) nodes: N,
     pub(crate) host: Option<&'a str>,
     pub(crate) proto: Option<&'a str>,
 }
 
-impl<'a, N: Iterator<Item = &'a str>> Said<'a, N> {
-    /// Appends the field's value. False: there is nothing to make it of.
+impl<'a, N: Iterator<Item = &'a str>> Hops<'a, N> {
+    /// Appends the header's value. Returns false if there is nothing to write.
     pub(crate) fn write(mut self, compat: Compat, out: &mut Vec<u8>) -> bool {
         let start = out.len();
         if let Some(first) = self.nodes.next() {
@@ -76,8 +74,7 @@ impl<'a, N: Iterator<Item = &'a str>> Said<'a, N> {
     }
 }
 
-/// A node as RFC 7239 writes it: IPv6 in brackets. Knative takes whatever
-/// has a colon for that.
+/// Writes a node as in RFC 7239, with IPv6 in brackets. Knative treats anything with a colon as IPv6.
 fn write_node(given: &str, compat: Compat, out: &mut Vec<u8>) {
     out.extend_from_slice(b"for=");
     let has_colon = given.contains(':');
@@ -90,7 +87,7 @@ fn write_node(given: &str, compat: Compat, out: &mut Vec<u8>) {
     }
 }
 
-/// With quotes around whatever is no token.
+/// Writes a value, quoted unless it is a token.
 fn write_value(given: &str, compat: Compat, out: &mut Vec<u8>) {
     let token = |byte: u8| byte.is_ascii_alphanumeric() || b".-!#$%&'*+^_`|~".contains(&byte);
     if compat == Compat::Strict || given.bytes().all(token) {
@@ -120,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn strict_mode_writes_what_the_reference_writes() {
+    fn strict_mode_writes_what_knative_writes() {
         let made = |lines: &[(&HeaderName, &str)]| made(lines, Compat::Strict).unwrap();
         let all = [(&FOR, "192.0.2.43, 2001:db8::17 ,unknown"), (&PROTO, "https"), (&HOST, "ex.com")];
         assert_eq!(made(&all), "for=192.0.2.43;host=ex.com;proto=https, for=\"[2001:db8::17]\", for=unknown");
@@ -139,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_hop_before_us_wrote_stays_and_nothing_is_made_of_nothing() {
+    fn an_existing_header_stays_and_none_is_added_without_data() {
         assert_eq!(made(&[(&FORWARDED, "for=x"), (&FOR, "1.2.3.4")], Compat::Better).unwrap(), "for=x");
         assert_eq!(made(&[(&FORWARDED, ""), (&FOR, "1.2.3.4")], Compat::Better).unwrap(), "for=1.2.3.4");
         assert_eq!(made(&[], Compat::Better), None);

@@ -17,12 +17,11 @@ pub struct Head {
     pub proxied: bool,
     /// The nonce of an offer: serve at once, or hand back.
     pub offer: Option<HeaderValue>,
-    /// True when the client asks for another protocol (websocket, say).
+    /// The client requests a protocol upgrade, such as WebSocket.
     pub upgrade: bool,
-    /// Lower-case host without port; empty without one, and at a sidecar, where
-    /// nobody asks for it.
+    /// The lower-case host without its port. Empty if absent, and at a sidecar, which does not use it.
     pub host: String,
-    /// True when sending it twice does no harm: see [`is_idempotent`].
+    /// Whether a retry is safe: see [`is_idempotent`].
     pub idempotent: bool,
 }
 
@@ -33,14 +32,14 @@ pub enum Probe {
     Readiness,
     /// Is the path programmed? (`K-Network-Probe: probe`; the hash is echoed)
     Ingress {
-        /// What to echo; empty is a fault of the prober.
+        /// The hash to echo. An empty one is the prober's error.
         hash: Option<HeaderValue>,
     },
     /// Are you the activator? (`K-Network-Probe: activator`)
     Activator,
-    /// A prober with a value that nobody knows.
+    /// A prober sent an unknown `K-Network-Probe` value.
     Unexpected {
-        /// The value.
+        /// The header's value.
         value: String,
     },
 }
@@ -63,14 +62,14 @@ impl Head {
         Head { host: host(parts), ..Head::marked(parts, HeaderFlags::of(&parts.headers)) }
     }
 
-    /// All but the host.
+    /// Reads everything but the host.
     fn marked(parts: &request::Parts, marks: HeaderFlags) -> Head {
         let fields = &parts.headers;
         let internal = marks.have(HeaderFlags::INTERNAL);
         let asks = |mark| marks.have(mark);
         Head {
             probe: if asks(HeaderFlags::PROBE) { probe(fields) } else { None },
-            // Its user agent, and whatever is marked as its.
+            // The kubelet's user agent or its header.
             kubelet_probe: (asks(HeaderFlags::AGENT) && agent(fields).starts_with(KUBELET_AGENT))
                 || (asks(HeaderFlags::PROBE)
                     && fields.get(headers::KUBELET_PROBE).is_some_and(|mark| !mark.is_empty())),
@@ -110,8 +109,7 @@ fn probe_at_sidecar(fields: &HeaderMap, marks: HeaderFlags, by_agent: bool) -> O
 }
 
 fn probe(fields: &HeaderMap) -> Option<Probe> {
-    // Without the header it is no probe of ours: on the public listener it has
-    // been removed, so a client cannot pose as a prober by its user agent.
+    // The header is required. The public listener removes it, so a client cannot pose as a prober by its user agent.
     let kind = fields.get(headers::NETWORK_PROBE)?;
     match (kind.as_bytes(), is_prober(fields)) {
         (b"queue", true) => Some(Probe::Readiness),
@@ -128,7 +126,7 @@ fn host(parts: &request::Parts) -> String {
     bare_host(authority.or(field).unwrap_or("")).into_owned()
 }
 
-/// A host as it is compared: in lower case, without port.
+/// Normalizes a host for comparison: lower case, without the port.
 pub fn bare_host(host: &str) -> Cow<'_, str> {
     let host = without_port(host);
     if host.bytes().any(|byte| byte.is_ascii_uppercase()) { host.to_ascii_lowercase().into() } else { host.into() }
@@ -185,7 +183,7 @@ mod tests {
         assert_eq!(at_sidecar(&[kubelet], true), unexpected(""));
         assert_eq!(at_sidecar(&[kubelet, ("k-network-probe", "probe")], true), unexpected("probe"));
         assert_eq!(at_sidecar(&[kubelet, ("k-network-probe", "Queue")], true), unexpected("Queue"));
-        // Behind a front, the user agent alone says nothing.
+        // Behind an activator, the user agent alone does not make a probe.
         assert_eq!(at_sidecar(&[kubelet], false), None);
         for (agent, kind) in [("Kube-Probe/1", "queue"), ("curl/8", "queue"), ("curl/8", "activator"), ("a", "Probe")] {
             assert_eq!(at_sidecar(&[("user-agent", agent), ("k-network-probe", kind)], true), None);

@@ -42,9 +42,9 @@ pub const NETWORK_PROBE: HeaderName = HeaderName::from_static("k-network-probe")
 pub const NETWORK_HASH: HeaderName = HeaderName::from_static("k-network-hash");
 /// Marks probes of the kubelet.
 pub const KUBELET_PROBE: HeaderName = HeaderName::from_static("k-kubelet-probe");
-/// The host that the client asked for, before the activator replaced it.
+/// The client's original host, before the activator replaced it.
 pub const ORIGINAL_HOST: HeaderName = HeaderName::from_static("k-original-host");
-/// Asks a mesh to keep the address.
+/// Makes a mesh route to the addressed pod instead of load-balancing.
 pub const PASSTHROUGH: HeaderName = HeaderName::from_static("k-passthrough-lb");
 
 const X_FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
@@ -148,10 +148,9 @@ pub fn strip_hop_by_hop(fields: &mut HeaderMap) {
     strip(fields, HeaderFlags::of(fields));
 }
 
-/// Most heads have none of them, or say `Connection: keep-alive` alone, or,
-/// where they are of gRPC, `TE: trailers`.
+/// Optimized for the common heads: no such header, only `Connection: keep-alive`, or gRPC's `TE: trailers`.
 fn strip(fields: &mut HeaderMap, marks: HeaderFlags) {
-    if marks.have(HeaderFlags::HOP) || (marks.have(HeaderFlags::TE) && !says_trailers_alone(fields)) {
+    if marks.have(HeaderFlags::HOP) || (marks.have(HeaderFlags::TE) && !is_te_trailers_only(fields)) {
         return strip_all(fields);
     }
     if marks.have(HeaderFlags::CONNECTION) {
@@ -164,7 +163,7 @@ fn strip(fields: &mut HeaderMap, marks: HeaderFlags) {
     }
 }
 
-fn says_trailers_alone(fields: &HeaderMap) -> bool {
+fn is_te_trailers_only(fields: &HeaderMap) -> bool {
     let mut lines = fields.get_all(header::TE).iter();
     lines.next().is_some_and(|line| line == "trailers") && lines.next().is_none()
 }
@@ -191,17 +190,16 @@ fn strip_all(fields: &mut HeaderMap) {
 
 /// The protocol that a request or a 101 response switches to.
 pub fn upgrade_protocol(fields: &HeaderMap) -> Option<HeaderValue> {
-    let asked = fields.get_all(header::CONNECTION).iter().any(|value| has_token(value, "upgrade"));
-    if asked { fields.get(header::UPGRADE).cloned() } else { None }
+    let requested = fields.get_all(header::CONNECTION).iter().any(|value| has_token(value, "upgrade"));
+    if requested { fields.get(header::UPGRADE).cloned() } else { None }
 }
 
-/// How long a server keeps an idle connection, if it says so
-/// (`Keep-Alive: timeout=5`, in seconds).
+/// The idle timeout that a server advertises (`Keep-Alive: timeout=5`, in seconds).
 pub fn keep_alive_timeout(fields: &HeaderMap) -> Option<Duration> {
     timeout_in(fields.get(&KEEP_ALIVE)?.as_bytes())
 }
 
-/// The same of the field's value.
+/// Parses the timeout from the header's value.
 pub(crate) fn timeout_in(value: &[u8]) -> Option<Duration> {
     let text = std::str::from_utf8(value).ok()?;
     let of_timeout = |part: &str| part.trim().strip_prefix("timeout=")?.trim().parse().ok();
@@ -333,7 +331,7 @@ fn remove_marks(fields: &mut HeaderMap, from_app: bool) {
     fields.remove(PROXY);
     fields.remove(FREE);
     if from_app {
-        // Only we give our reasons.
+        // An app cannot set our reason code.
         fields.remove(REASON);
     }
 }
@@ -402,7 +400,7 @@ mod tests {
     }
 
     #[test]
-    fn an_untrusted_peer_cannot_say_anything_internal() {
+    fn an_untrusted_peer_cannot_set_internal_headers() {
         let mut fields = map(&[("accept", "*/*"), ("x-forwarded-for", "1.2.3.4"), ("forwarded", "for=1.2.3.4")]);
         for name in &INTERNAL {
             fields.insert(name, HeaderValue::from_static("forged"));
@@ -434,7 +432,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_cannot_claim_what_makes_the_request_what_it_is() {
+    fn connection_cannot_remove_host_or_content_length() {
         let lines = [("host", "shop.example"), ("content-length", "5")];
         let mut fields = map(&[("connection", "host, content-length"), lines[0], lines[1]]);
         strip_hop_by_hop(&mut fields);
@@ -442,7 +440,7 @@ mod tests {
     }
 
     #[test]
-    fn no_mark_of_an_app_comes_through_be_it_in_trailers() {
+    fn internal_headers_of_an_app_are_removed_from_trailers_too() {
         let forged = [("trailer", "X-Sum, x-zeroscale-handback"), ("trailer", "x-zeroscale-reason")];
         let mut fields = map(&[&forged[..], &[("x-zeroscale-handback", "n full"), ("x-app", "1")]].concat());
         to_client(&mut fields, true, false);
@@ -454,7 +452,7 @@ mod tests {
     }
 
     #[test]
-    fn an_upgrade_is_asked_for_again() {
+    fn an_upgrade_request_is_forwarded() {
         let mut fields = map(&[("connection", "keep-alive, Upgrade"), ("upgrade", "websocket")]);
         strip_hop_by_hop(&mut fields);
         assert_eq!(fields, map(&[("connection", "Upgrade"), ("upgrade", "websocket")]));
@@ -464,7 +462,7 @@ mod tests {
     }
 
     #[test]
-    fn the_app_sees_no_mark() {
+    fn the_app_sees_no_internal_header() {
         let mut fields = map(&[
             ("host", "shop.example"),
             ("x-zeroscale-offer", "aa"),
@@ -477,7 +475,7 @@ mod tests {
     }
 
     #[test]
-    fn no_mark_of_a_client_reaches_a_pod_be_the_client_trusted() {
+    fn no_offer_or_handback_header_of_even_a_trusted_client_reaches_a_pod() {
         let mut fields = map(&[
             ("x-zeroscale-offer", "aa"),
             ("x-zeroscale-handback", "aa full"),

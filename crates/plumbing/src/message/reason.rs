@@ -13,7 +13,7 @@ macro_rules! reasons {
             /// All of them.
             pub const ALL: &'static [Reason] = &[$(Reason::$name),*];
 
-            /// The code as it stands in headers, logs and metrics.
+            /// The code in headers, logs and metrics.
             pub fn code(self) -> &'static str {
                 match self { $(Reason::$name => $code),* }
             }
@@ -29,17 +29,17 @@ macro_rules! reasons {
 reasons! {
     /// No route leads to a revision for this request.
     NoRoute = "no_route", NOT_FOUND;
-    /// As many requests wait as may.
+    /// The queue is at its limit.
     QueueFull = "queue_full", SERVICE_UNAVAILABLE;
     /// The bodies of held requests fill their budget.
     HeldBytesFull = "held_bytes_full", SERVICE_UNAVAILABLE;
     /// No slot came free within the wait limit.
     WaitTimeout = "wait_timeout", SERVICE_UNAVAILABLE;
-    /// The app did not begin its answer in time.
+    /// The app did not start its response in time.
     FirstByteTimeout = "first_byte_timeout", GATEWAY_TIMEOUT;
-    /// The answer stood still for too long.
+    /// The response made no progress for too long.
     IdleTimeout = "idle_timeout", GATEWAY_TIMEOUT;
-    /// The request took longer than it may in all.
+    /// The request exceeded its total timeout.
     TotalTimeout = "total_timeout", GATEWAY_TIMEOUT;
     /// The revision's pods cannot be started.
     StartFailed = "start_failed", SERVICE_UNAVAILABLE;
@@ -47,9 +47,9 @@ reasons! {
     StartTimeout = "start_timeout", SERVICE_UNAVAILABLE;
     /// The pod or the app could not be reached; nothing was sent.
     ConnectFailed = "connect_failed", BAD_GATEWAY;
-    /// The app broke off after the request was sent and before it answered.
+    /// The app closed the connection after the request was sent and before it responded.
     ResetBeforeAnswer = "reset_before_answer", BAD_GATEWAY;
-    /// The app's answer is not valid HTTP.
+    /// The app's response is not valid HTTP.
     BadAnswer = "bad_answer", BAD_GATEWAY;
     /// This pod or process is shutting down.
     Draining = "draining", SERVICE_UNAVAILABLE;
@@ -57,15 +57,15 @@ reasons! {
     Malformed = "malformed", BAD_REQUEST;
     /// The process has nearly used up its file descriptors.
     FdLimit = "fd_limit", SERVICE_UNAVAILABLE;
-    /// The host has no room for another pod (`--max-pods`).
+    /// The host is at its pod limit (`--max-pods`).
     NoRoom = "no_room", SERVICE_UNAVAILABLE;
-    /// An upgraded connection lived longer than it may.
+    /// An upgraded connection exceeded its timeout.
     UpgradeTimeout = "upgrade_timeout", GATEWAY_TIMEOUT;
     /// The revision was removed while the request waited.
     RevisionRemoved = "revision_removed", SERVICE_UNAVAILABLE;
-    /// The caller wakes services more often than it may.
+    /// The client exceeded its rate limit for waking services.
     WakeLimited = "wake_limited", TOO_MANY_REQUESTS;
-    /// The client left; only in the log.
+    /// The client disconnected. It appears only in the log.
     ClientGone = "client_gone", BAD_REQUEST;
 }
 

@@ -9,14 +9,12 @@ use http::uri::{PathAndQuery, Scheme, Uri};
 use http::{Method, Version};
 use std::net::SocketAddr;
 
-/// The target as it stood in the request line, among a request's extensions:
-/// only where its URI could not hold it and so holds it escaped. It is
-/// forwarded unchanged.
+/// A request extension with the raw target, present only if the URI had to escape it. The raw target is forwarded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AsItCame(pub(crate) Bytes);
 
 impl AsItCame {
-    /// Of these parts, if their URI is not the whole truth.
+    /// The raw target of `parts`, if it differs from the URI.
     pub fn of(parts: &Parts) -> Option<&str> {
         parts.extensions.get::<AsItCame>().and_then(|target| std::str::from_utf8(&target.0).ok())
     }
@@ -45,8 +43,7 @@ pub(crate) fn on_the_wire(parts: &Parts) -> &[u8] {
     }
 }
 
-/// Path and query of a target that begins with a slash; and the target again,
-/// where it has bytes that a URI cannot hold.
+/// Parses an origin-form target. Also returns the raw target if it has bytes that a URI cannot hold.
 pub(crate) fn path_and_query(raw: Bytes) -> Option<(PathAndQuery, Option<AsItCame>)> {
     if let Ok(path) = PathAndQuery::from_maybe_shared(raw.clone()) {
         return Some((path, None));
@@ -57,7 +54,7 @@ pub(crate) fn path_and_query(raw: Bytes) -> Option<(PathAndQuery, Option<AsItCam
     Some((escaped.parse().ok()?, Some(AsItCame(Bytes::copy_from_slice(raw)))))
 }
 
-/// What browsers and Go escape, or leave: `None` for what no target may hold.
+/// Escapes a byte as browsers and Go do. `None` if no target may contain it.
 fn escaped(byte: u8) -> Option<String> {
     match byte {
         b'"' | b'<' | b'>' | b'\\' | b'^' | b'`' | b'{' | b'|' | b'}' | 0x80.. => Some(format!("%{byte:02X}")),
@@ -66,7 +63,7 @@ fn escaped(byte: u8) -> Option<String> {
     }
 }
 
-/// The host that a request names, wherever it stands.
+/// A request's host, from the URI's authority or the `Host` header.
 pub fn host_of(parts: &Parts) -> Option<HeaderValue> {
     match parts.uri.authority() {
         Some(authority) => HeaderValue::from_str(authority.as_str()).ok(),
@@ -74,19 +71,18 @@ pub fn host_of(parts: &Parts) -> Option<HeaderValue> {
     }
 }
 
-/// Addresses a request to a pod: its host is kept beside, as Knative does.
+/// Addresses a request to a pod. As in Knative, the client's host travels in `K-Original-Host`.
 pub fn to_pod(parts: &mut Parts, pod: SocketAddr) {
     let host = HeaderValue::from_str(&pod.to_string()).ok();
     point(parts, host);
 }
 
-/// Addresses a request to a host by name, wherever it is sent.
+/// Sets a request's host, whatever address it is sent to.
 pub fn to_host(parts: &mut Parts, host: HeaderValue) {
     point(parts, Some(host));
 }
 
-/// Addresses a request to the app behind a sidecar: the client's host comes
-/// back; without any, the app's own address stands in.
+/// Addresses a request to the app: restores the client's host, or uses the app's address if there is none.
 pub fn to_app(parts: &mut Parts, app: SocketAddr) {
     let is_there =
         parts.version != Version::HTTP_2 && is_in_origin_form(&parts.uri) && parts.headers.contains_key(HOST);
@@ -103,7 +99,7 @@ fn is_in_origin_form(uri: &Uri) -> bool {
     uri.authority().is_none() && uri.scheme().is_none() && uri.path_and_query().is_some()
 }
 
-/// As [`point`] would make it.
+/// Whether the target already has the form that [`point`] would give it.
 fn is_in_http2_form(parts: &Parts) -> bool {
     let uri = &parts.uri;
     parts.version == Version::HTTP_2
@@ -185,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn another_version_says_the_same_in_its_own_way() {
+    fn another_version_keeps_the_target_and_host() {
         let mut request = parts("/a?b", Version::HTTP_11, Some("shop.example"));
         in_version(&mut request, Version::HTTP_2);
         assert_eq!((request.uri.to_string().as_str(), request.headers.get(HOST)), ("http://shop.example/a?b", None));

@@ -11,12 +11,12 @@ pub struct Ranges {
 }
 
 impl Ranges {
-    /// Nobody, loopback not included.
+    /// Matches no address, not even loopback.
     pub fn nobody() -> Ranges {
         Ranges { ranges: Vec::new() }
     }
 
-    /// Everybody.
+    /// Matches every address.
     pub fn everybody() -> Ranges {
         Ranges { ranges: vec![(0, 0)] }
     }
@@ -33,7 +33,7 @@ impl Ranges {
     }
 }
 
-/// IPv4 addresses in their IPv6-mapped form, so that one comparison does.
+/// Maps IPv4 addresses into IPv6, so that one comparison covers both families.
 fn bits(address: IpAddr) -> u128 {
     match address {
         IpAddr::V4(v4) => v4.to_ipv6_mapped().to_bits(),
@@ -73,28 +73,28 @@ fn parse_range(part: &str) -> Result<(u128, u8), String> {
 pub struct Trust {
     /// May set internal headers (`ZEROSCALE_TRUSTED_PEERS`).
     pub peers: Ranges,
-    /// May say who the client was (`ZEROSCALE_TRUSTED_PROXIES`).
+    /// May set forwarding headers (`ZEROSCALE_TRUSTED_PROXIES`).
     pub proxies: Ranges,
 }
 
 impl Trust {
-    /// Nobody: the public listener.
+    /// Trusts no peer, for the public listener.
     pub fn nobody() -> Trust {
         Trust { peers: Ranges::nobody(), proxies: Ranges::nobody() }
     }
 
-    /// This machine: a sidecar inside `zeroscale`.
+    /// Trusts loopback, for a sidecar inside `zeroscale`.
     pub fn loopback() -> Trust {
         Trust { peers: Ranges::loopback(), proxies: Ranges::loopback() }
     }
 
-    /// Everybody, as in Knative.
+    /// Trusts every peer, as Knative does.
     pub fn everybody() -> Trust {
         Trust { peers: Ranges::everybody(), proxies: Ranges::everybody() }
     }
 }
 
-/// The unspecified address; stands in where a peer's cannot be learnt.
+/// The unspecified address, used if a peer's address is unavailable.
 pub const UNKNOWN_PEER: IpAddr = IpAddr::V6(Ipv6Addr::UNSPECIFIED);
 
 #[cfg(test)]

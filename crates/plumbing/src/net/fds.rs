@@ -4,8 +4,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Descriptors that are open beside counted sockets: listeners, epoll, pipes
-/// and logs. The share of the limit that is never handed to connections.
+/// Descriptors reserved for listeners, epoll, pipes and logs.
 const RESERVED_FDS: u64 = 64;
 
 /// Raises the soft limit to the hard one. Returns the old soft limit, which
@@ -27,12 +26,12 @@ pub struct Budget {
     limit: u64,
 }
 
-/// What the budget allows.
+/// How close the process is to its descriptor limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Room {
-    /// Go on.
+    /// Below 90 %: connections are served.
     Free,
-    /// From 90 %: answer `fd_limit` and close.
+    /// From 90 %: respond with `fd_limit` and close.
     Scarce,
     /// From 97 %: accept no more.
     Full,
@@ -55,7 +54,7 @@ impl Budget {
         Taken { open: self.open.clone(), sockets }
     }
 
-    /// How much room there is now.
+    /// The current level of descriptor pressure.
     pub fn room(&self) -> Room {
         let open = self.open.load(Ordering::Relaxed) as f64;
         let limit = self.limit as f64;
@@ -87,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn room_gets_scarce_and_then_full_and_comes_back() {
+    fn pressure_rises_to_scarce_and_full_and_falls_again() {
         let budget = Budget::new(1000);
         assert_eq!(budget.room(), Room::Free);
         let most = budget.take(850);

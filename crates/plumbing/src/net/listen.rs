@@ -26,11 +26,10 @@ pub fn parse_address(text: &str, default_ip: IpAddr) -> Result<SocketAddr, Strin
     address.ok_or_else(|| format!("`{text}` is not an address such as 8080, :8080, 127.0.0.1:8080 or [::1]:8080"))
 }
 
-/// Listens on an address. IPv6's wildcard takes IPv4 too; where there is no
-/// IPv6, IPv4's wildcard stands in for it.
+/// Binds a listener. The IPv6 wildcard also accepts IPv4, and falls back to the IPv4 wildcard without IPv6.
 ///
 /// # Errors
-/// When the address cannot be had.
+/// If the address cannot be bound.
 pub fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     let wildcard = address.ip() == IpAddr::V6(Ipv6Addr::UNSPECIFIED);
     match listen_exactly(address) {

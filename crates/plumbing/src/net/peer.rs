@@ -1,6 +1,6 @@
 //! Detects that a client on this machine has closed its socket.
 //!
-//! When a client abandons an upload that nobody is reading, its FIN waits behind data that does not
+//! When a client abandons an upload that is not being read, its FIN waits behind data that does not
 //! fit the window. For a loopback peer, an unprivileged `sock_diag` lookup shows the close: the
 //! socket has no inode. A remote client is noticed when its kernel gives up.
 
@@ -14,8 +14,7 @@ const REQUEST_BYTES: usize = HEADER_BYTES + 56;
 const SOCK_DIAG_BY_FAMILY: u16 = 20;
 const NLM_F_REQUEST: u16 = 1;
 const IPPROTO_TCP: u8 = 6;
-/// Where the inode stands in a response: after the header, four bytes, the
-/// socket's identity (48) and four numbers.
+/// The inode's offset in a response: after the header, four bytes, the socket ID (48) and four numbers.
 const INODE_AT: usize = HEADER_BYTES + 4 + 48 + 16;
 const UID_AT: usize = INODE_AT - 4;
 
@@ -30,7 +29,7 @@ pub enum Guess {
     Unknown,
 }
 
-/// Asks the kernel about sockets; made on first use.
+/// A `sock_diag` netlink socket, opened on first use.
 #[derive(Default)]
 pub(crate) struct Sockets {
     netlink: Mutex<Option<OwnedFd>>,
@@ -39,12 +38,12 @@ pub(crate) struct Sockets {
 impl Sockets {
     /// Whether a process still holds the peer's end of a loopback connection.
     pub(crate) fn guess(&self, peer: SocketAddr, local: SocketAddr) -> Guess {
-        self.look_up(peer, local, |answer| Some(parse(answer))).unwrap_or(Guess::Unknown)
+        self.look_up(peer, local, |reply| Some(parse(reply))).unwrap_or(Guess::Unknown)
     }
 
     /// The user whose process holds that end.
     pub(crate) fn owner(&self, peer: SocketAddr, local: SocketAddr) -> Option<u32> {
-        self.look_up(peer, local, |answer| word(answer, UID_AT).filter(|_| parse(answer) == Guess::Here))
+        self.look_up(peer, local, |reply| word(reply, UID_AT).filter(|_| parse(reply) == Guess::Here))
     }
 
     fn look_up<T>(&self, peer: SocketAddr, local: SocketAddr, read: impl FnOnce(&[u8]) -> Option<T>) -> Option<T> {
@@ -57,11 +56,11 @@ impl Sockets {
             Some(socket) => socket,
             none => none.insert(open().ok()?),
         };
-        let mut answer = [0u8; 512];
+        let mut reply = [0u8; 512];
         net::send(&*socket, &request(peer, local), SendFlags::empty()).ok()?;
-        // The kernel answers such a request before `send` returns.
-        match net::recv(&*socket, &mut answer, RecvFlags::DONTWAIT) {
-            Ok((length, _)) => read(&answer[..length.min(answer.len())]),
+        // The kernel has queued its reply by the time `send` returns.
+        match net::recv(&*socket, &mut reply, RecvFlags::DONTWAIT) {
+            Ok((length, _)) => read(&reply[..length.min(reply.len())]),
             Err(_) => {
                 *netlink = None;
                 None
@@ -79,7 +78,7 @@ fn open() -> rustix::io::Result<OwnedFd> {
     net::socket_with(AddressFamily::NETLINK, SocketType::DGRAM, flags, Some(netlink::SOCK_DIAG))
 }
 
-/// Asks for the socket whose own address is `peer` and whose peer is `local`.
+/// Builds the lookup of the socket whose own address is `peer` and whose peer is `local`.
 fn request(peer: SocketAddr, local: SocketAddr) -> [u8; REQUEST_BYTES] {
     let mut out = Vec::with_capacity(REQUEST_BYTES);
     out.extend((REQUEST_BYTES as u32).to_ne_bytes());
@@ -113,9 +112,9 @@ fn octets(address: IpAddr) -> [u8; 16] {
     }
 }
 
-fn parse(answer: &[u8]) -> Guess {
-    let kind = answer.get(4..6).and_then(|bytes| bytes.try_into().ok()).map(u16::from_ne_bytes);
-    match (kind, word(answer, INODE_AT)) {
+fn parse(reply: &[u8]) -> Guess {
+    let kind = reply.get(4..6).and_then(|bytes| bytes.try_into().ok()).map(u16::from_ne_bytes);
+    match (kind, word(reply, INODE_AT)) {
         (Some(SOCK_DIAG_BY_FAMILY), Some(0)) => Guess::Gone,
         (Some(SOCK_DIAG_BY_FAMILY), Some(_)) => Guess::Here,
         // ENOENT proves nothing: NAT may have changed the address pair, or the
@@ -157,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn of_other_machines_nothing_is_said() {
+    fn remote_peers_are_unknown() {
         let (_client, server) = pair("127.0.0.1:0");
         let far = "192.0.2.1:80".parse().unwrap();
         assert_eq!(Sockets::default().guess(far, server.local_addr().unwrap()), Guess::Unknown);

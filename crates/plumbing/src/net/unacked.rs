@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 /// `SIOCOUTQ` of tcp(7): the value stays when the connection has been reset.
 const TIOCOUTQ: Opcode = 0x5411;
 
-/// Bytes written and not confirmed; 0 when the kernel does not say.
+/// The number of unacknowledged bytes; 0 if the call fails.
 pub(crate) fn bytes(socket: &TcpStream) -> u64 {
     // SAFETY: the request writes one `int` and reads nothing.
     let count = unsafe { ioctl(socket, Getter::<TIOCOUTQ, i32>::new()) };

@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
-/// A timer of the kernel; where there is none to be had, the runtime's.
+/// A timerfd, or the runtime's timer if none can be created.
 pub struct Alarm {
     timer: Option<AsyncFd<OwnedFd>>,
 }
@@ -25,7 +25,7 @@ impl Alarm {
         Alarm { timer: made.and_then(|timer| AsyncFd::with_interest(timer, Interest::READABLE).ok()) }
     }
 
-    /// A timer of the runtime, which stands still where tests pause time.
+    /// Uses the runtime's timer, which follows paused time in tests.
     pub fn of_the_runtime() -> Alarm {
         Alarm { timer: None }
     }
@@ -40,7 +40,7 @@ impl Alarm {
             let mut expirations = [0_u8; 8];
             match ready.try_io(|timer| Ok(read(timer.get_ref(), &mut expirations)?)) {
                 Ok(_) => return,
-                // It had been set anew.
+                // Stale readiness from before the timer was reset.
                 Err(_would_block) => {}
             }
         }
@@ -53,7 +53,7 @@ impl Default for Alarm {
     }
 }
 
-/// Zero would switch it off: the shortest time stands for it.
+/// Zero would disarm the timer, so it becomes the shortest duration.
 fn set(timer: &OwnedFd, span: Duration) -> bool {
     let span = span.max(Duration::from_nanos(1));
     let Ok(seconds) = i64::try_from(span.as_secs()) else { return false };

@@ -91,9 +91,8 @@ fn offset_after_step(known: i64, before: Moment, wall: Moment, after: Moment) ->
 
 /// Ticks each `period`, always `after` the beginning of a second of [`now`].
 ///
-/// Windows have a bucket a second: whoever reports does so as a second begins,
-/// and whoever decides does so later in it. Otherwise a bucket is read before
-/// all have written to it, and a short window shows nothing at all.
+/// Windows have one bucket per second, so reporters tick at its start and the scaler later in it. Otherwise a bucket
+/// would be read before all reports are in, and a short window would be empty.
 pub fn ticks(period: Duration, after: Duration) -> Interval {
     let second = Duration::from_secs(1);
     let past = now().since(now().truncated_to_second());

@@ -4,7 +4,7 @@ use std::future::Future;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// Handed to everything that runs. Clones share it.
+/// The shutdown signal that all tasks receive. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub struct Shutdown {
     drain: CancellationToken,
@@ -13,38 +13,38 @@ pub struct Shutdown {
 }
 
 impl Shutdown {
-    /// Nothing asked for yet.
+    /// Neither draining nor stopping.
     pub fn new() -> Shutdown {
         Shutdown::default()
     }
 
-    /// Whose first stage is asked for by somebody else's token.
+    /// Starts draining when `drain` is cancelled.
     pub fn with_drain(drain: CancellationToken) -> Shutdown {
         Shutdown { drain, ..Shutdown::default() }
     }
 
-    /// Asks for the first stage: finish what is there, take nothing new.
+    /// Starts the first stage: finish current work and accept none.
     pub fn drain(&self) {
         self.drain.cancel();
     }
 
-    /// Asks for the second stage: end now.
+    /// Starts the second stage: end immediately.
     pub fn stop(&self) {
         self.drain.cancel();
         self.stop.cancel();
     }
 
-    /// True once the first stage was asked for.
+    /// True once draining has started.
     pub fn is_draining(&self) -> bool {
         self.drain.is_cancelled()
     }
 
-    /// Ready once the first stage was asked for.
+    /// Completes when draining starts.
     pub async fn draining(&self) {
         self.drain.cancelled().await;
     }
 
-    /// Ready once the second stage was asked for.
+    /// Completes when the second stage starts.
     pub async fn stopping(&self) {
         self.stop.cancelled().await;
     }
@@ -57,7 +57,7 @@ impl Shutdown {
         self.tasks.spawn(task);
     }
 
-    /// Counts a future that somebody else runs among the tasks.
+    /// Tracks a future that is run elsewhere.
     pub fn track<F: Future>(&self, task: F) -> impl Future<Output = F::Output> + use<F> {
         self.tasks.track_future(task)
     }

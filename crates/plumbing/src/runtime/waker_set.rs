@@ -5,108 +5,108 @@ use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Waker;
 
-/// Those who wait to be told.
+/// The registered wakers.
 #[derive(Default)]
 pub(crate) struct WakerSet {
-    told: AtomicBool,
-    places: Mutex<Places>,
+    fired: AtomicBool,
+    slots: Mutex<Slots>,
 }
 
 #[derive(Default)]
-struct Places {
-    all: Vec<Place>,
-    /// The first that is free.
+struct Slots {
+    all: Vec<Slot>,
+    /// The head of the free list.
     free: Option<u32>,
 }
 
-enum Place {
-    /// And the next that is.
+enum Slot {
+    /// A vacant slot, with the next in the free list.
     Free(Option<u32>),
     Taken(Waker),
 }
 
 impl WakerSet {
-    /// Wakes them all. Whoever comes later is told at once.
-    pub(crate) fn tell(&self) {
+    /// Fires the event and wakes all tasks. Later registrations see it immediately.
+    pub(crate) fn fire(&self) {
         let all = {
-            let mut places = self.places.lock();
-            self.told.store(true, Ordering::Release);
-            std::mem::take(&mut *places).all
+            let mut slots = self.slots.lock();
+            self.fired.store(true, Ordering::Release);
+            std::mem::take(&mut *slots).all
         };
-        for place in all {
-            if let Place::Taken(waker) = place {
+        for slot in all {
+            if let Slot::Taken(waker) = slot {
                 waker.wake();
             }
         }
     }
 
-    fn is_told(&self) -> bool {
-        self.told.load(Ordering::Acquire)
+    fn has_fired(&self) -> bool {
+        self.fired.load(Ordering::Acquire)
     }
 
-    /// `None`: all have been told.
+    /// Registers a waker. `None` if the event has already fired.
     fn join(&self, waker: &Waker) -> Option<u32> {
-        let mut places = self.places.lock();
-        if self.is_told() {
+        let mut slots = self.slots.lock();
+        if self.has_fired() {
             return None;
         }
-        let taken = Place::Taken(waker.clone());
-        let Some(at) = places.free else {
-            let at = u32::try_from(places.all.len()).ok()?;
-            places.all.push(taken);
+        let taken = Slot::Taken(waker.clone());
+        let Some(at) = slots.free else {
+            let at = u32::try_from(slots.all.len()).ok()?;
+            slots.all.push(taken);
             return Some(at);
         };
-        if let Place::Free(next) = std::mem::replace(&mut places.all[at as usize], taken) {
-            places.free = next;
+        if let Slot::Free(next) = std::mem::replace(&mut slots.all[at as usize], taken) {
+            slots.free = next;
         }
         Some(at)
     }
 
     fn leave(&self, at: u32) {
-        let mut places = self.places.lock();
-        let next = places.free;
-        // Nobody has a place any more once all were told.
-        if let Some(place) = places.all.get_mut(at as usize) {
-            *place = Place::Free(next);
-            places.free = Some(at);
+        let mut slots = self.slots.lock();
+        let next = slots.free;
+        // The table is empty after the event has fired.
+        if let Some(slot) = slots.all.get_mut(at as usize) {
+            *slot = Slot::Free(next);
+            slots.free = Some(at);
         }
     }
 }
 
-/// One of them: a task, which is woken by the same waker all its life.
+/// One task's registration. The task must keep the same waker.
 pub(crate) struct Registration<'o> {
     among: &'o WakerSet,
-    place: Option<u32>,
+    slot: Option<u32>,
 }
 
 impl Registration<'_> {
     pub(crate) fn new(among: &WakerSet) -> Registration<'_> {
-        Registration { among, place: None }
+        Registration { among, slot: None }
     }
 
-    /// False once it was told. Else it is woken when it is.
+    /// Registers the task, and returns false once the event has fired.
     pub(crate) fn waits(&mut self, waker: &Waker) -> bool {
-        if self.place.is_none() {
-            self.place = self.among.join(waker);
+        if self.slot.is_none() {
+            self.slot = self.among.join(waker);
         }
-        self.place.is_some() && !self.among.is_told()
+        self.slot.is_some() && !self.among.has_fired()
     }
 }
 
 impl Drop for Registration<'_> {
     fn drop(&mut self) {
-        if let Some(at) = self.place {
+        if let Some(at) = self.slot {
             self.among.leave(at);
         }
     }
 }
 
-/// Tells them when it is dropped.
-pub(crate) struct Teller<'o>(pub(crate) &'o WakerSet);
+/// Fires the event when dropped.
+pub(crate) struct FireOnDrop<'o>(pub(crate) &'o WakerSet);
 
-impl Drop for Teller<'_> {
+impl Drop for FireOnDrop<'_> {
     fn drop(&mut self) {
-        self.0.tell();
+        self.0.fire();
     }
 }
 
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_there_is_woken_once_who_left_is_not_and_who_comes_late_is_told() {
+    fn registered_tasks_are_woken_once_and_late_ones_see_the_event() {
         let (woken, all) = (Arc::<Woken>::default(), WakerSet::default());
         let waker = Waker::from(woken.clone());
         let mut waiting: Vec<Registration<'_>> = (0..100).map(|_| Registration::new(&all)).collect();
@@ -139,15 +139,15 @@ mod tests {
             at += 1;
             at % 3 == 0
         });
-        // In places that were left.
+        // These reuse the vacated slots.
         waiting.extend((0..10).map(|_| Registration::new(&all)));
         assert!(waiting.iter_mut().all(|one| one.waits(&waker)));
-        assert_eq!(all.places.lock().all.len(), 100);
-        drop(Teller(&all));
+        assert_eq!(all.slots.lock().all.len(), 100);
+        drop(FireOnDrop(&all));
         assert_eq!(woken.0.load(Ordering::Relaxed), waiting.len());
         assert!(!waiting.iter_mut().any(|one| one.waits(&waker)) && !Registration::new(&all).waits(&waker));
         drop(waiting);
-        all.tell();
+        all.fire();
         assert_eq!(Arc::strong_count(&woken), 2, "no waker is left but ours");
     }
 }

@@ -42,7 +42,7 @@ struct State {
     far: Vec<List>,
     /// All ticks up to this one have been swept.
     swept: u64,
-    /// What the driver sleeps until; `u64::MAX` = nothing.
+    /// The tick that the driver sleeps until; `u64::MAX` if none.
     armed: u64,
 }
 
@@ -134,7 +134,7 @@ impl State {
         let place = if ahead < SLOTS {
             (Level::Near, ((self.swept + ahead) % SLOTS) as usize)
         } else {
-            // The block of the far level in which it is due, the last one at most.
+            // The far level's block in which it is due, clamped to the last.
             let tick = self.swept + ahead.min(HORIZON_TICKS - SLOTS);
             (Level::Far, (tick / SLOTS % SLOTS) as usize)
         };
@@ -170,7 +170,7 @@ impl State {
         near.unwrap_or(u64::MAX).min(far.map_or(u64::MAX, |block| block * SLOTS))
     }
 
-    /// Takes out what is due up to tick `now`.
+    /// Collects the wakers of timers due up to tick `now`.
     fn advance(&mut self, now: u64, due: &mut Vec<Waker>) {
         while self.swept < now {
             // Jump over ticks with nothing in them.
@@ -242,15 +242,14 @@ impl Future for Sleep {
         }
         // The tick after the one the time lies in: late rather than early.
         let due = this.wheel.tick_before(this.at) + 1;
-        // The clock is read where the wheel does not know better: a time ahead
-        // of what it has swept is waited for, and found passed by its driver.
+        // Skips reading the clock for a new timer beyond the swept ticks: the driver fires it if it is already due.
         if this.entry.is_some() || due <= state.swept || state.entries.is_empty() {
             let now = Instant::now();
             if now >= this.at {
                 this.entry = None;
                 return Poll::Ready(());
             }
-            // A wheel that stood still has not swept the ticks that passed.
+            // An empty wheel has not swept the ticks that passed.
             if state.entries.is_empty() {
                 state.swept = state.swept.max(this.wheel.tick_before(now));
             }

@@ -7,13 +7,13 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-/// The client's side of a connection, as request tasks see it.
+/// A client connection, as request tasks see it.
 pub struct Downstream {
     /// Address of the peer.
     pub peer: SocketAddr,
     /// The worker that serves the connection.
     pub worker: Worker,
-    /// True when descriptors have run short: answer `fd_limit` and close.
+    /// Descriptors are scarce: respond with `fd_limit` and close.
     pub fds_scarce: bool,
     /// The connection is under TLS.
     pub tls: bool,
@@ -72,7 +72,7 @@ impl Downstream {
         Arc::new(Downstream::new(SocketAddr::from(([127, 0, 0, 1], 1)), None, worker, false, false))
     }
 
-    /// A request begins.
+    /// Counts a request until the guard is dropped.
     pub(crate) fn begin(self: &Arc<Self>) -> Busy {
         self.requests.fetch_add(1, Ordering::Relaxed);
         self.begun.fetch_add(1, Ordering::Relaxed);
@@ -92,7 +92,7 @@ impl Downstream {
         self.requests.load(Ordering::Relaxed) > 0
     }
 
-    /// Address of the peer, without port, IPv4 where it is one.
+    /// The peer's IP address, with IPv4-mapped addresses converted to IPv4.
     pub fn ip(&self) -> IpAddr {
         self.peer.ip().to_canonical()
     }

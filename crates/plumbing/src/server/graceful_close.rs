@@ -134,7 +134,7 @@ mod tests {
         let (mut app, side, now) = app();
         now.send(()).unwrap();
         let mut side = side;
-        // It is time only when somebody reads; the app was earlier.
+        // The app's close frame comes before our own shutdown is noticed.
         side.leave = Some(Box::pin(std::future::pending()));
         app.write_all(b"\x88\x02\x03\xe8").await.unwrap();
         let mut seen = [0; 4];

@@ -32,11 +32,11 @@ pub fn code(fields: &HeaderMap) -> Option<u8> {
 }
 
 /// Converts an error response of ours. Handbacks and upstream responses are unchanged.
-pub fn instead_of(answer: Response<Body>) -> Response<Body> {
-    let fields = answer.headers();
+pub fn instead_of(response: Response<Body>) -> Response<Body> {
+    let fields = response.headers();
     let ours = fields.get(REASON).and_then(|code| Reason::ALL.iter().find(|reason| reason.code() == code));
-    let Some(&reason) = ours.filter(|_| !fields.contains_key(HANDBACK) && !is_call(fields)) else { return answer };
-    let (mut head, body) = answer.into_parts();
+    let Some(&reason) = ours.filter(|_| !fields.contains_key(HANDBACK) && !is_call(fields)) else { return response };
+    let (mut head, body) = response.into_parts();
     head.status = StatusCode::OK;
     let fields = &mut head.headers;
     for name in [CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS, CONNECTION] {
@@ -90,9 +90,9 @@ mod tests {
     #[test]
     fn each_reason_has_a_status_and_what_is_not_ours_stays() {
         for &reason in Reason::ALL {
-            let answer = instead_of(Refusal::new(reason).response());
-            assert_eq!(answer.status(), StatusCode::OK);
-            assert!(answer.headers()[GRPC_STATUS] != "0" && answer.headers()[REASON] == reason.code());
+            let response = instead_of(Refusal::new(reason).response());
+            assert_eq!(response.status(), StatusCode::OK);
+            assert!(response.headers()[GRPC_STATUS] != "0" && response.headers()[REASON] == reason.code());
         }
         let mut app = Response::new(Body::empty());
         *app.status_mut() = StatusCode::NOT_FOUND;

@@ -44,7 +44,7 @@ impl Refusal {
         }
     }
 
-    /// With a text that says more.
+    /// With a more specific text.
     pub fn because(reason: Reason, text: impl Into<Cow<'static, str>>) -> Refusal {
         Refusal { text: text.into(), ..Refusal::new(reason) }
     }
@@ -158,7 +158,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_answer_of_ours_names_its_reason() {
+    fn every_response_of_ours_names_its_reason() {
         for &reason in Reason::ALL {
             let response = Refusal::new(reason).response();
             assert_eq!(response.status(), reason.status());

@@ -21,9 +21,9 @@ use tokio_util::sync::CancellationToken;
 /// How long an upgraded connection may last; `None` = without limit.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// From its beginning.
+    /// The total lifetime.
     pub life: Option<Duration>,
-    /// From the last byte either way.
+    /// The longest time without a byte in either direction.
     pub idle: Option<Duration>,
 }
 
@@ -139,7 +139,7 @@ async fn silent(idle: Option<Duration>, wheel: &Wheel, last_byte: &Mutex<Instant
     }
 }
 
-/// The client's side; notes when bytes went either way.
+/// The client's socket, which records when bytes last moved.
 struct Watched<'a> {
     side: Upgraded,
     last_byte: &'a Mutex<Instant>,

@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::runtime::{Builder, Handle};
 use tokio_util::task::AbortOnDropHandle;
 
-/// What a request task needs of the thread it runs on.
+/// A request task's handle to its thread.
 #[derive(Clone)]
 pub struct Worker {
     shared: Arc<Shared>,

@@ -8,8 +8,7 @@ use std::time::Duration;
 /// Bounds of histograms in seconds, Knative's.
 const SECONDS_BUCKETS: [f64; 14] = [0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1.0, 2.5, 5.0, 7.5, 10.0];
 
-/// How often histograms' raw samples are folded into buckets. Without it an
-/// endpoint that nobody scrapes grows without end.
+/// How often raw histogram samples are folded into buckets. Otherwise they grow without bound if nothing scrapes.
 const UPKEEP_EVERY: Duration = Duration::from_secs(5);
 
 /// HELP text of the recorder's families. A program shows only those that it uses.

@@ -40,7 +40,7 @@ impl std::str::FromStr for Format {
 /// Installs the process's log. Later calls do nothing: tests share a process.
 /// Lines are buffered, so `main` should hold a [`log_writer::FlushGuard`].
 pub fn install(format: Format, level: Level) {
-    // Colours only for a person's eyes.
+    // Colours only on a terminal.
     let colours = std::io::stderr().is_terminal();
     let lines = fmt::layer().with_ansi(colours).with_writer(log_writer::stderr).with_target(false);
     let (filter, handle) = reload::Layer::new(filter(level));

@@ -6,8 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use tokio::sync::mpsc;
 
-/// Batches that may be on their way. One sender reports once a second, so
-/// this is a minute of a receiver that stands still, for 16 senders.
+/// The channel's capacity: about a minute of reports from 16 senders.
 const BATCHES_MAX: usize = 1024;
 
 /// The sending half. Clones share it.
@@ -25,7 +24,7 @@ pub struct StatSource {
 
 #[derive(Default)]
 struct Shared {
-    /// Batches on their way that are no pokes.
+    /// Queued batches that are not pokes.
     reports: AtomicUsize,
     dropped: AtomicU64,
 }
@@ -38,22 +37,20 @@ pub fn link() -> (StatSink, StatSource) {
 }
 
 impl StatSink {
-    /// Sends a batch, never waits. When the receiver has stood still for so
-    /// long that the link is full, a report is dropped and counted: it would
-    /// be stale by the time it is read; false then. A poke never is: somebody
-    /// waits, and there is at most one for each revision and second.
+    /// Sends a batch without waiting. If the channel is full, a report is dropped and counted, and false is returned:
+    /// it would be stale when read. Pokes are never dropped, because a request is waiting and there is at most one per
+    /// revision and second.
     pub fn send(&self, batch: StatBatch) -> bool {
         if !batch.poke && self.shared.reports.fetch_add(1, Ordering::Relaxed) >= BATCHES_MAX {
             self.shared.reports.fetch_sub(1, Ordering::Relaxed);
             self.shared.dropped.fetch_add(1, Ordering::Relaxed);
             return false;
         }
-        // Without a receiver nobody is left to be told.
+        // Sending fails only if the receiver is gone.
         self.batches.send(batch).is_ok()
     }
 
-    /// True while a report would be taken. Whoever can hold its sender back
-    /// does so rather than have a report dropped.
+    /// True while a report would be accepted. A caller that can apply backpressure checks this first.
     pub fn has_room(&self) -> bool {
         self.shared.reports.load(Ordering::Relaxed) < BATCHES_MAX
     }

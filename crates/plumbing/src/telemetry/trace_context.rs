@@ -1,20 +1,20 @@
 //! The `traceparent` header (W3C trace context).
 
-/// Of a whole trace.
+/// A trace's ID.
 pub type TraceId = [u8; 16];
-/// Of one span.
+/// A span's ID.
 pub type SpanId = [u8; 8];
 
 const SAMPLED: u8 = 1;
 /// Bits of the flags that are passed on.
 const KNOWN_FLAGS: u8 = 0x03;
 
-/// Whose child something is.
+/// A span's position in a trace, as `traceparent` carries it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Context {
     /// The trace.
     pub trace: TraceId,
-    /// The span that is the parent.
+    /// The span that is the receiver's parent.
     pub span: SpanId,
     /// The flags that are passed on.
     pub flags: u8,
@@ -61,18 +61,18 @@ impl Context {
         self.flags & SAMPLED != 0
     }
 
-    /// A new trace, of which nothing is recorded, and its first span.
+    /// A new unsampled trace and its first span.
     pub fn unsampled() -> Context {
         Context { trace: new_trace(), span: new_span(), flags: 0 }
     }
 
-    /// The same trace with the decision made.
+    /// The same context with the sampled flag set or cleared.
     pub fn decided(self, sampled: bool) -> Context {
         let rest = self.flags & !SAMPLED;
         Context { flags: if sampled { rest | SAMPLED } else { rest }, ..self }
     }
 
-    /// A child's place, under a new span id.
+    /// A child context, with a new span ID.
     pub fn child(self) -> Context {
         Context { span: new_span(), ..self }
     }
@@ -87,7 +87,7 @@ fn hex_digits(byte: u8) -> [u8; 2] {
     [byte >> 4, byte & 15].map(|digit| b"0123456789abcdef"[usize::from(digit)])
 }
 
-/// Lower-case hexadecimal only, as the standard says.
+/// Parses hexadecimal. The standard allows only lower case.
 fn bytes<const N: usize>(text: &[u8]) -> Option<[u8; N]> {
     if text.len() != 2 * N {
         return None;

@@ -62,15 +62,14 @@ impl Socket {
         self.poll_write(cx, bytes)
     }
 
-    /// Reads up to `room` bytes from a ready socket. `None` means that the caller must poll
-    /// instead.
-    pub(crate) fn try_read(&self, buffer: &mut impl BufMut, room: usize) -> Option<io::Result<usize>> {
+    /// Reads up to `limit` bytes from a ready socket. `None` means that the caller must poll instead.
+    pub(crate) fn try_read(&self, buffer: &mut impl BufMut, limit: usize) -> Option<io::Result<usize>> {
         let Socket::Plain(socket) = self else { return None };
         let read = match socket.try_read_buf(buffer) {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return None,
             read => read,
         };
-        if matches!(read, Ok(count) if count > 0 && count < room) {
+        if matches!(read, Ok(count) if count > 0 && count < limit) {
             // A short read drained the socket. Clearing readiness saves a read that would return
             // EAGAIN.
             let _ = socket.try_io(Interest::READABLE, || Err::<(), _>(io::ErrorKind::WouldBlock.into()));

@@ -16,25 +16,25 @@ pub(super) struct Current {
     key: PathBuf,
     every: Duration,
     shown: Mutex<Arc<CertifiedKey>>,
-    seen: Mutex<Seen>,
+    seen: Mutex<Checked>,
 }
 
-/// The files as they were when somebody looked.
-struct Seen {
+/// The state of the files at the last check.
+struct Checked {
     next_look: Instant,
     stamp: Stamp,
-    /// Of what was read last, whether it was of use or not.
+    /// The digest of the last contents read, valid or not.
     digest: u64,
 }
 
-/// What a look has found.
+/// The result of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Found {
     /// It was too early, or nothing has changed.
     Same,
-    /// Another pair, which is shown from now on.
+    /// A new pair, which is served from now on.
     Another,
-    /// Something of no use; the pair from before stays.
+    /// An invalid pair. The previous one stays in use.
     Broken,
 }
 
@@ -42,17 +42,17 @@ impl Current {
     /// Reads the files for the first time.
     ///
     /// # Errors
-    /// Why they are of no use.
+    /// If the files are unreadable or invalid.
     pub(super) fn new(certificate: PathBuf, key: PathBuf, every: Duration) -> Result<Current, String> {
         let files = Files::read(&certificate, &key);
-        let seen = Seen { next_look: Instant::now() + every, stamp: files.stamp, digest: files.digest() };
+        let seen = Checked { next_look: Instant::now() + every, stamp: files.stamp, digest: files.digest() };
         let shown = files.parse()?;
         Ok(Current { certificate, key, every, shown: Mutex::new(shown), seen: Mutex::new(seen) })
     }
 
-    /// Looks whether the files have changed, unless somebody has just done so.
+    /// Reloads the files if they changed, unless they were checked recently.
     pub(super) fn look(&self) -> Found {
-        // Who does not get it comes while another looks.
+        // Another handshake is already checking.
         let Some(mut seen) = self.seen.try_lock() else { return Found::Same };
         let now = Instant::now();
         if now < seen.next_look {
@@ -84,7 +84,7 @@ impl Current {
 }
 
 impl ResolvesServerCert for Current {
-    /// Whatever name the client asks for.
+    /// Serves the same certificate for every SNI name.
     fn resolve(&self, _hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         Some(self.shown.lock().clone())
     }

@@ -37,22 +37,22 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-/// Handshakes that may be under way at once.
+/// Most concurrent handshakes.
 pub const HANDSHAKES_MAX: usize = 256;
 /// The same on a public port, where round trips are long and clients come in bursts.
 const PUBLIC_HANDSHAKES_MAX: usize = 8192;
 /// How long a handshake may take.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Knative's: that of its heads of requests.
+/// Knative's handshake timeout, which is its header read timeout.
 pub const HANDSHAKE_TIMEOUT_STRICT: Duration = Duration::from_secs(60);
-/// How often the files are looked at, at most.
+/// The shortest interval between checks of the files.
 pub const CHECK_EVERY: Duration = Duration::from_secs(1);
-/// Knative's.
+/// Knative's reload interval.
 pub const CHECK_EVERY_STRICT: Duration = Duration::from_secs(60);
 
 /// What is offered to clients, in order of preference.
 const ALPN: [&[u8]; 2] = [b"h2", b"http/1.1"];
-/// Tickets by which a client can resume; Knative sends one.
+/// Session tickets per handshake. Knative sends one.
 const TICKETS: usize = 1;
 
 /// A version of TLS.
@@ -79,11 +79,11 @@ pub struct Settings {
     pub cipher_suites: Vec<String>,
     /// Curves by name; empty = all.
     pub curves: Vec<String>,
-    /// The files are looked at when a client comes, at most this often.
+    /// The shortest interval between checks of the files, which handshakes trigger.
     pub check_every: Duration,
     /// How long a handshake may take.
     pub handshake_timeout: Duration,
-    /// Handshakes that may be under way at once; beyond, clients are cut off.
+    /// Most concurrent handshakes. Further clients are disconnected.
     pub handshakes_max: usize,
 }
 
@@ -104,7 +104,7 @@ impl Settings {
     }
 }
 
-/// Makes TLS of connections. Clones share it.
+/// Terminates TLS on accepted connections. Clones share it.
 #[derive(Clone)]
 pub struct Acceptor {
     shared: Arc<Shared>,
@@ -133,8 +133,7 @@ impl Acceptor {
     /// Reads the certificate.
     ///
     /// # Errors
-    /// When it cannot be read, its key is another's, or there is nothing that
-    /// could be agreed on; in words.
+    /// If it is unreadable, does not match its key, or the settings leave no cipher suite or curve.
     pub fn new(settings: &Settings) -> Result<Acceptor, String> {
         let provider = provider(settings)?;
         let current = Arc::new(Current::new(settings.certificate.clone(), settings.key.clone(), settings.check_every)?);
@@ -178,7 +177,7 @@ impl Acceptor {
             .with_no_client_auth()
             .with_cert_resolver(certificates);
         config.alpn_protocols = ALPN.iter().map(|protocol| protocol.to_vec()).collect();
-        // Nothing is kept here for clients that may come back: they keep it.
+        // Stateless resumption: clients keep the session in a ticket.
         config.ticketer = ring::Ticketer::new().map_err(fault)?;
         config.send_tls13_tickets = TICKETS;
         config.session_storage = Arc::new(NoServerSessionStorage {});
@@ -192,14 +191,13 @@ impl Acceptor {
         Ok(Acceptor { shared: Arc::new(shared) })
     }
 
-    /// Handshakes; the timer is one of `wheel`. On an error the connection is
-    /// closed, after an alert where the protocol has one.
+    /// Performs the handshake, with its timeout on `wheel`. An error closes the connection, after an alert if one
+    /// applies.
     ///
     /// # Errors
-    /// When the client speaks no TLS or none that is allowed, is too slow, or
-    /// there are too many handshakes under way.
+    /// If the client speaks no allowed TLS version or is too slow, or too many handshakes are in progress.
     pub async fn accept(&self, stream: TcpStream, wheel: &Wheel) -> io::Result<TlsStream<TcpStream>> {
-        let Some(_place) = self.shared.enter() else {
+        let Some(_guard) = self.shared.enter() else {
             return Err(io::Error::new(ErrorKind::ResourceBusy, "too many TLS handshakes are under way"));
         };
         tokio::select! {
@@ -220,24 +218,24 @@ impl Acceptor {
         self.shared.tls.accept(stream).await
     }
 
-    /// Handshakes that are under way now.
+    /// The number of handshakes in progress.
     pub fn under_way(&self) -> usize {
         self.shared.under_way.load(Ordering::Relaxed)
     }
 }
 
 impl Shared {
-    fn enter(&self) -> Option<Place<'_>> {
-        let place = Place(&self.under_way);
+    fn enter(&self) -> Option<HandshakeGuard<'_>> {
+        let place = HandshakeGuard(&self.under_way);
         let before = self.under_way.fetch_add(1, Ordering::Relaxed);
         (before < self.handshakes_max).then_some(place)
     }
 }
 
-/// A handshake that is counted.
-struct Place<'a>(&'a AtomicUsize);
+/// Counts a handshake until dropped.
+struct HandshakeGuard<'a>(&'a AtomicUsize);
 
-impl Drop for Place<'_> {
+impl Drop for HandshakeGuard<'_> {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }

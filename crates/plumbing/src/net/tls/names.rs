@@ -1,15 +1,13 @@
-//! Cipher suites and curves by the names that Knative takes.
+//! Cipher suites and curves, by the names that Knative accepts.
 //!
-//! A name that Knative knows and this build does not have is passed
-//! over while others are left, since the list is often one for a whole
-//! cluster; one that nobody knows is a fault.
+//! A name that Knative knows but this build lacks is skipped as long as others remain, because the list is often
+//! cluster-wide. An unknown name is an error.
 
 use super::Version;
 use rustls::crypto::{SupportedKxGroup, ring};
 use rustls::{NamedGroup, SupportedCipherSuite};
 
-/// Suites of Knative that are not here: those without forward secrecy or
-/// without authenticated encryption.
+/// Knative's suites that this build lacks: those without forward secrecy or authenticated encryption.
 const SUITES_ELSEWHERE: [&str; 16] = [
     "TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA",
     "TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA256",
@@ -29,10 +27,10 @@ const SUITES_ELSEWHERE: [&str; 16] = [
     "TLS_RSA_WITH_RC4_128_SHA",
 ];
 
-/// Suites of TLS 1.3: there is no choosing among them.
+/// The TLS 1.3 suites, which are not configurable.
 const SUITES_13: [&str; 3] = ["TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256"];
 
-/// Names of curves that are here.
+/// The supported curves.
 const CURVES: [(&str, NamedGroup); 5] = [
     ("X25519", NamedGroup::X25519),
     ("P-256", NamedGroup::secp256r1),
@@ -41,22 +39,22 @@ const CURVES: [(&str, NamedGroup); 5] = [
     ("CurveP384", NamedGroup::secp384r1),
 ];
 
-/// Curves of Knative that are not.
+/// Knative's curves that this build lacks.
 const CURVES_ELSEWHERE: [&str; 3] = ["P-521", "CurveP521", "X25519MLKEM768"];
 
-/// What a list of names comes to.
+/// The result of resolving a list of names.
 #[derive(Clone, Debug)]
 pub struct Chosen<T> {
-    /// What is used.
+    /// The supported entries.
     pub found: Vec<T>,
-    /// Names that are known and not here.
+    /// Valid names that this build does not support.
     pub missing: Vec<String>,
 }
 
 /// Suites for the versions from `min` to `max`; an empty list means all.
 ///
 /// # Errors
-/// The name that is unknown, or that none is left.
+/// If a name is unknown, or no supported one remains.
 pub fn suites(names: &[String], min: Version, max: Version) -> Result<Chosen<SupportedCipherSuite>, String> {
     let mut chosen = Chosen { found: Vec::new(), missing: Vec::new() };
     let own = |suite: &&SupportedCipherSuite| suite.tls13().is_none();
@@ -84,7 +82,7 @@ pub fn suites(names: &[String], min: Version, max: Version) -> Result<Chosen<Sup
 /// Curves; an empty list means all.
 ///
 /// # Errors
-/// The name that is unknown, or that none is left.
+/// If a name is unknown, or no supported one remains.
 pub fn curves(names: &[String]) -> Result<Chosen<&'static dyn SupportedKxGroup>, String> {
     let mut chosen: Chosen<&'static dyn SupportedKxGroup> = Chosen { found: Vec::new(), missing: Vec::new() };
     for name in names {
@@ -124,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn names_that_nobody_knows_and_lists_of_which_nothing_is_left_are_faults() {
+    fn unknown_names_and_lists_without_a_supported_name_are_errors() {
         assert!(suites(&list(&["TLS_X"]), Tls12, Tls13).unwrap_err().contains("`TLS_X`"));
         assert!(suites(&list(&SUITES_ELSEWHERE), Tls12, Tls13).unwrap_err().contains("none of these"));
         assert!(suites(&list(&SUITES_ELSEWHERE), Tls13, Tls13).is_ok(), "they do not matter there");

@@ -9,18 +9,17 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// The times of files are as coarse as the kernel's clock; some file systems
-/// have whole seconds. A file that changed just now may change again unseen.
+/// File times are coarse, on some file systems whole seconds. A file this young could change again undetected.
 const YOUNG: Duration = Duration::from_secs(2);
 
-/// Tries to read both files of one state.
+/// Attempts to read a consistent pair.
 const TRIES: u32 = 3;
 
-/// What tells that files have changed, without reading them.
+/// The metadata that reveals a change of the files without reading them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Stamp([Option<Mark>; 2]);
 
-/// Of one file: device, number, length, and when it or its place changed.
+/// One file's device, inode, length, mtime and ctime.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Mark {
     file: (u64, u64),
@@ -30,13 +29,12 @@ struct Mark {
 }
 
 impl Stamp {
-    /// Symbolic links are followed: where Kubernetes swaps a folder, the file
-    /// behind the name is another one.
+    /// Follows symbolic links, because Kubernetes updates a mounted Secret by swapping one.
     pub(super) fn of(certificate: &Path, key: &Path) -> Stamp {
         Stamp([certificate, key].map(|path| fs::metadata(path).ok().map(Mark::of)))
     }
 
-    /// True when a further change might not show.
+    /// Whether the files changed so recently that a further change might go undetected.
     pub(super) fn is_young(&self) -> bool {
         let latest = self.0.iter().flatten().map(|mark| mark.changed.0.max(mark.written.0)).max();
         let Some(latest) = latest.and_then(|seconds| u64::try_from(seconds).ok()) else { return false };
@@ -56,15 +54,15 @@ impl Mark {
     }
 }
 
-/// What was read: bytes, or why there are none.
+/// The contents of both files, or the read error.
 pub(super) struct Files {
-    /// When they were this.
+    /// The metadata of the contents that were read.
     pub(super) stamp: Stamp,
     content: Result<(Vec<u8>, Vec<u8>), String>,
 }
 
 impl Files {
-    /// Reads both; again, where they were replaced meanwhile.
+    /// Reads both files, and retries if they were replaced meanwhile.
     pub(super) fn read(certificate: &Path, key: &Path) -> Files {
         let mut tries = 1;
         loop {
@@ -77,7 +75,7 @@ impl Files {
         }
     }
 
-    /// Differs when what was read differs.
+    /// A hash of the contents or the error.
     pub(super) fn digest(&self) -> u64 {
         let mut hasher = DefaultHasher::new();
         self.content.hash(&mut hasher);

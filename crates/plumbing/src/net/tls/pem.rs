@@ -1,4 +1,4 @@
-//! Parses a certificate and its key, and says what is wrong with them. No error quotes either.
+//! Parses a certificate and its key. Errors explain the problem without quoting either.
 
 use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject;

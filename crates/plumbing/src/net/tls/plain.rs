@@ -6,18 +6,17 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// How the requests begin that Knative knows as such.
+/// The request prefixes that Knative recognizes as plain HTTP.
 const BEGINNINGS: [&[u8; 5]; 5] = [b"GET /", b"HEAD ", b"POST ", b"PUT /", b"OPTIO"];
 
-const ANSWER: &[u8] = b"HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n";
+const RESPONSE: &[u8] = b"HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n";
 
-/// What is read of the rest, so that the answer is not lost to a reset.
+/// Most input that is discarded, so that the response is not lost to a reset.
 const REST_BYTES_MAX: u64 = 64 << 10;
-/// How long.
+/// How long input is discarded.
 const REST_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// True when the first byte, for which it waits, may be one of HTTP and cannot
-/// be one of TLS. It is still to be read.
+/// Peeks at the first byte, and returns whether it could start HTTP but not TLS.
 pub(super) async fn suspected(stream: &TcpStream) -> io::Result<bool> {
     let mut first = [0];
     if stream.peek(&mut first).await? == 0 {
@@ -26,22 +25,22 @@ pub(super) async fn suspected(stream: &TcpStream) -> io::Result<bool> {
     Ok(BEGINNINGS.iter().any(|beginning| beginning[0] == first[0]))
 }
 
-/// Answers a request, if it is one; the error to tell.
+/// Responds if the input is an HTTP request, and returns the error to log.
 pub(super) async fn refuse(mut stream: TcpStream) -> io::Error {
-    match answer(&mut stream).await {
+    match respond(&mut stream).await {
         Ok(true) => io::Error::new(ErrorKind::InvalidData, "a client sent an HTTP request to a TLS port"),
         Ok(false) => io::Error::new(ErrorKind::InvalidData, "a client speaks neither TLS nor HTTP"),
         Err(error) => error,
     }
 }
 
-async fn answer(stream: &mut TcpStream) -> io::Result<bool> {
+async fn respond(stream: &mut TcpStream) -> io::Result<bool> {
     let mut beginning = [0; 5];
     stream.read_exact(&mut beginning).await?;
     if !BEGINNINGS.contains(&&beginning) {
         return Ok(false);
     }
-    stream.write_all(ANSWER).await?;
+    stream.write_all(RESPONSE).await?;
     stream.shutdown().await?;
     let mut rest = stream.take(REST_BYTES_MAX);
     let _ = timeout(REST_TIMEOUT, tokio::io::copy(&mut rest, &mut tokio::io::sink())).await;

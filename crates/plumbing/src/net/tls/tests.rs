@@ -36,7 +36,7 @@ fn write(folder: &Path, made: &Made) {
     fs::write(folder.join("tls.key"), &made.key).unwrap();
 }
 
-/// A folder with `made` in it, looked at each time.
+/// A folder containing `made`, checked on every handshake.
 fn mounted(made: &Made) -> (TempDir, Settings) {
     let folder = TempDir::new().unwrap();
     write(folder.path(), made);
@@ -50,14 +50,14 @@ fn wheel() -> Wheel {
     wheel
 }
 
-/// A client's end and ours.
+/// A connected pair of sockets: the client's and ours.
 async fn pair() -> (TcpStream, TcpStream) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
     (client, listener.accept().await.unwrap().0)
 }
 
-/// What a client wants.
+/// The client's settings.
 struct Wants<'a> {
     shown: &'a CertificateDer<'static>,
     versions: &'a [&'static SupportedProtocolVersion],
@@ -70,7 +70,7 @@ impl<'a> Wants<'a> {
     }
 }
 
-/// A client that takes no other certificate than the one wanted, and says `hi`.
+/// Connects with a client that accepts only the expected certificate, and sends `hi`.
 async fn shake(acceptor: &Acceptor, wants: &Wants<'_>) -> io::Result<(Option<ProtocolVersion>, Option<Vec<u8>>)> {
     let mut roots = RootCertStore::empty();
     roots.add(wants.shown.clone()).unwrap();
@@ -134,7 +134,7 @@ async fn version_and_protocol_are_agreed_on_as_settings_allow() {
 }
 
 #[tokio::test]
-async fn what_is_of_no_use_at_the_start_is_told() {
+async fn invalid_files_are_reported_at_startup() {
     let (one, other) = (made(), made());
     let (folder, settings) = mounted(&Made { key: other.key.clone(), ..made() });
     let fault = |settings: &Settings| Acceptor::new(settings).map(drop).unwrap_err();
@@ -173,7 +173,7 @@ async fn a_folder_that_is_swapped_is_noticed_by_the_next_client() {
 }
 
 #[tokio::test]
-async fn a_broken_pair_leaves_the_old_one_and_is_told_once() {
+async fn a_broken_pair_leaves_the_old_one_and_is_reported_once() {
     let (one, other) = (made(), made());
     let (folder, settings) = mounted(&one);
     let acceptor = Acceptor::new(&settings).unwrap();
@@ -209,7 +209,7 @@ async fn changes_within_one_tick_of_the_file_systems_clock_are_seen() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_files_are_looked_at_only_now_and_then() {
+async fn the_files_are_checked_at_most_once_per_interval() {
     let (folder, settings) = mounted(&made());
     let acceptor = Acceptor::new(&Settings { check_every: CHECK_EVERY_STRICT, ..settings }).unwrap();
     let look = || acceptor.shared.current.as_ref().unwrap().look();
@@ -254,7 +254,7 @@ async fn a_silent_client_is_cut_off_and_gives_its_place_back() {
 }
 
 #[tokio::test]
-async fn http_to_the_tls_port_is_answered_in_http_and_nothing_else_is() {
+async fn only_plain_http_to_the_tls_port_gets_an_http_response() {
     let (_folder, settings) = mounted(&made());
     let acceptor = Acceptor::new(&settings).unwrap();
     let wheel = wheel();

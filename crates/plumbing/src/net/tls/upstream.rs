@@ -40,10 +40,10 @@ impl Roots {
     }
 }
 
-/// Who an upstream must prove to be. In an `Arc`, it is the request extension that asks a
-/// [`Pool`](crate::client::Pool) for TLS. No ALPN is offered: HTTP/2 is spoken by prior knowledge.
+/// The identity that an upstream must prove. In an `Arc`, it is the request extension that makes a
+/// [`Pool`](crate::client::Pool) use TLS. No ALPN is offered: HTTP/2 is spoken by prior knowledge.
 pub struct UpstreamTls {
-    /// Who may have signed its certificate.
+    /// The trusted certificate authorities.
     pub roots: Roots,
     /// Sent as SNI, and required in the certificate.
     pub server_name: &'static str,

@@ -1,5 +1,4 @@
-//! Settings of a TLS port from variables. Both of our ports that speak it
-//! have the same, under a prefix of their own.
+//! Reads a TLS port's settings from variables. The sidecar and the activator each have their own prefix.
 
 use super::{CHECK_EVERY_STRICT, HANDSHAKE_TIMEOUT_STRICT, Settings, Version, names};
 use crate::config::env::Env;

@@ -16,36 +16,36 @@ use std::pin::{Pin, pin};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-/// What is called, and how.
+/// A unary call.
 #[derive(Clone, Debug)]
 pub struct Call<'a> {
-    /// `host:port`, as the server is named.
+    /// The `:authority`, as `host:port`.
     pub authority: &'a str,
     /// `/package.Service/Method`.
     pub path: &'a str,
-    /// Who asks.
+    /// The `User-Agent` header.
     pub user_agent: &'a str,
-    /// What else stands in the head.
+    /// Additional request headers.
     pub fields: &'a [(HeaderName, HeaderValue)],
     /// The encoded message.
     pub message: &'a [u8],
-    /// Told to the server; whoever calls keeps to it by dropping the call.
+    /// Sent as `grpc-timeout`. The caller enforces it by dropping the call.
     pub timeout: Duration,
-    /// Longest answer that is taken.
+    /// The largest response message, in bytes.
     pub answer_max: usize,
 }
 
-/// Why there is no answer.
+/// Why a call failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CallError {
-    /// The server answered with a gRPC status that is not OK.
+    /// The server returned a status other than OK.
     Status {
-        /// Its code.
+        /// `grpc-status`.
         code: u32,
-        /// Its text, as it came.
+        /// `grpc-message`, not decoded.
         message: String,
     },
-    /// It is no gRPC server, or broke off.
+    /// The connection failed, or the server does not speak gRPC.
     Broken(String),
 }
 
@@ -58,12 +58,12 @@ impl fmt::Display for CallError {
     }
 }
 
-/// Bytes before each message: compressed or not, and its length.
+/// The message prefix: a compression flag and the length.
 const PREFIX_BYTES: usize = 5;
 
 const TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
 
-/// Calls, and returns the answer's message.
+/// Makes one call and returns the response message.
 ///
 /// # Errors
 /// See [`CallError`].
@@ -74,8 +74,8 @@ where
     Link::open(stream).await?.call(call).await
 }
 
-/// A connection for calls one after another. It works only while one of its
-/// methods is awaited. After [`CallError::Broken`] it is of no use.
+/// A connection for sequential calls. It makes progress only while one of its methods is awaited, and is unusable after
+/// [`CallError::Broken`].
 pub struct Link<S> {
     sender: client::SendRequest<Bytes>,
     connection: Pin<Box<client::Connection<S>>>,
@@ -84,10 +84,10 @@ pub struct Link<S> {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Link<S> {
-    /// Begins on a new connection.
+    /// Performs the HTTP/2 handshake on a new connection.
     ///
     /// # Errors
-    /// When that is broken.
+    /// If the handshake fails.
     pub async fn open(stream: S) -> Result<Link<S>, CallError> {
         let opening = client::Builder::new().enable_push(false).handshake(stream);
         let (sender, connection) = opening.await.map_err(broken)?;
@@ -104,23 +104,22 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Link<S> {
         STANDARD_NO_PAD.decode(self.status_details.as_ref()?.to_str().ok()?.trim_end_matches('=')).ok()
     }
 
-    /// Calls, and returns the answer's message. A call that is dropped is
-    /// called off; the link stays of use.
+    /// Makes a call and returns the response message. Dropping the future cancels the call and keeps the link usable.
     ///
     /// # Errors
     /// See [`CallError`].
     pub async fn call(&mut self, call: &Call<'_>) -> Result<Bytes, CallError> {
         self.status_details = None;
-        let mut answer = pin!(exchange(self.sender.clone(), self.scheme, call, &mut self.status_details));
+        let mut reply = pin!(exchange(self.sender.clone(), self.scheme, call, &mut self.status_details));
         tokio::select! {
-            answer = &mut answer => return answer,
+            reply = &mut reply => return reply,
             ended = &mut self.connection => ended.map_err(broken)?,
         }
-        // It was closed; the answer may have come before that.
-        answer.await
+        // The connection closed, but the response may have arrived first.
+        reply.await
     }
 
-    /// Ready when the other side has closed the connection: why.
+    /// Waits until the peer closes the connection, and returns the reason.
     pub async fn closed(&mut self) -> CallError {
         match (&mut self.connection).await {
             Ok(()) => CallError::Broken("the server closed the connection".to_owned()),
@@ -140,13 +139,13 @@ async fn exchange(
         status(fields)
     };
     let mut sender = sender.ready().await.map_err(broken)?;
-    let (answer, mut body) = sender.send_request(request(scheme, call)?, false).map_err(broken)?;
+    let (reply, mut body) = sender.send_request(request(scheme, call)?, false).map_err(broken)?;
     body.send_data(framed(call.message), true).map_err(broken)?;
-    let (parts, mut body) = answer.await.map_err(broken)?.into_parts();
+    let (parts, mut body) = reply.await.map_err(broken)?.into_parts();
     if !parts.status.is_success() {
         return Err(CallError::Broken(format!("the server responded with status {}", parts.status.as_u16())));
     }
-    // An answer without a message has its status in the head.
+    // A trailers-only response has its status in the headers.
     status(&parts.headers)?;
     let mut bytes = BytesMut::new();
     while let Some(chunk) = body.data().await {
@@ -190,7 +189,7 @@ fn bare_request(authority: &str, path: &str, user_agent: &str) -> Result<Request
         .map_err(|error| CallError::Broken(error.to_string()))
 }
 
-/// At most eight digits and a unit, as the protocol has it.
+/// Formats `grpc-timeout`: at most eight digits and a unit.
 fn timeout(span: Duration) -> String {
     match u32::try_from(span.as_millis()) {
         Ok(millis) if millis < 100_000_000 => format!("{millis}m"),
@@ -254,7 +253,7 @@ mod tests {
         answer_max: 64,
     };
 
-    /// A server that answers one call with `body` and then `trailers`.
+    /// A server that responds to a call with `body` and then `trailers`.
     async fn server(body: &'static [u8], trailers: &'static [(&'static str, &'static str)]) -> TcpStream {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
@@ -264,11 +263,11 @@ mod tests {
             while let Some(Ok((request, mut respond))) = connection.accept().await {
                 assert_eq!(request.headers()["grpc-timeout"], "1500m");
                 assert_eq!(request.headers()["api-key"], "k");
-                // A call that was called off cannot be answered.
-                let Ok(mut answer) = respond.send_response(Response::new(()), false) else { continue };
-                if answer.send_data(Bytes::from_static(body), trailers.is_empty()).is_ok() && !trailers.is_empty() {
+                // A cancelled call cannot get a response.
+                let Ok(mut reply) = respond.send_response(Response::new(()), false) else { continue };
+                if reply.send_data(Bytes::from_static(body), trailers.is_empty()).is_ok() && !trailers.is_empty() {
                     let fields = trailers.iter().map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
-                    let _ = answer.send_trailers(fields.collect());
+                    let _ = reply.send_trailers(fields.collect());
                 }
             }
         });
@@ -276,7 +275,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_is_its_message_and_a_status_is_an_error() {
+    async fn a_response_yields_its_message_and_a_status_is_an_error() {
         let fine = server(b"\0\0\0\0\x02ok", &[("grpc-status", "0")]).await;
         assert_eq!(unary(fine, &CALL).await, Ok(Bytes::from_static(b"ok")));
         let refused = server(b"", &[("grpc-status", "12"), ("grpc-message", "no such call")]).await;
@@ -291,7 +290,7 @@ mod tests {
         for _ in 0..3 {
             assert_eq!(link.call(&CALL).await, Ok(Bytes::from_static(b"ok")));
         }
-        // This one is called off before the server can have answered.
+        // This call is cancelled before the server can respond.
         tokio::select! {
             biased;
             _ = link.call(&CALL) => unreachable!("the server has not run"),
@@ -308,7 +307,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_no_answer_is_told_as_such() {
+    async fn an_invalid_response_is_an_error() {
         let long = Box::leak(vec![0; 200].into_boxed_slice());
         for body in [&b""[..], b"\0\0", b"\x01\0\0\0\x01x", b"\0\0\0\0\x09x", long] {
             let stream = server(body, &[]).await;

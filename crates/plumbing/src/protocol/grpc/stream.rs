@@ -11,31 +11,31 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-/// What is called.
+/// A streaming call's target and limits.
 #[derive(Clone, Copy, Debug)]
 pub struct Opening<'a> {
-    /// `host:port`, as the server is named.
+    /// The `:authority`, as `host:port`.
     pub authority: &'a str,
     /// `/package.Service/Method`.
     pub path: &'a str,
-    /// Who asks.
+    /// The `User-Agent` header.
     pub user_agent: &'a str,
-    /// Longest message that is taken.
+    /// The largest incoming message, in bytes.
     pub message_max: usize,
 }
 
-/// What came.
+/// An event on the stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// The server takes the call.
+    /// The server accepted the call.
     Accepted,
     /// A message.
     Message(Bytes),
-    /// The answer to a ping.
+    /// A ping was acknowledged.
     Pong,
 }
 
-/// A call that lasts. After an error it is of no use.
+/// A bidirectional call. It is unusable after an error.
 pub struct Stream<S> {
     connection: Pin<Box<Connection<S>>>,
     sending: SendStream<Bytes>,
@@ -52,8 +52,7 @@ enum Answer {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Stream<S> {
-    /// Begins a call on a new connection. Whether the server takes it, the
-    /// first event shows.
+    /// Starts a call on a new connection. The first event shows whether the server accepts it.
     ///
     /// # Errors
     /// When the connection is broken.
@@ -83,8 +82,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Stream<S> {
         Ok(Stream { connection, sending, answer, pings, pinging: false, bytes: BytesMut::new(), message_max })
     }
 
-    /// Sends a message. It is kept until the server takes it: whoever sends
-    /// must bound what it has not heard of.
+    /// Sends a message. It is buffered without limit until the server reads it, so the caller must bound unacknowledged
+    /// messages.
     ///
     /// # Errors
     /// When the call has ended.
@@ -92,12 +91,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Stream<S> {
         self.sending.send_data(framed(message), false).map_err(broken)
     }
 
-    /// Says that no more messages will come.
+    /// Half-closes the stream.
     pub fn finish(&mut self) {
         let _ = self.sending.send_data(Bytes::new(), true);
     }
 
-    /// Asks for a sign of life. False while the last one is not answered.
+    /// Sends a ping. Returns false while the last one is unacknowledged.
     pub fn ping(&mut self) -> bool {
         if !self.pinging {
             self.pinging = self.pings.send_ping(Ping::opaque()).is_ok();
@@ -106,10 +105,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Stream<S> {
         false
     }
 
-    /// What comes next.
+    /// Waits for the next event.
     ///
     /// # Errors
-    /// Why nothing will.
+    /// If the call has ended.
     pub async fn next(&mut self) -> Result<Event, CallError> {
         std::future::poll_fn(|cx| self.poll_next(cx)).await
     }
@@ -120,7 +119,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Stream<S> {
             Poll::Ready(Err(error)) => Some(broken(error)),
             Poll::Pending => None,
         };
-        // What came before the close counts.
+        // Messages received before the close are still delivered.
         if let Poll::Ready(message) = self.poll_message(cx) {
             return Poll::Ready(message);
         }
@@ -168,7 +167,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Stream<S> {
         }
     }
 
-    /// A message that is there in full.
+    /// Removes one complete message from the buffer.
     fn unframed(&mut self) -> Result<Option<Bytes>, CallError> {
         let [compressed, length @ ..] = match self.bytes.first_chunk::<PREFIX_BYTES>() {
             Some(prefix) => *prefix,

@@ -90,7 +90,7 @@ mod tests {
         assert_eq!(free(), 0, "the head lives");
         assert_ne!(take(0).as_ptr(), start);
         drop(head);
-        // The one that was looked at in vain stands at the end of the row.
+        // The buffer that was still shared has moved to the back of the queue.
         let mut again = take(0);
         assert_eq!(again.as_ptr(), start);
         again.extend_from_slice(b"head and body");

@@ -102,7 +102,7 @@ where
         let mut no_hold = Hold::No;
         let hold = hold.unwrap_or(&mut no_hold);
         let mut start = Some(self.0.start(outgoing, std::mem::take(hold))?);
-        let mut answer = HeadReader { scan: Scan::default(), method, interims: 0 };
+        let mut reader = HeadReader { scan: Scan::default(), method, interims: 0 };
         let mut sent = None;
         let head = poll_fn(|cx| {
             let wire = &mut *self.0;
@@ -122,7 +122,7 @@ where
             if start.is_none() {
                 wire.pump(cx).map_err(|error| broken(&error, Break::RequestBody))?;
             }
-            answer.poll(wire, &mut options, cx)
+            reader.poll(wire, &mut options, cx)
         })
         .await;
         match head {
@@ -141,10 +141,10 @@ where
         method: Method,
         mut options: Options<'_>,
     ) -> Result<Response<Received<B>>, SendError<B>> {
-        let mut answer = HeadReader { scan: Scan::default(), method, interims: 0 };
+        let mut reader = HeadReader { scan: Scan::default(), method, interims: 0 };
         let head = poll_fn(|cx| {
             self.0.pump(cx).map_err(|error| broken(&error, Break::RequestBody))?;
-            answer.poll(&mut self.0, &mut options, cx)
+            reader.poll(&mut self.0, &mut options, cx)
         });
         let head = head.await?;
         Ok(self.respond(head))

@@ -33,7 +33,7 @@ pub(super) enum After {
 
 /// A request whose handler has finished.
 pub(super) struct Done<'a, B, G> {
-    asked: RequestTraits,
+    traits: RequestTraits,
     presence: Presence<'a, G>,
     handled: Handled<Response<B>>,
 }
@@ -50,16 +50,16 @@ where
     G: Fn(Doubt) -> Guess,
 {
     let mut presence = Presence::new(link, conditions.wheel, &conditions.gone);
-    let asked = RequestTraits::of(&head.method, head.version, head.upgrade, head.keep_alive);
+    let traits = RequestTraits::of(&head.method, head.version, head.upgrade, head.keep_alive);
     let handled = {
-        let mut handling = pin!(handler.whole(request(link, head, asked.may_upgrade)));
+        let mut handling = pin!(handler.whole(request(link, head, traits.may_upgrade)));
         poll_fn(|cx| poll_handler(handling.as_mut(), link, |cx| presence.poll_gone(cx), cx)).await
     };
-    Done { asked, presence, handled }
+    Done { traits, presence, handled }
 }
 
 /// Sends the handler's result.
-pub(super) async fn answered<H: Handler<B>, B, G, D>(
+pub(super) async fn send_result<H: Handler<B>, B, G, D>(
     link: &Arc<Link>,
     conditions: &Conditions<'_, G>,
     drain: &mut Drain<D>,
@@ -71,13 +71,13 @@ where
     G: Fn(Doubt) -> Guess,
     D: Future<Output = ()> + Unpin,
 {
-    let Done { asked, mut presence, handled } = done;
+    let Done { traits, mut presence, handled } = done;
     let response = match handled {
-        Handled::Answer(response) => response,
-        Handled::Malformed(what) => return closing::refuse(link, conditions.wheel, what.answer(asked.is_head)).await,
+        Handled::Response(response) => response,
+        Handled::Malformed(what) => return closing::refuse(link, conditions.wheel, what.encoded(traits.is_head)).await,
         Handled::ClientGone => return After::Closed,
     };
-    respond::<H, _, _, _>(link, conditions, drain, asked, response, &mut presence).await
+    respond::<H, _, _, _>(link, conditions, drain, traits, response, &mut presence).await
 }
 
 /// Sends a response that the handler gave.
@@ -85,7 +85,7 @@ pub(super) async fn respond<H: Handler<B>, B, G, D>(
     link: &Arc<Link>,
     conditions: &Conditions<'_, G>,
     drain: &mut Drain<D>,
-    mut asked: RequestTraits,
+    mut traits: RequestTraits,
     response: Response<B>,
     presence: &mut Presence<'_, G>,
 ) -> After
@@ -96,8 +96,8 @@ where
     D: Future<Output = ()> + Unpin,
 {
     let draining = poll_fn(|cx| Poll::Ready(drain.poll(cx))).await;
-    asked.keep_alive &= !draining;
-    let (plan, sent) = answer::<H, _, _>(link, asked, response, presence).await;
+    traits.keep_alive &= !draining;
+    let (plan, sent) = write_response::<H, _, _>(link, traits, response, presence).await;
     match sent {
         Sent::Whole if plan.upgrade => hand_over(link),
         Sent::Whole => after(link, conditions, plan.keep_alive).await,
@@ -133,7 +133,7 @@ fn request(link: &Arc<Link>, head: Box<Head>, upgrade: bool) -> Request<Incoming
 
 /// The outcome of running a handler.
 enum Handled<A> {
-    Answer(A),
+    Response(A),
     Malformed(Malformed),
     ClientGone,
 }
@@ -152,8 +152,8 @@ fn poll_handler<F: Future>(
         if let Some(what) = state.malformed {
             return Poll::Ready(Handled::Malformed(what));
         }
-        if let Poll::Ready(answer) = handled {
-            return Poll::Ready(Handled::Answer(answer));
+        if let Poll::Ready(response) = handled {
+            return Poll::Ready(Handled::Response(response));
         }
     }
     gone(cx).map(|()| Handled::ClientGone)
@@ -168,9 +168,9 @@ pub(super) enum Sent {
 }
 
 /// Writes a response without buffering.
-async fn answer<H: Handler<B>, B, G>(
+async fn write_response<H: Handler<B>, B, G>(
     link: &Link,
-    mut asked: RequestTraits,
+    mut traits: RequestTraits,
     response: Response<B>,
     presence: &mut Presence<'_, G>,
 ) -> (Plan, Sent)
@@ -180,7 +180,7 @@ where
     G: Fn(Doubt) -> Guess,
 {
     let (mut parts, body) = response.into_parts();
-    if parts.status.is_informational() && !asked.may_upgrade {
+    if parts.status.is_informational() && !traits.may_upgrade {
         // No client could tell where such a response ends.
         parts.status = StatusCode::BAD_GATEWAY;
     }
@@ -189,17 +189,17 @@ where
         let mut state = link.state();
         // Without our `100 Continue` the client may or may not send its body, so the start of the
         // next request is unknown.
-        asked.keep_alive &= !state.awaits_continue;
+        traits.keep_alive &= !state.awaits_continue;
         // A close must be announced here, or the client's next request is lost.
         // A successful streamed response may still consume the upload.
         let may_be_duplex = exact.is_none() && parts.status.is_success();
-        asked.keep_alive &= may_be_duplex || !state.has_long_remainder();
+        traits.keep_alive &= may_be_duplex || !state.has_long_remainder();
         state.begin_response();
     }
-    let plan = Plan::of(&asked, &parts, exact);
+    let plan = Plan::of(&traits, &parts, exact);
     let mut out = Outbox::default();
     response::with_scratch(|head| {
-        response::write(&asked, plan, &parts, exact, head);
+        response::write(&traits, plan, &parts, exact, head);
         out.flat(head);
     });
     let withheld = parts.extensions.get::<Withheld>().map(|_| out.len());

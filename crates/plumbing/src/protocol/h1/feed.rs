@@ -22,7 +22,7 @@ pub(super) struct Feed<B> {
 /// The progress of encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fed {
-    /// All is in the outbox.
+    /// The whole body is in the outbox.
     Whole,
     /// The outbox is full.
     Full,

@@ -13,48 +13,48 @@ use bytes::{Bytes, BytesMut};
 use http::header::{CONTENT_LENGTH, HOST, HeaderMap, HeaderValue};
 use http::{Method, Request, Response, StatusCode, Uri, Version};
 
-/// How far a message could be read.
+/// The result of parsing a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Read {
-    /// Its head, once it was there.
+    /// The head, if it was complete.
     pub head: Option<Head>,
-    /// What was read of its body.
+    /// The decoded part of the body.
     pub body: Vec<u8>,
-    /// What followed its body.
+    /// The trailers.
     pub trailers: HeaderMap,
-    /// Where it stopped.
+    /// Why parsing stopped.
     pub end: End,
 }
 
-/// Where a message stopped.
+/// Why parsing stopped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum End {
-    /// It is whole, and this many bytes are left.
+    /// The message is complete, with this many bytes left over.
     Whole(usize),
-    /// More must come.
+    /// More input is needed.
     More,
-    /// It is refused.
+    /// The message is invalid.
     Refused(String),
 }
 
 /// A head that was accepted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Head {
-    /// Of requests; of responses the method that they answer.
+    /// The request's method, also in the head of its response.
     pub method: Method,
-    /// Of requests.
+    /// The target of a request.
     pub target: Uri,
-    /// Of answers.
+    /// The status of a response.
     pub status: StatusCode,
     /// 1.0 or 1.1.
     pub version: Version,
-    /// All that is passed on.
+    /// The headers that are forwarded.
     pub fields: HeaderMap,
-    /// The length that it announces; `None` for chunks, or until the end.
+    /// The declared length; `None` if chunked or delimited by close.
     pub length: Option<u64>,
-    /// Whether the connection may go on.
+    /// Whether the connection may be reused.
     pub keep_alive: bool,
-    /// Whether it asks to leave HTTP behind.
+    /// Whether the message switches protocols.
     pub upgrade: bool,
 }
 
@@ -72,8 +72,7 @@ pub fn read_request(pieces: &[&[u8]], head_bytes_max: usize) -> Read {
     })
 }
 
-/// Reads the response to a request, which comes in these pieces; then the
-/// connection ends.
+/// Parses a response to `method` from these pieces, followed by EOF.
 pub fn read_answer(pieces: &[&[u8]], method: &Method) -> Read {
     let mut scan = Scan::default();
     read(pieces, |input| {
@@ -136,10 +135,10 @@ fn drain(decoder: &mut Decoder, input: &mut BytesMut, read: &mut Read) -> Result
     }
 }
 
-/// Writes a request that was read whole, as it goes to an app.
+/// Encodes a complete request as it is sent to an app.
 ///
 /// # Errors
-/// When its body is not as long as its head says.
+/// If the body does not match the declared length.
 pub fn write_request(head: &Head, body: &[u8], trailers: &HeaderMap) -> Result<Vec<u8>, String> {
     let mut parts = Request::new(()).into_parts().0;
     (parts.method, parts.uri, parts.headers) = (head.method.clone(), head.target.clone(), head.fields.clone());
@@ -152,10 +151,10 @@ pub fn write_request(head: &Head, body: &[u8], trailers: &HeaderMap) -> Result<V
     written(out, encoder, body, trailers)
 }
 
-/// Writes a response that was read whole, as it goes to an HTTP/1.1 client.
+/// Encodes a complete response as it is sent to an HTTP/1.1 client.
 ///
 /// # Errors
-/// When its body is not as long as its head says.
+/// If the body does not match the declared length.
 pub fn write_answer(head: &Head, body: &[u8], trailers: &HeaderMap) -> Result<Vec<u8>, String> {
     let mut parts = Response::new(()).into_parts().0;
     (parts.status, parts.headers) = (head.status, head.fields.clone());
@@ -170,7 +169,7 @@ pub fn write_answer(head: &Head, body: &[u8], trailers: &HeaderMap) -> Result<Ve
 fn written(head: Vec<u8>, mut encoder: Encoder, body: &[u8], trailers: &HeaderMap) -> Result<Vec<u8>, String> {
     let mut out = Outbox::default();
     out.flat(&head);
-    // More than one chunk where there is enough for it.
+    // Splits the body into up to three chunks.
     for piece in body.chunks(body.len().div_ceil(3).max(1)) {
         encoder.data(Bytes::copy_from_slice(piece), &mut out).map_err(|fault| fault.to_string())?;
     }

@@ -39,7 +39,7 @@ impl Inbox {
             return Poll::Pending;
         }
         self.is_shrunk = false;
-        let spare = self.make_room();
+        let spare = self.reserve_read();
         let read = match socket.try_read(&mut (&mut self.bytes).limit(spare), spare) {
             Some(read) => Poll::Ready(read),
             None => {
@@ -67,7 +67,7 @@ impl Inbox {
 
     /// Returns the size of the next read.
     #[inline]
-    fn make_room(&mut self) -> usize {
+    fn reserve_read(&mut self) -> usize {
         if self.is_held() {
             self.bytes.reserve(self.held_read.into());
             return self.held_read.into();

@@ -38,8 +38,8 @@ impl Incoming {
         Interim::new(self.link.clone(), self.turn)
     }
 
-    /// The raw connection, if the request asks for another protocol (or is a
-    /// CONNECT) and the response grants it. The last call counts.
+    /// The raw connection, once the response accepts an upgrade or CONNECT request. Only the last call's result
+    /// resolves.
     pub fn on_upgrade(&self) -> Option<OnUpgrade> {
         if !self.upgrade {
             return None;
@@ -57,8 +57,8 @@ impl Incoming {
         if state.turn != self.turn {
             return Poll::Ready(Err(BodyError::Over));
         }
-        if !state.asked {
-            state.ask();
+        if !state.body_polled {
+            state.begin_body();
         }
         loop {
             let state = &mut *state;

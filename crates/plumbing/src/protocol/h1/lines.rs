@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn folds_that_leave_room_for_doubt_are_refused() {
+    fn ambiguous_folds_are_refused() {
         for head in [
             &b"GET / HTTP/1.1\r\n X-A: 1\r\n\r\n"[..],
             b" GET / HTTP/1.1\r\n\r\n",

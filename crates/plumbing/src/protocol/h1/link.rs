@@ -36,14 +36,14 @@ pub(super) struct State {
     /// Waits for more of the body.
     pub(super) reader: Option<Waker>,
     /// The body has been polled.
-    pub(super) asked: bool,
+    pub(super) body_polled: bool,
     /// Interim responses that have not been written. Boxed: they are rare, and
     /// there are many connections.
     interim: Option<Box<Outbox>>,
     interim_allowed: bool,
     /// The response has started. Before that, EOF within the request body means a disconnect; after
     /// it, the client may only have stopped uploading.
-    answering: bool,
+    responding: bool,
     pub(super) awaits_continue: bool,
     /// We have sent `100 Continue`, so the app's is redundant.
     continued: bool,
@@ -66,10 +66,10 @@ impl Link {
             decoder: Decoder::EMPTY,
             turn: 0,
             reader: None,
-            asked: false,
+            body_polled: false,
             interim: None,
             interim_allowed: false,
-            answering: false,
+            responding: false,
             awaits_continue: false,
             continued: false,
             malformed: None,
@@ -104,10 +104,10 @@ impl Link {
         let mut state = self.0.lock();
         state.turn += 1;
         state.decoder = head.decoder.clone();
-        (state.reader, state.asked) = (None, false);
+        (state.reader, state.body_polled) = (None, false);
         state.interim_allowed = head.version == Version::HTTP_11;
         state.awaits_continue = head.expects_continue;
-        (state.upgrade, state.answering, state.continued) = (None, false, false);
+        (state.upgrade, state.responding, state.continued) = (None, false, false);
         state.whole = state.inbox.ended && state.decoder.would_end_with(&state.inbox.bytes);
         state.turn
     }
@@ -165,9 +165,9 @@ impl State {
     pub(super) fn begin_fast(&mut self) -> u64 {
         self.turn += 1;
         self.decoder = Decoder::EMPTY;
-        (self.reader, self.asked, self.upgrade) = (None, false, None);
+        (self.reader, self.body_polled, self.upgrade) = (None, false, None);
         (self.interim_allowed, self.awaits_continue) = (true, false);
-        (self.answering, self.continued) = (false, false);
+        (self.responding, self.continued) = (false, false);
         self.whole = true;
         self.turn
     }
@@ -274,14 +274,14 @@ impl State {
 
     /// The final response begins: no interim response may follow.
     pub(super) fn begin_response(&mut self) {
-        self.answering = true;
+        self.responding = true;
         self.interim_allowed = false;
         self.awaits_continue = false;
     }
 
     /// Sends `100 Continue`, once, if the client expects it.
-    pub(super) fn ask(&mut self) {
-        self.asked = true;
+    pub(super) fn begin_body(&mut self) {
+        self.body_polled = true;
         if self.awaits_continue {
             self.queue_interim(StatusCode::CONTINUE, &HeaderMap::new());
             self.wake_driver();
@@ -313,7 +313,7 @@ impl State {
 
     fn poll_watch(&mut self, woken: &mut Option<Waker>, cx: &mut Context<'_>) -> Poll<Seen> {
         loop {
-            if self.broken || (self.inbox.ended && !self.whole && !self.answering) {
+            if self.broken || (self.inbox.ended && !self.whole && !self.responding) {
                 return Poll::Ready(Seen::Gone);
             }
             if self.inbox.ended {
@@ -321,7 +321,7 @@ impl State {
             }
             // The body's reader is applying backpressure. Leave input in the socket, for larger
             // reads later.
-            let busy = self.reader.is_none() && self.asked && !self.decoder.is_done();
+            let busy = self.reader.is_none() && self.body_polled && !self.decoder.is_done();
             let ahead =
                 if self.inbox.is_held() && self.reader.is_none() { HELD_READ_BYTES } else { READ_AHEAD_BYTES_MAX };
             if busy || self.inbox.bytes.len() >= ahead {

@@ -54,7 +54,7 @@ impl Malformed {
     }
 
     /// The encoded response.
-    pub(super) fn answer(self, head_only: bool) -> Vec<u8> {
+    pub(super) fn encoded(self, head_only: bool) -> Vec<u8> {
         encode(self.status(), Reason::Malformed, &self.text(), head_only)
     }
 }

@@ -69,7 +69,7 @@ mod tests {
     use crate::body::Body;
 
     #[test]
-    fn what_is_idle_is_small_and_our_bodies_fit_both_sides() {
+    fn idle_state_is_small_and_our_bodies_fit_server_and_client() {
         fn fits<B: http_body::Body<Data = bytes::Bytes> + Unpin + Send>() {}
         fits::<Body>();
         fits::<Incoming>();

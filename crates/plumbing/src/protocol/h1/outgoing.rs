@@ -96,7 +96,7 @@ pub struct Options<'a> {
     pub head_bytes_max: Option<usize>,
 }
 
-/// Until when a body is held back.
+/// How long a request body is withheld.
 #[derive(Default)]
 pub enum Hold {
     /// Send it at once.
@@ -162,7 +162,7 @@ pub(super) fn write_head(parts: &request::Parts, encoder: Encoder, out: &mut Vec
     encode::fields(&parts.headers, |name| !written(name), out);
     match encoder {
         // `Content-Length: 0` is written only for methods that usually have a body.
-        Encoder::Length(0) if !says_length(parts) => {}
+        Encoder::Length(0) if !declares_length(parts) => {}
         Encoder::Length(length) => {
             out.extend_from_slice(b"Content-Length: ");
             encode::number(length, out);
@@ -173,7 +173,7 @@ pub(super) fn write_head(parts: &request::Parts, encoder: Encoder, out: &mut Vec
     out.extend_from_slice(b"\r\n");
 }
 
-fn says_length(parts: &request::Parts) -> bool {
+fn declares_length(parts: &request::Parts) -> bool {
     parts.headers.contains_key(CONTENT_LENGTH) || has_usually_a_body(&parts.method)
 }
 

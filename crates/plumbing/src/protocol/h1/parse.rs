@@ -39,8 +39,7 @@ pub(super) enum ParseError {
     TooManyFields,
 }
 
-/// Takes a head off the front of `input`, once it is there in full. Empty
-/// lines before it must have been taken off.
+/// Takes a complete head from the front of `input`. Leading empty lines must already be removed.
 pub(super) fn head(kind: Kind, input: &mut BytesMut, scan: &mut Scan) -> Result<Option<Raw>, ParseError> {
     let mut end = None;
     if scan.unfinished {
@@ -163,11 +162,11 @@ fn spans_within<'i>(
             (parsed, request.method, request.path, request.version, &*request.headers)
         }
         Kind::Answer => {
-            let mut answer = httparse::Response::new(&mut []);
-            let parsed = config.parse_response_with_uninit_headers(&mut answer, input, fields);
+            let mut response = httparse::Response::new(&mut []);
+            let parsed = config.parse_response_with_uninit_headers(&mut response, input, fields);
             // The status code's digits follow "HTTP/1.x ".
             let code = input.get(9..12).and_then(|code| std::str::from_utf8(code).ok());
-            (parsed, code, Some(""), answer.version, &*answer.headers)
+            (parsed, code, Some(""), response.version, &*response.headers)
         }
     };
     let length = match parsed {

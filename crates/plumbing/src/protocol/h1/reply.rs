@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_are_framed_as_their_heads_say() {
+    fn responses_are_framed_by_their_heads() {
         for (input, method, framing) in [
             ("HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\n", Method::GET, "Length(5) true"),
             ("HTTP/1.1 200 OK\nContent-Length: 5\n\n", Method::GET, "Length(5) true"),
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_answer_is_refused() {
+    fn invalid_responses_are_refused() {
         for input in [
             "garbage\r\n\r\n",
             "HTTP/2.0 200 OK\r\n\r\n",

@@ -13,7 +13,7 @@ use http::header::{CONTENT_LENGTH, HOST, HeaderMap, HeaderValue, UPGRADE};
 use http::uri::Uri;
 use http::{Method, Version};
 
-/// A request without its body, and what its head says of the connection.
+/// A request head, with its framing and connection options.
 #[derive(Debug)]
 pub(super) struct Head {
     pub(super) method: Method,
@@ -32,7 +32,7 @@ pub(super) struct Head {
 }
 
 impl Head {
-    /// As the parts of a request, without what it says of the connection.
+    /// Converts to request parts, dropping the framing and connection options.
     pub(super) fn into_parts(self) -> http::request::Parts {
         let (mut parts, ()) = http::Request::new(()).into_parts();
         (parts.method, parts.uri, parts.version, parts.headers) = (self.method, self.uri, self.version, self.fields);
@@ -43,7 +43,7 @@ impl Head {
     }
 }
 
-/// Takes a request's head off the front of `input`, once it is there in full.
+/// Takes a complete request head from the front of `input`.
 pub(super) fn head(input: &mut BytesMut, scan: &mut Scan, bytes_max: usize) -> Result<Option<Head>, Malformed> {
     if !scan.unfinished {
         input.advance(empty_lines(input));

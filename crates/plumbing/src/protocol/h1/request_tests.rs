@@ -1,6 +1,6 @@
 use super::*;
 
-/// Parses input that comes in pieces of `step` bytes; what is left of it, too.
+/// Parses input in pieces of `step` bytes, and also returns the leftover bytes.
 fn parse(input: &[u8], step: usize) -> Result<(Head, Vec<u8>), Malformed> {
     let (mut buffer, mut scan) = (BytesMut::new(), Scan::default());
     let mut pieces = input.chunks(step);
@@ -73,7 +73,7 @@ fn valid_heads_are_read_the_same_however_they_are_cut() {
 }
 
 #[test]
-fn malformed_heads_are_refused_as_the_reference_does_however_they_are_cut() {
+fn malformed_heads_are_refused_as_in_knative_however_they_are_split() {
     const PLAIN: Malformed = Malformed::Request("");
     const NAME: Malformed = Malformed::Request("invalid header name");
     for (input, what) in [
@@ -217,7 +217,7 @@ fn random_bytes_never_panic_and_mutated_heads_never_yield_two_requests() {
         }
         let (mut buffer, mut scan) = (BytesMut::from(&input[..]), Scan::default());
         let once = head(&mut buffer, &mut scan, 1 << 20).map(|head| head.as_ref().map(show));
-        // In pieces: the same outcome, but for what only the whole can show.
+        // Split input gives the same outcome, except for errors that only the whole head reveals.
         let (mut buffer, mut scan) = (BytesMut::new(), Scan::default());
         let mut pieces = Ok(None);
         for byte in &input {

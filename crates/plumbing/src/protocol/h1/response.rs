@@ -37,27 +37,27 @@ pub(super) struct Plan {
 
 impl Plan {
     /// `exact`: the body's length, if it is known.
-    pub(super) fn of(asked: &RequestTraits, parts: &response::Parts, exact: Option<u64>) -> Plan {
+    pub(super) fn of(traits: &RequestTraits, parts: &response::Parts, exact: Option<u64>) -> Plan {
         let status = parts.status;
-        let upgrade = asked.may_upgrade
-            && (status == StatusCode::SWITCHING_PROTOCOLS || (asked.is_connect && status.is_success()));
+        let upgrade = traits.may_upgrade
+            && (status == StatusCode::SWITCHING_PROTOCOLS || (traits.is_connect && status.is_success()));
         if upgrade {
             return Plan { encoder: Encoder::Nothing, keep_alive: false, upgrade };
         }
         let close = parts.headers.get_all(CONNECTION).iter().any(|value| has_token(value, b"close"));
-        let keep_alive = asked.keep_alive && !close;
-        let bodiless = asked.is_head || is_bodiless(status);
+        let keep_alive = traits.keep_alive && !close;
+        let bodiless = traits.is_head || is_bodiless(status);
         let encoder = match named_length(&parts.headers).or(exact) {
             _ if bodiless => Encoder::Nothing,
             Some(length) => Encoder::Length(length),
-            None if asked.version == Version::HTTP_11 => Encoder::Chunked,
+            None if traits.version == Version::HTTP_11 => Encoder::Chunked,
             None => Encoder::UntilClose,
         };
         Plan { encoder, keep_alive: keep_alive && encoder != Encoder::UntilClose, upgrade }
     }
 }
 
-/// Statuses whose responses have no body, whatever their fields say.
+/// Statuses whose responses have no body, regardless of their headers.
 pub(super) fn is_bodiless(status: StatusCode) -> bool {
     status.is_informational() || status == StatusCode::NO_CONTENT || status == StatusCode::NOT_MODIFIED
 }
@@ -78,9 +78,15 @@ pub(super) fn with_scratch<R>(work: impl FnOnce(&mut Vec<u8>) -> R) -> R {
 }
 
 /// Writes the head.
-pub(super) fn write(asked: &RequestTraits, plan: Plan, parts: &response::Parts, exact: Option<u64>, out: &mut Vec<u8>) {
+pub(super) fn write(
+    traits: &RequestTraits,
+    plan: Plan,
+    parts: &response::Parts,
+    exact: Option<u64>,
+    out: &mut Vec<u8>,
+) {
     let (status, fields) = (parts.status, &parts.headers);
-    out.extend_from_slice(if asked.version == Version::HTTP_10 { b"HTTP/1.0 " } else { b"HTTP/1.1 " });
+    out.extend_from_slice(if traits.version == Version::HTTP_10 { b"HTTP/1.0 " } else { b"HTTP/1.1 " });
     out.extend_from_slice(status.as_str().as_bytes());
     out.push(b' ');
     out.extend_from_slice(status.canonical_reason().unwrap_or("").as_bytes());
@@ -89,7 +95,7 @@ pub(super) fn write(asked: &RequestTraits, plan: Plan, parts: &response::Parts, 
     let left_out =
         |name: &_| *name == TRANSFER_ENCODING || *name == CONTENT_LENGTH || (*name == CONNECTION && !keeps_connection);
     encode::fields(fields, |name| !left_out(name), out);
-    if let Some(length) = content_length(asked, plan, status, fields, exact) {
+    if let Some(length) = content_length(traits, plan, status, fields, exact) {
         out.extend_from_slice(b"Content-Length: ");
         encode::number(length, out);
         out.extend_from_slice(b"\r\n");
@@ -101,7 +107,7 @@ pub(super) fn write(asked: &RequestTraits, plan: Plan, parts: &response::Parts, 
         encode::field("date", &date::now(), out);
     }
     // The defaults need no header: HTTP/1.0 closes, HTTP/1.1 does not.
-    match (asked.version == Version::HTTP_10, plan.keep_alive) {
+    match (traits.version == Version::HTTP_10, plan.keep_alive) {
         _ if plan.upgrade => {}
         (true, true) => out.extend_from_slice(b"Connection: keep-alive\r\n"),
         (false, false) => out.extend_from_slice(b"Connection: close\r\n"),
@@ -111,7 +117,7 @@ pub(super) fn write(asked: &RequestTraits, plan: Plan, parts: &response::Parts, 
 }
 
 fn content_length(
-    asked: &RequestTraits,
+    traits: &RequestTraits,
     plan: Plan,
     status: StatusCode,
     fields: &HeaderMap,
@@ -120,8 +126,8 @@ fn content_length(
     match plan.encoder {
         Encoder::Length(length) => Some(length),
         Encoder::Nothing if plan.upgrade || status == StatusCode::NO_CONTENT || status.is_informational() => None,
-        // HEAD reports the length that GET would have, which an empty body does not tell.
-        Encoder::Nothing if asked.is_head => named_length(fields).or(exact.filter(|length| *length > 0)),
+        // HEAD reports the length that GET would have, which an empty body does not reveal.
+        Encoder::Nothing if traits.is_head => named_length(fields).or(exact.filter(|length| *length > 0)),
         Encoder::Nothing => named_length(fields),
         Encoder::Chunked | Encoder::UntilClose => None,
     }

@@ -13,7 +13,7 @@ fn written(method: Method, version: Version, keep_alive: bool, response: Respons
 }
 
 #[test]
-fn answers_are_framed_as_method_status_and_version_demand() {
+fn responses_are_framed_as_method_status_and_version_demand() {
     let of = |status: u16, fields: &[(&str, &str)]| {
         let response = Response::builder().status(status);
         fields.iter().fold(response, |response, (name, value)| response.header(*name, *value)).body(()).unwrap()

@@ -1,7 +1,7 @@
 //! The request loop of a downstream HTTP/1 connection.
 
 use super::closing;
-use super::exchange::{After, answered, handled};
+use super::exchange::{After, handled, send_result};
 use super::fast::{self, Answered, Answering, Exchanged, FastRequest, Held, Rewritten, Rules};
 use super::incoming::Incoming;
 use super::limits::BUFFER_BYTES;
@@ -201,7 +201,7 @@ where
                 }
                 Next::Request(head) => {
                     let handled = Box::pin(handled(link, &conditions, head, &handler)).await;
-                    Box::pin(answered::<H, _, _, _>(link, &conditions, &mut drain, handled)).await
+                    Box::pin(send_result::<H, _, _, _>(link, &conditions, &mut drain, handled)).await
                 }
             };
             match after {
@@ -342,7 +342,7 @@ impl<G> Waiting<'_, G> {
         let head_only = input[empty_lines(input)..].starts_with(b"HEAD ");
         let head = match request::head(input, &mut self.scan, settings.head_bytes_max) {
             Ok(head) => head,
-            Err(what) => return Some(Next::Refused(what.answer(head_only))),
+            Err(what) => return Some(Next::Refused(what.encoded(head_only))),
         };
         if HeadCharge::renew(&mut self.charge, head.as_ref().map_or(input.len(), |head| head.bytes)).is_err() {
             return Some(Next::Refused(malformed::no_memory(head_only)));

@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn a_room_comes_back_with_the_last_who_refers_to_it() {
+    fn a_buffer_returns_when_its_last_reference_is_dropped() {
         let whole = close(piece(POOLED_BYTES));
         let start = whole.as_ptr();
         let mut rest = whole.clone();
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn a_short_piece_keeps_no_room_and_one_without_a_room_is_as_it_was() {
+    fn a_short_piece_keeps_no_pooled_buffer_and_an_unpooled_one_is_unchanged() {
         let short = close(piece(PIECE_BYTES_MIN - 1));
         assert_eq!((short.len(), kept()), (PIECE_BYTES_MIN - 1, 1));
         drop(short);

@@ -12,16 +12,15 @@ use std::pin::Pin;
 use std::task::{Context, Poll, Waker, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// Read at a time.
+/// The size of one read.
 const BUFFER_BYTES: usize = 64 * 1024;
 /// Reads per turn, for fairness to other tasks.
 const READS_MAX: usize = 4;
 
-/// Drives a connection. One turn is [`Driver::begin`], [`Driver::read`], whatever
-/// is done with what came, and [`Driver::write`].
+/// Drives a connection. One turn is [`Driver::begin`], [`Driver::read`], handling the input, and [`Driver::write`].
 pub(crate) struct Driver {
     socket: Socket,
-    /// Read before the connection began.
+    /// Bytes read before the connection was handed over.
     early: Bytes,
     link: Link,
     /// Nothing more is to be written.
@@ -35,8 +34,8 @@ pub(crate) struct Driver {
 
 /// Why a connection failed.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Fault {
-    /// One side broke the protocol, or ended the connection.
+pub(crate) enum DriveError {
+    /// A protocol error or a GOAWAY from either endpoint.
     #[error("{0}")]
     Protocol(#[from] Error),
     /// The socket failed.
@@ -79,8 +78,8 @@ impl Driver {
     /// Runs one turn. Ready when the connection has ended.
     ///
     /// # Errors
-    /// When it does not end as it should.
-    pub(crate) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Fault>> {
+    /// If the connection ends abnormally.
+    pub(crate) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), DriveError>> {
         self.begin(cx);
         self.read(cx)?;
         self.write(cx)
@@ -94,7 +93,7 @@ impl Driver {
     /// Reads and processes available input.
     ///
     /// # Errors
-    /// The socket's. Streams have been told.
+    /// If the socket fails. The streams have already been notified.
     pub(super) fn read(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
         let mut buffer = BUFFER.try_with(RefCell::take).unwrap_or_default();
         if buffer.is_empty() {
@@ -144,14 +143,14 @@ impl Driver {
     /// Flushes output. Ready when the connection has ended.
     ///
     /// # Errors
-    /// When it does not end as it should.
-    pub(super) fn write(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Fault>> {
+    /// If the connection ends abnormally.
+    pub(super) fn write(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), DriveError>> {
         let polled = self.write_all(cx);
         self.wakes.drain(..).for_each(Waker::wake);
         polled
     }
 
-    fn write_all(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Fault>> {
+    fn write_all(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), DriveError>> {
         if !self.closing {
             let mut connection = self.link.lock();
             let could_read = connection.may_read();
@@ -201,7 +200,7 @@ impl Drop for Driver {
 
 /// Reads what the peer sent before it reset the connection. That may hold
 /// responses, and the GOAWAY that says which streams are safe to retry. The
-/// runtime may not have seen it yet, so the kernel is asked directly.
+/// runtime may not have seen it yet, so the socket is read directly.
 #[cold]
 fn read_remainder(socket: &Socket, connection: &mut Connection) {
     let Socket::Plain(socket) = socket else { return };

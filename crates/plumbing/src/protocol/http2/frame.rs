@@ -3,12 +3,12 @@
 use super::reason::Reason;
 
 pub(crate) const HEAD_BYTES: usize = 9;
-/// Largest payload that may be sent to us, and to whoever says nothing else.
+/// The default SETTINGS_MAX_FRAME_SIZE, which is also the largest payload that we accept.
 pub(super) const PAYLOAD_BYTES_MAX: usize = 16 * 1024;
-/// What a client's connection begins with.
+/// The client connection preface.
 pub(super) const PREFACE: &[u8; 24] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-/// Kinds of frames.
+/// Frame types.
 pub(super) mod kind {
     pub(in super::super) const DATA: u8 = 0;
     pub(in super::super) const HEADERS: u8 = 1;
@@ -31,7 +31,7 @@ pub(super) mod flag {
     pub(in super::super) const PRIORITY: u8 = 0x20;
 }
 
-/// Settings.
+/// SETTINGS identifiers.
 pub(super) mod setting {
     pub(in super::super) const HEADER_TABLE_SIZE: u16 = 1;
     pub(in super::super) const ENABLE_PUSH: u16 = 2;
@@ -41,7 +41,7 @@ pub(super) mod setting {
     pub(in super::super) const MAX_HEADER_LIST_SIZE: u16 = 6;
 }
 
-/// A frame's head.
+/// A frame header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Head {
     pub(super) length: usize,
@@ -81,7 +81,7 @@ pub(super) fn write_reset(out: &mut Vec<u8>, stream: u32, reason: Reason) {
     write(out, kind::RST_STREAM, 0, stream, &reason.code().to_be_bytes());
 }
 
-pub(super) fn write_room(out: &mut Vec<u8>, stream: u32, more: u32) {
+pub(super) fn write_window_update(out: &mut Vec<u8>, stream: u32, more: u32) {
     write(out, kind::WINDOW_UPDATE, 0, stream, &more.to_be_bytes());
 }
 
@@ -101,8 +101,7 @@ pub(super) fn write_settings(out: &mut Vec<u8>, settings: &[(u16, u32)]) {
     write(out, kind::SETTINGS, 0, 0, &payload);
 }
 
-/// Makes frames of a block of lines that stands in `out` from `start` on, with
-/// room for a frame's head before it.
+/// Frames the header block that `out` holds from `start` on, after space for one frame header.
 pub(super) fn close_headers(out: &mut Vec<u8>, start: usize, stream: u32, end_stream: bool, payload_max: usize) {
     let first = start + HEAD_BYTES;
     let length = out.len() - first;
@@ -125,7 +124,7 @@ pub(super) fn close_headers(out: &mut Vec<u8>, start: usize, stream: u32, end_st
     }
 }
 
-/// What a payload is without its padding; `None` if that is longer than it.
+/// A payload without its padding; `None` if the padding is longer than the payload.
 pub(super) fn unpad(head: Head, payload: &[u8]) -> Option<&[u8]> {
     if !head.has(flag::PADDED) {
         return Some(payload);

@@ -11,17 +11,17 @@ use std::task::{Context, Poll, Waker};
 /// A connection, and all of its streams.
 pub struct Bare {
     connection: Connection,
-    /// With what has been read of each, and whether it has trailers.
+    /// What has been received on each stream.
     streams: Vec<Stream>,
 }
 
-/// What was made of a stream.
+/// The data and outcome of one stream.
 pub struct Stream {
     key: Key,
     has_reader: bool,
-    /// The body that came.
+    /// The received body.
     pub body: Vec<u8>,
-    /// Fields of the head and behind the body, as they came.
+    /// The received headers and trailers, in order.
     pub fields: Vec<HeaderMap>,
     /// How it ended, if it has.
     pub end: Option<String>,
@@ -33,8 +33,7 @@ impl Bare {
         Bare::new(Side::Server)
     }
 
-    /// A client that has sent this many requests, each second one with a body
-    /// that goes on.
+    /// A client that has sent this many requests, every second one with an unfinished body.
     pub fn client(requests: usize) -> Bare {
         let mut bare = Bare::new(Side::Client);
         for number in 0..requests {
@@ -52,18 +51,17 @@ impl Bare {
         Bare { connection: Connection::new(side, limits), streams: Vec::new() }
     }
 
-    /// Takes in what the other side says.
+    /// Processes bytes from the peer.
     pub fn receive(&mut self, bytes: &[u8]) {
         self.connection.receive(bytes);
     }
 
-    /// What is to be written now.
+    /// Takes the pending output.
     pub fn said(&mut self) -> Vec<u8> {
         said(&mut self.connection)
     }
 
-    /// Reads what has come on all streams. A server answers each, with a body
-    /// of `body`, and lets go of it.
+    /// Reads all streams. A server responds to each with `body`, and releases it.
     pub fn conclude(&mut self, body: &Bytes) -> &[Stream] {
         while let Some((key, head, has_reader)) = self.connection.accept() {
             let mut stream = Stream::new(key, has_reader);
@@ -143,7 +141,7 @@ pub fn check_hpack(blocks: &[&[u8]], step: usize) {
     }
 }
 
-/// What a connection has to say, as if it was written.
+/// Takes a connection's output, as if it had been written.
 pub(super) fn said(connection: &mut Connection) -> Vec<u8> {
     let mut all = Vec::new();
     loop {

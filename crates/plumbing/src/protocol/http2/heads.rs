@@ -10,7 +10,7 @@ const KEEP_ALIVE: HeaderName = HeaderName::from_static("keep-alive");
 const PROXY_CONNECTION: HeaderName = HeaderName::from_static("proxy-connection");
 const OF_CONNECTIONS: [HeaderName; 5] = [CONNECTION, KEEP_ALIVE, PROXY_CONNECTION, TRANSFER_ENCODING, UPGRADE];
 
-/// A request's head on its way to a server.
+/// Completes a request head for a server.
 pub(crate) fn for_server(method: &Method, fields: &mut HeaderMap, body: &impl Body) {
     let seen = look(fields, true);
     if let Some(length) = body.size_hint().exact().filter(|_| !seen.length)
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn lengths_that_are_known_are_said_and_answers_have_a_date() {
+    fn known_lengths_are_declared_and_responses_have_a_date() {
         let of = |method: Method, body: OurBody| {
             let mut head = HeaderMap::new();
             for_server(&method, &mut head, &body);

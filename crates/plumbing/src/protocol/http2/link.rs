@@ -10,7 +10,7 @@ use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-/// Clones share it.
+/// A shared handle to a connection.
 #[derive(Clone)]
 pub(crate) struct Link(Arc<Mutex<Connection>>);
 
@@ -41,7 +41,7 @@ impl Link {
         done
     }
 
-    /// The next request that has come.
+    /// Takes the next received request.
     pub(super) fn accept(&self) -> Option<(RequestHead, Option<Receiving>, Sending)> {
         let (key, head, has_body) = self.0.lock().accept()?;
         let receiving = has_body.then(|| Receiving { link: self.clone(), key });
@@ -73,7 +73,7 @@ impl Link {
         self.with(|connection| connection.send_interim(id, status, fields))
     }
 
-    /// The memory of what a stream has received and nobody has read. More input wakes the task.
+    /// The memory of a stream's unread data. More input wakes the task.
     pub(crate) fn poll_unread(&self, id: u32, cx: &Context<'_>) -> usize {
         self.0.lock().poll_unread(id, cx)
     }

@@ -14,7 +14,7 @@ const LINES_MAX: usize = 16 * 1024;
 /// The header map's initial capacity.
 const LINES_USUAL: usize = 6;
 
-/// What has been read of a head.
+/// A head that is being decoded.
 #[derive(Default)]
 pub(super) struct Message {
     method: Option<Method>,
@@ -164,7 +164,7 @@ impl Message {
         Ok(RequestHead { method, uri, raw_path, expects_continue, fields, length, charge })
     }
 
-    pub(super) fn into_answer(self) -> Result<ResponseHead, InvalidHead> {
+    pub(super) fn into_response(self) -> Result<ResponseHead, InvalidHead> {
         self.fits(!self.is_request())?;
         let status = self.status.ok_or(InvalidHead::Malformed)?;
         Ok(ResponseHead { status, fields: self.fields, length: self.length })
@@ -199,7 +199,7 @@ fn put<T>(place: &mut Option<T>, value: T, wrong: &mut bool, fields: &HeaderMap)
     *place = Some(value);
 }
 
-/// A number in digits alone.
+/// Parses a number that has only digits.
 fn number(digits: &[u8]) -> Option<u64> {
     let add = |number: u64, digit: &u8| match digit {
         b'0'..=b'9' => number.checked_mul(10)?.checked_add(u64::from(digit - b'0')),
@@ -272,12 +272,12 @@ mod tests {
     }
 
     #[test]
-    fn more_than_there_may_be_is_told_from_what_is_wrong() {
+    fn an_oversized_head_is_distinguished_from_a_malformed_one() {
         let lines: Vec<Line> = (0..101).map(|_| field("x", "y")).collect();
         assert_eq!(message(&lines).into_trailers().err(), Some(InvalidHead::TooLarge));
         assert_eq!(message(&lines[..100]).into_trailers().ok().unwrap().len(), 100);
         assert_eq!(message(&get()).into_trailers().err(), Some(InvalidHead::Malformed));
-        assert_eq!(message(&[field("x", "y")]).into_answer().err(), Some(InvalidHead::Malformed));
-        assert_eq!(message(&[Line::Status(StatusCode::OK)]).into_answer().ok().unwrap().status, 200);
+        assert_eq!(message(&[field("x", "y")]).into_response().err(), Some(InvalidHead::Malformed));
+        assert_eq!(message(&[Line::Status(StatusCode::OK)]).into_response().ok().unwrap().status, 200);
     }
 }

@@ -47,15 +47,15 @@ const WINDOW_BYTES: u32 = 1 << 20;
 const UNREAD_WINDOW_BYTES: u32 = 65_535;
 
 /// A response's window in our SETTINGS. It grows with the request's head, as memory allows.
-const ANSWER_WINDOW_BYTES_MIN: u32 = 4 << 10;
+const RESPONSE_WINDOW_BYTES_MIN: u32 = 4 << 10;
 
 /// A response's full window. It bounds what a stalled client buffers and takes from the shared upstream
 /// connection.
-const ANSWER_WINDOW_BYTES: u32 = 96 << 10;
+const RESPONSE_WINDOW_BYTES: u32 = 96 << 10;
 
 /// The connection closes when the peer's stream errors outnumber its completed streams by this
 /// many.
-const FAULTY_STREAMS_MAX: usize = 1024;
+const STREAM_ERRORS_MAX: usize = 1024;
 
 /// Unfinished streams that a client may cancel on one connection, which is then retired. A cancel
 /// frees a slot while the app may still be working, so unlimited cancels would defeat its limit.

@@ -24,7 +24,7 @@ async fn pair() -> (TcpStream, TcpStream) {
     (ours, listener.accept().await.unwrap().0)
 }
 
-/// A message: its fields, its body in pieces, and what follows.
+/// A message's headers, body pieces and trailers.
 #[derive(Clone)]
 struct Message {
     fields: HeaderMap,
@@ -51,7 +51,7 @@ impl Message {
     }
 }
 
-/// Any bytes that a value may have, said once and again.
+/// Random headers with any valid value bytes, some of them repeated.
 fn fields(draw: &mut fastrand::Rng) -> HeaderMap {
     let names = ["accept", "x-request-id", "user-agent", "grpc-timeout", "x", "cookie", "x-very-long-name-of-a-field"];
     let mut fields = HeaderMap::new();
@@ -94,7 +94,7 @@ async fn send_theirs(mut stream: h2::SendStream<Bytes>, message: &Message) -> Op
     }
 }
 
-/// A server of ours: says what it was told, fields and all.
+/// Our server, which echoes each request's headers and body.
 async fn ours() -> (TcpStream, oneshot::Sender<()>) {
     let (client, socket) = pair().await;
     let (stop, stopped) = oneshot::channel::<()>();
@@ -123,7 +123,7 @@ async fn ours() -> (TcpStream, oneshot::Sender<()>) {
 }
 
 #[tokio::test]
-async fn a_client_of_theirs_gets_back_what_it_says() {
+async fn an_h2_client_gets_its_request_echoed() {
     let mut draw = fastrand::Rng::with_seed(21);
     for table in [4096, 0, 100] {
         let (socket, stop) = ours().await;
@@ -172,7 +172,7 @@ async fn a_client_of_theirs_gets_back_what_it_says() {
     }
 }
 
-/// A server of theirs that does the same, on one connection.
+/// An `h2` echo server for one connection.
 async fn theirs(socket: TcpStream, window: u32, table: u32) {
     let mut builder = h2::server::Builder::new();
     builder.initial_window_size(window).header_table_size(table).max_concurrent_streams(100);
@@ -186,7 +186,7 @@ async fn theirs(socket: TcpStream, window: u32, table: u32) {
             *answer.headers_mut() = head.headers;
             answer.headers_mut().insert("x-path", HeaderValue::from_str(&head.uri.to_string()).unwrap());
             let message = Message { fields: HeaderMap::new(), body: vec![body.into()], trailers };
-            // It may not be wanted any more.
+            // The client may have cancelled the stream.
             if let Ok(stream) = respond.send_response(answer, false) {
                 let _ = send_theirs(stream, &message).await;
             }
@@ -198,14 +198,13 @@ async fn head(receiving: &mut Receiving) -> Result<HeaderMap, Error> {
     Ok(poll_fn(|cx| receiving.poll_response(cx)).await?.fields)
 }
 
-/// A message's body. Those with trailers come in by HTTP/2 alone: they go
-/// through the server of ours above.
+/// A message's body. Only HTTP/2 can deliver trailers, so such bodies pass through our server above.
 fn body(message: &Message) -> Body {
     Body::full(message.whole().into())
 }
 
 #[tokio::test]
-async fn a_server_of_theirs_gets_what_a_client_says_and_is_heard() {
+async fn an_h2_server_echoes_our_clients_requests() {
     let mut draw = fastrand::Rng::with_seed(22);
     for (window, table) in [(1000, 4096), (1 << 20, 0), (65_535, 100)] {
         let (ours, socket) = pair().await;

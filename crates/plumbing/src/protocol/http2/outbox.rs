@@ -5,15 +5,15 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::io::IoSlice;
 
-/// A piece of a body that is shorter is copied.
+/// Shorter body pieces are copied.
 const COPIED_BYTES_MAX: usize = 1024;
-/// Buffers that a thread keeps, and how large they may be.
+/// The number and size of the buffers that a thread keeps.
 const BUFFERS_KEPT: usize = 8;
 const KEPT_BYTES_MAX: usize = 64 * 1024;
 /// Written bytes at the buffer's front are removed beyond this size.
 const WRITTEN_BYTES_MAX: usize = 16 * 1024;
 const BUFFER_BYTES: usize = 4 * 1024;
-/// Pieces of one write.
+/// Most iovecs per write.
 pub(super) const SLICES: usize = 32;
 
 #[derive(Default)]
@@ -32,7 +32,7 @@ thread_local! {
 }
 
 impl Outbox {
-    /// Where small things are appended.
+    /// The buffer for small frames.
     pub(super) fn small(&mut self) -> &mut Vec<u8> {
         if self.small.capacity() == 0 {
             let kept = KEPT.try_with(|kept| kept.borrow_mut().pop()).ok().flatten();

@@ -14,12 +14,12 @@ use std::task::{Context, Poll, ready};
 pub(crate) struct Pipe {
     stream: Sending,
     body: Body,
-    /// Its last piece is on its way.
+    /// The body's last piece has been queued.
     ended: bool,
     write: BlockedWrite,
 }
 
-/// Why a body did not go out in full.
+/// Why a body was not sent completely.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Stopped {
     /// The peer reset the stream or disconnected.

@@ -60,19 +60,19 @@ impl fmt::Debug for Reason {
     }
 }
 
-/// Why nothing more comes, or goes.
+/// Why a stream or connection can no longer be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// The other side reset the stream.
+    /// The peer reset the stream.
     #[error("the stream was reset: {0}")]
     Reset(Reason),
-    /// We did: the other side broke a rule, or its response is not wanted.
+    /// We reset the stream, after a stream error or to cancel it.
     #[error("the stream was given up: {0}")]
     GivenUp(Reason),
-    /// The other side takes no more on this connection.
+    /// The peer sent GOAWAY.
     #[error("the connection ends: {0}")]
     GoneAway(Reason),
-    /// The other side broke a rule of the connection.
+    /// The peer caused a connection error.
     #[error("the connection was given up: {0}")]
     Broken(Reason),
     /// The connection ended.
@@ -81,7 +81,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// The code, if one was said.
+    /// The error code, if there is one.
     pub(crate) fn reason(self) -> Option<Reason> {
         match self {
             Error::Reset(reason) | Error::GivenUp(reason) | Error::GoneAway(reason) | Error::Broken(reason) => {

@@ -2,7 +2,7 @@
 
 use super::Incoming;
 use super::connection;
-use super::drive::{Driver, Fault};
+use super::drive::{DriveError, Driver};
 use super::streams::Streams;
 use crate::body::Body;
 use crate::net::unacked;
@@ -18,7 +18,7 @@ use std::time::Duration;
 
 /// Limits of a connection.
 pub(crate) struct Limits {
-    /// Streams at a time.
+    /// Most concurrent streams.
     pub(crate) streams_max: u32,
     /// Largest head, in bytes.
     pub(crate) head_bytes_max: usize,
@@ -32,14 +32,14 @@ pub(crate) struct Limits {
 /// `drain` is ready, the connection sends GOAWAY and closes after its last stream.
 ///
 /// # Errors
-/// When it does not end as it should.
+/// If the connection ends abnormally.
 pub(crate) async fn serve<A, F>(
     socket: Upgraded,
     client: &Downstream,
     limits: Limits,
     drain: impl Future<Output = ()>,
     begin: A,
-) -> Result<(), Fault>
+) -> Result<(), DriveError>
 where
     A: Fn(Request<Incoming>) -> (F, Busy),
     F: Future<Output = Response<Body>> + 'static,
@@ -62,7 +62,7 @@ where
             driver.link().lock().leave();
             cx.waker().wake_by_ref();
         }
-        timers.poll(&driver, client, cx).map(|()| Err(Fault::Stalled))
+        timers.poll(&driver, client, cx).map(|()| Err(DriveError::Stalled))
     })
     .await
 }

@@ -3,7 +3,7 @@
 //!
 //! A stream's waker puts it on a ready queue, and wakes the task unless that is already running.
 
-use super::drive::{Driver, Fault};
+use super::drive::{DriveError, Driver};
 use super::link::{Receiving, Sending};
 use super::message::RequestHead;
 use super::{Incoming, Pipe, Reason, RefuseStream, heads};
@@ -30,7 +30,7 @@ pub(super) struct Streams<F> {
     places: Vec<Place<F>>,
     free: Vec<usize>,
     ready_queue: Arc<ReadyQueue>,
-    /// Those to be polled; empty between turns.
+    /// The streams to poll; empty between turns.
     woken: Vec<usize>,
 }
 
@@ -65,7 +65,7 @@ impl<F: Future<Output = Response<Body>> + 'static> Streams<F> {
         cx: &mut Context<'_>,
         driver: &mut Driver,
         begin: impl Fn(Request<Incoming>) -> (F, Busy),
-    ) -> Poll<Result<(), Fault>> {
+    ) -> Poll<Result<(), DriveError>> {
         self.ready_queue.begin_turn(cx.waker());
         driver.begin(cx);
         self.poll_woken();
@@ -115,7 +115,7 @@ impl<F: Future<Output = Response<Body>> + 'static> Streams<F> {
         *request.version_mut() = Version::HTTP_2;
         *request.headers_mut() = head.fields;
         let (answer, busy) = begin(request);
-        let stream = Stream::Answering { handler_box: give_room(answer), busy: Some(busy), respond, head_only };
+        let stream = Stream::Answering { handler_box: box_handler(answer), busy: Some(busy), respond, head_only };
         let at = self.free.pop().unwrap_or_else(|| {
             self.places.push(Place::new(&self.ready_queue, self.places.len()));
             self.places.len() - 1
@@ -232,7 +232,7 @@ fn with_free_boxes<F: 'static, R>(change: impl FnOnce(&mut Vec<HandlerBox<F>>) -
     FREE_BOXES.try_with(with).ok().flatten()
 }
 
-fn give_room<F: 'static>(handler: F) -> HandlerBox<F> {
+fn box_handler<F: 'static>(handler: F) -> HandlerBox<F> {
     match with_free_boxes(Vec::pop).flatten() {
         Some(mut handler_box) => {
             handler_box.set(Some(handler));
@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn the_task_is_woken_once_and_not_while_it_is_about_to_look() {
+    fn the_task_is_woken_once_and_not_while_it_is_polling() {
         let (woken, ready_queue) = (Arc::<Woken>::default(), Arc::<ReadyQueue>::default());
         let count = || woken.0.load(Ordering::Relaxed);
         let (task, mut woken) = (Waker::from(woken.clone()), Vec::new());
@@ -388,7 +388,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn each_stream_is_answered_when_its_handler_is_ready_and_left_when_it_is_reset() {
+    async fn each_stream_responds_when_its_handler_is_ready_and_is_dropped_on_reset() {
         let (go, inside) = (Arc::<Notify>::default(), Arc::<AtomicUsize>::default());
         let (sender, connection) = h2::client::handshake(server(go.clone(), inside.clone()).await).await.unwrap();
         tokio::spawn(connection);
@@ -397,7 +397,7 @@ mod tests {
                 tokio::task::yield_now().await;
             }
         };
-        // More than there are rooms kept, and again, in what was left behind.
+        // More streams than handler boxes are kept, and then again with the reused boxes.
         for _ in 0..3 {
             let mut waiting = Vec::new();
             for number in 0..3 * BOXES_KEPT {
@@ -407,7 +407,7 @@ mod tests {
                 waiting.push(sender.send_request(request, true).unwrap().0);
             }
             is_inside(2 * BOXES_KEPT).await;
-            // Those at even places leave.
+            // Every second client cancels.
             let mut at = 0;
             waiting.retain(|_| {
                 at += 1;

@@ -1,5 +1,5 @@
-//! HTTP/1 by hyper: what its requests, answers and upgrades are to us. The
-//! connections themselves: `serve::by_hyper` and `forward::by_hyper`.
+//! Adapts hyper's HTTP/1 requests and upgrades to our types. The connections are in `server::serve::by_hyper` and
+//! `client::by_hyper`.
 
 use crate::body::incoming::Incoming;
 use crate::message::headers;
@@ -12,15 +12,14 @@ use parking_lot::Mutex;
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 
-/// A request's body, and its connection if that may be asked for.
+/// A request's body, and its upgrade handle if it has one.
 pub struct Requested {
     pub(crate) body: hyper::body::Incoming,
     upgrade: Mutex<Option<hyper::upgrade::OnUpgrade>>,
 }
 
 impl Requested {
-    /// The raw connection, if the request asks for another protocol and the
-    /// answer grants it. The first call counts.
+    /// The raw connection, once the response accepts a requested upgrade. Only the first call returns it.
     pub(crate) fn on_upgrade(&self) -> Option<OnUpgrade> {
         let granted = self.upgrade.lock().take()?;
         let (sender, receiver) = oneshot::channel();
@@ -33,7 +32,7 @@ impl Requested {
     }
 }
 
-/// A request as hyper gives it.
+/// Converts a request from hyper.
 pub(crate) fn incoming(mut request: Request<hyper::body::Incoming>) -> Request<Incoming> {
     let asks = request.method() == Method::CONNECT
         || (request.version() == Version::HTTP_11 && headers::upgrade_protocol(request.headers()).is_some());
@@ -41,14 +40,14 @@ pub(crate) fn incoming(mut request: Request<hyper::body::Incoming>) -> Request<I
     request.map(|body| Incoming::Hyper(Requested { body, upgrade }))
 }
 
-/// A client's connection, once hyper has let go of it.
+/// Recovers a client's socket from hyper.
 fn of_client(upgraded: hyper::upgrade::Upgraded) -> Option<Upgraded> {
     let parts = upgraded.downcast::<TokioIo<Upgraded>>().ok()?;
     let (socket, unread) = parts.io.into_inner().into_socket();
     Some(Upgraded::new(socket, joined(parts.read_buf, unread)))
 }
 
-/// The same of a connection to an app or a pod.
+/// Recovers an upstream's socket from hyper.
 pub(crate) fn of_server(upgraded: hyper::upgrade::Upgraded) -> Option<Upgraded> {
     let parts = upgraded.downcast::<TokioIo<TcpStream>>().ok()?;
     Some(Upgraded::new(Socket::Plain(parts.io.into_inner()), parts.read_buf))

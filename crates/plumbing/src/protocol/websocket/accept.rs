@@ -9,11 +9,10 @@ use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 
 const VERSION: &str = "13";
 
-/// The answer to a request that asks for a websocket.
+/// The response to a WebSocket handshake request.
 ///
 /// # Errors
-/// The status for one that does not, or not rightly: 403 for a page of another
-/// host, 405 for another method than GET, 400 for all else.
+/// The status for an invalid handshake: 403 for a foreign origin, 405 for a method other than GET, otherwise 400.
 pub fn accept<B>(request: &Request<B>) -> Result<Response<()>, StatusCode> {
     let fields = request.headers();
     if !has(fields, CONNECTION, "upgrade") || !has(fields, UPGRADE, "websocket") {
@@ -54,7 +53,7 @@ fn has(fields: &HeaderMap, name: HeaderName, word: &str) -> bool {
     words.any(|part| part.trim_ascii().eq_ignore_ascii_case(word.as_bytes()))
 }
 
-/// Whoever sends no origin is no browser.
+/// A request without `Origin` is not from a browser, and is allowed.
 fn is_of_same_host(fields: &HeaderMap) -> bool {
     let Some(origin) = fields.get(ORIGIN) else { return true };
     let Ok(Ok(origin)) = origin.to_str().map(str::parse::<Uri>) else { return false };
@@ -86,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn the_example_of_the_standard_is_answered_as_in_it() {
+    fn the_example_of_the_standard_gets_its_response() {
         let answer = asked(&[("origin", "http://A.test:8080")]).unwrap();
         assert_eq!(answer.headers()[SEC_WEBSOCKET_ACCEPT], "s3pPLMBiTxaQ9kYGzzhZRbK+xOo=");
     }

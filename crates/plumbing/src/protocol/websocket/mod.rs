@@ -15,7 +15,7 @@ const FIN: u8 = 0x80;
 const MASKED: u8 = 0x80;
 const OPCODE: u8 = 0x0f;
 const OPCODE_CLOSE: u8 = 0x8;
-/// In the place of the length: it follows, in two bytes or in eight.
+/// Length markers: the real length follows in two or eight bytes.
 const LENGTH_IN_2: u8 = 126;
 const LENGTH_IN_8: u8 = 127;
 const MASK_BYTES: u64 = 4;
@@ -25,35 +25,35 @@ const MASK_BYTES: u64 = 4;
 /// Fragments of a message are frames too: a close frame may go between them.
 #[derive(Clone, Debug, Default)]
 pub struct Frames {
-    place: Place,
-    /// The frame that goes on, or went last, is a close frame.
+    position: Position,
+    /// The current or last frame is a close frame.
     closing: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-enum Place {
+enum Position {
     /// Between two frames.
     #[default]
     Boundary,
     /// The first byte of a head has passed.
     Length,
-    /// So many bytes of the length are to come; what there was of it.
+    /// Inside an extended length, with `left` bytes to come.
     LongLength { masked: bool, left: u8, so_far: u64 },
-    /// So many bytes of the frame are to come; never 0.
+    /// Inside a frame, with this many bytes to come; never 0.
     Rest(u64),
-    /// A length that no frame has: where frames end is not known any more.
+    /// An invalid length was seen, so frame boundaries are unknown.
     Lost,
 }
 
 impl Frames {
-    /// Nothing has passed yet.
+    /// Starts at a frame boundary.
     pub fn new() -> Frames {
         Frames::default()
     }
 
     /// True when a frame of ours may be written now.
     pub fn at_boundary(&self) -> bool {
-        matches!(self.place, Place::Boundary) && !self.closing
+        matches!(self.position, Position::Boundary) && !self.closing
     }
 
     /// True when a close frame has passed, or begun to: nothing may follow it.
@@ -61,20 +61,20 @@ impl Frames {
         self.closing
     }
 
-    /// True when the bytes were no frames: nothing of ours can be put among them.
+    /// True after invalid framing, when no frame of ours can be inserted any more.
     pub fn is_lost(&self) -> bool {
-        matches!(self.place, Place::Lost)
+        matches!(self.position, Position::Lost)
     }
 
-    /// Follows bytes that are passed on in full.
+    /// Tracks forwarded bytes.
     pub fn pass(&mut self, mut bytes: &[u8]) {
         while let Some((&first, rest)) = bytes.split_first() {
-            bytes = match self.place {
-                Place::Lost => return,
-                Place::Rest(left) => {
+            bytes = match self.position {
+                Position::Lost => return,
+                Position::Rest(left) => {
                     let here = left.min(bytes.len() as u64);
-                    self.place = rest_of(left - here);
-                    // Not more than there is, so it fits.
+                    self.position = rest_of(left - here);
+                    // At most `bytes.len()`, so the cast is exact.
                     &bytes[here as usize..]
                 }
                 _ => {
@@ -85,54 +85,53 @@ impl Frames {
         }
     }
 
-    /// How many bytes may be passed before one has to look again, so that none
-    /// is passed beyond the next place where a frame of ours may go: 0 at that
-    /// place, `None` when there will be none.
+    /// How many bytes can be forwarded without passing the next frame boundary: 0 at a boundary, and `None` if there
+    /// will be none.
     pub fn before_boundary(&self) -> Option<u64> {
-        match self.place {
+        match self.position {
             _ if self.closing => None,
-            Place::Lost => None,
-            Place::Boundary => Some(0),
-            Place::Length | Place::LongLength { .. } => Some(1),
-            Place::Rest(left) => Some(left),
+            Position::Lost => None,
+            Position::Boundary => Some(0),
+            Position::Length | Position::LongLength { .. } => Some(1),
+            Position::Rest(left) => Some(left),
         }
     }
 
-    /// Takes a byte of a frame's head.
+    /// Consumes one byte of a frame header.
     fn head(&mut self, byte: u8) {
-        self.place = match self.place {
-            Place::Boundary => {
+        self.position = match self.position {
+            Position::Boundary => {
                 self.closing |= byte & OPCODE == OPCODE_CLOSE;
-                Place::Length
+                Position::Length
             }
-            Place::Length => {
+            Position::Length => {
                 let masked = byte & MASKED != 0;
                 match byte & !MASKED {
-                    LENGTH_IN_2 => Place::LongLength { masked, left: 2, so_far: 0 },
-                    LENGTH_IN_8 => Place::LongLength { masked, left: 8, so_far: 0 },
+                    LENGTH_IN_2 => Position::LongLength { masked, left: 2, so_far: 0 },
+                    LENGTH_IN_8 => Position::LongLength { masked, left: 8, so_far: 0 },
                     length => payload(masked, length.into()),
                 }
             }
-            Place::LongLength { masked, left, so_far } => {
+            Position::LongLength { masked, left, so_far } => {
                 let so_far = so_far << 8 | u64::from(byte);
                 match left {
                     1 => payload(masked, so_far),
-                    _ => Place::LongLength { masked, left: left - 1, so_far },
+                    _ => Position::LongLength { masked, left: left - 1, so_far },
                 }
             }
-            place @ (Place::Rest(_) | Place::Lost) => place,
+            position @ (Position::Rest(_) | Position::Lost) => position,
         };
     }
 }
 
-/// The head has ended.
-fn payload(masked: bool, length: u64) -> Place {
+/// The state after a complete header.
+fn payload(masked: bool, length: u64) -> Position {
     // The highest bit of a long length must not be set.
-    if length >> 63 != 0 { Place::Lost } else { rest_of(length + if masked { MASK_BYTES } else { 0 }) }
+    if length >> 63 != 0 { Position::Lost } else { rest_of(length + if masked { MASK_BYTES } else { 0 }) }
 }
 
-fn rest_of(left: u64) -> Place {
-    if left == 0 { Place::Boundary } else { Place::Rest(left) }
+fn rest_of(left: u64) -> Position {
+    if left == 0 { Position::Boundary } else { Position::Rest(left) }
 }
 
 #[cfg(test)]
@@ -173,13 +172,13 @@ mod tests {
                 bytes.extend_from_slice(&(length as u64).to_be_bytes());
             }
         }
-        // Bytes that would be heads, and close frames, in the wrong place.
+        // Payload bytes that look like frame headers and close frames.
         let payload = length + if masked { 4 } else { 0 };
         bytes.extend(GOING_AWAY.iter().cycle().skip(fastrand::usize(..4)).take(payload));
         bytes
     }
 
-    /// Some frames one after the other, and the places between them.
+    /// A sequence of frames, and their boundaries.
     fn stream() -> (Vec<u8>, Vec<usize>) {
         let (mut bytes, mut ends) = (Vec::new(), vec![0]);
         for _ in 0..fastrand::usize(1..12) {

@@ -7,29 +7,28 @@ use ring::rand::{SecureRandom, SystemRandom};
 use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-/// Largest head of an answer.
+/// The largest response head.
 const HEAD_BYTES_MAX: usize = 16 << 10;
 const FIELDS_MAX: usize = 64;
 
-/// Why there is no websocket.
+/// Why the handshake failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Refused {
     /// The connection failed.
     #[error("{0}")]
     Io(#[from] io::Error),
-    /// The server does not switch.
+    /// The server responded with a status other than 101.
     #[error("the server answered {0} to the handshake")]
     Status(u16),
-    /// What came is no answer, or not the one to our key.
+    /// The response is invalid, or does not match our key.
     #[error("{0}")]
     Malformed(&'static str),
 }
 
-/// Asks a server to speak the protocol. Returns what it has sent after its
-/// answer.
+/// Performs the handshake. Returns any bytes that followed the response.
 ///
 /// # Errors
-/// When it does not.
+/// If the server does not switch protocols.
 pub async fn open<S>(stream: &mut S, host: &str, path: &str) -> Result<Vec<u8>, Refused>
 where
     S: AsyncRead + AsyncWrite + Unpin,
@@ -54,7 +53,7 @@ where
     }
 }
 
-/// The length of the head, once it is there and right.
+/// The head's length, once it is complete and valid.
 fn answered(came: &[u8], key: &str) -> Result<Option<usize>, Refused> {
     let mut fields = [httparse::EMPTY_HEADER; FIELDS_MAX];
     let mut answer = httparse::Response::new(&mut fields);
@@ -98,7 +97,7 @@ mod tests {
                         sec-websocket-accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n\r\n";
 
     #[test]
-    fn the_answer_to_our_key_is_taken_and_no_other() {
+    fn only_the_response_to_our_key_is_accepted() {
         assert_eq!(answered(GOOD.as_bytes(), KEY).unwrap(), Some(GOOD.len()));
         for end in 0..GOOD.len() {
             assert_eq!(answered(&GOOD.as_bytes()[..end], KEY).unwrap(), None);

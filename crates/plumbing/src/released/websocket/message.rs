@@ -1,42 +1,41 @@
-//! Frames of a client, and what a server says to one that only sends (RFC
-//! 6455, sections 5 and 7).
+//! Writes a client's frames and reads a server's control frames (RFC 6455, sections 5 and 7).
 
 use ring::rand::{SecureRandom, SystemRandom};
 
-/// What a frame is.
+/// A frame's opcode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// A whole message of bytes.
+    /// A complete binary message.
     Binary = 0x2,
-    /// The end, with its reason.
+    /// A close frame.
     Close = 0x8,
-    /// To be answered with the same payload.
+    /// A ping, whose payload the pong echoes.
     Ping = 0x9,
-    /// The answer.
+    /// The reply to a ping.
     Pong = 0xa,
 }
 
 const FIN: u8 = 0x80;
 const RESERVED: u8 = 0x70;
 const MASKED: u8 = 0x80;
-/// Payload of a control frame at most; also the last length of one byte.
+/// The largest control frame payload, and the largest one-byte length.
 const SHORT_MAX: usize = 125;
 const LENGTH_IN_2: u8 = 126;
 const LENGTH_IN_8: u8 = 127;
 
 /// Reason codes of a close.
 pub mod code {
-    /// The work is done.
+    /// Normal closure.
     pub const NORMAL: u16 = 1000;
-    /// The process ends.
+    /// The process is exiting.
     pub const GOING_AWAY: u16 = 1001;
-    /// The other side broke the protocol.
+    /// The peer violated the protocol.
     pub const PROTOCOL_ERROR: u16 = 1002;
-    /// A message is longer than is taken.
+    /// A message exceeds the size limit.
     pub const TOO_LONG: u16 = 1009;
-    /// The server restarts: come back.
+    /// The server is restarting; reconnect.
     pub const RESTART: u16 = 1012;
-    /// The server has no room now: come back later.
+    /// The server is overloaded; reconnect later.
     pub const TRY_LATER: u16 = 1013;
 }
 
@@ -55,8 +54,7 @@ impl Writer {
     /// Appends one frame, whole.
     pub fn put(&self, out: &mut Vec<u8>, kind: Kind, payload: &[u8]) {
         let mut mask = [0; 4];
-        // A mask hides nothing from us: it keeps intermediaries from taking
-        // payloads for requests, and there are none that a caller makes up.
+        // A failure is harmless: masking protects intermediaries from attacker-chosen payloads, and we send none.
         let _ = self.random.fill(&mut mask);
         put(out, kind, payload, mask);
     }
@@ -85,21 +83,21 @@ fn put(out: &mut Vec<u8>, kind: Kind, payload: &[u8], mask: [u8; 4]) {
     out.extend(payload.iter().zip(mask.iter().cycle()).map(|(byte, mask)| byte ^ mask));
 }
 
-/// What a server said.
+/// A frame from the server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Said {
-    /// Answer with this.
+    /// A ping, with the payload to echo.
     Ping(Vec<u8>),
-    /// An answer to a ping with this.
+    /// A pong, with its payload.
     Pong(Vec<u8>),
-    /// It ends the connection.
+    /// A close frame.
     Close {
-        /// Its reason; `None` without one.
+        /// The status code, if any.
         code: Option<u16>,
-        /// In words.
+        /// The reason text.
         text: String,
     },
-    /// A frame of a message, which nobody here reads.
+    /// A data frame, whose payload is skipped.
     Message,
 }
 
@@ -108,8 +106,7 @@ pub enum Said {
 #[error("{0}")]
 pub struct Broken(&'static str);
 
-/// Reads what a server says. Control frames are kept until they are whole, of
-/// messages only lengths are followed.
+/// Parses a server's frames. Control frames are buffered until complete, and data frames are skipped.
 #[derive(Default)]
 pub struct Reader {
     came: Vec<u8>,
@@ -118,17 +115,17 @@ pub struct Reader {
 }
 
 impl Reader {
-    /// Takes bytes in.
+    /// Appends received bytes.
     pub fn feed(&mut self, bytes: &[u8]) {
         let skipped = usize::try_from(self.skip).unwrap_or(usize::MAX).min(bytes.len());
         self.skip -= skipped as u64;
         self.came.extend_from_slice(&bytes[skipped..]);
     }
 
-    /// The next whole thing that was said.
+    /// The next complete frame.
     ///
     /// # Errors
-    /// When it is against the protocol: nothing after it can be read.
+    /// On a protocol violation, after which nothing more can be read.
     pub fn said(&mut self) -> Result<Option<Said>, Broken> {
         let [first, second, ..] = self.came[..] else { return Ok(None) };
         if first & RESERVED != 0 {
@@ -214,7 +211,7 @@ mod tests {
         assert!(out.len() == 12 && out[..6] != out[6..]);
     }
 
-    /// Everything said in bytes that come one by one, or all at once.
+    /// All frames in `bytes`, fed in pieces of `chunk`.
     fn heard(bytes: &[u8], chunk: usize) -> Result<Vec<Said>, Broken> {
         let (mut reader, mut said) = (Reader::default(), Vec::new());
         for bytes in bytes.chunks(chunk) {
@@ -227,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_server_says_is_heard_however_it_is_cut() {
+    fn server_frames_are_parsed_however_they_are_split() {
         let long = [&[0x82, 127, 0, 0, 0, 0, 0, 1, 0, 0][..], &vec![7; 65_536]].concat();
         let all = [&[0x89, 2, b'h', b'i'][..], &long, &[0x01, 3, 1, 2, 3, 0x8a, 0], b"\x88\x0c\x03\xf4Restarting"];
         let restarting = Said::Close { code: Some(code::RESTART), text: "Restarting".into() };

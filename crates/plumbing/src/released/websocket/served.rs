@@ -1,5 +1,4 @@
-//! Frames of a client, at a server: whole messages, never more than allowed
-//! in memory (RFC 6455, sections 5 and 7).
+//! A server's framing: reads a client's messages with bounded memory (RFC 6455, sections 5 and 7).
 
 use super::message::{Kind, code};
 use bytes::{Buf, Bytes, BytesMut};
@@ -8,7 +7,7 @@ const FIN: u8 = 0x80;
 const RESERVED: u8 = 0x70;
 const MASKED: u8 = 0x80;
 const CONTROL: u8 = 0x8;
-/// Payload of a control frame at most; also the last length of one byte.
+/// The largest control frame payload, and the largest one-byte length.
 const SHORT_MAX: usize = 125;
 const LENGTH_IN_2: u8 = 126;
 const LENGTH_IN_8: u8 = 127;
@@ -39,18 +38,18 @@ pub fn put_close(out: &mut Vec<u8>, code: u16, text: &str) {
     put(out, Kind::Close, &[&code.to_be_bytes()[..], text].concat());
 }
 
-/// What a client said.
+/// A message or control frame from the client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Heard {
-    /// A whole message of bytes.
+    /// A complete binary message.
     Binary(Bytes),
-    /// A whole message of text.
+    /// A complete text message.
     Text(Bytes),
-    /// To be answered with the same.
+    /// A ping, with the payload to echo.
     Ping(Bytes),
-    /// An answer to a ping.
+    /// A pong, with its payload.
     Pong(Bytes),
-    /// It ends the connection; `None` without a reason.
+    /// A close frame, with its status code if any.
     Close(Option<u16>),
 }
 
@@ -60,7 +59,7 @@ pub enum Broken {
     /// The client broke the protocol.
     #[error("{0}")]
     Protocol(&'static str),
-    /// A message is longer than is taken.
+    /// A message exceeds the size limit.
     #[error("a message is longer than is taken")]
     TooLong,
 }
@@ -75,11 +74,11 @@ impl Broken {
     }
 }
 
-/// Reads what a client says.
+/// Parses a client's frames.
 #[derive(Debug)]
 pub struct Reader {
     came: BytesMut,
-    /// A message of which a part has come, and whether it is bytes.
+    /// A partial message, and whether it is binary.
     begun: Option<(bool, BytesMut)>,
     most: usize,
 }
@@ -90,25 +89,25 @@ struct Frame {
 }
 
 impl Reader {
-    /// Of messages of at most so many bytes.
+    /// Accepts messages of at most `most` bytes.
     pub fn new(most: usize) -> Reader {
         Reader { came: BytesMut::new(), begun: None, most }
     }
 
-    /// Where bytes are read to.
+    /// The buffer to read into.
     pub fn buffer(&mut self) -> &mut BytesMut {
         &mut self.came
     }
 
-    /// Bytes that are kept until what they are part of is whole.
+    /// Bytes buffered for incomplete frames and messages.
     pub fn held(&self) -> usize {
         self.came.len() + self.begun.as_ref().map_or(0, |(_, message)| message.len())
     }
 
-    /// The next whole thing that was said.
+    /// The next complete message or control frame.
     ///
     /// # Errors
-    /// When nothing after it can be read.
+    /// On an error after which nothing more can be read.
     pub fn heard(&mut self) -> Result<Option<Heard>, Broken> {
         while let Some(Frame { first, payload }) = self.frame()? {
             let last = first & FIN != 0;
@@ -139,8 +138,7 @@ impl Reader {
         Ok(None)
     }
 
-    /// The next frame, unmasked, once it is there in full. Its rules are
-    /// checked as soon as its head is.
+    /// The next complete frame, unmasked. Its header is validated as soon as it arrives.
     fn frame(&mut self) -> Result<Option<Frame>, Broken> {
         let [first, second, ..] = self.came[..] else { return Ok(None) };
         let opcode = first & 0x0f;
@@ -225,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_client_says_is_heard_however_it_is_cut() {
+    fn client_frames_are_parsed_however_they_are_split() {
         let long = vec![7; 70_000];
         let bytes = [
             frame(0x82, b"Hello"),
@@ -279,12 +277,12 @@ mod tests {
     }
 
     #[test]
-    fn any_bytes_at_all_are_heard_alike_in_one_piece_and_in_many() {
+    fn random_bytes_parse_alike_in_one_piece_and_in_many() {
         for seed in 0..500 {
             fastrand::seed(seed);
             let mut bytes = Vec::new();
             for _ in 0..fastrand::usize(1..8) {
-                // Mostly frames as they should be, so that it goes further.
+                // Mostly valid frames, so that parsing gets further.
                 let first = if fastrand::u8(..8) == 0 {
                     fastrand::u8(..)
                 } else {

@@ -1,6 +1,6 @@
 //! Serves HTTP/1 with the hyper fallback.
 
-use super::{Answering, AnsweringHyper, Settings};
+use super::{Answering, HyperResponse, Settings};
 use crate::body::Body;
 use crate::body::incoming::Incoming;
 use crate::net::socket::Socket;
@@ -19,11 +19,10 @@ use std::net::SocketAddr;
 use std::pin::pin;
 use tokio::io::AsyncReadExt;
 
-/// The least that hyper takes for a head.
+/// The smallest head limit that hyper accepts.
 const HEAD_BYTES_MIN: usize = 8192;
 
-/// Serves a connection until it ends. One that begins with HTTP/2's preface is
-/// given back, the preface yet to be read from it.
+/// Serves a connection until it ends. One that starts with HTTP/2's preface is returned, with the preface unread.
 pub(super) async fn serve<A, F>(
     socket: Socket,
     settings: &Settings,
@@ -40,7 +39,7 @@ where
         Begun::Http1(socket) => socket,
         Begun::Http2(socket) => return Some(socket),
     };
-    let service = service_fn(|request| AnsweringHyper(answer(hyper1::incoming(request))));
+    let service = service_fn(|request| HyperResponse(answer(hyper1::incoming(request))));
     let mut builder = http1::Builder::new();
     builder
         .timer(TokioTimer::new())

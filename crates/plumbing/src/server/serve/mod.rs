@@ -14,7 +14,7 @@ use crate::net::tls::Acceptor;
 use crate::protocol::h1::{self, Answered, Conditions, Doubt, End, FastRequest, Guess, Held, Resumed, Rules, Upgraded};
 use crate::protocol::http2;
 use crate::runtime::shutdown::Shutdown;
-use crate::runtime::waker_set::{Registration, Teller, WakerSet};
+use crate::runtime::waker_set::{FireOnDrop, Registration, WakerSet};
 use crate::runtime::wheel::Sleep;
 use crate::server::blocked_write::{BlockedWrite, Progress};
 use crate::server::client_timeouts::ClientTimeouts;
@@ -84,7 +84,7 @@ pub struct Settings {
     pub head_timeout: Duration,
     /// Largest head, in bytes; beyond: 431.
     pub head_bytes_max: usize,
-    /// Streams at a time on one HTTP/2 connection.
+    /// Most concurrent streams per HTTP/2 connection.
     pub h2_streams_max: u32,
     /// See [`h1::Settings::reuse_after_early_answer`].
     pub reuse_after_early_answer: bool,
@@ -98,7 +98,7 @@ impl Default for Settings {
     }
 }
 
-/// How long to wait when descriptors have run out, before looking again.
+/// The pause before accepting again when descriptors have run out.
 const FULL_PAUSE: Duration = Duration::from_millis(20);
 
 /// Connections accepted from the backlog once the drain has begun.
@@ -108,7 +108,7 @@ const BACKLOG_MAX: usize = 4096;
 const SILENT_MAX: Duration = Duration::from_millis(500);
 
 /// How long one may outlast its last response.
-const LAST_ANSWER_MAX: Duration = Duration::from_secs(5);
+const LAST_RESPONSE_MAX: Duration = Duration::from_secs(5);
 
 /// Handles requests.
 pub trait Service: Clone + Send + Sync + 'static {
@@ -204,7 +204,7 @@ async fn accept_loop<S: Service>(port: Port, workers: Workers, settings: Setting
         open: WakerSet::default(),
     });
     let shutdown = &served.shutdown;
-    let _open = Teller(&served.open);
+    let _open = FireOnDrop(&served.open);
     let mut draining = std::pin::pin!(shutdown.draining());
     loop {
         if workers.fds().room() == Room::Full {
@@ -600,12 +600,12 @@ impl<F: Future<Output = Response<Body>>> Future for Answering<F> {
     }
 }
 
-/// The same, as a service of hyper's that cannot fail.
+/// Adapts the response future to hyper's infallible service.
 #[cfg(feature = "hyper-http1")]
-struct AnsweringHyper<F>(Answering<F>);
+struct HyperResponse<F>(Answering<F>);
 
 #[cfg(feature = "hyper-http1")]
-impl<F: Future<Output = Response<Body>>> Future for AnsweringHyper<F> {
+impl<F: Future<Output = Response<Body>>> Future for HyperResponse<F> {
     type Output = Result<Response<Body>, std::convert::Infallible>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
@@ -632,7 +632,7 @@ impl DrainTimeout {
         }
         if std::mem::take(&mut self.was_busy) {
             // The last response may take a while to get out.
-            self.timer.reset(Instant::now() + LAST_ANSWER_MAX + self.linger);
+            self.timer.reset(Instant::now() + LAST_RESPONSE_MAX + self.linger);
         }
         Pin::new(&mut self.timer).poll(cx)
     }

@@ -54,9 +54,9 @@ where
         let mut relay = match answered {
             Some(Answered::Relay(relay)) => relay,
             Some(Answered::Whole(response)) => {
-                let asked = RequestTraits::of(&Method::GET, Version::HTTP_11, false, keep_alive);
+                let traits = RequestTraits::of(&Method::GET, Version::HTTP_11, false, keep_alive);
                 return Exchanged::Over(
-                    Box::pin(respond::<H, _, _, _>(link, conditions, drain, asked, *response, &mut presence)).await,
+                    Box::pin(respond::<H, _, _, _>(link, conditions, drain, traits, *response, &mut presence)).await,
                 );
             }
             Some(Answered::Held(turn)) => return Exchanged::Held(turn),

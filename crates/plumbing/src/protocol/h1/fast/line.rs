@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_ends_at_the_first_byte_that_is_none_wherever_it_stands() {
+    fn text_ends_at_the_first_unprintable_byte_at_any_offset() {
         for byte in 0..=u8::MAX {
             for before in 0..20 {
                 for behind in [&b""[..], b"x", b"a longer end, \x01\xff\x7f"] {
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_head_that_is_cut_anywhere_has_not_come_in_full() {
+    fn a_truncated_head_is_incomplete() {
         let head = b"Host: a\r\nX-Empty:\r\nEtag: \"b c\"\r\n\r\n";
         let read = |input| {
             let (mut lines, mut all) = (Lines::behind(input, 0), Vec::new());
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn what_may_be_read_in_two_ways_is_not_plain() {
+    fn ambiguous_lines_are_left_to_the_general_path() {
         for line in [
             "a b: c",
             " a: b",

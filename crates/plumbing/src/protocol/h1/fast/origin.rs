@@ -2,7 +2,7 @@
 
 use super::line::Line;
 use crate::message::flags::is;
-use crate::message::forwarded::{self, Said};
+use crate::message::forwarded::{self, Hops};
 use policy::compat::Compat;
 
 /// Lines of `X-Forwarded-For` in a fast request; one with more takes the general path.
@@ -61,7 +61,7 @@ impl<'i> Origin<'i> {
         }
         let before = out.len();
         out.extend_from_slice(b"Forwarded: ");
-        match (Said { nodes: forwarded::nodes(self.for_lines()), host, proto }).write(Compat::Better, out) {
+        match (Hops { nodes: forwarded::nodes(self.for_lines()), host, proto }).write(Compat::Better, out) {
             true => out.extend_from_slice(b"\r\n"),
             false => out.truncate(before),
         }

@@ -79,7 +79,7 @@ mod tests {
     use std::net::Shutdown;
     use std::os::unix::net::UnixStream;
 
-    /// Something that has all of these bytes at once.
+    /// A file that holds these bytes.
     fn source(bytes: &[u8]) -> std::fs::File {
         let memory = rustix::fs::memfd_create("source", rustix::fs::MemfdFlags::CLOEXEC).unwrap();
         let mut file = std::fs::File::from(memory);
@@ -88,7 +88,7 @@ mod tests {
         file
     }
 
-    /// What a client with little room has got of a piece, and what came back.
+    /// What a client with a small socket buffer received of a piece, and the returned rest.
     fn given(piece: Piece, gone: bool) -> (Vec<u8>, Vec<u8>) {
         let (ours, mut client) = UnixStream::pair().unwrap();
         ours.set_nonblocking(true).unwrap();
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_client_does_not_take_comes_back_in_order() {
+    fn the_unwritten_rest_comes_back_in_order() {
         let mut consume_input = fastrand::Rng::with_seed(1);
         let all: Vec<u8> = (0..2 * SPLICED_BYTES_MAX).map(|_| consume_input.u8(..)).collect();
         for most in [1, 5000, BUFFER_BYTES[2], BUFFER_BYTES[2] + 1, SPLICED_BYTES_MAX, usize::MAX] {

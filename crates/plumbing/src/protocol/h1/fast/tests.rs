@@ -21,7 +21,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 const PEER: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 9));
 const APP: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 8080);
 
-/// Fields of requests and responses: those that mean nothing, and those that do.
+/// Request and response headers, both ordinary and significant.
 const FIELDS: [&str; 54] = [
     "Accept: */*",
     "accept-encoding: gzip, br",
@@ -82,7 +82,7 @@ const FIELDS: [&str; 54] = [
 fn fields(rng: &mut Rng, first: &str) -> String {
     let mut text = first.to_owned();
     for _ in 0..rng.usize(..6) {
-        // Most are harmless, so that many heads are plain.
+        // Most are ordinary, so that many heads qualify for the fast path.
         let field = FIELDS[if rng.u8(..4) > 0 { rng.usize(..12) } else { rng.usize(..FIELDS.len()) }];
         let end = if rng.u8(..16) > 0 { "\r\n" } else { "\n" };
         text += &(field.to_owned() + end);
@@ -101,7 +101,7 @@ fn request_head(rng: &mut Rng) -> String {
     fields(rng, &format!("{before}{method} {target} {version}\r\n{host}"))
 }
 
-/// A head, a body, and both as they came in.
+/// A random head and body, and an inbox that holds both.
 fn came(rng: &mut Rng) -> (String, String, Inbox) {
     let head = request_head(rng);
     let body = "hello and more"[..rng.usize(..15)].to_owned();
@@ -111,7 +111,7 @@ fn came(rng: &mut Rng) -> (String, String, Inbox) {
     (head, body, inbox)
 }
 
-/// Who is believed: everybody, nobody, and in one of both things alone.
+/// Full trust, no trust, and each kind of trust alone.
 fn trusts() -> [Trust; 4] {
     let one = |peers, proxies| Trust { peers, proxies };
     [
@@ -122,7 +122,7 @@ fn trusts() -> [Trust; 4] {
     ]
 }
 
-/// The same request on the general path, as the chain of a sidecar makes it ready.
+/// The same request as a sidecar's general path prepares it.
 fn whole(text: &str, trust: &Trust) -> Option<(Vec<u8>, bool, Option<HeaderValue>)> {
     let head = general_request::head(&mut BytesMut::from(text), &mut Scan::default(), 1 << 20).ok()??;
     let length = head.decoder.hint().exact()?;
@@ -140,8 +140,7 @@ fn whole(text: &str, trust: &Trust) -> Option<(Vec<u8>, bool, Option<HeaderValue
     Some((out, seen.proxied, seen.offer))
 }
 
-/// The same as the chain of an activator makes it ready: what its revision is
-/// known by, and the head for a pod with an offer, or one that was not counted.
+/// The same request as an activator's general path prepares it: its routing key, and the head for a pod.
 fn whole_to_pod(
     text: &str,
     trust: &Trust,
@@ -173,7 +172,7 @@ fn whole_to_pod(
     Some((named, seen.host, out))
 }
 
-/// Fields of one name may stand apart where a map would have them together.
+/// Sorts the lines, because only a header map groups headers of the same name.
 fn sorted(head: &[u8]) -> Vec<String> {
     let mut lines: Vec<_> = head.split(|byte| *byte == b'\n').map(|line| line.escape_ascii().to_string()).collect();
     lines[1..].sort();
@@ -181,7 +180,7 @@ fn sorted(head: &[u8]) -> Vec<String> {
 }
 
 #[test]
-fn a_plain_request_says_the_same_to_the_app_as_on_the_whole_way() {
+fn both_paths_send_the_same_request_to_the_app() {
     let mut rng = Rng::with_seed(7);
     let trusts = trusts();
     let mut plain = 0;
@@ -203,7 +202,7 @@ fn a_plain_request_says_the_same_to_the_app_as_on_the_whole_way() {
         let (said, taken) = rewritten.pieces();
         assert_eq!(sorted(said), sorted(&whole), "{head:?}");
         assert_eq!([&taken[..], &inbox.bytes].concat(), body.as_bytes());
-        // If there is no connection for it, it goes on from there as any other.
+        // Without a pooled connection, the request continues on the general path.
         let again = general_request::head(&mut BytesMut::from(said), &mut Scan::default(), 1 << 20).unwrap().unwrap();
         let (length, mut out) = (again.decoder.hint().exact().unwrap(), Vec::new());
         outgoing::write_head(&again.into_parts(), Encoder::Length(length), &mut out);
@@ -213,7 +212,7 @@ fn a_plain_request_says_the_same_to_the_app_as_on_the_whole_way() {
 }
 
 #[test]
-fn what_proxies_before_us_say_is_passed_on_as_on_the_whole_way() {
+fn both_paths_send_the_same_forwarding_headers() {
     let names =
         ["X-Forwarded-For", "x-forwarded-for", "X-Forwarded-Host", "x-forwarded-PROTO", "Forwarded", "X-Forwarded-By"];
     let values = ["1.2.3.4", "a,,b", ",", "0:0::1, [::1]:80", "https", "ex.com:8443", "a\"b\\c", "for=x", "", "\u{e4}"];
@@ -235,7 +234,7 @@ fn what_proxies_before_us_say_is_passed_on_as_on_the_whole_way() {
 }
 
 #[tokio::test]
-async fn a_plain_request_says_the_same_to_each_pod_as_on_the_whole_way() {
+async fn both_paths_send_the_same_request_to_each_pod() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let socket = tokio::net::TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
     let link = Link::new(socket.into());
@@ -264,7 +263,7 @@ async fn a_plain_request_says_the_same_to_each_pod_as_on_the_whole_way() {
             request.to_pod(&APP.to_string(), offer, held);
             assert_eq!(sorted(request.pieces()[0]), sorted(&whole), "{head:?}");
         }
-        // What goes on the general path from there is what it would have been.
+        // Converting it gives the request that the general path would have built.
         let taken = request.body_bytes();
         let (mut parts, bytes) = request.into_whole();
         assert_eq!((bytes.len(), [&bytes[..], &inbox.bytes].concat()), (taken, body.into_bytes()));
@@ -280,7 +279,7 @@ async fn a_plain_request_says_the_same_to_each_pod_as_on_the_whole_way() {
 }
 
 #[test]
-fn a_plain_answer_says_the_same_to_the_client_as_on_the_whole_way() {
+fn both_paths_send_the_same_response_to_the_client() {
     let mut rng = Rng::with_seed(11);
     let mut chunked = 0;
     let mut plain = 0;
@@ -319,7 +318,7 @@ fn a_plain_answer_says_the_same_to_the_client_as_on_the_whole_way() {
 }
 
 #[test]
-fn whatever_means_something_to_a_proxy_is_not_plain() {
+fn significant_headers_need_the_general_path() {
     let rules = Rules::of(PEER, &Trust::everybody());
     let is_plain = |field: &str| {
         let mut inbox = Inbox::default();

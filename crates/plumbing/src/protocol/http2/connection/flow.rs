@@ -2,7 +2,7 @@
 
 use super::super::frame;
 use super::super::reason::Reason;
-use super::super::{ANSWER_WINDOW_BYTES, ANSWER_WINDOW_BYTES_MIN, UNREAD_WINDOW_BYTES, WINDOW_BYTES};
+use super::super::{RESPONSE_WINDOW_BYTES, RESPONSE_WINDOW_BYTES_MIN, UNREAD_WINDOW_BYTES, WINDOW_BYTES};
 use super::{Connection, Key, Side};
 use crate::admission::memory;
 use std::task::Context;
@@ -19,7 +19,7 @@ impl Connection {
         if much && self.end.is_none() {
             let more = std::mem::take(&mut self.unannounced);
             self.window += i64::from(more);
-            self.reply(|out| frame::write_room(out, 0, more));
+            self.reply(|out| frame::write_window_update(out, 0, more));
         }
     }
 
@@ -38,13 +38,13 @@ impl Connection {
         let stream = self.stream(key);
         let grown = match side {
             Side::Server => stream.growth.grow_request(WINDOW_BYTES - UNREAD_WINDOW_BYTES),
-            Side::Client => stream.growth.grow_response(ANSWER_WINDOW_BYTES - ANSWER_WINDOW_BYTES_MIN),
+            Side::Client => stream.growth.grow_response(RESPONSE_WINDOW_BYTES - RESPONSE_WINDOW_BYTES_MIN),
         };
         let (id, more) = (stream.id, std::mem::take(&mut stream.unannounced) + grown);
         stream.whole_window += grown;
         stream.window += i64::from(more);
         if more > 0 {
-            self.reply(|out| frame::write_room(out, id, more));
+            self.reply(|out| frame::write_window_update(out, id, more));
         }
     }
 
@@ -69,7 +69,7 @@ impl Connection {
         true
     }
 
-    /// The memory of what a stream has received and nobody has read. More input wakes the task.
+    /// The memory of a stream's unread data. More input wakes the task.
     pub(in super::super) fn poll_unread(&mut self, id: u32, cx: &Context<'_>) -> usize {
         let Some(key) = self.key(id) else { return 0 };
         let stream = self.stream(key);

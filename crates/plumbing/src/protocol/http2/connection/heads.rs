@@ -97,7 +97,7 @@ impl Connection {
     fn dispatch(&mut self, id: u32, end_stream: bool, message: Message) -> Result<(), Reason> {
         self.heads_received += 1;
         match (self.key(id), self.side) {
-            (Some(key), Side::Client) if !self.stream(key).answered => self.answer_head(key, end_stream, message),
+            (Some(key), Side::Client) if !self.stream(key).responded => self.response_head(key, end_stream, message),
             (Some(key), _) => self.trailers(key, end_stream, message),
             (None, Side::Server) => self.request_head(id, end_stream, message),
             (None, Side::Client) if self.is_idle(id) => Err(Reason::PROTOCOL_ERROR),
@@ -126,22 +126,22 @@ impl Connection {
         {
             let text = format!("request header \"{name}\" is not valid in HTTP/2\n");
             self.reject(id, end_stream, &[(":status", "400")], if head_only { "" } else { &text });
-            return self.count_fault();
+            return self.count_stream_error();
         }
         let head = match message.into_request() {
             Ok(head) if !end_stream || head.length.unwrap_or(0) == 0 => head,
             Err(InvalidHead::TooLarge) => {
                 self.reject(id, end_stream, &[(":status", "431"), (REASON.as_str(), Code::Malformed.code())], "");
-                return self.count_fault();
+                return self.count_stream_error();
             }
             Err(InvalidHead::NoMemory) => {
                 let reason = Code::HeldBytesFull.code();
                 self.reject(id, end_stream, &[(":status", "503"), (REASON.as_str(), reason), ("retry-after", "1")], "");
-                return self.count_fault();
+                return self.count_stream_error();
             }
             _ => {
                 self.say_reset(id, Reason::PROTOCOL_ERROR);
-                return self.count_fault();
+                return self.count_stream_error();
             }
         };
         let mut stream = Stream::new(id, self.peer.window, self.side.first_window());
@@ -178,8 +178,8 @@ impl Connection {
         self.say_reset(id, Reason::NO_ERROR);
     }
 
-    fn answer_head(&mut self, key: Key, end_stream: bool, message: Message) -> Result<(), Reason> {
-        let head = match message.into_answer() {
+    fn response_head(&mut self, key: Key, end_stream: bool, message: Message) -> Result<(), Reason> {
+        let head = match message.into_response() {
             Ok(head) => head,
             Err(InvalidHead::TooLarge | InvalidHead::NoMemory) => {
                 return self.stream_error(key, Reason::HEAD_TOO_LARGE);
@@ -203,9 +203,9 @@ impl Connection {
         // These declare the length of a body that they omit.
         let bare = stream.head_only || matches!(head.status, StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED);
         stream.length = if bare { Some(0) } else { head.length };
-        stream.answered = true;
+        stream.responded = true;
         if !stream.discards {
-            stream.answer = Some(Box::new(head));
+            stream.response = Some(Box::new(head));
         }
         if end_stream {
             return self.end_of_message(key);
@@ -238,7 +238,7 @@ impl Connection {
     }
 
     /// True if the response will have no body.
-    pub(super) fn asks_for_head(method: &Method) -> bool {
+    pub(super) fn is_head_request(method: &Method) -> bool {
         *method == Method::HEAD
     }
 }

@@ -18,7 +18,7 @@ use super::hpack::{Decoder, Encoder};
 use super::message::RequestHead;
 use super::outbox::Outbox;
 use super::reason::{Error, Reason};
-use super::{ANSWER_WINDOW_BYTES, ANSWER_WINDOW_BYTES_MIN, FAULTY_STREAMS_MAX, UNREAD_WINDOW_BYTES, WINDOW_BYTES};
+use super::{RESPONSE_WINDOW_BYTES, RESPONSE_WINDOW_BYTES_MIN, STREAM_ERRORS_MAX, UNREAD_WINDOW_BYTES, WINDOW_BYTES};
 use crate::admission::memory::Unread;
 pub(super) use receive::Piece;
 use std::collections::{HashMap, VecDeque};
@@ -48,13 +48,13 @@ const FRAME_BYTES_MAX: usize = 64 * 1024;
 /// The size of the cache of recent streams.
 const RECENT: usize = 16;
 /// Stream slots that an idle connection keeps.
-const PLACES_KEPT: usize = 32;
+const SLOTS_KEPT: usize = 32;
 /// The capacity that an empty accept queue keeps.
 const ACCEPT_QUEUE_KEPT: usize = 16;
 /// The payload of our PING during graceful shutdown.
 const LAST_PING: &[u8; 8] = b"draining";
 
-/// Which side we are.
+/// Our role on the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Side {
     Server,
@@ -66,7 +66,7 @@ impl Side {
     fn first_window(self) -> u32 {
         match self {
             Side::Server => UNREAD_WINDOW_BYTES,
-            Side::Client => ANSWER_WINDOW_BYTES_MIN,
+            Side::Client => RESPONSE_WINDOW_BYTES_MIN,
         }
     }
 }
@@ -84,7 +84,7 @@ impl Limits {
     /// The connection window, large enough that unread streams cannot starve one that is being
     /// read.
     fn window(&self, side: Side) -> u32 {
-        let unread = if side == Side::Server { UNREAD_WINDOW_BYTES } else { ANSWER_WINDOW_BYTES };
+        let unread = if side == Side::Server { UNREAD_WINDOW_BYTES } else { RESPONSE_WINDOW_BYTES };
         self.streams_max.saturating_add(1).saturating_mul(unread).clamp(WINDOW_BYTES, CONNECTION_WINDOW_BYTES_MAX)
     }
 }
@@ -114,9 +114,9 @@ pub(super) struct Connection {
     recent: [Key; RECENT],
     /// Requests not yet accepted.
     new: VecDeque<(Key, RequestHead)>,
-    /// The last stream that the other side has opened.
+    /// The last stream that the peer has opened.
     last_theirs: u32,
-    /// The next that we open.
+    /// The ID of the next stream that we open.
     next_ours: u32,
     peer: Peer,
     /// The connection's send window.
@@ -139,7 +139,7 @@ pub(super) struct Connection {
     /// Tasks waiting to open a stream.
     openers: VecDeque<Waker>,
     given_up: VecDeque<u32>,
-    faults: usize,
+    stream_errors: usize,
     cancels: usize,
     idle_frames: usize,
     rapid_resets: usize,
@@ -169,7 +169,7 @@ enum GoAwayState {
     /// The first GOAWAY is sent; new streams may still be in flight.
     Announced,
     /// No stream beyond this one is served.
-    Told(u32),
+    Final(u32),
 }
 
 impl Connection {
@@ -210,7 +210,7 @@ impl Connection {
             blocked: VecDeque::new(),
             openers: VecDeque::new(),
             given_up: VecDeque::new(),
-            faults: 0,
+            stream_errors: 0,
             cancels: 0,
             idle_frames: 0,
             rapid_resets: 0,
@@ -238,7 +238,7 @@ impl Connection {
         let window = self.side.first_window();
         let settings = [own, (setting::INITIAL_WINDOW_SIZE, window), (setting::MAX_HEADER_LIST_SIZE, head_bytes_max)];
         frame::write_settings(out, &settings);
-        frame::write_room(out, 0, self.limits.window(self.side) - DEFAULT_WINDOW_BYTES as u32);
+        frame::write_window_update(out, 0, self.limits.window(self.side) - DEFAULT_WINDOW_BYTES as u32);
     }
 
     /// Marks the driver as running. After [`Connection::sleep`], new work wakes `waker`.
@@ -281,7 +281,7 @@ impl Connection {
     /// Nothing more is to be read, and nothing is left to be written.
     pub(super) fn is_over(&self) -> bool {
         let done = || {
-            let no_more = matches!(self.leaving, GoAwayState::Told(_)) || self.gone_away.is_some();
+            let no_more = matches!(self.leaving, GoAwayState::Final(_)) || self.gone_away.is_some();
             no_more && self.ids.is_empty() && self.new.is_empty()
         };
         self.outbox.is_empty() && (self.end.is_some() || done())
@@ -329,7 +329,7 @@ impl Connection {
     /// Sends the final GOAWAY, once all streams in flight have arrived.
     fn leave_now(&mut self) {
         if self.leaving == GoAwayState::Announced {
-            self.leaving = GoAwayState::Told(self.last_theirs);
+            self.leaving = GoAwayState::Final(self.last_theirs);
             frame::write_goaway(self.outbox.small(), self.last_theirs, Reason::NO_ERROR);
         }
     }
@@ -408,7 +408,7 @@ impl Connection {
         debug_assert!(stream.id != 0, "it is free already");
         self.unannounced += stream.unread_bytes();
         self.free.push(key);
-        if self.free.len() == self.streams.len() && self.streams.len() > PLACES_KEPT {
+        if self.free.len() == self.streams.len() && self.streams.len() > SLOTS_KEPT {
             (self.streams, self.free) = (Vec::new(), Vec::new());
             // These may refer to removed slots.
             self.blocked.clear();
@@ -434,7 +434,7 @@ impl Connection {
         let stream = self.stream(key);
         if stream.sent_end && stream.got_end {
             // Offset errors against successes, or a long-lived connection would reach the limit.
-            self.faults = self.faults.saturating_sub(1);
+            self.stream_errors = self.stream_errors.saturating_sub(1);
             self.close(key);
         }
     }
@@ -467,12 +467,12 @@ impl Connection {
     /// Raises a stream error caused by the peer.
     fn stream_error(&mut self, key: Key, reason: Reason) -> Result<(), Reason> {
         self.reset(key, reason);
-        self.count_fault()
+        self.count_stream_error()
     }
 
-    fn count_fault(&mut self) -> Result<(), Reason> {
-        self.faults += 1;
-        if self.faults > FAULTY_STREAMS_MAX { Err(Reason::ENHANCE_YOUR_CALM) } else { Ok(()) }
+    fn count_stream_error(&mut self) -> Result<(), Reason> {
+        self.stream_errors += 1;
+        if self.stream_errors > STREAM_ERRORS_MAX { Err(Reason::ENHANCE_YOUR_CALM) } else { Ok(()) }
     }
 
     fn say_reset(&mut self, id: u32, reason: Reason) {
@@ -509,14 +509,14 @@ impl Connection {
         let (open, left) = (stream.open, stream.handles > 0);
         // Dropping a response also cancels its request body.
         let unwanted = reads && side == Side::Client && !stream.got_end;
-        let answered = side == Side::Server && stream.sent_end;
+        let responded = side == Side::Server && stream.sent_end;
         if reads {
             let unread = stream.discard();
             self.unannounced += unread;
         }
         if open && (unwanted || !left) {
             // This frees the stream if no handle is left.
-            self.reset(key, if answered { Reason::NO_ERROR } else { Reason::CANCEL });
+            self.reset(key, if responded { Reason::NO_ERROR } else { Reason::CANCEL });
         } else if !left {
             self.free(key);
         }

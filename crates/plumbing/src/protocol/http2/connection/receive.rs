@@ -193,7 +193,7 @@ impl Connection {
         let Some(key) = self.key(id) else { return false };
         let stream = &mut self.streams[key as usize];
         let fits = !(stream.got_end || stream.discards)
-            && (stream.answered || self.side == Side::Server)
+            && (stream.responded || self.side == Side::Server)
             && stream.length.is_none_or(|left| left >= bytes as u64)
             && bytes > 0
             && bytes <= stream.window.min(self.window);
@@ -228,11 +228,11 @@ impl Connection {
         if counted > self.window {
             return Err(Reason::FLOW_CONTROL_ERROR);
         }
-        let for_nobody = Data { stream: 0, left: bytes, last: false };
+        let is_ignored = Data { stream: 0, left: bytes, last: false };
         let Some(key) = self.key(head.stream) else {
             self.window -= counted;
             self.unknown(head.stream)?;
-            return Ok(for_nobody);
+            return Ok(is_ignored);
         };
         self.window -= counted;
         let waits_for_head = self.side == Side::Client;
@@ -241,14 +241,14 @@ impl Connection {
             Some(Reason::STREAM_CLOSED)
         } else if counted > stream.window {
             Some(Reason::FLOW_CONTROL_ERROR)
-        } else if stream.length.is_some_and(|left| left < bytes as u64) || (waits_for_head && !stream.answered) {
+        } else if stream.length.is_some_and(|left| left < bytes as u64) || (waits_for_head && !stream.responded) {
             Some(Reason::PROTOCOL_ERROR)
         } else {
             None
         };
         if let Some(reason) = wrong {
             self.stream_error(key, reason)?;
-            return Ok(for_nobody);
+            return Ok(is_ignored);
         }
         stream.window -= counted;
         stream.length = stream.length.map(|left| left - bytes as u64);
@@ -326,7 +326,7 @@ impl Connection {
 
     /// True for a stream beyond our GOAWAY.
     pub(super) fn is_beyond(&self, id: u32) -> bool {
-        matches!(self.leaving, super::GoAwayState::Told(last) if id > last)
+        matches!(self.leaving, super::GoAwayState::Final(last) if id > last)
     }
 
     /// The body's next piece, or `None` at its end, and whether it was the last.

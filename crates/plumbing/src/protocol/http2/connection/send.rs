@@ -42,7 +42,7 @@ impl Connection {
         let mut stream = Stream::new(id, self.peer.window, self.side.first_window());
         stream.handles = 1 + u8::from(has_body);
         stream.sent_end = !has_body;
-        stream.head_only = Connection::asks_for_head(&head.method);
+        stream.head_only = Connection::is_head_request(&head.method);
         let key = self.add(stream);
         self.write_block(id, !has_body, |encoder, out| {
             request(encoder, out, head);
@@ -95,10 +95,10 @@ impl Connection {
 
     /// Sends a 1xx response. False once the final response has begun.
     pub(in super::super) fn send_interim(&mut self, id: u32, status: StatusCode, lines: &HeaderMap) -> bool {
-        let allowed = self.key(id).is_some_and(|key| !self.stream(key).answered);
+        let allowed = self.key(id).is_some_and(|key| !self.stream(key).responded);
         if allowed {
             self.write_block(id, false, |encoder, out| {
-                answer(encoder, out, status);
+                encode_status(encoder, out, status);
                 fields(encoder, out, lines);
             });
         }
@@ -126,7 +126,7 @@ impl Connection {
         cx: &Context<'_>,
     ) -> Poll<Result<Box<ResponseHead>, Error>> {
         let stream = self.stream(key);
-        if let Some(head) = stream.answer.take() {
+        if let Some(head) = stream.response.take() {
             return Poll::Ready(Ok(head));
         }
         if let Some(error) = stream.error {
@@ -150,9 +150,9 @@ impl Connection {
         end: bool,
     ) -> Result<(), Error> {
         let id = self.sendable(key)?;
-        self.stream(key).answered = true;
+        self.stream(key).responded = true;
         self.write_block(id, end, |encoder, out| {
-            answer(encoder, out, status);
+            encode_status(encoder, out, status);
             fields(encoder, out, lines);
         });
         self.ended(key, end);
@@ -177,11 +177,11 @@ impl Connection {
         if piece.is_empty() && !end {
             return Ok(());
         }
-        let nobody_waits = self.blocked.is_empty();
+        let none_blocked = self.blocked.is_empty();
         let stream = self.stream(key);
         (stream.pending, stream.pending_end) = (piece, end);
         // An empty END_STREAM frame needs no window.
-        if nobody_waits || stream.pending.is_empty() {
+        if none_blocked || stream.pending.is_empty() {
             while self.send_some(key) {}
         }
         self.queue_if_it_can_go_on(key);
@@ -201,11 +201,11 @@ impl Connection {
         Poll::Pending
     }
 
-    /// A number that changes when a blocked stream gets on. `None` while the socket is the obstacle,
-    /// which has a timer of its own.
+    /// A number that changes when a blocked stream makes progress. `None` while the socket is the obstacle, which has
+    /// its own timer.
     pub(in super::super) fn send_progress(&self, key: Key) -> Option<u64> {
         let stream = &self.streams[key as usize];
-        // A stream that waits for the connection's window gets on as those before it do.
+        // A stream that waits for the connection window progresses as those ahead of it do.
         let progress = if stream.queued { self.data_sent } else { stream.pending.len() as u64 };
         (!self.write_blocked).then_some(progress)
     }
@@ -337,7 +337,7 @@ fn request(encoder: &mut Encoder, out: &mut Vec<u8>, head: &request::Parts) {
     }
 }
 
-fn answer(encoder: &mut Encoder, out: &mut Vec<u8>, status: StatusCode) {
+fn encode_status(encoder: &mut Encoder, out: &mut Vec<u8>, status: StatusCode) {
     match status.as_u16() {
         200 => encoder.known(out, 8),
         204 => encoder.known(out, 9),

@@ -23,7 +23,7 @@ pub(super) struct Stream {
     pub(super) sent_end: bool,
     pub(super) got_end: bool,
     /// A response's head has come or, on a server, has been sent.
-    pub(super) answered: bool,
+    pub(super) responded: bool,
     /// The request is a HEAD.
     pub(super) head_only: bool,
     /// The receiver was dropped, so data is discarded.
@@ -40,7 +40,7 @@ pub(super) struct Stream {
     pub(super) unannounced: u32,
     /// The remainder of the declared content length.
     pub(super) length: Option<u64>,
-    pub(super) answer: Option<Box<ResponseHead>>,
+    pub(super) response: Option<Box<ResponseHead>>,
     /// 1xx responses that the reader has not taken yet.
     #[expect(clippy::box_collection, reason = "rare, and each stream would be 16 bytes larger")]
     pub(super) interim: Option<Box<Vec<ResponseHead>>>,
@@ -125,7 +125,7 @@ impl Stream {
         !self.first.is_empty() || self.trailers.is_some()
     }
 
-    /// Nothing is left to be read, nor will be.
+    /// The message has ended, and all of it has been read.
     pub(super) fn is_read(&self) -> bool {
         self.got_end && !self.has_unread()
     }
@@ -139,7 +139,7 @@ impl Stream {
         let unread = self.unread_bytes();
         self.discards = true;
         (self.first, self.more) = (Vec::new(), None);
-        (self.trailers, self.answer, self.reader) = (None, None, None);
+        (self.trailers, self.response, self.reader) = (None, None, None);
         unread
     }
 

@@ -5,7 +5,7 @@ use super::super::fuzzing;
 use super::super::hpack::{Decoder, Encoder, Line};
 use super::super::reason::{Error, Reason};
 use super::{
-    Connection, FAULTY_STREAMS_MAX, Key, Limits, OUTBOX_BYTES_MAX, OUTBOX_STOP_BYTES, Piece, Side, UNREAD_WINDOW_BYTES,
+    Connection, Key, Limits, OUTBOX_BYTES_MAX, OUTBOX_STOP_BYTES, Piece, STREAM_ERRORS_MAX, Side, UNREAD_WINDOW_BYTES,
     WINDOW_BYTES,
 };
 use bytes::Bytes;
@@ -16,7 +16,7 @@ use std::task::{Context, Poll, Waker};
 const LIMITS: Limits = Limits { streams_max: 10, head_bytes_max: 4096 };
 const END: u8 = flag::END_HEADERS | flag::END_STREAM;
 
-/// A connection, and the frames that it has said.
+/// A connection under test, and the frames that it has written.
 struct Peer {
     ours: Connection,
     decoder: Decoder,
@@ -27,39 +27,39 @@ fn cx() -> Context<'static> {
 }
 
 impl Peer {
-    /// Of a server, whose client has said hello.
+    /// A server under test, after its client's preface.
     fn client() -> Peer {
         let mut peer = Peer { ours: Connection::new(Side::Server, LIMITS), decoder: Decoder::new() };
         peer.ours.receive(PREFACE);
-        peer.says(kind::SETTINGS, 0, 0, &[]);
-        peer.said();
+        peer.send(kind::SETTINGS, 0, 0, &[]);
+        peer.written();
         peer
     }
 
-    /// Of a client, whose server has said hello.
+    /// A client under test, after its server's SETTINGS.
     fn server() -> Peer {
         let mut peer = Peer { ours: Connection::new(Side::Client, LIMITS), decoder: Decoder::new() };
-        peer.says(kind::SETTINGS, 0, 0, &[]);
+        peer.send(kind::SETTINGS, 0, 0, &[]);
         let hello = peer.bytes();
         assert!(hello.starts_with(PREFACE));
         peer
     }
 
-    fn says(&mut self, kind: u8, flags: u8, stream: u32, payload: &[u8]) {
+    fn send(&mut self, kind: u8, flags: u8, stream: u32, payload: &[u8]) {
         let mut out = Vec::new();
         frame::write(&mut out, kind, flags, stream, payload);
         self.ours.receive(&out);
     }
 
-    fn asks(&mut self, stream: u32, flags: u8, lines: &[(&str, &str)]) {
-        self.says(kind::HEADERS, flags, stream, &block(lines));
+    fn send_head(&mut self, stream: u32, flags: u8, lines: &[(&str, &str)]) {
+        self.send(kind::HEADERS, flags, stream, &block(lines));
     }
 
     fn bytes(&mut self) -> Vec<u8> {
         fuzzing::said(&mut self.ours)
     }
 
-    fn said(&mut self) -> Vec<(Head, Vec<u8>)> {
+    fn written(&mut self) -> Vec<(Head, Vec<u8>)> {
         let all = self.bytes();
         let (mut rest, mut frames) = (&all[..], Vec::new());
         while let Some((head, after)) = rest.split_first_chunk::<HEAD_BYTES>() {
@@ -72,8 +72,8 @@ impl Peer {
         frames
     }
 
-    /// Kinds, streams, and a code where there is one.
-    fn told(&mut self) -> Vec<(u8, u32, u32)> {
+    /// The written frames' types, streams and error codes.
+    fn summary(&mut self) -> Vec<(u8, u32, u32)> {
         let code = |(head, payload): (Head, Vec<u8>)| {
             let code = match head.kind {
                 kind::RST_STREAM => u32::from_be_bytes(payload.try_into().unwrap()),
@@ -82,7 +82,7 @@ impl Peer {
             };
             (head.kind, head.stream, code)
         };
-        self.said().into_iter().map(code).collect()
+        self.written().into_iter().map(code).collect()
     }
 
     fn lines(&mut self, block: &[u8]) -> Vec<Line> {
@@ -121,7 +121,7 @@ fn reset(stream: u32, reason: Reason) -> Vec<(u8, u32, u32)> {
 }
 
 #[test]
-fn a_connection_that_breaks_a_rule_is_told_which_and_ends() {
+fn a_connection_error_sends_goaway_with_its_code() {
     type Frame<'f> = (u8, u8, u32, &'f [u8]);
     let head = block(GET);
     let padded = [&[200][..], &head].concat();
@@ -167,25 +167,25 @@ fn a_connection_that_breaks_a_rule_is_told_which_and_ends() {
     ];
     for (number, (frames, reason)) in cases.iter().enumerate() {
         let mut peer = Peer::client();
-        frames.iter().for_each(|(kind, flags, stream, payload)| peer.says(*kind, *flags, *stream, payload));
-        assert_eq!(peer.told(), goaway(*reason), "case {number}");
+        frames.iter().for_each(|(kind, flags, stream, payload)| peer.send(*kind, *flags, *stream, payload));
+        assert_eq!(peer.summary(), goaway(*reason), "case {number}");
         assert!(peer.ours.is_over() && peer.ours.accept().is_none());
         assert_eq!(peer.ours.end(), Some(Error::Broken(*reason)));
-        // And says nothing more.
-        peer.says(kind::PING, 0, 0, &[0; 8]);
-        assert!(peer.said().is_empty());
+        // Nothing is written afterwards.
+        peer.send(kind::PING, 0, 0, &[0; 8]);
+        assert!(peer.written().is_empty());
     }
     for first in [&b"GET / HTTP/1.1\r\n\r\n"[..], b"PRI * HTTP/2.0\r\n\r\nSM\r\n\rX"] {
         let mut peer = Peer { ours: Connection::new(Side::Server, LIMITS), decoder: Decoder::new() };
-        peer.said();
+        peer.written();
         peer.ours.receive(first);
-        assert_eq!(peer.told(), goaway(Reason::PROTOCOL_ERROR));
+        assert_eq!(peer.summary(), goaway(Reason::PROTOCOL_ERROR));
     }
     let mut peer = Peer { ours: Connection::new(Side::Server, LIMITS), decoder: Decoder::new() };
-    peer.said();
+    peer.written();
     peer.ours.receive(PREFACE);
-    peer.asks(1, END, GET);
-    assert_eq!(peer.told(), goaway(Reason::PROTOCOL_ERROR), "settings come first");
+    peer.send_head(1, END, GET);
+    assert_eq!(peer.summary(), goaway(Reason::PROTOCOL_ERROR), "settings come first");
 }
 
 #[test]
@@ -198,33 +198,33 @@ fn a_stream_that_breaks_a_rule_is_reset_and_the_others_go_on() {
     for (length, flags, body, reason) in bodies {
         let mut peer = Peer::client();
         let lines = [POST, &[("content-length", length)]].concat();
-        peer.asks(1, flag::END_HEADERS, &lines);
-        peer.says(kind::DATA, *flags, 1, body);
-        assert_eq!(peer.told(), reset(1, *reason), "{length}");
+        peer.send_head(1, flag::END_HEADERS, &lines);
+        peer.send(kind::DATA, *flags, 1, body);
+        assert_eq!(peer.summary(), reset(1, *reason), "{length}");
         // What was on its way is no error.
-        peer.says(kind::DATA, flag::END_STREAM, 1, b"late");
-        peer.asks(3, END, GET);
-        assert!(peer.said().is_empty());
+        peer.send(kind::DATA, flag::END_STREAM, 1, b"late");
+        peer.send_head(3, END, GET);
+        assert!(peer.written().is_empty());
         assert!(peer.ours.accept().is_some() && peer.ours.accept().is_none());
     }
     let mut peer = Peer::client();
-    peer.asks(1, END, &with(GET, &[("connection", "close")]));
-    peer.asks(3, END, &GET[..3]);
-    peer.asks(5, END, &with(POST, &[("content-length", "1")]));
+    peer.send_head(1, END, &with(GET, &[("connection", "close")]));
+    peer.send_head(3, END, &GET[..3]);
+    peer.send_head(5, END, &with(POST, &[("content-length", "1")]));
     let told = [1, 3, 5].map(|stream| reset(stream, Reason::PROTOCOL_ERROR)).concat();
-    assert_eq!(peer.told(), told);
-    // On one that is open: its end twice, trailers that do not end it.
-    peer.asks(7, END, GET);
-    peer.says(kind::DATA, 0, 7, b"x");
-    peer.asks(9, flag::END_HEADERS, POST);
-    peer.asks(9, flag::END_HEADERS, &[("x", "y")]);
-    peer.asks(11, flag::END_HEADERS, POST);
-    peer.asks(11, END, &[(":path", "/")]);
-    peer.asks(13, flag::END_HEADERS, POST);
-    peer.says(kind::WINDOW_UPDATE, 0, 13, &[0; 4]);
+    assert_eq!(peer.summary(), told);
+    // On an open stream: a second END_STREAM, and trailers without one.
+    peer.send_head(7, END, GET);
+    peer.send(kind::DATA, 0, 7, b"x");
+    peer.send_head(9, flag::END_HEADERS, POST);
+    peer.send_head(9, flag::END_HEADERS, &[("x", "y")]);
+    peer.send_head(11, flag::END_HEADERS, POST);
+    peer.send_head(11, END, &[(":path", "/")]);
+    peer.send_head(13, flag::END_HEADERS, POST);
+    peer.send(kind::WINDOW_UPDATE, 0, 13, &[0; 4]);
     let told = [(7, Reason::STREAM_CLOSED), (9, Reason::PROTOCOL_ERROR), (11, Reason::PROTOCOL_ERROR)];
     let told = [told.map(|(stream, reason)| reset(stream, reason)).concat(), reset(13, Reason::PROTOCOL_ERROR)];
-    assert_eq!(peer.told(), told.concat());
+    assert_eq!(peer.summary(), told.concat());
     assert!(peer.ours.accept().is_none());
 }
 
@@ -233,8 +233,8 @@ fn a_head_that_is_too_large_is_refused_and_one_without_an_end_ends_all() {
     let mut peer = Peer::client();
     let large = "y".repeat(4096);
     for (stream, flags) in [(1, END), (3, flag::END_HEADERS)] {
-        peer.asks(stream, flags, &[GET, &[("x", &large)]].concat());
-        let said = peer.said();
+        peer.send_head(stream, flags, &[GET, &[("x", &large)]].concat());
+        let said = peer.written();
         assert_eq!((said[0].0.kind, said[0].0.flags, said[0].0.stream), (kind::HEADERS, END, stream));
         let lines = peer.lines(&said[0].1);
         let reason = Line::Field(crate::message::headers::REASON, "malformed".parse().unwrap());
@@ -244,31 +244,31 @@ fn a_head_that_is_too_large_is_refused_and_one_without_an_end_ends_all() {
     assert!(peer.ours.accept().is_none() && !peer.ours.is_over());
     for piece in [&[0; 0][..], &[b'x'; 1000], &[b'x'; 16_000]] {
         let mut peer = Peer::client();
-        peer.asks(1, 0, GET);
+        peer.send_head(1, 0, GET);
         for _ in 0..100 {
-            peer.says(kind::CONTINUATION, 0, 1, piece);
+            peer.send(kind::CONTINUATION, 0, 1, piece);
         }
-        assert_eq!(peer.told(), goaway(Reason::ENHANCE_YOUR_CALM));
+        assert_eq!(peer.summary(), goaway(Reason::ENHANCE_YOUR_CALM));
     }
 }
 
 #[test]
-fn streams_beyond_the_limit_are_refused_and_a_place_is_free_when_one_has_ended() {
+fn streams_beyond_the_limit_are_refused_until_one_ends() {
     let mut peer = Peer::client();
     for number in 0..11 {
-        peer.asks(2 * number + 1, END, GET);
+        peer.send_head(2 * number + 1, END, GET);
     }
-    assert_eq!(peer.told(), reset(21, Reason::REFUSED_STREAM));
+    assert_eq!(peer.summary(), reset(21, Reason::REFUSED_STREAM));
     let first = peer.accept();
     peer.ours.send_response(first, StatusCode::OK, &HeaderMap::new(), true).unwrap();
     peer.ours.drop_handle(first, false);
-    peer.asks(23, END, GET);
-    assert_eq!(peer.told(), [(kind::HEADERS, 1, 0)]);
+    peer.send_head(23, END, GET);
+    assert_eq!(peer.summary(), [(kind::HEADERS, 1, 0)]);
 }
 
 #[test]
 fn floods_end_the_connection() {
-    // In one read each, which is what counts.
+    // Each flood arrives in one read, because the limit is per read.
     let floods: &[(u8, u32, &[u8])] = &[
         (kind::PING, 0, &[0; 8]),
         (kind::SETTINGS, 0, &[]),
@@ -278,11 +278,11 @@ fn floods_end_the_connection() {
     ];
     for (kind, stream, payload) in floods {
         let mut peer = Peer::client();
-        peer.asks(1, flag::END_HEADERS, POST);
+        peer.send_head(1, flag::END_HEADERS, POST);
         let mut flood = Vec::new();
         (0..2000).for_each(|_| frame::write(&mut flood, *kind, 0, *stream, payload));
         peer.ours.receive(&flood);
-        assert_eq!(peer.told().last(), goaway(Reason::ENHANCE_YOUR_CALM).last(), "{kind}");
+        assert_eq!(peer.summary().last(), goaway(Reason::ENHANCE_YOUR_CALM).last(), "{kind}");
     }
     let mut peer = Peer::client();
     let mut both = Vec::new();
@@ -291,60 +291,60 @@ fn floods_end_the_connection() {
         frame::write_reset(&mut both, 2 * number + 1, Reason::CANCEL);
     }
     peer.ours.receive(&both);
-    assert_eq!(peer.told(), goaway(Reason::ENHANCE_YOUR_CALM));
+    assert_eq!(peer.summary(), goaway(Reason::ENHANCE_YOUR_CALM));
     let mut peer = Peer::client();
     for number in 0..1025 {
-        peer.asks(2 * number + 1, END, &GET[..2]);
+        peer.send_head(2 * number + 1, END, &GET[..2]);
     }
-    assert_eq!(peer.told().last(), goaway(Reason::ENHANCE_YOUR_CALM).last());
+    assert_eq!(peer.summary().last(), goaway(Reason::ENHANCE_YOUR_CALM).last());
     // One that does not read its responses is not read any more.
     let mut peer = Peer::client();
     let mut pings = 0;
     while peer.ours.may_read() {
-        peer.says(kind::PING, 0, 0, &[0; 8]);
+        peer.send(kind::PING, 0, 0, &[0; 8]);
         pings += 1;
         assert!(pings < 10_000);
     }
-    peer.said();
+    peer.written();
     assert!(peer.ours.may_read());
 }
 
 #[test]
-fn faults_are_forgiven_as_streams_end_as_they_should() {
+fn successful_streams_offset_stream_errors() {
     // As many of both as there may be, ten times over; then errors alone.
     let mut peer = Peer::client();
     let mut ids = (0..).map(|number| 2 * number + 1);
-    for _ in 0..10 * FAULTY_STREAMS_MAX {
-        peer.asks(ids.next().unwrap(), END, &GET[..2]);
-        peer.asks(ids.next().unwrap(), END, GET);
+    for _ in 0..10 * STREAM_ERRORS_MAX {
+        peer.send_head(ids.next().unwrap(), END, &GET[..2]);
+        peer.send_head(ids.next().unwrap(), END, GET);
         let key = peer.accept();
         peer.ours.send_response(key, StatusCode::OK, &HeaderMap::new(), true).unwrap();
         peer.ours.drop_handle(key, false);
-        assert!(peer.said().iter().all(|(head, _)| head.kind != kind::GOAWAY));
+        assert!(peer.written().iter().all(|(head, _)| head.kind != kind::GOAWAY));
     }
-    for _ in 0..FAULTY_STREAMS_MAX {
-        peer.asks(ids.next().unwrap(), END, &GET[..2]);
-        assert_ne!(peer.told(), goaway(Reason::ENHANCE_YOUR_CALM));
+    for _ in 0..STREAM_ERRORS_MAX {
+        peer.send_head(ids.next().unwrap(), END, &GET[..2]);
+        assert_ne!(peer.summary(), goaway(Reason::ENHANCE_YOUR_CALM));
     }
-    peer.asks(ids.next().unwrap(), END, &GET[..2]);
-    assert_eq!(peer.told().last(), goaway(Reason::ENHANCE_YOUR_CALM).last());
-    // One that the client gives up is no good one.
+    peer.send_head(ids.next().unwrap(), END, &GET[..2]);
+    assert_eq!(peer.summary().last(), goaway(Reason::ENHANCE_YOUR_CALM).last());
+    // A stream that the client cancels does not count as a success.
     let mut peer = Peer::client();
-    for number in 0..=2 * FAULTY_STREAMS_MAX as u32 {
-        peer.asks(2 * number + 1, END, if number % 2 == 0 { &GET[..2] } else { GET });
+    for number in 0..=2 * STREAM_ERRORS_MAX as u32 {
+        peer.send_head(2 * number + 1, END, if number % 2 == 0 { &GET[..2] } else { GET });
         if number % 2 == 1 {
             let key = peer.accept();
-            peer.says(kind::RST_STREAM, 0, 2 * number + 1, &Reason::CANCEL.code().to_be_bytes());
+            peer.send(kind::RST_STREAM, 0, 2 * number + 1, &Reason::CANCEL.code().to_be_bytes());
             peer.ours.drop_handle(key, false);
         }
     }
-    assert_eq!(peer.told().last(), goaway(Reason::ENHANCE_YOUR_CALM).last());
+    assert_eq!(peer.summary().last(), goaway(Reason::ENHANCE_YOUR_CALM).last());
 }
 
 #[test]
-fn bodies_come_whole_however_they_are_cut_and_their_room_is_given_back() {
+fn split_bodies_arrive_complete_and_their_window_is_returned() {
     let mut peer = Peer::client();
-    peer.asks(1, flag::END_HEADERS, POST);
+    peer.send_head(1, flag::END_HEADERS, POST);
     let key = peer.accept();
     let mut draw = fastrand::Rng::with_seed(9);
     let (mut sent, mut got, mut send_window) = (Vec::new(), Vec::new(), i64::from(UNREAD_WINDOW_BYTES));
@@ -372,9 +372,9 @@ fn bodies_come_whole_however_they_are_cut_and_their_room_is_given_back() {
             }
         }
         let mut streams = 0;
-        for (head, payload) in peer.said() {
+        for (head, payload) in peer.written() {
             assert_eq!(head.kind, kind::WINDOW_UPDATE);
-            // Both windows go down alike: they are given back within a breath of each other.
+            // Both windows shrink alike, so their updates arrive close together.
             if head.stream == 1 {
                 send_window += i64::from(u32::from_be_bytes(payload.try_into().unwrap()));
                 streams += 1;
@@ -382,7 +382,7 @@ fn bodies_come_whole_however_they_are_cut_and_their_room_is_given_back() {
         }
         assert!(streams <= 1);
     }
-    peer.asks(1, END, &[("grpc-status", "0")]);
+    peer.send_head(1, END, &[("grpc-status", "0")]);
     while let Poll::Ready((Some(Ok(piece)), last)) = peer.ours.poll_piece(key, &cx()) {
         match piece {
             Piece::Data(piece) => got.extend_from_slice(&piece),
@@ -392,27 +392,27 @@ fn bodies_come_whole_however_they_are_cut_and_their_room_is_given_back() {
     assert!(got == sent && peer.ours.is_read(key));
     // A stream whose window is used up.
     let mut peer = Peer::client();
-    peer.asks(1, flag::END_HEADERS, POST);
+    peer.send_head(1, flag::END_HEADERS, POST);
     for _ in 0..UNREAD_WINDOW_BYTES / 16_384 {
-        peer.says(kind::DATA, 0, 1, &[0; 16_384]);
+        peer.send(kind::DATA, 0, 1, &[0; 16_384]);
     }
-    peer.says(kind::DATA, 0, 1, &[0; UNREAD_WINDOW_BYTES as usize % 16_384]);
-    assert!(peer.said().is_empty());
-    peer.says(kind::DATA, 0, 1, &[0]);
-    assert_eq!(peer.told(), reset(1, Reason::FLOW_CONTROL_ERROR));
+    peer.send(kind::DATA, 0, 1, &[0; UNREAD_WINDOW_BYTES as usize % 16_384]);
+    assert!(peer.written().is_empty());
+    peer.send(kind::DATA, 0, 1, &[0]);
+    assert_eq!(peer.summary(), reset(1, Reason::FLOW_CONTROL_ERROR));
 }
 
 #[test]
-fn what_waits_unread_leaves_room_for_what_is_read() {
+fn an_unread_stream_does_not_starve_one_that_is_read() {
     let mut peer = Peer::client();
     let mut send_window = HashMap::from([(0, i64::from(WINDOW_BYTES))]);
     let mut keys = Vec::new();
     for stream in [1, 3] {
-        peer.asks(stream, flag::END_HEADERS, POST);
+        peer.send_head(stream, flag::END_HEADERS, POST);
         send_window.insert(stream, i64::from(UNREAD_WINDOW_BYTES));
         keys.push(peer.accept());
     }
-    // Says so much of a body as it may, and takes what room it is given.
+    // Sends as much of a body as flow control allows, and applies window updates.
     let mut send = |peer: &mut Peer, stream: u32, key: Option<Key>, bytes: usize| {
         for sent in (0..bytes).step_by(8192) {
             for at in [0, stream] {
@@ -420,31 +420,31 @@ fn what_waits_unread_leaves_room_for_what_is_read() {
                 *left -= 8192;
                 assert!(*left >= 0, "{sent} bytes have gone, and no more may");
             }
-            peer.says(kind::DATA, 0, stream, &[0; 8192]);
+            peer.send(kind::DATA, 0, stream, &[0; 8192]);
             while let Some(key) = key
                 && peer.ours.poll_piece(key, &cx()).is_ready()
             {}
-            for (head, payload) in peer.said() {
+            for (head, payload) in peer.written() {
                 assert_eq!(head.kind, kind::WINDOW_UPDATE);
                 *send_window.get_mut(&head.stream).unwrap() +=
                     i64::from(u32::from_be_bytes(payload.try_into().unwrap()));
             }
         }
     };
-    // The first is read, so that it may send much, and then no more.
+    // The first stream is read until its window has grown, and then no more.
     send(&mut peer, 1, Some(keys[0]), 64 << 10);
     send(&mut peer, 1, None, 600 << 10);
     send(&mut peer, 3, Some(keys[1]), 4 << 20);
 }
 
 #[test]
-fn heads_that_nobody_reads_are_bounded() {
+fn unread_heads_are_bounded() {
     let mut peer = Peer::client();
     let mut lines = HeaderMap::new();
     let mut asked = 0;
     while peer.ours.may_read() {
         assert!(asked < 10_000, "{} bytes wait", peer.ours.outbox.len());
-        peer.asks(2 * asked + 1, END, GET);
+        peer.send_head(2 * asked + 1, END, GET);
         let key = peer.accept();
         lines.insert("x-long", format!("{asked:01000}").parse().unwrap());
         peer.ours.send_response(key, StatusCode::NO_CONTENT, &lines, true).unwrap();
@@ -452,7 +452,7 @@ fn heads_that_nobody_reads_are_bounded() {
         asked += 1;
     }
     assert!(peer.ours.outbox.len() < OUTBOX_STOP_BYTES + 4096);
-    assert_eq!(peer.said().len(), asked as usize);
+    assert_eq!(peer.written().len(), asked as usize);
     assert!(peer.ours.may_read());
     // Nor does a client open one more stream.
     let mut peer = Peer::server();
@@ -467,7 +467,7 @@ fn heads_that_nobody_reads_are_bounded() {
         }
     }
     assert!(!peer.ours.has_capacity() && peer.ours.outbox.len() < OUTBOX_STOP_BYTES + 4096);
-    peer.said();
+    peer.written();
     assert!(peer.ours.poll_open(&cx(), &parts, false).is_ready());
 }
 
@@ -479,11 +479,11 @@ fn nothing_is_sent_beyond_the_windows_and_all_of_it_in_the_end() {
         let window = draw.u32(0..20_000);
         let mut settings = setting::INITIAL_WINDOW_SIZE.to_be_bytes().to_vec();
         settings.extend_from_slice(&window.to_be_bytes());
-        peer.says(kind::SETTINGS, 0, 0, &settings);
+        peer.send(kind::SETTINGS, 0, 0, &settings);
         let streams = draw.usize(1..6);
         let mut bodies = Vec::new();
         for number in 0..streams {
-            peer.asks(2 * number as u32 + 1, END, GET);
+            peer.send_head(2 * number as u32 + 1, END, GET);
             let key = peer.accept();
             peer.ours.send_response(key, StatusCode::OK, &HeaderMap::new(), false).unwrap();
             let body: Vec<u8> = (0..draw.usize(0..100_000)).map(|_| draw.u8(..)).collect();
@@ -492,7 +492,7 @@ fn nothing_is_sent_beyond_the_windows_and_all_of_it_in_the_end() {
         }
         let mut send_window = 65_535_i64;
         while bodies.iter().any(|(_, _, _, ended)| !ended) {
-            for (head, payload) in peer.said().into_iter().filter(|(head, _)| head.kind == kind::DATA) {
+            for (head, payload) in peer.written().into_iter().filter(|(head, _)| head.kind == kind::DATA) {
                 let (_, got, left, ended) = &mut bodies[head.stream as usize / 2];
                 *left -= payload.len() as i64;
                 send_window -= payload.len() as i64;
@@ -505,11 +505,11 @@ fn nothing_is_sent_beyond_the_windows_and_all_of_it_in_the_end() {
             match draw.bool() {
                 true if !bodies[stream].3 => {
                     bodies[stream].2 += i64::from(more);
-                    peer.says(kind::WINDOW_UPDATE, 0, 2 * stream as u32 + 1, &more.to_be_bytes());
+                    peer.send(kind::WINDOW_UPDATE, 0, 2 * stream as u32 + 1, &more.to_be_bytes());
                 }
                 _ => {
                     send_window += i64::from(more);
-                    peer.says(kind::WINDOW_UPDATE, 0, 0, &more.to_be_bytes());
+                    peer.send(kind::WINDOW_UPDATE, 0, 0, &more.to_be_bytes());
                 }
             }
         }
@@ -518,14 +518,14 @@ fn nothing_is_sent_beyond_the_windows_and_all_of_it_in_the_end() {
 }
 
 #[test]
-fn what_nobody_reads_does_not_pile_up() {
+fn unread_output_does_not_pile_up() {
     let mut peer = Peer::client();
-    peer.says(kind::WINDOW_UPDATE, 0, 0, &(1_u32 << 30).to_be_bytes());
+    peer.send(kind::WINDOW_UPDATE, 0, 0, &(1_u32 << 30).to_be_bytes());
     let mut settings = setting::INITIAL_WINDOW_SIZE.to_be_bytes().to_vec();
     settings.extend_from_slice(&(1_u32 << 30).to_be_bytes());
-    peer.says(kind::SETTINGS, 0, 0, &settings);
-    peer.said();
-    peer.asks(1, END, GET);
+    peer.send(kind::SETTINGS, 0, 0, &settings);
+    peer.written();
+    peer.send_head(1, END, GET);
     let key = peer.accept();
     peer.ours.send_response(key, StatusCode::OK, &HeaderMap::new(), false).unwrap();
     let mut pieces = 0;
@@ -535,7 +535,7 @@ fn what_nobody_reads_does_not_pile_up() {
     }
     assert!(peer.ours.outbox.len() < OUTBOX_BYTES_MAX + 10_000);
     let bodies: usize =
-        peer.said().iter().filter(|(head, _)| head.kind == kind::DATA).map(|(head, _)| head.length).sum();
+        peer.written().iter().filter(|(head, _)| head.kind == kind::DATA).map(|(head, _)| head.length).sum();
     assert_eq!(bodies, pieces * 10_000);
     assert!(peer.ours.poll_sent(key, &cx()).is_ready());
 }
@@ -552,131 +552,131 @@ fn open(peer: &mut Peer, method: &str, has_body: bool) -> Key {
 }
 
 #[test]
-fn an_answer_comes_behind_interim_ones_and_is_as_long_as_it_says() {
+fn a_response_follows_its_1xx_responses_and_matches_its_length() {
     let mut peer = Peer::server();
     let key = open(&mut peer, "GET", false);
-    let said = peer.said();
+    let said = peer.written();
     let lines = peer.lines(&said[0].1);
     assert_eq!((lines.len(), said[0].0.flags, said[0].0.stream), (4, END, 1));
-    peer.asks(1, flag::END_HEADERS, &[(":status", "103"), ("link", "x")]);
+    peer.send_head(1, flag::END_HEADERS, &[(":status", "103"), ("link", "x")]);
     assert!(peer.ours.poll_response(key, &cx()).is_pending());
-    peer.asks(1, flag::END_HEADERS, &[(":status", "200"), ("content-length", "5")]);
+    peer.send_head(1, flag::END_HEADERS, &[(":status", "200"), ("content-length", "5")]);
     let Poll::Ready(Ok(head)) = peer.ours.poll_response(key, &cx()) else { panic!("an answer") };
     assert_eq!((head.status.as_u16(), head.length), (200, Some(5)));
-    peer.says(kind::DATA, flag::END_STREAM, 1, b"hello");
+    peer.send(kind::DATA, flag::END_STREAM, 1, b"hello");
     let whole = (Some(Ok(Piece::Data(Bytes::from_static(b"hello")))), true);
     assert_eq!(peer.ours.poll_piece(key, &cx()), Poll::Ready(whole));
     peer.ours.drop_handle(key, true);
-    assert!(peer.said().is_empty());
-    // Of one that has no body it may say how long it would be.
+    assert!(peer.written().is_empty());
+    // A response without a body may still declare a length.
     for (method, status) in [("HEAD", "200"), ("GET", "304")] {
         let key = open(&mut peer, method, false);
-        let id = peer.said()[0].0.stream;
-        peer.asks(id, flag::END_HEADERS, &[(":status", status), ("content-length", "5")]);
-        peer.says(kind::DATA, flag::END_STREAM, id, b"");
+        let id = peer.written()[0].0.stream;
+        peer.send_head(id, flag::END_HEADERS, &[(":status", status), ("content-length", "5")]);
+        peer.send(kind::DATA, flag::END_STREAM, id, b"");
         assert!(peer.ours.poll_response(key, &cx()).is_ready());
-        assert!(peer.said().is_empty() && peer.ours.is_read(key));
+        assert!(peer.written().is_empty() && peer.ours.is_read(key));
     }
     for wrong in [vec![(":status", "101")], vec![("x", "y")], vec![(":status", "200"), (":path", "/")]] {
         let key = open(&mut peer, "GET", false);
-        let id = peer.said()[0].0.stream;
-        peer.asks(id, flag::END_HEADERS, &wrong);
-        assert_eq!(peer.told(), reset(id, Reason::PROTOCOL_ERROR));
+        let id = peer.written()[0].0.stream;
+        peer.send_head(id, flag::END_HEADERS, &wrong);
+        assert_eq!(peer.summary(), reset(id, Reason::PROTOCOL_ERROR));
         assert!(matches!(peer.ours.poll_response(key, &cx()), Poll::Ready(Err(Error::GivenUp(_)))));
     }
     let key = open(&mut peer, "GET", false);
-    let id = peer.said()[0].0.stream;
-    peer.says(kind::DATA, 0, id, b"before its head");
-    assert_eq!(peer.told(), reset(id, Reason::PROTOCOL_ERROR));
+    let id = peer.written()[0].0.stream;
+    peer.send(kind::DATA, 0, id, b"before its head");
+    assert_eq!(peer.summary(), reset(id, Reason::PROTOCOL_ERROR));
     peer.ours.drop_handle(key, true);
 }
 
 #[test]
-fn who_leaves_early_resets_with_the_right_code() {
-    // A server that has answered, and whose client still sends.
+fn an_abandoned_stream_is_reset_with_the_right_code() {
+    // A server that has responded while its client is still sending.
     let mut peer = Peer::client();
-    peer.asks(1, flag::END_HEADERS, POST);
+    peer.send_head(1, flag::END_HEADERS, POST);
     let key = peer.accept();
     peer.ours.drop_handle(key, true);
-    peer.says(kind::DATA, 0, 1, b"unread");
+    peer.send(kind::DATA, 0, 1, b"unread");
     peer.ours.send_response(key, StatusCode::OK, &HeaderMap::new(), true).unwrap();
-    assert_eq!(peer.told(), [(kind::HEADERS, 1, 0)]);
+    assert_eq!(peer.summary(), [(kind::HEADERS, 1, 0)]);
     peer.ours.drop_handle(key, false);
-    assert_eq!(peer.told(), reset(1, Reason::NO_ERROR));
-    // One that has not.
-    peer.asks(3, END, GET);
+    assert_eq!(peer.summary(), reset(1, Reason::NO_ERROR));
+    // A server that has not responded.
+    peer.send_head(3, END, GET);
     let key = peer.accept();
     peer.ours.drop_handle(key, false);
-    assert_eq!(peer.told(), reset(3, Reason::CANCEL));
+    assert_eq!(peer.summary(), reset(3, Reason::CANCEL));
     // A client that does not want the rest.
     let mut peer = Peer::server();
     let key = open(&mut peer, "POST", true);
-    peer.said();
+    peer.written();
     peer.ours.drop_handle(key, true);
-    assert_eq!(peer.told(), reset(1, Reason::CANCEL));
+    assert_eq!(peer.summary(), reset(1, Reason::CANCEL));
     assert!(matches!(peer.ours.poll_reset(key, &cx()), Poll::Ready(Error::GivenUp(Reason::CANCEL))));
     peer.ours.drop_handle(key, false);
-    // A server that has had enough, behind a whole answer.
+    // A server that resets the upload after a complete response.
     let key = open(&mut peer, "POST", true);
-    peer.said();
-    peer.asks(3, flag::END_HEADERS, &[(":status", "413")]);
-    peer.says(kind::DATA, flag::END_STREAM, 3, b"no");
-    peer.says(kind::RST_STREAM, 0, 3, &[0; 4]);
+    peer.written();
+    peer.send_head(3, flag::END_HEADERS, &[(":status", "413")]);
+    peer.send(kind::DATA, flag::END_STREAM, 3, b"no");
+    peer.send(kind::RST_STREAM, 0, 3, &[0; 4]);
     assert!(peer.ours.poll_response(key, &cx()).is_ready());
     assert!(matches!(peer.ours.poll_piece(key, &cx()), Poll::Ready((Some(Ok(_)), true))));
     assert!(matches!(peer.ours.poll_sent(key, &cx()), Poll::Ready(Err(Error::Reset(Reason::NO_ERROR)))));
-    assert!(peer.said().is_empty());
+    assert!(peer.written().is_empty());
 }
 
 #[test]
 fn an_end_that_was_announced_serves_what_had_begun() {
     let mut peer = Peer::client();
     peer.ours.leave();
-    let said = peer.said();
+    let said = peer.written();
     assert_eq!((said[0].0.kind, said[1].0.kind), (kind::GOAWAY, kind::PING));
     assert_eq!(said[0].1[..4], 0x7fff_ffff_u32.to_be_bytes());
-    peer.asks(1, END, GET);
-    peer.says(kind::PING, flag::ACK, 0, &said[1].1);
-    let told = peer.said();
+    peer.send_head(1, END, GET);
+    peer.send(kind::PING, flag::ACK, 0, &said[1].1);
+    let told = peer.written();
     assert_eq!((told[0].0.kind, &told[0].1[..4]), (kind::GOAWAY, &1_u32.to_be_bytes()[..]));
-    // Those that come later are for nobody.
-    peer.asks(3, flag::END_HEADERS, POST);
-    peer.says(kind::DATA, flag::END_STREAM, 3, b"x");
-    peer.says(kind::WINDOW_UPDATE, 0, 3, &[0, 0, 0, 1]);
-    peer.says(kind::RST_STREAM, 0, 3, &[0; 4]);
-    assert!(peer.said().is_empty() && !peer.ours.is_over());
+    // Later streams are ignored.
+    peer.send_head(3, flag::END_HEADERS, POST);
+    peer.send(kind::DATA, flag::END_STREAM, 3, b"x");
+    peer.send(kind::WINDOW_UPDATE, 0, 3, &[0, 0, 0, 1]);
+    peer.send(kind::RST_STREAM, 0, 3, &[0; 4]);
+    assert!(peer.written().is_empty() && !peer.ours.is_over());
     let key = peer.accept();
     peer.ours.send_response(key, StatusCode::OK, &HeaderMap::new(), true).unwrap();
     peer.ours.drop_handle(key, false);
-    assert_eq!(peer.told(), [(kind::HEADERS, 1, 0)]);
+    assert_eq!(peer.summary(), [(kind::HEADERS, 1, 0)]);
     assert!(peer.ours.is_over() && peer.ours.end().is_none());
-    // A client is told, too, which of its streams are served.
+    // A client also learns from GOAWAY which of its streams are served.
     let mut peer = Peer::server();
     let (first, second) = (open(&mut peer, "GET", false), open(&mut peer, "GET", false));
-    peer.said();
-    peer.says(kind::GOAWAY, 0, 0, &[0, 0, 0, 1, 0, 0, 0, 0]);
+    peer.written();
+    peer.send(kind::GOAWAY, 0, 0, &[0, 0, 0, 1, 0, 0, 0, 0]);
     assert!(matches!(peer.ours.poll_response(second, &cx()), Poll::Ready(Err(Error::GoneAway(_)))));
     assert!(matches!(peer.ours.poll_open(&cx(), &parts("GET"), false), Poll::Ready(Err(Error::GoneAway(_)))));
     assert!(peer.ours.poll_response(first, &cx()).is_pending() && !peer.ours.is_over());
-    peer.asks(1, END, &[(":status", "200")]);
+    peer.send_head(1, END, &[(":status", "200")]);
     assert!(peer.ours.poll_response(first, &cx()).is_ready() && peer.ours.is_over());
 }
 
 #[test]
-fn a_client_waits_until_there_is_room_for_a_stream() {
+fn a_client_waits_for_stream_capacity() {
     let mut peer = Peer::server();
-    peer.says(kind::SETTINGS, 0, 0, &[0, 3, 0, 0, 0, 1]);
+    peer.send(kind::SETTINGS, 0, 0, &[0, 3, 0, 0, 0, 1]);
     let key = open(&mut peer, "GET", false);
     assert!(peer.ours.poll_open(&cx(), &parts("GET"), false).is_pending());
     peer.ours.wakes.clear();
-    peer.asks(1, END, &[(":status", "200")]);
+    peer.send_head(1, END, &[(":status", "200")]);
     assert!(!peer.ours.wakes.is_empty());
     open(&mut peer, "GET", false);
     peer.ours.drop_handle(key, true);
 }
 
 #[test]
-fn an_end_is_told_to_all_who_wait() {
+fn the_end_of_a_connection_wakes_all_waiters() {
     let mut peer = Peer::server();
     let keys: Vec<Key> = (0..5).map(|_| open(&mut peer, "POST", true)).collect();
     peer.ours.closed();

@@ -8,24 +8,23 @@ use super::{LINE_BYTES, TABLE_BYTES};
 use bytes::Bytes;
 use std::collections::VecDeque;
 
-/// Integers have this many bytes beyond the first at most: more than any length
-/// that we could take.
+/// Most continuation bytes of an integer, which covers any length that we accept.
 pub(super) const INTEGER_BYTES_MAX: usize = 4;
 
-/// It is no HPACK: nothing more can be read on this connection.
+/// A compression error, which is fatal to the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Broken;
 
-/// Room for text that a connection keeps from one head to the next.
+/// The capacity that the string buffer keeps between heads.
 const TEXT_BYTES_KEPT: usize = 16 << 10;
 
-/// Reads the heads of one direction of a connection, in their order.
+/// Decodes the header blocks of one direction of a connection, in order.
 pub(crate) struct Decoder {
-    /// The newest first.
+    /// The dynamic table, newest first.
     table: VecDeque<Entry>,
     bytes: usize,
     bytes_max: usize,
-    /// For text that is written in Huffman's code.
+    /// A buffer for Huffman-decoded strings.
     text: Vec<u8>,
 }
 
@@ -41,13 +40,13 @@ impl Entry {
     }
 }
 
-/// How a line is written.
+/// A literal field's indexing mode.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
-    /// It becomes part of the table.
+    /// With incremental indexing.
     Kept,
     Once,
-    /// It is a secret.
+    /// Never indexed.
     Never,
 }
 
@@ -56,8 +55,7 @@ impl Decoder {
         Decoder { table: VecDeque::new(), bytes: 0, bytes_max: TABLE_BYTES, text: Vec::new() }
     }
 
-    /// Reads a whole block, and gives each line to `take`, with its size as
-    /// lists are measured. It ends early only if the block is broken.
+    /// Decodes a whole block, passing each field and its list size to `take`. It stops early only on an error.
     pub(crate) fn read(&mut self, block: &[u8], take: &mut impl FnMut(Line, usize)) -> Result<(), Broken> {
         let read = known::with(|known| self.read_all(block, known, take));
         if self.text.capacity() > TEXT_BYTES_KEPT {
@@ -118,7 +116,7 @@ impl Decoder {
         let name = if number == 0 { Some(skip_text(block)?) } else { None };
         let value = skip_text(block)?;
         let written = &from[..from.len() - block.len()];
-        // Numbers of the table mean something else tomorrow.
+        // A dynamic table index changes its meaning, so it cannot be a cache key.
         let lasting = number <= fixed::COUNT && kind != Kind::Never;
         if lasting && let Some((line, name_bytes, value_bytes)) = known.find(number, written) {
             return Ok(Entry { line: line.clone(), name_bytes, value_bytes });
@@ -151,7 +149,7 @@ impl Decoder {
         Ok(Entry { line, name_bytes, value_bytes })
     }
 
-    /// By its number, behind the lines that everybody knows.
+    /// Looks up the dynamic table, whose indices follow the static table's.
     fn entry(&self, number: usize) -> Option<&Entry> {
         self.table.get(number.checked_sub(fixed::COUNT + 1)?)
     }
@@ -170,7 +168,7 @@ impl Decoder {
         self.shrink(TABLE_BYTES + 1);
     }
 
-    /// Drops the oldest, until there is room for this many bytes more.
+    /// Evicts the oldest entries until `more` bytes fit.
     fn shrink(&mut self, more: usize) {
         while self.bytes + more > self.bytes_max
             && let Some(oldest) = self.table.pop_back()
@@ -180,20 +178,20 @@ impl Decoder {
     }
 }
 
-/// What one connection's client says to prove who it is does not stay behind.
+/// True for credentials, which must stay out of the cache that connections share.
 fn is_private(line: &Line) -> bool {
     use http::header::{AUTHORIZATION, COOKIE, PROXY_AUTHORIZATION, SET_COOKIE};
     matches!(line, Line::Field(name, _) if [AUTHORIZATION, COOKIE, PROXY_AUTHORIZATION, SET_COOKIE].contains(name))
 }
 
-/// Text as it is written.
+/// An encoded string literal.
 struct Text<'b> {
     written: &'b [u8],
     huffman: bool,
 }
 
 impl<'b> Text<'b> {
-    /// As it is meant.
+    /// The decoded string.
     fn plain<'t>(&self, space: &'t mut Vec<u8>) -> Result<&'t [u8], Broken>
     where
         'b: 't,
@@ -207,7 +205,7 @@ impl<'b> Text<'b> {
     }
 }
 
-/// Goes behind a text.
+/// Consumes a string literal without decoding it.
 fn skip_text<'b>(block: &mut &'b [u8]) -> Result<Text<'b>, Broken> {
     let huffman = block.first().ok_or(Broken)? & 0x80 != 0;
     let length = integer(block, 7)?;

@@ -6,49 +6,40 @@ use super::{LINE_BYTES, TABLE_BYTES, fold};
 use http::HeaderValue;
 use std::collections::VecDeque;
 
-/// Lines of the table at most: small, since each is looked for among all.
+/// Most entries in the dynamic table.
 const LINES_MAX: usize = 48;
-/// Longest line that becomes part of it.
+/// The largest field that is indexed.
 const LINE_BYTES_MAX: usize = 512;
-/// Places by which lines are found, and known to have been said before.
-const PLACES: usize = 64;
+/// Slots in the hash table that detects repeated fields.
+const SLOTS: usize = 64;
 
-/// Writes the heads of one direction of a connection, in their order.
+/// Encodes the header blocks of one direction of a connection, in order.
 pub(crate) struct Encoder {
-    /// The newest first.
+    /// The dynamic table, newest first.
     table: VecDeque<Box<[u8]>>,
     bytes: usize,
     bytes_max: usize,
-    /// What the other side is yet to be told of its size: the least since it
-    /// was told, and what it is now.
+    /// A pending table size update: the lowest size since the last update, and the current one.
     resized: Option<(usize, usize)>,
-    /// Lines that have been added; the newest has this number.
+    /// The number of fields indexed so far, which identifies the newest.
     added: u32,
-    places: Vec<Place>,
+    slots: Vec<Slot>,
 }
 
-/// By a line's hash.
+/// The last field seen with a given hash.
 #[derive(Clone, Copy, Default)]
-struct Place {
+struct Slot {
     hash: u32,
-    /// The line's number in the order of all that were added; 0: it is not in
-    /// the table, but was said.
+    /// The field's insertion number; 0 if it was seen once and is not indexed.
     number: u32,
 }
 
 impl Encoder {
     pub(crate) fn new() -> Encoder {
-        Encoder {
-            table: VecDeque::new(),
-            bytes: 0,
-            bytes_max: TABLE_BYTES,
-            resized: None,
-            added: 0,
-            places: Vec::new(),
-        }
+        Encoder { table: VecDeque::new(), bytes: 0, bytes_max: TABLE_BYTES, resized: None, added: 0, slots: Vec::new() }
     }
 
-    /// The other side has room for so much.
+    /// Applies the peer's SETTINGS_HEADER_TABLE_SIZE.
     pub(crate) fn resize(&mut self, bytes_max: usize) {
         let bytes_max = bytes_max.min(TABLE_BYTES);
         if bytes_max == self.bytes_max && self.resized.is_none() {
@@ -60,7 +51,7 @@ impl Encoder {
         self.shrink(0);
     }
 
-    /// Before the first line of a head.
+    /// Starts a block, with any pending table size update.
     pub(crate) fn begin(&mut self, out: &mut Vec<u8>) {
         if let Some((least, now)) = self.resized.take() {
             if least < now {
@@ -70,7 +61,7 @@ impl Encoder {
         }
     }
 
-    /// A line that everybody knows in full.
+    /// Writes a field from the static table.
     pub(crate) fn known(&mut self, out: &mut Vec<u8>, number: usize) {
         integer(out, 0x80, 7, number);
     }
@@ -81,8 +72,7 @@ impl Encoder {
             return literal(out, 0x10, 4, name, value.as_bytes());
         }
         match name {
-            // Those say something else each time, or what nobody should find
-            // out by trying.
+            // These either vary per message or are secrets, which indexing would expose to guessing.
             "authorization" | "content-length" | "cookie" | "proxy-authorization" | "set-cookie" => {
                 literal(out, 0, 4, name, value.as_bytes());
             }
@@ -90,30 +80,30 @@ impl Encoder {
         }
     }
 
-    /// A line that may be said again.
+    /// Writes a field, and indexes it if it repeats.
     pub(crate) fn line(&mut self, out: &mut Vec<u8>, name: &str, value: &[u8]) {
         let bytes = name.len() + value.len() + LINE_BYTES;
         if bytes > LINE_BYTES_MAX.min(self.bytes_max) {
             return literal(out, 0, 4, name, value);
         }
-        if self.places.is_empty() {
-            self.places = vec![Place::default(); PLACES];
+        if self.slots.is_empty() {
+            self.slots = vec![Slot::default(); SLOTS];
         }
         let hash = hash(name.as_bytes(), value);
-        let at = hash as usize % PLACES;
-        let place = self.places[at];
-        if place.hash != hash {
-            self.places[at] = Place { hash, number: 0 };
+        let at = hash as usize % SLOTS;
+        let slot = self.slots[at];
+        if slot.hash != hash {
+            self.slots[at] = Slot { hash, number: 0 };
             return literal(out, 0, 4, name, value);
         }
-        let age = self.added.wrapping_sub(place.number) as usize;
-        if place.number != 0
+        let age = self.added.wrapping_sub(slot.number) as usize;
+        if slot.number != 0
             && let Some(line) = self.table.get(age)
             && is(line, name, value)
         {
             return integer(out, 0x80, 7, fixed::COUNT + 1 + age);
         }
-        // It was said before: from now on it is known.
+        // This is the second occurrence, so index it.
         literal(out, 0x40, 6, name, value);
         self.shrink(bytes);
         if self.table.len() >= LINES_MAX {
@@ -122,7 +112,7 @@ impl Encoder {
         self.table.push_front([name.as_bytes(), b":", value].concat().into());
         self.bytes += bytes;
         self.added = self.added.wrapping_add(1).max(1);
-        self.places[at].number = self.added;
+        self.slots[at].number = self.added;
     }
 
     fn shrink(&mut self, more: usize) {
@@ -136,7 +126,7 @@ impl Encoder {
     }
 }
 
-/// A line of the table: name and value, with a colon between them.
+/// Compares a table entry, stored as `name:value`.
 fn is(line: &[u8], name: &str, value: &[u8]) -> bool {
     line.len() == name.len() + 1 + value.len() && line.starts_with(name.as_bytes()) && line.ends_with(value)
 }
@@ -145,7 +135,7 @@ fn hash(name: &[u8], value: &[u8]) -> u32 {
     (fold(fold(0, name), value) >> 32) as u32
 }
 
-/// A line in full, but for a name that everybody knows.
+/// Writes a literal field, with an indexed name if the static table has it.
 fn literal(out: &mut Vec<u8>, mark: u8, bits: u32, name: &str, value: &[u8]) {
     let number = fixed::number(name);
     integer(out, mark, bits, number);

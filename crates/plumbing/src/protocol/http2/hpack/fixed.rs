@@ -5,7 +5,7 @@ use bytes::Bytes;
 use http::{HeaderName, HeaderValue};
 use std::sync::LazyLock;
 
-/// How many there are; they count from 1.
+/// The number of entries. Indices start at 1.
 pub(super) const COUNT: usize = 61;
 
 const TEXT: [(&str, &str); COUNT] = [
@@ -72,7 +72,7 @@ const TEXT: [(&str, &str); COUNT] = [
     ("www-authenticate", ""),
 ];
 
-/// A line, the name alone, and the size of the whole.
+/// An entry: its field, its name and its size.
 pub(super) struct Known {
     pub(super) line: Line,
     pub(super) name: Name,
@@ -94,34 +94,34 @@ static LINES: LazyLock<[Known; COUNT]> = LazyLock::new(|| {
     })
 });
 
-/// The line of that number.
+/// The entry at that index.
 pub(super) fn line(number: usize) -> Option<&'static Known> {
     LINES.get(number.checked_sub(1)?)
 }
 
-/// Names by what is quickly told of them: no two have the same.
-const PLACES: usize = 256;
+/// The size of a perfect hash table over the names.
+const SLOTS: usize = 256;
 
-static NUMBERS: [u8; PLACES] = {
-    let mut numbers = [0; PLACES];
+static NUMBERS: [u8; SLOTS] = {
+    let mut numbers = [0; SLOTS];
     let mut at = COUNT;
     while at > 0 {
-        // Of a name that stands several times, the first.
+        // A repeated name maps to its first entry.
         let name = TEXT[at - 1].0.as_bytes();
-        let mut place = place(name);
-        while numbers[place] != 0 && !same(TEXT[numbers[place] as usize - 1].0.as_bytes(), name) {
-            place = (place + 1) % PLACES;
+        let mut slot = slot(name);
+        while numbers[slot] != 0 && !same(TEXT[numbers[slot] as usize - 1].0.as_bytes(), name) {
+            slot = (slot + 1) % SLOTS;
         }
-        numbers[place] = at as u8;
+        numbers[slot] = at as u8;
         at -= 1;
     }
     numbers
 };
 
-const fn place(name: &[u8]) -> usize {
+const fn slot(name: &[u8]) -> usize {
     let (length, last) = (name.len(), name[name.len() - 1] as usize);
     let (first, middle) = (name[0] as usize, name[name.len() / 2] as usize);
-    (length * 29 + first * 7 + middle * 3 + last * 13) % PLACES
+    (length * 29 + first * 7 + middle * 3 + last * 13) % SLOTS
 }
 
 const fn same(one: &[u8], other: &[u8]) -> bool {
@@ -138,18 +138,18 @@ const fn same(one: &[u8], other: &[u8]) -> bool {
     true
 }
 
-/// The first line of that name; 0 if there is none.
+/// The index of the first entry with that name; 0 if there is none.
 pub(super) fn number(name: &str) -> usize {
     if name.is_empty() {
         return 0;
     }
-    let mut place = place(name.as_bytes());
+    let mut slot = slot(name.as_bytes());
     loop {
-        let number = usize::from(NUMBERS[place]);
+        let number = usize::from(NUMBERS[slot]);
         if number == 0 || TEXT[number - 1].0 == name {
             return number;
         }
-        place = (place + 1) % PLACES;
+        slot = (slot + 1) % SLOTS;
     }
 }
 

@@ -1,7 +1,6 @@
-//! Huffman's code for text (RFC 7541, 5.2 and appendix B). It is canonical:
-//! the lengths of its codes give the codes.
+//! HPACK's Huffman code (RFC 7541, 5.2 and appendix B). It is canonical, so the code lengths determine the codes.
 
-/// Length of each byte's code, in bits; the last is that of the end mark.
+/// Each byte's code length in bits. The last is that of EOS.
 #[rustfmt::skip]
 const LENGTHS: [u8; 257] = [
     13, 23, 28, 28, 28, 28, 28, 28, 28, 24, 30, 28, 28, 30, 28, 28,
@@ -29,9 +28,9 @@ const SHORT_BITS: usize = 10;
 const END: u16 = 256;
 
 struct Code {
-    /// By the next bits: a byte and the length of its code; length 0 if that is longer.
+    /// Indexed by the next bits: a byte and its code length, or length 0 for a longer code.
     short: [(u8, u8); 1 << SHORT_BITS],
-    /// For each length: its first code, and where its bytes stand in `ordered`.
+    /// For each length: its first code, and the offset of its bytes in `ordered`.
     first: [u32; BITS_MAX + 1],
     offset: [u16; BITS_MAX + 1],
     count: [u16; BITS_MAX + 1],
@@ -81,10 +80,10 @@ impl Code {
     }
 }
 
-/// Appends the text to `out`; `None` if that is no such text.
+/// Appends the decoded string to `out`; `None` if the input is invalid.
 pub(super) fn decode(coded: &[u8], out: &mut Vec<u8>) -> Option<()> {
     out.reserve(coded.len() * 8 / 5 + 1);
-    // The next bits stand at the top.
+    // The next bits are the most significant.
     let (mut bits, mut have, mut at) = (0_u64, 0_usize, 0);
     loop {
         while have <= 56 && at < coded.len() {

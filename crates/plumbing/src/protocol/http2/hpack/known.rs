@@ -4,19 +4,19 @@
 use super::line::Line;
 use std::cell::RefCell;
 
-/// Longest that is kept, as written.
+/// The longest encoding that is cached.
 const WRITTEN_BYTES_MAX: usize = 88;
-const PLACES: usize = 128;
+const SLOTS: usize = 128;
 
 #[derive(Default)]
 pub(super) struct Lines {
-    places: Vec<Option<Box<Known>>>,
+    slots: Vec<Option<Box<Known>>>,
 }
 
 struct Known {
     written: [u8; WRITTEN_BYTES_MAX],
     length: usize,
-    /// Number of the name, 0 if that is part of what was written.
+    /// The name's static index, or 0 if the encoding includes the name.
     name: usize,
     line: Line,
     name_bytes: usize,
@@ -24,25 +24,25 @@ struct Known {
 }
 
 thread_local! {
-    static LINES: RefCell<Lines> = const { RefCell::new(Lines { places: Vec::new() }) };
+    static LINES: RefCell<Lines> = const { RefCell::new(Lines { slots: Vec::new() }) };
 }
 
-/// With those of this thread; with none on a thread that ends.
+/// Lends this thread's cache, or an empty one if the thread is exiting.
 pub(super) fn with<R>(read: impl FnOnce(&mut Lines) -> R) -> R {
     let mut lines = LINES.try_with(RefCell::take).unwrap_or_default();
     let done = read(&mut lines);
-    let _ = LINES.try_with(|place| place.replace(lines));
+    let _ = LINES.try_with(|slot| slot.replace(lines));
     done
 }
 
-fn place(name: usize, written: &[u8]) -> usize {
-    (super::fold(name as u64, written) >> 40) as usize % PLACES
+fn slot(name: usize, written: &[u8]) -> usize {
+    (super::fold(name as u64, written) >> 40) as usize % SLOTS
 }
 
 impl Lines {
     /// The line, and the lengths of its name and value.
     pub(super) fn find(&self, name: usize, written: &[u8]) -> Option<(&Line, usize, usize)> {
-        let known = self.places.get(place(name, written))?.as_deref()?;
+        let known = self.slots.get(slot(name, written))?.as_deref()?;
         let same = known.name == name && known.written.get(..known.length)? == written;
         same.then_some((&known.line, known.name_bytes, known.value_bytes))
     }
@@ -51,8 +51,8 @@ impl Lines {
         if written.len() > WRITTEN_BYTES_MAX {
             return;
         }
-        if self.places.is_empty() {
-            self.places.resize_with(PLACES, || None);
+        if self.slots.is_empty() {
+            self.slots.resize_with(SLOTS, || None);
         }
         let mut known = Known {
             written: [0; WRITTEN_BYTES_MAX],
@@ -63,10 +63,10 @@ impl Lines {
             value_bytes,
         };
         known.written[..written.len()].copy_from_slice(written);
-        let place = &mut self.places[place(name, written)];
-        match place {
+        let slot = &mut self.slots[slot(name, written)];
+        match slot {
             Some(kept) => **kept = known,
-            None => *place = Some(Box::new(known)),
+            None => *slot = Some(Box::new(known)),
         }
     }
 }

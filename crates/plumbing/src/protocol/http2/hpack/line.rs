@@ -6,7 +6,7 @@ use bytes::Bytes;
 use http::uri::{Authority, PathAndQuery, Scheme};
 use http::{HeaderName, HeaderValue, Method, StatusCode};
 
-/// One line.
+/// One decoded header field.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Line {
     Method(Method),
@@ -18,11 +18,11 @@ pub(crate) enum Line {
     RawPath(Box<(PathAndQuery, AsItCame)>),
     Status(StatusCode),
     Field(HeaderName, HeaderValue),
-    /// Its name or its value is none: the message that has it is malformed.
+    /// An invalid name or value, which makes the message malformed.
     Wrong(Name),
 }
 
-/// What a line is about.
+/// A field's name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Name {
     Method,
@@ -31,12 +31,12 @@ pub(crate) enum Name {
     Path,
     Status,
     Field(HeaderName),
-    /// No name that may be.
+    /// An invalid name.
     Wrong,
 }
 
 impl Name {
-    /// As it is written.
+    /// Parses a name from the wire.
     pub(super) fn parse(text: &[u8]) -> Name {
         match text {
             b":method" => Name::Method,
@@ -44,7 +44,7 @@ impl Name {
             b":authority" => Name::Authority,
             b":path" => Name::Path,
             b":status" => Name::Status,
-            // Upper case would be made lower by the parser.
+            // `HeaderName` would lowercase it, but HTTP/2 forbids upper case.
             _ if text.iter().any(u8::is_ascii_uppercase) => Name::Wrong,
             _ => HeaderName::from_bytes(text).map_or(Name::Wrong, Name::Field),
         }
@@ -85,7 +85,7 @@ impl Line {
     }
 }
 
-/// One that begins as it must, or the asterisk (RFC 9113, 8.3.1).
+/// Parses `:path`, which must start with a slash or be `*` (RFC 9113, 8.3.1).
 fn path(value: Bytes) -> Option<Line> {
     if value.first() != Some(&b'/') && *value != *b"*" {
         return None;

@@ -13,14 +13,13 @@ pub(crate) use discard::Discard;
 pub(crate) use encode::Encoder;
 pub(crate) use line::Line;
 
-/// Size of a table that nobody has spoken of, in bytes (RFC 9113, 6.5.2).
+/// The initial dynamic table size, in bytes (RFC 9113, 6.5.2).
 pub(crate) const TABLE_BYTES: usize = 4096;
 
-/// What a line takes beside its text, as tables and lists are measured.
+/// A field's overhead in the size of tables and header lists.
 pub(crate) const LINE_BYTES: usize = 32;
 
-/// A number for a text, which goes on from another. Eight bytes at a time; the
-/// last eight may be some of those before.
+/// Extends `hash` with `text`, eight bytes at a time. The last eight may overlap the previous ones.
 fn fold(hash: u64, text: &[u8]) -> u64 {
     const SPREAD: u64 = 0x9e37_79b9_7f4a_7c15;
     let mix = |hash: u64, more: u64| (hash ^ more).wrapping_mul(SPREAD).rotate_left(29);

@@ -1,4 +1,4 @@
-//! The examples of RFC 7541, appendix C, both ways; and what must be refused.
+//! The examples of RFC 7541, appendix C, in both directions, and invalid input.
 
 use super::line::{Line, Name};
 use super::{Decoder, Encoder};
@@ -10,7 +10,7 @@ fn bytes(hex: &str) -> Vec<u8> {
     digits.chunks(2).map(byte).collect()
 }
 
-/// As text, with sizes summed.
+/// Decodes a block into text, with the sum of its sizes.
 fn read(decoder: &mut Decoder, block: &[u8]) -> Option<(Vec<(String, String)>, usize)> {
     let (mut lines, mut total) = (Vec::new(), 0);
     let take = |line: Line, size: usize| {
@@ -41,7 +41,7 @@ fn lines(all: &[(&str, &str)]) -> Vec<(String, String)> {
 }
 
 fn reads(decoder: &mut Decoder, hex: &str, wanted: &[(&str, &str)]) {
-    // Whatever is known of other heads of this thread.
+    // The result must not depend on this thread's cache.
     let (got, size) = read(decoder, &bytes(hex)).unwrap();
     assert_eq!(got, lines(wanted));
     assert_eq!(size, wanted.iter().map(|(name, value)| name.len() + value.len() + 32).sum::<usize>());
@@ -90,9 +90,9 @@ fn single_lines_of_appendix_c() {
     reads(&mut decoder, "82", &[(":method", "GET")]);
 }
 
-/// C.5 and C.6 have a table of 256 bytes, which is said first here.
+/// C.5 and C.6 use a 256-byte table, so a size update comes first.
 #[test]
-fn answers_of_appendix_c_are_read_while_the_table_forgets() {
+fn responses_of_appendix_c_are_decoded_with_eviction() {
     let date = ("date", "Mon, 21 Oct 2013 20:13:21 GMT");
     let later = ("date", "Mon, 21 Oct 2013 20:13:22 GMT");
     let (private, location) = (("cache-control", "private"), ("location", "https://www.example.com"));
@@ -152,7 +152,7 @@ fn what_is_no_hpack_is_refused() {
     ] {
         assert!(read(&mut Decoder::new(), &bytes(broken)).is_none(), "{broken}");
     }
-    // What is read as no line is one that is wrong, and stays where it is.
+    // An invalid field decodes as `Wrong`, and still takes its table entry.
     for wrong in ["40 01 41 01 62", "40 02 3a 78 01 62", "40 00 01 62", "40 01 61 01 0a", "42 00", "44 01 61"] {
         let mut decoder = Decoder::new();
         assert_eq!(read(&mut decoder, &bytes(wrong)).unwrap().0[0].0, "wrong", "{wrong}");
@@ -193,7 +193,7 @@ fn what_is_written_is_read_and_what_comes_again_is_short() {
         encoder.field(&mut block, "user-agent", &HeaderValue::from_static("grpc-go/1.60.0"));
         lengths.push(block.len());
     }
-    // A number beyond 14 takes two bytes where the line is not kept.
+    // In a literal without indexing, an index above 14 takes two bytes.
     assert_eq!(lengths, [42, 41, 2, 2]);
 }
 
