@@ -3,7 +3,7 @@
 
 use super::signals::{SignalReport, SignalsReport};
 use crate::scaler::decider::Decider;
-use crate::stats::scrape::durations::Durations;
+use crate::scaler::durations::Durations;
 use plumbing::telemetry::prometheus::{self, header, sample};
 use policy::internal::{Pod, ServiceView};
 use policy::revision::{Metric, RevisionId};

@@ -37,11 +37,6 @@ impl Autoscaler {
         self.tap.attach(&self.config, ask, now)
     }
 
-    /// Ends all recordings after their buffered lines, and rejects new ones.
-    pub fn end_recordings(&self) {
-        self.tap.end(clock::now());
-    }
-
     /// What was decided for each revision, and why.
     pub fn status(&self) -> Vec<RevisionStatus> {
         let now = clock::now();

@@ -3,6 +3,7 @@
 use super::signals::SignalsReport;
 use super::text::{self, Calculation};
 use crate::scaler::decider::{Decider, path_name, ready};
+pub use crate::scaler::demand::LimitStatus;
 use crate::scaler::history::Record;
 use policy::limit::{LimitKind, Step};
 use policy::moment::Moment;
@@ -95,17 +96,6 @@ pub struct DecisionStatus {
     pub limits: Vec<LimitStatus>,
     /// The same in one sentence.
     pub why: String,
-}
-
-/// One limit that applied.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct LimitStatus {
-    /// Its name.
-    pub limit: String,
-    /// Pods before it.
-    pub from: i32,
-    /// Pods after it.
-    pub to: i32,
 }
 
 pub(crate) fn of(id: &RevisionId, decider: &Decider, now: Moment, shown: usize) -> RevisionStatus {

@@ -3,11 +3,15 @@
 //! [`run`] feeds snapshots, stats and ticks to one decider per revision and sends the resulting
 //! orders to the platform. The arithmetic is in `policy`; this module adds the clock and channels.
 
+mod config;
 pub(crate) mod decider;
 pub(crate) mod deciders;
+pub(crate) mod demand;
+pub(crate) mod durations;
 pub(crate) mod early;
 pub(crate) mod history;
 mod pace;
+pub(crate) mod recording;
 pub(crate) mod run;
 pub mod schedule;
 mod signals;
@@ -17,17 +21,16 @@ mod tests;
 
 pub use crate::released::{Links, run};
 
-use crate::diagnostics::record::tap::Tap;
 use crate::stats::forward::Owners;
 use crate::stats::grpc::rows::Row;
-use crate::stats::scrape::Target;
-use decider::{Decider, Input, Taken};
+pub use config::{AFTER_ANSWERS, Config};
+use decider::{Decider, Input, Taken, Target};
 use deciders::Deciders;
 use pace::Pace;
 pub use pace::Tick;
 use parking_lot::Mutex;
+use plumbing::runtime::clock;
 use policy::active::{Active, Activity, Idle};
-use policy::collect::Silence;
 use policy::compat::Compat;
 use policy::internal::{Order, Snapshot};
 use policy::moment::Moment;
@@ -37,55 +40,17 @@ use policy::saved::{self, Saved};
 use policy::scrape::Outcome;
 use policy::stat::StatBatch;
 use policy::world::Path;
-use schedule::Schedule;
+use recording::tap::Tap;
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, Write};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, mpsc, watch};
 
-/// Offset of a tick within its second, so that pushed reports have arrived.
-const AFTER_REPORTS: Duration = Duration::from_millis(100);
-/// The tick offset when pods are scraped. An earlier decision would see the current second as idle,
-/// which would dominate a panic window of one or two seconds.
-pub const AFTER_ANSWERS: Duration = Duration::from_millis(500);
-
 /// Revisions copied per lock acquisition.
 const COPY_BATCH: usize = 16;
 /// Revisions prefetched at a time.
 const PREFETCH_BATCH: usize = 16;
-
-/// An autoscaler's settings.
-#[derive(Clone, Debug)]
-pub struct Config {
-    /// Whether to reproduce Knative's known flaws.
-    pub compat: Compat,
-    /// Interval between evaluations; 2 s in Knative.
-    pub tick: Duration,
-    /// Whether an empty window means unknown load or none. In a single process the stats link
-    /// cannot fail, so it means none.
-    pub silence: Silence,
-    /// Offset of a tick within its second, so that the second's stats are complete.
-    pub after_reports: Duration,
-    /// Scheduled minimum scales; ignored in strict mode.
-    pub schedules: Arc<[Schedule]>,
-    /// Bytes of the histories of all revisions together; each has 64 KiB at
-    /// most, and its newest decision is always kept.
-    pub history_bytes_max: usize,
-}
-
-impl Default for Config {
-    fn default() -> Config {
-        Config {
-            compat: Compat::Better,
-            tick: Duration::from_secs(2),
-            silence: Silence::Unknown,
-            after_reports: AFTER_REPORTS,
-            schedules: Arc::default(),
-            history_bytes_max: history::room::BYTES_MAX,
-        }
-    }
-}
 
 /// An autoscaler. Clones share it.
 #[derive(Clone)]
@@ -188,6 +153,11 @@ impl Autoscaler {
         deciders.earlier = read;
         deciders.make_room();
         Ok(count)
+    }
+
+    /// Ends all recordings after their buffered lines, and rejects new ones.
+    pub fn end_recordings(&self) {
+        self.tap.end(clock::now());
     }
 
     /// Decisions made so far.
@@ -331,7 +301,7 @@ impl Autoscaler {
                 let taken = if self.tap.is_on() || self.reconciler.is_some() {
                     self.pass(decider, &Input::Stat { at, stat: &row.stat, urgent: false }, now)
                 } else {
-                    decider.take_row(at, row, now)
+                    decider.take_row(at, &mut row.stat, &mut row.reporter, now)
                 };
                 orders.extend(deciders.order(taken));
             }

@@ -4,7 +4,7 @@
 //! file is logged and ignored. The much larger history goes to `FILE.history`, at intervals that
 //! limit writing it to 5% of the time.
 
-use crate::Autoscaler;
+use super::Autoscaler;
 use plumbing::runtime::clock;
 use plumbing::runtime::shutdown::Shutdown;
 use policy::active::{Active, Activity};

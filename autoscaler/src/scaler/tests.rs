@@ -2,6 +2,7 @@
 
 use super::*;
 use policy::active::{Active, Activity, Idle};
+use policy::collect::Silence;
 use policy::decider::Status;
 use policy::internal::{Pod, PodState, ServiceSpec, ServiceView};
 use policy::reconciler::Takeover;

@@ -20,6 +20,23 @@ fn assert_layered(package: &str, lower: &[&str], upper: &[&str]) {
     }
 }
 
+/// Checks the files directly in `module`. A folder counts as one file.
+fn assert_no_cycle(module: &str) {
+    let child = |path: &'static str| path.strip_prefix(module)?.strip_prefix("::")?.split("::").next();
+    let references = references(module);
+    let files: BTreeSet<_> = references.iter().filter_map(|it| child(&it.from)).collect();
+    let file = |path| child(path).filter(|name| files.contains(name)).unwrap_or("mod");
+    let internal = references.iter().filter(|it| within(&it.to, module));
+    let mut imports: BTreeSet<_> = internal.map(|it| (file(&it.from), file(&it.to))).filter(|(a, b)| a != b).collect();
+    assert!(!imports.is_empty());
+    // An import that no other one leads to, or follows, is not part of a cycle.
+    for _ in 0..=files.len() {
+        let (sources, targets): (BTreeSet<_>, BTreeSet<_>) = imports.iter().copied().unzip();
+        imports.retain(|(from, to)| targets.contains(from) && sources.contains(to));
+    }
+    assert!(imports.is_empty(), "these imports in {module} form a cycle: {imports:?}");
+}
+
 #[test]
 fn the_lower_layers_of_plumbing_import_nothing_from_the_upper_ones() {
     let lower = ["runtime", "config", "net", "telemetry", "admission", "message"];
@@ -33,24 +50,27 @@ fn revision_state_does_not_import_the_tasks_that_use_it() {
 
 #[test]
 fn the_scaler_does_not_import_its_views() {
-    assert_layered("autoscaler", &["scaler"], &["diagnostics::status", "diagnostics::why", "diagnostics::explain"]);
+    assert_layered("autoscaler", &["scaler"], &["diagnostics"]);
+}
+
+#[test]
+fn the_decider_imports_neither_the_transports_nor_the_autoscaler() {
+    assert_layered("autoscaler", &["scaler::decider"], &["stats"]);
+    assert!(
+        !references("autoscaler::scaler::decider").iter().any(|it| it.to.split("::").any(|name| name == "Autoscaler"))
+    );
 }
 
 #[test]
 fn the_files_of_the_activators_proxy_import_each_other_without_a_cycle() {
-    let child = |path: &'static str| path.strip_prefix("activator::proxy::")?.split("::").next();
-    let references = references("activator::proxy");
-    let files: BTreeSet<_> = references.iter().filter_map(|it| child(&it.from)).collect();
-    let file = |path| child(path).filter(|name| files.contains(name)).unwrap_or("mod");
-    let internal = references.iter().filter(|it| within(&it.to, "activator::proxy"));
-    let mut imports: BTreeSet<_> = internal.map(|it| (file(&it.from), file(&it.to))).filter(|(a, b)| a != b).collect();
-    assert!(!imports.is_empty());
-    // An import that no other one leads to, or follows, is not part of a cycle.
-    for _ in 0..=files.len() {
-        let (sources, targets): (BTreeSet<_>, BTreeSet<_>) = imports.iter().copied().unzip();
-        imports.retain(|(from, to)| targets.contains(from) && sources.contains(to));
+    assert_no_cycle("activator::proxy");
+}
+
+#[test]
+fn the_files_of_the_scaler_and_its_diagnostics_import_each_other_without_a_cycle() {
+    for module in ["scaler", "scaler::history", "scaler::recording", "diagnostics", "diagnostics::why"] {
+        assert_no_cycle(&format!("autoscaler::{module}"));
     }
-    assert!(imports.is_empty(), "these imports form a cycle: {imports:?}");
 }
 
 #[test]

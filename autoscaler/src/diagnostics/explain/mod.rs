@@ -9,10 +9,10 @@ mod signals;
 mod words;
 
 use crate::Config;
-pub use crate::diagnostics::record::decided::{Decided, Difference, Outcome};
-use crate::diagnostics::record::line::{Begun, FORMAT, Got, Head, Heard, Line};
-use crate::diagnostics::record::signal::RecordedSpec;
 use crate::scaler::decider::{Decider, Input};
+pub use crate::scaler::recording::decided::{Decided, Difference, Outcome};
+use crate::scaler::recording::line::{Begun, FORMAT, Got, Head, Heard, Line};
+use crate::scaler::recording::signal::RecordedSpec;
 use changes::Changes;
 use policy::internal::ServiceView;
 use policy::moment::Moment;

@@ -1,10 +1,10 @@
 //! Formats replayed decisions as text.
 
 use super::Step;
-use crate::diagnostics::record::decided::{Decided, Limit, Wish};
 use crate::diagnostics::signals::SignalsReport;
 use crate::diagnostics::status;
 use crate::diagnostics::text::{self, Calculation};
+use crate::scaler::recording::decided::{Decided, Limit, Wish};
 use policy::compat::Compat;
 use policy::moment::Moment;
 use policy::revision::Metric;

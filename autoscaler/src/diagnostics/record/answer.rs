@@ -1,7 +1,8 @@
-//! Serves `GET /record` as an endless stream of JSON lines. [`super::Ask::parse`] reads the query.
+//! Serves `GET /record` as an endless stream of JSON lines. [`Ask::parse`] reads the query.
 
-use super::{Ask, Recording};
 use crate::Autoscaler;
+use crate::scaler::recording::Ask;
+use crate::scaler::recording::stream::Recording;
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderValue};
 use http::{Response, StatusCode};

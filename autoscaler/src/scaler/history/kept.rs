@@ -1,7 +1,7 @@
 //! The history file: one JSON line per revision. Invalid lines are skipped.
 
 use super::{AGE_MAX, BYTES_MAX, History, Made, Reasons, Record};
-use crate::diagnostics::signals::SignalsReport;
+use crate::scaler::demand::SignalsReport;
 use policy::limit::{LimitKind, Step};
 use policy::moment::Moment;
 use policy::revision::RevisionId;

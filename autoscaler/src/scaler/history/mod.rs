@@ -4,7 +4,7 @@
 pub(crate) mod kept;
 pub(crate) mod room;
 
-use crate::diagnostics::signals::SignalsReport;
+use crate::scaler::demand::SignalsReport;
 use policy::limit::{LimitKind, Step};
 use policy::moment::Moment;
 use policy::scale::{Decision, Undecided};

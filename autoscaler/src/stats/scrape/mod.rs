@@ -6,10 +6,10 @@
 
 pub mod answer;
 mod ask;
-pub(crate) mod durations;
 mod lanes;
 
 use crate::Autoscaler;
+use crate::scaler::decider::Target;
 use answer::Fault;
 pub use ask::question;
 
@@ -21,7 +21,7 @@ use plumbing::runtime::clock;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::server::worker::Worker;
 use policy::compat::Compat;
-use policy::internal::{Pod, ServiceView};
+use policy::internal::Pod;
 use policy::mesh::MeshMode;
 use policy::names;
 use policy::revision::RevisionId;
@@ -33,7 +33,6 @@ use policy::world::PodName;
 use proto::stats::Stat;
 use std::collections::HashMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
@@ -75,14 +74,6 @@ impl Settings {
     pub fn new(compat: Compat) -> Settings {
         Settings { port: 9090, mesh: MeshMode::Auto, passthrough: false, under_way: UNDER_WAY, compat }
     }
-}
-
-/// A revision whose pods are to be asked.
-pub(crate) struct Target {
-    pub(crate) revision: RevisionId,
-    pub(crate) view: Arc<ServiceView>,
-    /// Places of those pods that are ready and do not push.
-    pub(crate) pods: Vec<usize>,
 }
 
 impl Target {

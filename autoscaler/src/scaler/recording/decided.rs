@@ -1,8 +1,8 @@
 //! The recorded form of a decision (inputs, limits and order), and the comparison of two decisions.
 
 use super::number::Number;
-use crate::diagnostics::signals::SignalsReport;
 use crate::scaler::decider::Evaluated;
+use crate::scaler::demand::SignalsReport;
 use policy::internal::evaluate::Evaluation;
 use policy::limit::Steps;
 use policy::scale::Decision;

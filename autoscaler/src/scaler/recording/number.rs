@@ -3,6 +3,7 @@
 use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::fmt;
+use std::time::Duration;
 
 /// Equal to another one when not a digit differs; no number equals itself.
 #[derive(Clone, Copy, Debug, Default)]
@@ -72,6 +73,10 @@ impl Visitor<'_> for Reader {
             _ => Err(E::invalid_value(serde::de::Unexpected::Str(text), &self)),
         }
     }
+}
+
+pub(super) fn nanos(span: Duration) -> u64 {
+    u64::try_from(span.as_nanos()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

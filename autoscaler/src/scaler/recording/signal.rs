@@ -2,7 +2,7 @@
 //!
 //! Times are nanoseconds since 1970, durations nanoseconds, and quantities thousandths.
 
-use super::number::Number;
+use super::number::{Number, nanos};
 use super::usage::RecordedUsage;
 use policy::hpa::{
     Behavior, Controller, Policy, PolicyKind, Recommendations, Resource, ResourceTarget, Rules, ScaleEvent,
@@ -93,10 +93,6 @@ struct RecordedTrigger {
     ready: u32,
     failures: u32,
     pushed: bool,
-}
-
-pub(super) fn nanos(span: Duration) -> u64 {
-    u64::try_from(span.as_nanos()).unwrap_or(u64::MAX)
 }
 
 fn named<T>(field: &str, name: &str, parse: fn(&str) -> Option<T>) -> Result<T, String> {

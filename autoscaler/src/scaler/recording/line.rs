@@ -1,12 +1,12 @@
 //! The lines of a recording: one JSON object each.
 
+use super::checkpoint::Held;
 use super::decided::Decided;
 use super::number::Number;
 use super::signal::{RecordedReading, RecordedSpec};
 use super::view::View;
-use crate::Config;
-use crate::scaler::decider::Decider;
-use crate::scaler::decider::{Held, Input};
+use crate::scaler::config::Config;
+use crate::scaler::decider::{Decider, Input};
 use crate::scaler::schedule::Entry;
 use policy::collect::Silence;
 use policy::compat::Compat;

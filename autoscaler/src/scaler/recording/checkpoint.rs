@@ -2,9 +2,9 @@
 //!
 //! Restarts use `policy::saved` instead, which is smaller and shifts samples to the present.
 
-use super::Decider;
-use crate::diagnostics::record::number::Number;
-use crate::diagnostics::record::signal::RecordedSignals;
+use super::number::Number;
+use super::signal::RecordedSignals;
+use crate::scaler::decider::{self, Decider};
 use policy::active::{Active, Activity};
 use policy::collect::{Collection, SavedCollection};
 use policy::compat::Compat;
@@ -172,7 +172,7 @@ impl Decider {
         let [stable, panic, rps_stable, rps_panic] = held.windows.map(Buckets::window);
         let weighted = if held.weighted { Aggregation::WeightedExponential } else { Aggregation::Linear };
         let saved = SavedCollection { windows: [stable?, panic?, rps_stable?, rps_panic?], aggregation: weighted };
-        let silence = super::silence(&self.view, self.silence);
+        let silence = decider::silence(&self.view, self.silence);
         self.collection = Collection::restore(&spec.windows, silence, self.compat, &saved);
         let list: Result<Vec<_>, String> = held.reporters.into_iter().map(Reporter::saved).collect();
         let moment = Moment::from_unix_nanos;

@@ -2,7 +2,7 @@
 //!
 //! Times are nanoseconds since 1970, and durations nanoseconds.
 
-use super::signal::nanos;
+use super::number::nanos;
 use policy::hpa::{Container, ContainerKind, ContainerUsage, Phase, Pod, PodMetrics, Quantities, Readiness};
 use policy::moment::Moment;
 use policy::signal::Usage;

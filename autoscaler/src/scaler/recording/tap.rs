@@ -5,7 +5,7 @@ use super::line::{Begun, Gap, Gone, Got, Head, Heard, Line};
 use super::stream::{self, Lines, Recording};
 use super::view::View;
 use super::{Ask, RECORDINGS_MAX, Refused};
-use crate::Config;
+use crate::scaler::config::Config;
 use crate::scaler::decider::{Decider, Input, Taken};
 use parking_lot::Mutex;
 use policy::internal::ServiceView;

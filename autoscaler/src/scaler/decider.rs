@@ -1,16 +1,11 @@
 //! One revision's scaling state: feeds stats into its windows and calls [`policy::internal::evaluate`].
 
-mod held;
-
-use crate::Config;
-use crate::diagnostics::signals::SignalsReport;
+use crate::scaler::config::Config;
+use crate::scaler::demand::SignalsReport;
+use crate::scaler::durations::Durations;
 use crate::scaler::early::EarlyReports;
 use crate::scaler::history::{Fresh, History};
 use crate::scaler::schedule::Schedule;
-use crate::stats::grpc::rows::Row;
-use crate::stats::scrape::Target;
-use crate::stats::scrape::durations::Durations;
-pub(crate) use held::Held;
 use plumbing::runtime::clock;
 use policy::collect::{Collection, Dropped, Silence};
 use policy::compat::Compat;
@@ -71,6 +66,14 @@ pub(crate) struct Evaluated {
     pub(crate) history: (usize, usize),
 }
 
+/// A revision whose pods are to be asked.
+pub(crate) struct Target {
+    pub(crate) revision: RevisionId,
+    pub(crate) view: Arc<ServiceView>,
+    /// Places of those pods that are ready and do not push.
+    pub(crate) pods: Vec<usize>,
+}
+
 impl Taken {
     pub(crate) fn decided(&self) -> Option<&Evaluated> {
         match self {
@@ -87,7 +90,7 @@ pub(crate) struct Decider {
     /// Unique among all deciders, including removed ones.
     pub(crate) serial: u64,
     /// The second of the last successful scrape.
-    asked_for: Option<Moment>,
+    pub(super) asked_for: Option<Moment>,
     pub(crate) compat: Compat,
     pub(crate) status: Status,
     /// The pods and activators that push stats.
@@ -96,7 +99,7 @@ pub(crate) struct Decider {
     pub(crate) view: Arc<ServiceView>,
     pub(crate) id: RevisionId,
     /// What an empty window means for a scraped revision.
-    silence: Silence,
+    pub(super) silence: Silence,
     /// Durations of scrape rounds.
     pub(crate) durations: Durations,
     pub(crate) overload: Overload,
@@ -223,9 +226,9 @@ impl Decider {
     }
 
     /// Like [`Decider::take`], for a stream's cached row.
-    pub(crate) fn take_row(&mut self, at: Moment, row: &mut Row, now: Moment) -> Taken {
-        self.record_row(at, row, now);
-        if self.is_poked_by(row.stat.average_concurrency, false) {
+    pub(crate) fn take_row(&mut self, at: Moment, stat: &mut Stat, reporter: &mut Option<u32>, now: Moment) -> Taken {
+        self.record_row(at, stat, reporter, now);
+        if self.is_poked_by(stat.average_concurrency, false) {
             return Taken::Decided(self.evaluate(now).into());
         }
         Taken::Noted
@@ -269,14 +272,14 @@ impl Decider {
     }
 
     /// Like [`Decider::record`], and caches the reporter's index in the row.
-    fn record_row(&mut self, at: Moment, row: &mut Row, now: Moment) {
-        let heard = self.hear(&row.stat.pod_name, row.reporter, now);
-        self.record_of(heard, at, &row.stat, false);
-        row.reporter = heard.place();
+    fn record_row(&mut self, at: Moment, stat: &mut Stat, reporter: &mut Option<u32>, now: Moment) {
+        let heard = self.hear(&stat.pod_name, *reporter, now);
+        self.record_of(heard, at, stat, false);
+        *reporter = heard.place();
         if let Some(name) = self.reporters.name(&heard)
-            && !Arc::ptr_eq(name, &row.stat.pod_name)
+            && !Arc::ptr_eq(name, &stat.pod_name)
         {
-            row.stat.pod_name = name.clone();
+            stat.pod_name = name.clone();
         }
     }
 
@@ -507,6 +510,6 @@ fn only_activators_report(view: &ServiceView) -> bool {
     view.spec.scale.target_burst_capacity == -1.0
 }
 
-fn silence(view: &ServiceView, otherwise: Silence) -> Silence {
+pub(super) fn silence(view: &ServiceView, otherwise: Silence) -> Silence {
     if only_activators_report(view) { Silence::Idle } else { otherwise }
 }

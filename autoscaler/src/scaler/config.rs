@@ -1,0 +1,46 @@
+//! The scaler's settings and their defaults.
+
+use super::history;
+use super::schedule::Schedule;
+use policy::collect::Silence;
+use policy::compat::Compat;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Offset of a tick within its second, so that pushed reports have arrived.
+const AFTER_REPORTS: Duration = Duration::from_millis(100);
+/// The tick offset when pods are scraped. An earlier decision would see the current second as idle,
+/// which would dominate a panic window of one or two seconds.
+pub const AFTER_ANSWERS: Duration = Duration::from_millis(500);
+
+/// An autoscaler's settings.
+#[derive(Clone, Debug)]
+pub struct Config {
+    /// Whether to reproduce Knative's known flaws.
+    pub compat: Compat,
+    /// Interval between evaluations; 2 s in Knative.
+    pub tick: Duration,
+    /// Whether an empty window means unknown load or none. In a single process the stats link
+    /// cannot fail, so it means none.
+    pub silence: Silence,
+    /// Offset of a tick within its second, so that the second's stats are complete.
+    pub after_reports: Duration,
+    /// Scheduled minimum scales; ignored in strict mode.
+    pub schedules: Arc<[Schedule]>,
+    /// Bytes of the histories of all revisions together; each has 64 KiB at
+    /// most, and its newest decision is always kept.
+    pub history_bytes_max: usize,
+}
+
+impl Default for Config {
+    fn default() -> Config {
+        Config {
+            compat: Compat::Better,
+            tick: Duration::from_secs(2),
+            silence: Silence::Unknown,
+            after_reports: AFTER_REPORTS,
+            schedules: Arc::default(),
+            history_bytes_max: history::room::BYTES_MAX,
+        }
+    }
+}

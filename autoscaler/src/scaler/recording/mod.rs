@@ -1,0 +1,103 @@
+//! Records the scaler's inputs and decisions in order, for `explain` to replay.
+//!
+//! `tap` captures inputs and [`stream`] buffers them. The other modules define the format.
+//!
+//! The scaler never waits for a reader. Beyond [`stream::UNREAD_MAX`] inputs are dropped, counted
+//! and marked as a gap. Each affected revision then restarts with a checkpoint of its full state,
+//! as it does at the start of a file.
+
+mod checkpoint;
+pub(crate) mod decided;
+pub(crate) mod line;
+mod number;
+pub(crate) mod signal;
+pub mod stream;
+pub(crate) mod tap;
+mod usage;
+pub(crate) mod view;
+
+/// What to record.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Ask {
+    /// Only these services, by name, or revisions (`name` or
+    /// `namespace/name`); all without any.
+    pub services: Vec<String>,
+    /// A new file begins after so many bytes: one that can be read without
+    /// those before it.
+    pub file_bytes: u64,
+}
+
+/// [`Ask::file_bytes`] where nothing else is said.
+pub const FILE_BYTES: u64 = 64 << 20;
+/// The fewest that can be asked for.
+pub const FILE_BYTES_MIN: u64 = 64 << 10;
+/// Recordings at a time.
+pub const RECORDINGS_MAX: usize = 4;
+
+impl Default for Ask {
+    fn default() -> Ask {
+        Ask { services: Vec::new(), file_bytes: FILE_BYTES }
+    }
+}
+
+impl Ask {
+    /// From the query of a URL: `service=NAME`, any number of times, and
+    /// `file-bytes=N`.
+    ///
+    /// # Errors
+    /// What there is not, in words.
+    pub fn parse(query: &str) -> Result<Ask, String> {
+        let mut ask = Ask::default();
+        for part in query.split('&').filter(|part| !part.is_empty()) {
+            match part.split_once('=') {
+                Some(("service", name)) if !name.is_empty() => ask.services.push(name.to_owned()),
+                Some(("file-bytes", bytes)) => match bytes.parse() {
+                    Ok(bytes @ FILE_BYTES_MIN..) => ask.file_bytes = bytes,
+                    _ => return Err(format!("`{part}`: expected a number of at least {FILE_BYTES_MIN}")),
+                },
+                _ => return Err(format!("`{part}`: expected service=NAME or file-bytes=N")),
+            }
+        }
+        Ok(ask)
+    }
+
+    /// As [`Ask::parse`] reads it.
+    pub fn query(&self) -> String {
+        let services = self.services.iter().map(|name| format!("&service={name}"));
+        format!("file-bytes={}{}", self.file_bytes, services.collect::<String>())
+    }
+}
+
+/// Why there is no recording.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Refused {
+    /// There are [`RECORDINGS_MAX`] already.
+    TooMany,
+    /// The autoscaler ends.
+    Ending,
+}
+
+impl Refused {
+    /// In words.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Refused::TooMany => "there are too many recordings already",
+            Refused::Ending => "the autoscaler is shutting down",
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_asked_for_is_read_as_it_was_written() {
+        let ask = Ask { services: vec!["shop".into(), "default/blog-00001".into()], file_bytes: 1 << 20 };
+        assert_eq!(Ask::parse(&ask.query()), Ok(ask));
+        assert_eq!(Ask::parse(""), Ok(Ask::default()));
+        for odd in ["service", "service=", "file-bytes=1", "file-bytes=-1", "colour=red", "file-bytes=1e9"] {
+            assert!(Ask::parse(odd).unwrap_err().contains(odd), "{odd}");
+        }
+    }
+}
