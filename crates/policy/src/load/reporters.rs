@@ -12,68 +12,64 @@ use crate::world::PodName;
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
-/// A reporter is late from here on; each reports once a second.
+/// A reporter is late after this long without a report. Reports come once a second.
 const LATE: Duration = Duration::from_millis(1500);
-/// How long what was said last counts on: as long as Knative's default
-/// window, in which it would count as well.
+/// How long a missing reporter's last value is carried forward: Knative's default stable window.
 pub const COUNTS_ON: Duration = Duration::from_secs(60);
-/// A pod that said within this time that it has nothing to do has nothing.
+/// How long a pod's last report is trusted when choosing pods to remove.
 const FRESH: Duration = Duration::from_secs(3);
-/// What pushed within so long is not asked: a report a second, and half of one
-/// for its delay. One that is later than that finds its pod asked, and is not
-/// counted for that second.
+/// A pod that pushed within this time is not scraped: the report interval plus 0.5 s of delay. A
+/// later push is not counted for its second, because the scrape covers it.
 pub const PUSHES: Duration = Duration::from_millis(1500);
-/// The last words of a pod that is gone come within.
+/// How long a removed pod's final report may take to arrive.
 const GONE: Duration = Duration::from_secs(60);
-/// Reporters of one revision, beside its pods; what more say is recorded and
-/// not remembered.
+/// The most reporters tracked per revision besides its pods. Further ones are recorded but not tracked.
 const REPORTERS_MAX: usize = 20_000;
-/// Names that are kept of those that are gone.
+/// The most names of removed pods that are kept.
 const GONE_MAX: usize = 64;
-/// From so many on there is an index.
-const MANY: usize = 16;
-/// Has [pushed](Reporter::pushed): it is no pod.
+/// The number of reporters above which they are indexed by name.
+const INDEX_THRESHOLD: usize = 16;
+/// The [`Reporter::pushed`] value of a reporter that is not a pod.
 const NO_POD: Moment = Moment::MIN;
-/// A pod that never has.
+/// The [`Reporter::pushed`] value of a pod that has never pushed.
 const NEVER: Moment = Moment::from_unix_nanos(i64::MIN + 1);
 
-/// All that report of one revision.
-// In this order: the list is what each report needs.
+/// The reporters of one revision.
+// `list` comes first because every report reads it.
 #[derive(Clone, Debug, Default, PartialEq)]
 #[repr(C)]
 pub struct Reporters {
     list: Vec<Reporter>,
-    /// The last ones that are gone: their last words may come late.
+    /// Recently removed pods, whose final reports may still arrive.
     gone: Vec<Gone>,
-    /// Where each is, when there are many.
-    places: Option<HashMap<PodName, usize>>,
+    /// Positions in `list` by name, once there are many reporters.
+    by_name: Option<HashMap<PodName, usize>>,
 }
 
-/// What one said last: a cache line.
+/// A reporter's last report, sized to one cache line.
 #[derive(Clone, Debug, PartialEq)]
 #[repr(align(64))]
 struct Reporter {
     name: PodName,
-    /// `Moment::MIN` = nothing yet.
+    /// The time of the report; `Moment::MIN` before the first.
     at: Moment,
-    /// What counts: without what came through an activator.
+    /// Load without the requests that an activator proxied.
     concurrency: f64,
     rps: f64,
-    /// All that is inside, whichever way it came.
+    /// All requests in flight, including proxied ones.
     inside: f64,
-    /// When a pod has pushed last.
+    /// When the pod last pushed.
     pushed: Moment,
-    /// Seldom there.
-    beside: Option<Box<Beside>>,
+    /// Rarely set, so boxed to fit the cache line.
+    adjustments: Option<Box<Adjustments>>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-struct Beside {
-    /// What it has announced since its last report, requests in progress and
-    /// new ones. The next one leaves them out, and may be zero though they are
-    /// there.
+struct Adjustments {
+    /// Concurrency and arrivals announced since the last report. The next report omits them, so it
+    /// may be zero while they are in flight.
     announced: (f64, f64),
-    /// Seconds up to this one were filled up with these.
+    /// The last second that was filled in, and the concurrency and rate used.
     filled: Option<(i64, f64, f64)>,
 }
 
@@ -84,48 +80,47 @@ struct Gone {
     since: Moment,
 }
 
-/// Who reports, as [`Reporters::hear`] has found.
+/// A reporter that [`Reporters::hear`] has looked up.
 #[derive(Clone, Copy, Debug)]
 pub struct Heard {
     place: Option<usize>,
     gone: bool,
-    /// A pod that has not pushed of late: it may have been asked as well.
+    /// Whether the reporter is a pod that has not pushed recently, and so may also have been scraped.
     pub begins: bool,
 }
 
-/// What one said last, as plain values.
+/// A reporter's last report, for saving and restoring.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SavedReporter {
-    /// Who.
+    /// The name of the pod or activator.
     pub name: PodName,
-    /// When; [`Moment::MIN`] = nothing yet.
+    /// The time of the report; [`Moment::MIN`] before the first.
     pub at: Moment,
-    /// Requests in progress that count: without what came through an activator.
+    /// Requests in flight, without those that an activator proxied.
     pub concurrency: f64,
-    /// The same of arrivals per second.
+    /// Requests per second, without those that an activator proxied.
     pub rps: f64,
-    /// All that is inside, whichever way it came.
+    /// All requests in flight, including proxied ones.
     pub inside: f64,
-    /// When a pod has pushed last; `None` = no pod.
+    /// When the pod last pushed; `None` if the reporter is not a pod.
     pub pushed: Option<Moment>,
-    /// Requests in progress and new ones that it has announced since.
+    /// Concurrency and arrivals announced since the report.
     pub announced: (f64, f64),
-    /// Seconds up to this one were filled up with these.
+    /// The last second that was filled in, and the concurrency and rate used.
     pub filled: Option<(i64, f64, f64)>,
 }
 
-/// All that [`Reporters`] hold, as plain values and in their order, on which the
-/// last digit of a sum depends.
+/// The state of [`Reporters`]. Order is kept because floating-point sums depend on it.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SavedReporters {
-    /// What each said last.
+    /// Each reporter's last report.
     pub list: Vec<SavedReporter>,
-    /// Who went lately, when it had pushed last, and since when it is gone.
+    /// Recently removed pods: name, last push and time of removal.
     pub gone: Vec<(PodName, Option<Moment>, Moment)>,
 }
 
 impl Heard {
-    /// A place to begin with next time.
+    /// The reporter's index, to pass as the hint to the next [`Reporters::hear`].
     pub fn place(&self) -> Option<u32> {
         self.place.and_then(|place| u32::try_from(place).ok())
     }
@@ -137,35 +132,35 @@ impl Reporters {
         self.list.iter().map(|reporter| reporter.concurrency).sum::<f64>().max(0.0)
     }
 
-    /// All that they hold.
+    /// Exports the state for [`Reporters::restore`].
     pub fn save(&self) -> SavedReporters {
         let one = |one: &Reporter| {
-            let Reporter { name, at, concurrency, rps, inside, pushed, beside } = one.clone();
-            let Beside { announced, filled } = beside.map(|beside| *beside).unwrap_or_default();
+            let Reporter { name, at, concurrency, rps, inside, pushed, adjustments } = one.clone();
+            let Adjustments { announced, filled } = adjustments.map(|adjustments| *adjustments).unwrap_or_default();
             SavedReporter { name, at, concurrency, rps, inside, pushed: saved_push(pushed), announced, filled }
         };
         let gone = self.gone.iter().map(|gone| (gone.name.clone(), saved_push(gone.pushed), gone.since));
         SavedReporters { list: self.list.iter().map(one).collect(), gone: gone.collect() }
     }
 
-    /// Goes on with what others have held.
+    /// Rebuilds the state that [`Reporters::save`] exported.
     pub fn restore(saved: SavedReporters) -> Reporters {
         let mut all = Reporters::default();
         for one in saved.list.into_iter().take(REPORTERS_MAX) {
             let SavedReporter { name, at, concurrency, rps, inside, announced, filled, .. } = one;
             let pushed = restored_push(one.pushed);
-            let beside = Beside { announced, filled };
-            let beside = (beside != Beside::default()).then(|| beside.into());
-            all.insert(Reporter { name, at, concurrency, rps, inside, pushed, beside });
+            let adjustments = Adjustments { announced, filled };
+            let adjustments = (adjustments != Adjustments::default()).then(|| adjustments.into());
+            all.insert(Reporter { name, at, concurrency, rps, inside, pushed, adjustments });
         }
         let gone = saved.gone.into_iter().take(GONE_MAX);
         all.gone = gone.map(|(name, pushed, since)| Gone { name, pushed: restored_push(pushed), since }).collect();
         all
     }
 
-    /// Somebody reports `now`. Of one that is new, `pod` says under which name
-    /// it is a pod, if it is one; [`Reporters::follow`] tells of the others.
-    /// `guess`: its place of last time, if that is known.
+    /// Looks up the sender of a report that arrived at `now`. For a new reporter, `pod` returns its
+    /// pod name if it is a known pod; [`Reporters::follow`] identifies the others later. `guess` is
+    /// the reporter's previous index, if known.
     pub fn hear(
         &mut self,
         name: &PodName,
@@ -175,7 +170,7 @@ impl Reporters {
     ) -> Heard {
         let guess = guess.map(|place| place as usize);
         let guess = guess.filter(|&place| self.list.get(place).is_some_and(|one| PodName::ptr_eq(&one.name, name)));
-        if let Some(place) = guess.or_else(|| self.place(name)) {
+        if let Some(place) = guess.or_else(|| self.index_of(name)) {
             let begins = push(&mut self.list[place].pushed, now);
             return Heard { place: Some(place), gone: false, begins };
         }
@@ -186,23 +181,22 @@ impl Reporters {
         Heard { place, gone: false, begins: place.is_some() }
     }
 
-    /// Looks at the memory of the one in that place, so that it is there by the
-    /// time it is needed.
+    /// Prefetches the reporter at that index into the CPU cache.
     pub fn touch(&self, place: Option<u32>) -> u64 {
         let one = place.and_then(|place| self.list.get(place as usize));
         one.map_or(0, |one| one.inside.to_bits() ^ one.at.unix_nanos().cast_unsigned())
     }
 
-    /// The name that it is found by soonest.
+    /// The interned name, which later lookups match by pointer.
     pub fn name(&self, heard: &Heard) -> Option<&PodName> {
         Some(&self.list.get(heard.place?)?.name)
     }
 
-    /// Records a report of the second that ended `at`, or, where it is
-    /// `urgent`, requests that the next one leaves out.
+    /// Records a report for the second that ended `at`. An `urgent` report announces requests that
+    /// the next regular one omits.
     ///
     /// # Errors
-    /// [`Dropped`] when it makes no sense; nothing is recorded then.
+    /// [`Dropped`] if the report is invalid; nothing is recorded then.
     pub fn record(
         &mut self,
         heard: Heard,
@@ -222,10 +216,9 @@ impl Reporters {
             if last.at == Moment::MIN {
                 last.at = at;
             }
-            let announced = &mut last.beside.get_or_insert_default().announced;
+            let announced = &mut last.adjustments.get_or_insert_default().announced;
             *announced = (announced.0 + stat.average_concurrency, announced.1 + stat.request_count);
-            // All since the last report are what is there by now, and not more
-            // beside what that report said.
+            // Announcements are not added to the last report, which may already count those requests.
             last.concurrency = last.concurrency.max(announced.0);
             last.rps = last.rps.max(announced.1);
             last.inside = last.inside.max(announced.0);
@@ -234,14 +227,14 @@ impl Reporters {
         let concurrency = stat.average_concurrency - stat.average_proxied_concurrency;
         let rps = stat.request_count - stat.proxied_request_count;
         let mut announced = (0.0, 0.0);
-        if let Some(beside) = &mut last.beside {
-            beside.make_room(last.at, at, load);
-            // A late one says nothing about now.
+        if let Some(adjustments) = &mut last.adjustments {
+            adjustments.retract_estimate(last.at, at, load);
+            // An out-of-order report does not describe the current load.
             if at >= last.at {
-                announced = std::mem::take(&mut beside.announced);
-                beside.filled = beside.filled.filter(|&(until, ..)| at.unix_seconds() < until);
-                if **beside == Beside::default() {
-                    last.beside = None;
+                announced = std::mem::take(&mut adjustments.announced);
+                adjustments.filled = adjustments.filled.filter(|&(until, ..)| at.unix_seconds() < until);
+                if **adjustments == Adjustments::default() {
+                    last.adjustments = None;
                 }
             }
         }
@@ -254,19 +247,18 @@ impl Reporters {
         Ok(())
     }
 
-    /// Other pods are `there`: those of `before` that are not among them are
-    /// gone, with all they had.
-    pub(crate) fn set_pods(&mut self, before: &[Pod], there: &[Pod], now: Moment) {
+    /// Applies a new pod list, and drops the load of pods that are only in `before`.
+    pub(crate) fn set_pods(&mut self, before: &[Pod], current: &[Pod], now: Moment) {
         if self.list.is_empty() && self.gone.is_empty() && before.is_empty() {
             return;
         }
-        let names: HashSet<&str> = there.iter().map(|pod| &*pod.name).collect();
+        let names: HashSet<&str> = current.iter().map(|pod| &*pod.name).collect();
         self.gone.retain(|gone| !names.contains(&*gone.name));
         for pod in before.iter().filter(|pod| !names.contains(&*pod.name)) {
             self.forget(&pod.name, now);
         }
-        for pod in there {
-            let Some(place) = self.place(&pod.name) else { continue };
+        for pod in current {
+            let Some(place) = self.index_of(&pod.name) else { continue };
             let one = &mut self.list[place];
             one.name = pod.name.clone();
             one.pushed = one.pushed.max(NEVER);
@@ -274,7 +266,7 @@ impl Reporters {
     }
 
     fn forget(&mut self, name: &PodName, now: Moment) {
-        let pushed = self.place(name).map_or(NEVER, |place| self.remove(place).pushed.max(NEVER));
+        let pushed = self.index_of(name).map_or(NEVER, |place| self.remove(place).pushed.max(NEVER));
         if self.gone.len() == GONE_MAX {
             self.gone.remove(0);
         }
@@ -283,12 +275,11 @@ impl Reporters {
 
     /// Whether a pod pushes its stats.
     pub fn push(&self, pod: &str, now: Moment) -> bool {
-        self.place(pod).is_some_and(|place| self.list[place].pushes(now))
+        self.index_of(pod).is_some_and(|place| self.list[place].pushes(now))
     }
 
-    /// Counts for those that are late, and forgets whoever has been silent for
-    /// too long or has nothing that could count. Returns for how many it counts.
-    /// Whoever `is_known` otherwise, by having been asked, is not counted for.
+    /// Fills in for late reporters and returns their number. Skips those for which `is_known`
+    /// reports a scrape, and forgets those that are idle or have been silent too long.
     pub fn fill(&mut self, now: Moment, load: &mut Collection, is_known: impl Fn(&str) -> bool) -> u32 {
         let (mut late, mut place) = (0, 0);
         while let Some(last) = self.list.get_mut(place) {
@@ -309,11 +300,11 @@ impl Reporters {
         late
     }
 
-    /// Gives memory back that is not needed.
+    /// Frees unused capacity.
     fn release(&mut self, now: Moment) {
         if self.list.is_empty() {
             self.list = Vec::new();
-        } else if self.list.capacity() > 4 * self.list.len().max(MANY) {
+        } else if self.list.capacity() > 4 * self.list.len().max(INDEX_THRESHOLD) {
             self.list.shrink_to(2 * self.list.len());
         }
         if self.gone.capacity() > 0 {
@@ -324,12 +315,12 @@ impl Reporters {
         }
     }
 
-    /// So many pods to take away, by name: those that start first, then those
-    /// without work, then those with the least; of equal ones the youngest.
+    /// Chooses `excess` pods to remove: starting ones first, then the least busy, and the youngest
+    /// on a tie.
     pub(crate) fn surplus(&self, pods: &[Pod], excess: usize, now: Moment) -> Vec<PodName> {
-        let work = |pod: &Pod| match self.place(&pod.name).map(|place| &self.list[place]) {
+        let work = |pod: &Pod| match self.index_of(&pod.name).map(|place| &self.list[place]) {
             Some(last) if now.since(last.at) <= FRESH => last.inside,
-            // It may have anything.
+            // Without a recent report, assume that the pod is busy.
             _ => f64::INFINITY,
         };
         let staying = pods.iter().enumerate().filter(|(_, pod)| !pod.is_leaving());
@@ -338,7 +329,7 @@ impl Reporters {
             let work = if a.0 && b.0 { a.1.total_cmp(&b.1) } else { a.0.cmp(&b.0) };
             work.then(b.2.cmp(&a.2))
         };
-        // Those that stay need no order among themselves.
+        // Only the pods to remove need sorting.
         if excess < all.len() {
             all.select_nth_unstable_by(excess, order);
             all.truncate(excess);
@@ -347,29 +338,30 @@ impl Reporters {
         all.into_iter().map(|(.., at)| pods[at].name.clone()).collect()
     }
 
-    /// Bytes held beside its own size, nearly: names are shared.
+    /// Approximate heap usage, without the shared names.
     pub fn heap_bytes(&self) -> usize {
-        let beside = self.list.iter().filter(|one| one.beside.is_some()).count() * size_of::<Beside>();
-        // A table has up to twice its entries, and a byte of its own for each.
-        let places = self.places.as_ref().map_or(0, |places| places.capacity() * (size_of::<(PodName, usize)>() + 1));
+        let adjustments = self.list.iter().filter(|one| one.adjustments.is_some()).count() * size_of::<Adjustments>();
+        // A hash table has one control byte per bucket and is at most 7/8 full.
+        let by_name =
+            self.by_name.as_ref().map_or(0, |by_name| by_name.capacity() * (size_of::<(PodName, usize)>() + 1));
         let (list, gone) = (self.list.capacity() * size_of::<Reporter>(), self.gone.capacity() * size_of::<Gone>());
-        list + beside + places * 8 / 7 + gone
+        list + adjustments + by_name * 8 / 7 + gone
     }
 
-    /// How many there are.
+    /// The number of tracked reporters.
     pub fn len(&self) -> usize {
         self.list.len()
     }
 
-    /// True when nobody reports.
+    /// Whether no reporter is tracked.
     pub fn is_empty(&self) -> bool {
         self.list.is_empty()
     }
 
-    fn place(&self, name: &str) -> Option<usize> {
-        match &self.places {
-            Some(places) => places.get(name).copied(),
-            // Names are kept once, so most of the time this looks at none.
+    fn index_of(&self, name: &str) -> Option<usize> {
+        match &self.by_name {
+            Some(by_name) => by_name.get(name).copied(),
+            // Names are interned, so comparing pointers usually suffices.
             None => (self.list.iter())
                 .position(|one| std::ptr::eq(&*one.name, name))
                 .or_else(|| self.list.iter().position(|one| *one.name == *name)),
@@ -378,27 +370,27 @@ impl Reporters {
 
     fn insert(&mut self, one: Reporter) -> usize {
         let place = self.list.len();
-        if let Some(places) = &mut self.places {
-            places.insert(one.name.clone(), place);
+        if let Some(by_name) = &mut self.by_name {
+            by_name.insert(one.name.clone(), place);
         }
         self.list.push(one);
-        if self.places.is_none() && place >= MANY {
+        if self.by_name.is_none() && place >= INDEX_THRESHOLD {
             let all = self.list.iter().enumerate();
-            self.places = Some(all.map(|(place, one)| (one.name.clone(), place)).collect());
+            self.by_name = Some(all.map(|(place, one)| (one.name.clone(), place)).collect());
         }
         place
     }
 
-    /// Takes one away; the last one has its place then.
+    /// Removes a reporter and moves the last one to its index.
     fn remove(&mut self, place: usize) -> Reporter {
         let gone = self.list.swap_remove(place);
-        if self.list.len() <= MANY / 2 {
-            self.places = None;
+        if self.list.len() <= INDEX_THRESHOLD / 2 {
+            self.by_name = None;
         }
-        if let Some(places) = &mut self.places {
-            places.remove(&gone.name);
+        if let Some(by_name) = &mut self.by_name {
+            by_name.remove(&gone.name);
             if let Some(moved) = self.list.get(place) {
-                places.insert(moved.name.clone(), place);
+                by_name.insert(moved.name.clone(), place);
             }
         }
         gone
@@ -408,7 +400,7 @@ impl Reporters {
 impl Reporter {
     fn new(name: &PodName) -> Reporter {
         let (name, at) = (name.clone(), Moment::MIN);
-        Reporter { name, at, concurrency: 0.0, rps: 0.0, inside: 0.0, pushed: NO_POD, beside: None }
+        Reporter { name, at, concurrency: 0.0, rps: 0.0, inside: 0.0, pushed: NO_POD, adjustments: None }
     }
 
     fn pushes(&self, now: Moment) -> bool {
@@ -416,7 +408,7 @@ impl Reporter {
     }
 
     fn fill(&mut self, now: Moment, load: &mut Collection) {
-        let filled = &mut self.beside.get_or_insert_default().filled;
+        let filled = &mut self.adjustments.get_or_insert_default().filled;
         let (until, concurrency, rps) = filled.unwrap_or((self.at.unix_seconds(), self.concurrency, self.rps.max(0.0)));
         let last = now.unix_seconds();
         for second in until + 1..=last {
@@ -426,9 +418,9 @@ impl Reporter {
     }
 }
 
-impl Beside {
-    /// Takes back what was counted for the second of a report that has come.
-    fn make_room(&self, last: Moment, at: Moment, load: &mut Collection) {
+impl Adjustments {
+    /// Subtracts the estimate for the second that a late report covers.
+    fn retract_estimate(&self, last: Moment, at: Moment, load: &mut Collection) {
         if let Some((until, concurrency, rps)) = self.filled
             && (last.unix_seconds() + 1..=until).contains(&at.unix_seconds())
         {
@@ -437,7 +429,7 @@ impl Beside {
     }
 }
 
-/// As it is saved: `None` = no pod.
+/// Converts `pushed` to its saved form, in which `None` is not a pod.
 fn saved_push(pushed: Moment) -> Option<Moment> {
     match pushed {
         NO_POD => None,
@@ -450,7 +442,7 @@ fn restored_push(saved: Option<Moment>) -> Moment {
     saved.map_or(NO_POD, |at| at.max(NEVER))
 }
 
-/// Takes in that a pod has pushed. True when it has not done so of late.
+/// Records a pod's push. Returns true if it had not pushed recently.
 fn push(pushed: &mut Moment, now: Moment) -> bool {
     if *pushed == NO_POD {
         return false;
@@ -509,7 +501,7 @@ mod tests {
     }
 
     #[test]
-    fn a_silent_reporter_counts_on_and_not_for_ever() {
+    fn a_silent_reporter_is_carried_forward_for_a_bounded_time() {
         let (mut all, mut load) = (Reporters::default(), load());
         for second in 1..=100 {
             record(&mut all, ms(second * 1000), &stat("a", 0.0, 0.0), false, &mut load);
@@ -527,7 +519,7 @@ mod tests {
     }
 
     #[test]
-    fn a_report_that_comes_late_takes_its_place_back() {
+    fn a_late_report_replaces_the_estimate() {
         let (mut all, mut load) = (Reporters::default(), load());
         record(&mut all, ms(10_000), &stat("a", 6.0, 0.0), false, &mut load);
         assert_eq!(all.fill(ms(13_100), &mut load, |_| false), 1);
@@ -541,18 +533,18 @@ mod tests {
     }
 
     #[test]
-    fn whoever_said_goodbye_or_is_gone_is_not_counted_on() {
+    fn idle_and_removed_reporters_are_not_carried_forward() {
         let (mut all, mut load) = (Reporters::default(), load());
         record(&mut all, ms(10_000), &stat("activator", 0.0, 0.0), false, &mut load);
         record(&mut all, ms(10_000), &stat("p1", 5.0, 0.0), false, &mut load);
         all.forget(&"p1".into(), ms(10_100));
-        // Its last words come after that.
+        // The pod's final report arrives after its removal.
         record(&mut all, ms(10_500), &stat("p1", 5.0, 0.0), false, &mut load);
         assert_eq!((all.fill(ms(13_000), &mut load, |_| false), all.len()), (0, 0));
     }
 
     #[test]
-    fn what_was_told_beforehand_counts_with_the_report_that_leaves_it_out() {
+    fn an_announcement_adds_to_the_report_that_omits_it() {
         let (mut all, mut load) = (Reporters::default(), load());
         record(&mut all, ms(10_300), &stat("activator", 4.0, 0.0), true, &mut load);
         record(&mut all, ms(11_000), &stat("activator", 0.0, 0.0), false, &mut load);
@@ -561,11 +553,11 @@ mod tests {
     }
 
     #[test]
-    fn what_is_told_after_a_report_is_not_beside_what_the_report_said() {
+    fn an_announcement_after_a_report_is_not_counted_twice() {
         let mut meter = Meter::new();
         let (mut all, mut load) = (Reporters::default(), load());
-        let mut tell = |at: Moment, said: MeterReport, urgent: bool| {
-            let MeterReport { average_concurrency, request_count, .. } = said;
+        let mut report = |at: Moment, measured: MeterReport, urgent: bool| {
+            let MeterReport { average_concurrency, request_count, .. } = measured;
             let (average_proxied_concurrency, proxied_request_count) = (0.0, 0.0);
             let stat = Stat {
                 pod_name: "activator".into(),
@@ -577,21 +569,21 @@ mod tests {
             record(&mut all, at, &stat, urgent, &mut load);
             all.list[0].concurrency
         };
-        // Two come just before a tick and are told of just after it.
+        // Two requests arrive just before a tick, and the second is announced just after it.
         assert!(meter.enter(ms(10_980)));
-        assert_eq!(tell(ms(10_980), MeterReport::ANNOUNCEMENT, true), 1.0);
+        assert_eq!(report(ms(10_980), MeterReport::ANNOUNCEMENT, true), 1.0);
         assert!(!meter.enter(ms(10_981)));
-        let last = tell(ms(11_000), meter.tick(ms(11_000)).unwrap(), false);
+        let last = report(ms(11_000), meter.tick(ms(11_000)).unwrap(), false);
         assert!((1.9..=2.0).contains(&last), "{last}");
-        assert_eq!(tell(ms(11_001), meter.announce(ms(11_001)).unwrap(), true), 2.0);
-        // It hangs here, and two count on; or it goes on, and three do.
+        assert_eq!(report(ms(11_001), meter.announce(ms(11_001)).unwrap(), true), 2.0);
+        // If the activator stalled here, two would be carried forward. It continues, so three are.
         assert!(!meter.enter(ms(11_500)));
-        assert_eq!(tell(ms(11_500), meter.announce(ms(11_500)).unwrap(), true), 3.0);
-        assert_eq!(tell(ms(12_000), meter.tick(ms(12_000)).unwrap(), false), 3.0);
+        assert_eq!(report(ms(11_500), meter.announce(ms(11_500)).unwrap(), true), 3.0);
+        assert_eq!(report(ms(12_000), meter.tick(ms(12_000)).unwrap(), false), 3.0);
     }
 
     #[test]
-    fn what_was_told_beforehand_and_is_over_soon_leaves_nothing_behind() {
+    fn a_short_announced_request_leaves_no_load() {
         let (mut all, mut load) = (Reporters::default(), load());
         record(&mut all, ms(10_900), &stat("activator", 1.0, 0.0), true, &mut load);
         record(&mut all, ms(11_000), &stat("activator", 0.0, 0.0), false, &mut load);
@@ -600,7 +592,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_asked_meanwhile_is_not_counted_for_as_well() {
+    fn a_scraped_pod_is_not_filled_in() {
         let (mut all, mut load) = (Reporters::default(), load());
         for name in ["p1", "activator"] {
             record(&mut all, ms(10_000), &stat(name, 3.0, 0.0), false, &mut load);
@@ -610,7 +602,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_remembered_is_bounded() {
+    fn tracked_reporters_are_bounded() {
         let (mut all, mut load) = (Reporters::default(), load());
         for n in 0..REPORTERS_MAX + 9 {
             record(&mut all, ms(10_000), &stat(&n.to_string(), 1.0, 0.0), false, &mut load);
@@ -619,7 +611,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_pushed_lately_pushes() {
+    fn a_pod_counts_as_pushing_after_a_recent_push() {
         let (mut all, mut load) = (Reporters::default(), load());
         let pods = pods(&[PodState::Ready]);
         let name = &pods[0].name;
@@ -627,13 +619,13 @@ mod tests {
         assert!(all.hear(name, None, ms(10_000), pod).begins && !all.hear(name, None, ms(11_000), pod).begins);
         assert!(all.push("p0", ms(12_000)) && !all.push("p1", ms(12_000)) && !all.push("p0", ms(12_500)));
         assert!(all.hear(name, None, ms(12_500), pod).begins);
-        // What it pushes last may come after it is gone.
+        // A pod's last push may arrive after its removal.
         all.set_pods(&pods, &[], ms(13_000));
         assert!(!all.hear(name, None, ms(13_500), || None).begins && all.hear(name, None, ms(15_000), || None).begins);
         assert!(!all.push("p0", ms(15_000)));
         all.fill(ms(73_000), &mut load, |_| false);
         assert_eq!(all.heap_bytes(), 0);
-        // One that began before it was known to be a pod.
+        // A reporter may push before it is known to be a pod.
         record(&mut all, ms(80_000), &stat("p0", 1.0, 0.0), false, &mut load);
         assert!(!all.push("p0", ms(80_000)));
         all.set_pods(&[], &pods, ms(80_500));
@@ -641,7 +633,7 @@ mod tests {
     }
 
     #[test]
-    fn many_are_found_as_few_are_and_nothing_is_held_when_all_are_gone() {
+    fn the_index_matches_the_list_and_is_freed_when_empty() {
         let (mut all, mut load) = (Reporters::default(), load());
         let mut expected = HashMap::new();
         let mut seed = 7_u32;
@@ -658,7 +650,7 @@ mod tests {
                 expected.insert(name, f64::from(step));
             }
             assert_eq!(all.len(), expected.len());
-            let right = |(name, inside): (&String, &f64)| all.list[all.place(name).unwrap()].inside == *inside;
+            let right = |(name, inside): (&String, &f64)| all.list[all.index_of(name).unwrap()].inside == *inside;
             assert!(expected.iter().all(right), "{step}");
         }
         all.fill(ms(200_000), &mut load, |_| false);
@@ -666,7 +658,7 @@ mod tests {
     }
 
     #[test]
-    fn those_that_start_go_first_then_the_idle_and_then_the_least_busy() {
+    fn starting_pods_are_removed_first_then_the_least_busy() {
         let pods =
             pods(&[PodState::Ready, PodState::Ready, PodState::Starting, PodState::Ready, PodState::Terminating]);
         let (mut all, mut load) = (Reporters::default(), load());

@@ -8,7 +8,7 @@ const UNITS: [(&str, f64); 8] =
 /// Longest duration that is accepted: 100 years, far from any overflow.
 const SECONDS_MAX: f64 = 100.0 * 365.25 * 86400.0;
 
-/// Reads a duration that is not negative; a bare `0` needs no unit.
+/// Parses a non-negative duration; a bare `0` needs no unit.
 ///
 /// # Errors
 /// A message that quotes the invalid text.
@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn spans_are_written_as_go_writes_them() {
+    fn durations_are_formatted_like_go() {
         for (nanos, text) in [
             (0, "0s"),
             (5, "5ns"),
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn the_forms_of_the_settings_are_read() {
+    fn go_duration_syntax_is_parsed() {
         for (text, millis) in
             [("60s", 60_000), ("1m30s", 90_000), ("1.5h", 5_400_000), ("500ms", 500), ("0", 0), ("0s", 0), (".5s", 500)]
         {
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_duration_is_named() {
+    fn errors_quote_the_invalid_text() {
         for text in ["", "60", "s", "-5s", "1x", "1.2.3s", "1s ", "5 s", "1e9h", "é"] {
             assert!(parse(text).unwrap_err().contains(text), "{text}");
         }

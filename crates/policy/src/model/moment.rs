@@ -6,17 +6,16 @@ use std::time::Duration;
 /// A point in time: nanoseconds since the Unix epoch, signed (recorded
 /// vectors contain times before their own epoch).
 ///
-/// Wall time rather than a monotonic reading, because the averaging windows
-/// align their buckets to whole seconds of wall time. The shell anchors one
-/// wall reading to the monotonic clock at start, so a `Moment` never goes
-/// back while a process lives.
+/// It is wall time because the averaging windows align their buckets to wall-clock seconds.
+/// Programs anchor one wall reading to the monotonic clock at start, so a `Moment` never decreases
+/// within a process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Moment(i64);
 
 const NANOS_PER_SECOND: i64 = 1_000_000_000;
 
 impl Moment {
-    /// The earliest moment there is: before everything that was observed.
+    /// The earliest representable moment.
     pub const MIN: Moment = Moment(i64::MIN);
 
     /// From nanoseconds since the Unix epoch.

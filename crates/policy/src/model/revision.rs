@@ -9,7 +9,7 @@ use std::time::Duration;
 /// `namespace/name` of a revision.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RevisionId {
-    /// Namespace; `default` on the local floor.
+    /// The namespace; `default` in local mode.
     pub namespace: Arc<str>,
     /// Name of the revision, equal to that of its pod autoscaler.
     pub name: Arc<str>,
@@ -20,7 +20,7 @@ pub struct RevisionId {
 pub const NO_LIMIT: Duration = Duration::from_secs(100 * 365 * 86_400);
 
 impl RevisionId {
-    /// From its two parts.
+    /// Creates an ID without validating either part.
     pub fn new(namespace: impl Into<Arc<str>>, name: impl Into<Arc<str>>) -> RevisionId {
         RevisionId { namespace: namespace.into(), name: name.into() }
     }
@@ -32,16 +32,16 @@ impl fmt::Display for RevisionId {
     }
 }
 
-/// Limits of one request, counted from when a pod has it; waiting at the
-/// activator is apart.
+/// Request timeouts, counted from when the request reaches a pod. Queueing in the activator is
+/// excluded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timeouts {
     /// Longest time for the whole request (`timeoutSeconds`, default 300 s);
     /// [`NO_LIMIT`] = none.
     pub total: Duration,
-    /// Longest time to the head of the answer (`responseStartTimeoutSeconds`); `None` = off.
+    /// Longest time to the response head (`responseStartTimeoutSeconds`); `None` = off.
     pub response_start: Option<Duration>,
-    /// Longest silence towards the client (`idleTimeoutSeconds`); `None` = off.
+    /// Longest time without data to the client (`idleTimeoutSeconds`); `None` = off.
     pub idle: Option<Duration>,
     /// Longest life of an upgraded connection; `None` = no limit. Default: `total`.
     pub upgrade: Option<Duration>,
@@ -74,7 +74,7 @@ impl Metric {
 pub struct ScaleSpec {
     /// What load is measured in.
     pub metric: Metric,
-    /// Load that one pod should carry: `total` times the wished utilisation.
+    /// Load that one pod should carry: `total` times the target utilisation.
     pub target: f64,
     /// Load that one pod can carry.
     pub total: f64,
@@ -83,28 +83,27 @@ pub struct ScaleSpec {
     pub target_burst_capacity: f64,
     /// Load that one activator can carry (`activator-capacity`).
     pub activator_capacity: f64,
-    /// Panic when the wish over the panic window is this many times the ready
-    /// pods (2.0 = 200 %; `panic-threshold-percentage`).
+    /// Panic starts when the panic window's desired pods reach this multiple of the ready pods (2.0
+    /// = 200 %; `panic-threshold-percentage`).
     pub panic_threshold: f64,
-    /// Longest window; also how long panic lasts after the last excess.
+    /// The stable window, and how long panic lasts after the threshold was last exceeded.
     pub stable_window: Duration,
     /// At most this many times the ready pods in one decision (`max-scale-up-rate`).
     pub max_scale_up_rate: f64,
     /// At least the ready pods divided by this (`max-scale-down-rate`).
     pub max_scale_down_rate: f64,
-    /// A lower wish must have held this long (`scale-down-delay`); zero = off.
+    /// How long a lower desired count must hold before it applies (`scale-down-delay`); zero = off.
     pub scale_down_delay: Duration,
     /// Pods to reach once before the revision counts as started (`initial-scale`).
     pub initial_scale: i32,
-    /// Pods to start when any is wanted (`activation-scale`); 0 or 1 = no floor.
+    /// The minimum of any non-zero scale (`activation-scale`); 0 or 1 = off.
     pub activation_scale: i32,
     /// False once no route leads to the revision.
     pub reachable: bool,
 }
 
 impl ScaleSpec {
-    /// Knative's defaults for the concurrency metric, where neither a limit nor
-    /// an annotation says otherwise (`config-autoscaler`).
+    /// Knative's defaults for the concurrency metric (`config-autoscaler`).
     pub const KNATIVE: ScaleSpec = ScaleSpec {
         metric: Metric::Concurrency,
         target: 70.0,
@@ -138,33 +137,32 @@ pub struct WindowSpec {
     pub stable: Duration,
     /// Length of the panic window: a share of the stable one, at least 1 s.
     pub panic: Duration,
-    /// How seconds are weighed; fixed when the windows are made.
+    /// How seconds are weighted; fixed when the windows are created.
     pub aggregation: Aggregation,
 }
 
 impl WindowSpec {
-    /// Length of the panic window: that share of the stable one, rounded to the
-    /// nearest second (a half of one is rounded up), at least 1 s
-    /// (`panic-window-percentage`).
+    /// The panic window: `percentage` of `stable`, rounded half up to whole seconds and at least 1
+    /// s (`panic-window-percentage`).
     pub fn panic_of(stable: Duration, percentage: f64) -> Duration {
-        // `as` cuts off parts of nanoseconds; no number becomes none.
+        // `as` truncates fractions of a nanosecond and turns NaN into 0.
         let nanos = (stable.as_nanos() as f64 * percentage / 100.0) as u64;
         let seconds = Duration::from_nanos(nanos).saturating_add(Duration::from_millis(500)).as_secs();
         Duration::from_secs(seconds.max(1))
     }
 }
 
-/// Bounds on the number of pods, and the rules of the way to zero.
+/// Bounds on the pod count, and the scale-to-zero settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bounds {
     /// Lower bound (`min-scale`).
     pub min_scale: i32,
     /// Upper bound (`max-scale`); 0 = none.
     pub max_scale: i32,
-    /// False: a verdict of 0 becomes 1 (`enable-scale-to-zero`).
+    /// If false, a desired count of 0 becomes 1 (`enable-scale-to-zero`).
     pub scale_to_zero: bool,
-    /// Longest wait for the activator to be in the path
-    /// (`scale-to-zero-grace-period`; 0 s on the local floor).
+    /// Longest wait for the activator to enter the path (`scale-to-zero-grace-period`; 0 s in local
+    /// mode).
     pub grace: Duration,
     /// The last pod stays at least this long after traffic ended
     /// (`scale-to-zero-pod-retention-period`).

@@ -4,10 +4,10 @@ use crate::moment::Moment;
 use crate::revision::RevisionId;
 use std::sync::Arc;
 
-/// What one sidecar or one activator saw of a revision in its last period.
+/// A revision's load as one sidecar or activator measured it in its last period.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Stat {
-    /// Who reports: a pod of the revision, or an activator.
+    /// The reporter: a pod of the revision, or an activator.
     pub pod_name: Arc<str>,
     /// Requests in progress on average, waiting ones included.
     pub average_concurrency: f64,
@@ -19,14 +19,13 @@ pub struct Stat {
     pub proxied_request_count: f64,
 }
 
-/// Stats that travel together.
+/// Stats that are sent in one message.
 #[derive(Clone, Debug, PartialEq)]
 pub struct StatBatch {
-    /// When they were taken.
+    /// When the stats were measured.
     pub at: Moment,
     /// One entry for each revision and reporter.
     pub stats: Vec<(RevisionId, Stat)>,
-    /// True when this is the first sign of load at zero, or of more than was
-    /// ordered pods for: decide at once.
+    /// Requests an immediate evaluation: load arrived at zero pods, or exceeds the ordered capacity.
     pub poke: bool,
 }

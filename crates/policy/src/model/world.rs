@@ -8,28 +8,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-/// Name of a pod, unique among all that are or were.
+/// A pod's name, which is never reused.
 pub type PodName = Arc<str>;
 
-/// What the network of a cluster knows of a revision. Where there is none,
-/// nothing of it is known or needed.
+/// A revision's cluster networking. Platforms without a cluster use the default.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Network {
-    /// The one address of all its pods: that of its private service, with the
-    /// port of the revision's protocol.
+    /// The address of the private Service, with the port of the revision's protocol.
     pub private_service: Option<SocketAddr>,
-    /// IP addresses of the activators in its path, as the ready addresses of
-    /// its public Endpoints name them. They may also be those of pods, when
-    /// the path is the direct one.
+    /// The ready addresses of the public Endpoints: activators, or pods on the direct path.
     pub activators: BTreeSet<Arc<str>>,
-    /// A pod that passes an activator's probe takes requests even if the
-    /// platform does not hold it for ready yet. Not so where its sidecar
-    /// cannot know: with an exec readiness probe or a startup probe.
+    /// Whether a pod that passes an activator's probe takes requests before the platform marks it
+    /// ready. False with an exec readiness probe or a startup probe, which the sidecar cannot see.
     pub trust_probe: bool,
 }
 
 impl Default for Network {
-    /// Nothing is known of it, and probes are trusted.
     fn default() -> Network {
         Network { private_service: None, activators: BTreeSet::new(), trust_probe: true }
     }
@@ -44,21 +38,21 @@ pub enum Path {
     Direct,
 }
 
-/// Why a revision's pods cannot be started.
+/// A start failure: why a revision's pods cannot be started.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Trouble {
-    /// Which kind.
+    /// The class of failure.
     pub kind: TroubleKind,
-    /// One sentence for people: what was tried and what happened.
+    /// One sentence for users: what was tried and what happened.
     pub text: Arc<str>,
-    /// Since when.
+    /// When the failure began.
     pub since: Moment,
 }
 
 /// Kinds of failed starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TroubleKind {
-    /// The command could not be run, or ended several times in a row.
+    /// The command could not be run, or exited several times in a row.
     StartFailed,
     /// The readiness probe did not pass within the start timeout.
     StartTimeout,
@@ -69,15 +63,14 @@ pub enum TroubleKind {
 pub struct Routes {
     /// By host name, lower case, without port.
     pub hosts: BTreeMap<Arc<str>, RevisionId>,
-    /// For every other host; `None` = unknown hosts are refused.
+    /// The revision for every other host; `None` rejects unknown hosts.
     pub fallback: Option<RevisionId>,
 }
 
-/// Pods that are still in somebody's hands: published by whoever sends
-/// requests to pods, so that a platform stops a pod only when nobody holds it.
+/// The pods that a proxy still uses. A platform stops a pod only after it is released here.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Holding {
-    /// The snapshot that has been taken in.
+    /// The version of the last snapshot that the proxy applied.
     pub version: u64,
     /// Terminating pods with requests in progress.
     pub pods: BTreeSet<PodName>,

@@ -12,34 +12,34 @@ use crate::scale::Memory;
 use crate::scaling::forecast as current;
 use crate::zero::ZeroState;
 
-/// A revision as it stands.
+/// A copy of a revision's scaler state, from which a forecast starts.
 #[derive(Clone, Debug)]
 pub struct Course<'a> {
-    /// Its limits.
+    /// The revision's settings.
     pub spec: &'a RevisionSpec,
-    /// Whose rules apply.
+    /// The compatibility mode.
     pub compat: Compat,
-    /// The windows.
+    /// The load windows.
     pub collection: Collection,
-    /// Arrivals and queues.
+    /// The overload detector.
     pub overload: Overload,
-    /// Requests that the ready pods took at the last evaluation.
+    /// Total concurrency limit of the ready pods at the last evaluation.
     pub slots: f64,
-    /// Panic, the delay window, and what holds a number.
+    /// Panic, scale-down delay and hysteresis state.
     pub memory: Memory,
     /// The last decision.
     pub status: Status,
-    /// The way to zero and back.
+    /// The scale-to-zero state machine.
     pub zero: ZeroState,
-    /// Pods ordered last.
+    /// The pod count of the last order.
     pub ordered: u32,
     /// Pods that take new requests.
     pub ready: u32,
-    /// Pods that start.
+    /// Pods that are starting.
     pub starting: u32,
-    /// True when there is any pod, also one that ends.
+    /// Whether any pod exists, including terminating ones.
     pub pods: bool,
-    /// Since when requests go through the activator; `None` = they don't.
+    /// When the activator entered the request path, if it is in it.
     pub in_path_since: Option<Moment>,
 }
 

@@ -7,26 +7,26 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-/// Everything the components need to know of a revision.
+/// A revision's settings.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RevisionSpec {
     /// Name of the service that owns the revision.
     pub service: Arc<str>,
-    /// Name of the configuration that made it.
+    /// Name of the configuration that created the revision.
     pub configuration: Arc<str>,
     /// Requests at one pod at a time (`containerConcurrency`); 0 = no limit.
     pub container_concurrency: u32,
     /// The app's limits for one request.
     pub timeouts: Timeouts,
-    /// How the wished number of pods is computed.
+    /// How the desired pod count is computed.
     pub scale: ScaleSpec,
     /// Windows over which load is averaged.
     pub windows: WindowSpec,
-    /// Bounds and rules of the way to zero.
+    /// Scale bounds and scale-to-zero settings.
     pub bounds: Bounds,
 }
 
-/// What a platform knows, at one moment.
+/// A platform's state at one moment.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Snapshot {
     /// Grows by one with each snapshot that a platform publishes.
@@ -42,18 +42,17 @@ pub struct Snapshot {
 pub struct RevisionView {
     /// Limits and scaling.
     pub spec: Arc<RevisionSpec>,
-    /// Pods that exist, in the order in which they were made.
+    /// Existing pods, in creation order.
     pub pods: Vec<Pod>,
     /// How requests reach it now.
     pub path: Path,
-    /// Since when `path` has that value.
+    /// When `path` last changed.
     pub path_since: Moment,
-    /// Set while its pods cannot be started.
+    /// The start failure, while pods cannot be started.
     pub trouble: Option<Trouble>,
-    /// Pods that are wanted and not made, because all the room is taken
-    /// (`--max-pods`).
+    /// Desired pods that were not created because the pod limit is reached (`--max-pods`).
     pub without_room: u32,
-    /// Its place in the network of a cluster.
+    /// The revision's cluster networking.
     pub network: Network,
 }
 
@@ -64,53 +63,53 @@ impl RevisionView {
     }
 }
 
-/// One pod.
+/// One running instance of a revision.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pod {
-    /// Its name.
+    /// The pod's unique name.
     pub name: PodName,
-    /// Where its sidecar listens.
+    /// The sidecar's address.
     pub address: SocketAddr,
-    /// How far it is in its life.
+    /// The lifecycle phase.
     pub phase: PodPhase,
-    /// Since when it is in that phase.
+    /// When the pod entered `phase`.
     pub since: Moment,
     /// How long the app took from exec to its first passed readiness probe.
     pub start_took: Option<std::time::Duration>,
 }
 
-/// How far a pod is in its life.
+/// A pod's lifecycle phase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PodPhase {
-    /// Made, and its readiness probe has not passed yet, or fails now.
+    /// The readiness probe has not passed yet, or is failing.
     Starting,
     /// Takes new requests.
     Ready,
-    /// Gets no new request; ends when its last one has.
+    /// Gets no new requests, and exits after the last one completes.
     Terminating,
 }
 
-/// What the autoscaler wants of one revision. Idempotent; the answer is the
-/// next snapshot.
+/// The autoscaler's desired state for one revision. It is idempotent, and later snapshots show its
+/// effect.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Order {
-    /// Of which revision.
+    /// The revision to scale.
     pub revision: RevisionId,
-    /// How many pods there should be.
+    /// The desired pod count.
     pub wanted: u32,
-    /// How requests should reach it.
+    /// The desired request path.
     pub path: Path,
-    /// Why, in a few words, for the platform's log.
+    /// A short reason for the platform's log.
     pub reason: &'static str,
     /// Pods to remove first when there are too many; unknown names are ignored.
     pub go_first: Vec<PodName>,
 }
 
-/// How a revision is reached where it has an activator port of its own. A
-/// platform publishes it before the snapshot that has the revision's view.
+/// A revision's own activator port. A platform publishes it before the snapshot that contains the
+/// revision.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Frontend {
-    /// Tells a recreated revision from the deleted one of the same name.
+    /// Distinguishes a recreated revision from a deleted one of the same name.
     pub uid: Arc<str>,
     /// Every request on this activator port is for the revision.
     pub port: u16,

@@ -38,9 +38,9 @@ pub struct ScaleInputs {
 /// The state that a revision keeps between evaluations.
 #[derive(Debug)]
 pub struct ScalerState<'a> {
-    /// The windows.
+    /// The load windows.
     pub collection: &'a mut Collection,
-    /// Arrivals and queues.
+    /// The overload detector.
     pub overload: &'a mut Overload,
     /// Total concurrency limit of the ready pods at the last evaluation.
     pub slots: &'a mut f64,
@@ -69,9 +69,9 @@ pub fn evaluate(
     compat: Compat,
     now: Moment,
 ) -> Evaluation {
-    let seen = observe(spec, inputs, &mut state, compat, now);
+    let observed = observe(spec, inputs, &mut state, compat, now);
     let overrides = Overrides { floor: inputs.floor, ceiling: None };
-    let decision = scale::decide(&spec.scale, &seen, &overrides, state.memory, now);
+    let decision = scale::decide(&spec.scale, &observed, &overrides, state.memory, now);
     conclude(decision, &spec.scale, &spec.bounds, inputs, state, now)
 }
 
@@ -88,10 +88,10 @@ pub fn evaluate_with_signals(
 ) -> (Evaluation, Demand) {
     const NO_LOAD: Load = Load::Average { stable: 0.0, panic: 0.0 };
     let requests = signals.spec.requests;
-    let mut seen = observe(spec, inputs, &mut state, Compat::Better, now);
-    let reported = matches!(seen.load, Load::Average { stable, panic } if stable.is_finite() && panic.is_finite());
+    let mut observed = observe(spec, inputs, &mut state, Compat::Better, now);
+    let reported = matches!(observed.load, Load::Average { stable, panic } if stable.is_finite() && panic.is_finite());
     if !reported {
-        seen.load = NO_LOAD;
+        observed.load = NO_LOAD;
     }
     // The signals' pods would count as request load through the scale-down rate, so `behavior`
     // replaces that limit.
@@ -99,22 +99,22 @@ pub fn evaluate_with_signals(
     if requests != Requests::Scale {
         scale.panic_threshold = f64::INFINITY;
     }
-    let mut decision = scale::decide(&scale, &seen, &Overrides::NONE, state.memory, now);
-    let most = match requests {
+    let mut decision = scale::decide(&scale, &observed, &Overrides::NONE, state.memory, now);
+    let max_pods = match requests {
         Requests::Scale => i32::MAX,
         Requests::Wake => 1,
         Requests::Never => 0,
     };
-    // Without ready pods the activator holds every request and reports it, so silence is no load.
+    // Without ready pods the activator holds and reports every request, so no report means no load.
     let known = reported || inputs.ready == 0 || requests == Requests::Never;
-    let by_requests = decision.ok().filter(|_| known).map(|made| made.desired.clamp(0, most));
+    let by_requests = decision.ok().filter(|_| known).map(|made| made.desired.clamp(0, max_pods));
     let current = ordered.unwrap_or(inputs.ready.saturating_add(inputs.starting));
     let current = i32::try_from(current).unwrap_or(i32::MAX);
     let demand = signals.demand(&Situation { revision: spec, current, by_requests, floor: inputs.floor }, now);
     if let Ok(made) = &mut decision {
         made.desired = demand.pods;
         for step in std::mem::take(&mut made.why.steps).iter() {
-            made.why.steps.change(step.limit, step.from.min(most), step.to.min(most));
+            made.why.steps.change(step.limit, step.from.min(max_pods), step.to.min(max_pods));
         }
         made.panic &= requests == Requests::Scale;
         if requests == Requests::Never {

@@ -10,13 +10,13 @@ use crate::hpa::{self, Controller, Metric, Reason, Scale, Select, Settings};
 use crate::model::service::ServiceSpec;
 use crate::moment::Moment;
 
-/// What a decision knows apart from the signals.
+/// A decision's inputs other than the signals.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Situation<'a> {
     pub(crate) revision: &'a ServiceSpec,
     /// Pods ordered or, before the first order, running.
     pub(crate) current: i32,
-    /// Pods that requests ask for, if that is known.
+    /// The desired pods by request load, if known.
     pub(crate) by_requests: Option<i32>,
     /// A schedule's minimum.
     pub(crate) floor: Option<i32>,
@@ -60,14 +60,14 @@ impl Signals {
             _ => None,
         };
         let unknown = by_requests.is_none() || polled.iter().any(|source| source.shown.state.is_unknown());
-        let least = least(situation);
+        let min_pods = min_pods(situation);
 
         let pods = by_requests.unwrap_or(0);
         let mut demand =
             Demand { requests: spec.requests, by_requests, signals: Vec::new(), steps: Vec::new(), cooldown, pods };
         // A revision that no route leads to has been replaced, and only finishes its requests.
         let retired = !revision.scale.reachable && spec.requests != Requests::Never;
-        if !retired && (keeps_one.is_some() || least > 0 || (unknown && current > 0)) {
+        if !retired && (keeps_one.is_some() || min_pods > 0 || (unknown && current > 0)) {
             run_hpa(controller, spec, situation, &mut sources, &mut demand, now);
             if let Some(rule) = keeps_one {
                 demand.raise(rule, 1);
@@ -89,8 +89,8 @@ impl Signals {
     }
 }
 
-/// The pods that the revision gets whatever its signals say.
-fn least(situation: &Situation<'_>) -> i32 {
+/// The minimum pod count regardless of the signals.
+fn min_pods(situation: &Situation<'_>) -> i32 {
     let bounds = &situation.revision.bounds;
     let others = situation.by_requests.unwrap_or(0).max(situation.floor.unwrap_or(0));
     others.max(bounds.min_scale).max((!bounds.scale_to_zero).into())
@@ -109,7 +109,7 @@ fn run_hpa(
     // The HPA starts from one pod, and reads no metrics outside its bounds. Its minimum is what
     // the revision gets anyway, so that its policies count only changes that take place.
     let current = situation.current.clamp(1, max);
-    let min = least(situation).max(revision.scale.activation_scale).clamp(1, current);
+    let min = min_pods(situation).max(revision.scale.activation_scale).clamp(1, current);
     let requests = by_requests.map_or(UNKNOWN, |_| Metric::Replicas { name: "requests", replicas: 0 });
     let metrics: Vec<Metric<'_>> = sources.iter().map(|source| source.metric).chain([requests]).collect();
     let hpa = hpa::Spec { min, max, metrics: &metrics, behavior: Some(&spec.behavior) };

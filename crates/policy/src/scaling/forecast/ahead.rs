@@ -8,7 +8,7 @@ use crate::scaling::evaluate::{Evaluation, ScaleInputs, ScalerState, evaluate};
 use crate::world::Path;
 use std::time::Duration;
 
-/// A revision that is some time ahead.
+/// A copy of a revision's state that advances in simulated time.
 pub(super) struct Ahead<'a, F> {
     pub(super) course: Course<'a>,
     floor: F,
@@ -21,7 +21,7 @@ pub(super) struct Ahead<'a, F> {
 }
 
 impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Ahead<'a, F> {
-    pub(super) fn of(search: &Search<'a, F>) -> Ahead<'a, F> {
+    pub(super) fn new(search: &Search<'a, F>) -> Ahead<'a, F> {
         Ahead {
             course: search.course.clone(),
             floor: search.floor.clone(),
@@ -32,7 +32,7 @@ impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Ahead<'a, F> {
         }
     }
 
-    /// The next evaluation, with the reports until then.
+    /// Feeds reports up to the next evaluation and runs it. Returns the last limit that applied.
     pub(super) fn next(&mut self, concurrency: f64, rps: f64) -> Option<LimitKind> {
         let at = self.next;
         while self.second < at.unix_seconds() {
@@ -72,7 +72,7 @@ impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Ahead<'a, F> {
         let Evaluation { decision, verdict } = evaluate(course.spec, &inputs, state, course.compat, at);
         if let Some(pods) = verdict.order {
             course.ordered = pods;
-            course.follow(pods);
+            course.remove_surplus(pods);
         }
         course.in_path_since = match verdict.path {
             Path::Activator => Some(course.in_path_since.unwrap_or(at)),
@@ -84,8 +84,8 @@ impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Ahead<'a, F> {
 }
 
 impl Course<'_> {
-    /// What is not wanted goes, those that start first.
-    fn follow(&mut self, wanted: u32) {
+    /// Removes surplus pods, starting ones first.
+    fn remove_surplus(&mut self, wanted: u32) {
         let excess = self.ready.saturating_add(self.starting).saturating_sub(wanted);
         let of_starting = excess.min(self.starting);
         self.starting -= of_starting;

@@ -24,108 +24,107 @@ use crate::overload::Overload;
 use crate::revision::Metric;
 use crate::scale::Memory;
 use crate::zero::ZeroState;
-use search::{Search, Way};
+use search::{Direction, Search};
 use std::time::Duration;
 
-/// A revision as it stands.
+/// A copy of a revision's scaler state, from which a forecast starts.
 #[derive(Clone, Debug)]
 pub struct Course<'a> {
-    /// Its limits.
+    /// The revision's settings.
     pub spec: &'a ServiceSpec,
-    /// Whose rules apply.
+    /// The compatibility mode.
     pub compat: Compat,
-    /// The windows.
+    /// The load windows.
     pub collection: Collection,
-    /// Arrivals and queues.
+    /// The overload detector.
     pub overload: Overload,
-    /// Requests that the ready pods took at the last evaluation.
+    /// Total concurrency limit of the ready pods at the last evaluation.
     pub slots: f64,
-    /// Panic, the delay window, and what holds a number.
+    /// Panic, scale-down delay and hysteresis state.
     pub memory: Memory,
     /// The last decision.
     pub status: Status,
-    /// The way to zero and back.
+    /// The scale-to-zero state machine.
     pub zero: ZeroState,
-    /// Pods ordered last.
+    /// The pod count of the last order.
     pub ordered: u32,
     /// Pods that take new requests.
     pub ready: u32,
-    /// Pods that start.
+    /// Pods that are starting.
     pub starting: u32,
-    /// True when there is any pod, also one that ends.
+    /// Whether any pod exists, including terminating ones.
     pub pods: bool,
-    /// Since when requests go through the activator; `None` = they don't.
+    /// When the activator entered the request path, if it is in it.
     pub in_path_since: Option<Moment>,
 }
 
-/// When evaluations come.
+/// The evaluation schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Beat {
-    /// The next one.
+    /// The time of the next evaluation.
     pub next: Moment,
-    /// From one to the next.
+    /// The interval between evaluations.
     pub every: Duration,
 }
 
-/// A load that changes nothing, and the nearest that does: four digits of it.
+/// A load threshold, bracketed to four significant digits.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Edge {
     /// This load leads to the change.
     pub does: f64,
-    /// This one does not, within the same time.
+    /// This load does not cause the change within the same time.
     pub does_not: f64,
 }
 
-/// The load that a change takes.
+/// The load that causes a change.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum When {
-    /// None: it comes with any load.
+    /// The change happens at any load.
     Any,
-    /// One request, at zero pods: it is told and decided on at once.
+    /// The first request at zero pods, which triggers an immediate evaluation.
     FirstRequest,
-    /// More than this.
+    /// Load above this threshold.
     Above(Edge),
-    /// Less than this.
+    /// Load below this threshold.
     Below(Edge),
     /// No request at all.
     Nothing,
 }
 
-/// Another number of pods.
+/// A predicted change of the pod count.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Change {
-    /// With which load.
+    /// The load that causes the change.
     pub when: When,
-    /// How many seconds of it.
+    /// How many seconds that load must last.
     pub seconds: u32,
-    /// Pods ordered then.
+    /// The resulting pod count.
     pub pods: u32,
 }
 
 /// What would change a decision.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Forecast {
-    /// More pods, the quickest way first.
+    /// Scale-ups, the quickest first.
     pub more: Vec<Change>,
-    /// What keeps the number from rising, when no load makes it rise.
+    /// The limit that prevents scaling up, if no load would add pods.
     pub more_held: Option<LimitKind>,
-    /// Fewer pods, zero last.
+    /// Scale-downs, with the one to zero last.
     pub fewer: Vec<Change>,
-    /// What keeps the number from falling, when no time without load makes it
-    /// fall.
+    /// The limit that prevents scaling down, if no idle period would remove pods.
     pub fewer_held: Option<LimitKind>,
-    /// The load over the panic window, and what comes if it stays.
+    /// The panic window's load, and the change that follows if it persists.
     pub as_now: Option<(f64, Option<Change>)>,
-    /// True when it would have taken too long to look at all.
+    /// Whether the search ran out of its work budget.
     pub cut_short: bool,
 }
 
-/// Looks ahead from `now`. `floor` is what schedules ask for at a time.
+/// Looks ahead from `now`. `floor` returns the scheduled minimum at a time.
 pub fn forecast<F>(course: &Course<'_>, beat: Beat, floor: F, now: Moment) -> Forecast
 where
     F: FnMut(Moment) -> Option<i32> + Clone,
 {
-    let mut search = Search::new(course, beat, floor, service(course, now), now);
+    let mut search = Search::new(course, beat, floor, latency(course, now), now);
     let mut found = Forecast::default();
     if course.ordered == 0 {
         found.more.extend(search.first_request());
@@ -135,15 +134,15 @@ where
     }
     let panic = course.collection.windows_of(course.spec.scale.metric).1.average(now).max(0.0);
     let settled = search.settled(Duration::ZERO);
-    found.as_now = Some((panic, search.run(panic, settled, Way::Either).change(When::Any)));
-    found.cut_short = search.is_spent();
+    found.as_now = Some((panic, search.run(panic, settled, Direction::Either).change(When::Any)));
+    found.cut_short = search.is_exhausted();
     found
 }
 
-/// Seconds that a request takes, as seen in the windows.
-fn service(course: &Course<'_>, now: Moment) -> f64 {
+/// The mean request latency in seconds, by Little's law over the stable window.
+fn latency(course: &Course<'_>, now: Moment) -> f64 {
     let sum = |metric| course.collection.windows_of(metric).0.seconds(now).into_iter().flatten().sum::<f64>();
-    let (inside, arrived) = (sum(Metric::Concurrency), sum(Metric::Rps));
-    let known = inside / arrived;
-    if known.is_finite() && known > 0.0 { known } else { 1.0 }
+    let (concurrency, arrived) = (sum(Metric::Concurrency), sum(Metric::Rps));
+    let mean = concurrency / arrived;
+    if mean.is_finite() && mean > 0.0 { mean } else { 1.0 }
 }

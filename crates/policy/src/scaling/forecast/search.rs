@@ -1,7 +1,7 @@
-//! Searching for the load at which a decision changes.
+//! Searches for the load at which a decision changes.
 
 use super::ahead::Ahead;
-use super::steps::{load, most, step_of, steps};
+use super::steps::{load, max_load, step_of, steps};
 use super::{Beat, Change, Course, Edge, Forecast, When};
 use crate::limit::LimitKind;
 use crate::moment::Moment;
@@ -10,58 +10,57 @@ use std::time::Duration;
 
 /// No forecast looks further ahead.
 const HORIZON_MAX: Duration = Duration::from_secs(4 * 3600);
-/// Work of one forecast, in nanoseconds, more or less, of a release build.
+/// The work budget of one forecast, roughly in nanoseconds of a release build.
 const WORK_MAX: u64 = 1_000_000_000;
-/// An evaluation, and each second that it weighs.
-const EVALUATION: u64 = 300;
-const SECOND: u64 = 2;
+/// The cost of one evaluation, and of each second in a weighted window.
+const EVALUATION_COST: u64 = 300;
+const SECOND_COST: u64 = 2;
 /// The shortest time that a load is held, in seconds.
 const SHORTEST: u32 = 2;
-/// Edges that are looked at where there are several.
+/// How many thresholds are tried where decisions are not monotonic.
 const EDGES_MAX: u32 = 4;
 
 /// Which changes are looked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Way {
+pub(super) enum Direction {
     More,
     Fewer,
     Either,
 }
 
-/// One forecast.
+/// The state of one forecast.
 pub(super) struct Search<'a, F> {
     pub(super) course: &'a Course<'a>,
     pub(super) beat: Beat,
     pub(super) floor: F,
     pub(super) now: Moment,
-    /// Seconds that a request takes.
-    service: f64,
-    /// What is left of it.
+    /// The mean request latency in seconds.
+    latency: f64,
+    /// The remaining work budget.
     work: u64,
 }
 
-/// How a load went.
+/// The result of simulating one load.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Went {
-    /// The first change in the direction asked for: seconds, and pods.
+pub(super) struct Outcome {
+    /// The first change in the searched direction, as seconds and pods.
     changed: Option<(u32, u32)>,
     /// The limit that acted last.
     held: Option<LimitKind>,
 }
 
-impl Went {
+impl Outcome {
     pub(super) fn change(self, when: When) -> Option<Change> {
         self.changed.map(|(seconds, pods)| Change { when, seconds, pods })
     }
 }
 
 impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Search<'a, F> {
-    pub(super) fn new(course: &'a Course<'a>, beat: Beat, floor: F, service: f64, now: Moment) -> Search<'a, F> {
-        Search { course, beat, floor, now, service, work: WORK_MAX }
+    pub(super) fn new(course: &'a Course<'a>, beat: Beat, floor: F, latency: f64, now: Moment) -> Search<'a, F> {
+        Search { course, beat, floor, now, latency, work: WORK_MAX }
     }
 
-    /// True when it was given up.
-    pub(super) fn is_spent(&self) -> bool {
+    pub(super) fn is_exhausted(&self) -> bool {
         self.work == 0
     }
 
@@ -69,7 +68,7 @@ impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Search<'a, F> {
         if !self.course.status.poke(1.0, self.course.compat) {
             return None;
         }
-        let mut ahead = Ahead::of(self);
+        let mut ahead = Ahead::new(self);
         ahead.course.collection.add(self.now, 1.0, 1.0);
         ahead.evaluate(self.now);
         (ahead.course.ordered > 0).then_some(Change {
@@ -84,7 +83,7 @@ impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Search<'a, F> {
         let whole = |span: Duration| u32::try_from(span.as_secs()).unwrap_or(u32::MAX);
         for seconds in [SHORTEST, whole(windows.panic), whole(windows.stable)] {
             let seconds = seconds.max(SHORTEST);
-            let Some(change) = self.edge(seconds, Way::More) else { continue };
+            let Some(change) = self.edge(seconds, Direction::More) else { continue };
             let is_known = |other: &Change| match (other.when, change.when) {
                 (When::Above(known), When::Above(new)) => {
                     other.seconds == change.seconds || known.does <= new.does * 1.01
@@ -97,18 +96,18 @@ impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Search<'a, F> {
         }
         if found.more.is_empty() {
             let settled = whole(windows.stable);
-            found.more_held = self.run(most(), settled, Way::More).held;
+            found.more_held = self.run(max_load(), settled, Direction::More).held;
         }
     }
 
     pub(super) fn fewer(&mut self, found: &mut Forecast) {
-        let idle = self.run(0.0, seconds(HORIZON_MAX), Way::Fewer);
+        let idle = self.run(0.0, seconds(HORIZON_MAX), Direction::Fewer);
         let Some(first) = idle.change(When::Nothing) else {
             found.fewer_held = idle.held;
             return;
         };
         let within = self.settled(Duration::from_secs(u64::from(first.seconds)));
-        match self.edge(within, Way::Fewer) {
+        match self.edge(within, Direction::Fewer) {
             Some(change @ Change { when: When::Any, .. }) => found.fewer.push(change),
             edge => {
                 found.fewer.extend(edge.filter(|edge| edge.when != When::Nothing));
@@ -120,9 +119,9 @@ impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Search<'a, F> {
         }
     }
 
-    /// When the last pod goes, if no request comes.
+    /// The change to zero pods if no request arrives.
     fn zero(&mut self) -> Option<Change> {
-        let mut ahead = Ahead::of(self);
+        let mut ahead = Ahead::new(self);
         while ahead.course.ordered > 0 && ahead.fed < seconds(HORIZON_MAX) && self.spend() {
             ahead.next(0.0, 0.0);
         }
@@ -130,88 +129,88 @@ impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Search<'a, F> {
         (ahead.course.ordered == 0).then_some(change)
     }
 
-    /// Time after which nothing of what was seen so far acts any more.
+    /// Seconds until past load no longer affects decisions.
     pub(super) fn settled(&self, at_least: Duration) -> u32 {
         let spec = &self.course.spec.scale;
         seconds((at_least + spec.stable_window * 2 + spec.scale_down_delay).min(HORIZON_MAX))
     }
 
-    /// The load at which a change comes within that many seconds.
-    fn edge(&mut self, within: u32, way: Way) -> Option<Change> {
-        let up = way == Way::More;
+    /// The load threshold for a change within `within` seconds.
+    fn edge(&mut self, within: u32, direction: Direction) -> Option<Change> {
+        let up = direction == Direction::More;
         let (always, never) = if up { (steps(), None) } else { (0, Some(steps())) };
-        self.changes(always, within, way)?;
-        if let Some(change) = self.changes(never.unwrap_or(0), within, way) {
+        self.changes(always, within, direction)?;
+        if let Some(change) = self.changes(never.unwrap_or(0), within, direction) {
             return Some(Change { when: When::Any, seconds: change.0, pods: change.1 });
         }
         let (mut does, mut does_not) = (always, never.unwrap_or(0));
         for _ in 0..EDGES_MAX {
             while does.abs_diff(does_not) > 1 {
                 let middle = does.midpoint(does_not);
-                match self.changes(middle, within, way) {
+                match self.changes(middle, within, direction) {
                     Some(_) => does = middle,
                     None => does_not = middle,
                 }
             }
-            // Where decisions are not monotonous there may be an edge further on.
+            // Decisions are not always monotonic, so another threshold may lie beyond this one.
             let off = if up { step_of(load(does) * 0.99) } else { step_of(load(does) * 1.01) };
-            if self.changes(off, within, way).is_some() && does > 0 {
+            if self.changes(off, within, direction).is_some() && does > 0 {
                 (does, does_not) = (off, if up { 0 } else { steps() });
                 continue;
             }
-            let (seconds, pods) = self.changes(does, within, way)?;
+            let (seconds, pods) = self.changes(does, within, direction)?;
             let edge = Edge { does: load(does), does_not: load(does_not) };
             let when = match (up, does) {
                 (true, _) => When::Above(edge),
                 (false, 0) => When::Nothing,
                 (false, _) => When::Below(edge),
             };
-            return (!self.is_spent()).then_some(Change { when, seconds, pods });
+            return (!self.is_exhausted()).then_some(Change { when, seconds, pods });
         }
         None
     }
 
-    fn changes(&mut self, step: u32, within: u32, way: Way) -> Option<(u32, u32)> {
-        self.run(load(step), within, way).changed
+    fn changes(&mut self, step: u32, within: u32, direction: Direction) -> Option<(u32, u32)> {
+        self.run(load(step), within, direction).changed
     }
 
-    /// Holds a load until the number changes, or for that many seconds. A
-    /// change the other way ends it too.
-    pub(super) fn run(&mut self, load: f64, within: u32, way: Way) -> Went {
+    /// Holds a load until the pod count changes in either direction, or for `within` seconds.
+    pub(super) fn run(&mut self, load: f64, within: u32, direction: Direction) -> Outcome {
         let (concurrency, rps) = match self.course.spec.scale.metric {
-            Metric::Concurrency => (load, load / self.service),
-            Metric::Rps => (load * self.service, load),
+            Metric::Concurrency => (load, load / self.latency),
+            Metric::Rps => (load * self.latency, load),
         };
-        let mut ahead = Ahead::of(self);
+        let mut ahead = Ahead::new(self);
         let before = ahead.course.ordered;
         let mut held = None;
         while self.spend() {
             held = ahead.next(concurrency, rps);
             let now = ahead.course.ordered;
             if now != before {
-                let asked = match way {
-                    Way::More => now > before,
-                    Way::Fewer => now < before,
-                    Way::Either => true,
+                let matches = match direction {
+                    Direction::More => now > before,
+                    Direction::Fewer => now < before,
+                    Direction::Either => true,
                 };
-                return Went { changed: asked.then_some((ahead.fed, now)), held: held.filter(|_| asked) };
+                return Outcome { changed: matches.then_some((ahead.fed, now)), held: held.filter(|_| matches) };
             }
-            // The first one at which so many have come.
             if ahead.fed >= within {
                 break;
             }
         }
-        Went { changed: None, held }
+        Outcome { changed: None, held }
     }
 
-    /// False when enough has been done.
+    /// Charges one evaluation to the budget. Returns false when the budget is exhausted.
     fn spend(&mut self) -> bool {
         let windows = &self.course.spec.windows;
-        let weighs = match windows.aggregation {
-            Aggregation::Linear => EVALUATION,
-            Aggregation::WeightedExponential => EVALUATION + SECOND * (windows.stable + windows.panic).as_secs(),
+        let cost = match windows.aggregation {
+            Aggregation::Linear => EVALUATION_COST,
+            Aggregation::WeightedExponential => {
+                EVALUATION_COST + SECOND_COST * (windows.stable + windows.panic).as_secs()
+            }
         };
-        self.work = self.work.saturating_sub(weighs);
+        self.work = self.work.saturating_sub(cost);
         self.work > 0
     }
 }

@@ -10,7 +10,7 @@ pub(super) const fn steps() -> u32 {
 }
 
 /// The highest load.
-pub(super) fn most() -> f64 {
+pub(super) fn max_load() -> f64 {
     load(steps())
 }
 
@@ -19,14 +19,14 @@ pub(super) fn load(step: u32) -> f64 {
     let Some(step) = step.checked_sub(1) else { return 0.0 };
     let digits = f64::from(1000 + step % PER_DECADE);
     let exponent = LOWEST_EXPONENT + i32::try_from(step / PER_DECADE).unwrap_or(0);
-    // Division by a whole power of ten gives the number that its digits name.
+    // Dividing by an exact power of ten gives the float nearest to the decimal value.
     match exponent {
         ..0 => digits / 10_f64.powi(-exponent),
         _ => digits * 10_f64.powi(exponent),
     }
 }
 
-/// The step whose load is the nearest below.
+/// The highest step whose load is at most `wanted`.
 pub(super) fn step_of(wanted: f64) -> u32 {
     let (mut low, mut high) = (0, steps());
     while low < high {
@@ -43,7 +43,7 @@ mod tests {
     #[test]
     fn a_step_is_the_next_number_of_four_digits() {
         assert_eq!((load(0), load(1), load(2), load(9000), load(9001)), (0.0, 0.001, 0.001001, 0.009999, 0.01));
-        assert_eq!((load(step_of(14.0)), load(step_of(14.0) + 1), most()), (14.0, 14.01, 999_900_000.0));
+        assert_eq!((load(step_of(14.0)), load(step_of(14.0) + 1), max_load()), (14.0, 14.01, 999_900_000.0));
         for step in (0..=steps()).step_by(997) {
             assert_eq!(step_of(load(step)), step);
         }

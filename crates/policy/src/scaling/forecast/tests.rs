@@ -7,10 +7,10 @@ use crate::revision::{Aggregation, Bounds, ScaleSpec, WindowSpec};
 use crate::scaling::evaluate::{Evaluation, ScaleInputs, ScalerState, evaluate};
 use crate::world::Path;
 
-/// Draws, the same each time.
-struct Draw(u64);
+/// A deterministic random number generator.
+struct Rng(u64);
 
-impl Draw {
+impl Rng {
     fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         self.0 >> 33
@@ -29,54 +29,53 @@ fn second(seconds: i64) -> Moment {
     Moment::from_unix_millis(seconds * 1000)
 }
 
-fn spec(draw: &mut Draw) -> ServiceSpec {
-    let limit = draw.of(&[0, 0, 1, 10]);
-    let total = if limit > 0 { f64::from(limit) } else { draw.of(&[1.0, 10.0, 100.0]) };
-    let stable = Duration::from_secs(draw.of(&[6, 10, 30, 60]));
-    let min = draw.of(&[0, 0, 0, 2]);
+fn spec(rng: &mut Rng) -> ServiceSpec {
+    let limit = rng.of(&[0, 0, 1, 10]);
+    let total = if limit > 0 { f64::from(limit) } else { rng.of(&[1.0, 10.0, 100.0]) };
+    let stable = Duration::from_secs(rng.of(&[6, 10, 30, 60]));
+    let min = rng.of(&[0, 0, 0, 2]);
     ServiceSpec {
         container_concurrency: limit,
         scale: ScaleSpec {
-            metric: draw.of(&[Metric::Concurrency, Metric::Concurrency, Metric::Rps]),
-            target: total * draw.of(&[0.7, 1.0]),
+            metric: rng.of(&[Metric::Concurrency, Metric::Concurrency, Metric::Rps]),
+            target: total * rng.of(&[0.7, 1.0]),
             total,
-            target_burst_capacity: draw.of(&[211.0, 0.0, -1.0, 10.0]),
+            target_burst_capacity: rng.of(&[211.0, 0.0, -1.0, 10.0]),
             stable_window: stable,
-            max_scale_up_rate: draw.of(&[1000.0, 2.0]),
-            scale_down_delay: Duration::from_secs(draw.of(&[0, 0, 10, 40])),
-            initial_scale: min.max(draw.of(&[0, 1])),
-            activation_scale: draw.of(&[0, 0, 3]),
+            max_scale_up_rate: rng.of(&[1000.0, 2.0]),
+            scale_down_delay: Duration::from_secs(rng.of(&[0, 0, 10, 40])),
+            initial_scale: min.max(rng.of(&[0, 1])),
+            activation_scale: rng.of(&[0, 0, 3]),
             ..ScaleSpec::KNATIVE
         },
         windows: WindowSpec {
             stable,
             panic: WindowSpec::panic_of(stable, 10.0),
-            aggregation: draw.of(&[Aggregation::Linear, Aggregation::Linear, Aggregation::WeightedExponential]),
+            aggregation: rng.of(&[Aggregation::Linear, Aggregation::Linear, Aggregation::WeightedExponential]),
         },
         bounds: Bounds {
             min_scale: min,
-            max_scale: draw.of(&[0, 0, 10, 3]),
-            scale_to_zero: draw.of(&[true, true, false]),
-            grace: Duration::from_secs(draw.of(&[0, 30])),
-            retention: Duration::from_secs(draw.of(&[0, 0, 45])),
+            max_scale: rng.of(&[0, 0, 10, 3]),
+            scale_to_zero: rng.of(&[true, true, false]),
+            grace: Duration::from_secs(rng.of(&[0, 30])),
+            retention: Duration::from_secs(rng.of(&[0, 0, 45])),
             progress_deadline: Duration::from_secs(60),
         },
         ..ServiceSpec::named("shop")
     }
 }
 
-/// A revision with decisions every other second, 0.1 s into it; pods are there
-/// as soon as they are ordered.
+/// A revision that is evaluated 0.1 s into every other second, and whose pods start instantly.
 #[derive(Clone)]
 struct World<'a> {
     course: Course<'a>,
     second: i64,
-    /// Pods ordered, and since when.
+    /// The second and pod count of each order.
     orders: Vec<(i64, u32)>,
 }
 
 impl World<'_> {
-    /// Feeds one second, as it begins, and decides in each second one.
+    /// Feeds one second of load at its start, and evaluates every other second.
     fn feed(&mut self, load: (f64, f64), grows: bool) {
         self.second += 1;
         self.course.collection.add(second(self.second), load.0, load.1);
@@ -121,15 +120,14 @@ impl World<'_> {
         }
     }
 
-    /// After how many seconds of that load another number is ordered, and
-    /// which; `None` = not within the time, decisions included.
-    fn first_change(&self, load: f64, service: f64, within: u32) -> Option<(u32, u32)> {
+    /// The seconds of `load` until the order changes, and the new count; `None` if not within `within`.
+    fn first_change(&self, load: f64, latency: f64, within: u32) -> Option<(u32, u32)> {
         let mut ahead = self.clone();
         ahead.orders.clear();
         let before = self.course.ordered;
         let load = match self.course.spec.scale.metric {
-            Metric::Concurrency => (load, load / service),
-            Metric::Rps => (load * service, load),
+            Metric::Concurrency => (load, load / latency),
+            Metric::Rps => (load * latency, load),
         };
         for fed in 1..=within {
             ahead.feed(load, false);
@@ -141,13 +139,13 @@ impl World<'_> {
     }
 }
 
-fn world<'a>(spec: &'a ServiceSpec, draw: &mut Draw) -> World<'a> {
-    let compat = draw.of(&[Compat::Better, Compat::Better, Compat::Strict]);
+fn world<'a>(spec: &'a ServiceSpec, rng: &mut Rng) -> World<'a> {
+    let compat = rng.of(&[Compat::Better, Compat::Better, Compat::Strict]);
     let began = second(1000);
     let course = Course {
         spec,
         compat,
-        collection: Collection::new(&spec.windows, draw.of(&[Silence::Idle, Silence::Unknown]), compat),
+        collection: Collection::new(&spec.windows, rng.of(&[Silence::Idle, Silence::Unknown]), compat),
         overload: Overload::new(spec.windows.stable, spec.windows.panic),
         slots: 0.0,
         memory: Memory::new(&spec.scale, 0, began, compat),
@@ -161,50 +159,50 @@ fn world<'a>(spec: &'a ServiceSpec, draw: &mut Draw) -> World<'a> {
     };
     let mut world = World { course, second: 1000, orders: Vec::new() };
     let mut load = 0.0;
-    for at in 0..draw.of(&[3, 20, 70, 150]) {
+    for at in 0..rng.of(&[3, 20, 70, 150]) {
         if at % 20 == 0 {
-            load = draw.of(&[0.0, 0.5, 1.0, 2.5, 7.0, 7.1]) * spec.scale.total * draw.of(&[0.3, 1.0]);
+            load = rng.of(&[0.0, 0.5, 1.0, 2.5, 7.0, 7.1]) * spec.scale.total * rng.of(&[0.3, 1.0]);
         }
-        let noisy = load * (0.9 + 0.2 * draw.share());
+        let noisy = load * (0.9 + 0.2 * rng.share());
         world.feed((noisy, noisy * 2.0), true);
     }
-    if draw.of(&[true, false, false]) {
+    if rng.of(&[true, false, false]) {
         (0..150).for_each(|_| world.feed((0.0, 0.0), true));
     }
     world
 }
 
 #[test]
-fn what_is_said_comes_and_one_per_cent_off_it_does_not() {
+fn predictions_hold_and_thresholds_are_within_one_percent() {
     let mut seen = [0; 4];
     for seed in 0..200 {
-        let mut draw = Draw(seed);
-        let spec = spec(&mut draw);
-        let world = world(&spec, &mut draw);
-        let now = second(world.second) + Duration::from_millis(draw.next() as i64 as u64 % 900 + 101);
+        let mut rng = Rng(seed);
+        let spec = spec(&mut rng);
+        let world = world(&spec, &mut rng);
+        let now = second(world.second) + Duration::from_millis(rng.next() as i64 as u64 % 900 + 101);
         let next = second(world.second + 2 - world.second % 2) + Duration::from_millis(100);
         let beat = Beat { next, every: Duration::from_secs(2) };
-        let told = forecast(&world.course, beat, |_| None, now);
-        let service = super::service(&world.course, now);
-        assert!(!told.cut_short, "{seed}");
-        for change in told.more.iter().chain(&told.fewer) {
-            let said = Some((change.seconds, change.pods));
-            let ask = |load: f64| world.first_change(load, service, change.seconds);
-            let say = || format!("seed {seed}: {change:?} of {told:?}\n{:?}", world.course);
+        let predicted = forecast(&world.course, beat, |_| None, now);
+        let latency = super::latency(&world.course, now);
+        assert!(!predicted.cut_short, "{seed}");
+        for change in predicted.more.iter().chain(&predicted.fewer) {
+            let expected = Some((change.seconds, change.pods));
+            let simulate = |load: f64| world.first_change(load, latency, change.seconds);
+            let context = || format!("seed {seed}: {change:?} of {predicted:?}\n{:?}", world.course);
             match change.when {
                 When::Above(edge) => {
-                    assert_eq!(ask(edge.does), said, "{}", say());
+                    assert_eq!(simulate(edge.does), expected, "{}", context());
                     let more = |of: Option<(u32, u32)>| of.is_some_and(|of| of.1 > world.course.ordered);
-                    assert!(!more(ask(edge.does_not)), "{}", say());
-                    assert!(edge.does_not == 0.0 || !more(ask(edge.does * 0.99)), "{}", say());
+                    assert!(!more(simulate(edge.does_not)), "{}", context());
+                    assert!(edge.does_not == 0.0 || !more(simulate(edge.does * 0.99)), "{}", context());
                     seen[0] += 1;
                 }
                 When::Below(edge) => {
-                    assert_eq!(ask(edge.does), said, "{}", say());
-                    // A second shorter is not enough, nor is a little more load.
-                    assert_eq!(world.first_change(edge.does, service, change.seconds - 1), None, "{}", say());
+                    assert_eq!(simulate(edge.does), expected, "{}", context());
+                    // Neither a second less nor slightly more load causes the change.
+                    assert_eq!(world.first_change(edge.does, latency, change.seconds - 1), None, "{}", context());
                     let less = |of: Option<(u32, u32)>| of.is_some_and(|of| of.1 < world.course.ordered);
-                    assert!(!less(ask(edge.does_not)) && !less(ask(edge.does * 1.01)), "{}", say());
+                    assert!(!less(simulate(edge.does_not)) && !less(simulate(edge.does * 1.01)), "{}", context());
                     seen[1] += 1;
                 }
                 When::Nothing if change.pods == 0 => {
@@ -214,30 +212,30 @@ fn what_is_said_comes_and_one_per_cent_off_it_does_not() {
                         ahead.feed((0.0, 0.0), false);
                         fed += 1;
                     }
-                    assert_eq!(fed, change.seconds, "{}", say());
+                    assert_eq!(fed, change.seconds, "{}", context());
                     seen[2] += 1;
                 }
-                When::Nothing => assert_eq!(ask(0.0), said, "{}", say()),
+                When::Nothing => assert_eq!(simulate(0.0), expected, "{}", context()),
                 When::Any => {
                     assert_eq!(
-                        ask(0.0).map(|of| of.1 > world.course.ordered),
-                        ask(1e6).map(|of| of.1 > world.course.ordered),
+                        simulate(0.0).map(|of| of.1 > world.course.ordered),
+                        simulate(1e6).map(|of| of.1 > world.course.ordered),
                         "{}",
-                        say()
+                        context()
                     );
                 }
                 When::FirstRequest => {
                     let mut ahead = world.clone();
                     ahead.course.collection.add(now, 1.0, 1.0);
                     ahead.decide(now, false);
-                    assert_eq!(ahead.course.ordered, change.pods, "{}", say());
+                    assert_eq!(ahead.course.ordered, change.pods, "{}", context());
                     seen[3] += 1;
                 }
             }
         }
-        if told.more.is_empty() {
+        if predicted.more.is_empty() {
             let ordered = world.course.ordered;
-            assert!(ordered == 0 || world.first_change(1e8, service, 60).is_none_or(|of| of.1 < ordered), "{seed}");
+            assert!(ordered == 0 || world.first_change(1e8, latency, 60).is_none_or(|of| of.1 < ordered), "{seed}");
         }
     }
     let [above, below, zero, first] = seen;
@@ -245,9 +243,9 @@ fn what_is_said_comes_and_one_per_cent_off_it_does_not() {
 }
 
 #[test]
-fn the_longest_windows_are_looked_through() {
-    let mut draw = Draw(7);
-    let mut long = spec(&mut draw);
+fn the_longest_windows_fit_the_work_budget() {
+    let mut rng = Rng(7);
+    let mut long = spec(&mut rng);
     long.scale.stable_window = Duration::from_secs(3600);
     long.scale.scale_down_delay = Duration::from_secs(3600);
     long.windows = WindowSpec {
@@ -256,10 +254,10 @@ fn the_longest_windows_are_looked_through() {
         aggregation: Aggregation::Linear,
     };
     long.bounds.min_scale = 0;
-    let mut world = world(&long, &mut draw);
+    let mut world = world(&long, &mut rng);
     (0..200).for_each(|_| world.feed((long.scale.target * 1.5, 1.0), true));
     let now = second(world.second) + Duration::from_millis(500);
     let beat = Beat { next: second(world.second + 2) + Duration::from_millis(100), every: Duration::from_secs(2) };
-    let told = forecast(&world.course, beat, |_| None, now);
-    assert!(!told.cut_short && !told.fewer.is_empty(), "{told:?}");
+    let predicted = forecast(&world.course, beat, |_| None, now);
+    assert!(!predicted.cut_short && !predicted.fewer.is_empty(), "{predicted:?}");
 }
