@@ -3,7 +3,7 @@
 use super::history::History;
 use super::ingress::Ingress;
 use super::read::{self, Fault};
-use super::watch::{Eye, Mark};
+use super::watch::{DirWatcher, FileVersion};
 use super::{Health, LOOK_EVERY, Source, folder, resolve};
 use policy::internal::Snapshot;
 use routes::RouteConfig;
@@ -13,13 +13,12 @@ use tokio::sync::watch as channel;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-/// The same where it tells of them: of the folder, not of those above it.
-pub(super) const LOOK_SELDOM: Duration = Duration::from_secs(10);
+/// The polling interval where the kernel reports changes, which excludes those of parent directories.
+pub(super) const SLOW_POLL: Duration = Duration::from_secs(10);
 
 /// How often certificate files are read again.
 const CERTIFICATES_EVERY: Duration = Duration::from_secs(1);
-/// How long a file without its last line may stay as it is before that is
-/// taken for a fault: it may be in the middle of being written.
+/// How long a file may lack its last line before that is an error; a write may be in progress.
 const UNFINISHED_MAX: Duration = Duration::from_millis(300);
 
 #[derive(Debug)]
@@ -39,14 +38,14 @@ pub fn follow(
 ) -> (Snapshots, channel::Receiver<Arc<RouteConfig>>) {
     let (routes, config) = channel::channel(Arc::default());
     let (publish, world) = channel::channel(Arc::new(Snapshot::default()));
-    let (tell, health) = channel::channel(Health::default());
+    let (health, health_receiver) = channel::channel(Health::default());
     let follower = Follower {
         source,
         history: History::default(),
         ingress: Ingress::default(),
         routes,
         publish,
-        tell,
+        health,
         last: None,
         reported: None,
         warnings: Vec::new(),
@@ -57,7 +56,7 @@ pub fn follow(
             () = shutdown => {}
         }
     });
-    (Snapshots { world, health, ended }, config)
+    (Snapshots { world, health: health_receiver, ended }, config)
 }
 
 struct Follower {
@@ -66,59 +65,58 @@ struct Follower {
     ingress: Ingress,
     routes: channel::Sender<Arc<RouteConfig>>,
     publish: channel::Sender<Arc<Snapshot>>,
-    tell: channel::Sender<Health>,
-    /// What the file looked like when it was last read.
-    last: Option<Look>,
-    /// The look whose fault has been told.
-    reported: Option<Option<Mark>>,
+    health: channel::Sender<Health>,
+    /// The last read of the file.
+    last: Option<LastRead>,
+    /// The file version whose error was logged.
+    reported: Option<Option<FileVersion>>,
     /// The warnings that have been logged.
     warnings: Vec<String>,
 }
 
-/// A reading, and when its file was first seen like that.
-struct Look {
-    mark: Option<Mark>,
+/// The file version that was read, and when it was first seen.
+struct LastRead {
+    version: Option<FileVersion>,
     since: Instant,
-    /// Read again at the next look, changed or not.
+    /// Reread at the next poll even if the version is unchanged.
     again: bool,
 }
 
 impl Follower {
     async fn run(mut self) {
-        let mut eye = Eye::on(&self.source.path);
+        let mut watcher = DirWatcher::for_file(&self.source.path);
         loop {
-            self.look().await;
-            let mut interval = LOOK_SELDOM;
+            self.poll().await;
+            let mut interval = SLOW_POLL;
             if self.ingress.has_certificates() {
                 interval = CERTIFICATES_EVERY;
                 self.publish_routes().await;
             }
-            // What happened before a folder was watched was not told.
-            let soon = eye.follow() || self.last.as_ref().is_none_or(|last| last.again);
-            eye.hint(if soon || !eye.sees() { LOOK_EVERY } else { interval }).await;
+            // Changes from before a directory was watched produce no event.
+            let soon = watcher.refresh() || self.last.as_ref().is_none_or(|last| last.again);
+            watcher.wait(if soon || !watcher.is_reliable() { LOOK_EVERY } else { interval }).await;
         }
     }
 
-    async fn look(&mut self) {
-        let mark = Mark::of(&self.source.path);
+    async fn poll(&mut self) {
+        let version = FileVersion::of(&self.source.path);
         let since = match &self.last {
-            Some(last) if last.mark == mark && !last.again => return,
-            Some(last) if last.mark == mark => last.since,
+            Some(last) if last.version == version && !last.again => return,
+            Some(last) if last.version == version => last.since,
             _ => Instant::now(),
         };
         let path = self.source.path.clone();
-        // A disc may hang; that must not stop who else runs here.
+        // A stalled disk must not block the runtime.
         let Ok(read) = tokio::task::spawn_blocking(move || read::world(&path)).await else { return };
-        // A clock's step is coarse: what was written just now may be written
-        // to again without looking any different.
-        let mut again = mark.as_ref().is_none_or(Mark::is_fresh) && mark.is_some();
+        // Timestamps are coarse, so a file that was just written may change without a new version.
+        let mut again = version.as_ref().is_none_or(FileVersion::is_fresh) && version.is_some();
         match read {
-            _ if Mark::of(&self.source.path) != mark => again = true,
-            Ok(world) => self.take_in(world).await,
+            _ if FileVersion::of(&self.source.path) != version => again = true,
+            Ok(world) => self.apply(world).await,
             Err(Fault::Unfinished(_)) if since.elapsed() < UNFINISHED_MAX => again = true,
-            Err(fault) => self.refuse(&mark, fault),
+            Err(fault) => self.reject(&version, fault),
         }
-        self.last = Some(Look { mark, since, again });
+        self.last = Some(LastRead { version, since, again });
     }
 
     async fn publish_routes(&mut self) {
@@ -128,7 +126,7 @@ impl Follower {
         }
     }
 
-    async fn take_in(&mut self, mut world: resolve::World) {
+    async fn apply(&mut self, mut world: resolve::World) {
         // The autoscaler reads the same file, and has no use for routes or private keys.
         if !self.routes.is_closed() {
             self.ingress.update(std::mem::take(&mut world.ingress), &world.routes, std::mem::take(&mut world.rules));
@@ -139,7 +137,7 @@ impl Follower {
             self.warnings = std::mem::take(&mut world.warnings);
             self.warnings.iter().for_each(|problem| tracing::warn!(problem, "adjusted a setting of the snapshot file"));
         }
-        let recovered = self.tell.borrow().fault.is_some();
+        let recovered = self.health.borrow().fault.is_some();
         self.reported = None;
         let snapshot = self.history.snapshot(world, (self.source.now)());
         if snapshot.is_none() && !recovered {
@@ -154,22 +152,22 @@ impl Follower {
         if recovered {
             tracing::info!(%file, "the snapshot file is valid again");
         }
-        self.tell.send_modify(|health| {
+        self.health.send_modify(|health| {
             health.fault = None;
             health.good += 1;
         });
     }
 
-    fn refuse(&mut self, mark: &Option<Mark>, fault: Fault) {
-        if self.reported.as_ref() == Some(mark) {
+    fn reject(&mut self, version: &Option<FileVersion>, fault: Fault) {
+        if self.reported.as_ref() == Some(version) {
             return;
         }
-        self.reported = Some(mark.clone());
+        self.reported = Some(version.clone());
         let fault = fault.to_string();
         let file = self.source.path.display();
         let kept = self.history.version();
         tracing::warn!(%file, fault, kept, "invalid snapshot file; keeping the last good one");
-        self.tell.send_modify(|health| {
+        self.health.send_modify(|health| {
             health.fault = Some(fault.into());
             health.bad += 1;
         });

@@ -13,11 +13,11 @@ pub(super) struct History {
 }
 
 impl History {
-    /// The snapshot of what a file says now; `None` when that is nothing new.
+    /// Builds the snapshot for the file's contents; `None` if nothing changed.
     pub(super) fn snapshot(&mut self, world: World, now: Moment) -> Option<Arc<Snapshot>> {
-        let revisions = world.revisions.into_iter().map(|(id, said)| {
+        let revisions = world.revisions.into_iter().map(|(id, parsed)| {
             let before = self.last.revisions.get(&id);
-            let view = view(said, before, now);
+            let view = view(parsed, before, now);
             let view = match before {
                 Some(before) if **before == view => before.clone(),
                 _ => Arc::new(view),
@@ -25,7 +25,7 @@ impl History {
             (id, view)
         });
         let snapshot = Snapshot { version: self.last.version, revisions: revisions.collect(), routes: world.routes };
-        // The first good file is news even when it says that nothing is there.
+        // The first valid file is published even if it is empty.
         if snapshot == *self.last && self.last.version > 0 {
             return None;
         }
@@ -38,27 +38,27 @@ impl History {
     }
 }
 
-fn view(said: resolve::View, before: Option<&Arc<ServiceView>>, now: Moment) -> ServiceView {
-    let pods = said.pods.into_iter().map(|pod| {
+fn view(parsed: resolve::View, before: Option<&Arc<ServiceView>>, now: Moment) -> ServiceView {
+    let pods = parsed.pods.into_iter().map(|pod| {
         let same = |known: &&Pod| known.name == pod.name && known.address == pod.address && known.state == pod.state;
         let since = before.and_then(|before| before.pods.iter().find(same)).map_or(now, |known| known.since);
         Pod { start_took: pod.start_took, ..Pod::new(pod.name, pod.address, pod.state, since) }
     });
-    let trouble = said.trouble.map(|(kind, text)| {
+    let trouble = parsed.trouble.map(|(kind, text)| {
         let known = before.and_then(|before| before.trouble.as_ref()).filter(|known| known.kind == kind);
         Trouble { kind, text, since: known.map_or(now, |known| known.since) }
     });
     ServiceView {
         pods: pods.collect(),
         spec: match before {
-            Some(before) if *before.spec == said.spec => before.spec.clone(),
-            _ => Arc::new(said.spec),
+            Some(before) if *before.spec == parsed.spec => before.spec.clone(),
+            _ => Arc::new(parsed.spec),
         },
-        path: said.path,
-        path_since: before.filter(|before| before.path == said.path).map_or(now, |before| before.path_since),
+        path: parsed.path,
+        path_since: before.filter(|before| before.path == parsed.path).map_or(now, |before| before.path_since),
         trouble,
-        over_limit: said.without_room,
-        network: said.network,
+        over_limit: parsed.without_room,
+        network: parsed.network,
         port: None,
     }
 }

@@ -21,26 +21,26 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How often the file is looked at where the kernel may not tell of changes.
+/// How often the file is polled where the kernel may not report changes.
 pub const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// Where snapshots come from.
 #[derive(Clone, Debug)]
 pub struct Source {
-    /// The file.
+    /// The snapshot file's path.
     pub path: PathBuf,
-    /// The clock that moments are of.
+    /// The clock for the times in snapshots.
     pub now: fn() -> Moment,
 }
 
-/// How the file is.
+/// Whether the snapshot file is valid, and how often it was reloaded.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Health {
-    /// What is wrong with it as it is now; `None` = nothing.
+    /// The file's current error, if any.
     pub fault: Option<Arc<str>>,
-    /// Changes that were taken in.
+    /// Changes that were applied.
     pub good: u64,
-    /// Changes that were not.
+    /// Changes that were rejected.
     pub bad: u64,
 }
 

@@ -1,6 +1,4 @@
-//! The order file: what is wanted of each revision. Always whole, and put in
-//! place of the old one in a single step, so whoever reads it sees one or the
-//! other.
+//! The order file, which holds each revision's desired state. It is replaced atomically.
 
 use crate::file::{folder, read};
 use policy::internal::{Order, Snapshot};
@@ -19,27 +17,27 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-/// Orders that may wait.
+/// The capacity of the order queue.
 const ORDERS_MAX: usize = 1024;
-/// So many are taken in at a stretch.
-const SLICE: usize = 256;
+/// The most orders received in one batch.
+const BATCH: usize = 256;
 
-/// How long to wait after the file could not be written.
-const PAUSE: Duration = Duration::from_secs(1);
-/// After a write comes a pause of so many times as long as it took to make the
-/// text: a long one takes a fifth of a core at most, a short one goes at once.
-const REST: u32 = 4;
+/// The delay before a failed write is retried.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// The pause after a write, as a multiple of its formatting time. This limits formatting to a fifth
+/// of a core.
+const PAUSE_FACTOR: u32 = 4;
 
-/// What is wanted of one revision.
+/// One entry of the order file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ordered {
-    /// Of which.
+    /// The revision to scale.
     pub revision: RevisionId,
-    /// How many pods there should be.
+    /// The desired pod count.
     pub wanted: u32,
-    /// How requests should reach it.
+    /// The desired request path.
     pub path: Path,
-    /// Why, in a few words.
+    /// A short reason for the order.
     pub reason: String,
 }
 
@@ -51,8 +49,8 @@ pub fn write_orders<O: Into<Order> + Send + 'static>(
     world: watch::Receiver<Arc<Snapshot>>,
     shutdown: CancellationToken,
 ) -> (mpsc::Sender<O>, JoinHandle<()>) {
-    let (give, given) = mpsc::channel(ORDERS_MAX);
-    (give, tokio::spawn(write_all(path, given, world, shutdown)))
+    let (sender, receiver) = mpsc::channel(ORDERS_MAX);
+    (sender, tokio::spawn(write_all(path, receiver, world, shutdown)))
 }
 
 fn is_deleted(revision: &RevisionId, world: &Snapshot) -> bool {
@@ -61,29 +59,29 @@ fn is_deleted(revision: &RevisionId, world: &Snapshot) -> bool {
 
 async fn write_all(
     path: PathBuf,
-    mut given: mpsc::Receiver<impl Into<Order>>,
+    mut receiver: mpsc::Receiver<impl Into<Order>>,
     mut world: watch::Receiver<Arc<Snapshot>>,
     shutdown: CancellationToken,
 ) {
     world.mark_changed();
-    let mut desk = Desk::new(path);
+    let mut writer = OrderWriter::new(path);
     let mut writing = None;
-    let mut slice = Vec::with_capacity(SLICE);
+    let mut batch = Vec::with_capacity(BATCH);
     loop {
         let count = tokio::select! {
             biased;
             done = ended(&mut writing) => {
                 let Ok(done) = done else { return };
-                desk.note_end(done);
+                writer.finish_write(done);
                 continue;
             }
             Ok(()) = world.changed() => {
-                desk.prune(&world.borrow_and_update());
+                writer.prune(&world.borrow_and_update());
                 continue;
             }
-            count = given.recv_many(&mut slice, SLICE) => count,
-            () = desk.may_write() => {
-                writing = desk.write();
+            count = receiver.recv_many(&mut batch, BATCH) => count,
+            () = writer.may_write() => {
+                writing = writer.write();
                 continue;
             }
             () = shutdown.cancelled() => 0,
@@ -91,79 +89,78 @@ async fn write_all(
         if count == 0 {
             break;
         }
-        desk.look();
+        writer.check_exists();
         // An order may have been queued before its revision was deleted.
         let world = world.borrow();
-        let orders = slice.drain(..).map(Into::into);
-        orders.filter(|order| !is_deleted(&order.revision, &world)).for_each(|order| desk.note(order));
+        let orders = batch.drain(..).map(Into::into);
+        orders.filter(|order| !is_deleted(&order.revision, &world)).for_each(|order| writer.record(order));
     }
-    // What is left.
+    // Flush the remaining orders.
     if writing.is_some() {
         let Ok(done) = ended(&mut writing).await else { return };
-        desk.note_end(done);
+        writer.finish_write(done);
     }
-    if desk.has_news() {
-        writing = desk.write();
+    if writer.is_dirty() {
+        writing = writer.write();
         if let Ok(done) = ended(&mut writing).await {
-            desk.note_end(done);
+            writer.finish_write(done);
         }
     }
 }
 
-/// The end of the write under way.
+/// Waits for the write in progress, or forever if there is none.
 async fn ended(writing: &mut Option<JoinHandle<Written>>) -> Result<Written, tokio::task::JoinError> {
-    let Some(under_way) = writing else { return std::future::pending().await };
-    let done = under_way.await;
+    let Some(task) = writing else { return std::future::pending().await };
+    let done = task.await;
     *writing = None;
     done
 }
 
-/// What is wanted of a revision, as far as the file says.
+/// The fields of an order that the file stores.
 type Wanted = (u32, Path, Cow<'static, str>);
 
-/// Every order so far, for whoever writes them.
-type Book = BTreeMap<RevisionId, Wanted>;
+/// The file's contents: the latest order of each revision.
+type Contents = BTreeMap<RevisionId, Wanted>;
 
 struct Written {
-    book: Book,
+    contents: Contents,
     failed: Option<std::io::Error>,
-    /// To make the text, without the disc.
+    /// The time spent formatting, without disk I/O.
     took: Duration,
 }
 
-/// Orders that came, and the thread that writes them.
-struct Desk {
+/// Collects orders and writes them on a blocking thread.
+struct OrderWriter {
     path: PathBuf,
     /// The last order of each revision.
     known: HashMap<RevisionId, Wanted>,
-    /// Those that are not in the book yet; `None` removes an order.
+    /// Changes that are not in `contents` yet; `None` removes an order.
     changed: HashMap<RevisionId, Option<Wanted>>,
-    /// The file may say something else than the book.
+    /// Whether the file may differ from `contents`.
     differs: bool,
-    /// `None` while it is being written.
-    book: Option<Book>,
-    /// The next write comes not before.
+    /// `None` while a write is in progress.
+    contents: Option<Contents>,
+    /// The earliest time of the next write.
     not_before: Instant,
     failing: bool,
 }
 
-impl Desk {
-    fn new(path: PathBuf) -> Desk {
+impl OrderWriter {
+    fn new(path: PathBuf) -> OrderWriter {
         let earlier = read_orders(&path).unwrap_or_default();
         let earlier = earlier.into_iter().map(|of| (of.revision, (of.wanted, of.path, Cow::from(of.reason))));
-        let book: Book = earlier.collect();
-        let known = book.iter().map(|(id, wanted)| (id.clone(), wanted.clone())).collect();
-        let (not_before, book) = (Instant::now(), Some(book));
-        Desk { path, known, changed: HashMap::new(), differs: false, book, not_before, failing: false }
+        let contents: Contents = earlier.collect();
+        let known = contents.iter().map(|(id, wanted)| (id.clone(), wanted.clone())).collect();
+        let (not_before, contents) = (Instant::now(), Some(contents));
+        OrderWriter { path, known, changed: HashMap::new(), differs: false, contents, not_before, failing: false }
     }
 
-    /// Orders come again and again; so a file that was taken away comes back.
-    fn look(&mut self) {
-        self.differs |= self.book.is_some() && !self.path.exists();
+    /// Schedules a rewrite if the file was deleted. Orders repeat, so this runs regularly.
+    fn check_exists(&mut self) {
+        self.differs |= self.contents.is_some() && !self.path.exists();
     }
 
-    /// Takes an order in.
-    fn note(&mut self, order: Order) {
+    fn record(&mut self, order: Order) {
         let Order { revision, wanted, path, reason, go_first: _ } = order;
         match self.known.get_mut(&revision) {
             Some(known) if (known.0, known.1, &*known.2) == (wanted, path, reason) => return,
@@ -178,64 +175,64 @@ impl Desk {
         self.changed.extend(deleted.map(|(revision, _)| (revision, None)));
     }
 
-    fn has_news(&self) -> bool {
+    fn is_dirty(&self) -> bool {
         !self.changed.is_empty() || self.differs
     }
 
-    /// Ready when there is something to write, somebody to do it, and time.
+    /// Waits until there are changes, no write is in progress and the pause has passed.
     async fn may_write(&self) {
-        if self.book.is_none() || !self.has_news() {
+        if self.contents.is_none() || !self.is_dirty() {
             std::future::pending::<()>().await;
         }
         tokio::time::sleep_until(self.not_before.into()).await;
     }
 
     fn write(&mut self) -> Option<JoinHandle<Written>> {
-        let mut book = self.book.take()?;
+        let mut contents = self.contents.take()?;
         let (changed, path) = (std::mem::take(&mut self.changed), self.path.clone());
         self.differs = false;
         Some(tokio::task::spawn_blocking(move || {
             let began = Instant::now();
             for (revision, wanted) in changed {
                 match wanted {
-                    Some(wanted) => book.insert(revision, wanted),
-                    None => book.remove(&revision),
+                    Some(wanted) => contents.insert(revision, wanted),
+                    None => contents.remove(&revision),
                 };
             }
-            let text = text(&book);
+            let text = text(&contents);
             let took = began.elapsed();
-            Written { failed: replace(&path, &text).err(), book, took }
+            Written { failed: replace(&path, &text).err(), contents, took }
         }))
     }
 
-    fn note_end(&mut self, done: Written) {
+    fn finish_write(&mut self, done: Written) {
         let file = self.path.display();
         match &done.failed {
-            Some(error) if !self.failing => tracing::error!(%file, %error, "orders cannot be written; trying on"),
-            None if self.failing => tracing::info!(%file, "orders are written again"),
+            Some(error) if !self.failing => tracing::error!(%file, %error, "cannot write the order file; retrying"),
+            None if self.failing => tracing::info!(%file, "the order file is writable again"),
             _ => {}
         }
         self.failing = done.failed.is_some();
         self.differs |= self.failing;
-        self.not_before = Instant::now() + if self.failing { PAUSE } else { done.took * REST };
-        self.book = Some(done.book);
-        // `look` skips a write in progress, whose file may have been deleted since its rename.
-        self.look();
+        self.not_before = Instant::now() + if self.failing { RETRY_DELAY } else { done.took * PAUSE_FACTOR };
+        self.contents = Some(done.contents);
+        // `check_exists` skips a write in progress, whose file may have been deleted since its rename.
+        self.check_exists();
     }
 }
 
-fn text(book: &Book) -> String {
+fn text(contents: &Contents) -> String {
     let mut text = String::from("orders:");
-    if book.is_empty() {
+    if contents.is_empty() {
         text.push_str(" []");
     }
-    for (revision, (wanted, path, reason)) in book {
+    for (revision, (wanted, path, reason)) in contents {
         let path = match path {
             Path::Activator => "activator",
             Path::Direct => "direct",
         };
-        // Debug form of text is a double-quoted scalar of YAML for what
-        // passes the snapshot file's check of names; reasons are our own.
+        // A string's `Debug` form is a valid YAML scalar for the names that a snapshot file allows,
+        // and for our own reasons.
         let _ = write!(
             text,
             "\n- revision: {:?}\n  wanted: {wanted}\n  path: {path}\n  reason: {reason:?}",
@@ -246,28 +243,28 @@ fn text(book: &Book) -> String {
     text
 }
 
-/// Puts a file in place whole.
+/// Replaces a file atomically.
 fn replace(path: &FilePath, content: &str) -> std::io::Result<()> {
     let mut name = OsString::from(".");
     name.push(path.file_name().unwrap_or_default());
     name.push(format!(".{}", std::process::id()));
-    let beside = folder(path).join(name);
+    let temporary = folder(path).join(name);
     let written = (|| {
-        let mut file = std::fs::File::create(&beside)?;
+        let mut file = std::fs::File::create(&temporary)?;
         file.write_all(content.as_bytes())?;
         file.sync_data()?;
-        std::fs::rename(&beside, path)
+        std::fs::rename(&temporary, path)
     })();
     if written.is_err() {
-        let _ = std::fs::remove_file(&beside);
+        let _ = std::fs::remove_file(&temporary);
     }
     written
 }
 
-/// Reads an order file, as whoever carries orders out does.
+/// Reads an order file, as a supervisor does.
 ///
 /// # Errors
-/// Why it is of no use.
+/// If the file is unreadable or invalid.
 pub fn read_orders(path: &FilePath) -> Result<Vec<Ordered>, String> {
     let text = read::text(path).map_err(|fault| fault.to_string())?;
     let file: File = read::parse(&text).map_err(|fault| fault.to_string())?;
@@ -277,8 +274,8 @@ pub fn read_orders(path: &FilePath) -> Result<Vec<Ordered>, String> {
             let (namespace, name) =
                 order.revision.split_once('/').ok_or_else(|| format!("`{}` is not namespace/name", order.revision))?;
             let path = match order.path {
-                Way::Activator => Path::Activator,
-                Way::Direct => Path::Direct,
+                PathName::Activator => Path::Activator,
+                PathName::Direct => Path::Direct,
             };
             Ok(Ordered { revision: RevisionId::new(namespace, name), wanted: order.wanted, path, reason: order.reason })
         })
@@ -295,13 +292,13 @@ struct File {
 struct Line {
     revision: String,
     wanted: u32,
-    path: Way,
+    path: PathName,
     reason: String,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-enum Way {
+enum PathName {
     Activator,
     Direct,
 }
@@ -315,21 +312,21 @@ mod tests {
         for order_first in [true, false] {
             let folder = tempfile::tempdir().unwrap();
             let path = folder.path().join("orders.yaml");
-            let mut desk = Desk::new(path.clone());
+            let mut writer = OrderWriter::new(path.clone());
             let revision = RevisionId::new("default", "a");
-            desk.note(Order { revision, wanted: 1, path: Path::Direct, reason: "", go_first: Vec::new() });
-            let written = desk.write().unwrap().await.unwrap();
+            writer.record(Order { revision, wanted: 1, path: Path::Direct, reason: "", go_first: Vec::new() });
+            let written = writer.write().unwrap().await.unwrap();
             if order_first {
                 std::fs::remove_file(&path).unwrap();
-                desk.look();
-                desk.note_end(written);
+                writer.check_exists();
+                writer.finish_write(written);
             } else {
-                desk.note_end(written);
-                assert!(!desk.has_news());
+                writer.finish_write(written);
+                assert!(!writer.is_dirty());
                 std::fs::remove_file(&path).unwrap();
-                desk.look();
+                writer.check_exists();
             }
-            assert!(desk.has_news(), "order first: {order_first}");
+            assert!(writer.is_dirty(), "order first: {order_first}");
         }
     }
 }

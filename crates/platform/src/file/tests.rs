@@ -59,7 +59,7 @@ impl Bench {
 }
 
 #[tokio::test]
-async fn a_file_is_taken_in_and_followed() {
+async fn a_file_is_loaded_and_followed() {
     let mut bench = Bench::start(Some(ONE));
     let snapshot = bench.version(1).await;
     let id = RevisionId::new("default", "shop-00001");
@@ -74,7 +74,7 @@ async fn a_file_is_taken_in_and_followed() {
 }
 
 #[tokio::test]
-async fn what_the_network_of_a_cluster_knows_is_taken_in() {
+async fn cluster_network_fields_are_loaded() {
     let id = RevisionId::new("default", "shop-00001");
     let mut bench = Bench::start(Some(ONE));
     assert_eq!(bench.version(1).await.revisions[&id].network, Network::default());
@@ -88,7 +88,7 @@ async fn what_the_network_of_a_cluster_knows_is_taken_in() {
 }
 
 #[tokio::test]
-async fn a_bad_file_leaves_the_last_good_one_and_is_told_once_a_change() {
+async fn an_invalid_file_keeps_the_last_snapshot_and_is_reported_once_per_change() {
     let mut bench = Bench::start(Some(ONE));
     bench.version(1).await;
     let half = &ONE[..ONE.find("  - {name: b").unwrap()];
@@ -114,7 +114,7 @@ async fn a_bad_file_leaves_the_last_good_one_and_is_told_once_a_change() {
         assert!(fault.contains(why), "{content:?}: {fault}");
         assert_eq!(bench.snapshots.world.borrow().version, 1, "{content:?}");
     }
-    // Left alone, it is not told again.
+    // An unchanged invalid file is not reported again.
     tokio::time::sleep(LOOK_EVERY * 4).await;
     assert_eq!(bench.snapshots.health.borrow().bad, cases.len() as u64);
     bench.write(&ONE.replace("max: 5", "max: 6"));
@@ -123,7 +123,7 @@ async fn a_bad_file_leaves_the_last_good_one_and_is_told_once_a_change() {
 }
 
 #[tokio::test]
-async fn a_file_that_is_written_piece_by_piece_is_taken_in_once_and_whole() {
+async fn a_file_written_in_pieces_is_loaded_once_complete() {
     use std::io::Write as _;
     let mut bench = Bench::start(Some("revisions: []\n...\n"));
     bench.version(1).await;
@@ -147,7 +147,7 @@ async fn a_file_that_is_not_there_yet_is_waited_for() {
 }
 
 #[tokio::test]
-async fn orders_are_one_whole_file_that_comes_back() {
+async fn the_order_file_is_complete_and_is_recreated() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("orders.yaml");
     let stop = CancellationToken::new();
@@ -185,7 +185,7 @@ async fn orders_are_one_whole_file_that_comes_back() {
     assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 1, "nothing is left beside it");
 }
 
-/// Each of these is told by the kernel only to who watches the right folder.
+/// Each of these changes produces an event only in one particular directory.
 #[tokio::test]
 async fn a_file_behind_links_is_followed_wherever_it_goes() {
     use std::os::unix::fs::symlink;
@@ -195,7 +195,7 @@ async fn a_file_behind_links_is_followed_wherever_it_goes() {
     for name in ["v1", "v2", "v3", "world"] {
         std::fs::create_dir(at(name)).unwrap();
     }
-    // As a config map is mounted: the link in the middle is replaced.
+    // A ConfigMap mount updates by replacing the intermediate symlink.
     symlink("../v1", at("world/..data")).unwrap();
     symlink("..data/world.yaml", at("world/world.yaml")).unwrap();
     write(&at("v1/world.yaml"), 5);
@@ -211,10 +211,10 @@ async fn a_file_behind_links_is_followed_wherever_it_goes() {
     symlink("../v2", at("world/next")).unwrap();
     std::fs::rename(at("world/next"), at("world/..data")).unwrap();
     max(6).await;
-    // In the folder that the link leads to now.
+    // A change in the symlink's new target directory.
     write(&at("v2/world.yaml"), 7);
     max(7).await;
-    // The folder itself.
+    // The directory itself is replaced.
     std::fs::rename(at("world"), at("old")).unwrap();
     std::fs::create_dir(at("world")).unwrap();
     write(&at("world/world.yaml"), 8);

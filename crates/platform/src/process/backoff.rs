@@ -2,15 +2,14 @@
 
 use std::time::Duration;
 
-/// Waits between failed starts of one pod: `first`, doubled at each failure
-/// in a row, at most `cap`.
+/// The exponential backoff between failed starts of one pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Backoff {
-    /// After the first failure (default 50 ms).
+    /// The delay after the first failure (default 50 ms).
     pub first: Duration,
     /// Longest wait (default 10 s).
     pub cap: Duration,
-    /// Ready for this long, a pod's failures are forgotten (default 10 s).
+    /// A pod's failures are forgotten once it has been ready this long (default 10 s).
     pub reset_after: Duration,
 }
 
@@ -21,7 +20,7 @@ impl Default for Backoff {
 }
 
 impl Backoff {
-    /// The wait after this many failures in a row; none after none.
+    /// The delay after this many consecutive failures.
     pub(super) fn wait(&self, failures: u32) -> Duration {
         let Some(doublings) = failures.checked_sub(1) else {
             return Duration::ZERO;

@@ -110,17 +110,16 @@ impl App {
 pub enum Readiness {
     /// Its port accepts a connection. From then on it must stay open.
     Tcp,
-    /// A GET of this path (with its query) answers 200 to 399. Asked again
-    /// while the pod is ready.
+    /// A GET of this path and query returns 200 to 399. The probe repeats while the pod is ready.
     Http(String),
 }
 
-/// How readiness is asked for.
+/// The timing of readiness probes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Probing {
-    /// Limit of one attempt (default 1 s).
+    /// The timeout of one probe (default 1 s).
     pub attempt: Duration,
-    /// Between two checks of a ready pod (default 2 s).
+    /// The interval between probes of a ready pod (default 2 s).
     pub period: Duration,
     /// Failed checks in a row after which a ready pod is not ready (default 3).
     /// Fewer suffice if they took as many periods.
@@ -136,9 +135,9 @@ impl Default for Probing {
 /// How the guard process is started: it must call [`super::guard::serve`].
 #[derive(Clone, Debug)]
 pub struct GuardCommand {
-    /// The program.
+    /// The executable's path.
     pub program: PathBuf,
-    /// Its arguments.
+    /// The arguments that make it run the guard.
     pub args: Vec<OsString>,
     /// Soft limit of file descriptors for pods: the one that `zeroscale` had
     /// before it raised its own. `None` = as inherited.
@@ -146,7 +145,7 @@ pub struct GuardCommand {
 }
 
 impl GuardCommand {
-    /// This very program again, with `argument` as its only argument.
+    /// Runs the current executable with `argument` as its only argument.
     pub fn own(argument: impl Into<OsString>) -> GuardCommand {
         GuardCommand { program: PathBuf::from("/proc/self/exe"), args: vec![argument.into()], soft_nofile: None }
     }
@@ -174,12 +173,12 @@ pub struct SidecarRequest {
     pub reply: oneshot::Sender<io::Result<Seat>>,
 }
 
-/// A sidecar that listens. Dropped, it is told to shut down.
+/// A handle to a running sidecar. Dropping it shuts the sidecar down.
 #[derive(Debug)]
 pub struct Seat {
-    /// Where it listens.
+    /// The sidecar's listening address.
     pub address: SocketAddr,
-    /// Cancelled: take no more work, finish, close.
+    /// Cancel it to make the sidecar drain and close.
     pub shutdown: CancellationToken,
     /// Resolves, also by being dropped, when the sidecar has closed.
     pub ended: oneshot::Receiver<()>,

@@ -21,7 +21,7 @@ pub struct Control {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PodProcess {
-    /// The pod.
+    /// The pod's name.
     pub pod: PodName,
     /// The command's process, which leads the pod's process group.
     pub pid: u32,
@@ -42,7 +42,7 @@ pub(super) struct Registry {
     pub(super) environment: Vec<(OsString, OsString)>,
 }
 
-/// Takes a command's outcome, after the snapshot that shows it.
+/// Receives a command's outcome, after the snapshot that shows it.
 pub(super) type Reply = oneshot::Sender<Result<(), String>>;
 
 #[derive(Debug)]
@@ -76,7 +76,7 @@ impl Control {
     /// # Errors
     /// If the platform has stopped.
     pub async fn update(&self, put: Vec<App>, remove: Vec<RevisionId>) -> Result<(), String> {
-        self.ask(|reply| Command::Update(put, remove, reply)).await
+        self.send(|reply| Command::Update(put, remove, reply)).await
     }
 
     /// While paused, a revision's pods drain and none start, whatever is ordered.
@@ -84,19 +84,19 @@ impl Control {
     /// # Errors
     /// If the revision is unknown or the platform has stopped.
     pub async fn pause(&self, revision: &RevisionId, paused: bool) -> Result<(), String> {
-        self.ask(|reply| Command::Pause(revision.clone(), paused, reply)).await
+        self.send(|reply| Command::Pause(revision.clone(), paused, reply)).await
     }
 
-    /// Replaces a revision's pods. An old pod drains once a new one is ready, or first if the
-    /// limits on pods leave no room for both.
+    /// Replaces a revision's pods. An old pod drains once a new one is ready, or first if the pod
+    /// limits do not allow both.
     ///
     /// # Errors
     /// Why a new pod did not start. The remaining old pods then stay.
     pub async fn restart(&self, revision: &RevisionId) -> Result<(), String> {
-        self.ask(|reply| Command::Restart(revision.clone(), reply)).await
+        self.send(|reply| Command::Restart(revision.clone(), reply)).await
     }
 
-    async fn ask(&self, command: impl FnOnce(Reply) -> Command) -> Result<(), String> {
+    async fn send(&self, command: impl FnOnce(Reply) -> Command) -> Result<(), String> {
         let (reply, outcome) = oneshot::channel();
         // A command that cannot be sent drops its reply.
         let _ = self.commands.send(command(reply)).await;

@@ -12,61 +12,56 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 use tracing::warn;
 
-/// What the reconciler wants of a pod. Only ever goes on in this order.
+/// The state that the reconciler wants for a pod. It only advances, in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Wish {
-    /// Run.
+pub(super) enum Desired {
     Run,
-    /// End, once nobody holds it any more; terminating since this version of
-    /// the snapshot.
-    End(u64),
-    /// End, whoever holds it: everything stops.
-    EndNow,
+    /// Stop once no proxy holds the pod, which is terminating since this snapshot version.
+    Drain(u64),
+    /// Stop without draining, because the platform is shutting down.
+    StopNow,
 }
 
-/// Waits until the pod is not wanted any more.
-pub(super) async fn wished(wish: &mut watch::Receiver<Wish>) {
-    // An error means that the reconciler is gone: nothing is wanted.
-    let _ = wish.wait_for(|wish| *wish != Wish::Run).await;
+pub(super) async fn stop_requested(desired: &mut watch::Receiver<Desired>) {
+    // An error means that the reconciler is gone, which also stops the pod.
+    let _ = desired.wait_for(|desired| *desired != Desired::Run).await;
 }
 
-/// Stops what was started of a pod. Without a seat the pod was never ready and
-/// holds no requests.
-pub(super) async fn stop(pod: &mut PodTask, launched: &mut Launched, seat: Option<Seat>) {
-    if let Some(mut seat) = seat {
+/// Stops a pod. One without a sidecar was never ready, so it has no requests to drain.
+pub(super) async fn stop(pod: &mut PodTask, launched: &mut Launched, sidecar: Option<Seat>) {
+    if let Some(mut sidecar) = sidecar {
         tokio::select! {
-            // Without its process there is nothing to wait for.
+            // If the process exits, no request is left to wait for.
             _ = launched.process.ended() => {}
-            () = let_go(pod) => {}
+            () = drained(pod) => {}
         }
-        seat.shutdown.cancel();
-        if timeout(pod.shared.config.sidecar_timeout, &mut seat.ended).await.is_err() {
+        sidecar.shutdown.cancel();
+        if timeout(pod.shared.config.sidecar_timeout, &mut sidecar.ended).await.is_err() {
             warn!(pod = %pod.name, "the sidecar did not close in time");
         }
     }
     launched.process.stop(pod.app.spec.stop_timeout).await;
-    // For the order of the log: the app's last lines before the pod's end.
+    // The app's last lines are logged before "pod stopped".
     launched.finish_output().await;
 }
 
-/// Waits until nobody holds the pod, or has held it for too long, or
-/// everything stops.
-async fn let_go(pod: &mut PodTask) {
+/// Waits until no proxy holds the pod, the drain times out, or the platform shuts down.
+async fn drained(pod: &mut PodTask) {
     let mut holding = pod.shared.links.holding.clone();
-    let mut wish = pod.wish.clone();
-    let Wish::End(version) = *wish.borrow() else {
+    let mut desired = pod.desired.clone();
+    let Desired::Drain(version) = *desired.borrow() else {
         return;
     };
     let name = Arc::clone(&pod.name);
     let has_let_go = |holding: &Arc<Holding>| holding.has_let_go(&name, version);
     let limit = longest_request(&pod.app.spec.timeouts);
     tokio::select! {
-        // An error means that nobody sends requests any more.
+        // An error means that the proxy is gone.
         _ = holding.wait_for(has_let_go) => {}
         () = after(limit) => {
             warn!(pod = %pod.name, "drain timed out; stopping the pod");
         }
-        _ = wish.wait_for(|wish| *wish == Wish::EndNow) => {}
+        _ = desired.wait_for(|desired| *desired == Desired::StopNow) => {}
     }
 }
 

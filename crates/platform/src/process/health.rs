@@ -1,7 +1,7 @@
 //! Watches a pod that has become ready, until it needs replacing.
 
 use super::config::Readiness;
-use super::pod::{Note, PodTask};
+use super::pod::{PodEvent, PodTask};
 use super::readiness::{Miss, Probe};
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -27,7 +27,7 @@ pub(super) async fn watch(pod: &PodTask, app: SocketAddr, sidecar: SocketAddr, s
             last_passed = Instant::now();
             if unready_since.take().is_some() {
                 info!(pod = %pod.name, "pod ready again");
-                pod.note(Note::Ready { address: sidecar, start_took }).await;
+                pod.report(PodEvent::Ready { address: sidecar, start_took }).await;
             }
             continue;
         };
@@ -41,14 +41,14 @@ pub(super) async fn watch(pod: &PodTask, app: SocketAddr, sidecar: SocketAddr, s
         if failed && unready_since.is_none() {
             unready_since = Some(Instant::now());
             warn!(pod = %pod.name, cause, "pod no longer ready");
-            pod.note(Note::Unready).await;
+            pod.report(PodEvent::Unready).await;
         }
     }
 }
 
 async fn check(pod: &PodTask, app: SocketAddr, sidecar: SocketAddr) -> Result<(), Miss> {
     let attempt = pod.probing().attempt;
-    // Only a connection can tell for a port that NAT forwards.
+    // A port that NAT forwards has no listener, so only a connection can check it.
     if !is_bound(app) {
         Probe { app, readiness: &Readiness::Tcp, headers: &[], attempt }.once().await?;
     }

@@ -2,11 +2,11 @@
 
 use super::Shared;
 use super::config::App;
+use super::describe;
 use super::expand::expand;
 use super::guard::{Launch, Process, Spawn};
-use super::output::{LastWords, Pump, Stream};
+use super::output::{LastLine, Pump, Stream};
 use super::port::Port;
-use super::words;
 use policy::world::PodName;
 use rustix::fs::{Access, access};
 use rustix::pipe::{PipeFlags, pipe_with};
@@ -21,24 +21,24 @@ use tokio::net::unix::pipe;
 use tokio::task::{JoinSet, yield_now};
 use tokio::time::{Instant, timeout};
 
-/// A process that was asked for, and what belongs to it.
+/// A launched process with its port and output readers.
 pub(super) struct Launched {
     pub(super) process: Process,
     /// `None` for a worker.
     pub(super) port: Option<Port>,
     pub(super) since: Instant,
-    /// As it was run, for texts.
+    /// The command line, for messages.
     pub(super) command: String,
-    last_words: Arc<LastWords>,
+    last_line: Arc<LastLine>,
     /// The readers of its output.
     pumps: JoinSet<()>,
 }
 
-/// How long output that is on its way is waited for after the end of a process.
+/// How long to wait for remaining output after a process exits.
 const OUTPUT_LIMIT: Duration = Duration::from_millis(100);
 
 impl Launched {
-    /// Asks the guard for a process of `app`.
+    /// Starts a process of `app` through the guard.
     pub(super) async fn start(shared: &Shared, pod: &PodName, app: &App) -> io::Result<Launched> {
         let port = match app.fixed_port {
             _ if app.worker => None,
@@ -53,24 +53,24 @@ impl Launched {
         });
         let program = line.next().unwrap_or_default();
         let args: Vec<OsString> = line.collect();
-        let command = words::command_line(&program, &args);
-        let last_words = Arc::default();
+        let command = describe::command_line(&program, &args);
+        let last_line = Arc::default();
         let mut pumps = JoinSet::new();
-        let mut open = |stream, last_words| -> io::Result<OwnedFd> {
+        let mut open = |stream, last_line| -> io::Result<OwnedFd> {
             let (from, to) = pipe_with(PipeFlags::CLOEXEC)?;
             let pump = Pump {
                 pod: Arc::clone(pod),
                 revision: app.revision.clone(),
                 stream,
                 output: shared.config.output.clone(),
-                last_words,
+                last_line,
             };
             pumps.spawn(pump.run(pipe::Receiver::from_owned_fd(from)?));
             Ok(to)
         };
         let launch = Launch {
             stdout: open(Stream::Stdout, None)?,
-            stderr: open(Stream::Stderr, Some(Arc::clone(&last_words)))?,
+            stderr: open(Stream::Stderr, Some(Arc::clone(&last_line)))?,
             spawn: Spawn {
                 pod: pod.to_string(),
                 program,
@@ -83,9 +83,9 @@ impl Launched {
         };
         let since = Instant::now();
         let process = shared.guard.spawn(launch).await;
-        // Lets the request go out before anything is made ready for the answer.
+        // Lets the spawn request go out before the caller sets up the probe and sidecar.
         yield_now().await;
-        Ok(Launched { process, port, since, command, last_words, pumps })
+        Ok(Launched { process, port, since, command, last_line, pumps })
     }
 
     /// Waits a little for the last output of a process that is gone.
@@ -94,9 +94,9 @@ impl Launched {
         let _ = timeout(OUTPUT_LIMIT, drained).await;
     }
 
-    /// What the app wrote last on stderr, as the end of a sentence.
-    pub(super) fn last_words(&self) -> String {
-        words::last_words(&self.last_words.get())
+    /// A message suffix that quotes the app's last line on stderr.
+    pub(super) fn stderr_suffix(&self) -> String {
+        describe::stderr_suffix(&self.last_line.get())
     }
 }
 
@@ -139,12 +139,12 @@ fn environment(shared: &Shared, app: &App, port: Option<u16>) -> Vec<(OsString, 
 
 /// `part` with each `{port}` replaced.
 fn with_port(part: &OsStr, port: u16) -> OsString {
-    const HOLE: &[u8] = b"{port}";
+    const PLACEHOLDER: &[u8] = b"{port}";
     let number = port.to_string();
     let mut rest = part.as_bytes();
     let mut whole = Vec::with_capacity(rest.len());
     while let Some((first, after)) = rest.split_first() {
-        if let Some(after) = rest.strip_prefix(HOLE) {
+        if let Some(after) = rest.strip_prefix(PLACEHOLDER) {
             whole.extend_from_slice(number.as_bytes());
             rest = after;
         } else {
@@ -160,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_port_is_put_in_wherever_it_is_asked_for() {
+    fn every_port_placeholder_is_replaced() {
         let cases = [
             ("{port}", "81"),
             ("--listen=[::]:{port},{port}", "--listen=[::]:81,81"),

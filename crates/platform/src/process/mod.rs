@@ -7,6 +7,7 @@
 mod backoff;
 pub(crate) mod config;
 pub(crate) mod control;
+mod describe;
 mod drain;
 mod expand;
 pub mod guard;
@@ -22,7 +23,6 @@ mod readiness;
 mod reconcile;
 mod revision;
 pub(crate) mod start;
-mod words;
 
 pub use crate::released::process::{
     Config, Control, Extras, Links, Options, SeatRequest, Service, start, start_controlled, start_with,
@@ -38,8 +38,8 @@ use parking_lot::Mutex;
 use readiness::Crowd;
 use std::sync::Arc;
 
-/// Most pods at a time, whatever [`Config::max_pods`] says: a slip in a number
-/// must not take the machine down.
+/// The most pods at a time, whatever [`Config::max_pods`] is, so that a typo cannot exhaust the
+/// machine.
 pub const HARD_MAX_PODS: u32 = 4096;
 
 /// What all pods share.

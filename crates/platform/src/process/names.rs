@@ -2,20 +2,18 @@
 
 use policy::world::PodName;
 
-/// Gives names out.
 #[derive(Debug)]
 pub(super) struct Names {
     first: u64,
     given: u64,
 }
 
-/// Letters of a suffix.
+/// The length of a suffix.
 const LETTERS: u32 = 5;
 const ALPHABET: &[u8; 36] = b"0123456789abcdefghijklmnopqrstuvwxyz";
-/// All suffixes.
+/// The number of possible suffixes.
 const ALL: u64 = (ALPHABET.len() as u64).pow(LETTERS);
-/// From one suffix to the next. It shares no factor with `ALL`, so that all are
-/// used before one comes again.
+/// The step between suffixes. It is coprime to `ALL`, so none repeats until all are used.
 const STRIDE: u64 = 15_485_863;
 
 impl Names {

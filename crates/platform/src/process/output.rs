@@ -5,7 +5,7 @@
 
 mod lines;
 
-use lines::{Lines, Ration};
+use lines::{Lines, TokenBucket};
 use parking_lot::Mutex;
 use policy::revision::RevisionId;
 use policy::world::PodName;
@@ -16,7 +16,7 @@ use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe;
 use tokio::time::Instant;
 
-/// Takes the apps' lines.
+/// Receives the apps' output lines.
 pub type Sink = Arc<dyn Fn(Line<'_>) + Send + Sync>;
 
 /// Which stream of an app a line came from.
@@ -26,35 +26,34 @@ pub enum Stream {
     Stdout,
     /// Standard error.
     Stderr,
-    /// A remark of ours about what was dropped.
+    /// The platform's own notice about dropped lines.
     Note,
 }
 
 /// One line of an app.
 #[derive(Clone, Copy, Debug)]
 pub struct Line<'a> {
-    /// Of which pod.
+    /// The pod that wrote the line.
     pub pod: &'a PodName,
-    /// Of which revision.
+    /// The pod's revision.
     pub revision: &'a RevisionId,
-    /// Where it came from.
+    /// The stream that carried the line.
     pub stream: Stream,
-    /// Without its line end; what is not UTF-8 is replaced.
+    /// The text without its line ending. Invalid UTF-8 is replaced.
     pub text: &'a str,
 }
 
-/// Where the apps' output goes, and how much of it: each limit is for each
-/// stream of each process.
+/// The sink and limits for the apps' output. Limits apply to each stream of each process.
 #[derive(Clone)]
 pub struct Output {
-    /// Longer lines are cut there, in bytes (default 8 KiB).
+    /// Longer lines are truncated to this many bytes (default 8 KiB).
     pub line_limit: usize,
     /// Mean rate beyond which lines are dropped and counted, in bytes per
     /// second (default 1 MiB).
     pub rate: u32,
-    /// What may come at once on top of that, in bytes (default 1 MiB).
+    /// The burst allowed above the rate, in bytes (default 1 MiB).
     pub burst: u32,
-    /// Takes the lines; default: the log. It runs on the runtime and must not block.
+    /// Receives the lines; the log by default. It runs on the runtime and must not block.
     pub sink: Sink,
 }
 
@@ -83,15 +82,14 @@ fn log(line: Line<'_>) {
     }
 }
 
-/// The last line of standard error that was not empty: often the reason of a crash.
+/// The last non-empty line on stderr, which often explains a crash.
 #[derive(Debug, Default)]
-pub(super) struct LastWords(Mutex<String>);
+pub(super) struct LastLine(Mutex<String>);
 
 /// Longest kept last line, in bytes.
-const LAST_WORDS: usize = 200;
+const LAST_LINE_MAX: usize = 200;
 
-impl LastWords {
-    /// The line; empty when there was none.
+impl LastLine {
     pub(super) fn get(&self) -> String {
         self.0.lock().clone()
     }
@@ -100,7 +98,7 @@ impl LastWords {
         if !text.trim().is_empty() {
             let mut last = self.0.lock();
             last.clear();
-            last.push_str(&text[..text.floor_char_boundary(LAST_WORDS)]);
+            last.push_str(&text[..text.floor_char_boundary(LAST_LINE_MAX)]);
         }
     }
 }
@@ -111,14 +109,14 @@ pub(super) struct Pump {
     pub(super) revision: RevisionId,
     pub(super) stream: Stream,
     pub(super) output: Output,
-    /// Where to note the last line.
-    pub(super) last_words: Option<Arc<LastWords>>,
+    /// Stores the last line, for stderr only.
+    pub(super) last_line: Option<Arc<LastLine>>,
 }
 
-/// Read at a time, in bytes: the size of a pipe.
+/// Bytes per read: the capacity of a pipe.
 const READ: usize = 64 << 10;
-/// Pause after each read while an app writes more than its rate, which holds
-/// it to about 13 MB/s and us to little work.
+/// The pause after each read while an app exceeds its rate. It caps the app at about 13 MB/s, which
+/// bounds our CPU use.
 const SLOWED: Duration = Duration::from_millis(5);
 /// Dropped lines are reported at most this often.
 const REPORT_EVERY: Duration = Duration::from_secs(1);
@@ -128,7 +126,7 @@ impl Pump {
     pub(super) async fn run(self, mut from: pipe::Receiver) {
         let mut buffer = Vec::with_capacity(READ);
         let mut lines = Lines::new(self.output.line_limit);
-        let mut ration = Ration::new(self.output.rate, self.output.burst, Instant::now());
+        let mut bucket = TokenBucket::new(self.output.rate, self.output.burst, Instant::now());
         let mut reported = Instant::now();
         loop {
             buffer.clear();
@@ -137,33 +135,33 @@ impl Pump {
                 Ok(_) => {}
             }
             let now = Instant::now();
-            ration.refill(now);
-            lines.take_in(&buffer, |line| self.pass(line, &mut ration));
-            if ration.dropped() > 0 {
+            bucket.refill(now);
+            lines.feed(&buffer, |line| self.pass(line, &mut bucket));
+            if bucket.dropped() > 0 {
                 if now.duration_since(reported) >= REPORT_EVERY {
                     reported = now;
-                    self.report(&mut ration);
+                    self.report(&mut bucket);
                 }
                 tokio::time::sleep(SLOWED).await;
             }
         }
-        lines.finish(|line| self.pass(line, &mut ration));
-        self.report(&mut ration);
+        lines.finish(|line| self.pass(line, &mut bucket));
+        self.report(&mut bucket);
     }
 
-    fn pass(&self, line: &[u8], ration: &mut Ration) {
-        if !ration.allows(line.len()) {
+    fn pass(&self, line: &[u8], bucket: &mut TokenBucket) {
+        if !bucket.allows(line.len()) {
             return;
         }
         let text = String::from_utf8_lossy(line);
-        if let Some(last) = &self.last_words {
+        if let Some(last) = &self.last_line {
             last.set(&text);
         }
         self.emit(self.stream, &text);
     }
 
-    fn report(&self, ration: &mut Ration) {
-        let dropped = ration.take_dropped();
+    fn report(&self, bucket: &mut TokenBucket) {
+        let dropped = bucket.take_dropped();
         if dropped > 0 {
             let rate = self.output.rate;
             self.emit(

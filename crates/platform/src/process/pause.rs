@@ -8,7 +8,7 @@ use std::io;
 use std::time::Duration;
 use tokio::net::unix::pipe::Receiver;
 
-/// A timer of the kernel; where there is none to be had, the runtime's.
+/// A timerfd, with tokio's timer as the fallback.
 pub(super) struct Pause {
     timer: Option<Receiver>,
 }
@@ -18,18 +18,17 @@ impl Pause {
         Pause { timer: timer().ok() }
     }
 
-    /// Ready after `span`.
     pub(super) async fn wait(&self, span: Duration) {
         if span.is_zero() {
             return tokio::task::yield_now().await;
         }
-        if self.rings(span).await.is_none() {
+        if self.wait_timerfd(span).await.is_none() {
             tokio::time::sleep(span).await;
         }
     }
 
-    /// `None` when the timer is of no use.
-    async fn rings(&self, span: Duration) -> Option<()> {
+    /// Returns `None` if the timerfd is missing or fails.
+    async fn wait_timerfd(&self, span: Duration) -> Option<()> {
         let timer = self.timer.as_ref()?;
         let never = Timespec { tv_sec: 0, tv_nsec: 0 };
         let once = Timespec { tv_sec: i64::try_from(span.as_secs()).ok()?, tv_nsec: span.subsec_nanos().into() };
@@ -39,7 +38,7 @@ impl Pause {
             timer.readable().await.ok()?;
             match timer.try_read(&mut [0; 8]) {
                 Ok(_) => return Some(()),
-                // It had been set anew.
+                // The readiness was stale, because the timer was rearmed.
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 Err(_) => return None,
             }
@@ -49,8 +48,7 @@ impl Pause {
 
 fn timer() -> io::Result<Receiver> {
     let timer = timerfd_create(TimerfdClockId::Monotonic, TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC)?;
-    // To the runtime it is a pipe: bytes that come. Its type for any descriptor
-    // cannot be made in safe code.
+    // tokio treats the timer as a pipe, because its type for arbitrary descriptors needs unsafe code.
     Receiver::from_owned_fd_unchecked(timer)
 }
 
@@ -60,7 +58,7 @@ mod tests {
     use std::time::Instant;
 
     #[tokio::test]
-    async fn it_ends_after_its_time_each_time() {
+    async fn each_wait_lasts_its_duration() {
         for pause in [Pause::new(), Pause { timer: None }] {
             for micros in [0, 300, 5_000, 20_000] {
                 let began = Instant::now();
@@ -72,11 +70,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_that_was_left_does_not_cut_the_next_one_short() {
+    async fn a_cancelled_wait_does_not_shorten_the_next() {
         let pause = Pause::new();
         let left = tokio::time::timeout(Duration::from_millis(5), pause.wait(Duration::from_secs(60)));
         assert!(left.await.is_err());
-        // This one rings unheard.
+        // This timer expires after its wait was cancelled.
         tokio::select! {
             biased;
             () = pause.wait(Duration::from_millis(1)) => {}

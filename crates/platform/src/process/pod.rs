@@ -3,13 +3,13 @@
 
 use super::Shared;
 use super::config::{App, Probing, Seat, SidecarRequest};
-use super::drain::{self, Wish};
+use super::drain::{self, Desired};
 use super::guard::{End, Exit};
 use super::inspect::Tree;
 use super::launch::Launched;
 use super::readiness::{Miss, Passed, Probe};
-use super::revision::NOWHERE;
-use super::{health, words};
+use super::revision::NO_ADDRESS;
+use super::{describe, health};
 use parking_lot::Mutex;
 use policy::revision::RevisionId;
 use policy::world::{PodName, TroubleKind};
@@ -21,31 +21,30 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
-/// What a pod tells the reconciler.
+/// What a pod reports to the reconciler.
 #[derive(Debug)]
-pub(super) enum Note {
-    /// Its readiness probe passes, again or for the first time since its
-    /// process was started; the sidecar listens there.
+pub(super) enum PodEvent {
+    /// The readiness probe passes. `address` is the sidecar's.
     Ready { address: SocketAddr, start_took: Duration },
-    /// Its readiness probe fails, its process runs on.
+    /// The readiness probe fails, but the process is still running.
     Unready,
-    /// It stayed unready: it should drain and stop, and another take its place.
+    /// The pod stayed unready, and should be drained and replaced.
     Replace,
-    /// Its process is gone, and its sidecar is of no use.
+    /// The process or its sidecar is gone.
     Lost,
-    /// It could not be started, and that is worth telling.
+    /// A start failed in a way that users should see.
     Failed(Failure),
 }
 
-/// A note and its sender.
+/// An event and the pod that sent it.
 #[derive(Debug)]
-pub(super) struct Told {
+pub(super) struct Report {
     pub(super) revision: RevisionId,
     pub(super) pod: PodName,
-    pub(super) note: Note,
+    pub(super) event: PodEvent,
 }
 
-/// A failed start, in words for people.
+/// A failed start, with a message for users.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Failure {
     pub(super) kind: TroubleKind,
@@ -57,46 +56,45 @@ pub(super) struct PodTask {
     pub(super) name: PodName,
     pub(super) app: Arc<App>,
     pub(super) shared: Arc<Shared>,
-    pub(super) wish: watch::Receiver<Wish>,
-    pub(super) notes: mpsc::Sender<Told>,
-    /// Processes in a row that failed, ready for a while or not: the next one
-    /// waits the longer for it.
+    pub(super) desired: watch::Receiver<Desired>,
+    pub(super) reports: mpsc::Sender<Report>,
+    /// Consecutive failed processes, which determine the backoff.
     pub(super) failures: u32,
-    /// Those in a row that were not ready, only for a moment, or accepted no connection.
+    /// Consecutive processes that were never ready, were ready only briefly, or accepted no connection.
     pub(super) failed_starts: u32,
 }
 
-/// So many crashes in a row at the start are trouble worth telling. An app that
-/// was ready for longer than a moment can be started: requests wait for it.
-const CRASHES: u32 = 3;
-const MOMENT: Duration = Duration::from_millis(500);
+/// This many consecutive crashes at startup are reported as a start failure. An app that was ready
+/// for `READY_MIN` is able to start, so requests keep waiting for it.
+const CRASHES_MAX: u32 = 3;
+const READY_MIN: Duration = Duration::from_millis(500);
 
-/// Why a process does not run on.
-enum Cut {
-    /// The pod is not wanted any more.
+/// Why a process's run ends.
+enum RunEnd {
+    /// The pod is no longer wanted.
     Stop,
     /// The process ended, or could not be started.
     Ended(End),
-    /// Neither, and it is no use: to be stopped and started again.
-    Useless(Failure),
+    /// The start timed out or the sidecar failed, so the process must be restarted.
+    Failed(Failure),
 }
 
 impl PodTask {
-    /// Runs until the pod is stopped and nothing is left of it.
+    /// Runs until the pod is stopped and its processes are gone.
     pub(super) async fn run(mut self) {
-        while !self.one_process().await {
+        while !self.run_process().await {
             self.shared.registry.lock().pids.remove(&self.name);
             let wait = self.shared.config.backoff.wait(self.failures);
             tokio::select! {
-                () = drain::wished(&mut self.wish) => break,
+                () = drain::stop_requested(&mut self.desired) => break,
                 () = sleep(wait) => {}
             }
         }
         info!(pod = %self.name, "pod stopped");
     }
 
-    /// From the start of a process to its end; true when the pod was stopped.
-    async fn one_process(&mut self) -> bool {
+    /// Runs one process from start to exit. Returns true if the pod was stopped.
+    async fn run_process(&mut self) -> bool {
         let mut launched = match Launched::start(&self.shared, &self.name, &self.app).await {
             Ok(launched) => launched,
             Err(error) => {
@@ -105,28 +103,28 @@ impl PodTask {
                 return false;
             }
         };
-        let mut seat = None;
-        let (cut, ready_for) = match launched.port.as_ref().map(|port| port.address()) {
-            Some(app) => self.serve(&mut launched, app, &mut seat).await,
+        let mut sidecar = None;
+        let (run_end, ready_for) = match launched.port.as_ref().map(|port| port.address()) {
+            Some(app) => self.serve(&mut launched, app, &mut sidecar).await,
             None => self.work(&mut launched).await,
         };
         if ready_for.is_some_and(|time| time >= self.shared.config.backoff.reset_after) {
             self.failures = 0;
         }
-        let was_ready = ready_for.is_some_and(|time| time >= MOMENT);
-        match cut {
-            Cut::Stop => {
-                drain::stop(self, &mut launched, seat).await;
+        let was_ready = ready_for.is_some_and(|time| time >= READY_MIN);
+        match run_end {
+            RunEnd::Stop => {
+                drain::stop(self, &mut launched, sidecar).await;
                 return true;
             }
-            Cut::Ended(end) => {
-                self.note(Note::Lost).await;
-                drop(seat);
+            RunEnd::Ended(end) => {
+                self.report(PodEvent::Lost).await;
+                drop(sidecar);
                 self.crashed(launched, end, was_ready).await;
             }
-            Cut::Useless(failure) => {
-                self.note(Note::Lost).await;
-                drop(seat);
+            RunEnd::Failed(failure) => {
+                self.report(PodEvent::Lost).await;
+                drop(sidecar);
                 self.failed(failure).await;
                 launched.process.stop(self.app.spec.stop_timeout).await;
                 launched.finish_output().await;
@@ -144,50 +142,49 @@ impl PodTask {
         &self,
         launched: &mut Launched,
         app: SocketAddr,
-        seat: &mut Option<Seat>,
-    ) -> (Cut, Option<Duration>) {
+        sidecar: &mut Option<Seat>,
+    ) -> (RunEnd, Option<Duration>) {
         let (start_took, passed, given) = match self.start_up(launched, app).await {
             Ok(started) => started,
-            Err(cut) => return (cut, None),
+            Err(run_end) => return (run_end, None),
         };
         let ready_since = Instant::now();
-        let cut = self.while_ready(launched, passed.app, seat.insert(given), start_took).await;
-        (cut, (!passed.was_never_accepted()).then(|| ready_since.elapsed()))
+        let run_end = self.while_ready(launched, passed.app, sidecar.insert(given), start_took).await;
+        (run_end, (!passed.was_never_accepted()).then(|| ready_since.elapsed()))
     }
 
     /// Like [`PodTask::serve`], for a worker.
-    async fn work(&self, launched: &mut Launched) -> (Cut, Option<Duration>) {
-        let (mut wish, started, since) = (self.wish.clone(), launched.process.started(), launched.since);
+    async fn work(&self, launched: &mut Launched) -> (RunEnd, Option<Duration>) {
+        let (mut desired, started, since) = (self.desired.clone(), launched.process.started(), launched.since);
         let ready = async {
             let pid = started.await;
-            // After repeated crashes it must survive a moment, or each attempt would hide the failure.
+            // After a crash the worker must stay up briefly, or each attempt would clear the failure.
             if self.failed_starts > 0 {
-                sleep(MOMENT).await;
+                sleep(READY_MIN).await;
             }
             if pid.is_some() {
-                self.ready(pid, None, NOWHERE, since.elapsed()).await;
+                self.ready(pid, None, NO_ADDRESS, since.elapsed()).await;
             }
             std::future::pending::<std::convert::Infallible>().await
         };
-        let cut = tokio::select! {
+        let run_end = tokio::select! {
             biased;
-            end = launched.process.ended() => Cut::Ended(end),
-            () = drain::wished(&mut wish) => Cut::Stop,
+            end = launched.process.ended() => RunEnd::Ended(end),
+            () = drain::stop_requested(&mut desired) => RunEnd::Stop,
             never = ready => match never {},
         };
-        (cut, Some(since.elapsed()))
+        (run_end, Some(since.elapsed()))
     }
 
     async fn ready(&self, pid: Option<u32>, port: Option<u16>, address: SocketAddr, start_took: Duration) {
         info!(pod = %self.name, pid, port, took_ms = start_took.as_secs_f64() * 1e3, "pod ready");
         let entry = pid.map(|pid| (self.name.clone(), (self.app.revision.clone(), pid)));
         self.shared.registry.lock().pids.extend(entry);
-        self.note(Note::Ready { address, start_took }).await;
+        self.report(PodEvent::Ready { address, start_took }).await;
     }
 
-    /// Until the readiness probe has passed and the sidecar is there; both are
-    /// waited for at once.
-    async fn start_up(&self, launched: &mut Launched, app: SocketAddr) -> Result<(Duration, Passed, Seat), Cut> {
+    /// Waits concurrently for the readiness probe to pass and for the sidecar to start.
+    async fn start_up(&self, launched: &mut Launched, app: SocketAddr) -> Result<(Duration, Passed, Seat), RunEnd> {
         let since = launched.since;
         let progress = Mutex::new(Progress::default());
         let (readiness, headers) = (&self.app.readiness, &self.app.probe_headers);
@@ -201,57 +198,57 @@ impl PodTask {
             progress.lock().passed = true;
             Ok((took, passed))
         };
-        let mut wish = self.wish.clone();
+        let mut desired = self.desired.clone();
         let both = async {
-            let ((took, passed), seat) = tokio::try_join!(passed, self.ask_for_seat(app))?;
+            let ((took, passed), sidecar) = tokio::try_join!(passed, self.request_sidecar(app))?;
             // An app on ::1 needs a sidecar that connects there.
-            let seat = if passed.app == app { seat } else { self.ask_for_seat(passed.app).await? };
-            io::Result::Ok((took, passed, seat))
+            let sidecar = if passed.app == app { sidecar } else { self.request_sidecar(passed.app).await? };
+            io::Result::Ok((took, passed, sidecar))
         };
         tokio::select! {
             biased;
-            end = launched.process.ended() => Err(Cut::Ended(end)),
-            () = drain::wished(&mut wish) => Err(Cut::Stop),
+            end = launched.process.ended() => Err(RunEnd::Ended(end)),
+            () = drain::stop_requested(&mut desired) => Err(RunEnd::Stop),
             outcome = timeout(self.app.start_timeout, both) => match outcome {
                 Ok(Ok(both)) => Ok(both),
-                Ok(Err(error)) => Err(Cut::Useless(self.without_seat(&error))),
-                Err(_) => Err(Cut::Useless(self.too_slow(launched, app.port(), &progress.lock()))),
+                Ok(Err(error)) => Err(RunEnd::Failed(self.sidecar_failure(&error))),
+                Err(_) => Err(RunEnd::Failed(self.timeout_failure(launched, app.port(), &progress.lock()))),
             },
         }
     }
 
-    async fn ask_for_seat(&self, app: SocketAddr) -> io::Result<Seat> {
-        let (reply, seat) = oneshot::channel();
+    async fn request_sidecar(&self, app: SocketAddr) -> io::Result<Seat> {
+        let (reply, sidecar) = oneshot::channel();
         let request = SidecarRequest { pod: self.name.clone(), app: self.app.clone(), upstream: app, reply };
         let gone = || io::Error::new(io::ErrorKind::BrokenPipe, "the sidecar launcher has stopped");
         self.shared.links.sidecars.send(request).await.map_err(|_| gone())?;
-        seat.await.unwrap_or_else(|_| Err(gone()))
+        sidecar.await.unwrap_or_else(|_| Err(gone()))
     }
 
-    /// Tells that the pod is ready, and watches its health until something ends it.
+    /// Reports the pod as ready, and watches its health until the run ends.
     async fn while_ready(
         &self,
         launched: &mut Launched,
         app: SocketAddr,
-        seat: &mut Seat,
+        sidecar: &mut Seat,
         start_took: Duration,
-    ) -> Cut {
-        self.ready(launched.process.pid(), Some(app.port()), seat.address, start_took).await;
-        let mut wish = self.wish.clone();
-        let asking = async {
-            health::watch(self, app, seat.address, start_took).await;
-            self.note(Note::Replace).await;
+    ) -> RunEnd {
+        self.ready(launched.process.pid(), Some(app.port()), sidecar.address, start_took).await;
+        let mut desired = self.desired.clone();
+        let watching = async {
+            health::watch(self, app, sidecar.address, start_took).await;
+            self.report(PodEvent::Replace).await;
             std::future::pending::<std::convert::Infallible>().await
         };
         tokio::select! {
             biased;
-            end = launched.process.ended() => Cut::Ended(end),
-            () = drain::wished(&mut wish) => Cut::Stop,
-            _ = &mut seat.ended => Cut::Useless(Failure {
+            end = launched.process.ended() => RunEnd::Ended(end),
+            () = drain::stop_requested(&mut desired) => RunEnd::Stop,
+            _ = &mut sidecar.ended => RunEnd::Failed(Failure {
                 kind: TroubleKind::StartFailed,
                 text: format!("the sidecar of pod {} stopped unexpectedly", self.name),
             }),
-            never = asking => match never {},
+            never = watching => match never {},
         }
     }
 
@@ -264,37 +261,37 @@ impl PodTask {
             End::Exited(exit) => exit,
         };
         let ran = launched.since.elapsed();
-        // Whatever outlived its first process is killed before the next start.
+        // Kill the descendants that outlived the main process before the next start.
         launched.process.stop(Duration::ZERO).await;
         if exit == Exit::Lost {
-            // Not the app's doing: started again at once, and not held against it.
+            // The guard's death is not the app's failure, so it does not add to the backoff.
             return;
         }
         launched.finish_output().await;
-        let (command, last_words) = (&launched.command, launched.last_words());
-        let exit = words::exit(exit);
-        let text = format!("`{command}` {exit} after {ran:.1?}{last_words}");
+        let (command, stderr_suffix) = (&launched.command, launched.stderr_suffix());
+        let exit = describe::exit(exit);
+        let text = format!("`{command}` {exit} after {ran:.1?}{stderr_suffix}");
         warn!(pod = %self.name, "{text}");
         self.failures = self.failures.saturating_add(1);
         self.failed_starts = if was_ready { 0 } else { self.failed_starts.saturating_add(1) };
-        if self.failed_starts >= CRASHES {
+        if self.failed_starts >= CRASHES_MAX {
             let text = format!("{text} ({} times in a row)", self.failed_starts);
-            self.note(Note::Failed(Failure { kind, text })).await;
+            self.report(PodEvent::Failed(Failure { kind, text })).await;
         }
     }
 
     async fn failed(&mut self, failure: Failure) {
         warn!(pod = %self.name, "{}", failure.text);
         self.failures = self.failures.saturating_add(1);
-        self.note(Note::Failed(failure)).await;
+        self.report(PodEvent::Failed(failure)).await;
     }
 
-    fn without_seat(&self, error: &io::Error) -> Failure {
+    fn sidecar_failure(&self, error: &io::Error) -> Failure {
         let text = format!("cannot start the sidecar of pod {}: {error}", self.name);
         Failure { kind: TroubleKind::StartFailed, text }
     }
 
-    fn too_slow(&self, launched: &Launched, port: u16, progress: &Progress) -> Failure {
+    fn timeout_failure(&self, launched: &Launched, port: u16, progress: &Progress) -> Failure {
         let limit = self.app.start_timeout;
         let command = &launched.command;
         let text = match (progress.passed, &self.app.readiness, progress.miss) {
@@ -308,19 +305,19 @@ impl PodTask {
             }
         };
         let refused = !progress.passed && progress.miss == Some(Miss::Refused);
-        let hint = refused.then(|| words::port_hint(port, &Tree::of(launched.process.pid()).listeners()));
-        let text = text + &hint.unwrap_or_default() + &launched.last_words();
+        let hint = refused.then(|| describe::port_hint(port, &Tree::of(launched.process.pid()).listeners()));
+        let text = text + &hint.unwrap_or_default() + &launched.stderr_suffix();
         Failure { kind: TroubleKind::StartTimeout, text }
     }
 
-    pub(super) async fn note(&self, note: Note) {
-        // Refused only when the reconciler is gone, and with it all pods.
+    pub(super) async fn report(&self, event: PodEvent) {
+        // Sending fails only if the reconciler is gone, which stops all pods.
         let (revision, pod) = (self.app.revision.clone(), Arc::clone(&self.name));
-        let _ = self.notes.send(Told { revision, pod, note }).await;
+        let _ = self.reports.send(Report { revision, pod, event }).await;
     }
 }
 
-/// How far a start has come, for the text should it take too long.
+/// How far a start has come, for the timeout message.
 #[derive(Debug, Default)]
 struct Progress {
     passed: bool,

@@ -10,12 +10,12 @@ use std::ops::Range;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// A port that no other pod of this process has while this lives.
+/// A port that is reserved for one pod until this is dropped.
 #[derive(Debug)]
 pub(super) struct Port(u16);
 
 impl Port {
-    /// Takes one on which nothing listens.
+    /// Reserves a random free port.
     pub(super) fn take() -> io::Result<Port> {
         let text = fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range");
         let range = usable(text.as_deref().unwrap_or_default());
@@ -50,12 +50,10 @@ impl Port {
         unclaimed.then(|| Port(number)).filter(Port::is_free)
     }
 
-    /// Its number.
     pub(super) fn number(&self) -> u16 {
         self.0
     }
 
-    /// Where an app that has it is reached.
     pub(super) fn address(&self) -> SocketAddr {
         SocketAddr::from((Ipv4Addr::LOCALHOST, self.0))
     }
@@ -64,7 +62,7 @@ impl Port {
     fn is_free(&self) -> bool {
         let four = TcpListener::bind((Ipv4Addr::UNSPECIFIED, self.0)).map(drop);
         let six = TcpListener::bind((Ipv6Addr::UNSPECIFIED, self.0)).map(drop);
-        // Without IPv6 the second fails for another reason, which is fine.
+        // Without IPv6 the second bind fails with another error, which is fine.
         four.is_ok() && !six.is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse)
     }
 }
@@ -75,15 +73,14 @@ impl Drop for Port {
     }
 }
 
-/// The ports of all pods of this process: ports belong to the machine, not to
-/// a platform, of which tests run several.
+/// The reserved ports. They are global because tests run several platforms in one process.
 static TAKEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
 
 /// How long a fixed port may stay in use: a container runtime releases it after
 /// the command that started the container has exited.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The lowest port given out: below are the ones that people choose by hand.
+/// The lowest port to pick. Lower ones are often configured by hand.
 const LOWEST: u32 = 10_000;
 /// A range with fewer ports is not used.
 const ENOUGH: u32 = 1000;
@@ -107,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ports_lie_below_the_kernels_range_where_there_is_room() {
+    fn ports_avoid_the_ephemeral_range_if_possible() {
         assert_eq!(usable("32768\t60999\n"), 10_000..32_768);
         assert_eq!(usable("1024 60999"), 61_000..65_536);
         assert_eq!(usable("1024 65535"), 10_000..65_536);

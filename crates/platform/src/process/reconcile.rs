@@ -3,9 +3,9 @@
 
 use super::config::App;
 use super::control::{Command, Reply};
-use super::drain::Wish;
+use super::drain::Desired;
 use super::names::Names;
-use super::pod::{PodTask, Told};
+use super::pod::{PodTask, Report};
 use super::revision::Revision;
 use super::{HARD_MAX_PODS, Shared, launch};
 use policy::internal::{Order, Snapshot};
@@ -18,8 +18,8 @@ use tokio::task::{Id, JoinError, JoinHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
-/// Notes of pods that may wait; more, and the pods wait.
-const NOTES: usize = 1024;
+/// The capacity of the report queue. Pods wait when it is full.
+const REPORTS_MAX: usize = 1024;
 
 /// The reconciler's state.
 pub(super) struct Reconciler {
@@ -27,14 +27,13 @@ pub(super) struct Reconciler {
     revisions: BTreeMap<RevisionId, Revision>,
     max_pods: usize,
     names: Names,
-    /// Tasks of pods, and whose they are.
     tasks: JoinSet<()>,
     owners: HashMap<Id, (RevisionId, PodName)>,
-    told: mpsc::Sender<Told>,
-    notes: mpsc::Receiver<Told>,
+    report_sender: mpsc::Sender<Report>,
+    reports: mpsc::Receiver<Report>,
     world: watch::Sender<Arc<Snapshot>>,
-    /// Pods that waited for room at last count.
-    without_room: u32,
+    /// Pods that `max_pods` blocked at the last count.
+    over_limit: u32,
     /// Sent after the next snapshot.
     replies: Vec<Reply>,
     version: u64,
@@ -42,11 +41,11 @@ pub(super) struct Reconciler {
 }
 
 impl Reconciler {
-    /// With its first pods and its first snapshot made.
+    /// Starts the initial pods and publishes the first snapshot.
     pub(super) fn new(apps: Vec<App>, shared: Arc<Shared>) -> Reconciler {
         let config = &shared.config;
         let limit = if config.max_pods == 0 { HARD_MAX_PODS } else { config.max_pods };
-        let (told, notes) = mpsc::channel(NOTES);
+        let (report_sender, reports) = mpsc::channel(REPORTS_MAX);
         let mut reconciler = Reconciler {
             shared,
             revisions: BTreeMap::new(),
@@ -54,10 +53,10 @@ impl Reconciler {
             names: Names::new(),
             tasks: JoinSet::new(),
             owners: HashMap::new(),
-            told,
-            notes,
+            report_sender,
+            reports,
             world: watch::channel(Arc::default()).0,
-            without_room: 0,
+            over_limit: 0,
             replies: Vec::new(),
             version: 0,
             stopping: false,
@@ -83,10 +82,10 @@ impl Reconciler {
             tokio::select! {
                 biased;
                 () = shutdown.cancelled(), if !self.stopping => self.stop_all(),
-                Some(told) = self.notes.recv() => {
+                Some(report) = self.reports.recv() => {
                     let now = self.now();
-                    if let Some(revision) = self.revisions.get_mut(&told.revision) {
-                        revision.take_in(&told.pod, told.note, now);
+                    if let Some(revision) = self.revisions.get_mut(&report.revision) {
+                        revision.apply_event(&report.pod, report.event, now);
                     }
                 }
                 Some(ended) = self.tasks.join_next_with_id() => {
@@ -94,16 +93,16 @@ impl Reconciler {
                 }
                 Some(order) = orders.recv(), if !self.stopping => {
                     // Each tick repeats every revision's order, and settling visits all revisions.
-                    if !self.follow(order) {
+                    if !self.apply_order(order) {
                         continue;
                     }
                 }
                 // After the orders, so that none from before a pause takes effect after it.
-                Some(command) = commands.recv(), if !self.stopping => self.obey(command),
+                Some(command) = commands.recv(), if !self.stopping => self.apply_command(command),
             }
             self.settle();
         }
-        // The last of it: the guard ends when nobody can ask it any more.
+        // The guard exits once its last handle is dropped.
         let Reconciler { shared, world, .. } = self;
         drop(shared);
         if let Err(error) = guard.await {
@@ -118,7 +117,7 @@ impl Reconciler {
     }
 
     /// Returns whether the order changes anything.
-    fn follow(&mut self, order: Order) -> bool {
+    fn apply_order(&mut self, order: Order) -> bool {
         let now = self.now();
         let Order { revision: id, wanted, path, reason, go_first } = order;
         let Some(revision) = self.revisions.get_mut(&id) else {
@@ -132,14 +131,14 @@ impl Reconciler {
             revision.want(wanted);
             revision.shrink(&go_first, now);
         }
-        let switched = revision.take_path(path, now);
+        let switched = revision.set_path(path, now);
         if switched {
             info!(revision = %id, ?path, %reason, "path switched");
         }
         scaled || switched
     }
 
-    fn obey(&mut self, command: Command) {
+    fn apply_command(&mut self, command: Command) {
         let now = self.now();
         match command {
             Command::Update(put, remove, reply) => {
@@ -200,7 +199,7 @@ impl Reconciler {
         }
     }
 
-    /// Starts what is missing, publishes, and tells those that leave.
+    /// Starts missing pods, publishes a snapshot, and then signals the terminating pods.
     fn settle(&mut self) {
         if !self.stopping {
             self.grow();
@@ -218,28 +217,28 @@ impl Reconciler {
         for reply in self.replies.drain(..) {
             let _ = reply.send(Ok(()));
         }
-        let wish = if self.stopping { Wish::EndNow } else { Wish::End(self.version) };
+        let desired = if self.stopping { Desired::StopNow } else { Desired::Drain(self.version) };
         for revision in self.revisions.values() {
-            revision.dismiss(wish);
+            revision.signal_terminating(desired);
         }
     }
 
-    /// One pod after the other to the revision that has the fewest, so that
-    /// none waits for another's hundredth.
+    /// Adds each pod to the revision that has the fewest, so that a large revision cannot starve
+    /// others.
     fn grow(&mut self) {
-        let mut room = self.max_pods.saturating_sub(self.revisions.values().map(Revision::len).sum());
-        while room > 0 {
+        let mut capacity = self.max_pods.saturating_sub(self.revisions.values().map(Revision::len).sum());
+        while capacity > 0 {
             let lacking = self.revisions.iter().filter(|(_, revision)| revision.may_grow());
             let Some((id, _)) = lacking.min_by_key(|(_, revision)| revision.staying()) else {
                 break;
             };
             let id = id.clone();
             self.add_pod(&id);
-            room -= 1;
+            capacity -= 1;
         }
         let waiting = self.revisions.values().map(Revision::missing).sum();
-        if waiting != self.without_room {
-            self.without_room = waiting;
+        if waiting != self.over_limit {
+            self.over_limit = waiting;
             info!(waiting, max_pods = self.max_pods, "pods blocked by --max-pods");
         }
     }
@@ -254,8 +253,8 @@ impl Reconciler {
             name: Arc::clone(&name),
             app: Arc::clone(&revision.app),
             shared: Arc::clone(&self.shared),
-            wish: revision.add(Arc::clone(&name), now),
-            notes: self.told.clone(),
+            desired: revision.add(Arc::clone(&name), now),
+            reports: self.report_sender.clone(),
             failures: 0,
             failed_starts: 0,
         };
@@ -268,7 +267,7 @@ impl Reconciler {
         let mut changed = self.version == 0 || !self.world.borrow().revisions.keys().eq(self.revisions.keys());
         let mut revisions = BTreeMap::new();
         for (id, revision) in &mut self.revisions {
-            let (view, is_new) = revision.show();
+            let (view, is_new) = revision.refresh_view();
             changed |= is_new;
             revisions.insert(id.clone(), Arc::clone(view));
         }

@@ -2,8 +2,8 @@
 
 use super::config::App;
 use super::control::Reply;
-use super::drain::Wish;
-use super::pod::{Failure, Note};
+use super::drain::Desired;
+use super::pod::{Failure, PodEvent};
 use policy::internal::{Pod, PodState, ServiceView};
 use policy::moment::Moment;
 use policy::world::{Path, PodName, Trouble};
@@ -12,17 +12,16 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 /// The address of a pod whose sidecar is not known yet.
-pub(super) const NOWHERE: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
+pub(super) const NO_ADDRESS: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
-/// One revision.
 pub(super) struct Revision {
     pub(super) app: Arc<App>,
     pub(super) wanted: u32,
     /// Orders cannot start pods.
     pub(super) paused: bool,
-    /// Like `paused`, and it is forgotten with its last pod.
+    /// Like `paused`, and the revision is dropped with its last pod.
     pub(super) removed: bool,
-    /// Those who wait for the restart that is under way.
+    /// The callers that wait for the restart in progress.
     restarts: Vec<Reply>,
     path: Path,
     path_since: Moment,
@@ -31,10 +30,10 @@ pub(super) struct Revision {
     view: Arc<ServiceView>,
 }
 
-/// One pod: what is shown of it, and how its task is told to stop.
+/// One pod: its published state, and the channel that stops its task.
 struct Entry {
     pod: Pod,
-    wish: watch::Sender<Wish>,
+    desired: watch::Sender<Desired>,
     /// A restart is replacing it.
     stale: bool,
 }
@@ -69,7 +68,7 @@ impl Revision {
         u32::try_from(self.pods.iter().filter(|entry| is(entry)).count()).unwrap_or(u32::MAX)
     }
 
-    /// Pods that are wanted and not there.
+    /// Desired pods that do not exist yet.
     pub(super) fn missing(&self) -> u32 {
         self.wanted.saturating_sub(self.count(|entry| !entry.pod.is_leaving()))
     }
@@ -94,8 +93,8 @@ impl Revision {
         self.shrink(&[], now);
     }
 
-    /// Requests take this path from the next snapshot on; true when it is a change.
-    pub(super) fn take_path(&mut self, path: Path, now: Moment) -> bool {
+    /// Sets the request path for the next snapshot, and returns whether it changed.
+    pub(super) fn set_path(&mut self, path: Path, now: Moment) -> bool {
         let changed = self.path != path;
         if changed {
             self.path = path;
@@ -104,21 +103,19 @@ impl Revision {
         changed
     }
 
-    /// Adds a pod that starts now; its task follows what is returned.
-    pub(super) fn add(&mut self, name: PodName, now: Moment) -> watch::Receiver<Wish> {
-        let (wish, seen) = watch::channel(Wish::Run);
-        let pod = Pod::new(name, NOWHERE, PodState::Starting, now);
-        self.pods.push(Entry { pod, wish, stale: false });
-        seen
+    /// Adds a starting pod, and returns the channel for its task.
+    pub(super) fn add(&mut self, name: PodName, now: Moment) -> watch::Receiver<Desired> {
+        let (desired, receiver) = watch::channel(Desired::Run);
+        let pod = Pod::new(name, NO_ADDRESS, PodState::Starting, now);
+        self.pods.push(Entry { pod, desired, stale: false });
+        receiver
     }
 
-    /// Nothing is left of a pod.
     pub(super) fn remove(&mut self, name: &PodName) {
         self.pods.retain(|entry| entry.pod.name != *name);
     }
 
-    /// Sends away what is beyond the wanted number: the named ones first, then
-    /// those that are not ready, then the youngest.
+    /// Terminates surplus pods: the named ones first, then unready ones, then the youngest.
     pub(super) fn shrink(&mut self, go_first: &[PodName], now: Moment) {
         let excess = self.staying().saturating_sub(self.wanted);
         let mut leaving: Vec<usize> =
@@ -146,8 +143,8 @@ impl Revision {
         }
     }
 
-    /// Drains the stale pods that are replaced or in the way. Call it after starting what can be
-    /// started. Returns those to tell that the restart is complete.
+    /// Drains the stale pods that are replaced or block a replacement. Call it after starting pods.
+    /// Returns the callers to notify if the restart is complete.
     pub(super) fn advance_restart(&mut self, now: Moment) -> Vec<Reply> {
         if self.restarts.is_empty() {
             return Vec::new();
@@ -155,7 +152,7 @@ impl Revision {
         let fresh = self.count(|entry| !entry.stale && entry.pod.takes_requests());
         let mut needed = self.wanted.saturating_sub(fresh) as usize;
         let stale = self.count(|entry| entry.stale) as usize;
-        // No pod is starting or terminating, so only an old pod can make room.
+        // No pod is starting or terminating, so only an old pod can free capacity.
         if needed > 0 && fresh as usize + stale == self.len() {
             needed = needed.min(stale.saturating_sub(1));
         }
@@ -175,33 +172,33 @@ impl Revision {
         self.shrink(&[], now);
     }
 
-    /// Takes in what a pod tells of itself; what a terminating one tells is past.
-    pub(super) fn take_in(&mut self, name: &PodName, note: Note, now: Moment) {
+    /// Applies a pod's event, unless the pod is already terminating.
+    pub(super) fn apply_event(&mut self, name: &PodName, event: PodEvent, now: Moment) {
         let found = self.pods.iter_mut().find(|entry| entry.pod.name == *name);
         let Some(entry) = found.filter(|entry| !entry.pod.is_leaving()) else {
             return;
         };
-        match note {
-            Note::Ready { address, start_took } => {
+        match event {
+            PodEvent::Ready { address, start_took } => {
                 entry.pod.address = address;
                 entry.pod.start_took = Some(start_took);
                 entry.enter(PodState::Ready, now);
                 self.trouble = None;
             }
-            Note::Unready => entry.enter(PodState::Starting, now),
-            Note::Replace => entry.enter(PodState::Terminating, now),
-            Note::Lost => {
-                entry.pod.address = NOWHERE;
+            PodEvent::Unready => entry.enter(PodState::Starting, now),
+            PodEvent::Replace => entry.enter(PodState::Terminating, now),
+            PodEvent::Lost => {
+                entry.pod.address = NO_ADDRESS;
                 entry.enter(PodState::Starting, now);
             }
-            Note::Failed(failure) => self.fail(failure, now),
+            PodEvent::Failed(failure) => self.fail(failure, now),
         }
     }
 
-    /// The trouble keeps its beginning while its kind stays.
+    /// Records a start failure. Its `since` is kept while the kind stays the same.
     fn fail(&mut self, failure: Failure, now: Moment) {
         self.abandon_restart(&failure, now);
-        // While another pod is ready, requests are served: no trouble.
+        // Another ready pod still serves requests, so the revision has not failed.
         if self.pods.iter().any(|entry| entry.pod.takes_requests()) {
             return;
         }
@@ -211,8 +208,8 @@ impl Revision {
         self.trouble = Some(Trouble { kind, text: text.into(), since });
     }
 
-    /// As it is shown now, and whether that is new.
-    pub(super) fn show(&mut self) -> (&Arc<ServiceView>, bool) {
+    /// Returns the current view, and whether it changed.
+    pub(super) fn refresh_view(&mut self) -> (&Arc<ServiceView>, bool) {
         let view = ServiceView {
             pods: self.pods.iter().map(|entry| entry.pod.clone()).collect(),
             path: self.path,
@@ -227,16 +224,16 @@ impl Revision {
         (&self.view, changed)
     }
 
-    /// Tells the tasks of terminating pods, which everybody can see by now.
-    pub(super) fn dismiss(&self, wish: Wish) {
+    /// Signals the tasks of terminating pods. Call it after publishing their state.
+    pub(super) fn signal_terminating(&self, desired: Desired) {
         let leaving = self.pods.iter().filter(|entry| entry.pod.is_leaving());
         for entry in leaving {
-            entry.wish.send_if_modified(|current| {
-                let on = *current == Wish::Run || wish == Wish::EndNow && *current != wish;
-                if on {
-                    *current = wish;
+            entry.desired.send_if_modified(|current| {
+                let advances = *current == Desired::Run || desired == Desired::StopNow && *current != desired;
+                if advances {
+                    *current = desired;
                 }
-                on
+                advances
             });
         }
     }

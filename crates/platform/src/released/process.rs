@@ -18,25 +18,25 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
-/// Everything the process platform is told at start.
+/// The process platform's configuration.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// The services; each revision at most once.
     pub services: Vec<Service>,
     /// Passed on in every snapshot.
     pub routes: Routes,
-    /// Most pods of all services together, ending ones included; 0 = none
-    /// (then [`crate::process::HARD_MAX_PODS`] holds). Default: 64.
+    /// Most pods of all services together, terminating ones included (default 64); 0 =
+    /// [`crate::process::HARD_MAX_PODS`].
     pub max_pods: u32,
     /// How the guard process is started.
     pub guard: GuardCommand,
     /// Waits between failed starts.
     pub backoff: Backoff,
-    /// How readiness is asked for.
+    /// The timing of readiness probes.
     pub probing: Probing,
     /// Where the apps' output goes, and how much of it.
     pub output: Output,
-    /// Longest wait for a sidecar to close once it was told to.
+    /// Longest wait for a sidecar to close.
     pub seat_timeout: Duration,
 }
 
@@ -84,14 +84,14 @@ pub struct Extras {
     pub probing: Option<Probing>,
     /// Sent with each [`Readiness::Http`] probe.
     pub probe_headers: Vec<(HeaderName, HeaderValue)>,
-    /// What the app is declared to speak, for whoever starts its sidecar.
+    /// The app's declared protocol, for the sidecar launcher.
     pub protocol: Option<Protocol>,
 }
 
 /// One revision, and how a process of it is started and stopped.
 #[derive(Clone, Debug)]
 pub struct Service {
-    /// Which revision.
+    /// The revision that the pods belong to.
     pub revision: RevisionId,
     /// Its limits and scaling.
     pub spec: Arc<RevisionSpec>,
@@ -107,7 +107,7 @@ pub struct Service {
     /// A start that takes longer has failed, and is tried again. A pod that turns
     /// unready for as long is replaced.
     pub start_timeout: Duration,
-    /// From TERM to KILL.
+    /// The grace period between SIGTERM and SIGKILL.
     pub stop_timeout: Duration,
     /// Pods to start before the first order (0, or the lower bound).
     pub initial: u32,
@@ -130,22 +130,21 @@ impl Service {
     }
 }
 
-/// What the process platform is linked to.
+/// The process platform's channels and clock.
 #[derive(Clone, Debug)]
 pub struct Links {
-    /// Who makes sidecars. One is asked for at each start of a process, while
-    /// the app starts.
+    /// Gets a sidecar request at each start of a process, so that sidecar and app start together.
     pub seats: mpsc::Sender<SeatRequest>,
-    /// What senders of requests still hold; when its sender is gone, nothing.
+    /// The terminating pods that still serve requests; none once its sender is gone.
     pub holding: watch::Receiver<Arc<Holding>>,
-    /// The time.
+    /// The clock for the times in snapshots.
     pub now: fn() -> Moment,
 }
 
-/// Asks for a sidecar in front of one process.
+/// Requests a sidecar in front of one process.
 #[derive(Debug)]
 pub struct SeatRequest {
-    /// The pod.
+    /// The pod's name.
     pub pod: PodName,
     /// Its revision.
     pub revision: RevisionId,
@@ -153,8 +152,7 @@ pub struct SeatRequest {
     pub app: SocketAddr,
     /// Limits and scaling.
     pub spec: Arc<RevisionSpec>,
-    /// Takes the sidecar. When nobody listens any more, the [`Seat`] comes
-    /// back and closes itself as it is dropped.
+    /// Receives the sidecar. If the pod is gone by then, the [`Seat`] is dropped, which stops it.
     pub reply: oneshot::Sender<io::Result<Seat>>,
 }
 

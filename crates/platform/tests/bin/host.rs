@@ -1,6 +1,5 @@
-//! For tests: with `__guard` it is the guard. Otherwise it stands for
-//! `zeroscale`: one pod of the command given as arguments, and all apps'
-//! output on stdout, until it is killed.
+//! A test program. With `__guard` it is the guard. Otherwise it stands in for `zeroscale`: it runs
+//! its arguments as one pod and prints the pod's output until it is killed.
 
 use platform::process::{self, Config, GuardCommand, Links, Seat, SeatRequest, Service};
 use policy::moment::Moment;
@@ -35,7 +34,7 @@ async fn host(command: Vec<OsString>) -> ExitCode {
     let mut config = Config::new(vec![service], Routes::default(), GuardCommand::own("__guard"));
     config.output.sink = Arc::new(|line| println!("{}", line.text));
     let (seats, requests) = mpsc::channel(4);
-    tokio::spawn(seat(requests));
+    tokio::spawn(run_sidecars(requests));
     let holding = watch::channel(Arc::default()).1;
     let links = Links { seats, holding, now: || Moment::MIN };
     match process::start(config, links, CancellationToken::new()) {
@@ -50,13 +49,13 @@ async fn host(command: Vec<OsString>) -> ExitCode {
     }
 }
 
-async fn seat(mut requests: mpsc::Receiver<SeatRequest>) {
+async fn run_sidecars(mut requests: mpsc::Receiver<SeatRequest>) {
     while let Some(SeatRequest { app, reply, .. }) = requests.recv().await {
         let shutdown = CancellationToken::new();
         let (closed, ended) = oneshot::channel();
-        let told = shutdown.clone();
+        let token = shutdown.clone();
         tokio::spawn(async move {
-            told.cancelled().await;
+            token.cancelled().await;
             let _ = closed.send(());
         });
         let _ = reply.send(Ok(Seat { address: app, shutdown, ended }));

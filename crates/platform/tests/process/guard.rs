@@ -1,33 +1,33 @@
 //! No child process outlives the platform.
 
-use crate::support::{Floor, apps};
+use crate::support::{Harness, apps};
 use platform::process::Config;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-/// Listens, and has left behind a process with a session of its own.
+/// An app that starts a daemon in its own session, then listens.
 const WITH_DAEMON: &str = r#"
 note_pid("pid")
 daemon("daemon")
 serve(listen())
 "#;
 
-/// Daemons that ignore TERM are given little time.
+/// Shortens the grace period, because the daemons ignore SIGTERM.
 fn brief(config: &mut Config) {
     config.services[0].stop_timeout = Duration::from_millis(200);
 }
 
 #[tokio::test]
 async fn a_daemon_of_the_app_ends_with_its_pod() {
-    let floor = Floor::with(apps::python(WITH_DAEMON), brief);
-    floor.hold(&[]);
-    floor.want(1).await;
-    floor.until_ready(1).await;
-    let pids = [floor.pid_in("pid").await, floor.pid_in("daemon").await];
-    floor.want(0).await;
-    floor.until_ready(0).await;
+    let harness = Harness::with(apps::python(WITH_DAEMON), brief);
+    harness.hold(&[]);
+    harness.want(1).await;
+    harness.until_ready(1).await;
+    let pids = [harness.pid_in("pid").await, harness.pid_in("daemon").await];
+    harness.want(0).await;
+    harness.until_ready(0).await;
     assert!(!pids.iter().any(|pid| apps::exists(*pid)), "not even zombies");
-    floor.end().await;
+    harness.end().await;
 }
 
 #[tokio::test]
@@ -38,17 +38,17 @@ daemon("daemon-" + os.environ["ZEROSCALE_POD"])
 serve(listen())
 "#,
     );
-    let floor = Floor::with(app, brief);
-    floor.hold(&[]);
-    floor.want(2).await;
-    let pods = floor.until_ready(2).await;
-    let stays = floor.pid_in(&format!("daemon-{}", pods[0].name)).await;
-    let goes = floor.pid_in(&format!("daemon-{}", pods[1].name)).await;
-    floor.want(1).await;
-    floor.until_ready(1).await;
+    let harness = Harness::with(app, brief);
+    harness.hold(&[]);
+    harness.want(2).await;
+    let pods = harness.until_ready(2).await;
+    let stays = harness.pid_in(&format!("daemon-{}", pods[0].name)).await;
+    let goes = harness.pid_in(&format!("daemon-{}", pods[1].name)).await;
+    harness.want(1).await;
+    harness.until_ready(1).await;
     assert!(!apps::exists(goes));
     assert!(apps::runs(stays));
-    floor.end().await;
+    harness.end().await;
     assert!(!apps::exists(stays));
 }
 
@@ -63,15 +63,15 @@ daemon("daemon")
 serve(listen())
 "#,
     );
-    let floor = Floor::with(app, brief);
-    floor.want(1).await;
-    floor.until_ready(1).await;
-    let daemon = floor.pid_in("daemon").await;
-    apps::signal(floor.pid_in("pid").await, "KILL");
-    floor.pid_in("daemon-before").await;
+    let harness = Harness::with(app, brief);
+    harness.want(1).await;
+    harness.until_ready(1).await;
+    let daemon = harness.pid_in("daemon").await;
+    apps::signal(harness.pid_in("pid").await, "KILL");
+    harness.pid_in("daemon-before").await;
     assert!(!apps::exists(daemon));
-    floor.until_ready(1).await;
-    floor.end().await;
+    harness.until_ready(1).await;
+    harness.end().await;
 }
 
 /// The guard of the platform whose pod has this process.
@@ -86,25 +86,24 @@ async fn a_killed_guard_leaves_nothing_and_the_pods_come_back() {
 if os.path.exists("daemon"):
     os.rename("daemon", "daemon-before")
 "#;
-    let floor = Floor::with(apps::python(&format!("{before}{WITH_DAEMON}")), brief);
-    floor.want(1).await;
-    let before = floor.until_ready(1).await.remove(0);
-    let pids = [floor.pid_in("pid").await, floor.pid_in("daemon").await];
+    let harness = Harness::with(apps::python(&format!("{before}{WITH_DAEMON}")), brief);
+    harness.want(1).await;
+    let before = harness.until_ready(1).await.remove(0);
+    let pids = [harness.pid_in("pid").await, harness.pid_in("daemon").await];
     let guard = guard_of(pids[0]);
     apps::signal(guard, "KILL");
     apps::until_gone(&[pids[0], pids[1], guard]).await;
-    floor.pid_in("daemon-before").await;
-    let after = floor.until_ready(1).await.remove(0);
+    harness.pid_in("daemon-before").await;
+    let after = harness.until_ready(1).await.remove(0);
     assert_eq!(after.name, before.name);
-    assert_eq!(floor.view().trouble, None, "it was not the app's doing");
-    assert_ne!(guard_of(floor.pid_in("pid").await), guard);
-    floor.end().await;
+    assert_eq!(harness.view().trouble, None, "it was not the app's doing");
+    assert_ne!(guard_of(harness.pid_in("pid").await), guard);
+    harness.end().await;
 }
 
-/// As in a container that is entered from without, where process group and
-/// session have the number 0.
+/// The process group and session IDs are 0 here, as in a container entered from outside.
 #[test]
-fn a_killed_guard_is_no_trouble_in_a_pid_namespace_of_its_own() {
+fn pods_restart_after_a_killed_guard_in_a_pid_namespace() {
     const NAMESPACE: [&str; 3] = ["--pid", "--fork", "--mount-proc"];
     let allowed = Command::new("unshare").args(NAMESPACE).arg("true").output();
     if !allowed.is_ok_and(|tried| tried.status.success()) {
@@ -117,46 +116,46 @@ fn a_killed_guard_is_no_trouble_in_a_pid_namespace_of_its_own() {
         .args(["--exact", "guard::a_killed_guard_leaves_nothing_and_the_pods_come_back"])
         .output()
         .unwrap();
-    let said = format!("{}{}", String::from_utf8_lossy(&run.stdout), String::from_utf8_lossy(&run.stderr));
-    assert!(run.status.success() && said.contains("1 passed") && !said.contains("panicked"), "{said}");
+    let output = format!("{}{}", String::from_utf8_lossy(&run.stdout), String::from_utf8_lossy(&run.stderr));
+    assert!(run.status.success() && output.contains("1 passed") && !output.contains("panicked"), "{output}");
 }
 
 #[tokio::test]
-async fn the_guard_does_not_follow_the_signals_of_a_terminal() {
+async fn the_guard_ignores_terminal_signals() {
     let app = apps::python(r#"note_pid("pid"); serve(listen())"#);
-    let floor = Floor::start(app);
-    floor.want(1).await;
-    floor.until_ready(1).await;
-    let pid = floor.pid_in("pid").await;
+    let harness = Harness::start(app);
+    harness.want(1).await;
+    harness.until_ready(1).await;
+    let pid = harness.pid_in("pid").await;
     for signal in ["INT", "TERM", "HUP"] {
         apps::signal(guard_of(pid), signal);
     }
-    // It still does what it is asked.
-    floor.want(2).await;
-    floor.until_ready(2).await;
+    // The guard still starts pods.
+    harness.want(2).await;
+    harness.until_ready(2).await;
     assert!(apps::runs(pid));
-    floor.end().await;
+    harness.end().await;
 }
 
 #[tokio::test]
-async fn the_apps_take_term_although_the_guard_does_not() {
+async fn apps_inherit_no_signal_state_or_descriptors_from_the_guard() {
     let app = apps::python(
         r#"
-say("dispositions: %s" % [signal.getsignal(s) == signal.SIG_DFL
+log("dispositions: %s" % [signal.getsignal(s) == signal.SIG_DFL
     for s in (signal.SIGTERM, signal.SIGHUP, signal.SIGCHLD)])
-say("blocked: %d" % len(signal.pthread_sigmask(signal.SIG_BLOCK, [])))
+log("blocked: %d" % len(signal.pthread_sigmask(signal.SIG_BLOCK, [])))
 import resource
-say("files: %d" % resource.getrlimit(resource.RLIMIT_NOFILE)[0])
-say("open: " + " ".join(sorted(n for n in os.listdir("/proc/self/fd") if os.path.exists("/proc/self/fd/" + n))))
+log("files: %d" % resource.getrlimit(resource.RLIMIT_NOFILE)[0])
+log("open: " + " ".join(sorted(n for n in os.listdir("/proc/self/fd") if os.path.exists("/proc/self/fd/" + n))))
 serve(listen())
 "#,
     );
-    let floor = Floor::with(app, |config| config.guard.soft_nofile = Some(77));
-    floor.want(1).await;
-    floor.until_ready(1).await;
-    floor.until_told("open").await;
-    let told = floor.told();
-    // What we inherited ourselves, a child has too; nothing of ours comes on top.
+    let harness = Harness::with(app, |config| config.guard.soft_nofile = Some(77));
+    harness.want(1).await;
+    harness.until_ready(1).await;
+    harness.until_logged("open").await;
+    let logged = harness.lines();
+    // A child has the descriptors that this process inherited, and no others.
     let list = Command::new("sh").args(["-c", "ls /proc/$$/fd"]).stdin(Stdio::null()).output();
     let list = String::from_utf8(list.unwrap().stdout).unwrap();
     let open = list.split_ascii_whitespace().filter(|fd| fd.parse::<u32>().is_ok());
@@ -168,9 +167,9 @@ serve(listen())
         "out: files: 77".to_owned(),
         format!("out: open: {}", open.join(" ")),
     ] {
-        assert!(told.contains(&line), "{line} not in {told:#?}");
+        assert!(logged.contains(&line), "{line} not in {logged:#?}");
     }
-    floor.end().await;
+    harness.end().await;
 }
 
 #[tokio::test]
@@ -195,10 +194,10 @@ async fn nothing_outlives_a_killed_zeroscale() {
 fn nothing_outlives_a_dropped_runtime() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let (pids, dir) = runtime.block_on(async {
-        let floor = Floor::start(apps::python(WITH_DAEMON));
-        floor.want(1).await;
-        floor.until_ready(1).await;
-        ([floor.pid_in("pid").await, floor.pid_in("daemon").await], floor.dir)
+        let harness = Harness::start(apps::python(WITH_DAEMON));
+        harness.want(1).await;
+        harness.until_ready(1).await;
+        ([harness.pid_in("pid").await, harness.pid_in("daemon").await], harness.dir)
     });
     let guard = guard_of(pids[0]);
     drop(runtime);
@@ -210,13 +209,13 @@ fn nothing_outlives_a_dropped_runtime() {
 }
 
 #[tokio::test]
-async fn a_guard_that_is_none_is_told() {
-    let floor = Floor::with(apps::plain(), |config| {
+async fn a_guard_that_exits_at_once_is_reported() {
+    let harness = Harness::with(apps::plain(), |config| {
         config.guard.program = "true".into();
     });
-    floor.want(1).await;
-    let view = floor.until("trouble", |view| view.trouble.is_some()).await;
+    harness.want(1).await;
+    let view = harness.until("trouble", |view| view.trouble.is_some()).await;
     let text = &view.trouble.as_ref().unwrap().text;
     assert!(text.contains("guard"), "{text}");
-    floor.end().await;
+    harness.end().await;
 }

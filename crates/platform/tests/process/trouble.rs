@@ -1,13 +1,13 @@
 //! Reporting and retrying failed starts.
 
-use crate::support::{Floor, apps, command};
+use crate::support::{Harness, apps, command};
 use platform::process::{Config, Readiness};
 use policy::world::{PodPhase, Trouble, TroubleKind};
 use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, Instant};
 
-async fn trouble(floor: &Floor) -> Trouble {
-    let view = floor.until("trouble", |view| view.trouble.is_some()).await;
+async fn trouble(harness: &Harness) -> Trouble {
+    let view = harness.until("trouble", |view| view.trouble.is_some()).await;
     view.trouble.clone().unwrap()
 }
 
@@ -17,31 +17,31 @@ fn quick(config: &mut Config) {
 }
 
 #[tokio::test]
-async fn a_missing_command_is_told_at_once() {
-    let floor = Floor::start(command(&["no-such-command-here", "--port={port}"]));
+async fn a_missing_command_is_reported_at_once() {
+    let harness = Harness::start(command(&["no-such-command-here", "--port={port}"]));
     let mut took = Vec::new();
     for _ in 0..5 {
-        let asked = Instant::now();
-        floor.want(1).await;
-        let trouble = trouble(&floor).await;
-        took.push(asked.elapsed());
+        let ordered = Instant::now();
+        harness.want(1).await;
+        let trouble = trouble(&harness).await;
+        took.push(ordered.elapsed());
         assert_eq!(trouble.kind, TroubleKind::StartFailed);
         assert!(trouble.text.contains("`no-such-command-here --port="), "{}", trouble.text);
         assert!(trouble.text.contains("No such file"), "{}", trouble.text);
-        assert_eq!(floor.view().pods[0].phase, PodPhase::Starting);
-        floor.want(0).await;
-        let after = floor.until("no trouble at zero", |view| view.trouble.is_none()).await;
+        assert_eq!(harness.view().pods[0].phase, PodPhase::Starting);
+        harness.want(0).await;
+        let after = harness.until("no trouble at zero", |view| view.trouble.is_none()).await;
         assert_eq!(after.ready_pods().count(), 0);
-        floor.until_ready(0).await;
+        harness.until_ready(0).await;
     }
     took.sort();
-    println!("told after {took:?}");
+    println!("reported after {took:?}");
     assert!(took[2] < Duration::from_millis(100), "{took:?}");
-    floor.end().await;
+    harness.end().await;
 }
 
 #[tokio::test]
-async fn what_cannot_be_run_is_told_by_its_reason() {
+async fn a_spawn_failure_reports_its_cause() {
     let dir = tempfile::tempdir().unwrap();
     let script = |name: &str, text: &str, mode: u32| {
         let file = dir.path().join(name);
@@ -53,83 +53,83 @@ async fn what_cannot_be_run_is_told_by_its_reason() {
     let headless = script("headless", "#!/no/such/interpreter\n", 0o755);
     let cases = [(plain, "Permission denied"), (headless, "its interpreter does not")];
     for (program, reason) in cases {
-        let floor = Floor::start(command(&[&program]));
-        floor.want(1).await;
-        let text = trouble(&floor).await.text;
+        let harness = Harness::start(command(&[&program]));
+        harness.want(1).await;
+        let text = trouble(&harness).await.text;
         assert!(text.contains(&program) && text.contains(reason), "{text}");
-        floor.end().await;
+        harness.end().await;
     }
-    let floor = Floor::with(command(&["true"]), |config| {
+    let harness = Harness::with(command(&["true"]), |config| {
         config.services[0].cwd = Some("/no/such/folder".into());
     });
-    floor.want(1).await;
-    let text = trouble(&floor).await.text;
+    harness.want(1).await;
+    let text = trouble(&harness).await.text;
     assert!(text.contains("no directory /no/such/folder"), "{text}");
-    floor.end().await;
+    harness.end().await;
     let long = "x".repeat(200_000);
-    let floor = Floor::start(command(&["true", &long]));
-    floor.want(1).await;
-    let text = trouble(&floor).await.text;
+    let harness = Harness::start(command(&["true", &long]));
+    harness.want(1).await;
+    let text = trouble(&harness).await.text;
     assert!(text.contains("more than 131072"), "{text}");
-    floor.end().await;
+    harness.end().await;
 }
 
 #[tokio::test]
-async fn three_crashes_in_a_row_are_trouble_with_the_last_words() {
+async fn three_crashes_in_a_row_are_reported_with_the_last_stderr_line() {
     let app = command(&["sh", "-c", "echo first >&2; echo cannot find my database >&2; exit 7"]);
-    let floor = Floor::with(app, quick);
-    floor.want(1).await;
-    let trouble = trouble(&floor).await;
+    let harness = Harness::with(app, quick);
+    harness.want(1).await;
+    let trouble = trouble(&harness).await;
     println!("{}", trouble.text);
     assert_eq!(trouble.kind, TroubleKind::StartFailed);
     for part in ["`sh -c ", "exited with code 7", "cannot find my database", "3 times in a row"] {
         assert!(trouble.text.contains(part), "{part} not in {}", trouble.text);
     }
-    let later = floor
+    let later = harness
         .until("further attempts", |view| {
             view.trouble.as_ref().is_some_and(|trouble| trouble.text.contains("(5 times"))
         })
         .await;
     assert_eq!(later.trouble.as_ref().map(|later| later.since), Some(trouble.since));
-    floor.end().await;
+    harness.end().await;
 }
 
 #[tokio::test]
-async fn a_signal_is_told_by_its_name() {
-    let floor = Floor::with(command(&["sh", "-c", "kill -SEGV $$"]), quick);
-    floor.want(1).await;
-    let text = trouble(&floor).await.text;
+async fn a_signal_is_reported_by_name() {
+    let harness = Harness::with(command(&["sh", "-c", "kill -SEGV $$"]), quick);
+    harness.want(1).await;
+    let text = trouble(&harness).await.text;
     assert!(text.contains("signal 11 (SEGV)"), "{text}");
-    floor.end().await;
+    harness.end().await;
 }
 
 #[tokio::test]
 async fn an_app_that_never_listens_is_stopped_and_tried_again() {
     let app =
         apps::python(r#"note_pid("pid"); print("still warming up", file=sys.stderr, flush=True); time.sleep(1000)"#);
-    let floor = Floor::with(app, |config| {
+    let harness = Harness::with(app, |config| {
         quick(config);
         config.services[0].start_timeout = Duration::from_secs(2);
     });
-    floor.want(1).await;
-    let pid = floor.pid_in("pid").await;
-    let trouble = trouble(&floor).await;
+    harness.want(1).await;
+    let pid = harness.pid_in("pid").await;
+    let trouble = trouble(&harness).await;
     println!("{}", trouble.text);
     assert_eq!(trouble.kind, TroubleKind::StartTimeout);
     for part in ["did not open port", "within 2s", "refused", "still warming up"] {
         assert!(trouble.text.contains(part), "{part} not in {}", trouble.text);
     }
     apps::until_gone(&[pid]).await;
-    let file = floor.dir.path().join("pid");
+    let file = harness.dir.path().join("pid");
     crate::support::eventually("another attempt", || {
         std::fs::read_to_string(&file).is_ok_and(|text| text != pid.to_string())
     })
     .await;
-    floor.end().await;
+    harness.end().await;
 }
 
 #[tokio::test]
-async fn an_app_that_never_answers_well_is_told_by_its_status() {
+async fn a_failing_http_probe_is_reported_with_its_status() {
     let app = apps::python(
         r#"
 server = listen()
@@ -140,37 +140,37 @@ while True:
     connection.close()
 "#,
     );
-    let floor = Floor::with(app, |config| {
+    let harness = Harness::with(app, |config| {
         config.services[0].readiness = Readiness::Http("/ready".into());
         config.services[0].start_timeout = Duration::from_millis(500);
     });
-    floor.want(1).await;
-    let text = trouble(&floor).await.text;
+    harness.want(1).await;
+    let text = trouble(&harness).await.text;
     assert!(text.contains("GET /ready") && text.contains("status 503"), "{text}");
-    floor.end().await;
+    harness.end().await;
 }
 
 #[tokio::test]
-async fn a_mended_app_heals_without_being_asked() {
-    let floor = Floor::with(command(&["./app", "{port}"]), quick);
-    floor.want(1).await;
-    trouble(&floor).await;
+async fn a_fixed_app_starts_without_a_new_order() {
+    let harness = Harness::with(command(&["./app", "{port}"]), quick);
+    harness.want(1).await;
+    trouble(&harness).await;
     let program = apps::plain();
     let quoted: Vec<String> = program[..program.len() - 1]
         .iter()
         .map(|word| format!("'{}'", word.to_str().unwrap().replace('\'', r"'\''")))
         .collect();
-    let file = floor.dir.path().join("app.new");
+    let file = harness.dir.path().join("app.new");
     std::fs::write(&file, format!("#!/bin/sh\nexec {} \"$1\"\n", quoted.join(" "))).unwrap();
     std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o755)).unwrap();
-    std::fs::rename(&file, floor.dir.path().join("app")).unwrap();
-    floor.until_ready(1).await;
-    assert_eq!(floor.view().trouble, None);
-    floor.end().await;
+    std::fs::rename(&file, harness.dir.path().join("app")).unwrap();
+    harness.until_ready(1).await;
+    assert_eq!(harness.view().trouble, None);
+    harness.end().await;
 }
 
 #[tokio::test]
-async fn a_configuration_of_no_use_is_refused() {
+async fn an_invalid_configuration_is_rejected() {
     let cases: [fn(&mut Config); 4] = [
         |config| config.services[0].command.clear(),
         |config| config.services.push(config.services[0].clone()),

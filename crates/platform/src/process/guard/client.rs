@@ -1,8 +1,8 @@
 //! The platform's interface to the guard: start a process, wait for its exit, stop it.
 
-use super::keeper::Keeper;
 use super::protocol::{Exit, ProcessId, Spawn};
 use super::running::Running;
+use super::supervisor::Supervisor;
 use crate::process::config::GuardCommand;
 use rustix::process::{WaitOptions, getpid, set_child_subreaper, wait};
 use std::io;
@@ -14,14 +14,13 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
-/// Requests that may wait for the guard.
-const ASKS: usize = 256;
+/// The capacity of the command queue.
+const COMMANDS_MAX: usize = 256;
 
-/// Asks the guard for processes. When all of its clones and processes are
-/// dropped, the guard is told to end.
+/// A handle to the guard, which exits once all clones and all processes are dropped.
 #[derive(Clone, Debug)]
 pub(in crate::process) struct Guard {
-    asks: mpsc::Sender<Ask>,
+    commands: mpsc::Sender<Command>,
     next: Arc<AtomicU64>,
 }
 
@@ -33,52 +32,49 @@ pub(in crate::process) struct Launch {
     pub(in crate::process) stderr: OwnedFd,
 }
 
-/// One process of a pod, being started or running. Dropped, it is killed with
-/// all that came from it.
+/// One process of a pod. Dropping it kills the process and its descendants.
 #[derive(Debug)]
 pub(in crate::process) struct Process {
     id: ProcessId,
-    asks: mpsc::Sender<Ask>,
-    life: watch::Receiver<Life>,
+    commands: mpsc::Sender<Command>,
+    status: watch::Receiver<Status>,
 }
 
 /// How a process ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::process) enum End {
-    /// It could not be started: one sentence for people.
+    /// The process could not be started, with a message for users.
     Failed(Arc<str>),
-    /// It ran and ended.
     Exited(Exit),
 }
 
-/// How far a process is: grows, never goes back.
+/// A process's progress. Once set, a field never reverts.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Life {
+pub(super) struct Status {
     pub(super) pid: Option<u32>,
     pub(super) end: Option<End>,
-    /// Nothing of it is left.
+    /// The process and its descendants are gone.
     pub(super) swept: bool,
 }
 
-/// What the keeper is asked for.
+/// A command to the supervisor task.
 #[derive(Debug)]
-pub(super) enum Ask {
-    Spawn(ProcessId, Launch, watch::Sender<Life>),
+pub(super) enum Command {
+    Spawn(ProcessId, Launch, watch::Sender<Status>),
     Stop(ProcessId, Duration),
 }
 
-/// Starts the guard and the task that talks to it. The task ends when the
-/// guard has, and with it all processes.
+/// Starts the guard and its supervisor task, which ends once the guard and all processes are gone.
 pub(in crate::process) fn start(command: GuardCommand) -> io::Result<(Guard, JoinHandle<()>)> {
-    // What has called setsid falls to this process when the guard is killed.
+    // If the guard is killed, this process adopts the descendants that called `setsid`.
     set_child_subreaper(Some(getpid()))?;
     if getpid().is_init() {
         tokio::spawn(reap_orphans(signal(SignalKind::child())?));
     }
     let running = Running::start(&command)?;
-    let (asks, inbox) = mpsc::channel(ASKS);
-    let task = tokio::spawn(Keeper::new(command, inbox).run(running));
-    Ok((Guard { asks, next: Arc::default() }, task))
+    let (commands, inbox) = mpsc::channel(COMMANDS_MAX);
+    let task = tokio::spawn(Supervisor::new(command, inbox).run(running));
+    Ok((Guard { commands, next: Arc::default() }, task))
 }
 
 /// PID 1 inherits every orphan of its namespace, such as those of a container's
@@ -91,52 +87,50 @@ async fn reap_orphans(mut exits: Signal) {
 }
 
 impl Guard {
-    /// Asks for a process; what became of it is told by [`Process::ended`].
+    /// Requests a process. [`Process::ended`] reports a failure to start.
     pub(in crate::process) async fn spawn(&self, launch: Launch) -> Process {
         let id = self.next.fetch_add(1, Ordering::Relaxed);
-        let (life, seen) = watch::channel(Life::default());
-        // Refused only when the task is gone; then `life` is dropped, which
-        // reads as a failed start.
-        let _ = self.asks.send(Ask::Spawn(id, launch, life)).await;
-        Process { id, asks: self.asks.clone(), life: seen }
+        let (status, receiver) = watch::channel(Status::default());
+        // If the supervisor is gone, `status` is dropped, which reads as a failed start.
+        let _ = self.commands.send(Command::Spawn(id, launch, status)).await;
+        Process { id, commands: self.commands.clone(), status: receiver }
     }
 }
 
-/// Beyond its own limits, how long the guard may take to sweep.
+/// Extra time for the guard to clean up, beyond its own timeouts.
 pub(super) const SLACK: Duration = Duration::from_secs(1);
 
 impl Process {
-    /// Its process id, once it is known.
     pub(in crate::process) fn pid(&self) -> Option<u32> {
-        self.life.borrow().pid
+        self.status.borrow().pid
     }
 
-    /// Waits for its process id; `None` if it could not be started.
+    /// Waits for the PID; `None` if the process could not be started.
     pub(in crate::process) fn started(&self) -> impl Future<Output = Option<u32>> + use<> {
-        let mut life = self.life.clone();
-        async move { life.wait_for(|life| life.pid.is_some()).await.ok()?.pid }
+        let mut status = self.status.clone();
+        async move { status.wait_for(|status| status.pid.is_some()).await.ok()?.pid }
     }
 
-    /// Waits until its first process has ended, or failed to start.
+    /// Waits until the main process has exited or failed to start.
     pub(in crate::process) async fn ended(&mut self) -> End {
-        let seen = self.life.wait_for(|life| life.end.is_some()).await;
-        let end = seen.ok().and_then(|life| life.end.clone());
+        let status = self.status.wait_for(|status| status.end.is_some()).await;
+        let end = status.ok().and_then(|status| status.end.clone());
         end.unwrap_or_else(|| End::Failed("the connection to the guard is closed".into()))
     }
 
-    /// TERM, then KILL after `grace`, and waits until nothing of it is left.
+    /// Sends SIGTERM, then SIGKILL after `grace`, and waits until all descendants are gone.
     pub(in crate::process) async fn stop(&mut self, grace: Duration) {
-        let _ = self.asks.send(Ask::Stop(self.id, grace)).await;
+        let _ = self.commands.send(Command::Stop(self.id, grace)).await;
         let limit = grace.saturating_add(super::SWEEP_LIMIT).saturating_add(SLACK);
-        let swept = self.life.wait_for(|life| life.swept);
+        let swept = self.status.wait_for(|status| status.swept);
         let _ = tokio::time::timeout(limit, swept).await;
     }
 }
 
 impl Drop for Process {
     fn drop(&mut self) {
-        if !self.life.borrow().swept {
-            let _ = self.asks.try_send(Ask::Stop(self.id, Duration::ZERO));
+        if !self.status.borrow().swept {
+            let _ = self.commands.try_send(Command::Stop(self.id, Duration::ZERO));
         }
     }
 }

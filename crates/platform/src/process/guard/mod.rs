@@ -10,15 +10,15 @@
 //! is killed with the last pod. A process that called `setsid` survives if the guard and
 //! `zeroscale` are killed at the same instant.
 
+mod children;
 mod client;
-mod keeper;
 mod protocol;
 mod raw;
 mod running;
 mod serve;
 mod spawn;
+mod supervisor;
 mod sweep;
-mod ward;
 
 pub use serve::serve;
 
@@ -27,10 +27,9 @@ pub(super) use protocol::{Exit, MESSAGE_LIMIT, Spawn};
 
 use std::time::Duration;
 
-/// Names the pod in the environment of all its processes, which is how the
-/// guard knows whose an orphan is.
-const MARK: &str = "ZEROSCALE_POD";
+/// The variable that names the pod in all its processes, so that the guard can attribute orphans.
+const POD_VARIABLE: &str = "ZEROSCALE_POD";
 
-/// Longest time for killing what is left, once KILL is due. What then still
-/// runs cannot be killed (another user's, or stuck in the kernel).
+/// How long the guard keeps sending SIGKILL. A process that survives it belongs to another user or
+/// is stuck in the kernel.
 const SWEEP_LIMIT: Duration = Duration::from_secs(5);

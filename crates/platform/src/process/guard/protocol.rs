@@ -14,18 +14,18 @@ use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Longest message, in bytes; the kernel's default takes 208 KiB.
+/// The longest message in bytes. The kernel's default socket buffer holds 208 KiB.
 pub(in crate::process) const MESSAGE_LIMIT: usize = 128 << 10;
 
-/// Names one process of a pod; never used twice.
+/// Identifies one process of a pod, and is never reused.
 pub(super) type ProcessId = u64;
 
 /// From `zeroscale` to the guard.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Request {
-    /// Start a process; the write ends of its stdout and stderr come along.
+    /// Starts a process. The write ends of its stdout and stderr pipes are attached.
     Spawn(ProcessId, Spawn),
-    /// TERM, and KILL for whatever of it is left after this time; at once when zero.
+    /// Sends SIGTERM, and SIGKILL after the grace period. A zero period skips SIGTERM.
     Stop(ProcessId, Duration),
 }
 
@@ -46,24 +46,22 @@ pub(in crate::process) struct Spawn {
 /// From the guard to `zeroscale`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Event {
-    /// It runs, with this process id.
+    /// The process started with this PID.
     Started(ProcessId, u32),
-    /// It could not be started: one sentence for people.
+    /// The process could not be started, with a message for users.
     Failed(ProcessId, String),
-    /// Its first process ended.
+    /// The main process exited.
     Exited(ProcessId, Exit),
-    /// Nothing of it is left, but for this many that could not be killed.
+    /// All descendants are gone, except this many that could not be killed.
     Swept(ProcessId, u32),
 }
 
 /// How a process ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::process) enum Exit {
-    /// By itself, with this code.
     Code(i32),
-    /// By this signal.
     Signal(i32),
-    /// Unknown: the guard was lost, and with it the process.
+    /// The guard died, and the process with it.
     Lost,
 }
 
@@ -95,7 +93,7 @@ impl Request {
         out.0
     }
 
-    /// `None` when the bytes are no request.
+    /// Returns `None` for a malformed request.
     pub(super) fn decode(bytes: &[u8]) -> Option<Request> {
         let mut from = Reader(bytes);
         match from.number()? {
@@ -144,7 +142,7 @@ impl Event {
         out.0
     }
 
-    /// `None` when the bytes are no event.
+    /// Returns `None` for a malformed event.
     pub(super) fn decode(bytes: &[u8]) -> Option<Event> {
         let mut from = Reader(bytes);
         let (kind, id) = (from.number()?, from.number()?);
@@ -209,7 +207,6 @@ impl Reader<'_> {
 /// File descriptors in one message: stdout and stderr.
 const DESCRIPTORS: usize = 2;
 
-/// Sends one message.
 pub(super) fn send(socket: BorrowedFd<'_>, bytes: &[u8], fds: &[OwnedFd]) -> Result<()> {
     let fds: Vec<BorrowedFd<'_>> = fds.iter().map(AsFd::as_fd).collect();
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(DESCRIPTORS))];
@@ -222,7 +219,7 @@ pub(super) fn send(socket: BorrowedFd<'_>, bytes: &[u8], fds: &[OwnedFd]) -> Res
     Ok(())
 }
 
-/// Takes one message; of no length at end of file.
+/// Receives one message. A length of zero means end of file.
 pub(super) fn receive(socket: BorrowedFd<'_>, buffer: &mut [u8]) -> Result<(usize, Vec<OwnedFd>)> {
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(DESCRIPTORS))];
     let mut control = RecvAncillaryBuffer::new(&mut space);
@@ -240,7 +237,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_come_out_as_they_went_in() {
+    fn messages_round_trip_and_truncated_ones_are_rejected() {
         let spawn = Spawn {
             pod: "web-1".into(),
             program: "sh".into(),

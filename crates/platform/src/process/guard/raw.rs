@@ -19,7 +19,7 @@ pub(super) fn bind_to_parent(command: &mut Command, parent: Pid, soft_nofile: Op
     let in_child = move || {
         set_parent_process_death_signal(Some(Signal::KILL))?;
         if getppid() != Some(parent) {
-            // The parent died before the line above: nobody would tell us.
+            // The parent died before the death signal was set, so the signal will never come.
             return Err(io::Error::from(rustix::io::Errno::SRCH));
         }
         match limit {
@@ -35,14 +35,13 @@ pub(super) fn bind_to_parent(command: &mut Command, parent: Pid, soft_nofile: Op
     }
 }
 
-/// From now on each of `signals` writes to `wake` (an eventfd that does not
-/// block) instead of doing what it does by default. Handlers, unlike ignored
-/// signals, are not inherited over exec, so children are not affected.
+/// Installs handlers that write to `wake`, a non-blocking eventfd. Unlike ignored signals, handlers
+/// are reset by exec, so children are not affected.
 pub(super) fn wake_on(signals: &[Signal], wake: &Arc<OwnedFd>) -> io::Result<()> {
     for signal in signals {
         let wake = Arc::clone(wake);
         let action = move || {
-            // Full means that a wake-up is due already.
+            // If the counter is full, a wake-up is already pending.
             let _ = rustix::io::write(wake.as_fd(), &1_u64.to_ne_bytes());
         };
         // SAFETY: the action may only make async-signal-safe calls; it makes

@@ -13,13 +13,13 @@ use std::time::{Duration, Instant};
 use tokio::net::UnixDatagram;
 use tracing::{error, warn};
 
-/// The guards that this process has; spared when strays are killed.
+/// The PIDs of this process's guards, which are spared when orphans are killed.
 static GUARDS: Mutex<BTreeSet<i32>> = Mutex::new(BTreeSet::new());
 
 /// A guard process and our end of the socket.
 pub(super) struct Running {
     child: Child,
-    /// A socket of messages in order; tokio's type for it fits.
+    /// A `SOCK_SEQPACKET` socket, for which tokio's datagram type works.
     socket: UnixDatagram,
 }
 
@@ -30,7 +30,7 @@ impl Running {
         let ours = std::os::unix::net::UnixDatagram::from(ours);
         ours.set_nonblocking(true)?;
         let socket = UnixDatagram::from_std(ours)?;
-        // Held over the start, so that no sweep sees a guard it does not know.
+        // The lock is held across the spawn, so that no sweep mistakes the new guard for an orphan.
         let mut guards = GUARDS.lock();
         let child = Command::new(&command.program)
             .args(&command.args)
@@ -54,8 +54,8 @@ impl Running {
         self.child.id()
     }
 
-    /// Closes the socket, at which a living guard kills everything and exits,
-    /// waits for that, and kills what then still runs.
+    /// Closes the socket, which makes the guard kill everything and exit. Then waits for the guard
+    /// and kills any survivors.
     pub(super) async fn finish(self) {
         let Running { child, socket } = self;
         drop(socket);
@@ -63,7 +63,7 @@ impl Running {
             let pid = child.id().cast_signed();
             let outcome = wait_or_kill(child);
             GUARDS.lock().remove(&pid);
-            (outcome, sweep::adopted(|| GUARDS.lock().clone()))
+            (outcome, sweep::kill_adopted(|| GUARDS.lock().clone()))
         });
         match waited.await {
             Ok((Ok(()), 0)) => {}
@@ -74,10 +74,9 @@ impl Running {
     }
 }
 
-/// Between two looks whether the guard has ended.
-const PAUSE: Duration = Duration::from_millis(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
-/// Waits for the guard, for a little longer than it gives itself.
+/// Waits for the guard slightly longer than its own timeout, then kills it.
 fn wait_or_kill(mut child: Child) -> io::Result<()> {
     let deadline = Instant::now() + SWEEP_LIMIT + SLACK;
     // As PID 1, the reaper of orphans may have collected it, which makes this an error.
@@ -87,7 +86,7 @@ fn wait_or_kill(mut child: Child) -> io::Result<()> {
             child.wait()?;
             return Ok(());
         }
-        std::thread::sleep(PAUSE);
+        std::thread::sleep(POLL_INTERVAL);
     }
     Ok(())
 }

@@ -1,8 +1,8 @@
 //! The guard's main loop: one thread and no async runtime.
 
+use super::children::Children;
 use super::protocol::{MESSAGE_LIMIT, Request, receive, send};
 use super::raw;
-use super::ward::Ward;
 use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
 use rustix::io::Errno;
 use rustix::process::{Signal, getpid, set_child_subreaper, setsid};
@@ -12,13 +12,11 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Serves as the guard until the socket ends, then kills all that descends
-/// from this process and returns. To be called first thing in a process that
-/// was started by [`super::super::GuardCommand`], before any thread: the socket
+/// Runs the guard until its socket closes, then kills all descendants of this process. Call it
+/// before starting any thread, in a process started by [`super::super::GuardCommand`]. The socket
 /// is its standard input.
 ///
-/// INT, TERM and HUP are taken and not followed: they also reach `zeroscale`,
-/// which decides.
+/// SIGINT, SIGTERM and SIGHUP have no effect: `zeroscale` receives them too, and decides.
 pub fn serve() -> ExitCode {
     match run() {
         Ok(()) => ExitCode::SUCCESS,
@@ -29,31 +27,30 @@ pub fn serve() -> ExitCode {
     }
 }
 
-/// Signals that wake the loop: the first because children ended, the others
-/// for nothing.
-const TAKEN: [Signal; 4] = [Signal::CHILD, Signal::INT, Signal::TERM, Signal::HUP];
+/// SIGCHLD wakes the loop. The others are handled only so that they do not end the guard.
+const HANDLED: [Signal; 4] = [Signal::CHILD, Signal::INT, Signal::TERM, Signal::HUP];
 
 fn run() -> io::Result<()> {
     let socket = rustix::io::fcntl_dupfd_cloexec(io::stdin().as_fd(), 3)?;
     let flags = EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK;
     let wake = Arc::new(eventfd(0, flags)?);
-    raw::wake_on(&TAKEN, &wake)?;
-    // Away from the terminal, and told apart from what `zeroscale` starts itself.
+    raw::wake_on(&HANDLED, &wake)?;
+    // A new session detaches from the terminal, and distinguishes pods from `zeroscale`'s own children.
     setsid()?;
     set_child_subreaper(Some(getpid()))?;
-    let mut ward = Ward::default();
-    let outcome = watch_over(&mut ward, &socket, &wake);
-    ward.end();
+    let mut children = Children::default();
+    let outcome = event_loop(&mut children, &socket, &wake);
+    children.kill_all();
     outcome
 }
 
-fn watch_over(ward: &mut Ward, socket: &OwnedFd, wake: &OwnedFd) -> io::Result<()> {
+fn event_loop(children: &mut Children, socket: &OwnedFd, wake: &OwnedFd) -> io::Result<()> {
     let mut buffer = vec![0; MESSAGE_LIMIT];
     loop {
         let now = Instant::now();
-        ward.reap(now);
-        let idle = ward.advance(now);
-        for event in ward.take_events() {
+        children.reap(now);
+        let idle = children.advance(now);
+        for event in children.take_events() {
             if send(socket.as_fd(), &event.encode(), &[]).is_err() {
                 return Ok(());
             }
@@ -62,11 +59,11 @@ fn watch_over(ward: &mut Ward, socket: &OwnedFd, wake: &OwnedFd) -> io::Result<(
             continue;
         }
         match receive(socket.as_fd(), &mut buffer) {
-            // At end of file a message has no length.
+            // An empty message means end of file.
             Ok((0, _)) | Err(Errno::CONNRESET) => return Ok(()),
             Ok((length, fds)) => {
                 if let Some(request) = Request::decode(&buffer[..length]) {
-                    ward.serve(request, fds, Instant::now());
+                    children.handle(request, fds, Instant::now());
                 }
             }
             Err(Errno::INTR | Errno::AGAIN) => {}
@@ -75,7 +72,7 @@ fn watch_over(ward: &mut Ward, socket: &OwnedFd, wake: &OwnedFd) -> io::Result<(
     }
 }
 
-/// Waits for a message, a signal, or the time; true when there is a message.
+/// Waits for a message, a signal or the timeout. Returns whether a message is ready.
 fn wait_for(socket: &OwnedFd, wake: &OwnedFd, idle: Option<Duration>) -> io::Result<bool> {
     let mut fds = [PollFd::new(socket, PollFlags::IN), PollFd::new(wake, PollFlags::IN)];
     let limit = idle.and_then(|idle| Timespec::try_from(idle).ok());

@@ -1,8 +1,8 @@
 //! Spawns a pod's process, and explains why if that fails.
 
 use super::protocol::Spawn;
-use super::{MARK, raw};
-use crate::process::words;
+use super::{POD_VARIABLE, raw};
+use crate::process::describe;
 use rustix::process::{Pid, getpid};
 use std::io;
 use std::os::fd::OwnedFd;
@@ -10,8 +10,7 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{ChildStdin, Command, Stdio};
 
-/// Starts it as leader of a group of its own, with these as stdout and stderr.
-/// The error is one sentence for people.
+/// Starts the process as the leader of a new group. The error is a message for users.
 pub(super) fn spawn(spawn: &Spawn, stdout: OwnedFd, stderr: OwnedFd) -> Result<(Pid, Option<ChildStdin>), String> {
     let mut command = Command::new(&spawn.program);
     // systemd meant these for `zeroscale`; gunicorn, for one, would act on them.
@@ -21,7 +20,7 @@ pub(super) fn spawn(spawn: &Spawn, stdout: OwnedFd, stderr: OwnedFd) -> Result<(
     command
         .args(&spawn.args)
         .envs(spawn.env.iter().map(|(name, value)| (name, value)))
-        .env(MARK, &spawn.pod)
+        .env(POD_VARIABLE, &spawn.pod)
         .stdin(if spawn.keep_stdin_open { Stdio::piped() } else { Stdio::null() })
         .stdout(stdout)
         .stderr(stderr)
@@ -30,13 +29,13 @@ pub(super) fn spawn(spawn: &Spawn, stdout: OwnedFd, stderr: OwnedFd) -> Result<(
         command.current_dir(cwd);
     }
     raw::bind_to_parent(&mut command, getpid(), spawn.soft_nofile);
-    // Dropping the child neither kills nor reaps it: the ward does.
+    // Dropping the child neither kills nor reaps it; `Children` does both.
     let child = command.spawn().map_err(|error| explain(spawn, &error))?;
     Ok((Pid::from_child(&child), child.stdin))
 }
 
 fn explain(spawn: &Spawn, error: &io::Error) -> String {
-    let command = words::command_line(&spawn.program, &spawn.args);
+    let command = describe::command_line(&spawn.program, &spawn.args);
     let cwd = spawn.cwd.as_deref();
     if let Some(cwd) = cwd.filter(|cwd| !cwd.is_dir()) {
         return format!("cannot run `{command}`: no directory {}", cwd.display());

@@ -1,63 +1,61 @@
 //! Reads the process tree from /proc and attributes orphans to pods.
 
-use super::{MARK, SWEEP_LIMIT};
+use super::{POD_VARIABLE, SWEEP_LIMIT};
 use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, waitpid};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::time::{Duration, Instant};
 
-/// One process that runs.
+/// One process in /proc.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Entry {
     pub(super) pid: Pid,
-    /// 0 for what has none.
+    /// The parent's PID, or 0 if there is none.
     parent: i32,
-    /// This and the session are None where they began outside our PID
-    /// namespace (0: as in a container that is entered from without), and where
-    /// the process is being taken away during the look (-1).
+    /// The group and session are `None` if they began outside our PID namespace (0 in /proc), or if
+    /// the process is being removed (-1).
     pub(super) group: Option<Pid>,
     session: Option<Pid>,
     zombie: bool,
 }
 
-/// All processes, at one moment.
-pub(super) struct Census {
+/// A snapshot of all processes.
+pub(super) struct ProcessTable {
     by_parent: BTreeMap<i32, Vec<Entry>>,
 }
 
-/// Looks at /proc for one census, at most.
-const LOOKS: usize = 5;
+/// The most scans of /proc for one table.
+const SCANS_MAX: usize = 5;
 
-impl Census {
-    /// Looks at /proc. A look spans time: it is taken again, a few times at
-    /// most, when in it a process has a parent that ended meanwhile, since that
-    /// process would be found below nobody.
-    pub(super) fn take() -> Census {
-        let mut census = Census::look();
-        for _ in 1..LOOKS {
-            if census.is_whole() {
+impl ProcessTable {
+    /// Scans /proc. A scan is not atomic, so it is repeated if a process's parent exited meanwhile,
+    /// which would disconnect that process from the tree.
+    pub(super) fn read() -> ProcessTable {
+        let mut table = ProcessTable::scan();
+        for _ in 1..SCANS_MAX {
+            if table.is_consistent() {
                 break;
             }
-            census = Census::look();
+            table = ProcessTable::scan();
         }
-        census
+        table
     }
 
-    fn look() -> Census {
+    fn scan() -> ProcessTable {
         let pids = fs::read_dir("/proc").into_iter().flatten().flatten();
         let entries = pids.filter_map(|entry| entry_of(pid_of(entry.file_name().to_str()?.parse().ok()?)?));
-        Census::of(entries)
+        ProcessTable::new(entries)
     }
 
-    fn of(entries: impl Iterator<Item = Entry>) -> Census {
+    fn new(entries: impl Iterator<Item = Entry>) -> ProcessTable {
         let mut by_parent: BTreeMap<i32, Vec<Entry>> = BTreeMap::new();
         for entry in entries {
             by_parent.entry(entry.parent).or_default().push(entry);
         }
-        Census { by_parent }
+        ProcessTable { by_parent }
     }
 
-    fn is_whole(&self) -> bool {
+    fn is_consistent(&self) -> bool {
         let all: BTreeSet<i32> = self.by_parent.values().flatten().map(|entry| entry.pid.as_raw_pid()).collect();
         self.by_parent.keys().all(|parent| *parent == 0 || all.contains(parent))
     }
@@ -67,12 +65,12 @@ impl Census {
         self.by_parent.get(&pid.as_raw_pid()).map_or(&[], Vec::as_slice)
     }
 
-    /// `top` and all below it that run.
-    pub(super) fn family(&self, top: Entry) -> Vec<Entry> {
+    /// `top` and its descendants, without zombies.
+    pub(super) fn subtree(&self, top: Entry) -> Vec<Entry> {
         let mut found = vec![top];
         let mut next = 0;
         while let Some(entry) = found.get(next).copied() {
-            // Numbers used again during the look could show a circle.
+            // PIDs that were reused during the scan could form a cycle.
             let fresh = self.children(entry.pid).iter().filter(|child| !found.contains(child));
             let fresh: Vec<Entry> = fresh.copied().collect();
             found.extend(fresh);
@@ -82,9 +80,9 @@ impl Census {
         found
     }
 
-    /// All below `pid` that run.
+    /// The descendants of `pid`, without zombies.
     pub(super) fn descendants(&self, pid: Pid) -> Vec<Entry> {
-        self.children(pid).iter().flat_map(|child| self.family(*child)).collect()
+        self.children(pid).iter().flat_map(|child| self.subtree(*child)).collect()
     }
 }
 
@@ -92,12 +90,12 @@ fn entry_of(pid: Pid) -> Option<Entry> {
     parse(&fs::read_to_string(format!("/proc/{}/stat", pid.as_raw_pid())).ok()?)
 }
 
-/// None for 0 and below, on which `Pid::from_raw` panics or stands for nobody.
+/// Returns `None` for 0 and for negative numbers, on which `Pid::from_raw` panics.
 fn pid_of(number: i32) -> Option<Pid> {
     (number > 0).then(|| Pid::from_raw(number))?
 }
 
-/// From the text of /proc/PID/stat. The name, in brackets, may hold anything.
+/// Parses /proc/PID/stat. The command name, in parentheses, may contain any character.
 fn parse(stat: &str) -> Option<Entry> {
     let (pid, rest) = stat.split_once(' ')?;
     let mut fields = rest.rsplit_once(')')?.1.split_ascii_whitespace();
@@ -113,47 +111,45 @@ fn parse(stat: &str) -> Option<Entry> {
 }
 
 /// The pod that a process was started for, by its environment.
-pub(super) fn mark_of(pid: Pid) -> Option<String> {
+pub(super) fn pod_of(pid: Pid) -> Option<String> {
     let environment = fs::read(format!("/proc/{}/environ", pid.as_raw_pid())).ok()?;
-    let of_mark = |entry: &[u8]| {
-        let value = entry.strip_prefix(MARK.as_bytes())?.strip_prefix(b"=")?;
+    let pod_name = |entry: &[u8]| {
+        let value = entry.strip_prefix(POD_VARIABLE.as_bytes())?.strip_prefix(b"=")?;
         String::from_utf8(value.to_vec()).ok()
     };
-    environment.split(|byte| *byte == 0).find_map(of_mark)
+    environment.split(|byte| *byte == 0).find_map(pod_name)
 }
 
-/// Between two looks while killing.
-const PAUSE: Duration = Duration::from_millis(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
-/// Kills what fell to this process when its guard died, and all below it;
-/// returns how many of its children are left. Blocks, for [`SWEEP_LIMIT`] at most.
+/// Kills the orphans that this process adopted when its guard died, with their descendants, and
+/// returns how many orphans remain. Blocks for at most [`SWEEP_LIMIT`].
 ///
-/// Adopted is what is a child of ours outside our session: the guard begins a
-/// session of its own, and children that we start ourselves stay in ours.
-/// `guards` are those in charge now, which are spared.
-pub(super) fn adopted(guards: impl Fn() -> BTreeSet<i32>) -> usize {
+/// Adopted children are those outside our session, because the guard starts its own session. The
+/// current `guards` are spared.
+pub(super) fn kill_adopted(guards: impl Fn() -> BTreeSet<i32>) -> usize {
     let ours = entry_of(getpid()).and_then(|entry| entry.session);
     let deadline = Instant::now() + SWEEP_LIMIT;
     loop {
-        let census = Census::take();
-        // Asked for after the look, so that no guard in it is unknown.
+        let table = ProcessTable::read();
+        // Read after the scan, so that every guard in the table is known.
         let guards = guards();
-        let strays = census
+        let orphans = table
             .children(getpid())
             .iter()
             .filter(|child| child.session != ours && !guards.contains(&child.pid.as_raw_pid()));
         let mut left = 0;
-        for stray in strays {
-            for entry in census.family(*stray) {
+        for orphan in orphans {
+            for entry in table.subtree(*orphan) {
                 let _ = kill_process(entry.pid, Signal::KILL);
             }
-            let reaped = waitpid(Some(stray.pid), WaitOptions::NOHANG);
+            let reaped = waitpid(Some(orphan.pid), WaitOptions::NOHANG);
             left += usize::from(!matches!(reaped, Ok(Some(_))));
         }
         if left == 0 || Instant::now() >= deadline {
             return left;
         }
-        std::thread::sleep(PAUSE);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 
@@ -165,12 +161,12 @@ mod tests {
         found.iter().map(|entry| entry.pid.as_raw_pid()).collect()
     }
 
-    fn census(stats: &[&str]) -> Census {
-        Census::of(stats.iter().filter_map(|stat| parse(stat)))
+    fn table(stats: &[&str]) -> ProcessTable {
+        ProcessTable::new(stats.iter().filter_map(|stat| parse(stat)))
     }
 
     #[test]
-    fn a_name_full_of_brackets_does_not_mislead() {
+    fn parentheses_in_a_command_name_are_skipped() {
         let entry = parse("42 (a) R 1 (b)) S 7 8 9 0 -1").unwrap();
         let numbers = (entry.parent, entry.group.map(Pid::as_raw_pid));
         assert_eq!((numbers, entry.zombie), ((7, Some(8)), false));
@@ -181,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn no_number_in_a_stat_is_a_fault() {
+    fn no_number_in_a_stat_line_panics() {
         let numbers = [i32::MIN, -2, -1, 0, 1, i32::MAX];
         for [pid, parent, group, session] in numbers.iter().flat_map(|a| {
             let rest = numbers.iter().flat_map(|b| numbers.iter().map(|c| [*b, *c]));
@@ -198,7 +194,7 @@ mod tests {
 
     #[test]
     fn descendants_are_found_below_other_groups_and_sessions() {
-        let census = census(&[
+        let table = table(&[
             "10 (guard) S 1 10 10",
             "11 (app) S 10 11 10",
             "12 (worker) S 11 11 10",
@@ -206,24 +202,24 @@ mod tests {
             "14 (gone) Z 11 11 10",
             "20 (other) S 1 20 20",
         ]);
-        assert_eq!(pids(&census.descendants(Pid::from_raw(10).unwrap())), [11, 12, 13]);
-        assert!(pids(&census.descendants(Pid::from_raw(20).unwrap())).is_empty());
+        assert_eq!(pids(&table.descendants(Pid::from_raw(10).unwrap())), [11, 12, 13]);
+        assert!(pids(&table.descendants(Pid::from_raw(20).unwrap())).is_empty());
     }
 
     #[test]
-    fn a_look_that_lost_a_parent_is_not_whole() {
-        assert!(census(&["1 (init) S 0 1 1", "10 (a) S 1 10 10"]).is_whole());
-        assert!(!census(&["1 (init) S 0 1 1", "10 (a) S 9 10 10"]).is_whole());
+    fn a_scan_with_a_missing_parent_is_inconsistent() {
+        assert!(table(&["1 (init) S 0 1 1", "10 (a) S 1 10 10"]).is_consistent());
+        assert!(!table(&["1 (init) S 0 1 1", "10 (a) S 9 10 10"]).is_consistent());
     }
 
     #[test]
-    fn a_circle_of_reused_numbers_ends() {
-        let census = census(&["11 (a) S 12 11 11", "12 (b) S 11 11 11"]);
-        assert_eq!(pids(&census.descendants(Pid::from_raw(11).unwrap())), [12, 11]);
+    fn a_cycle_of_reused_pids_terminates() {
+        let table = table(&["11 (a) S 12 11 11", "12 (b) S 11 11 11"]);
+        assert_eq!(pids(&table.descendants(Pid::from_raw(11).unwrap())), [12, 11]);
     }
 
     #[test]
-    fn the_mark_of_a_process_is_read_from_its_environment() {
-        assert_eq!(mark_of(getpid()), None);
+    fn a_process_without_the_variable_has_no_pod() {
+        assert_eq!(pod_of(getpid()), None);
     }
 }

@@ -5,19 +5,19 @@ use tokio::time::Instant;
 /// Cuts bytes into lines of bounded length.
 pub(super) struct Lines {
     limit: usize,
-    /// The begun line, never longer than `limit`.
-    begun: Vec<u8>,
+    /// The incomplete line, never longer than `limit`.
+    partial: Vec<u8>,
     /// True while the rest of a line that was too long is skipped.
     skipping: bool,
 }
 
 impl Lines {
     pub(super) fn new(limit: usize) -> Lines {
-        Lines { limit: limit.max(1), begun: Vec::new(), skipping: false }
+        Lines { limit: limit.max(1), partial: Vec::new(), skipping: false }
     }
 
-    /// Calls `pass` for each line that ends within `bytes`, or is cut there.
-    pub(super) fn take_in(&mut self, bytes: &[u8], mut pass: impl FnMut(&[u8])) {
+    /// Calls `pass` for each line that `bytes` completes or takes over the limit.
+    pub(super) fn feed(&mut self, bytes: &[u8], mut pass: impl FnMut(&[u8])) {
         let mut rest = bytes;
         while !rest.is_empty() {
             let end = rest.iter().position(|byte| *byte == b'\n');
@@ -28,20 +28,20 @@ impl Lines {
             self.add(piece, &mut pass);
             if end.is_some() {
                 if !self.skipping {
-                    pass(self.begun.strip_suffix(b"\r").unwrap_or(&self.begun));
+                    pass(self.partial.strip_suffix(b"\r").unwrap_or(&self.partial));
                 }
-                self.begun.clear();
+                self.partial.clear();
                 self.skipping = false;
             }
             rest = after;
         }
     }
 
-    /// Passes on a last line without an end.
+    /// Passes on a final line that has no line ending.
     pub(super) fn finish(&mut self, mut pass: impl FnMut(&[u8])) {
-        if !self.begun.is_empty() {
-            pass(&self.begun);
-            self.begun.clear();
+        if !self.partial.is_empty() {
+            pass(&self.partial);
+            self.partial.clear();
         }
     }
 
@@ -49,18 +49,18 @@ impl Lines {
         if self.skipping {
             return;
         }
-        let room = self.limit - self.begun.len();
-        self.begun.extend_from_slice(&piece[..piece.len().min(room)]);
-        if piece.len() > room {
-            pass(&self.begun);
-            self.begun.clear();
+        let capacity = self.limit - self.partial.len();
+        self.partial.extend_from_slice(&piece[..piece.len().min(capacity)]);
+        if piece.len() > capacity {
+            pass(&self.partial);
+            self.partial.clear();
             self.skipping = true;
         }
     }
 }
 
-/// A bucket of bytes that fills at a rate.
-pub(super) struct Ration {
+/// A rate limiter that counts bytes.
+pub(super) struct TokenBucket {
     rate: f64,
     burst: f64,
     left: f64,
@@ -68,13 +68,13 @@ pub(super) struct Ration {
     dropped: u64,
 }
 
-/// What a line costs beside its bytes: it becomes an event of the log.
+/// The fixed cost of a line in bytes, because each becomes a log event.
 const LINE_COST: usize = 64;
 
-impl Ration {
-    pub(super) fn new(rate: u32, burst: u32, now: Instant) -> Ration {
+impl TokenBucket {
+    pub(super) fn new(rate: u32, burst: u32, now: Instant) -> TokenBucket {
         let burst = f64::from(burst.max(1));
-        Ration { rate: f64::from(rate), burst, left: burst, filled: now, dropped: 0 }
+        TokenBucket { rate: f64::from(rate), burst, left: burst, filled: now, dropped: 0 }
     }
 
     pub(super) fn refill(&mut self, now: Instant) {
@@ -110,11 +110,11 @@ mod tests {
     fn cut(limit: usize, pieces: &[&str]) -> Vec<String> {
         let mut lines = Lines::new(limit);
         let mut seen = Vec::new();
-        let mut note = |line: &[u8]| seen.push(String::from_utf8_lossy(line).into_owned());
+        let mut collect = |line: &[u8]| seen.push(String::from_utf8_lossy(line).into_owned());
         for piece in pieces {
-            lines.take_in(piece.as_bytes(), &mut note);
+            lines.feed(piece.as_bytes(), &mut collect);
         }
-        lines.finish(&mut note);
+        lines.finish(&mut collect);
         seen
     }
 
@@ -132,13 +132,13 @@ mod tests {
     #[test]
     fn beyond_the_burst_lines_are_dropped_until_the_bucket_fills_again() {
         let start = Instant::now();
-        let mut ration = Ration::new(1000, 100, start);
-        assert!(ration.allows(60));
-        assert!(!ration.allows(60));
-        assert!(!ration.allows(60));
-        ration.refill(start + Duration::from_millis(100));
-        assert!(ration.allows(60));
-        assert_eq!(ration.take_dropped(), 2);
-        assert_eq!(ration.take_dropped(), 0);
+        let mut bucket = TokenBucket::new(1000, 100, start);
+        assert!(bucket.allows(60));
+        assert!(!bucket.allows(60));
+        assert!(!bucket.allows(60));
+        bucket.refill(start + Duration::from_millis(100));
+        assert!(bucket.allows(60));
+        assert_eq!(bucket.take_dropped(), 2);
+        assert_eq!(bucket.take_dropped(), 0);
     }
 }

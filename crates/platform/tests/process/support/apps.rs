@@ -1,4 +1,4 @@
-//! Small apps in Python, and what is left of them.
+//! Small Python apps, and checks on their processes.
 
 use super::eventually;
 use std::ffi::OsString;
@@ -14,11 +14,11 @@ static PYTHON: LazyLock<OsString> = LazyLock::new(|| {
     String::from_utf8(found).unwrap().trim().into()
 });
 
-/// What all apps may use. `{port}` is filled in by the platform.
+/// Functions for all apps. The platform fills in `{port}`.
 const PRELUDE: &str = r#"
 import os, signal, socket, sys, time
 
-def say(text):
+def log(text):
     print(text, flush=True)
 
 def note_pid(file):
@@ -85,7 +85,7 @@ pub(crate) fn runs(pid: i32) -> bool {
     state == Some(false)
 }
 
-/// True while there is an entry of it, be it a zombie.
+/// Whether the process exists, even as a zombie.
 pub(crate) fn exists(pid: i32) -> bool {
     fs::exists(format!("/proc/{pid}")).unwrap_or(false)
 }
@@ -96,7 +96,6 @@ pub(crate) async fn until_gone(pids: &[i32]) {
     eventually(&format!("the end of processes {pids:?}"), gone).await;
 }
 
-/// Sends a signal.
 pub(crate) fn signal(pid: i32, name: &str) {
     let status = Command::new("kill").args([&format!("-{name}"), "--", &pid.to_string()]).status();
     assert!(status.unwrap().success());

@@ -21,30 +21,28 @@ use tokio_util::sync::CancellationToken;
 /// Nothing in these tests takes this long unless it is broken.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(20);
 
-/// What happened, in order: lines of apps and doings of sidecars.
-pub(crate) type Story = Arc<Mutex<Vec<String>>>;
+/// The apps' output lines and the sidecars' events, in order.
+pub(crate) type Log = Arc<Mutex<Vec<String>>>;
 
 /// A platform with one revision, `default/web`.
-pub(crate) struct Floor {
+pub(crate) struct Harness {
     pub(crate) platform: Platform,
     pub(crate) holding: watch::Sender<Arc<Holding>>,
     pub(crate) shutdown: CancellationToken,
-    pub(crate) story: Story,
+    pub(crate) log: Log,
     /// The working directory of the apps.
     pub(crate) dir: TempDir,
 }
 
-/// The revision of a floor.
+/// The harness's only revision.
 pub(crate) fn web() -> RevisionId {
     RevisionId::new("default", "web")
 }
 
-/// A command line from words.
 pub(crate) fn command(words: &[&str]) -> Vec<OsString> {
     words.iter().map(OsString::from).collect()
 }
 
-/// The test guard.
 pub(crate) fn guard() -> GuardCommand {
     GuardCommand {
         program: PathBuf::from(env!("CARGO_BIN_EXE_platform-host")),
@@ -58,20 +56,20 @@ fn now() -> Moment {
     Moment::from_unix_nanos(i64::try_from(since.as_nanos()).unwrap_or(i64::MAX))
 }
 
-impl Floor {
-    /// Of this command; `{dir}` stands for the working directory.
-    pub(crate) fn start(command: Vec<OsString>) -> Floor {
-        Floor::with(command, |_| {})
+impl Harness {
+    /// Starts a platform that runs this command.
+    pub(crate) fn start(command: Vec<OsString>) -> Harness {
+        Harness::with(command, |_| {})
     }
 
-    /// The same, with a changed configuration.
-    pub(crate) fn with(command: Vec<OsString>, change: impl FnOnce(&mut Config)) -> Floor {
+    /// Like [`Harness::start`], with a changed configuration.
+    pub(crate) fn with(command: Vec<OsString>, change: impl FnOnce(&mut Config)) -> Harness {
         let dir = tempfile::tempdir().unwrap();
-        let story = Story::default();
+        let log = Log::default();
         let mut service = Service::new(web(), spec(), command);
         service.cwd = Some(dir.path().to_owned());
         let mut config = Config::new(vec![service], Routes::default(), guard());
-        let lines = Arc::clone(&story);
+        let lines = Arc::clone(&log);
         config.output.sink = Arc::new(move |line| {
             let kind = match line.stream {
                 Stream::Stdout => "out",
@@ -82,12 +80,12 @@ impl Floor {
         });
         change(&mut config);
         let (seats, requests) = mpsc::channel(16);
-        tokio::spawn(make_seats(requests, Arc::clone(&story)));
+        tokio::spawn(run_sidecars(requests, Arc::clone(&log)));
         let (holding, seen) = watch::channel(Arc::default());
         let shutdown = CancellationToken::new();
         let links = Links { seats, holding: seen, now };
         let platform = process::start(config, links, shutdown.clone()).unwrap();
-        Floor { platform, holding, shutdown, story, dir }
+        Harness { platform, holding, shutdown, log, dir }
     }
 
     pub(crate) async fn want(&self, wanted: u32) {
@@ -108,7 +106,7 @@ impl Floor {
         Arc::clone(&self.snapshot().revisions[&web()])
     }
 
-    /// Waits for a snapshot of which this holds.
+    /// Waits for a view that satisfies `is`.
     pub(crate) async fn until(&self, what: &str, is: impl Fn(&RevisionView) -> bool) -> Arc<RevisionView> {
         let mut world = self.platform.world.clone();
         let seen = world.wait_for(|snapshot| is(&snapshot.revisions[&web()]));
@@ -125,21 +123,20 @@ impl Floor {
         self.until(&format!("{count} ready pods"), is).await.pods.clone()
     }
 
-    /// Says that whoever sends requests has seen all and holds these pods.
+    /// Publishes that the proxy has applied every snapshot and holds these pods.
     pub(crate) fn hold(&self, pods: &[&Pod]) {
         let pods = pods.iter().map(|pod| Arc::clone(&pod.name)).collect();
         self.holding.send_replace(Arc::new(Holding { version: u64::MAX, pods }));
     }
 
-    /// Waits until the story holds a line with this text.
-    pub(crate) async fn until_told(&self, text: &str) {
-        let told = || self.story.lock().unwrap().iter().any(|line| line.contains(text));
-        eventually(&format!("{text:?} in {:#?}", self.story), told).await;
+    /// Waits until a log line contains `text`.
+    pub(crate) async fn until_logged(&self, text: &str) {
+        let logged = || self.log.lock().unwrap().iter().any(|line| line.contains(text));
+        eventually(&format!("{text:?} in {:#?}", self.log), logged).await;
     }
 
-    /// The whole story so far.
-    pub(crate) fn told(&self) -> Vec<String> {
-        self.story.lock().unwrap().clone()
+    pub(crate) fn lines(&self) -> Vec<String> {
+        self.log.lock().unwrap().clone()
     }
 
     /// Stops everything and waits for the end.
@@ -154,16 +151,16 @@ impl Floor {
     }
 }
 
-/// Sidecars of no substance: they are where the app is, and tell when they close.
-async fn make_seats(mut requests: mpsc::Receiver<SeatRequest>, story: Story) {
+/// Runs fake sidecars, which use the app's address and log when they open and close.
+async fn run_sidecars(mut requests: mpsc::Receiver<SeatRequest>, log: Log) {
     while let Some(SeatRequest { app, reply, .. }) = requests.recv().await {
         let shutdown = CancellationToken::new();
         let (closed, ended) = oneshot::channel();
-        let (told, story) = (shutdown.clone(), Arc::clone(&story));
-        story.lock().unwrap().push(format!("seat: {} opened", app.port()));
+        let (token, log) = (shutdown.clone(), Arc::clone(&log));
+        log.lock().unwrap().push(format!("sidecar: {} opened", app.port()));
         tokio::spawn(async move {
-            told.cancelled().await;
-            story.lock().unwrap().push(format!("seat: {} closed", app.port()));
+            token.cancelled().await;
+            log.lock().unwrap().push(format!("sidecar: {} closed", app.port()));
             let _ = closed.send(());
         });
         let _ = reply.send(Ok(Seat { address: app, shutdown, ended }));

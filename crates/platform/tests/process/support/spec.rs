@@ -4,7 +4,6 @@ use policy::revision::{Aggregation, Bounds, RevisionSpec, ScaleSpec, Timeouts, W
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The defaults.
 pub(crate) fn spec() -> Arc<RevisionSpec> {
     let minute = Duration::from_secs(60);
     let total = Duration::from_secs(300);

@@ -6,10 +6,10 @@ use std::ffi::OsStr;
 use std::ffi::OsString;
 use std::net::SocketAddr;
 
-/// Longest command line in a text, in bytes.
+/// The longest command line in a message, in bytes.
 const COMMAND_LIMIT: usize = 120;
 
-/// Program and arguments, joined by spaces and cut.
+/// The program and its arguments, joined by spaces and truncated.
 pub(super) fn command_line(program: &OsStr, args: &[OsString]) -> String {
     let mut line = program.to_string_lossy().into_owned();
     for arg in args {
@@ -72,10 +72,10 @@ pub(super) fn port_hint(port: u16, listeners: &BTreeSet<SocketAddr>) -> String {
 }
 
 /// A suffix that quotes the app's last line on stderr, if there is one.
-pub(super) fn last_words(words: &str) -> String {
-    match words.trim() {
+pub(super) fn stderr_suffix(line: &str) -> String {
+    match line.trim() {
         "" => String::new(),
-        words => format!("; its last line on stderr: {words}"),
+        line => format!("; its last line on stderr: {line}"),
     }
 }
 
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn ends_are_told_by_code_or_by_signal() {
+    fn exits_are_described_by_code_or_signal() {
         assert_eq!(exit(Exit::Code(3)), "exited with code 3");
         assert_eq!(exit(Exit::Signal(9)), "was killed by signal 9 (KILL)");
         assert_eq!(exit(Exit::Signal(64)), "was killed by signal 64");

@@ -1,7 +1,7 @@
 //! Supervises the guard and exchanges messages with it. If the guard dies, kills its orphans
 //! and starts another.
 
-use super::client::{Ask, End, Life};
+use super::client::{Command, End, Status};
 use super::protocol::{Event, Exit, MESSAGE_LIMIT, ProcessId, Request, receive, send};
 use super::running::Running;
 use crate::process::backoff::Backoff;
@@ -15,46 +15,45 @@ use tokio::net::UnixDatagram;
 use tokio::sync::{mpsc, watch};
 use tracing::{error, info, warn};
 
-/// The task that talks to the guard.
-pub(super) struct Keeper {
+pub(super) struct Supervisor {
     command: GuardCommand,
-    inbox: mpsc::Receiver<Ask>,
-    lives: BTreeMap<ProcessId, watch::Sender<Life>>,
+    inbox: mpsc::Receiver<Command>,
+    statuses: BTreeMap<ProcessId, watch::Sender<Status>>,
 }
 
-/// Why talking ended.
-enum Over {
-    /// Nobody wants anything any more.
+/// Why the message exchange ended.
+enum Disconnect {
+    /// All handles were dropped.
     Done,
-    /// The guard is gone.
+    /// The guard died.
     Lost,
 }
 
-/// Waits between starts of the guard.
+/// The backoff between restarts of the guard.
 const BACKOFF: Backoff =
     Backoff { first: Duration::from_millis(50), cap: Duration::from_secs(10), reset_after: Duration::from_secs(10) };
 
-impl Keeper {
-    pub(super) fn new(command: GuardCommand, inbox: mpsc::Receiver<Ask>) -> Keeper {
-        Keeper { command, inbox, lives: BTreeMap::new() }
+impl Supervisor {
+    pub(super) fn new(command: GuardCommand, inbox: mpsc::Receiver<Command>) -> Supervisor {
+        Supervisor { command, inbox, statuses: BTreeMap::new() }
     }
 
-    /// Serves until nobody can ask any more; then the guard has ended.
+    /// Runs until all handles are dropped and the guard has exited.
     pub(super) async fn run(mut self, first: Running) {
         let mut running = first;
         let mut losses = 0;
         loop {
             let since = Instant::now();
-            let over = self.talk(running.socket()).await;
+            let reason = self.exchange(running.socket()).await;
             self.mark_lost();
             running.finish().await;
             self.mark_swept();
-            if matches!(over, Over::Done) {
+            if matches!(reason, Disconnect::Done) {
                 return;
             }
             warn!("the guard was lost and its pods were killed; starting another one");
             losses = if since.elapsed() >= BACKOFF.reset_after { 0 } else { losses + 1 };
-            running = match self.start_again(losses).await {
+            running = match self.restart(losses).await {
                 Some(running) => running,
                 None => return,
             };
@@ -62,14 +61,14 @@ impl Keeper {
         }
     }
 
-    /// Another guard after so many quick losses; `None` when nobody needs it.
-    async fn start_again(&mut self, losses: u32) -> Option<Running> {
-        // The first loss may be an accident: no waiting.
+    /// Restarts the guard after `losses` quick deaths in a row; `None` if all handles were dropped.
+    async fn restart(&mut self, losses: u32) -> Option<Running> {
+        // The first death may be an accident, so it is not delayed.
         let mut failures = losses.saturating_sub(1);
         let mut text = "the guard process keeps exiting".to_owned();
         loop {
             let wait = BACKOFF.wait(failures);
-            if !wait.is_zero() && !self.refuse_for(wait, &text).await {
+            if !wait.is_zero() && !self.reject_for(wait, &text).await {
                 return None;
             }
             match Running::start(&self.command) {
@@ -83,21 +82,20 @@ impl Keeper {
         }
     }
 
-    /// Passes requests on and takes events in.
-    async fn talk(&mut self, socket: &UnixDatagram) -> Over {
+    /// Forwards commands to the guard and applies its events.
+    async fn exchange(&mut self, socket: &UnixDatagram) -> Disconnect {
         let mut buffer = vec![0; MESSAGE_LIMIT];
-        // The message that the socket had no room for. Meanwhile events are
-        // read on, or both sides could wait for each other.
+        // A message that is waiting for buffer space. Events are still read, to avoid a deadlock.
         let mut pending: Option<(Vec<u8>, Vec<OwnedFd>)> = None;
         loop {
             tokio::select! {
                 ready = socket.readable() => {
                     let read = || Ok(receive(socket.as_fd(), &mut buffer)?.0);
                     match ready.and_then(|()| socket.try_io(Interest::READABLE, read)) {
-                        Ok(0) => return Over::Lost,
-                        Ok(length) => self.take_in(&buffer[..length]),
-                        Err(error) if passes(&error) => {}
-                        Err(_) => return Over::Lost,
+                        Ok(0) => return Disconnect::Lost,
+                        Ok(length) => self.apply_event(&buffer[..length]),
+                        Err(error) if is_transient(&error) => {}
+                        Err(_) => return Disconnect::Lost,
                     }
                 }
                 ready = socket.writable(), if pending.is_some() => {
@@ -105,93 +103,92 @@ impl Keeper {
                     let write = || Ok(send(socket.as_fd(), bytes, fds)?);
                     match ready.and_then(|()| socket.try_io(Interest::WRITABLE, write)) {
                         Ok(()) => pending = None,
-                        Err(error) if passes(&error) => {}
-                        Err(_) => return Over::Lost,
+                        Err(error) if is_transient(&error) => {}
+                        Err(_) => return Disconnect::Lost,
                     }
                 }
-                ask = self.inbox.recv(), if pending.is_none() => match ask {
-                    Some(ask) => pending = self.prepare(ask),
-                    None => return Over::Done,
+                command = self.inbox.recv(), if pending.is_none() => match command {
+                    Some(command) => pending = self.prepare(command),
+                    None => return Disconnect::Done,
                 },
             }
         }
     }
 
-    /// The message for `ask`; `None` when it is answered already.
-    fn prepare(&mut self, ask: Ask) -> Option<(Vec<u8>, Vec<OwnedFd>)> {
-        match ask {
-            Ask::Spawn(id, launch, life) => {
+    /// Encodes a command; `None` if nothing needs to be sent.
+    fn prepare(&mut self, command: Command) -> Option<(Vec<u8>, Vec<OwnedFd>)> {
+        match command {
+            Command::Spawn(id, launch, status) => {
                 let bytes = Request::Spawn(id, launch.spawn).encode();
                 if bytes.len() > MESSAGE_LIMIT {
-                    refuse(
-                        &life,
+                    reject(
+                        &status,
                         &format!("command and environment have {} bytes, more than {MESSAGE_LIMIT}", bytes.len()),
                     );
                     return None;
                 }
-                self.lives.insert(id, life);
+                self.statuses.insert(id, status);
                 Some((bytes, vec![launch.stdout, launch.stderr]))
             }
-            Ask::Stop(id, grace) => {
-                let known = self.lives.contains_key(&id);
+            Command::Stop(id, grace) => {
+                let known = self.statuses.contains_key(&id);
                 known.then(|| (Request::Stop(id, grace).encode(), Vec::new()))
             }
         }
     }
 
-    fn take_in(&mut self, bytes: &[u8]) {
+    fn apply_event(&mut self, bytes: &[u8]) {
         match Event::decode(bytes) {
-            Some(Event::Started(id, pid)) => self.note(id, |life| life.pid = Some(pid)),
+            Some(Event::Started(id, pid)) => self.update(id, |status| status.pid = Some(pid)),
             Some(Event::Failed(id, text)) => {
-                if let Some(life) = self.lives.remove(&id) {
-                    refuse(&life, &text);
+                if let Some(status) = self.statuses.remove(&id) {
+                    reject(&status, &text);
                 }
             }
             Some(Event::Exited(id, exit)) => {
-                self.note(id, |life| life.end = Some(End::Exited(exit)));
+                self.update(id, |status| status.end = Some(End::Exited(exit)));
             }
             Some(Event::Swept(id, left)) => {
                 if left > 0 {
                     warn!(left, "some processes of a pod could not be killed");
                 }
-                if let Some(life) = self.lives.remove(&id) {
-                    over(&life);
+                if let Some(status) = self.statuses.remove(&id) {
+                    finish(&status);
                 }
             }
             None => warn!("the guard sent an invalid message"),
         }
     }
 
-    fn note(&self, id: ProcessId, change: impl FnOnce(&mut Life)) {
-        if let Some(life) = self.lives.get(&id) {
-            life.send_modify(change);
+    fn update(&self, id: ProcessId, change: impl FnOnce(&mut Status)) {
+        if let Some(status) = self.statuses.get(&id) {
+            status.send_modify(change);
         }
     }
 
     fn mark_lost(&self) {
-        for life in self.lives.values() {
-            life.send_modify(|life| {
-                life.end.get_or_insert(End::Exited(Exit::Lost));
+        for status in self.statuses.values() {
+            status.send_modify(|status| {
+                status.end.get_or_insert(End::Exited(Exit::Lost));
             });
         }
     }
 
     fn mark_swept(&mut self) {
-        for life in std::mem::take(&mut self.lives).into_values() {
-            over(&life);
+        for status in std::mem::take(&mut self.statuses).into_values() {
+            finish(&status);
         }
     }
 
-    /// Waits, refusing what is asked for meanwhile; false when nobody can ask
-    /// any more.
-    async fn refuse_for(&mut self, wait: Duration, text: &str) -> bool {
+    /// Rejects spawn commands for `wait`. Returns false if all handles were dropped.
+    async fn reject_for(&mut self, wait: Duration, text: &str) -> bool {
         let deadline = Instant::now() + wait;
         loop {
             tokio::select! {
                 () = tokio::time::sleep_until(deadline.into()) => return true,
-                ask = self.inbox.recv() => match ask {
-                    Some(Ask::Spawn(_, _, life)) => refuse(&life, text),
-                    Some(Ask::Stop(..)) => {}
+                command = self.inbox.recv() => match command {
+                    Some(Command::Spawn(_, _, status)) => reject(&status, text),
+                    Some(Command::Stop(..)) => {}
                     None => return false,
                 },
             }
@@ -199,21 +196,20 @@ impl Keeper {
     }
 }
 
-/// True for what is no fault: nothing to read, no room to write.
-fn passes(error: &io::Error) -> bool {
+fn is_transient(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted)
 }
 
-fn refuse(life: &watch::Sender<Life>, text: &str) {
-    life.send_modify(|life| {
-        life.end = Some(End::Failed(text.into()));
-        life.swept = true;
+fn reject(status: &watch::Sender<Status>, text: &str) {
+    status.send_modify(|status| {
+        status.end = Some(End::Failed(text.into()));
+        status.swept = true;
     });
 }
 
-fn over(life: &watch::Sender<Life>) {
-    life.send_modify(|life| {
-        life.end.get_or_insert(End::Exited(Exit::Lost));
-        life.swept = true;
+fn finish(status: &watch::Sender<Status>) {
+    status.send_modify(|status| {
+        status.end.get_or_insert(End::Exited(Exit::Lost));
+        status.swept = true;
     });
 }
