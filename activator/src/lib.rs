@@ -72,7 +72,7 @@ struct Scope {
 enum Listener {
     /// By Knative's revision headers or by host.
     Shared,
-    /// All to this revision, whatever their headers say.
+    /// All requests go to this revision, regardless of their headers.
     Revision(Arc<revision::Revision>),
     /// By the rules of this ingress port.
     Ingress { port: u16, tls: bool },

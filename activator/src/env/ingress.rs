@@ -9,7 +9,8 @@ use std::time::Duration;
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct IngressSettings {
-    /// Who may set internal and forwarding headers. Unlike on the other ports, nobody by default.
+    /// The peers that may set internal and forwarding headers. Unlike on the other ports, none by
+    /// default.
     pub trust: Trust,
     /// Load balancers whose connections start with a PROXY protocol header.
     pub proxy_protocol_from: Ranges,

@@ -39,7 +39,7 @@ fn what_a_stock_deployment_sets_is_enough_beside_the_platform() {
 }
 
 #[test]
-fn all_that_is_missing_is_told_at_once() {
+fn all_missing_variables_are_reported_at_once() {
     let required = ["POD_NAME", "POD_IP", "SYSTEM_NAMESPACE", "ZEROSCALE_PLATFORM"];
     let faults = with(&[], &required).map(|_| ()).unwrap_err();
     let expected: Vec<String> = required.iter().map(|name| format!("required key {name} missing value")).collect();
@@ -47,7 +47,7 @@ fn all_that_is_missing_is_told_at_once() {
 }
 
 #[test]
-fn each_fault_names_its_variable() {
+fn each_error_names_its_variable() {
     for (name, value) in [
         ("POD_NAME", ""),
         ("PROBE_TIMEOUT", "soon"),

@@ -38,7 +38,7 @@ pub(crate) fn handback(fields: &HeaderMap, nonce: &HeaderValue) -> Option<Handba
 mod tests {
     use super::*;
 
-    fn answer(mark: &str) -> HeaderMap {
+    fn response(mark: &str) -> HeaderMap {
         let mut fields = HeaderMap::new();
         fields.insert(headers::HANDBACK, mark.parse().unwrap());
         fields
@@ -47,10 +47,10 @@ mod tests {
     #[test]
     fn only_the_nonce_of_the_very_try_counts() {
         let nonce = HeaderValue::from_static("00c0ffee00c0ffee");
-        assert_eq!(handback(&answer("00c0ffee00c0ffee full free=0"), &nonce), Some(Handback::Full));
-        assert_eq!(handback(&answer("00c0ffee00c0ffee not-sent"), &nonce), Some(Handback::NotSent));
+        assert_eq!(handback(&response("00c0ffee00c0ffee full free=0"), &nonce), Some(Handback::Full));
+        assert_eq!(handback(&response("00c0ffee00c0ffee not-sent"), &nonce), Some(Handback::NotSent));
         for forged in ["11c0ffee00c0ffee full", "full", "", "00c0ffee00c0ffee", "00c0ffee00c0ffee else"] {
-            assert_eq!(handback(&answer(forged), &nonce), None, "{forged}");
+            assert_eq!(handback(&response(forged), &nonce), None, "{forged}");
         }
         assert_eq!(handback(&HeaderMap::new(), &nonce), None);
     }

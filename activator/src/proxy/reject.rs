@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn the_words_are_the_references() {
+    fn error_bodies_match_knatives() {
         let late = Refusal::new(Reason::WaitTimeout).with_status(StatusCode::GATEWAY_TIMEOUT);
         assert_eq!(text(late), (StatusCode::GATEWAY_TIMEOUT, Bytes::from(TIMEOUT_TEXT)));
         let passed = timed_out(Reason::FirstByteTimeout);

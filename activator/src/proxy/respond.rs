@@ -71,7 +71,7 @@ pub(super) fn relay(
     Box::new(Relay::new(response, home, deadlines, (meter, session.log.take())))
 }
 
-/// A response that the configuration asks us to give in the app's place.
+/// A configured response that is sent instead of the app's.
 pub(super) fn local(
     session: &Session,
     reason: LocalReason,

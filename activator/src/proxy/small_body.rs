@@ -21,7 +21,7 @@ pub(super) fn is_awaited(session: &Session, revision: &Revision, request: &Inbou
         && revision.has_limit()
 }
 
-/// Waits for the body. If the limits on held requests leave no room for that, the request goes on without it.
+/// Waits for the body, unless that would exceed the limits on held requests.
 pub(super) async fn wait(
     session: &Session,
     revision: &Revision,

@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crowd_is_told_when_it_grows_beyond_what_is_made_and_may_be_made() {
+    fn a_burst_is_reported_when_it_exceeds_capacity_and_pods_can_be_added() {
         let one_each = spec(0.7, 3);
         let begins_by =
             |in_flight, pods, spec: &ServiceSpec| Burst::default().begins(in_flight, Capacity::new(pods, 0, spec));
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_told_once_for_each_height_it_reaches() {
+    fn a_burst_is_reported_once_per_new_peak() {
         let (burst, capacity) = (Burst::default(), Capacity::new(1, 0, &spec(1.0, 0)));
         assert!(burst.begins(5, capacity) && !burst.begins(6, capacity), "one task at a time");
         burst.announced(6);

@@ -32,7 +32,7 @@ impl Condition {
         Condition { no_sidecar: !injected, ..Condition::new(injected) }
     }
 
-    /// Without a sidecar nobody responds to our probes or restores `Host`.
+    /// Only a sidecar responds to our probes and restores `Host`.
     pub(crate) fn has_sidecar(&self) -> bool {
         !self.no_sidecar
     }

@@ -229,7 +229,7 @@ impl Pods {
             if admission.eject_pod(key, kind) || admission.is_suspended(key) {
                 return (true, None);
             }
-            // What one of many behind an address did says nothing of the others.
+            // If several pods share the address, one failure does not condemn the others.
             let longest = eject::look(kind, failures).filter(|_| !chosen.pod.condition.is_of_many());
             if longest.is_some() {
                 admission.suspend_pod(key);
@@ -351,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_without_requests_is_let_go_of_at_once_and_one_with_some_later() {
+    fn an_idle_pod_is_released_at_once_and_a_busy_one_later() {
         let bench = bench();
         bench.choose(&["a", "b"], 1);
         let first = bench.go().0;
@@ -369,14 +369,14 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_that_is_told_twice_counts_once() {
+    fn a_failure_that_is_reported_twice_counts_once() {
         let bench = bench();
         bench.choose(&["a"], 1);
         let key = bench.go().0.pod();
         let rest = |kind, failures| bench.pods.eject(key, kind, failures).map(|ejected| ejected.rest);
         assert_eq!(rest(FailureKind::Reset, Condition::failed), Some(Duration::ZERO));
         bench.pods.restore(key);
-        // It has gone: it is asked at once, as after a first failure.
+        // The pod is probed at once, as after a first failure.
         assert_eq!(rest(FailureKind::Reset, Condition::failures), Some(Duration::ZERO));
         assert_eq!(rest(FailureKind::Reset, Condition::failures), None, "it is watched");
         bench.pods.restore(key);

@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_so_many_questions_are_out_and_whoever_has_a_few_finds_some_left() {
+    async fn probes_are_bounded_and_each_member_has_a_reserve() {
         let budget = ProbeBudget::new();
         let (many, few, late) = (budget.member(), budget.member(), budget.member());
         let mut permits: Vec<ProbePermit> = std::iter::from_fn(|| many.try_acquire()).collect();
@@ -121,7 +121,7 @@ mod tests {
         let pending = std::future::poll_fn(|cx| Poll::Ready(first.as_mut().poll(cx).is_pending())).await;
         assert!(pending && late.try_acquire().is_some());
         permits.pop();
-        assert!(few.try_acquire().is_none(), "it is the one's that waits");
+        assert!(few.try_acquire().is_none(), "the waiter gets the permit");
         let permit = first.await.unwrap();
         drop(permit);
         assert!(few.acquire().await.is_some());

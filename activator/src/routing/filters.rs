@@ -44,7 +44,7 @@ impl Matched {
         Ok(())
     }
 
-    /// The HTTP version that the backend's sidecar must get, if the route says.
+    /// The HTTP version that the backend's sidecar must get, if the route sets one.
     pub(crate) fn protocol(&self) -> Option<Protocol> {
         self.backend()?.filters.protocol
     }

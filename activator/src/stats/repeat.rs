@@ -1,4 +1,4 @@
-//! Repeats a poke at zero until a pod appears or the platform says why none can: a poke may be lost.
+//! Repeats a poke at zero until a pod appears or the platform reports why none can: a poke may be lost.
 
 use crate::Activator;
 use crate::stats::report;

@@ -1,4 +1,4 @@
-//! Why a poll failed, in words that are safe to show.
+//! Why a poll failed, in a message that is safe to show.
 
 use crate::trigger::Invalid;
 use std::error::Error;
@@ -10,9 +10,9 @@ const FRAGMENT: usize = 6;
 
 /// A failed poll. There is no `Display` or `Debug`, so the detail cannot be shown unmasked.
 pub(crate) struct Failure {
-    /// Our own words, without any value from the trigger or the server.
+    /// Our own message, without any value from the trigger or the server.
     summary: String,
-    /// A server's or a library's words, which may echo a credential.
+    /// A server's or a library's message, which may echo a credential.
     detail: Option<String>,
 }
 

@@ -4,33 +4,28 @@ use policy::revision::RevisionId;
 use policy::stat::{Stat, StatBatch};
 use std::collections::{HashMap, VecDeque};
 
-/// Reports that are kept: two minutes of one a second, beyond which a window
-/// of the autoscaler has mostly moved on.
+/// The most reports kept. After two minutes, the autoscaler's window has usually moved on.
 const REPORTS_MAX: usize = 120;
-/// Entries of all reports together: what bounds the memory when there are
-/// thousands of revisions.
+/// The most entries in all reports together, which bounds memory with thousands of revisions.
 const ENTRIES_MAX: usize = 65_536;
 
-/// Batches that wait.
 #[derive(Default)]
 pub(super) struct Backlog {
     queue: VecDeque<StatBatch>,
     reports: usize,
     entries: usize,
-    /// Revisions of which a poke waits, and the requests of later ones: another
-    /// poke would say nothing new. They may be thousands, so that the one that
-    /// waits is not looked for.
+    /// Revisions with a queued poke, and the request count of later pokes merged into it. The map
+    /// avoids searching the queue.
     poked: HashMap<RevisionId, f64>,
     dropped: u64,
 }
 
 impl Backlog {
-    /// Takes a batch in.
     pub(super) fn push(&mut self, mut batch: StatBatch) {
         if batch.poke {
             batch.stats.retain(|(revision, stat)| !self.merge(revision, stat));
             if !batch.stats.is_empty() {
-                self.note(&batch);
+                self.track_poke(&batch);
                 self.queue.push_back(batch);
             }
             return;
@@ -46,40 +41,38 @@ impl Backlog {
         }
     }
 
-    /// Puts pokes back that may not have arrived, before all else.
+    /// Requeues pokes that may not have arrived, at the front.
     pub(super) fn put_back(&mut self, pokes: Vec<StatBatch>) {
         for poke in pokes.into_iter().rev() {
-            self.note(&poke);
+            self.track_poke(&poke);
             self.queue.push_front(poke);
         }
     }
 
-    /// The oldest.
     pub(super) fn pop(&mut self) -> Option<StatBatch> {
         let mut batch = self.queue.pop_front()?;
         self.forget(&mut batch);
         Some(batch)
     }
 
-    /// Forgets everything, as Knative does with what it cannot send.
+    /// Drops everything, as Knative does with stats that it cannot send.
     pub(super) fn clear(&mut self) {
         let dropped = self.dropped + self.queue.len() as u64;
         *self = Backlog { dropped, ..Backlog::default() };
     }
 
-    /// Reports that were dropped since this was asked last.
+    /// The number of reports dropped since the last call.
     pub(super) fn take_dropped(&mut self) -> u64 {
         std::mem::take(&mut self.dropped)
     }
 
-    /// A poke waits from now on.
-    fn note(&mut self, poke: &StatBatch) {
+    fn track_poke(&mut self, poke: &StatBatch) {
         for (revision, _) in &poke.stats {
             self.poked.entry(revision.clone()).or_insert(0.0);
         }
     }
 
-    /// It waits no longer, and says all that it stands for.
+    /// Updates the counts for a dequeued batch, and adds the merged requests to a poke.
     fn forget(&mut self, batch: &mut StatBatch) {
         if batch.poke {
             for (revision, stat) in &mut batch.stats {
@@ -91,7 +84,7 @@ impl Backlog {
         }
     }
 
-    /// Counts a poke among the one of the same revision that waits already.
+    /// Merges a poke into the revision's queued one, if there is one.
     fn merge(&mut self, revision: &RevisionId, stat: &Stat) -> bool {
         let Some(later) = self.poked.get_mut(revision) else { return false };
         *later += stat.request_count;
@@ -122,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_reports_go_and_no_poke_does_and_the_order_stays() {
+    fn overflow_drops_the_oldest_reports_and_keeps_pokes_and_order() {
         let mut backlog = Backlog::default();
         for n in 0..3 * REPORTS_MAX {
             backlog.push(batch(n % 3 == 0, n, 1));
@@ -149,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn pokes_of_a_revision_that_wait_are_one() {
+    fn queued_pokes_of_a_revision_are_merged() {
         let mut backlog = Backlog::default();
         for _ in 0..1000 {
             backlog.push(batch(true, 1, 1));
@@ -158,28 +151,28 @@ mod tests {
         let kept = drained(&mut backlog);
         assert_eq!(kept.len(), 2);
         assert_eq!((kept[0].stats[0].1.request_count, kept[0].stats[0].1.average_concurrency), (1000.0, 1.0));
-        // Once it is on its way, the next one is new.
+        // After the poke is dequeued, the next one is not merged.
         backlog.push(batch(true, 1, 1));
         assert_eq!(drained(&mut backlog).len(), 1);
     }
 
     #[test]
-    fn pokes_that_were_told_together_are_one_for_each_revision_too() {
+    fn batched_pokes_are_merged_per_revision() {
         let mut backlog = Backlog::default();
         for _ in 0..1000 {
             backlog.push(batch(true, 1, 3));
             backlog.push(batch(true, 2, 3));
         }
         let kept = drained(&mut backlog);
-        let told = kept.iter().flat_map(|batch| &batch.stats).map(|(id, stat)| (&*id.name, stat.request_count));
+        let counts = kept.iter().flat_map(|batch| &batch.stats).map(|(id, stat)| (&*id.name, stat.request_count));
         assert_eq!(
-            told.collect::<Vec<_>>(),
+            counts.collect::<Vec<_>>(),
             [("rev-1", 1000.0), ("rev-2", 2000.0), ("rev-3", 2000.0), ("rev-4", 1000.0)]
         );
     }
 
     #[test]
-    fn what_may_not_have_arrived_comes_before_what_waits() {
+    fn requeued_pokes_come_first() {
         let mut backlog = Backlog::default();
         backlog.push(batch(false, 5, 1));
         backlog.put_back(vec![batch(true, 1, 1), batch(true, 2, 1)]);

@@ -3,30 +3,28 @@
 use policy::compat::Compat;
 use std::time::Duration;
 
-/// Knative's: the first pause, how each grows, and by how much each is
-/// lengthened at random; after so many the series begins anew.
+/// Knative's backoff: the first delay, growth factor, jitter, and the steps until it restarts.
 const FIRST: Duration = Duration::from_millis(100);
 const FACTOR: f64 = 1.3;
 const JITTER: f64 = 0.5;
 const STEPS: u32 = 20;
-/// The longest while there is news, so that somebody may wait to be woken:
-/// Knative's grow to 17 s.
+/// The longest delay while there are new stats, because a request may be waiting for a pod.
+/// Knative's delay grows to 17 s.
 const LONGEST: Duration = Duration::from_secs(1);
-/// The longest while there is none.
+/// The longest delay otherwise.
 const LONGEST_QUIET: Duration = Duration::from_secs(10);
-/// A connection that held less long is one that failed.
+/// A shorter connection counts as a failed attempt.
 pub(super) const HELD_WELL: Duration = Duration::from_secs(1);
 
 /// How long to wait before the next attempt.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Pause {
-    /// As soon as there is news that nobody has been told.
+    /// The delay once there are new stats to send.
     pub(super) with_news: Duration,
-    /// Else.
+    /// The delay otherwise.
     pub(super) quiet: Duration,
 }
 
-/// Where the series is.
 pub(super) struct Backoff {
     compat: Compat,
     failures: u32,
@@ -37,8 +35,7 @@ impl Backoff {
         Backoff { compat, failures: 0 }
     }
 
-    /// A connection ended that had held for so long. The pause before the next
-    /// attempt: none, but where the server takes connections to end them.
+    /// The delay after a connection that lasted `held`: none, unless the server closed it at once.
     pub(super) fn lost_after(&mut self, held: Duration) -> Pause {
         if self.compat == Compat::Better && held < HELD_WELL {
             return self.failed();
@@ -47,7 +44,7 @@ impl Backoff {
         Pause::default()
     }
 
-    /// An attempt failed. The pause before the next.
+    /// The delay after a failed attempt.
     pub(super) fn failed(&mut self) -> Pause {
         let step = match self.compat {
             Compat::Strict => self.failures % STEPS,
@@ -66,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_pauses_are_the_references_in_strict_mode() {
+    fn strict_mode_has_knatives_delays() {
         let mut backoff = Backoff::new(Compat::Strict);
         for round in 0..2 {
             let mut shortest = 0.1;
@@ -82,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_waits_long_and_a_server_that_hangs_up_at_once_is_left_alone() {
+    fn delays_are_capped_and_a_short_connection_counts_as_a_failure() {
         let mut backoff = Backoff::new(Compat::Better);
         let pauses: Vec<_> = (0..60).map(|_| backoff.failed()).collect();
         assert!(pauses.iter().all(|pause| pause.with_news <= LONGEST.mul_f64(1.5) && pause.with_news <= pause.quiet));

@@ -127,7 +127,7 @@ impl Follower {
     }
 
     async fn apply(&mut self, mut world: resolve::World) {
-        // The autoscaler reads the same file, and has no use for routes or private keys.
+        // The autoscaler reads the same file, but does not need routes or private keys.
         if !self.routes.is_closed() {
             self.ingress.update(std::mem::take(&mut world.ingress), &world.routes, std::mem::take(&mut world.rules));
             // Nothing is awaited between the two sends, so a reader on this thread sees both or neither.
