@@ -23,21 +23,21 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-/// Changes of the snapshot file that were taken in.
+/// Valid changes of the snapshot file.
 const FILE_CHANGES: &str = "zeroscale_file_changes_total";
-/// Changes that were of no use.
+/// Invalid changes of the snapshot file.
 const FILE_FAULTS: &str = "zeroscale_file_faults_total";
-/// 1 while the file is good.
+/// 1 while the snapshot file is valid.
 const FILE_GOOD: &str = "zeroscale_file_good";
 
-/// What is told, and where it is known from. Clones share it.
+/// The state that the admin port reports. Clones share it.
 #[derive(Clone)]
 pub(crate) struct Source {
     pub(crate) autoscaler: Autoscaler,
     pub(crate) world: watch::Receiver<Arc<Snapshot>>,
-    /// The snapshot file, where there is one.
+    /// The snapshot file's health, on the file platform.
     pub(crate) file: Option<watch::Receiver<Health>>,
-    /// Cancelled once the platform is ready, where that takes more than a snapshot.
+    /// Cancelled once the platform is ready, if a first snapshot is not enough for that.
     pub(crate) ready: Option<CancellationToken>,
     pub(crate) recorder: PrometheusHandle,
 }
@@ -51,9 +51,9 @@ struct Status {
 
 #[derive(Serialize)]
 struct SnapshotStatus {
-    /// 0 until the file was good once.
+    /// 0 until a valid snapshot has been read.
     version: u64,
-    /// What is wrong with the file as it is now.
+    /// The file's current error.
     fault: Option<Arc<str>>,
     good: u64,
     bad: u64,
@@ -62,7 +62,7 @@ struct SnapshotStatus {
 #[derive(Serialize)]
 struct Healthy {
     ok: bool,
-    /// Set too while the last good file does.
+    /// The file's current error, even while an earlier valid snapshot keeps `ok` true.
     fault: Option<Arc<str>>,
 }
 
@@ -72,7 +72,7 @@ impl Source {
         let admin = (admin, diagnostics.is_none());
         for (listener, all_paths) in diagnostics.map(|listener| (listener, true)).into_iter().chain([admin]) {
             let source = self.clone();
-            let handler = move |request| source.clone().answer(request, all_paths);
+            let handler = move |request| source.clone().handle(request, all_paths);
             critical::spawn("admin port", side::serve(listener, shutdown.clone(), handler));
         }
     }
@@ -81,24 +81,23 @@ impl Source {
         self.file.as_ref().map(|file| file.borrow().clone())
     }
 
-    /// What may be long is put together on a thread of its own: decisions and
-    /// stats go on meanwhile.
-    async fn answer(self, request: Request<Incoming>, all_paths: bool) -> Response<Body> {
+    /// Renders responses on a blocking thread, so that a large one does not delay decisions and stats.
+    async fn handle(self, request: Request<Incoming>, all_paths: bool) -> Response<Body> {
         if !all_paths && !matches!(request.uri().path(), "/livez" | "/healthz" | "/metrics") {
             return not_found().map(Either::Left);
         }
         if request.uri().path() == answer::PATH && request.method() == Method::GET {
             return answer::answer(&self.autoscaler, request.uri().query().unwrap_or_default());
         }
-        let answer = tokio::task::spawn_blocking(move || self.answer_to(&request)).await;
-        let answer = answer.unwrap_or_else(|error| {
+        let response = tokio::task::spawn_blocking(move || self.route(&request)).await;
+        let response = response.unwrap_or_else(|error| {
             text(StatusCode::INTERNAL_SERVER_ERROR, "text/plain; charset=utf-8", format!("{error}\n"))
         });
-        answer.map(Either::Left)
+        response.map(Either::Left)
     }
 
-    fn answer_to(&self, request: &Request<Incoming>) -> Response<Full<Bytes>> {
-        let mut answer = match (request.method(), request.uri().path()) {
+    fn route(&self, request: &Request<Incoming>) -> Response<Full<Bytes>> {
+        let mut response = match (request.method(), request.uri().path()) {
             (_, "/livez") => text(StatusCode::OK, "text/plain; charset=utf-8", "alive\n".to_owned()),
             (_, "/healthz") => self.health(),
             (_, "/status") => json(StatusCode::OK, &self.status(request.uri().query().unwrap_or_default())),
@@ -108,18 +107,18 @@ impl Source {
             _ => return not_found(),
         };
         if request.method() != Method::GET {
-            answer = text(StatusCode::METHOD_NOT_ALLOWED, "text/plain; charset=utf-8", "GET only\n".to_owned());
+            response = text(StatusCode::METHOD_NOT_ALLOWED, "text/plain; charset=utf-8", "GET only\n".to_owned());
         }
-        answer
+        response
     }
 
     fn why(&self, uri: &Uri) -> Response<Full<Bytes>> {
-        let Some(answer) = api::answer(&self.autoscaler, uri.path(), uri.query(), clock::now()) else {
+        let Some(response) = api::answer(&self.autoscaler, uri.path(), uri.query(), clock::now()) else {
             return not_found();
         };
-        let kind = if answer.json { "application/json" } else { "text/plain; charset=utf-8" };
-        let code = StatusCode::from_u16(answer.code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-        text(code, kind, answer.body)
+        let kind = if response.json { "application/json" } else { "text/plain; charset=utf-8" };
+        let code = StatusCode::from_u16(response.code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        text(code, kind, response.body)
     }
 
     fn health(&self) -> Response<Full<Bytes>> {
@@ -159,10 +158,10 @@ fn json(code: StatusCode, value: &impl Serialize) -> Response<Full<Bytes>> {
 }
 
 fn text(code: StatusCode, kind: &'static str, body: String) -> Response<Full<Bytes>> {
-    let mut answer = Response::new(Full::from(body));
-    *answer.status_mut() = code;
-    answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
-    answer
+    let mut response = Response::new(Full::from(body));
+    *response.status_mut() = code;
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
+    response
 }
 
 fn not_found() -> Response<Full<Bytes>> {

@@ -1,8 +1,7 @@
 //! Decides how many pods each revision needs and whether its requests go through the activator.
 //!
-//! [`stats`] receives load reports. [`scaler`] evaluates each revision every two seconds, or at
-//! once on a poke, and emits a order. [`diagnostics`] explains the decisions,
-//! and [`keda`] serves the load to KEDA.
+//! [`stats`] receives load reports. [`scaler`] evaluates each revision every two seconds, or at once on a
+//! poke, and emits an order. [`diagnostics`] explains the decisions, and [`keda`] serves the load to KEDA.
 
 pub mod diagnostics;
 #[doc(hidden)]

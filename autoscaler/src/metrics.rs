@@ -3,7 +3,7 @@
 use metrics::counter;
 use policy::collect::Dropped;
 
-/// Stats that were dropped because their numbers made no sense, by reason.
+/// Stats dropped for invalid values, by reason.
 pub(crate) const DROPPED: &str = "zeroscale_autoscaler_stat_drops_total";
 
 /// Exports the counters of rejected stats at zero. Prometheus sees no increase
@@ -17,7 +17,6 @@ pub(crate) fn register() {
     }
 }
 
-/// Counts one.
 pub(crate) fn dropped(why: Dropped) {
     counter!(DROPPED, "why" => why.as_str()).increment(1);
 }

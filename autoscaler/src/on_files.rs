@@ -21,7 +21,6 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-/// What only this platform needs.
 #[derive(Debug)]
 pub(crate) struct Options {
     pub(crate) snapshots: PathBuf,
@@ -84,7 +83,7 @@ pub(crate) fn start(
     Ok(Running { autoscaler, world: snapshots.world, platform: written })
 }
 
-/// Where stats go: straight to the decisions, or by way of who owns them.
+/// Returns the stat sinks and the scaler's source. Unless this replica is `alone`, a forwarder sits between them.
 pub(crate) fn to_decisions(
     alone: bool,
     owned: &watch::Receiver<Arc<forward::Owners>>,

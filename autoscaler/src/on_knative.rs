@@ -25,7 +25,6 @@ use tokio::sync::{mpsc, watch};
 /// A reconciler takes no orders, but the decision loop sizes its slices by their channel.
 const ORDERS_MAX: usize = 256;
 
-/// What only this platform needs.
 #[derive(Debug)]
 pub(crate) struct Options {
     pod: String,
@@ -87,7 +86,7 @@ pub(crate) async fn start(
     let links = Links { world: platform.world.clone(), orders, stats };
     let deciding = autoscaler::internal::run(autoscaler.clone(), links, shutdown.clone());
     critical::spawn("decision", async move {
-        // The decisions would end with the channel's receiver.
+        // The decision loop ends when the receiver is dropped.
         let _open = unused;
         deciding.await;
     });

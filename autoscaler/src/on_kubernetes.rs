@@ -28,7 +28,6 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-/// What only this platform needs.
 #[derive(Debug)]
 pub(crate) struct Options {
     pod: String,
@@ -76,7 +75,7 @@ pub(crate) fn start(
     let webhook = open("webhook", settings::ADMIN, SocketAddr::new(settings.admin.ip(), WEBHOOK_PORT))?;
     let access = Access::Tokens(Authenticator::start(cluster.clone(), &mut tasks));
     let ready = CancellationToken::new();
-    // An idle pod without a sidecar has nobody who reports for it.
+    // Nothing reports for an idle pod without a sidecar.
     let config = Config { silence: Silence::Idle, after_reports: AFTER_ANSWERS, ..settings.config.clone() };
     let autoscaler = Autoscaler::new(config);
     let config = controller::Config {
@@ -104,7 +103,7 @@ pub(crate) fn start(
     let links = Links { world: platform.world.clone(), orders: platform.orders, stats };
     let deciding = autoscaler::internal::run(autoscaler.clone(), links, shutdown.clone());
     critical::spawn("decision", async move {
-        // The decisions would end with the link's last sender.
+        // The decision loop ends when the last sender is dropped.
         let _open = unused;
         deciding.await;
     });

@@ -35,7 +35,7 @@ pub struct Links {
 #[derive(Default)]
 pub(crate) struct Inputs(Mutex<Converter>);
 
-/// Decides until `shutdown` stops.
+/// Runs the decision loop until `shutdown` stops.
 pub async fn run(autoscaler: Autoscaler, Links { world, orders, stats }: Links, shutdown: Shutdown) {
     let released = autoscaler.released.clone();
     let (world, _) = bridge::mirror(world, watch::channel(()).1, move |snapshot| released.import(snapshot));

@@ -82,7 +82,6 @@ const FLAGS: &[(&str, &str, &str, &str)] = &[
     ("--log-level", "LEVEL", LOG_LEVEL, "Log level: error, warn, info, debug or trace [default: info]"),
 ];
 
-/// What the command line asks for.
 #[derive(Debug)]
 pub(crate) enum Action {
     Run(Box<Settings>),
@@ -367,7 +366,7 @@ mod tests {
     }
 
     #[test]
-    fn all_faults_are_told_by_name_together() {
+    fn all_errors_are_reported_together_by_name() {
         let variables = [(RATE, "0"), (STATS, "nowhere"), (COMPAT, "x"), (TICK, "1h"), (LOG_LEVEL, "loud")];
         let errors = read(&["--colour", "red", "--orders"], &variables).unwrap_err().to_string();
         for name in [RATE, STATS, COMPAT, TICK, LOG_LEVEL, SNAPSHOTS, ORDERS, "--colour", "--orders"] {

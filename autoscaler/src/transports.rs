@@ -140,7 +140,7 @@ mod tests {
     ];
 
     #[test]
-    fn the_defaults_are_the_references_ports() {
+    fn the_default_ports_are_knatives() {
         let transports = given(Compat::Better, &[]).unwrap();
         assert_eq!((transports.websocket.port(), transports.profiling.port()), (8080, 8008));
         assert_eq!(transports.scrape, Some(scrape::Settings::new(Compat::Better)));
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn faults_name_their_variables() {
+    fn errors_name_their_variables() {
         let odd = [(WEBSOCKET, "x"), (MESSAGE_BYTES, "0"), (SCRAPE, "-1"), (MESH, "maybe"), (BUCKETS, "11")];
         let faults = given(Compat::Better, &[&SET[..5], &odd].concat()).unwrap_err();
         for (name, _) in odd {

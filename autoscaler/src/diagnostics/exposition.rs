@@ -15,8 +15,7 @@ use std::sync::Arc;
 const SCOPE: &str = "knative.dev/serving/pkg/autoscaler";
 const DURATION: &str = "kn_autoscaler_scrape_duration_seconds";
 
-/// A revision as it is now. Taken quickly, since decisions wait meanwhile; the
-/// text, which may be long, is made of it later.
+/// A copy of one revision's values, so that rendering does not hold the deciders' lock.
 pub(crate) struct Row {
     id: RevisionId,
     view: Arc<ServiceView>,
@@ -49,7 +48,7 @@ impl Row {
     }
 }
 
-/// Ours; the last is a counter.
+/// Zeroscale's own metrics.
 const OWN: &[Family] = &[
     ("zeroscale_autoscaler_desired_pods", "Desired pods, before bounds.", |d| {
         (d.desired >= 0).then_some(f64::from(d.desired))
@@ -87,7 +86,7 @@ fn is(signal: &SignalReport, states: &[State]) -> Option<f64> {
     Some(states.iter().any(|state| signal.is(*state)).into())
 }
 
-/// Name, help, and a row's value; without one it has no series.
+/// A metric's name, help text and value. `None` omits the series.
 type Family<T = Row> = (&'static str, &'static str, fn(&T) -> Option<f64>);
 
 const FAMILIES: &[Family] = &[
@@ -120,7 +119,7 @@ enum Number {
     Target,
 }
 
-/// Knative's, as text for Prometheus.
+/// Renders Knative's metrics.
 pub(crate) fn text(rows: &[Row]) -> String {
     let mut out = String::new();
     let labels: Vec<String> = rows.iter().map(|row| labels(row, true)).collect();
@@ -129,7 +128,7 @@ pub(crate) fn text(rows: &[Row]) -> String {
     out
 }
 
-/// Ours.
+/// Renders Zeroscale's own metrics.
 pub(crate) fn own(rows: &[Row]) -> String {
     let mut out = String::new();
     let labels: Vec<String> = rows.iter().map(|row| prometheus::labels([("revision", row.id.to_string())])).collect();
@@ -162,7 +161,7 @@ fn families<'a, T: 'a>(
     }
 }
 
-/// Without the revision, so one series for those that are alike but for it.
+/// The histogram has no revision label, so revisions with otherwise equal labels are summed.
 fn durations(rows: &[Row], out: &mut String) {
     let mut all: BTreeMap<String, Durations> = BTreeMap::new();
     for row in rows.iter().filter(|row| !row.durations.is_empty()) {

@@ -17,7 +17,7 @@ use policy::moment::Moment;
 use policy::revision::RevisionId;
 use record::{Ask, Recording, Refused};
 use status::RevisionStatus;
-use why::answer::Inquiry;
+use why::inquiry::Inquiry;
 use why::{Explanation, Why};
 
 impl Autoscaler {
@@ -37,7 +37,7 @@ impl Autoscaler {
         self.tap.attach(&self.config, ask, now)
     }
 
-    /// What was decided for each revision, and why.
+    /// Each revision's pods and recent decisions.
     pub fn status(&self) -> Vec<RevisionStatus> {
         let now = clock::now();
         self.deciders
@@ -57,7 +57,7 @@ impl Autoscaler {
         Ok(self.explanations(name, at, now)?.into_iter().map(|explanation| explanation.why).collect())
     }
 
-    /// Like [`Autoscaler::why`], with what the signals asked for.
+    /// Like [`Autoscaler::why`], and includes the signals' demand.
     ///
     /// # Errors
     /// As [`Autoscaler::why`].
@@ -66,8 +66,8 @@ impl Autoscaler {
             return Err(why::Refused::Future);
         }
         // One query at a time, so that queries use at most one core.
-        let _turn = self.asking.lock();
-        let (mut answers, mut refused) = (Vec::new(), None);
+        let _turn = self.why_lock.lock();
+        let (mut explanations, mut refused) = (Vec::new(), None);
         for id in self.named(name)? {
             let (inquiry, beat) = {
                 let deciders = self.deciders.lock();
@@ -75,20 +75,20 @@ impl Autoscaler {
             };
             match (inquiry, at) {
                 (None, _) => {}
-                (Some(inquiry), None) => answers.push(inquiry.now(beat, now)),
+                (Some(inquiry), None) => explanations.push(inquiry.now(beat, now)),
                 (Some(inquiry), Some(at)) => match inquiry.at(at, beat, now) {
-                    Ok(answer) => answers.push(answer),
+                    Ok(explanation) => explanations.push(explanation),
                     Err(why) => refused = Some(why),
                 },
             }
         }
         match refused {
-            Some(refused) if answers.is_empty() => Err(refused),
-            _ => Ok(answers),
+            Some(refused) if explanations.is_empty() => Err(refused),
+            _ => Ok(explanations),
         }
     }
 
-    /// The revisions of a service, of `namespace/name`, or of a name.
+    /// The revisions that a service name, a revision name or `namespace/name` refers to.
     fn named(&self, name: &str) -> Result<Vec<RevisionId>, why::Refused> {
         let deciders = self.deciders.lock();
         if let Some((namespace, short)) = name.split_once('/') {
@@ -106,7 +106,7 @@ impl Autoscaler {
         }
         drop(deciders);
         found.sort_unstable();
-        // The newest are the last by name, as a rule.
+        // Keep the newest revisions, which usually sort last.
         found.drain(..found.len().saturating_sub(why::REVISIONS_MAX));
         Ok(found)
     }
@@ -117,7 +117,7 @@ impl Autoscaler {
         exposition::text(&self.rows())
     }
 
-    /// Our own metrics of all revisions, likewise.
+    /// Like [`Autoscaler::exposition`], for Zeroscale's own metrics.
     pub fn own_exposition(&self) -> String {
         exposition::own(&self.rows())
     }

@@ -18,14 +18,14 @@ const RECENT_SECONDS: i64 = 3;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct RevisionReport {
-    /// Its pods and decisions.
+    /// The revision's pods and decisions.
     #[serde(flatten)]
     pub status: RevisionStatus,
     /// Requests per second, over the last three seconds; `None` while its pods report nothing.
     pub request_rate: Option<f64>,
     /// Average concurrency over the same time, held requests included.
     pub concurrency: Option<f64>,
-    /// What its CPU, memory and triggers asked for at the last decision, if it scales on any.
+    /// The demand of CPU, memory and triggers at the last decision, if the revision scales on any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signals: Option<Arc<SignalsReport>>,
 }
@@ -54,7 +54,7 @@ fn recent_traffic(decider: &Decider, now: Moment) -> Option<(f64, f64)> {
     if decider.view.pods.is_empty() && decider.ordered.unwrap_or(0) == 0 {
         return Some((0.0, 0.0));
     }
-    decider.history.newest_first().next()?.made.as_ref().ok()?;
+    decider.history.newest_first().next()?.summary.as_ref().ok()?;
     // Reading flushes pending stats into the windows, which only a decision may do.
     let mut collection = decider.collection.clone();
     let seconds = (1..=RECENT_SECONDS).filter_map(|ago| collection.second(now.unix_seconds() - ago));

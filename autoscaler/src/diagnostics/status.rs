@@ -22,9 +22,9 @@ pub struct RevisionStatus {
     pub service: String,
     /// Pods wanted; `None` before the first decision.
     pub wanted: Option<u32>,
-    /// Pods that take requests.
+    /// The number of ready pods.
     pub ready: u32,
-    /// Pods that exist.
+    /// All pods, in any phase.
     pub pods: Vec<PodStatus>,
     /// `stable` or `panic`.
     pub mode: String,
@@ -46,7 +46,7 @@ pub struct RevisionStatus {
     pub excess_burst_capacity: i32,
     /// Wanted pods that `--max-pods` keeps from starting.
     pub no_room: u32,
-    /// Why its pods cannot be started, if they cannot.
+    /// Why pods cannot be started, if they cannot.
     pub trouble: Option<String>,
     /// Stats dropped as invalid.
     pub dropped_stats: u64,
@@ -57,11 +57,11 @@ pub struct RevisionStatus {
 /// One pod's status.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PodStatus {
-    /// Its name.
+    /// The pod's name.
     pub name: String,
     /// `starting`, `ready` or `terminating`.
     pub phase: String,
-    /// Where its sidecar listens.
+    /// The address of the pod's sidecar.
     pub address: String,
     /// How long it has been in that phase, in seconds.
     pub for_seconds: f64,
@@ -76,7 +76,7 @@ pub struct DecisionStatus {
     pub since_seconds: f64,
     /// How long ago it was last made, in seconds.
     pub last_seconds: f64,
-    /// How many times in a row.
+    /// The number of merged decisions.
     pub times: u32,
     /// Pods wanted.
     pub wanted: Option<u32>,
@@ -94,27 +94,27 @@ pub struct DecisionStatus {
     pub path: String,
     /// Each limit that applied, in order.
     pub limits: Vec<LimitStatus>,
-    /// The same in one sentence.
+    /// The calculation and the limits in one sentence.
     pub why: String,
 }
 
 pub(crate) fn of(id: &RevisionId, decider: &Decider, now: Moment, shown: usize) -> RevisionStatus {
     let view = &decider.view;
     let spec = &view.spec;
-    let newest = decider.history.newest_first().next().and_then(|record| record.made.as_ref().ok());
+    let newest = decider.history.newest_first().next().and_then(|record| record.summary.as_ref().ok());
     RevisionStatus {
         revision: id.to_string(),
         service: spec.service.to_string(),
         wanted: decider.ordered,
         ready: ready(view),
         pods: view.pods.iter().map(|pod| pod_status(pod, now)).collect(),
-        mode: if newest.is_some_and(|made| made.in_panic) { "panic" } else { "stable" }.to_owned(),
+        mode: if newest.is_some_and(|summary| summary.in_panic) { "panic" } else { "stable" }.to_owned(),
         path: path_name(decider.path).to_owned(),
         metric: metric(spec.scale.metric).to_owned(),
         target: spec.scale.target,
-        stable: newest.map_or(0.0, |made| tidy(made.stable)),
+        stable: newest.map_or(0.0, |summary| tidy(summary.stable)),
         stable_window_seconds: spec.windows.stable.as_secs_f64(),
-        panic: newest.map_or(0.0, |made| tidy(made.panic)),
+        panic: newest.map_or(0.0, |summary| tidy(summary.panic)),
         panic_window_seconds: spec.windows.panic.as_secs_f64(),
         excess_burst_capacity: decider.status.excess_burst_capacity,
         no_room: view.over_limit,
@@ -141,25 +141,25 @@ fn pod_status(pod: &policy::internal::Pod, now: Moment) -> PodStatus {
 }
 
 pub(crate) fn decision_status(record: &Record, unit: Metric, now: Moment) -> DecisionStatus {
-    let made = record.made.as_ref().ok();
+    let summary = record.summary.as_ref().ok();
     let limits = limits(record);
     DecisionStatus {
         since_seconds: now.since(record.at).as_secs_f64(),
         last_seconds: now.since(record.last).as_secs_f64(),
         times: record.times,
         wanted: record.ordered,
-        desired: made.map(|made| made.desired),
-        ready: made.map(|made| made.ready),
-        stable: made.map(|made| tidy(made.stable)),
-        panic: made.map(|made| tidy(made.panic)),
-        panic_mode: made.is_some_and(|made| made.in_panic),
+        desired: summary.map(|summary| summary.desired),
+        ready: summary.map(|summary| summary.ready),
+        stable: summary.map(|summary| tidy(summary.stable)),
+        panic: summary.map(|summary| tidy(summary.panic)),
+        panic_mode: summary.is_some_and(|summary| summary.in_panic),
         path: path_name(record.path).to_owned(),
         why: sentence(record, unit, &limits),
         limits,
     }
 }
 
-/// Every limit that acted, in order: of the request load, of the signals, and of the bounds.
+/// Every limit that applied, in order: those of the request load, the signals and the bounds.
 pub(super) fn limits(record: &Record) -> Vec<LimitStatus> {
     let named = |step: &Step| LimitStatus { limit: step.limit.as_str().to_owned(), from: step.from, to: step.to };
     // `LimitKind` lists the limits in the order in which they apply.
@@ -171,10 +171,11 @@ pub(super) fn limits(record: &Record) -> Vec<LimitStatus> {
 
 /// The decision in one sentence, with its numbers.
 fn sentence(record: &Record, unit: Metric, limits: &[LimitStatus]) -> String {
-    let start = match &record.made {
-        Ok(made) => {
-            let (window, load) = if made.by_panic_window { ("panic", made.panic) } else { ("stable", made.stable) };
-            let (target, needed, in_panic) = (made.target, made.wish(load), made.in_panic);
+    let start = match &record.summary {
+        Ok(summary) => {
+            let (window, load) =
+                if summary.by_panic_window { ("panic", summary.panic) } else { ("stable", summary.stable) };
+            let (target, needed, in_panic) = (summary.target, summary.needed_pods(load), summary.in_panic);
             Calculation { metric: metric(unit), window, load: tidy(load), target, needed, in_panic }.to_string()
         }
         Err(reason) => text::no_decision(reason.as_str()),

@@ -13,7 +13,7 @@ pub(super) struct Load {
     pub(super) rps: f64,
     /// Whether a pod is ready or starting.
     pub(super) has_pods: bool,
-    /// Pods may have requests that nobody has reported.
+    /// Whether pods may have unreported requests.
     pub(super) is_unreported: bool,
 }
 

@@ -1,4 +1,4 @@
-//! What a trigger's metadata asks for.
+//! Parses a trigger's metadata.
 
 use policy::revision::{Metric, RevisionId, ScaleSpec};
 use proto::externalscaler::ScaledObjectRef;

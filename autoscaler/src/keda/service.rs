@@ -1,4 +1,4 @@
-//! The five methods.
+//! Implements the methods of KEDA's `ExternalScaler`.
 
 use super::load::Load;
 use super::query::{self, Query};
@@ -131,7 +131,6 @@ fn starting() -> Status {
     Status::unavailable("the autoscaler has just started and does not know the load yet")
 }
 
-/// An open stream.
 struct Subscription {
     service: Service,
     query: Query,

@@ -19,9 +19,9 @@ use tokio_rustls::server::TlsStream;
 /// The server's PEM files.
 #[derive(Clone, Debug)]
 pub struct TlsFiles {
-    /// Its certificate chain.
+    /// The certificate chain.
     pub certificate: PathBuf,
-    /// Its private key.
+    /// The certificate's private key.
     pub key: PathBuf,
     /// If set, clients need a certificate from one of these authorities.
     pub client_ca: Option<PathBuf>,

@@ -27,8 +27,7 @@ pub struct Config {
     pub after_reports: Duration,
     /// Scheduled minimum scales; ignored in strict mode.
     pub schedules: Arc<[Schedule]>,
-    /// Bytes of the histories of all revisions together; each has 64 KiB at
-    /// most, and its newest decision is always kept.
+    /// Memory budget of all decision histories. Each is limited to 64 KiB and always keeps its newest decision.
     pub history_bytes_max: usize,
 }
 
@@ -40,7 +39,7 @@ impl Default for Config {
             silence: Silence::Unknown,
             after_reports: AFTER_REPORTS,
             schedules: Arc::default(),
-            history_bytes_max: history::room::BYTES_MAX,
+            history_bytes_max: history::budget::BYTES_MAX,
         }
     }
 }

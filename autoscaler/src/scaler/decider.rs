@@ -4,7 +4,7 @@ use crate::scaler::config::Config;
 use crate::scaler::demand::SignalsReport;
 use crate::scaler::durations::Durations;
 use crate::scaler::early::EarlyReports;
-use crate::scaler::history::{Fresh, History};
+use crate::scaler::history::{History, NewDecision};
 use crate::scaler::schedule::Schedule;
 use plumbing::runtime::clock;
 use policy::collect::{Collection, Dropped, Silence};
@@ -35,62 +35,59 @@ const SCRAPE_VALID_FOR: Duration = Duration::from_secs(3);
 pub(crate) enum Input<'a> {
     /// A new platform view of the revision.
     View(&'a Arc<ServiceView>),
-    /// What a pod or an activator has sent.
+    /// A stat pushed by a pod or an activator.
     Stat { at: Moment, stat: &'a Stat, urgent: bool },
     /// The result of a scrape round.
     Scraped { outcome: &'a Outcome, took: Duration },
-    /// New settings of its signals, or none.
+    /// New signal settings; `None` clears them.
     Signals(Option<&'a Arc<SignalSpec>>),
-    /// A reading of one of its signals.
+    /// A CPU, memory or trigger reading.
     Reading(&'a Reading),
     /// A tick.
     Due,
 }
 
-/// The effect of an input.
-pub(crate) enum Taken {
-    /// It only updated the state.
-    Noted,
-    /// It triggered an evaluation.
+pub(crate) enum Effect {
+    /// The input only updated the state.
+    Updated,
+    /// The input triggered an evaluation.
     Decided(Box<Evaluated>),
 }
 
-/// One evaluation.
 pub(crate) struct Evaluated {
     pub(crate) evaluation: Evaluation,
     pub(crate) signals: Option<Arc<SignalsReport>>,
     /// Pods ordered so far; `None` before the first order.
     pub(crate) ordered: Option<u32>,
     pub(crate) order: Option<Order>,
-    /// Bytes of the history before and after it.
+    /// The history's size in bytes before and after the evaluation.
     pub(crate) history: (usize, usize),
 }
 
-/// A revision whose pods are to be asked.
+/// A revision with pods to scrape.
 pub(crate) struct Target {
     pub(crate) revision: RevisionId,
     pub(crate) view: Arc<ServiceView>,
-    /// Places of those pods that are ready and do not push.
+    /// Indexes in `view.pods` of the ready pods that do not push.
     pub(crate) pods: Vec<usize>,
 }
 
-impl Taken {
+impl Effect {
     pub(crate) fn decided(&self) -> Option<&Evaluated> {
         match self {
-            Taken::Noted => None,
-            Taken::Decided(evaluated) => Some(evaluated),
+            Effect::Updated => None,
+            Effect::Decided(evaluated) => Some(evaluated),
         }
     }
 }
 
-// The fields that a stat touches come first, to minimize cache misses: consecutive stats belong to
-// different revisions.
+// The fields that a stat updates come first, to minimize cache misses: consecutive stats belong to different revisions.
 #[repr(C, align(64))]
 pub(crate) struct Decider {
     /// Unique among all deciders, including removed ones.
     pub(crate) serial: u64,
     /// The second of the last successful scrape.
-    pub(super) asked_for: Option<Moment>,
+    pub(super) last_scrape: Option<Moment>,
     pub(crate) compat: Compat,
     pub(crate) status: Status,
     /// The pods and activators that push stats.
@@ -100,7 +97,6 @@ pub(crate) struct Decider {
     pub(crate) id: RevisionId,
     /// What an empty window means for a scraped revision.
     pub(super) silence: Silence,
-    /// Durations of scrape rounds.
     pub(crate) durations: Durations,
     pub(crate) overload: Overload,
     /// Total concurrency limit of the ready pods at the last evaluation.
@@ -117,7 +113,7 @@ pub(crate) struct Decider {
     pub(crate) early: EarlyReports,
     /// Stats dropped as invalid.
     pub(crate) dropped_stats: u64,
-    /// Decisions made; the history may not go back so far.
+    /// Total decisions, including those that the history has dropped.
     pub(crate) decisions: u64,
     /// Boxed, because most revisions have none.
     pub(crate) signals: Option<Box<Signals>>,
@@ -134,7 +130,7 @@ impl Decider {
             collection: Collection::new(&spec.windows, silence(&view, config.silence), config.compat),
             silence: config.silence,
             reporters: Reporters::default(),
-            asked_for: None,
+            last_scrape: None,
             durations: Durations::default(),
             overload: Overload::new(spec.windows.stable, spec.windows.panic),
             slots: 0.0,
@@ -204,13 +200,13 @@ impl Decider {
     }
 
     /// Applies an input, and evaluates on a tick or a poke.
-    pub(crate) fn take(&mut self, input: &Input<'_>, now: Moment) -> Taken {
+    pub(crate) fn apply(&mut self, input: &Input<'_>, now: Moment) -> Effect {
         match *input {
             Input::View(view) => self.follow(view, now),
             Input::Stat { at, stat, urgent } => {
                 self.record(at, stat, urgent, now);
                 if self.is_poked_by(stat.average_concurrency, urgent) {
-                    return Taken::Decided(self.evaluate(now).into());
+                    return Effect::Decided(self.evaluate(now).into());
                 }
             }
             Input::Scraped { outcome, took } => self.scraped(outcome, now, took),
@@ -220,18 +216,18 @@ impl Decider {
                     signals.observe(reading, ready(&self.view), now);
                 }
             }
-            Input::Due => return Taken::Decided(self.evaluate(now).into()),
+            Input::Due => return Effect::Decided(self.evaluate(now).into()),
         }
-        Taken::Noted
+        Effect::Updated
     }
 
-    /// Like [`Decider::take`], for a stream's cached row.
-    pub(crate) fn take_row(&mut self, at: Moment, stat: &mut Stat, reporter: &mut Option<u32>, now: Moment) -> Taken {
+    /// Like [`Decider::apply`], for a stat that a stream caches together with its reporter's index.
+    pub(crate) fn apply_row(&mut self, at: Moment, stat: &mut Stat, reporter: &mut Option<u32>, now: Moment) -> Effect {
         self.record_row(at, stat, reporter, now);
         if self.is_poked_by(stat.average_concurrency, false) {
-            return Taken::Decided(self.evaluate(now).into());
+            return Effect::Decided(self.evaluate(now).into());
         }
-        Taken::Noted
+        Effect::Updated
     }
 
     fn follow(&mut self, view: &Arc<ServiceView>, now: Moment) {
@@ -260,20 +256,20 @@ impl Decider {
         Some(signals)
     }
 
-    /// Whether a trigger asks for pods while none are desired.
+    /// Whether a trigger needs pods while none are desired.
     pub(crate) fn is_woken_by_trigger(&self, now: Moment) -> bool {
         self.status.desired <= 0 && self.signals.as_ref().is_some_and(|signals| signals.wake(now))
     }
 
     /// Adds a pushed stat to the windows.
     fn record(&mut self, at: Moment, stat: &Stat, urgent: bool, now: Moment) {
-        let heard = self.hear(&stat.pod_name, None, now);
+        let heard = self.find_reporter(&stat.pod_name, None, now);
         self.record_of(heard, at, stat, urgent);
     }
 
-    /// Like [`Decider::record`], and caches the reporter's index in the row.
+    /// Like [`Decider::record`], and updates the cached reporter index.
     fn record_row(&mut self, at: Moment, stat: &mut Stat, reporter: &mut Option<u32>, now: Moment) {
-        let heard = self.hear(&stat.pod_name, *reporter, now);
+        let heard = self.find_reporter(&stat.pod_name, *reporter, now);
         self.record_of(heard, at, stat, false);
         *reporter = heard.place();
         if let Some(name) = self.reporters.name(&heard)
@@ -284,16 +280,16 @@ impl Decider {
     }
 
     /// Prefetches the memory that [`Decider::record_row`] reads.
-    pub(crate) fn touch(&self, at: Moment, reporter: Option<u32>) -> u64 {
+    pub(crate) fn prefetch(&self, at: Moment, reporter: Option<u32>) -> u64 {
         self.collection.touch(at) ^ self.reporters.touch(reporter)
     }
 
     /// Prefetches the memory that [`Decider::evaluate`] reads.
-    pub(crate) fn touch_all(&self, now: Moment) -> u64 {
-        self.touch(now, Some(0)) ^ u64::from(self.view.over_limit) ^ self.history.touch()
+    pub(crate) fn prefetch_evaluation(&self, now: Moment) -> u64 {
+        self.prefetch(now, Some(0)) ^ u64::from(self.view.over_limit) ^ self.history.prefetch()
     }
 
-    fn hear(&mut self, name: &PodName, guess: Option<u32>, now: Moment) -> Heard {
+    fn find_reporter(&mut self, name: &PodName, guess: Option<u32>, now: Moment) -> Heard {
         let Decider { reporters, view, .. } = self;
         let pod = || view.pods.iter().find(|pod| pod.name == *name).map(|pod| pod.name.clone());
         reporters.hear(name, guess, now, pod)
@@ -301,7 +297,7 @@ impl Decider {
 
     fn record_of(&mut self, heard: Heard, at: Moment, stat: &Stat, urgent: bool) {
         // A pod's first push may cover a second that a scrape has already counted.
-        if heard.begins && self.asked_for == Some(at.truncated_to_second()) {
+        if heard.begins && self.last_scrape == Some(at.truncated_to_second()) {
             return;
         }
         let recorded = match self.compat {
@@ -321,18 +317,18 @@ impl Decider {
         }
     }
 
-    /// Averages over the two windows, as decided on last.
+    /// The stable and panic averages of the last successful decision.
     pub(crate) fn averages(&self) -> Option<(f64, f64)> {
-        let made = self.history.newest_first().find_map(|record| record.made.as_ref().ok())?;
-        Some((made.stable, made.panic))
+        let summary = self.history.newest_first().find_map(|record| record.summary.as_ref().ok())?;
+        Some((summary.stable, summary.panic))
     }
 
-    /// Ready pods, as decided on last.
+    /// Ready pods at the last successful decision.
     pub(crate) fn ready_then(&self) -> Option<u32> {
-        self.history.newest_first().find_map(|record| record.made.as_ref().ok()).map(|made| made.ready)
+        self.history.newest_first().find_map(|record| record.summary.as_ref().ok()).map(|summary| summary.ready)
     }
 
-    /// What the signals asked for at the last decision.
+    /// The signals' demand at the last decision.
     pub(crate) fn signals_report(&self) -> Option<&Arc<SignalsReport>> {
         self.signals.as_ref().and_then(|_| self.history.newest_first().next()?.signals())
     }
@@ -347,19 +343,18 @@ impl Decider {
         if is_worker || only_activators_report(&self.view) {
             return None;
         }
-        let asked = |(_, pod): &(usize, &Pod)| pod.takes_requests() && !self.reporters.push(&pod.name, now);
-        let pods: Vec<usize> = self.view.pods.iter().enumerate().filter(asked).map(|(place, _)| place).collect();
+        let needs_scrape = |(_, pod): &(usize, &Pod)| pod.takes_requests() && !self.reporters.push(&pod.name, now);
+        let pods: Vec<usize> = self.view.pods.iter().enumerate().filter(needs_scrape).map(|(index, _)| index).collect();
         (!pods.is_empty()).then(|| Target { revision: self.id.clone(), view: self.view.clone(), pods })
     }
 
-    /// Whether a pod sends its stats itself.
     pub(crate) fn is_pushed_by(&self, pod: &str, now: Moment) -> bool {
         self.reporters.push(pod, now)
     }
 
     fn scraped(&mut self, outcome: &Outcome, now: Moment, took: Duration) {
         if let Ok(Some(stat)) = &outcome.stat {
-            self.asked_for = Some(now.truncated_to_second());
+            self.last_scrape = Some(now.truncated_to_second());
             let recorded = self.collection.record(now, stat);
             self.note(recorded);
         }
@@ -368,8 +363,7 @@ impl Decider {
         }
     }
 
-    /// True when a report asks for a decision at once: there is load at zero,
-    /// or `urgent`ly more of it than the pods ordered so far can carry.
+    /// Whether a report needs an immediate decision: it shows load at zero scale, or an urgent burst.
     fn is_poked_by(&self, average_concurrency: f64, urgent: bool) -> bool {
         let burst = urgent && self.compat == Compat::Better && average_concurrency > 0.0;
         burst || self.status.poke(average_concurrency, self.compat)
@@ -388,8 +382,8 @@ impl Decider {
     fn evaluate(&mut self, now: Moment) -> Evaluated {
         let view = self.view.clone();
         if self.compat == Compat::Better {
-            let asked = self.asked_for.is_some_and(|asked| now.since(asked) < SCRAPE_VALID_FOR);
-            let is_known = |name: &str| asked && view.pods.iter().any(|pod| *pod.name == *name);
+            let scraped = self.last_scrape.is_some_and(|scraped| now.since(scraped) < SCRAPE_VALID_FOR);
+            let is_known = |name: &str| scraped && view.pods.iter().any(|pod| *pod.name == *name);
             self.reporters.fill(now, &mut self.collection, is_known);
         }
         self.early.expire(now);
@@ -425,7 +419,7 @@ impl Decider {
         }
         self.path = verdict.path;
         self.decisions += 1;
-        let fresh = Fresh { at: now, decision, verdict, ordered: self.ordered, signals: signals.as_ref() };
+        let fresh = NewDecision { at: now, decision, verdict, ordered: self.ordered, signals: signals.as_ref() };
         let reason = short_reason(&fresh, demand.and_then(|demand| demand.steps.last().map(|step| step.0)));
         let before = self.history.bytes();
         if self.history.add(&fresh) {
@@ -466,20 +460,20 @@ impl Decider {
         self.id.clone()
     }
 
-    /// Whether a name, with or without the namespace, is that of its service or its own.
+    /// Whether `name`, with or without the namespace, names this revision or its service.
     pub(crate) fn is_called(&self, name: &str) -> bool {
         let name = name.strip_prefix(&*self.id.namespace).and_then(|rest| rest.strip_prefix('/')).unwrap_or(name);
         *self.view.spec.service == *name || *self.id.name == *name
     }
 
-    /// The names that it goes by.
+    /// The service's name and the revision's name.
     pub(crate) fn names(&self) -> [Arc<str>; 2] {
         [self.view.spec.service.clone(), self.id.name.clone()]
     }
 }
 
 /// The decision in a few words, for logs.
-fn short_reason(fresh: &Fresh<'_>, last_rule: Option<Rule>) -> &'static str {
+fn short_reason(fresh: &NewDecision<'_>, last_rule: Option<Rule>) -> &'static str {
     let acted = fresh.verdict.steps.iter().last().map(|step| step.limit.as_str()).or(last_rule.map(Rule::as_str));
     match (fresh.decision, acted) {
         (Err(why), _) => why.as_str(),

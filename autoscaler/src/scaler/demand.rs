@@ -3,13 +3,13 @@
 use policy::signal::{Demand, SignalDemand};
 use serde::{Deserialize, Serialize};
 
-/// What CPU, memory and triggers asked for in one decision.
+/// The demand of CPU, memory and triggers in one decision.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct SignalsReport {
-    /// What requests do: `scale`, `wake` (they ask for one pod at most) or `never` (a worker).
+    /// The role of requests: `scale`, `wake` (they need one pod at most) or `never` (a worker).
     pub requests: String,
-    /// Pods that requests ask for; `None` while the request load is not known.
+    /// Pods that requests need; `None` while the request load is unknown.
     pub request_pods: Option<i32>,
     /// The resources, then the triggers.
     pub sources: Vec<SignalReport>,
@@ -32,26 +32,26 @@ pub struct SignalReport {
     pub state: String,
     /// `percent`, `cores` or `bytes`; for a trigger, whether its target is `per-pod` or `total`.
     pub unit: String,
-    /// Its current value.
+    /// The latest reading, in `unit`.
     pub value: Option<f64>,
-    /// Its target.
+    /// The configured target, in `unit`.
     pub target: Option<f64>,
-    /// Pods that it asks for.
+    /// Pods that the signal needs.
     pub pods: Option<i32>,
     /// Failed or missed polls in a row.
     pub failures: u32,
-    /// Why it has no value, in the source's words.
+    /// The source's error message, if the signal has no value.
     pub error: Option<String>,
 }
 
 /// One limit that applied.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct LimitStatus {
-    /// Its name.
+    /// The limit's name, such as `max-scale`.
     pub limit: String,
-    /// Pods before it.
+    /// The pod count before the limit.
     pub from: i32,
-    /// Pods after it.
+    /// The pod count after the limit.
     pub to: i32,
 }
 

@@ -8,7 +8,7 @@ use policy::moment::Moment;
 use policy::revision::Metric;
 use policy::stat::Stat;
 
-/// Seconds that are remembered: as many as `why` prints.
+/// How long early reports are kept: the span of the sparkline in `why`.
 const SECONDS_MAX: usize = 60;
 
 /// The second and the load of recent early reports.

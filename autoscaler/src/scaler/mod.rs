@@ -24,7 +24,7 @@ pub use crate::released::{Links, run};
 use crate::stats::forward::Owners;
 use crate::stats::grpc::rows::Row;
 pub use config::{AFTER_ANSWERS, Config};
-use decider::{Decider, Input, Taken, Target};
+use decider::{Decider, Effect, Input, Target};
 use deciders::Deciders;
 use pace::Pace;
 pub use pace::Tick;
@@ -58,20 +58,20 @@ pub struct Autoscaler {
     pub(crate) config: Config,
     pub(crate) deciders: Arc<Mutex<Deciders>>,
     pace: Arc<Mutex<Pace>>,
-    /// Which revisions are decided on here; all without it.
+    /// Selects the revisions that this replica scales; `None` selects all.
     owners: Option<watch::Receiver<Arc<Owners>>>,
     reconciler: Option<Arc<dyn Reconciler>>,
     /// Restored state of revisions that no snapshot has listed yet.
     saved: Arc<Mutex<BTreeMap<RevisionId, Saved>>>,
     pub(crate) tap: Arc<Tap>,
     /// Serializes `why` queries.
-    pub(crate) asking: Arc<Mutex<()>>,
-    some_are_due: Arc<Notify>,
+    pub(crate) why_lock: Arc<Mutex<()>>,
+    work_due: Arc<Notify>,
     pub(crate) released: Arc<crate::released::Inputs>,
 }
 
 impl Autoscaler {
-    /// Without revisions; [`run`] feeds it.
+    /// Creates an autoscaler without revisions. [`run`] drives it.
     pub fn new(config: Config) -> Autoscaler {
         let deciders = Arc::new(Mutex::new(Deciders::new(config.history_bytes_max)));
         Autoscaler {
@@ -82,13 +82,13 @@ impl Autoscaler {
             reconciler: None,
             saved: Arc::default(),
             tap: Arc::default(),
-            asking: Arc::default(),
-            some_are_due: Arc::default(),
+            why_lock: Arc::default(),
+            work_due: Arc::default(),
             released: Arc::default(),
         }
     }
 
-    /// One of several replicas: decides on the revisions of its own buckets.
+    /// Makes this one of several replicas, which scales only the revisions in its own buckets.
     pub fn among(mut self, owners: watch::Receiver<Arc<Owners>>) -> Autoscaler {
         self.owners = Some(owners);
         self
@@ -125,9 +125,9 @@ impl Autoscaler {
     /// Writes the histories of all revisions, a few at a time.
     ///
     /// # Errors
-    /// Those of the writer.
+    /// If writing fails.
     pub fn write_history(&self, to: &mut impl Write) -> io::Result<()> {
-        history::kept::begin(to)?;
+        history::file::write_head(to)?;
         let ids: Vec<RevisionId> = {
             let deciders = self.deciders.lock();
             deciders.iter().map(Decider::id).chain(deciders.earlier.keys().cloned()).collect()
@@ -138,7 +138,7 @@ impl Autoscaler {
                 let of = |id| deciders.get(id).map(|decider| &decider.history).or_else(|| deciders.earlier.get(id));
                 few.iter().filter_map(|id| Some((id, of(id)?.clone()))).collect()
             };
-            few.iter().try_for_each(|(id, history)| history::kept::put(to, id, history))?;
+            few.iter().try_for_each(|(id, history)| history::file::write_line(to, id, history))?;
         }
         Ok(())
     }
@@ -148,10 +148,10 @@ impl Autoscaler {
     /// # Errors
     /// If the input cannot be read or is not a history.
     pub fn read_history(&self, from: impl BufRead, now: Moment) -> io::Result<usize> {
-        let read = history::kept::read(from, now, self.config.history_bytes_max)?;
+        let read = history::file::read(from, now, self.config.history_bytes_max)?;
         let (mut deciders, count) = (self.deciders.lock(), read.len());
         deciders.earlier = read;
-        deciders.make_room();
+        deciders.trim_histories();
         Ok(count)
     }
 
@@ -176,12 +176,10 @@ impl Autoscaler {
         self.deciders.lock().iter().fold((0, 0), sum)
     }
 
-    /// Pods of all revisions.
     pub(crate) fn pod_count(&self) -> usize {
         self.deciders.lock().iter().map(|decider| decider.view.pods.len()).sum()
     }
 
-    /// The pods to scrape.
     pub(crate) fn targets(&self, now: Moment) -> Vec<Target> {
         self.deciders.lock().iter().filter_map(|decider| decider.target(now)).collect()
     }
@@ -242,7 +240,7 @@ impl Autoscaler {
             }
             deciders.insert(id.clone(), decider);
         }
-        deciders.make_room();
+        deciders.trim_histories();
     }
 
     /// Forgets the load of a revision whose pods were stopped by hand, and leaves it idle. Its
@@ -260,7 +258,7 @@ impl Autoscaler {
         (new.signals, new.evaluations) = (old.release_signals(), old.evaluations.take());
         *old = new;
         deciders.again(revision);
-        self.some_are_due.notify_one();
+        self.work_due.notify_one();
     }
 
     /// Records stats, and returns the orders that pokes among them caused.
@@ -269,24 +267,24 @@ impl Autoscaler {
         let mut orders = Vec::new();
         for (id, stat) in &batch.stats {
             let Some(decider) = deciders.get_mut(id) else { continue };
-            let mut taken = self.pass(decider, &Input::Stat { at: batch.at, stat, urgent: batch.poke }, now);
+            let mut effect = self.pass(decider, &Input::Stat { at: batch.at, stat, urgent: batch.poke }, now);
             // Knative's stat link cannot mark a burst as urgent, so it is recognized by its size.
-            if self.reconciler.is_some() && taken.decided().is_none() && decider.is_outgrown_by(stat) {
-                taken = self.pass(decider, &Input::Due, now);
+            if self.reconciler.is_some() && effect.decided().is_none() && decider.is_outgrown_by(stat) {
+                effect = self.pass(decider, &Input::Due, now);
             }
-            orders.extend(deciders.order(taken));
+            orders.extend(deciders.order(effect));
         }
         orders
     }
 
     /// Applies an input. A reconciler gets the resulting decision in place of the order.
-    fn pass(&self, decider: &mut Decider, input: &Input<'_>, now: Moment) -> Taken {
-        let mut taken = self.tap.pass(decider, input, now);
-        if let (Some(reconciler), Taken::Decided(evaluated)) = (&self.reconciler, &mut taken) {
+    fn pass(&self, decider: &mut Decider, input: &Input<'_>, now: Moment) -> Effect {
+        let mut effect = self.tap.pass(decider, input, now);
+        if let (Some(reconciler), Effect::Decided(evaluated)) = (&self.reconciler, &mut effect) {
             evaluated.order = None;
             reconciler.decided(&decider.id, decider.status);
         }
-        taken
+        effect
     }
 
     /// Like [`Autoscaler::record_stats`], for rows that cache their decider's position.
@@ -294,16 +292,16 @@ impl Autoscaler {
         let mut deciders = self.deciders.lock();
         let mut orders = Vec::new();
         for rows in rows.chunks_mut(PREFETCH_BATCH) {
-            let look = |place: usize, decider: &Decider| decider.touch(at, rows[place].reporter);
-            deciders.touch(rows.iter().map(|row| row.found), look);
+            let read = |index: usize, decider: &Decider| decider.prefetch(at, rows[index].reporter);
+            deciders.prefetch(rows.iter().map(|row| row.found), read);
             for row in rows {
                 let Some(decider) = deciders.find(&row.revision, &mut row.found) else { continue };
-                let taken = if self.tap.is_on() || self.reconciler.is_some() {
+                let effect = if self.tap.is_on() || self.reconciler.is_some() {
                     self.pass(decider, &Input::Stat { at, stat: &row.stat, urgent: false }, now)
                 } else {
-                    decider.take_row(at, &mut row.stat, &mut row.reporter, now)
+                    decider.apply_row(at, &mut row.stat, &mut row.reporter, now)
                 };
-                orders.extend(deciders.order(taken));
+                orders.extend(deciders.order(effect));
             }
         }
         orders
@@ -327,7 +325,7 @@ impl Autoscaler {
                 permit.send(order.into());
             } else {
                 self.deciders.lock().again(&order.revision);
-                self.some_are_due.notify_one();
+                self.work_due.notify_one();
             }
         }
     }
@@ -336,16 +334,16 @@ impl Autoscaler {
     pub(crate) fn evaluate_due(&self, most: usize, now: Moment, mut give: impl FnMut(Order)) {
         let began = Instant::now();
         let mut deciders = self.deciders.lock();
-        deciders.goes_on(now);
+        deciders.note_evaluation(now);
         let mut revisions = 0;
         while revisions < most {
             if revisions % PREFETCH_BATCH == 0 {
-                deciders.touch_due(PREFETCH_BATCH.min(most - revisions), |decider| decider.touch_all(now));
+                deciders.prefetch_due(PREFETCH_BATCH.min(most - revisions), |decider| decider.prefetch_evaluation(now));
             }
             let Some(decider) = deciders.next() else { break };
             revisions += 1;
-            let taken = self.pass(decider, &Input::Due, now);
-            if let Some(order) = deciders.order(taken) {
+            let effect = self.pass(decider, &Input::Due, now);
+            if let Some(order) = deciders.order(effect) {
                 give(order);
             }
         }

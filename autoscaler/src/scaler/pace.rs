@@ -3,22 +3,21 @@
 use metrics::{Gauge, gauge};
 use std::time::{Duration, Instant};
 
-/// From a tick to the decision on the last revision, in seconds.
+/// Time from a tick to the last revision's decision.
 const TICK: &str = "zeroscale_autoscaler_tick_seconds";
 
 /// The last round of decisions over all revisions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tick {
-    /// How many there were before it.
+    /// The round's sequence number.
     pub number: u64,
-    /// Revisions decided on.
+    /// Revisions evaluated.
     pub revisions: usize,
-    /// From its beginning to its end. What came in between is in it: stats,
-    /// and a platform that takes no orders.
+    /// Elapsed time, including recording stats and waiting for the platform to accept orders.
     pub took: Duration,
-    /// The decisions alone.
+    /// Time spent on evaluations alone.
     pub deciding: Duration,
-    /// The longest time for which everything else had to wait.
+    /// The longest uninterrupted slice of evaluations, during which stats had to wait.
     pub longest: Duration,
 }
 
@@ -39,7 +38,7 @@ impl Pace {
         self.now = Some((Instant::now(), Tick { number, ..Tick::default() }));
     }
 
-    /// Some were decided on.
+    /// Adds a slice of evaluations to the running round.
     pub(crate) fn slice(&mut self, revisions: usize, took: Duration) {
         if let Some((_, tick)) = &mut self.now {
             tick.revisions += revisions;
@@ -48,7 +47,6 @@ impl Pace {
         }
     }
 
-    /// None is left.
     pub(crate) fn end(&mut self) {
         if let Some((since, mut tick)) = self.now.take() {
             tick.took = since.elapsed();

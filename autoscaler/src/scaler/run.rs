@@ -14,15 +14,15 @@ const SLICE: usize = 256;
 
 /// An autoscaler's input and output channels.
 pub struct Links<O = Order> {
-    /// What the platform knows.
+    /// The platform's snapshots.
     pub world: watch::Receiver<Arc<Snapshot>>,
-    /// Where its orders go.
+    /// Carries orders to the platform.
     pub orders: mpsc::Sender<O>,
     /// Stats of sidecars and activators.
     pub stats: StatSource,
 }
 
-/// Decides until `shutdown` stops.
+/// Runs the decision loop until `shutdown` stops.
 pub async fn run(autoscaler: Autoscaler, links: Links<impl From<Order>>, shutdown: Shutdown) {
     decision_loop(&autoscaler, links, shutdown).await;
     autoscaler.end_recordings();
@@ -51,7 +51,7 @@ async fn decision_loop(autoscaler: &Autoscaler, links: Links<impl From<Order>>, 
                 let Some(batch) = batch else { return };
                 autoscaler.give(autoscaler.record_stats(&batch, clock::now()), &orders);
             }
-            () = autoscaler.some_are_due.notified() => {}
+            () = autoscaler.work_due.notified() => {}
             _ = ticks.tick() => autoscaler.tick(),
             // Evaluate only when the platform can accept the orders. Stats are recorded regardless.
             permits = orders.reserve_many(slice), if autoscaler.are_due() => {
@@ -67,7 +67,7 @@ async fn decision_loop(autoscaler: &Autoscaler, links: Links<impl From<Order>>, 
     }
 }
 
-/// Ready once a bucket has another owner.
+/// Resolves when bucket ownership changes.
 async fn changed(owners: &mut Option<watch::Receiver<Arc<Owners>>>) {
     let changed = match owners {
         Some(owners) => owners.changed().await.is_ok(),

@@ -8,15 +8,13 @@ use serde::{Deserialize, Serialize};
 use std::path::Path;
 use std::sync::Arc;
 
-/// Schedules of one file.
-const MOST: usize = 10_000;
-/// Bytes of a file.
+const SCHEDULES_MAX: usize = 10_000;
 const BYTES_MAX: usize = 4 << 20;
 
-/// At least so many pods, at certain times.
+/// A minimum pod count that applies during recurring periods.
 #[derive(Clone, Debug)]
 pub struct Schedule {
-    /// Of which revision.
+    /// The revision that the minimum applies to.
     pub revision: RevisionId,
     from: Crontab,
     to: Crontab,
@@ -33,7 +31,7 @@ struct File {
     schedules: Vec<Entry>,
 }
 
-/// A schedule as it is written down.
+/// A schedule's JSON form.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Entry {
@@ -45,10 +43,10 @@ pub(crate) struct Entry {
 }
 
 impl Schedule {
-    /// From cron expressions of five fields and the name of a time zone.
+    /// Parses two five-field cron expressions in the named time zone.
     ///
     /// # Errors
-    /// One sentence, naming what makes no sense.
+    /// A message that names the invalid argument.
     pub fn new(revision: RevisionId, from: &str, to: &str, zone: &str, pods: u32) -> Result<Schedule, String> {
         let parse = |name: &str, text: &str| {
             cronexpr::parse_crontab(&format!("{text} {zone}"))
@@ -66,8 +64,7 @@ impl Schedule {
         Ok(Schedule { revision, from, to, pods, written: written.into(), known: None })
     }
 
-    /// The floor at `now`; `None` outside of the schedule's times. It is
-    /// inside when its next end comes before its next beginning.
+    /// The minimum pod count at `now`, if the schedule is active: that is, if its next end precedes its next start.
     pub fn floor(&mut self, now: Moment) -> Option<i32> {
         let millis = now.unix_millis();
         let known = match self.known.filter(|&(_, since, until)| (since..until).contains(&millis)) {
@@ -85,7 +82,7 @@ impl Schedule {
         };
         match (next(&self.from), next(&self.to)) {
             (Some(from), Some(to)) => (to < from, millis, from.min(to)),
-            // It never comes again; ask anew in an hour.
+            // An expression has no next match; check again in an hour.
             _ => (false, millis, millis.saturating_add(3_600_000)),
         }
     }
@@ -94,7 +91,7 @@ impl Schedule {
 /// Reads a file of schedules (JSON).
 ///
 /// # Errors
-/// When it cannot be read, or one of them makes no sense.
+/// If the file cannot be read or a schedule is invalid.
 pub fn read(path: &Path) -> Result<Vec<Schedule>, String> {
     let text = std::fs::read_to_string(path).map_err(|error| format!("{}: {error}", path.display()))?;
     parse(&text).map_err(|why| format!("{}: {why}", path.display()))
@@ -106,7 +103,7 @@ fn parse(text: &str) -> Result<Vec<Schedule>, String> {
     }
     let File { schedules } =
         serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| error.to_string())?;
-    if schedules.len() > MOST {
+    if schedules.len() > SCHEDULES_MAX {
         return Err(format!("there are more than {MOST} schedules"));
     }
     let schedule =
@@ -134,7 +131,7 @@ impl From<&Schedule> for Entry {
 mod tests {
     use super::*;
 
-    /// Milliseconds since 1970 of a time in UTC.
+    /// Parses Unix seconds.
     fn at(text: &str) -> Moment {
         Moment::from_unix_millis(text.parse::<i64>().unwrap() * 1000)
     }
@@ -145,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn the_floor_holds_in_its_times_of_its_zone_also_over_a_change_of_clocks() {
+    fn the_minimum_follows_the_time_zone_across_daylight_saving() {
         let mut office = office();
         // Friday 27 March 2026: winter time, 08:00 is 07:00 UTC.
         for (seconds, floor) in [
@@ -163,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_is_told_by_its_place() {
+    fn errors_name_the_schedules_index() {
         let with = |revision: &str, from: &str, zone: &str| {
             let entry =
                 format!(r#"{{"revision":"{revision}","from":"{from}","to":"0 18 * * *","zone":"{zone}","pods":1}}"#);
@@ -179,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn the_floor_follows_a_clock_that_steps_back() {
+    fn the_minimum_follows_a_clock_that_steps_back() {
         let mut schedule = Schedule::new(RevisionId::new("a", "b"), "0 8 * * *", "0 18 * * *", "UTC", 3).unwrap();
         let floors = [9, 7, 19, 17].map(|hour| schedule.floor(Moment::from_unix_millis(hour * 3_600_000)));
         assert_eq!(floors, [Some(3), None, None, Some(3)]);

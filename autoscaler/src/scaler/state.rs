@@ -22,17 +22,15 @@ use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// How often it is written.
+/// Interval between writes of the state file.
 pub const EVERY: Duration = Duration::from_secs(5);
-/// The history is written again after so many times what the last time took.
+/// The pause between history writes, as a multiple of the last write's duration.
 const HISTORY_PAUSE: u32 = 20;
-/// Bytes of a file, and seconds of a revision.
 const BYTES_MAX: u64 = 256 << 20;
 const SECONDS_MAX: usize = 3600;
-/// Candidates of a delay window: an hour of ticks.
+/// Maximum candidates in a delay window: an hour of ticks.
 const DELAY_MAX: usize = 1800;
 
-/// The format of the file.
 const VERSION: u32 = 1;
 
 #[derive(Serialize, Deserialize)]
@@ -84,13 +82,13 @@ impl Revision {
         }
     }
 
-    /// `None` when it makes no sense.
+    /// Returns `None` for invalid state.
     fn saved(self) -> Option<Saved> {
-        let sound = self.seconds.iter().all(|second| second.0.is_finite() && second.1.is_finite())
+        let is_valid = self.seconds.iter().all(|second| second.0.is_finite() && second.1.is_finite())
             && self.seconds.len() <= SECONDS_MAX
             && self.delay.len() <= DELAY_MAX
             && self.steady.1.is_finite();
-        if !sound {
+        if !is_valid {
             return None;
         }
         let moment = Moment::from_unix_nanos;
@@ -114,10 +112,10 @@ impl Revision {
     }
 }
 
-/// As the text of a file.
+/// Serializes the state as JSON.
 ///
 /// # Errors
-/// When it would be too long.
+/// If the result exceeds the file's size limit.
 pub fn text(saved: &BTreeMap<RevisionId, Saved>) -> io::Result<String> {
     let revisions = saved.iter().map(|(id, saved)| (id.to_string(), Revision::of(saved))).collect();
     let text = serde_json::to_string(&Whole { version: VERSION, revisions })?;
@@ -127,10 +125,10 @@ pub fn text(saved: &BTreeMap<RevisionId, Saved>) -> io::Result<String> {
     Ok(text)
 }
 
-/// Reads a file; revisions that make no sense are left out.
+/// Reads a state file, skipping invalid revisions.
 ///
 /// # Errors
-/// When there is none, or it makes no sense as a whole.
+/// If the file is unreadable, too large, malformed or of another version.
 pub fn read(path: &Path) -> io::Result<BTreeMap<RevisionId, Saved>> {
     let mut text = String::new();
     let read = File::open(path)?.take(BYTES_MAX + 1).read_to_string(&mut text)?;
@@ -148,7 +146,7 @@ pub fn read(path: &Path) -> io::Result<BTreeMap<RevisionId, Saved>> {
     Ok(known.collect())
 }
 
-/// Writes the files until `shutdown` stops, and once more.
+/// Writes the state and history files periodically, and a last time when `shutdown` stops.
 pub async fn keep(autoscaler: Autoscaler, path: PathBuf, shutdown: Shutdown) {
     let (mut failing, mut last) = (false, false);
     let mut history_due = Instant::now();
@@ -184,7 +182,7 @@ pub async fn keep(autoscaler: Autoscaler, path: PathBuf, shutdown: Shutdown) {
     }
 }
 
-/// Takes up what an earlier autoscaler has left; what makes no sense is told of.
+/// Restores the state and history files. An invalid file is logged and ignored.
 pub fn restore(autoscaler: &Autoscaler, path: &Path) {
     match read(path) {
         Ok(saved) => {
@@ -203,7 +201,7 @@ pub fn restore(autoscaler: &Autoscaler, path: &Path) {
     }
 }
 
-/// Where the history is that belongs to a state's file.
+/// The path of the history file that accompanies a state file.
 pub fn history_of(path: &Path) -> PathBuf {
     with_end(path, ".history")
 }
@@ -248,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read() {
+    fn the_file_round_trips_and_invalid_state_is_rejected() {
         let folder = std::env::temp_dir().join(format!("zeroscale-state-{}", std::process::id()));
         std::fs::create_dir_all(&folder).unwrap();
         let path = folder.join("state.json");

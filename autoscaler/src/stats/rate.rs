@@ -15,7 +15,7 @@ impl Rate {
         Rate { per_second, state: Mutex::new((per_second, Instant::now())) }
     }
 
-    /// Takes one; false when there is none.
+    /// Takes a token. Returns false if none is available.
     pub(crate) fn take(&self) -> bool {
         let mut state = self.state.lock();
         let now = Instant::now();
@@ -28,7 +28,7 @@ impl Rate {
         some
     }
 
-    /// How long until there is one; nothing when there is.
+    /// The time until a token is available.
     pub(crate) fn wait(&self) -> Duration {
         let (level, since) = *self.state.lock();
         let filled = level + since.elapsed().as_secs_f64() * self.per_second;
@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn so_many_at_once_and_then_so_many_a_second() {
+    async fn a_burst_is_allowed_and_tokens_refill_at_the_rate() {
         let rate = Rate::new(10);
         assert_eq!(rate.wait(), Duration::ZERO);
         assert_eq!((0..20).filter(|_| rate.take()).count(), 10);

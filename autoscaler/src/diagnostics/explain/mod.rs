@@ -11,7 +11,7 @@ mod words;
 use crate::Config;
 use crate::scaler::decider::{Decider, Input};
 pub use crate::scaler::recording::decided::{Decided, Difference, Outcome};
-use crate::scaler::recording::line::{Begun, FORMAT, Got, Head, Heard, Line};
+use crate::scaler::recording::line::{FORMAT, Head, InputLine, Line, RecordedInput, RevisionLine};
 use crate::scaler::recording::signal::RecordedSpec;
 use changes::Changes;
 use policy::internal::ServiceView;
@@ -28,7 +28,7 @@ pub const LINE_MAX: usize = 64 << 20;
 /// The latest valid timestamp (in 2096), in Unix nanoseconds. Later ones could overflow.
 const NOW_MAX: i64 = 4_000_000_000_000_000_000;
 
-/// A recording that is played again, line by line.
+/// Replays a recording line by line.
 pub struct Replay {
     changes: Changes,
     /// `None` before the first head.
@@ -40,7 +40,7 @@ pub struct Replay {
 
 struct ReplayedRevision {
     decider: Decider,
-    /// As recorded, without the changes.
+    /// The recorded view, without overrides.
     seen: ServiceView,
 }
 
@@ -48,22 +48,22 @@ struct ReplayedRevision {
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Told {
-    /// A recording, or another file of it, begins.
+    /// The start of a recording or of one of its files.
     Head {
-        /// Version of the program that has recorded.
+        /// Version of the program that made the recording.
         version: String,
         /// `default` or `strict`.
         mode: &'static str,
-        /// When.
+        /// The start time, in UTC.
         at: String,
     },
-    /// A decision, or none where one is recorded.
+    /// An input that led to a decision in the recording, the replay or both.
     Decision(Box<Step>),
     /// The reader was too slow, and inputs are missing.
     Gap {
-        /// When.
+        /// The time at which recording resumed, in UTC.
         at: String,
-        /// How many.
+        /// The number of missing inputs.
         lost: u64,
     },
     /// A line that led to no decision.
@@ -73,31 +73,31 @@ pub enum Told {
 /// One decision: as recorded, and as replayed.
 #[derive(Debug, Serialize)]
 pub struct Step {
-    /// When, in UTC.
+    /// The decision's time, in UTC.
     pub at: String,
     /// `namespace/name`.
     pub revision: String,
-    /// Its service.
+    /// The revision's service.
     pub service: Arc<str>,
-    /// As recorded; `None` = nothing was decided then.
+    /// The recorded decision, if the input caused one.
     pub recorded: Option<Decided>,
-    /// As replayed; `None` = nothing is decided now.
+    /// The replayed decision, if the input causes one.
     pub now: Option<Decided>,
     /// The first input, limit or result that differs.
     pub differs: Option<Difference>,
-    /// The same moment as a number.
+    /// `at` as a timestamp.
     #[serde(skip)]
     pub moment: Moment,
     #[serde(skip)]
     pub(crate) metric: Metric,
 }
 
-/// What is wrong with a line.
+/// The error for an invalid line.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Fault {
-    /// Where in the line, if that is known; the first is 1.
+    /// The column, counted from 1, if known.
     pub column: Option<usize>,
-    /// What, naming the field.
+    /// A message that names the invalid field.
     pub what: String,
 }
 
@@ -108,7 +108,7 @@ impl From<String> for Fault {
 }
 
 impl Replay {
-    /// Before the first line.
+    /// Starts a replay with the given overrides.
     pub fn new(changes: Changes) -> Replay {
         Replay { changes, config: None, revisions: HashMap::new(), signals: BTreeSet::new() }
     }
@@ -140,7 +140,7 @@ impl Replay {
                 self.revisions.insert(n, known);
                 Told::Nothing
             }
-            Line::Input(heard) => self.input(*heard)?,
+            Line::Input(input) => self.input(*input)?,
             Line::Gone(gone) => {
                 self.revisions.remove(&gone.n);
                 Told::Nothing
@@ -161,35 +161,35 @@ impl Replay {
         Ok(Told::Head { version: head.version.clone(), mode, at: words::time(moment("at", head.at)?) })
     }
 
-    fn input(&mut self, heard: Heard) -> Result<Told, Fault> {
-        let Heard { n, now, got, decided: recorded } = heard;
+    fn input(&mut self, input: InputLine) -> Result<Told, Fault> {
+        let InputLine { n, now, got, decided: recorded } = input;
         let Some(ReplayedRevision { decider, seen }) = self.revisions.get_mut(&n) else {
             return Err(format!("`n`: unknown revision {n}").into());
         };
         let now = moment("now", now)?;
-        let taken = match got {
-            Got::View(view) => {
+        let effect = match got {
+            RecordedInput::View(view) => {
                 *seen = view.after(seen);
-                decider.take(&Input::View(&self.changes.view(seen)), now)
+                decider.apply(&Input::View(&self.changes.view(seen)), now)
             }
-            Got::Stat(said) => {
-                let (at, urgent, stat) = (Moment::from_unix_nanos(said.at), said.urgent, said.stat.stat());
-                decider.take(&Input::Stat { at, stat: &stat, urgent }, now)
+            RecordedInput::Stat(pushed) => {
+                let (at, urgent, stat) = (Moment::from_unix_nanos(pushed.at), pushed.urgent, pushed.stat.stat());
+                decider.apply(&Input::Stat { at, stat: &stat, urgent }, now)
             }
-            Got::Scraped(round) => {
-                decider.take(&Input::Scraped { outcome: &round.outcome(), took: Duration::ZERO }, now)
+            RecordedInput::Scraped(round) => {
+                decider.apply(&Input::Scraped { outcome: &round.outcome(), took: Duration::ZERO }, now)
             }
-            Got::Signals(spec) => {
+            RecordedInput::Signals(spec) => {
                 let spec = spec.map(RecordedSpec::spec).transpose()?;
                 self.signals.extend(spec.iter().flat_map(names));
-                decider.take(&Input::Signals(spec.map(|spec| self.changes.signals.spec(spec).into()).as_ref()), now)
+                decider.apply(&Input::Signals(spec.map(|spec| self.changes.signals.spec(spec).into()).as_ref()), now)
             }
-            Got::Reading(reading) => {
-                decider.take(&Input::Reading(&self.changes.signals.reading(reading.reading())), now)
+            RecordedInput::Reading(reading) => {
+                decider.apply(&Input::Reading(&self.changes.signals.reading(reading.reading())), now)
             }
-            Got::Due => decider.take(&Input::Due, now),
+            RecordedInput::Due => decider.apply(&Input::Due, now),
         };
-        let made = taken.decided().map(Decided::of);
+        let made = effect.decided().map(Decided::of);
         if recorded.is_none() && made.is_none() {
             return Ok(Told::Nothing);
         }
@@ -227,8 +227,8 @@ fn moment(name: &str, nanos: i64) -> Result<Moment, Fault> {
 }
 
 impl Changes {
-    fn begin(&self, begun: Begun, config: &Config) -> Result<(u32, ReplayedRevision), Fault> {
-        let Begun { n, now, id, view, state } = begun;
+    fn begin(&self, begun: RevisionLine, config: &Config) -> Result<(u32, ReplayedRevision), Fault> {
+        let RevisionLine { n, now, id, view, state } = begun;
         let now = moment("now", now)?;
         let (namespace, name) = id.split_once('/').ok_or_else(|| format!("`id`: `{id}` is not namespace/name"))?;
         let id = RevisionId::new(namespace, name);
@@ -237,11 +237,11 @@ impl Changes {
         let decider = match state {
             None => Decider::new(id, changed, config, now),
             // Restore with the recorded window lengths before applying the overrides.
-            Some(held) => {
+            Some(checkpoint) => {
                 let mut decider = Decider::new(id, Arc::new(seen.clone()), config, now);
-                decider.hold(held).map_err(|why| format!("`state`: {why}"))?;
+                decider.restore_checkpoint(checkpoint).map_err(|why| format!("`state`: {why}"))?;
                 if !self.is_none() {
-                    decider.take(&Input::View(&changed), now);
+                    decider.apply(&Input::View(&changed), now);
                 }
                 if let Some(signals) = &mut decider.signals {
                     self.signals.checkpoint(signals);

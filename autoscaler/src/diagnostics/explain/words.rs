@@ -4,7 +4,7 @@ use super::Step;
 use crate::diagnostics::signals::SignalsReport;
 use crate::diagnostics::status;
 use crate::diagnostics::text::{self, Calculation};
-use crate::scaler::recording::decided::{Decided, Limit, Wish};
+use crate::scaler::recording::decided::{Decided, Limit, LoadDecision};
 use policy::compat::Compat;
 use policy::moment::Moment;
 use policy::revision::Metric;
@@ -50,7 +50,7 @@ impl Decided {
     }
 }
 
-impl Wish {
+impl LoadDecision {
     fn calculation(&self, metric: Metric) -> Calculation<'static> {
         let (window, load, needed) = match self.by_panic_window {
             true => ("panic", self.panic.0, self.wish_panic.0),

@@ -8,30 +8,30 @@ use http::header::{CONTENT_TYPE, HeaderValue};
 use http::{Response, StatusCode};
 use http_body_util::{Either, Full};
 
-/// Where it is served.
+/// The endpoint's path.
 pub const PATH: &str = "/record";
 
-/// A body that is known, or a recording.
+/// An error message or a streamed recording.
 pub type Body = Either<Full<Bytes>, Recording>;
 
-/// Begins a recording, or says why not.
+/// Starts a recording. Responds with 400 to an invalid query, and with 503 if the autoscaler refuses.
 pub fn answer(autoscaler: &Autoscaler, query: &str) -> Response<Body> {
-    let refusal = |code: StatusCode, why: &str| {
-        let mut refusal = Response::new(Either::Left(Full::from(format!("{why}\n"))));
-        *refusal.status_mut() = code;
-        refusal.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
-        refusal
+    let error = |code: StatusCode, why: &str| {
+        let mut error = Response::new(Either::Left(Full::from(format!("{why}\n"))));
+        *error.status_mut() = code;
+        error.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
+        error
     };
     let ask = match Ask::parse(query) {
         Ok(ask) => ask,
-        Err(why) => return refusal(StatusCode::BAD_REQUEST, &why),
+        Err(why) => return error(StatusCode::BAD_REQUEST, &why),
     };
     match autoscaler.record(ask) {
         Ok(recording) => {
-            let mut answer = Response::new(Either::Right(recording));
-            answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/x-ndjson"));
-            answer
+            let mut response = Response::new(Either::Right(recording));
+            response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/x-ndjson"));
+            response
         }
-        Err(refused) => refusal(StatusCode::SERVICE_UNAVAILABLE, refused.as_str()),
+        Err(refused) => error(StatusCode::SERVICE_UNAVAILABLE, refused.as_str()),
     }
 }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 /// The endpoint's path prefix.
 pub const PREFIX: &str = "/why/";
 
-/// Longest name, in bytes: namespace and name of a revision.
+/// Maximum length of `namespace/revision`, in bytes.
 const NAME_MAX: usize = 512;
 
 /// An HTTP response.
@@ -18,9 +18,9 @@ const NAME_MAX: usize = 512;
 pub struct Answer {
     /// 200, 400 (invalid time) or 404 (unknown service, or a time before its history).
     pub code: u16,
-    /// Whether the body is JSON; else it is text.
+    /// Whether the body is JSON rather than plain text.
     pub json: bool,
-    /// The body.
+    /// The explanation or the error.
     pub body: String,
 }
 
@@ -44,7 +44,7 @@ pub struct Explanations {
 pub struct Fault {
     /// `unknown`, `too_early`, `future` or `bad_time`.
     pub kind: String,
-    /// One sentence.
+    /// A one-sentence message.
     pub error: String,
     /// Similar names.
     pub near: Vec<String>,
@@ -60,7 +60,7 @@ pub fn answer(autoscaler: &Autoscaler, path: &str, query: Option<&str>, now: Mom
     let zone = time::zone();
     let at = match value("at").map(|at| time::parse(at, clock::to_wall(now), &zone)).transpose() {
         Ok(at) => at,
-        Err(error) => return Some(fault(400, "bad_time", error, Vec::new(), None)),
+        Err(error) => return Some(failure(400, "bad_time", error, Vec::new(), None)),
     };
     let asked = if name.len() <= NAME_MAX {
         autoscaler.explanations(&name, at.map(clock::from_wall), now)
@@ -83,22 +83,22 @@ fn refuse(name: &str, at: Option<Moment>, refused: Refused) -> Answer {
                 [] => String::new(),
                 near => format!("; did you mean {}?", near.join(" or ")),
             };
-            fault(404, "unknown", format!("no service or revision is named `{name}`{hint}"), near, None)
+            failure(404, "unknown", format!("no service or revision is named `{name}`{hint}"), near, None)
         }
         Refused::TooEarly { revision, since: Some(since) } => {
             let since = clock::to_wall(since);
             let asked = at.map(|at| format!(", after the requested time {}", time::rfc3339(at))).unwrap_or_default();
             let error = format!("the history of {revision} begins at {}{asked}", time::rfc3339(since));
-            fault(404, "too_early", error, Vec::new(), Some(since.unix_millis() as f64 / 1000.0))
+            failure(404, "too_early", error, Vec::new(), Some(since.unix_millis() as f64 / 1000.0))
         }
         Refused::TooEarly { revision, since: None } => {
-            fault(404, "too_early", format!("{revision} has no decision yet"), Vec::new(), None)
+            failure(404, "too_early", format!("{revision} has no decision yet"), Vec::new(), None)
         }
-        Refused::Future => fault(400, "future", "the requested time is in the future".to_owned(), Vec::new(), None),
+        Refused::Future => failure(400, "future", "the requested time is in the future".to_owned(), Vec::new(), None),
     }
 }
 
-fn fault(code: u16, kind: &str, error: String, near: Vec<String>, since: Option<f64>) -> Answer {
+fn failure(code: u16, kind: &str, error: String, near: Vec<String>, since: Option<f64>) -> Answer {
     json(code, &Fault { kind: kind.to_owned(), error, near, since })
 }
 
@@ -154,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_asked_is_read_as_it_was_meant() {
+    fn paths_and_queries_are_percent_encoded() {
         let at = time::parse("2026-05-04T07:30:00Z", Moment::default(), &jiff::tz::TimeZone::UTC).unwrap();
         assert_eq!(path("a b/ü", Some(at)), "/why/a%20b/%C3%BC?at=2026-05-04T07:30:00.000Z");
         assert_eq!(decoded("a%20b/%C3%BC"), "a b/ü");
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn faults_say_what_would_be_right() {
+    fn errors_suggest_a_valid_name_or_time() {
         let near = refuse("shpo", None, Refused::Unknown(vec!["shop".to_owned()]));
         assert!(near.code == 404 && near.body.contains("is named `shpo`; did you mean shop?"), "{near:?}");
         let since = Some(Moment::from_unix_millis(1_000));

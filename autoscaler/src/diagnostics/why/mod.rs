@@ -2,7 +2,7 @@
 //!
 //! | job | module |
 //! | --- | --- |
-//! | building the explanation, for now or a past time | `answer` |
+//! | building the explanation, for now or a past time | `inquiry` |
 //! | the setting behind each limit | `settings` |
 //! | suggestions for a mistyped name | `near` |
 //! | parsing and formatting times | [`time`] |
@@ -12,8 +12,8 @@
 //! Explanations are computed on demand from a copy of the state, so they do not block
 //! decisions.
 
-pub(crate) mod answer;
 pub mod api;
+pub(crate) mod inquiry;
 mod near;
 mod settings;
 pub mod time;
@@ -28,7 +28,7 @@ use policy::moment::Moment;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// The most revisions of one service that are explained.
+/// Maximum revisions explained for one service.
 pub const REVISIONS_MAX: usize = 16;
 
 /// A [`Why`] with the signals' part of each of its decisions.
@@ -62,9 +62,9 @@ pub struct Why {
     pub revision: String,
     /// The service it belongs to.
     pub service: String,
-    /// The time that was asked about.
+    /// The requested time.
     pub at: f64,
-    /// When it was answered.
+    /// The time of the query.
     pub now: f64,
     /// When the history begins; `None` before the first decision.
     pub history_since: Option<f64>,
@@ -78,13 +78,13 @@ pub struct Why {
     pub undecided: bool,
     /// The forecast; `None` for a past time, and for a revision with signals.
     pub changes: Option<Changes>,
-    /// The decision before it.
+    /// The decision before `decision`.
     pub before: Option<Decision>,
-    /// The one after it, if there was one.
+    /// The decision after `decision`, if any.
     pub after: Option<Decision>,
 }
 
-/// What a decision starts from.
+/// The current inputs of a revision's decisions.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Inputs {
     /// Target load per pod.
@@ -97,11 +97,11 @@ pub struct Inputs {
     pub panic: Window,
     /// Panic mode starts when the panic window needs this multiple of the ready pods.
     pub panic_threshold: f64,
-    /// When panic ends if the load stays below that; `None` in stable mode.
+    /// When panic mode ends if the load stays below the threshold; `None` in stable mode.
     pub panic_until: Option<f64>,
     /// The minimum that panic mode keeps.
     pub panic_pods: Option<i32>,
-    /// Pods that take requests.
+    /// Ready pods.
     pub ready: u32,
     /// Starting pods.
     pub starting: u32,
@@ -109,11 +109,11 @@ pub struct Inputs {
     pub terminating: u32,
     /// Wanted pods that `--max-pods` keeps from starting.
     pub no_room: u32,
-    /// Why its pods cannot be started, if they cannot.
+    /// Why pods cannot be started, if they cannot.
     pub trouble: Option<String>,
     /// `starting`, `active` or `idle`.
     pub activity: String,
-    /// Since when.
+    /// When `activity` last changed.
     pub activity_since: f64,
     /// The minimum set by an active schedule.
     pub floor: Option<i32>,
@@ -122,11 +122,11 @@ pub struct Inputs {
 /// One averaging window.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Window {
-    /// Its length.
+    /// The window's length.
     pub seconds: u64,
-    /// Its average now.
+    /// The current average.
     pub average: f64,
-    /// What was recorded in each second, the newest last; `null` = nothing.
+    /// The load in each second, oldest first; `null` = no data.
     pub samples: Vec<Option<f64>>,
 }
 
@@ -137,11 +137,11 @@ pub struct Decision {
     pub from: f64,
     /// When it was last made.
     pub to: f64,
-    /// How many times in a row.
+    /// The number of merged decisions.
     pub times: u32,
     /// Why no decision was possible; the previous one then stays in effect.
     pub no_decision: Option<String>,
-    /// The averages and what they ask for.
+    /// The averages and the pods that they need.
     pub load: Option<Load>,
     /// Every limit that applied, in order.
     pub limits: Vec<Limit>,
@@ -158,13 +158,13 @@ pub struct Decision {
 /// The load that a decision saw.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Load {
-    /// Average over the stable window, at the last of the decisions.
+    /// Average over the stable window, at the last merged decision.
     pub stable: f64,
-    /// Its lowest and highest in all of them.
+    /// Lowest and highest stable average among the merged decisions.
     pub stable_range: (f32, f32),
     /// Average over the panic window.
     pub panic: f64,
-    /// Its lowest and highest.
+    /// Lowest and highest panic average among the merged decisions.
     pub panic_range: (f32, f32),
     /// Target load per pod.
     pub target: f64,
@@ -174,7 +174,7 @@ pub struct Load {
     pub wish_panic: f64,
     /// `wish_panic` divided by the ready pods.
     pub ratio: f64,
-    /// True in panic.
+    /// True in panic mode.
     pub in_panic: bool,
     /// The window that was used: `stable` or `panic`.
     pub window: String,
@@ -187,24 +187,24 @@ pub struct Load {
 /// One limit that applied.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Limit {
-    /// Its name.
+    /// The limit's name, such as `max-scale`.
     pub limit: String,
-    /// Pods before it.
+    /// The pod count before the limit.
     pub from: i32,
-    /// Pods after it; the same when it only held the number.
+    /// The pod count after the limit; equal to `from` if the limit only delayed a change.
     pub to: i32,
-    /// What it does.
+    /// A description of the limit.
     pub what: String,
-    /// The setting behind it, as it is now.
+    /// The current value of the setting behind the limit.
     pub setting: Option<Setting>,
 }
 
 /// One setting, and where it can be changed.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Setting {
-    /// Its name.
+    /// Knative's name for the setting, if it has one.
     pub name: String,
-    /// Its value.
+    /// The current value, formatted for display.
     pub value: String,
     /// Annotation, key of a config map, flag, or key of a file.
     pub places: Vec<String>,
@@ -215,9 +215,9 @@ pub struct Setting {
 pub struct Changes {
     /// Loads that would change the scale, increases first.
     pub list: Vec<Change>,
-    /// The limit that keeps the number from rising whatever the load.
+    /// The limit that prevents scaling up at any load.
     pub more_held: Option<String>,
-    /// The limit that keeps it from falling.
+    /// The limit that prevents scaling down.
     pub fewer_held: Option<String>,
     /// The current load, averaged over the panic window.
     pub as_now: f64,
@@ -230,18 +230,17 @@ pub struct Changes {
 /// A load that, sustained for some time, changes the scale.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Change {
-    /// `above`, `below`, `nothing` (no request), `request` (the first one) or
-    /// `any`.
+    /// `above`, `below`, `nothing` (no requests), `request` (the first one) or `any`.
     pub when: String,
-    /// A load that leads to it, where it takes one.
+    /// For `above` and `below`, a load that causes the change.
     pub does: Option<f64>,
-    /// The nearest that does not.
+    /// The closest load that does not cause it.
     pub does_not: Option<f64>,
     /// How long the load must last.
     pub seconds: u32,
-    /// Pods wanted then.
+    /// Pods wanted after the change.
     pub pods: u32,
-    /// The same in words.
+    /// The condition and its result as text.
     pub words: String,
 }
 
@@ -250,13 +249,13 @@ pub struct Change {
 pub enum Refused {
     /// The name is unknown. Holds similar names.
     Unknown(Vec<String>),
-    /// The history begins later.
+    /// The history starts after the requested time.
     TooEarly {
-        /// Of which revision.
+        /// The revision, as `namespace/name`.
         revision: String,
-        /// When it begins; `None` = nothing was decided yet.
+        /// The start of the history; `None` before the first decision.
         since: Option<Moment>,
     },
-    /// It lies in the future.
+    /// The requested time is in the future.
     Future,
 }

@@ -4,16 +4,16 @@ const SUGGESTIONS_MAX: usize = 5;
 /// Longer names are not compared.
 const LENGTH_MAX: usize = 128;
 
-/// The names similar to `asked`, closest first.
-pub(crate) fn near<'a>(asked: &str, names: impl Iterator<Item = &'a str>) -> Vec<String> {
-    if asked.len() > LENGTH_MAX {
+/// The names similar to `input`, closest first.
+pub(crate) fn near<'a>(input: &str, names: impl Iterator<Item = &'a str>) -> Vec<String> {
+    if input.len() > LENGTH_MAX {
         return Vec::new();
     }
-    let asked = asked.to_lowercase();
-    let distance_max = (asked.chars().count() / 3).max(2);
-    let distance = |name: &str| match asked.len() > 2 && (name.contains(&asked) || asked.contains(name)) {
+    let input = input.to_lowercase();
+    let distance_max = (input.chars().count() / 3).max(2);
+    let distance = |name: &str| match input.len() > 2 && (name.contains(&input) || input.contains(name)) {
         true => 1,
-        false => strsim::levenshtein(&asked, name),
+        false => strsim::levenshtein(&input, name),
     };
     let mut found: Vec<(usize, &str)> =
         names.filter(|name| name.len() <= LENGTH_MAX).map(|name| (distance(name), name)).collect();
@@ -28,9 +28,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_with_a_slip_or_a_part_are_near() {
+    fn typos_and_substrings_get_suggestions() {
         let names = ["shop", "shop-00001", "blog", "checkout", "shop"];
-        let of = |asked: &str| near(asked, names.into_iter());
+        let of = |input: &str| near(input, names.into_iter());
         assert_eq!(of("shpo"), ["shop"]);
         assert_eq!(of("Shop-0001"), ["shop", "shop-00001"]);
         assert_eq!(of("check"), ["checkout"]);

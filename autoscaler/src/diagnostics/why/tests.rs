@@ -28,13 +28,13 @@ pub(crate) fn spec(limit: u32, metric: Metric) -> ServiceSpec {
     spec
 }
 
-/// An autoscaler, and a platform that does at once what it is told.
+/// An autoscaler with a platform that follows each order at once.
 struct Rig {
     autoscaler: Autoscaler,
     spec: Arc<ServiceSpec>,
     second: i64,
     pods: u32,
-    /// The second of each new number of pods, and the number.
+    /// The second and the new pod count of each change.
     orders: Vec<(i64, u32)>,
 }
 
@@ -61,7 +61,7 @@ impl Rig {
         self.autoscaler.apply(&snapshot, second(self.second));
     }
 
-    /// A second's report as it is over, and the decision of every other one.
+    /// Reports one second of load, and ticks every other second.
     fn feed(&mut self, load: f64, arrived: f64) {
         self.second += 1;
         let at = second(self.second);
@@ -97,7 +97,7 @@ impl Rig {
         self.autoscaler.why("shop", None, now).unwrap().remove(0)
     }
 
-    /// After how many seconds of a load there is another number, and which.
+    /// The seconds of `load` until the pod count changes, and the new count.
     fn first_change(mut self, load: f64, within: u32) -> Option<(u32, u32)> {
         let before = self.pods;
         (1..=within).find_map(|fed| {
@@ -108,7 +108,7 @@ impl Rig {
 }
 
 #[test]
-fn what_an_answer_says_would_change_it_does_and_one_per_cent_off_does_not() {
+fn forecast_thresholds_are_accurate_to_one_percent() {
     let shapes: [(&str, Vec<f64>); 6] = [
         ("steady", vec![9.0; 130]),
         ("a jump", [vec![3.0; 100], vec![30.0; 5]].concat()),
@@ -117,7 +117,7 @@ fn what_an_answer_says_would_change_it_does_and_one_per_cent_off_does_not() {
         ("the first seconds", vec![2.0; 5]),
         ("the top", vec![90.0; 90]),
     ];
-    let mut judged = 0;
+    let mut checked = 0;
     for (name, loads) in &shapes {
         for (limit, metric) in [(0, Metric::Concurrency), (10, Metric::Concurrency), (0, Metric::Rps)] {
             let spec = spec(limit, metric);
@@ -125,43 +125,46 @@ fn what_an_answer_says_would_change_it_does_and_one_per_cent_off_does_not() {
             let (why, pods) = (rig().why(), rig().pods);
             let changes = why.changes.as_ref().unwrap();
             assert_eq!(why.decision.as_ref().unwrap().wanted, Some(pods));
-            let say = |of: &super::Change| format!("{name} {limit} {metric:?}, {pods} pods: {of:?} of {changes:#?}");
+            let describe =
+                |of: &super::Change| format!("{name} {limit} {metric:?}, {pods} pods: {of:?} of {changes:#?}");
             for change in &changes.list {
-                let said = Some((change.seconds, change.pods));
+                let expected = Some((change.seconds, change.pods));
                 let ask = |load| rig().first_change(load, change.seconds);
                 let way = |of: Option<(u32, u32)>| of.map(|of| of.1.cmp(&pods));
                 match (change.when.as_str(), change.does, change.does_not) {
                     ("above" | "below", Some(does), Some(does_not)) => {
-                        assert_eq!(ask(does), said, "{}", say(change));
+                        assert_eq!(ask(does), expected, "{}", describe(change));
                         let off = if change.when == "above" { 0.99 } else { 1.01 };
                         for load in [does_not, does * off] {
-                            assert_ne!(way(ask(load)), way(said), "{load} {}", say(change));
+                            assert_ne!(way(ask(load)), way(expected), "{load} {}", describe(change));
                         }
                     }
-                    ("nothing", None, None) if change.pods > 0 => assert_eq!(ask(0.0), said, "{}", say(change)),
+                    ("nothing", None, None) if change.pods > 0 => {
+                        assert_eq!(ask(0.0), expected, "{}", describe(change))
+                    }
                     ("nothing", None, None) => {
                         let mut ahead = rig();
                         let fed = (1..).find(|_| {
                             ahead.feed(0.0, 0.0);
                             ahead.pods == 0
                         });
-                        assert_eq!(fed, Some(change.seconds), "{}", say(change));
+                        assert_eq!(fed, Some(change.seconds), "{}", describe(change));
                     }
-                    ("any", None, None) => assert_eq!(way(ask(0.0)), way(said), "{}", say(change)),
-                    _ => panic!("{}", say(change)),
+                    ("any", None, None) => assert_eq!(way(ask(0.0)), way(expected), "{}", describe(change)),
+                    _ => panic!("{}", describe(change)),
                 }
-                judged += 1;
+                checked += 1;
             }
             let then = changes.then.as_ref().map(|then| (then.seconds, then.pods));
             let within = then.map_or(120, |then| then.0);
             assert_eq!(rig().first_change(changes.as_now, within), then, "{name} {limit} {metric:?} {changes:#?}");
         }
     }
-    assert!(judged > 50, "{judged}");
+    assert!(checked > 50, "{checked}");
 }
 
 #[test]
-fn at_the_top_and_at_zero_it_says_what_holds() {
+fn the_forecast_names_the_limit_at_either_bound() {
     let spec = spec(10, Metric::Concurrency);
     let top = Rig::fed(&spec, &[90.0; 90]).why();
     assert_eq!(top.changes.unwrap().more_held.as_deref(), Some("max-scale"));
@@ -197,7 +200,7 @@ fn inputs_are_the_windows_second_by_second() {
 }
 
 #[test]
-fn of_a_time_it_tells_what_stood_then() {
+fn a_past_time_gets_the_decision_then_in_effect() {
     let rig = Rig::fed(&spec(0, Metric::Concurrency), &[vec![3.0; 100], vec![30.0; 20]].concat());
     let now = second(rig.second) + Duration::from_millis(500);
     let ask = |at: i64| rig.autoscaler.why("default/shop-00001", Some(second(at)), now);
@@ -222,20 +225,20 @@ fn of_a_time_it_tells_what_stood_then() {
         Err(Refused::Unknown(vec!["shop".to_owned(), "shop-00001".to_owned()]))
     );
 
-    // Nothing was decided since: the decision stands, and that is said.
+    // Without later decisions, the last one is shown and marked as `undecided`.
     let much_later = now + Duration::from_secs(100);
     let why = rig.autoscaler.why("shop", None, much_later).unwrap().remove(0);
     assert!(why.undecided && why.decision.is_some());
 }
 
 #[test]
-fn the_history_goes_on_in_the_next_autoscaler() {
+fn the_history_survives_a_restart() {
     let rig = Rig::fed(&spec(0, Metric::Concurrency), &[vec![3.0; 100], vec![30.0; 20]].concat());
     let mut written = Vec::new();
     rig.autoscaler.write_history(&mut written).unwrap();
     let mut next = Rig::new(&spec(0, Metric::Concurrency));
     let now = second(rig.second + 60);
-    // Before the revision is seen again, and after it.
+    // The history survives both before and after a snapshot lists the revision.
     let other = Autoscaler::new(Config::default());
     assert_eq!(other.read_history(written.as_slice(), now).unwrap(), 1);
     let mut again = Vec::new();

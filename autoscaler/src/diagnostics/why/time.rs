@@ -49,7 +49,7 @@ fn of_clock(text: &str, now: Moment, zone: &TimeZone) -> Option<Moment> {
     at(today).filter(|at| *at <= now).or_else(|| at(today.yesterday().ok()?))
 }
 
-/// As RFC 3339, to the millisecond.
+/// Formats a time in UTC, to the millisecond.
 pub fn rfc3339(at: Moment) -> String {
     match Timestamp::from_millisecond(at.unix_millis()) {
         Ok(time) => format!("{time:.3}"),

@@ -374,7 +374,7 @@ shop (default/shop-00001) at 00:16:49: 2 pods, through the activator
     }
 
     #[test]
-    fn the_sparkline_shows_the_last_minute_and_tells_zero_from_low_load() {
+    fn the_sparkline_shows_the_last_minute_and_distinguishes_zero_from_low_load() {
         let draw = |samples| sparkline(&Window { seconds: 0, average: 0.0, samples });
         let hour = (0..3600).map(|second| Some(f64::from(second) / 3.0)).collect();
         assert_eq!(draw(hour), "█".repeat(60) + "\nlast 60 s: peak 1199.67, latest 1199.67");

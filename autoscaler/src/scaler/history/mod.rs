@@ -1,8 +1,8 @@
-//! A revision's recent decisions, with consecutive equal ones merged. [`room`] bounds the total
-//! memory, and [`kept`] persists them.
+//! A revision's recent decisions, with consecutive equal ones merged. [`budget`] bounds the total memory, and
+//! [`file`](mod@file) persists them.
 
-pub(crate) mod kept;
-pub(crate) mod room;
+pub(crate) mod budget;
+pub(crate) mod file;
 
 use crate::scaler::demand::SignalsReport;
 use policy::limit::{LimitKind, Step};
@@ -14,34 +14,32 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Bytes of one revision's history.
+/// Maximum size of one revision's history.
 pub(crate) const BYTES_MAX: usize = 64 << 10;
-/// What is older than this goes.
+/// Older records are dropped.
 pub(crate) const AGE_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
 
-/// One decision with every input and every limit that acted; or several in a
-/// row of the same outcome for the same reasons.
+/// A decision with its inputs and limits. Consecutive decisions with the same outcome and reasons share a record.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Record {
-    /// When it was first made.
+    /// The time of the first merged decision.
     pub(crate) at: Moment,
-    /// When it was last made.
+    /// The time of the last merged decision.
     pub(crate) last: Moment,
-    /// How many times in a row.
+    /// The number of merged decisions.
     pub(crate) times: u32,
     /// Pods ordered; `None` before the first order.
     pub(crate) ordered: Option<u32>,
-    /// The path ordered.
     pub(crate) path: Path,
     /// Pods wanted after bounds; -1 = unknown.
     pub(crate) want: i32,
-    /// What was decided on; the newest numbers.
-    pub(crate) made: Result<Made, Undecided>,
+    /// The numbers of the last merged decision.
+    pub(crate) summary: Result<Summary, Undecided>,
     pub(crate) reasons: Reasons,
 }
 
-/// The limits that acted, of the decision and then of the bounds, and what the signals asked for.
-/// The second variant fits in the first one's space, so records without signals pay nothing for it.
+/// The limits that applied (the decision's, then the bounds) and the signals' demand. The second variant fits
+/// in the first one's space, so records without signals pay nothing for it.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Reasons {
     Load(Box<[Step]>),
@@ -59,7 +57,7 @@ impl Reasons {
 
 /// Inputs and outcome of a decision.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) struct Made {
+pub(crate) struct Summary {
     pub(crate) desired: i32,
     pub(crate) excess_burst_capacity: i32,
     pub(crate) ready: u32,
@@ -68,18 +66,18 @@ pub(crate) struct Made {
     pub(crate) stable: f64,
     pub(crate) panic: f64,
     pub(crate) ratio: f64,
-    /// Lowest and highest averages while the same was decided.
+    /// Lowest and highest average among the merged decisions.
     pub(crate) stable_range: (f32, f32),
     pub(crate) panic_range: (f32, f32),
     pub(crate) in_panic: bool,
     pub(crate) by_panic_window: bool,
 }
 
-impl Made {
-    fn of(decision: &Decision) -> Made {
+impl Summary {
+    fn of(decision: &Decision) -> Summary {
         let why = &decision.why;
         let (stable, panic) = (why.stable as f32, why.panic as f32);
-        Made {
+        Summary {
             desired: decision.desired,
             excess_burst_capacity: decision.excess_burst_capacity,
             ready: why.ready,
@@ -95,12 +93,12 @@ impl Made {
         }
     }
 
-    /// Everything but the averages and what is reckoned from them alone.
+    /// The fields that must match for two decisions to merge.
     fn reasons(&self) -> (i32, u32, u32, u64, bool, bool) {
         (self.desired, self.ready, self.starting, self.target.to_bits(), self.in_panic, self.by_panic_window)
     }
 
-    fn spread(&mut self, before: &Made) {
+    fn spread(&mut self, before: &Summary) {
         let wider = |a: (f32, f32), b: (f32, f32)| (a.0.min(b.0), a.1.max(b.1));
         self.stable_range = wider(self.stable_range, before.stable_range);
         self.panic_range = wider(self.panic_range, before.panic_range);
@@ -112,15 +110,15 @@ impl Made {
         numbers.iter().all(|number| number.is_finite()) && ranges.iter().all(|number| number.is_finite())
     }
 
-    /// Pods that the load of a window asks for, before any limit.
-    pub(crate) fn wish(&self, load: f64) -> f64 {
+    /// Pods that `load` needs, before any limit.
+    pub(crate) fn needed_pods(&self, load: f64) -> f64 {
         (load / self.target).ceil()
     }
 }
 
-/// A decision as it comes from an evaluation.
+/// An evaluation's result, borrowed until it is known to need a new record.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Fresh<'a> {
+pub(crate) struct NewDecision<'a> {
     pub(crate) at: Moment,
     pub(crate) decision: &'a Result<Decision, Undecided>,
     pub(crate) verdict: &'a ZeroVerdict,
@@ -128,14 +126,14 @@ pub(crate) struct Fresh<'a> {
     pub(crate) signals: Option<&'a Arc<SignalsReport>>,
 }
 
-impl Fresh<'_> {
+impl NewDecision<'_> {
     fn steps(&self) -> impl Iterator<Item = &Step> {
-        let decided = self.decision.as_ref().ok().map(|made| &made.why.steps);
+        let decided = self.decision.as_ref().ok().map(|decision| &decision.why.steps);
         decided.into_iter().chain([&self.verdict.steps]).flat_map(|steps| steps.iter())
     }
 
-    fn made(&self) -> Result<Made, Undecided> {
-        self.decision.as_ref().map(Made::of).map_err(|why| *why)
+    fn summary(&self) -> Result<Summary, Undecided> {
+        self.decision.as_ref().map(Summary::of).map_err(|why| *why)
     }
 
     fn record(&self) -> Record {
@@ -146,7 +144,7 @@ impl Fresh<'_> {
             ordered: self.ordered,
             path: self.verdict.path,
             want: self.verdict.want,
-            made: self.made(),
+            summary: self.summary(),
             reasons: Reasons::new(self.steps().copied().collect(), self.signals.cloned()),
         }
     }
@@ -167,13 +165,12 @@ impl Record {
         }
     }
 
-    /// The same outcome for the same reasons: only averages may differ, and the
-    /// numbers that limits were given by them.
-    fn continues_with(&self, fresh: &Fresh<'_>) -> bool {
-        let reasons = |made: &Result<Made, Undecided>| made.as_ref().map(Made::reasons).map_err(|why| *why);
+    /// Whether only the averages differ, and the limits' pod counts that derive from them.
+    fn can_merge(&self, fresh: &NewDecision<'_>) -> bool {
+        let reasons = |summary: &Result<Summary, Undecided>| summary.as_ref().map(Summary::reasons).map_err(|why| *why);
         let kind = |step: &Step| -> LimitKind { step.limit };
         (self.ordered, self.path, self.want) == (fresh.ordered, fresh.verdict.path, fresh.verdict.want)
-            && reasons(&self.made) == reasons(&fresh.made())
+            && reasons(&self.summary) == reasons(&fresh.summary())
             && self.steps().iter().map(kind).eq(fresh.steps().map(kind))
             && match (self.signals(), fresh.signals) {
                 (Some(before), Some(now)) => before.has_reasons_of(now),
@@ -181,43 +178,40 @@ impl Record {
             }
     }
 
-    /// Takes in the next one of the same.
-    fn go_on(&mut self, fresh: &Fresh<'_>) {
+    fn merge(&mut self, fresh: &NewDecision<'_>) {
         self.last = fresh.at;
         self.times = self.times.saturating_add(1);
-        let mut made = fresh.made();
-        if let (Ok(made), Ok(before)) = (&mut made, &self.made) {
-            made.spread(before);
+        let mut summary = fresh.summary();
+        if let (Ok(summary), Ok(before)) = (&mut summary, &self.summary) {
+            summary.spread(before);
         }
-        self.made = made;
+        self.summary = summary;
         match &mut self.reasons {
-            // As many of them as before, of the same kinds.
+            // Merged decisions have the same kinds of steps, so the allocation is reused.
             Reasons::Load(steps) => steps.iter_mut().zip(fresh.steps()).for_each(|(place, step)| *place = *step),
             reasons => *reasons = Reasons::new(fresh.steps().copied().collect(), fresh.signals.cloned()),
         }
     }
 
-    /// Bytes held beside its own size.
     fn heap_bytes(&self) -> usize {
         size_of_val(self.steps()) + self.signals().map_or(0, |signals| signals.bytes())
     }
 }
 
-/// See the module.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct History {
-    /// The oldest first.
+    /// Oldest first.
     records: VecDeque<Record>,
-    /// Bytes that its records hold beside their own size.
+    /// The sum of the records' heap bytes.
     heap: usize,
 }
 
 impl History {
-    /// Adds a decision. True when it differs from the one before.
-    pub(crate) fn add(&mut self, fresh: &Fresh<'_>) -> bool {
-        if let Some(last) = self.records.back_mut().filter(|last| last.continues_with(fresh)) {
+    /// Adds a decision. Returns true if it differs from the previous one.
+    pub(crate) fn add(&mut self, fresh: &NewDecision<'_>) -> bool {
+        if let Some(last) = self.records.back_mut().filter(|last| last.can_merge(fresh)) {
             self.heap -= last.heap_bytes();
-            last.go_on(fresh);
+            last.merge(fresh);
             self.heap += last.heap_bytes();
             return false;
         }
@@ -228,15 +222,14 @@ impl History {
         true
     }
 
-    /// Adds a record that was kept; later than all that are there.
+    /// Appends a record, which must be newer than all others.
     pub(crate) fn push(&mut self, record: Record) {
         self.heap += record.heap_bytes();
         if self.records.len() == self.records.capacity() {
-            // An idle revision has one or two; a vector that doubles would hold
-            // as many places again as a busy one has records.
+            // Grow by a quarter: doubling would waste up to half of a busy revision's budget.
             let more = (self.records.len() / 4).max(1);
-            let room = BYTES_MAX.saturating_sub(self.bytes()) / size_of::<Record>();
-            self.records.reserve_exact(more.min(room));
+            let spare = BYTES_MAX.saturating_sub(self.bytes()) / size_of::<Record>();
+            self.records.reserve_exact(more.min(spare));
         }
         while self.records.len() > 1 && (self.records.len() == self.records.capacity() || self.bytes() > BYTES_MAX) {
             self.drop_oldest();
@@ -250,7 +243,7 @@ impl History {
         }
     }
 
-    /// Drops its oldest records until it holds no more than that, or one.
+    /// Drops the oldest records until at most `bytes` are used. The newest record always stays.
     pub(crate) fn shrink_to(&mut self, bytes: usize) {
         let is_less = |history: &History| history.records.len() * size_of::<Record>() + history.heap <= bytes;
         while self.records.len() > 1 && !is_less(self) {
@@ -259,34 +252,32 @@ impl History {
         self.records.shrink_to_fit();
     }
 
-    /// Looks at the newest record, so that it is there by the time it is needed.
-    pub(crate) fn touch(&self) -> u64 {
+    /// Loads the newest record into the CPU cache.
+    pub(crate) fn prefetch(&self) -> u64 {
         self.records.back().map_or(0, |record| u64::from(record.times))
     }
 
-    /// Bytes that it holds, beside its own size.
+    /// Heap memory in use.
     pub(crate) fn bytes(&self) -> usize {
         self.records.capacity() * size_of::<Record>() + self.heap
     }
 
-    /// Newest first.
     pub(crate) fn newest_first(&self) -> impl DoubleEndedIterator<Item = &Record> {
         self.records.iter().rev()
     }
 
-    /// When it begins; `None` while it is empty.
+    /// The time of the oldest record.
     pub(crate) fn since(&self) -> Option<Moment> {
         self.records.front().map(|oldest| oldest.at)
     }
 
-    /// Which one stood at a time, and the ones before and after it; `None` when
-    /// the time lies before all of them.
+    /// The record in effect at `time`, between its predecessor and its successor. `None` if the history starts later.
     pub(crate) fn at(&self, time: Moment) -> Option<(Option<&Record>, &Record, Option<&Record>)> {
-        // Times are told in milliseconds; what is told must be found by it.
+        // Compare milliseconds, so that a time printed by `why` finds its own record.
         let after = self.records.partition_point(|record| record.at.unix_millis() <= time.unix_millis());
-        let stood = after.checked_sub(1)?;
-        let before = stood.checked_sub(1).and_then(|before| self.records.get(before));
-        Some((before, self.records.get(stood)?, self.records.get(after)))
+        let current = after.checked_sub(1)?;
+        let before = current.checked_sub(1).and_then(|before| self.records.get(before));
+        Some((before, self.records.get(current)?, self.records.get(after)))
     }
 }
 

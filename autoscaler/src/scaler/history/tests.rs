@@ -1,4 +1,4 @@
-use super::room::Room;
+use super::budget::Budget;
 use super::*;
 use policy::limit::Steps;
 use policy::revision::RevisionId;
@@ -6,7 +6,7 @@ use policy::scale::Why;
 use policy::zero::Probe;
 use std::collections::BTreeMap;
 
-/// Draws, the same each time.
+/// A deterministic random number generator.
 struct Draw(u64);
 
 impl Draw {
@@ -58,7 +58,13 @@ fn verdict(want: i32) -> ZeroVerdict {
 
 fn add(history: &mut History, at: i64, made: &Result<Decision, Undecided>, ordered: u32) -> bool {
     let verdict = verdict(i32::try_from(ordered).unwrap());
-    history.add(&Fresh { at: second(at), decision: made, verdict: &verdict, ordered: Some(ordered), signals: None })
+    history.add(&NewDecision {
+        at: second(at),
+        decision: made,
+        verdict: &verdict,
+        ordered: Some(ordered),
+        signals: None,
+    })
 }
 
 #[test]
@@ -68,11 +74,11 @@ fn only_averages_may_differ_in_one_record() {
     assert!(!add(&mut history, 2, &Ok(decision(2, 13.0, &[])), 2));
     assert!(!add(&mut history, 4, &Ok(decision(2, 9.0, &[])), 2));
     let record = history.newest_first().next().unwrap();
-    let made = record.made.as_ref().unwrap();
+    let made = record.summary.as_ref().unwrap();
     assert_eq!((record.at, record.last, record.times), (second(0), second(4), 3));
     assert_eq!((made.stable, made.stable_range), (9.0, (8.0, 13.0)));
 
-    // The same number for another reason, or with other pods, is another one.
+    // A different reason or pod count starts a new record.
     let mut others = Vec::new();
     others.push(Ok(decision(2, 9.0, &[LimitKind::Steady])));
     others.push(Ok(decision(2, 9.0, &[LimitKind::PanicFloor])));
@@ -93,14 +99,14 @@ fn only_averages_may_differ_in_one_record() {
         assert!(add(&mut history, at, other, 2), "{other:?}");
     }
     assert!(add(&mut history, 50, others.last().unwrap(), 3));
-    // What a limit was given comes from the averages.
+    // A limit's input derives from the averages, so it may differ too.
     assert!(add(&mut history, 52, &Ok(decision(2, 1.0, &[LimitKind::RateDown])), 2));
     assert!(!add(&mut history, 54, &Ok(decision(2, 0.0, &[LimitKind::RateDown])), 2));
     assert_eq!(history.newest_first().next().unwrap().steps()[0].from, 0);
 }
 
 #[test]
-fn what_stood_at_a_time_and_what_came_before_and_after_it() {
+fn a_lookup_by_time_returns_the_record_and_its_neighbours() {
     let mut history = History::default();
     assert_eq!((history.since(), history.at(second(5))), (None, None));
     for (at, pods) in [(10, 1), (12, 1), (20, 2), (30, 3)] {
@@ -119,7 +125,6 @@ fn what_stood_at_a_time_and_what_came_before_and_after_it() {
     assert_eq!(at(500), Some((Some(2), Some(3), None)));
 }
 
-/// A decision of any kind.
 fn any(draw: &mut Draw) -> Result<Decision, Undecided> {
     let limits: Vec<LimitKind> = (0..draw.below(8)).map(|_| LimitKind::ALL[draw.below(20) as usize]).collect();
     match draw.below(5) {
@@ -129,7 +134,7 @@ fn any(draw: &mut Draw) -> Result<Decision, Undecided> {
 }
 
 #[test]
-fn whatever_is_decided_a_history_stays_within_its_bytes() {
+fn a_history_stays_within_its_size_limit() {
     assert!(size_of::<Record>() <= 128);
     for seed in 0..8 {
         let (mut draw, mut history, mut most) = (Draw(seed), History::default(), 0);
@@ -147,7 +152,7 @@ fn whatever_is_decided_a_history_stays_within_its_bytes() {
 }
 
 #[test]
-fn an_idle_revision_holds_little_and_old_records_go() {
+fn an_idle_history_stays_small_and_old_records_expire() {
     let mut history = History::default();
     add(&mut history, 0, &Ok(decision(1, 1.0, &[])), 1);
     for at in 1..5000 {
@@ -160,19 +165,19 @@ fn an_idle_revision_holds_little_and_old_records_go() {
 }
 
 #[test]
-fn all_together_stay_within_their_room_and_those_with_the_most_give() {
+fn the_budget_holds_by_trimming_the_longest_histories() {
     const MOST: usize = 256 << 10;
     for seed in 0..4 {
         let mut draw = Draw(seed);
         let mut all: Vec<History> = (0..40).map(|_| History::default()).collect();
-        let mut room = Room::new(MOST);
+        let mut budget = Budget::new(MOST);
         for at in 0..12_000 {
-            // Some decide far more often than others.
+            // Some revisions decide far more often than others.
             let which = (draw.below(40) * draw.below(40) / 40) as usize;
             let before = all[which].bytes();
             add(&mut all[which], at, &any(&mut draw), draw.below(9) as u32);
-            if room.changed(before, all[which].bytes()) {
-                room.make(all.iter_mut());
+            if budget.changed(before, all[which].bytes()) {
+                budget.trim(all.iter_mut());
             }
             let bytes: usize = all.iter().map(History::bytes).sum();
             assert!(bytes <= MOST, "{seed} {at}: {bytes}");
@@ -183,15 +188,15 @@ fn all_together_stay_within_their_room_and_those_with_the_most_give() {
 }
 
 #[test]
-fn the_newest_of_each_stays_even_without_room() {
+fn the_newest_record_stays_even_over_budget() {
     let mut all: Vec<History> = (0..50).map(|_| History::default()).collect();
-    let mut room = Room::new(1000);
+    let mut budget = Budget::new(1000);
     for at in 0..500 {
         let history = &mut all[at as usize % 50];
         let before = history.bytes();
         add(history, at, &Ok(decision(at as i32, 1.0, &[])), at as u32);
-        if room.changed(before, history.bytes()) {
-            room.make(all.iter_mut());
+        if budget.changed(before, history.bytes()) {
+            budget.trim(all.iter_mut());
         }
     }
     assert!(all.iter().all(|history| !history.records.is_empty() && history.records.len() <= 2));
@@ -199,13 +204,13 @@ fn the_newest_of_each_stays_even_without_room() {
 
 fn text(all: &BTreeMap<RevisionId, History>) -> Vec<u8> {
     let mut text = Vec::new();
-    kept::begin(&mut text).unwrap();
-    all.iter().for_each(|(id, history)| kept::put(&mut text, id, history).unwrap());
+    file::write_head(&mut text).unwrap();
+    all.iter().for_each(|(id, history)| file::write_line(&mut text, id, history).unwrap());
     text
 }
 
 #[test]
-fn what_is_kept_is_read_and_what_makes_no_sense_is_not() {
+fn the_file_round_trips_and_invalid_lines_are_skipped() {
     let mut draw = Draw(1);
     let mut all = BTreeMap::new();
     for name in ["a", "b"] {
@@ -215,14 +220,14 @@ fn what_is_kept_is_read_and_what_makes_no_sense_is_not() {
         }
         all.insert(RevisionId::new("default", name), history);
     }
-    let read = |text: &[u8], now, most| kept::read(text, second(now), most);
+    let read = |text: &[u8], now, most| file::read(text, second(now), most);
     let (written, now) = (text(&all), 2000);
     let back = read(&written, now, 1 << 20).unwrap();
     assert_eq!(back.len(), 2);
     for (id, history) in &all {
         assert!(back[id].newest_first().eq(history.newest_first()));
     }
-    // A record takes about as much there as here.
+    // A record is about as large in the file as in memory.
     assert!(written.len() < 2 * BYTES_MAX * 2, "{}", written.len());
 
     let lines: Vec<&[u8]> = written.split_inclusive(|byte| *byte == b'\n').collect();
@@ -230,7 +235,7 @@ fn what_is_kept_is_read_and_what_makes_no_sense_is_not() {
     assert_eq!(read(&half, now, 1 << 20).unwrap().len(), 1);
     assert_eq!(read(&written, now, 1000).unwrap().len(), 1);
     assert!(read(&written, now + i64::try_from(AGE_MAX.as_secs()).unwrap() + 1, 1 << 20).unwrap().is_empty());
-    // From the future, where the clock was set back.
+    // After the clock steps back, records lie in the future and are skipped.
     assert!(read(&written, -5, 1 << 20).unwrap().is_empty());
     for bad in ["", "\n", "{}\n", "{\"zeroscale_history\":2}\n"] {
         assert!(read(bad.as_bytes(), now, 1 << 20).is_err(), "{bad:?}");
@@ -238,11 +243,11 @@ fn what_is_kept_is_read_and_what_makes_no_sense_is_not() {
 }
 
 #[test]
-fn an_average_that_is_no_number_is_not_written() {
+fn a_nan_average_is_not_written() {
     let mut history = History::default();
     add(&mut history, 0, &Ok(decision(2, f64::NAN, &[])), 2);
     add(&mut history, 1, &Ok(decision(3, 1.0, &[])), 3);
     let all = BTreeMap::from([(RevisionId::new("default", "a"), history)]);
-    let back = kept::read(text(&all).as_slice(), second(2), 1 << 20).unwrap();
+    let back = file::read(text(&all).as_slice(), second(2), 1 << 20).unwrap();
     assert_eq!(back[&RevisionId::new("default", "a")].records.len(), 1);
 }

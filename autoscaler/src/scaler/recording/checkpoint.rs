@@ -22,18 +22,18 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Whole seconds since 1970 lie within this; nanoseconds go no further.
+/// The largest Unix second that fits in an `i64` of nanoseconds, rounded up.
 const SECONDS_MAX: i64 = 9_300_000_000;
-/// Buckets, and candidates, of one window: a day.
+/// Maximum buckets or candidates of one window: a day.
 const BUCKETS_MAX: usize = 86_400;
-/// How many seconds at most are counted for a reporter that is silent.
+/// Maximum seconds that are filled in for a silent reporter.
 const FILLED_MAX: i64 = 3600;
 
-/// Times are nanoseconds since 1970, seconds whole ones.
+/// Times are Unix nanoseconds, and bucket indexes Unix seconds.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Held {
-    /// Concurrency over the stable and the panic window, arrivals over both.
+pub(crate) struct Checkpoint {
+    /// Concurrency over the stable and the panic window, then the request rate over both.
     windows: [Buckets; 4],
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     weighted: bool,
@@ -45,7 +45,7 @@ pub(crate) struct Held {
     asked_for: Option<i64>,
     overload: Queue,
     slots: Number,
-    memory: Remembered,
+    memory: RecordedMemory,
     desired: i32,
     excess_burst_capacity: i32,
     active: (String, String),
@@ -63,7 +63,7 @@ struct Buckets {
     first: Option<i64>,
     last: Option<i64>,
     total: Number,
-    /// The latest one last; what is missing is zero.
+    /// Oldest first. Missing buckets are zero.
     buckets: Vec<Number>,
 }
 
@@ -84,7 +84,7 @@ struct Reporter {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Queue {
-    /// Second, inside, arrived.
+    /// Unix second, requests in flight, requests arrived.
     last: [Option<(i64, Number, Number)>; 2],
     served: Number,
     ended: Number,
@@ -97,24 +97,23 @@ struct Queue {
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Remembered {
+struct RecordedMemory {
     panic_since: Option<i64>,
     max_panic_pods: i32,
     after_panic: Option<i32>,
-    /// Pods, credit, when, since when.
+    /// The fields of [`Steady`]: `pods`, `credit`, `at` and `since`.
     steady: (i32, Number, Option<i64>, Option<i64>),
     delay: Vec<(i64, i32)>,
     delay_nanos: u64,
 }
 
 impl Decider {
-    /// All that is remembered.
-    pub(crate) fn held(&self) -> Held {
-        // By name, all of them: whoever adds a field says whether it is held.
+    pub(crate) fn checkpoint(&self) -> Checkpoint {
+        // The pattern is exhaustive, so that a new field cannot be left out by accident.
         let Decider {
             collection,
             reporters,
-            asked_for,
+            last_scrape,
             overload,
             slots,
             memory,
@@ -123,13 +122,13 @@ impl Decider {
             ordered,
             path,
             signals,
-            // Known from the view and the settings.
+            // Derived from the view and the settings.
             view: _,
             id: _,
             compat: _,
             silence: _,
             schedules: _,
-            // No decision looks at these.
+            // Decisions do not read these.
             durations: _,
             requested: _,
             history: _,
@@ -143,15 +142,15 @@ impl Decider {
         let SavedReporters { list, gone } = reporters.save();
         let nanos = |at: Option<Moment>| at.map(Moment::unix_nanos);
         let activity = zero.activity();
-        Held {
+        Checkpoint {
             windows: windows.map(Buckets::of),
             weighted: aggregation == Aggregation::WeightedExponential,
             reporters: list.into_iter().map(Reporter::of).collect(),
             gone: gone.into_iter().map(|(name, pushed, since)| (name, nanos(pushed), since.unix_nanos())).collect(),
-            asked_for: asked_for.map(Moment::unix_nanos),
+            asked_for: last_scrape.map(Moment::unix_nanos),
             overload: Queue::of(overload.save()),
             slots: Number(*slots),
-            memory: Remembered::of(memory),
+            memory: RecordedMemory::of(memory),
             desired: status.desired,
             excess_burst_capacity: status.excess_burst_capacity,
             active: (activity.active().status().to_owned(), activity.active().reason().to_owned()),
@@ -163,42 +162,43 @@ impl Decider {
         }
     }
 
-    /// Goes on with what another one held under the same view.
+    /// Restores a checkpoint that was taken under the same view.
     ///
     /// # Errors
-    /// One sentence that names what makes no sense; the decider is of no use then.
-    pub(crate) fn hold(&mut self, held: Held) -> Result<(), String> {
+    /// A message that names the invalid field. The decider must then be discarded.
+    pub(crate) fn restore_checkpoint(&mut self, checkpoint: Checkpoint) -> Result<(), String> {
         let spec = &self.view.spec;
-        let [stable, panic, rps_stable, rps_panic] = held.windows.map(Buckets::window);
-        let weighted = if held.weighted { Aggregation::WeightedExponential } else { Aggregation::Linear };
+        let [stable, panic, rps_stable, rps_panic] = checkpoint.windows.map(Buckets::window);
+        let weighted = if checkpoint.weighted { Aggregation::WeightedExponential } else { Aggregation::Linear };
         let saved = SavedCollection { windows: [stable?, panic?, rps_stable?, rps_panic?], aggregation: weighted };
         let silence = decider::silence(&self.view, self.silence);
         self.collection = Collection::restore(&spec.windows, silence, self.compat, &saved);
-        let list: Result<Vec<_>, String> = held.reporters.into_iter().map(Reporter::saved).collect();
+        let list: Result<Vec<_>, String> = checkpoint.reporters.into_iter().map(Reporter::saved).collect();
         let moment = Moment::from_unix_nanos;
-        let gone = held.gone.into_iter().map(|(name, pushed, since)| (name, pushed.map(moment), moment(since)));
+        let gone = checkpoint.gone.into_iter().map(|(name, pushed, since)| (name, pushed.map(moment), moment(since)));
         self.reporters = Reporters::restore(SavedReporters { list: list?, gone: gone.collect() });
-        self.asked_for = held.asked_for.map(Moment::from_unix_nanos);
-        self.overload = Overload::restore(spec.windows.stable, spec.windows.panic, &held.overload.saved()?);
-        self.slots = held.slots.0;
-        self.memory = held.memory.memory(self.compat)?;
-        self.status = Status { desired: held.desired, excess_burst_capacity: held.excess_burst_capacity };
-        let active = Active::parse(&held.active.0, &held.active.1)
-            .ok_or_else(|| format!("`active`: unknown value `{}`", held.active.0))?;
-        self.path = if held.direct { Path::Direct } else { Path::Activator };
-        let since = Moment::from_unix_nanos(held.active_since);
-        self.zero = ZeroState::restore(Activity::restore(active, since, held.initialized), self.path, self.compat);
-        self.ordered = held.ordered;
-        let signals = held.signals.map(RecordedSignals::signals).transpose()?;
+        self.last_scrape = checkpoint.asked_for.map(Moment::from_unix_nanos);
+        self.overload = Overload::restore(spec.windows.stable, spec.windows.panic, &checkpoint.overload.saved()?);
+        self.slots = checkpoint.slots.0;
+        self.memory = checkpoint.memory.memory(self.compat)?;
+        self.status = Status { desired: checkpoint.desired, excess_burst_capacity: checkpoint.excess_burst_capacity };
+        let active = Active::parse(&checkpoint.active.0, &checkpoint.active.1)
+            .ok_or_else(|| format!("`active`: unknown value `{}`", checkpoint.active.0))?;
+        self.path = if checkpoint.direct { Path::Direct } else { Path::Activator };
+        let since = Moment::from_unix_nanos(checkpoint.active_since);
+        self.zero =
+            ZeroState::restore(Activity::restore(active, since, checkpoint.initialized), self.path, self.compat);
+        self.ordered = checkpoint.ordered;
+        let signals = checkpoint.signals.map(RecordedSignals::signals).transpose()?;
         self.signals = signals.filter(|_| self.compat == Compat::Better).map(Box::new);
         Ok(())
     }
 }
 
-/// A whole second that can be reckoned with.
+/// Rejects a second that could overflow time arithmetic.
 fn second(name: &str, second: i64) -> Result<i64, String> {
-    let sound = (-SECONDS_MAX..=SECONDS_MAX).contains(&second);
-    sound.then_some(second).ok_or_else(|| format!("`{name}`: {second} is not a valid second"))
+    let valid = (-SECONDS_MAX..=SECONDS_MAX).contains(&second);
+    valid.then_some(second).ok_or_else(|| format!("`{name}`: {second} is not a valid second"))
 }
 
 fn candidates(name: &str, all: Vec<(i64, i32)>) -> Result<Vec<(i64, i32)>, String> {
@@ -243,7 +243,7 @@ impl Reporter {
 
     fn saved(self) -> Result<SavedReporter, String> {
         let at = Moment::from_unix_nanos(self.at);
-        // What was filled up was so second by second.
+        // Filling advances one second at a time, so an unchecked value could loop for long.
         let until = self.filled.map(|(until, ..)| until.saturating_sub(at.unix_seconds()));
         if until.is_some_and(|seconds| !(0..=FILLED_MAX).contains(&seconds)) {
             return Err(format!("`filled` of the reporter `{}` is inconsistent with `at`", self.name));
@@ -298,11 +298,11 @@ impl Queue {
     }
 }
 
-impl Remembered {
-    fn of(memory: &Memory) -> Remembered {
+impl RecordedMemory {
+    fn of(memory: &Memory) -> RecordedMemory {
         let SavedMemory { panic_since, max_panic_pods, after_panic, steady, delay } = memory.save();
         let Steady { pods, credit, at, since } = steady;
-        Remembered {
+        RecordedMemory {
             panic_since: panic_since.map(Moment::unix_nanos),
             max_panic_pods,
             after_panic,

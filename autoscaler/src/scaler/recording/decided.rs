@@ -11,37 +11,37 @@ use serde::{Deserialize, Serialize};
 use std::fmt::Debug;
 use std::sync::Arc;
 
-/// One decision.
+/// One decision with its inputs, limits and order.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Decided {
-    /// What was wished for, and why; `None` = there was nothing to decide on.
+    /// The decision on request load; `None` if none was possible.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) wish: Option<Wish>,
-    /// Why there was nothing.
+    pub(crate) wish: Option<LoadDecision>,
+    /// Why no decision was possible.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) undecided: Option<String>,
-    /// What CPU, memory and triggers asked for.
+    /// The demand of CPU, memory and triggers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) signals: Option<Arc<SignalsReport>>,
-    /// Bounds and the way to zero: the limits that acted.
+    /// The bounds and scale-to-zero limits that applied.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) bounds: Vec<Limit>,
-    /// Pods wanted after them; -1 = unknown.
+    /// Pods wanted after `bounds`; -1 = unknown.
     pub(crate) want: i32,
     /// Pods ordered so far.
     pub(crate) ordered: Option<u32>,
     pub(crate) direct: bool,
     pub(crate) activators: u32,
-    /// It turned active, idle or starting.
+    /// Whether the revision became active, idle or starting.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) changed: bool,
-    /// The pods that are to go.
+    /// The pods to remove first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) go_first: Vec<Arc<str>>,
 }
 
-/// A decision without its numbers.
+/// A decision without its load figures, for detecting repeats.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
     ordered: Option<u32>,
@@ -52,10 +52,10 @@ pub struct Outcome {
     signal_states: Vec<String>,
 }
 
-/// `Decision` as it is written.
+/// The recorded form of [`Decision`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Wish {
+pub(crate) struct LoadDecision {
     pub(crate) stable: Number,
     pub(crate) panic: Number,
     pub(crate) ready: u32,
@@ -75,17 +75,17 @@ pub(crate) struct Wish {
     pub(crate) excess_burst_capacity: i32,
 }
 
-/// Name, pods before it, pods after it.
+/// A limit's name, and the pod count before and after it.
 pub(crate) type Limit = (String, i32, i32);
 
 /// The first input, limit or result in which two decisions differ.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Difference {
-    /// Which one.
+    /// The name of the field that differs.
     pub what: &'static str,
-    /// In the recording.
+    /// The recorded value.
     pub recorded: String,
-    /// As decided anew.
+    /// The replayed value.
     pub now: String,
 }
 
@@ -93,7 +93,7 @@ impl Decided {
     pub(crate) fn of(evaluated: &Evaluated) -> Decided {
         let Evaluated { evaluation: Evaluation { decision, verdict }, signals, ordered, order, .. } = evaluated;
         Decided {
-            wish: decision.as_ref().ok().map(Wish::of),
+            wish: decision.as_ref().ok().map(LoadDecision::of),
             undecided: decision.as_ref().err().map(|why| why.as_str().to_owned()),
             signals: signals.clone(),
             bounds: limits(&verdict.steps),
@@ -111,7 +111,7 @@ impl Decided {
         self.ordered
     }
 
-    /// What people take for the same when it comes again.
+    /// The parts that determine whether two decisions count as the same.
     pub fn outcome(&self) -> Outcome {
         let Decided { wish, undecided, want, ordered, direct, .. } = self;
         let in_panic = wish.as_ref().is_some_and(|wish| wish.in_panic);
@@ -126,7 +126,7 @@ impl Decided {
         }
     }
 
-    /// Where `now` differs first, in the order in which a decision is made.
+    /// The first field in which `now` differs, in the order of evaluation.
     pub fn difference(&self, now: &Decided) -> Option<Difference> {
         if self == now {
             return None;
@@ -138,13 +138,13 @@ impl Decided {
     }
 
     fn facts(&self, other: &Decided) -> Vec<Fact> {
-        // In full, so that it shows where only the last digit differs.
+        // `Debug` prints every digit, so even the smallest difference shows.
         fn fact(what: &'static str, value: impl Debug) -> Fact {
             (what, format!("{value:?}"))
         }
         let wish = self.wish.as_ref();
-        let number = |of: fn(&Wish) -> Number| wish.map_or(f64::NAN, |wish| of(wish).0);
-        let count = |of: fn(&Wish) -> i64| wish.map_or(-1, of);
+        let number = |of: fn(&LoadDecision) -> Number| wish.map_or(f64::NAN, |wish| of(wish).0);
+        let count = |of: fn(&LoadDecision) -> i64| wish.map_or(-1, of);
         let acted = |limits: Option<&Vec<Limit>>| {
             let words = limits.into_iter().flatten().map(|(name, from, to)| format!("{name} {from}->{to}"));
             words.collect::<Vec<_>>().join(", ")
@@ -185,10 +185,10 @@ impl Decided {
 
 type Fact = (&'static str, String);
 
-impl Wish {
-    fn of(decision: &Decision) -> Wish {
+impl LoadDecision {
+    fn of(decision: &Decision) -> LoadDecision {
         let why = &decision.why;
-        Wish {
+        LoadDecision {
             stable: Number(why.stable),
             panic: Number(why.panic),
             ready: why.ready,

@@ -1,6 +1,6 @@
 //! The lines of a recording: one JSON object each.
 
-use super::checkpoint::Held;
+use super::checkpoint::Checkpoint;
 use super::decided::Decided;
 use super::number::Number;
 use super::signal::{RecordedReading, RecordedSpec};
@@ -17,22 +17,22 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The format of the lines.
+/// The format version.
 pub(crate) const FORMAT: u32 = 1;
 
 /// Times are nanoseconds since 1970.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Line {
-    /// Begins a file; nothing before it counts any more.
+    /// Starts a file, and resets the reader's state.
     Head(Head),
-    /// A revision is known from here on.
-    Revision(Box<Begun>),
-    /// It got something, and decided upon it or not.
-    Input(Box<Heard>),
-    /// It is gone, or another replica's.
+    /// Introduces a revision.
+    Revision(Box<RevisionLine>),
+    /// An input, with the decision that it caused, if any.
+    Input(Box<InputLine>),
+    /// A revision was deleted or moved to another replica.
     Gone(Gone),
-    /// The reader was too slow.
+    /// Inputs were dropped because the reader was too slow.
     Gap(Gap),
 }
 
@@ -40,16 +40,16 @@ pub(crate) enum Line {
 #[serde(deny_unknown_fields)]
 pub(crate) struct Head {
     pub(crate) format: u32,
-    /// Of the program.
+    /// The program's version.
     pub(crate) version: String,
     pub(crate) at: i64,
-    /// How many files there were before this one.
+    /// The file's index, from 0.
     pub(crate) part: u64,
     pub(crate) mode: Mode,
-    /// What an empty window means where pods are asked.
-    pub(crate) silence: Quiet,
+    /// What an empty window means for a scraped revision.
+    pub(crate) silence: RecordedSilence,
     pub(crate) tick_nanos: u64,
-    /// Only of these services or revisions; all without any.
+    /// The recorded services or revisions; empty means all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) services: Vec<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -65,41 +65,41 @@ pub(crate) enum Mode {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum Quiet {
+pub(crate) enum RecordedSilence {
     Unknown,
     Idle,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Begun {
-    /// Stands for it in what follows.
+pub(crate) struct RevisionLine {
+    /// The number by which later lines refer to the revision.
     pub(crate) n: u32,
     pub(crate) now: i64,
     /// `namespace/name`.
     pub(crate) id: String,
     pub(crate) view: View,
-    /// What it remembers; without it, it is new.
+    /// `None` for a new decider.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) state: Option<Held>,
+    pub(crate) state: Option<Checkpoint>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Heard {
+pub(crate) struct InputLine {
     pub(crate) n: u32,
     pub(crate) now: i64,
-    pub(crate) got: Got,
+    pub(crate) got: RecordedInput,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) decided: Option<Decided>,
 }
 
-/// [`Input`] as it is written.
+/// The recorded form of [`Input`].
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum Got {
+pub(crate) enum RecordedInput {
     View(View),
-    Stat(Said),
+    Stat(RecordedStat),
     Scraped(Round),
     Signals(Option<RecordedSpec>),
     Reading(RecordedReading),
@@ -108,14 +108,14 @@ pub(crate) enum Got {
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Said {
+pub(crate) struct RecordedStat {
     pub(crate) at: i64,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) urgent: bool,
     pub(crate) stat: Numbers,
 }
 
-/// What a round of asking came to.
+/// The result of a scrape round.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Round {
@@ -150,7 +150,7 @@ pub(crate) struct Gone {
 #[serde(deny_unknown_fields)]
 pub(crate) struct Gap {
     pub(crate) now: i64,
-    /// Inputs that are missing.
+    /// The number of dropped inputs.
     pub(crate) lost: u64,
 }
 
@@ -163,8 +163,8 @@ impl Head {
             part: 0,
             mode: config.compat.into(),
             silence: match config.silence {
-                Silence::Unknown => Quiet::Unknown,
-                Silence::Idle => Quiet::Idle,
+                Silence::Unknown => RecordedSilence::Unknown,
+                Silence::Idle => RecordedSilence::Idle,
             },
             tick_nanos: u64::try_from(config.tick.as_nanos()).unwrap_or(u64::MAX),
             services,
@@ -177,8 +177,8 @@ impl Head {
         Ok(Config {
             compat: self.mode.into(),
             silence: match self.silence {
-                Quiet::Unknown => Silence::Unknown,
-                Quiet::Idle => Silence::Idle,
+                RecordedSilence::Unknown => Silence::Unknown,
+                RecordedSilence::Idle => Silence::Idle,
             },
             tick: Duration::from_nanos(self.tick_nanos),
             schedules: schedules?.into(),
@@ -205,21 +205,21 @@ impl From<Mode> for Compat {
     }
 }
 
-impl Got {
-    /// What `decider` is about to take in.
-    pub(crate) fn of(input: &Input<'_>, decider: &Decider) -> Got {
+impl RecordedInput {
+    /// Call this before `decider` applies the input: a view is recorded as a delta from the current one.
+    pub(crate) fn of(input: &Input<'_>, decider: &Decider) -> RecordedInput {
         match input {
-            Input::View(view) => Got::View(View::change(&decider.view, view)),
+            Input::View(view) => RecordedInput::View(View::change(&decider.view, view)),
             Input::Stat { at, stat, urgent } => {
-                Got::Stat(Said { at: at.unix_nanos(), urgent: *urgent, stat: Numbers::of(stat) })
+                RecordedInput::Stat(RecordedStat { at: at.unix_nanos(), urgent: *urgent, stat: Numbers::of(stat) })
             }
-            Input::Scraped { outcome, .. } => Got::Scraped(Round {
+            Input::Scraped { outcome, .. } => RecordedInput::Scraped(Round {
                 stat: outcome.stat.as_ref().ok().and_then(Option::as_ref).map(Numbers::of),
                 error: outcome.stat.as_ref().err().map(|error| error.as_str().to_owned()),
             }),
-            Input::Signals(spec) => Got::Signals(spec.map(|spec| RecordedSpec::of(spec))),
-            Input::Reading(reading) => Got::Reading(RecordedReading::of(reading)),
-            Input::Due => Got::Due,
+            Input::Signals(spec) => RecordedInput::Signals(spec.map(|spec| RecordedSpec::of(spec))),
+            Input::Reading(reading) => RecordedInput::Reading(RecordedReading::of(reading)),
+            Input::Due => RecordedInput::Due,
         }
     }
 }
@@ -227,7 +227,7 @@ impl Got {
 impl Round {
     pub(crate) fn outcome(self) -> Outcome {
         let stat = match self.error {
-            // Which one makes no difference to a decision.
+            // The kind of error does not affect decisions.
             Some(_) => Err(ScrapeError::Other),
             None => Ok(self.stat.map(Numbers::stat)),
         };

@@ -19,19 +19,17 @@ pub(crate) mod view;
 /// What to record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ask {
-    /// Only these services, by name, or revisions (`name` or
-    /// `namespace/name`); all without any.
+    /// The services or revisions (`name` or `namespace/name`) to record; empty means all.
     pub services: Vec<String>,
-    /// A new file begins after so many bytes: one that can be read without
-    /// those before it.
+    /// The size after which a new file starts. Each file can be replayed on its own.
     pub file_bytes: u64,
 }
 
-/// [`Ask::file_bytes`] where nothing else is said.
+/// The default of [`Ask::file_bytes`].
 pub const FILE_BYTES: u64 = 64 << 20;
-/// The fewest that can be asked for.
+/// The minimum of [`Ask::file_bytes`].
 pub const FILE_BYTES_MIN: u64 = 64 << 10;
-/// Recordings at a time.
+/// Maximum concurrent recordings.
 pub const RECORDINGS_MAX: usize = 4;
 
 impl Default for Ask {
@@ -41,11 +39,10 @@ impl Default for Ask {
 }
 
 impl Ask {
-    /// From the query of a URL: `service=NAME`, any number of times, and
-    /// `file-bytes=N`.
+    /// Parses a URL query: `file-bytes=N` and any number of `service=NAME`.
     ///
     /// # Errors
-    /// What there is not, in words.
+    /// A message that quotes the invalid parameter.
     pub fn parse(query: &str) -> Result<Ask, String> {
         let mut ask = Ask::default();
         for part in query.split('&').filter(|part| !part.is_empty()) {
@@ -61,24 +58,24 @@ impl Ask {
         Ok(ask)
     }
 
-    /// As [`Ask::parse`] reads it.
+    /// Formats the query that [`Ask::parse`] accepts.
     pub fn query(&self) -> String {
         let services = self.services.iter().map(|name| format!("&service={name}"));
         format!("file-bytes={}{}", self.file_bytes, services.collect::<String>())
     }
 }
 
-/// Why there is no recording.
+/// Why a recording cannot start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refused {
     /// There are [`RECORDINGS_MAX`] already.
     TooMany,
-    /// The autoscaler ends.
+    /// The autoscaler is shutting down.
     Ending,
 }
 
 impl Refused {
-    /// In words.
+    /// The error message for the client.
     pub const fn as_str(self) -> &'static str {
         match self {
             Refused::TooMany => "there are too many recordings already",
@@ -92,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_asked_for_is_read_as_it_was_written() {
+    fn queries_round_trip_and_errors_quote_the_parameter() {
         let ask = Ask { services: vec!["shop".into(), "default/blog-00001".into()], file_bytes: 1 << 20 };
         assert_eq!(Ask::parse(&ask.query()), Ok(ask));
         assert_eq!(Ask::parse(""), Ok(Ask::default()));

@@ -5,7 +5,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::fmt;
 use std::time::Duration;
 
-/// Equal to another one when not a digit differs; no number equals itself.
+/// A float that compares bit by bit, except that all NaNs are equal.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Number(pub(crate) f64);
 
@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_number_comes_back_as_it_was() {
+    fn every_float_round_trips() {
         let odd = [0.1 + 0.2, -0.0, 0.0, 1e308, 5e-324, f64::NAN, f64::INFINITY, f64::NEG_INFINITY, 1.0 / 3.0];
         for number in odd.map(Number) {
             let text = serde_json::to_string(&number).unwrap();

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// [`SignalSpec`] as it is written.
+/// The recorded form of [`SignalSpec`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RecordedSpec {
@@ -51,7 +51,7 @@ struct RecordedRules {
     tolerance: Option<Number>,
 }
 
-/// [`Reading`] as it is written.
+/// The recorded form of [`Reading`].
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub(crate) enum RecordedReading {
@@ -71,7 +71,7 @@ pub(crate) struct RecordedValue {
     active: bool,
 }
 
-/// [`Signals`] as it is written. The HPA's status is left out, because no decision of ours reads it.
+/// The recorded form of [`Signals`]. It omits the HPA's status, which decisions do not read.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RecordedSignals {

@@ -8,22 +8,21 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-/// Bytes that one reader may leave unread.
+/// Maximum bytes buffered for one reader.
 pub const UNREAD_MAX: usize = 8 << 20;
 
 #[derive(Default)]
 struct Unread {
     lines: Vec<u8>,
-    /// No more will come, or nobody reads any more.
+    /// Whether the writer or the reader was dropped.
     ended: bool,
     reader: Option<Waker>,
 }
 
-/// The end that is written to.
+/// The writing half.
 pub(super) struct Lines(Arc<Mutex<Unread>>);
 
-/// The end that is read: whole lines, each a JSON object. It ends when the
-/// autoscaler does; whoever drops it ends the recording.
+/// The reading half, which yields whole JSON lines until the autoscaler stops. Dropping it ends the recording.
 pub struct Recording(Arc<Mutex<Unread>>);
 
 pub(super) fn pair() -> (Lines, Recording) {
@@ -32,7 +31,7 @@ pub(super) fn pair() -> (Lines, Recording) {
 }
 
 impl Lines {
-    /// False when there is no room for it.
+    /// Returns false if the buffer is full.
     pub(super) fn put(&self, line: &[u8]) -> bool {
         let mut unread = self.0.lock();
         if unread.lines.len() + line.len() + 1 > UNREAD_MAX {
@@ -46,8 +45,7 @@ impl Lines {
         true
     }
 
-    /// Nobody reads any more.
-    pub(super) fn are_unheard(&self) -> bool {
+    pub(super) fn is_closed(&self) -> bool {
         self.0.lock().ended
     }
 }
@@ -63,7 +61,7 @@ impl Drop for Lines {
 }
 
 impl Recording {
-    /// The lines that have come since it was read last.
+    /// Takes the lines buffered since the last call.
     pub fn read(&mut self) -> Vec<u8> {
         std::mem::take(&mut self.0.lock().lines)
     }

@@ -1,12 +1,12 @@
 //! Copies the deciders' inputs to active recordings. Without one, it costs a single flag check.
 
 use super::decided::Decided;
-use super::line::{Begun, Gap, Gone, Got, Head, Heard, Line};
+use super::line::{Gap, Gone, Head, InputLine, Line, RecordedInput, RevisionLine};
 use super::stream::{self, Lines, Recording};
 use super::view::View;
 use super::{Ask, RECORDINGS_MAX, Refused};
 use crate::scaler::config::Config;
-use crate::scaler::decider::{Decider, Input, Taken};
+use crate::scaler::decider::{Decider, Effect, Input};
 use parking_lot::Mutex;
 use policy::internal::ServiceView;
 use policy::moment::Moment;
@@ -14,14 +14,14 @@ use policy::revision::RevisionId;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Whether there is nothing yet that a revision remembers.
+/// A new decider has no state yet, so it needs no checkpoint.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum IsNew {
     Yes,
     No,
 }
 
-/// Shared by all that give inputs to decisions; they do so one at a time.
+/// Callers hold the deciders' lock, which orders the inputs.
 #[derive(Default)]
 pub(crate) struct Tap {
     is_on: AtomicBool,
@@ -38,19 +38,19 @@ struct Recorder {
     lines: Lines,
     head: Head,
     file_bytes: u64,
-    /// Bytes of this file; `None` = it has no head yet.
+    /// Bytes written to the current file; `None` until its head is written.
     written: Option<u64>,
-    /// What stands for each revision that is known to the reader.
+    /// The number of each revision that the current file has introduced.
     numbers: HashMap<RevisionId, u32>,
     next: u32,
-    /// Inputs of which the reader was not told.
+    /// Inputs dropped since the last gap line.
     lost: u64,
 }
 
 impl Tap {
     pub(crate) fn attach(&self, config: &Config, ask: Ask, now: Moment) -> Result<Recording, Refused> {
         let mut recorders = self.recorders.lock();
-        recorders.all.retain(|recorder| !recorder.lines.are_unheard());
+        recorders.all.retain(|recorder| !recorder.lines.is_closed());
         if recorders.ended {
             return Err(Refused::Ending);
         }
@@ -61,56 +61,56 @@ impl Tap {
         let head = Head::of(config, ask.services, now);
         let (file_bytes, numbers) = (ask.file_bytes, HashMap::new());
         let mut recorder = Recorder { lines, head, file_bytes, written: None, numbers, next: 0, lost: 0 };
-        recorder.is_ready(now);
+        recorder.write_preamble(now);
         recorders.all.push(recorder);
         self.is_on.store(true, Ordering::Relaxed);
         Ok(recording)
     }
 
-    /// Ends all recordings, for good.
+    /// Ends all recordings and rejects new ones.
     pub(crate) fn end(&self, now: Moment) {
         let mut recorders = self.recorders.lock();
-        recorders.all.iter_mut().for_each(|recorder| _ = recorder.is_ready(now));
+        recorders.all.iter_mut().for_each(|recorder| _ = recorder.write_preamble(now));
         *recorders = Recorders { all: Vec::new(), ended: true };
         self.is_on.store(false, Ordering::Relaxed);
     }
 
-    /// Whether somebody records.
+    /// Whether a recording is active.
     pub(crate) fn is_on(&self) -> bool {
         self.is_on.load(Ordering::Relaxed)
     }
 
-    /// Gives a decider an input, on the record.
-    pub(crate) fn pass(&self, decider: &mut Decider, input: &Input<'_>, now: Moment) -> Taken {
+    /// Applies an input to a decider and records it.
+    pub(crate) fn pass(&self, decider: &mut Decider, input: &Input<'_>, now: Moment) -> Effect {
         if !self.is_on() {
-            return decider.take(input, now);
+            return decider.apply(input, now);
         }
         let mut recorders = self.recorders.lock();
-        recorders.all.retain(|recorder| !recorder.lines.are_unheard());
+        recorders.all.retain(|recorder| !recorder.lines.is_closed());
         self.is_on.store(!recorders.all.is_empty(), Ordering::Relaxed);
-        let mut of_it: Vec<&mut Recorder> =
+        let mut matching: Vec<&mut Recorder> =
             recorders.all.iter_mut().filter(|of| of.wants(&decider.view, &decider.id)).collect();
-        of_it.iter_mut().for_each(|recorder| recorder.introduce(decider, IsNew::No, now));
-        let got = (!of_it.is_empty()).then(|| Got::of(input, decider));
-        let taken = decider.take(input, now);
+        matching.iter_mut().for_each(|recorder| recorder.introduce(decider, IsNew::No, now));
+        let got = (!matching.is_empty()).then(|| RecordedInput::of(input, decider));
+        let effect = decider.apply(input, now);
         if let Some(got) = got {
-            let decided = taken.decided().map(Decided::of);
-            let mut line = Line::Input(Heard { n: 0, now: now.unix_nanos(), got, decided }.into());
-            of_it.into_iter().for_each(|recorder| recorder.hear(&decider.id, &mut line));
+            let decided = effect.decided().map(Decided::of);
+            let mut line = Line::Input(InputLine { n: 0, now: now.unix_nanos(), got, decided }.into());
+            matching.into_iter().for_each(|recorder| recorder.write_input(&decider.id, &mut line));
         }
-        taken
+        effect
     }
 
-    /// A decider is new, and remembers nothing yet.
+    /// Records the creation of a decider.
     pub(crate) fn begun(&self, decider: &Decider, now: Moment) {
         if self.is_on() {
             let mut recorders = self.recorders.lock();
-            let of_it = recorders.all.iter_mut().filter(|of| of.wants(&decider.view, &decider.id));
-            of_it.for_each(|recorder| recorder.introduce(decider, IsNew::Yes, now));
+            let matching = recorders.all.iter_mut().filter(|of| of.wants(&decider.view, &decider.id));
+            matching.for_each(|recorder| recorder.introduce(decider, IsNew::Yes, now));
         }
     }
 
-    /// A revision is not decided on any more.
+    /// Records the removal of a decider.
     pub(crate) fn gone(&self, id: &RevisionId, now: Moment) {
         if self.is_on() {
             self.recorders.lock().all.iter_mut().for_each(|recorder| recorder.forget(id, now));
@@ -120,13 +120,13 @@ impl Tap {
 
 impl Recorder {
     fn wants(&self, view: &ServiceView, id: &RevisionId) -> bool {
-        let is_it = |name: &String| {
+        let matches = |name: &String| {
             *name == *view.spec.service || *name == *id.name || name.split_once('/') == Some((&id.namespace, &id.name))
         };
-        self.head.services.is_empty() || self.head.services.iter().any(is_it)
+        self.head.services.is_empty() || self.head.services.iter().any(matches)
     }
 
-    /// Writes a line; false when there is no room for it.
+    /// Writes a line. Returns false if the buffer is full.
     fn put(&mut self, line: &Line) -> bool {
         let Ok(text) = serde_json::to_vec(line) else { return false };
         let put = self.lines.put(&text);
@@ -136,11 +136,10 @@ impl Recorder {
         put
     }
 
-    /// Begins a file and tells of what was lost, where that is due; false when
-    /// there is no room for it.
-    fn is_ready(&mut self, now: Moment) -> bool {
+    /// Writes a head and a gap line if they are due. Returns false if the buffer is full.
+    fn write_preamble(&mut self, now: Moment) -> bool {
         if self.written.is_some_and(|written| written >= self.file_bytes) {
-            // Who reads the new file knows nothing of the one before.
+            // Each file must be readable on its own.
             self.numbers.clear();
             (self.written, self.next) = (None, 0);
             self.head.part += 1;
@@ -158,17 +157,17 @@ impl Recorder {
         self.lost == 0
     }
 
-    /// Tells of a revision, if the reader does not know it.
+    /// Writes a revision line, unless the current file has one.
     fn introduce(&mut self, decider: &Decider, is_new: IsNew, now: Moment) {
-        if !self.is_ready(now) || self.numbers.contains_key(&decider.id) {
+        if !self.write_preamble(now) || self.numbers.contains_key(&decider.id) {
             return;
         }
-        let begun = Begun {
+        let begun = RevisionLine {
             n: self.next,
             now: now.unix_nanos(),
             id: decider.id.to_string(),
             view: View::whole(&decider.view),
-            state: (is_new == IsNew::No).then(|| decider.held()),
+            state: (is_new == IsNew::No).then(|| decider.checkpoint()),
         };
         if self.put(&Line::Revision(begun.into())) {
             self.numbers.insert(decider.id.clone(), self.next);
@@ -176,15 +175,14 @@ impl Recorder {
         }
     }
 
-    /// Tells of an input. If it cannot, the reader does not know the revision
-    /// any more.
-    fn hear(&mut self, id: &RevisionId, line: &mut Line) {
+    /// Writes an input line. After a dropped input, the revision must be introduced again.
+    fn write_input(&mut self, id: &RevisionId, line: &mut Line) {
         let Some(&n) = self.numbers.get(id) else {
             self.lost += 1;
             return;
         };
-        if let Line::Input(heard) = line {
-            heard.n = n;
+        if let Line::Input(input) = line {
+            input.n = n;
         }
         if !self.put(line) {
             self.numbers.remove(id);

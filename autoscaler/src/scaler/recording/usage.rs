@@ -13,7 +13,6 @@ use std::time::Duration;
 /// CPU and memory, in thousandths.
 type Amounts = (Option<i64>, Option<i64>);
 
-/// [`Usage`] as it is written.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RecordedUsage {

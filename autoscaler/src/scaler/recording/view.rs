@@ -11,20 +11,20 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// What is not there is as it was.
+/// A change to a view. Absent fields are unchanged.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct View {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     spec: Option<Spec>,
-    /// Pods that are no more.
+    /// Removed pods.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     gone: Vec<Arc<str>>,
-    /// Pods that are new (in the order in which they were made) or changed.
+    /// Changed pods, and new ones in order of creation.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pods: Vec<PodSeen>,
+    pods: Vec<RecordedPod>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    path: Option<PathSeen>,
+    path: Option<RecordedPath>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -57,7 +57,6 @@ struct Spec {
     progress_deadline: Nanos,
 }
 
-/// A span of time in nanoseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(transparent)]
 struct Nanos(u64);
@@ -71,7 +70,7 @@ enum Measure {
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct PodSeen {
+struct RecordedPod {
     name: Arc<str>,
     phase: Phase,
     since: i64,
@@ -89,7 +88,7 @@ enum Phase {
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct PathSeen {
+struct RecordedPath {
     direct: bool,
     since: i64,
 }
@@ -99,24 +98,23 @@ impl View {
         View {
             spec: Some(Spec::of(&view.spec)),
             gone: Vec::new(),
-            pods: view.pods.iter().map(PodSeen::of).collect(),
-            path: Some(PathSeen::of(view)),
+            pods: view.pods.iter().map(RecordedPod::of).collect(),
+            path: Some(RecordedPath::of(view)),
         }
     }
 
-    /// What has changed.
     pub(crate) fn change(old: &ServiceView, new: &ServiceView) -> View {
-        let (spec, path) = (Spec::of(&new.spec), PathSeen::of(new));
+        let (spec, path) = (Spec::of(&new.spec), RecordedPath::of(new));
         let (gone, pods) = pods_changed(old, new);
         View {
             spec: (spec != Spec::of(&old.spec)).then_some(spec),
             gone,
             pods,
-            path: (path != PathSeen::of(old)).then_some(path),
+            path: (path != RecordedPath::of(old)).then_some(path),
         }
     }
 
-    /// The view after the change.
+    /// Applies the change to `old`.
     pub(crate) fn after(self, old: &ServiceView) -> ServiceView {
         let mut view = ServiceView { pods: self.pods_after(&old.pods), ..old.clone() };
         if let Some(spec) = self.spec {
@@ -128,10 +126,7 @@ impl View {
         view
     }
 
-    /// A view from nothing.
-    ///
-    /// # Errors
-    /// The name of what is missing.
+    /// Builds a view without a predecessor. Fails if `spec` or `path` is missing.
     pub(crate) fn view(self) -> Result<ServiceView, String> {
         let pods = self.pods_after(&[]);
         let spec = self.spec.ok_or("`spec` is missing in `view`")?;
@@ -146,7 +141,7 @@ impl View {
         let mut pods: Vec<Pod> = old.iter().filter(|pod| !gone.contains(&pod.name)).cloned().collect();
         let places: HashMap<Arc<str>, usize> =
             pods.iter().enumerate().map(|(place, pod)| (pod.name.clone(), place)).collect();
-        for pod in self.pods.iter().map(PodSeen::pod) {
+        for pod in self.pods.iter().map(RecordedPod::pod) {
             match places.get(&pod.name) {
                 Some(place) => pods[*place] = pod,
                 None => pods.push(pod),
@@ -156,19 +151,18 @@ impl View {
     }
 }
 
-/// Names of those that are gone, and those that are new or changed. Where the
-/// rest has another order, all are.
-fn pods_changed(old: &ServiceView, new: &ServiceView) -> (Vec<Arc<str>>, Vec<PodSeen>) {
+/// The removed pods, and the new or changed ones. If the remaining pods were reordered, all are replaced.
+fn pods_changed(old: &ServiceView, new: &ServiceView) -> (Vec<Arc<str>>, Vec<RecordedPod>) {
     let before: HashMap<&Arc<str>, &Pod> = old.pods.iter().map(|pod| (&pod.name, pod)).collect();
     let there: HashSet<&Arc<str>> = new.pods.iter().map(|pod| &pod.name).collect();
     let stay = old.pods.iter().map(|pod| &pod.name).filter(|name| there.contains(name));
     let same_order = stay.clone().eq(new.pods.iter().map(|pod| &pod.name).take(stay.count()));
     if !same_order {
-        return (old.pods.iter().map(|pod| pod.name.clone()).collect(), new.pods.iter().map(PodSeen::of).collect());
+        return (old.pods.iter().map(|pod| pod.name.clone()).collect(), new.pods.iter().map(RecordedPod::of).collect());
     }
     let gone = old.pods.iter().filter(|pod| !there.contains(&pod.name)).map(|pod| pod.name.clone()).collect();
-    let seen = |pod: &&Pod| before.get(&pod.name).is_none_or(|before| PodSeen::of(before) != PodSeen::of(pod));
-    (gone, new.pods.iter().filter(seen).map(PodSeen::of).collect())
+    let seen = |pod: &&Pod| before.get(&pod.name).is_none_or(|before| RecordedPod::of(before) != RecordedPod::of(pod));
+    (gone, new.pods.iter().filter(seen).map(RecordedPod::of).collect())
 }
 
 impl Spec {
@@ -259,9 +253,9 @@ impl From<Nanos> for Duration {
     }
 }
 
-impl PodSeen {
-    fn of(pod: &Pod) -> PodSeen {
-        PodSeen {
+impl RecordedPod {
+    fn of(pod: &Pod) -> RecordedPod {
+        RecordedPod {
             name: pod.name.clone(),
             phase: match pod.state {
                 PodState::Starting => Phase::Starting,
@@ -286,9 +280,9 @@ impl PodSeen {
     }
 }
 
-impl PathSeen {
-    fn of(view: &ServiceView) -> PathSeen {
-        PathSeen { direct: view.path == Path::Direct, since: view.path_since.unix_nanos() }
+impl RecordedPath {
+    fn of(view: &ServiceView) -> RecordedPath {
+        RecordedPath { direct: view.path == Path::Direct, since: view.path_since.unix_nanos() }
     }
 
     fn put_into(self, view: &mut ServiceView) {
@@ -302,7 +296,7 @@ mod tests {
     use super::*;
 
     fn pod(name: &str, phase: PodState) -> Pod {
-        PodSeen { name: name.into(), phase: Phase::Ready, since: 5, start_took: None }.pod().with(phase)
+        RecordedPod { name: name.into(), phase: Phase::Ready, since: 5, start_took: None }.pod().with(phase)
     }
 
     trait With {
@@ -344,7 +338,7 @@ mod tests {
             retention: Nanos(u64::MAX),
             progress_deadline: second,
         };
-        let path = Some(PathSeen { direct: true, since: 7 });
+        let path = Some(RecordedPath { direct: true, since: 7 });
         let mut view = View { spec: Some(spec), path, ..View::default() }.view().unwrap();
         view.pods = pods;
         view

@@ -46,7 +46,7 @@ impl Autoscaler {
         self.tap.pass(decider, &Input::Reading(reading), now);
         if !was_woken && decider.is_woken_by_trigger(now) {
             deciders.again(revision);
-            self.some_are_due.notify_one();
+            self.work_due.notify_one();
         }
     }
 }

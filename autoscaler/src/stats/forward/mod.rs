@@ -1,42 +1,41 @@
 //! Routes each stat to the local scaler, or over Knative's stat link to the replica that owns its
 //! bucket.
 //!
-//! Each bucket has its own queue (`lane`) and connection (`link`). Unlike in Knative, a slow owner
-//! does not delay the others, and the retry limit is enforced.
+//! Each bucket has its own `queue` and connection (`link`). Unlike in Knative, a slow owner does not delay
+//! the others, and the retry limit is enforced.
 
-mod lane;
 mod link;
 mod owners;
+mod queue;
 
 pub use owners::{Owner, Owners};
 
-use lane::{Item, Lane, given_up};
 use plumbing::runtime::clock;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::telemetry::stats::{StatSink, StatSource};
 use policy::forward::AGE_MAX;
 use policy::stat::StatBatch;
+use queue::{BucketQueue, Item, count_drops};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 
-/// Where our stat server is told of stats that have been forwarded already.
-/// Others do not care for the path.
+/// The request path that marks stats as already forwarded. Knative's server ignores the path.
 pub(crate) const PATH: &str = "/forwarded";
-/// How often to look whether the decisions take stats again.
+/// Polling interval while the scaler's queue is full.
 const FULL_PAUSE: Duration = Duration::from_millis(10);
-/// Groups of stats on their way to one lane.
+/// Capacity of the channel to one bucket's queue.
 const GROUPS_MAX: usize = 256;
 
-/// Where stats come from and go to.
+/// The forwarder's input and output channels.
 pub struct Links {
     /// Stats of sidecars and activators.
     pub direct: StatSource,
-    /// Stats that another replica has sent here. They go no further at once:
-    /// replicas that disagree would pass them in circles.
+    /// Stats from another replica. Forwarding them again is delayed, or replicas that disagree on the owner
+    /// would pass them in a tight loop.
     pub forwarded: StatSource,
-    /// The decisions of this replica.
+    /// Carries stats to this replica's scaler.
     pub local: StatSink,
 }
 
@@ -49,9 +48,9 @@ struct Stats {
 /// Sends every stat to its owner, until `shutdown` drains or the links end.
 pub async fn run(links: Links, owners: watch::Receiver<Arc<Owners>>, shutdown: Shutdown) {
     let Links { mut direct, mut forwarded, local } = links;
-    let mut lanes: BTreeMap<Arc<str>, mpsc::Sender<Stats>> = BTreeMap::new();
+    let mut queues: BTreeMap<Arc<str>, mpsc::Sender<Stats>> = BTreeMap::new();
     loop {
-        // Whoever sends is held back while the decisions stand still.
+        // Apply backpressure to the senders while the scaler's queue is full.
         while !local.has_room() && !shutdown.is_draining() {
             tokio::time::sleep(FULL_PAUSE).await;
         }
@@ -68,22 +67,22 @@ pub async fn run(links: Links, owners: watch::Receiver<Arc<Owners>>, shutdown: S
             if !at_once {
                 let (all, now) = (items.len(), clock::now());
                 items.retain(|item| now.since(item.at) <= AGE_MAX);
-                given_up("age", all - items.len());
+                count_drops("age", all - items.len());
             }
-            let lane = lanes.entry(bucket).or_insert_with_key(|bucket| {
+            let queue = queues.entry(bucket).or_insert_with_key(|bucket| {
                 let (into, stats) = mpsc::channel(GROUPS_MAX);
-                let lane = Lane { bucket: bucket.clone(), owners: owners.clone(), local: local.clone() };
-                shutdown.spawn(lane.run(stats, shutdown.clone()));
+                let queue = BucketQueue { bucket: bucket.clone(), owners: owners.clone(), local: local.clone() };
+                shutdown.spawn(queue.run(stats, shutdown.clone()));
                 into
             });
-            if let Err(full) = lane.try_send(Stats { items, at_once }) {
-                given_up("full", full.into_inner().items.len());
+            if let Err(full) = queue.try_send(Stats { items, at_once }) {
+                count_drops("full", full.into_inner().items.len());
             }
         }
     }
 }
 
-/// Gives to the decisions what is theirs; returns the rest, by bucket.
+/// Sends this replica's stats to the scaler, and returns the rest by bucket.
 fn keep_own(mut batch: StatBatch, owners: &Owners, local: &StatSink) -> BTreeMap<Arc<str>, Vec<Item>> {
     let mut elsewhere: BTreeMap<Arc<str>, Vec<Item>> = BTreeMap::new();
     let at = batch.at;

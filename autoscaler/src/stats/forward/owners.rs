@@ -10,8 +10,7 @@ use std::sync::Arc;
 pub enum Owner {
     /// This replica.
     Here,
-    /// Another one, at the first of these that answers (`HOST:PORT`): its own
-    /// address, then the bucket's, for meshes.
+    /// Another replica. Its addresses (`HOST:PORT`) are tried in order: the pod's, then the bucket's, for meshes.
     At(Vec<String>),
 }
 
@@ -23,7 +22,7 @@ pub struct Owners {
 }
 
 impl Owners {
-    /// As told.
+    /// Builds the table from bucket names and their owners.
     pub fn new(buckets: impl IntoIterator<Item = (Arc<str>, Option<Owner>)>) -> Owners {
         Owners { buckets: buckets.into_iter().collect() }
     }
@@ -37,7 +36,7 @@ impl Owners {
         self.buckets.get_key_value(bucket).map(|(bucket, _)| bucket)
     }
 
-    /// Who owns a bucket; `None` = nobody does.
+    /// The bucket's owner, if it has one.
     pub fn of(&self, bucket: &str) -> Option<&Owner> {
         self.buckets.get(bucket)?.as_ref()
     }
@@ -47,8 +46,7 @@ impl Owners {
         self.bucket_of(revision).is_none_or(|bucket| self.of(bucket) == Some(&Owner::Here))
     }
 
-    /// True for the host of a bucket that is not this replica's: what stands
-    /// before its first dot names the bucket.
+    /// Whether the first label of `host` names a bucket that this replica does not own.
     pub(crate) fn is_for_another(&self, host: &str) -> bool {
         let bucket = own::bucket_in_host(host).filter(|_| !self.buckets.is_empty());
         bucket.is_some_and(|bucket| self.of(bucket) != Some(&Owner::Here))

@@ -11,7 +11,7 @@ use tonic::Status;
 /// Who may report.
 #[non_exhaustive]
 pub enum Access {
-    /// Whoever reaches the port.
+    /// Any client that reaches the port.
     Open,
     /// Activators for all services, and a pod for itself in its own service.
     #[cfg(feature = "kube")]

@@ -1,7 +1,7 @@
 //! A tonic codec that decodes straight into the scaler's types, without allocating known names.
 
 use super::names::Names;
-use super::rows::{Reading, Rows};
+use super::rows::{BatchReader, Rows};
 use parking_lot::Mutex;
 use policy::revision::RevisionId;
 use policy::stat::Stat;
@@ -12,24 +12,22 @@ use tonic::Status;
 use tonic::codec::{Codec, DecodeBuf, Decoder};
 use tonic_prost::ProstEncoder;
 
-/// What came in one message.
 pub(super) struct Decoded {
     pub(super) head: Head,
     pub(super) stats: Stats,
 }
 
 pub(super) enum Stats {
-    /// Of a batch in its turn.
+    /// A regular batch, decoded into the stream's cached rows.
     Rows(Rows),
-    /// Of any other message.
+    /// A poke or a pushed message.
     Each(Vec<(RevisionId, Stat)>),
 }
 
-/// The rows of a stream's last batch, while nobody works with them. Clones
-/// share them.
+/// A stream's previous batch. The decoder takes the rows, and the handler returns them.
 pub(super) type RowCache = Arc<Mutex<Rows>>;
 
-/// Which message it is.
+/// The type of the request message.
 #[derive(Clone, Copy)]
 pub(super) enum Form {
     /// A [`proto::report::Batch`].
@@ -38,14 +36,13 @@ pub(super) enum Form {
     Messages,
 }
 
-/// Answers `A` to such messages.
+/// Decodes stats, and encodes responses of type `A`.
 pub(super) struct StatCodec<A> {
     reader: Reader,
     response: PhantomData<A>,
 }
 
 impl<A> StatCodec<A> {
-    /// Rows are taken from `kept`; whoever is done with them puts them back.
     pub(super) fn new(form: Form, names: &Names, cache: &RowCache) -> StatCodec<A> {
         StatCodec { reader: Reader { form, names: names.clone(), cache: cache.clone() }, response: PhantomData }
     }
@@ -81,7 +78,7 @@ impl Reader {
         };
         let stats = self.names.with(|names| match self.form {
             Form::Batch if !head.poke => {
-                let mut rows = Reading::new(std::mem::take(&mut self.cache.lock()));
+                let mut rows = BatchReader::new(std::mem::take(&mut self.cache.lock()));
                 borrowed::batch(bytes, |entry| rows.read(&entry, names))?;
                 Ok::<_, proto::Malformed>(Stats::Rows(rows.finish()))
             }
@@ -104,7 +101,7 @@ impl Decoder for Reader {
     type Error = Status;
 
     fn decode(&mut self, source: &mut DecodeBuf<'_>) -> Result<Option<Decoded>, Status> {
-        // Does not copy: the message lies in one piece.
+        // This does not copy, because the message is contiguous.
         let bytes = bytes::Buf::copy_to_bytes(source, bytes::Buf::remaining(source));
         self.read(&bytes).map(Some).map_err(|error| Status::internal(error.to_string()))
     }

@@ -9,17 +9,16 @@ use policy::moment::Moment;
 use policy::stat::StatBatch;
 use tokio::sync::mpsc;
 
-/// Where to.
+/// The destination of received stats.
 pub enum Intake {
-    /// Onto a link: to whoever owns them, among several replicas.
+    /// A channel, from which stats are forwarded to the replica that owns them.
     Link(StatSink),
-    /// Straight into the decisions of this process; what they order at once
-    /// goes there.
+    /// This process's autoscaler, with the channel for the orders that pokes cause.
     Decisions(Autoscaler, mpsc::Sender<Order>),
 }
 
 impl Intake {
-    /// Pods that may each keep a connection, as far as is known here.
+    /// The number of known pods, each of which may keep a connection.
     pub(super) fn pod_count(&self) -> usize {
         match self {
             Intake::Link(_) => 0,
@@ -27,7 +26,7 @@ impl Intake {
         }
     }
 
-    /// False when they are not taken: the decisions stand still.
+    /// Returns false if the queue is full.
     pub(super) fn take(&self, batch: StatBatch) -> bool {
         match self {
             Intake::Link(sink) => sink.send(batch),
@@ -38,7 +37,7 @@ impl Intake {
         }
     }
 
-    /// The same of what a stream has sent in its usual order.
+    /// Like [`Intake::take`], for a stream's cached rows.
     pub(super) fn take_rows(&self, at: Moment, rows: &mut [Row]) -> bool {
         match self {
             Intake::Link(sink) => {

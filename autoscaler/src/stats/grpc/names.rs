@@ -7,39 +7,39 @@ use proto::borrowed::Entry;
 use std::collections::HashSet;
 use std::sync::Arc;
 
-/// So many are kept, whether they are in use or not.
+/// Extra names allowed between two evictions.
 const UNUSED_MAX: usize = 8192;
 
-/// See the module. Clones share it.
+/// The interner that all connections share.
 #[derive(Clone, Default)]
-pub(crate) struct Names(Arc<Mutex<Words>>);
+pub(crate) struct Names(Arc<Mutex<Interner>>);
 
-pub(crate) struct Words {
+pub(crate) struct Interner {
     known: HashSet<Arc<str>>,
-    /// When there are so many, those that are not in use go.
-    most: usize,
+    /// The size at which unused names are evicted.
+    evict_at: usize,
 }
 
-impl Default for Words {
-    fn default() -> Words {
-        Words { known: HashSet::new(), most: UNUSED_MAX }
+impl Default for Interner {
+    fn default() -> Interner {
+        Interner { known: HashSet::new(), evict_at: UNUSED_MAX }
     }
 }
 
 impl Names {
-    /// Does something with them; one batch is one such time.
-    pub(crate) fn with<T>(&self, work: impl FnOnce(&mut Words) -> T) -> T {
+    /// Locks the interner once for a whole batch.
+    pub(crate) fn with<T>(&self, work: impl FnOnce(&mut Interner) -> T) -> T {
         work(&mut self.0.lock())
     }
 }
 
-impl Words {
-    /// What an entry means to the decisions; `None` when it says nothing.
+impl Interner {
+    /// Converts an entry. Returns `None` if it carries no stat.
     pub(crate) fn observed(&mut self, entry: &Entry<'_>) -> Option<(RevisionId, Stat)> {
         let numbers = entry.stat?;
-        let revision = RevisionId { namespace: self.word(entry.namespace), name: self.word(entry.name) };
+        let revision = RevisionId { namespace: self.intern(entry.namespace), name: self.intern(entry.name) };
         let stat = Stat {
-            pod_name: self.word(entry.pod_name),
+            pod_name: self.intern(entry.pod_name),
             average_concurrency: numbers.average_concurrency,
             average_proxied_concurrency: numbers.average_proxied_concurrency,
             request_count: numbers.request_count,
@@ -48,19 +48,19 @@ impl Words {
         Some((revision, stat))
     }
 
-    fn word(&mut self, bytes: &[u8]) -> Arc<str> {
+    fn intern(&mut self, bytes: &[u8]) -> Arc<str> {
         let text = String::from_utf8_lossy(bytes);
         if let Some(known) = self.known.get(&*text) {
             return known.clone();
         }
-        if self.known.len() >= self.most {
-            self.known.retain(|word| Arc::strong_count(word) > 1);
+        if self.known.len() >= self.evict_at {
+            self.known.retain(|name| Arc::strong_count(name) > 1);
             self.known.shrink_to(2 * self.known.len());
-            self.most = 2 * self.known.len() + UNUSED_MAX;
+            self.evict_at = 2 * self.known.len() + UNUSED_MAX;
         }
-        let word: Arc<str> = text.into();
-        self.known.insert(word.clone());
-        word
+        let name: Arc<str> = text.into();
+        self.known.insert(name.clone());
+        name
     }
 }
 
@@ -69,14 +69,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_is_kept_once_and_nameless_crowds_are_forgotten() {
-        let mut words = Words::default();
-        let used = words.word(b"used");
+    fn names_are_interned_and_unused_ones_are_evicted() {
+        let mut interner = Interner::default();
+        let used = interner.intern(b"used");
         for n in 0..10 * UNUSED_MAX {
-            words.word(format!("unused-{n}").as_bytes());
-            assert!(words.known.len() <= UNUSED_MAX + 2);
+            interner.intern(format!("unused-{n}").as_bytes());
+            assert!(interner.known.len() <= UNUSED_MAX + 2);
         }
-        assert!(Arc::ptr_eq(&used, &words.word(b"used")));
-        assert_eq!(&*words.word(b"\xff"), "\u{fffd}");
+        assert!(Arc::ptr_eq(&used, &interner.intern(b"used")));
+        assert_eq!(&*interner.intern(b"\xff"), "\u{fffd}");
     }
 }

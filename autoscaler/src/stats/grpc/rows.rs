@@ -1,29 +1,27 @@
 //! Caches a stream's previous batch. Batches mostly list the same revisions and reporters in the
 //! same order, so a stat's position replaces a hash lookup.
 
-use super::names::Words;
-use crate::scaler::deciders::Found;
+use super::names::Interner;
+use crate::scaler::deciders::CachedIndex;
 use policy::revision::RevisionId;
 use policy::stat::Stat;
 use proto::borrowed::Entry;
 
-/// Where another place differs, so many further ones are looked at: those
-/// between are gone.
-const AHEAD: usize = 8;
-/// So many new ones of a batch get a place between others; then the batch is
-/// another one altogether.
-const BETWEEN: usize = 32;
+/// Rows searched for an entry that is not at its previous position. Skipped rows are removed.
+const LOOKAHEAD: usize = 8;
+/// Maximum insertions per batch. Further new entries overwrite rows, to avoid quadratic time.
+const INSERTIONS_MAX: usize = 32;
 
 /// One entry of a batch.
 #[derive(Clone, Debug)]
 pub(crate) struct Row {
     pub(crate) revision: RevisionId,
-    /// As reported last.
+    /// The latest stat.
     pub(crate) stat: Stat,
-    pub(crate) found: Found,
-    /// The reporter's place among those of the revision.
+    pub(crate) found: CachedIndex,
+    /// The reporter's cached index in the revision's decider.
     pub(crate) reporter: Option<u32>,
-    /// Where its names begin.
+    /// The row's offset in [`Rows::names`].
     names: usize,
 }
 
@@ -31,16 +29,15 @@ pub(crate) struct Row {
 #[derive(Debug, Default)]
 pub(crate) struct Rows {
     rows: Vec<Row>,
-    /// The rows' names, in their order: read through in one go, which names of
-    /// their own, each somewhere else in memory, are not.
+    /// The rows' names, concatenated so that comparisons read contiguous memory.
     names: Vec<u8>,
 }
 
-/// Reads the next batch into the last one's rows.
-pub(crate) struct Reading {
+/// Decodes a batch into the previous batch's rows.
+pub(crate) struct BatchReader {
     rows: Rows,
     read: usize,
-    between: usize,
+    insertions: usize,
     changed: bool,
 }
 
@@ -49,7 +46,7 @@ impl Rows {
         &mut self.rows
     }
 
-    /// Forgets names that are no row's.
+    /// Frees excess capacity and the names of removed rows.
     fn tidy(&mut self) {
         if self.rows.capacity() > 4 * self.rows.len() {
             self.rows.shrink_to(2 * self.rows.len());
@@ -69,15 +66,15 @@ impl Rows {
     }
 }
 
-impl Reading {
-    pub(crate) fn new(rows: Rows) -> Reading {
-        Reading { rows, read: 0, between: 0, changed: false }
+impl BatchReader {
+    pub(crate) fn new(rows: Rows) -> BatchReader {
+        BatchReader { rows, read: 0, insertions: 0, changed: false }
     }
 
-    /// Reads the next entry; one that says nothing is left out.
-    pub(crate) fn read(&mut self, entry: &Entry<'_>, words: &mut Words) {
+    /// Reads the next entry, and skips one without a stat.
+    pub(crate) fn read(&mut self, entry: &Entry<'_>, interner: &mut Interner) {
         let Some(numbers) = entry.stat else { return };
-        self.find(entry, words);
+        self.find(entry, interner);
         let stat = &mut self.rows.rows[self.read].stat;
         stat.average_concurrency = numbers.average_concurrency;
         stat.average_proxied_concurrency = numbers.average_proxied_concurrency;
@@ -86,9 +83,9 @@ impl Reading {
         self.read += 1;
     }
 
-    /// Those of this batch.
+    /// Drops the rows that this batch did not list.
     pub(crate) fn finish(self) -> Rows {
-        let Reading { mut rows, read, changed, .. } = self;
+        let BatchReader { mut rows, read, changed, .. } = self;
         if changed || rows.rows.len() > read {
             rows.rows.truncate(read);
             rows.tidy();
@@ -96,21 +93,21 @@ impl Reading {
         rows
     }
 
-    /// Puts the row of an entry in the place that is read next.
-    fn find(&mut self, entry: &Entry<'_>, words: &mut Words) {
+    /// Moves or inserts the entry's row at the read position.
+    fn find(&mut self, entry: &Entry<'_>, interner: &mut Interner) {
         let Rows { rows, names } = &mut self.rows;
-        let ahead = rows[self.read..].iter().take(AHEAD).position(|row| row.is_of(entry, names));
+        let ahead = rows[self.read..].iter().take(LOOKAHEAD).position(|row| row.is_of(entry, names));
         self.changed |= ahead != Some(0);
         match ahead {
             Some(0) => {}
             Some(gone) => _ = rows.drain(self.read..self.read + gone),
             None => {
-                let Some((revision, stat)) = words.observed(entry) else { return };
-                let row = Row { revision, stat, found: Found::default(), reporter: None, names: names.len() };
+                let Some((revision, stat)) = interner.observed(entry) else { return };
+                let row = Row { revision, stat, found: CachedIndex::default(), reporter: None, names: names.len() };
                 [entry.namespace, entry.name, entry.pod_name].into_iter().for_each(|of| names.extend_from_slice(of));
-                self.between += 1;
+                self.insertions += 1;
                 match rows.get_mut(self.read) {
-                    Some(other) if self.between > BETWEEN => *other = row,
+                    Some(other) if self.insertions > INSERTIONS_MAX => *other = row,
                     _ => rows.insert(self.read, row),
                 }
             }
@@ -142,33 +139,33 @@ mod tests {
     use super::*;
     use proto::borrowed::Numbers;
 
-    /// Reads a batch of these pods; the number of each is its place.
-    fn read(rows: Rows, pods: &[u32], words: &mut Words) -> Rows {
+    /// Reads a batch of these pods, each reporting its index as its concurrency.
+    fn read(rows: Rows, pods: &[u32], interner: &mut Interner) -> Rows {
         let names: Vec<[String; 2]> =
             pods.iter().map(|pod| [format!("rev-{}", pod / 3), format!("pod-{pod}")]).collect();
-        let mut reading = Reading::new(rows);
-        for (place, [revision, pod]) in names.iter().enumerate() {
-            let numbers = Numbers { average_concurrency: place as f64, ..Numbers::default() };
+        let mut reading = BatchReader::new(rows);
+        for (index, [revision, pod]) in names.iter().enumerate() {
+            let numbers = Numbers { average_concurrency: index as f64, ..Numbers::default() };
             let (name, pod_name) = (revision.as_bytes(), pod.as_bytes());
-            reading.read(&Entry { namespace: b"ns", name, pod_name, stat: None }, words);
-            reading.read(&Entry { namespace: b"ns", name, pod_name, stat: Some(numbers) }, words);
+            reading.read(&Entry { namespace: b"ns", name, pod_name, stat: None }, interner);
+            reading.read(&Entry { namespace: b"ns", name, pod_name, stat: Some(numbers) }, interner);
         }
         let rows = reading.finish();
         assert_eq!(rows.rows.len(), pods.len());
         assert!(rows.names.len() <= 2 * rows.rows.iter().map(Row::names_length).sum::<usize>());
-        for (place, (row, [revision, pod])) in rows.rows.iter().zip(&names).enumerate() {
+        for (index, (row, [revision, pod])) in rows.rows.iter().zip(&names).enumerate() {
             assert_eq!(
                 (&*row.revision.namespace, &*row.revision.name, &*row.stat.pod_name),
                 ("ns", &**revision, &**pod)
             );
-            assert_eq!(row.stat.average_concurrency, place as f64);
+            assert_eq!(row.stat.average_concurrency, index as f64);
         }
         rows
     }
 
     #[test]
     fn any_batch_is_read_right_after_any_other() {
-        let (mut words, mut rows) = (Words::default(), Rows::default());
+        let (mut interner, mut rows) = (Interner::default(), Rows::default());
         let mut pods: Vec<u32> = (0..200).collect();
         let mut seed = 0x2545_f491_u32;
         let mut random = |below: usize| {
@@ -189,19 +186,19 @@ mod tests {
                     }
                 }
             }
-            rows = read(rows, &pods, &mut words);
+            rows = read(rows, &pods, &mut interner);
         }
-        rows = read(rows, &[7], &mut words);
+        rows = read(rows, &[7], &mut interner);
         assert!(rows.rows.capacity() < 8);
-        assert!(read(rows, &[], &mut words).rows.is_empty());
+        assert!(read(rows, &[], &mut interner).rows.is_empty());
     }
 
     #[test]
-    fn what_is_known_of_a_place_stays_while_others_come_and_go() {
-        let (mut words, mut rows) = (Words::default(), Rows::default());
-        rows = read(rows, &(0..100).collect::<Vec<_>>(), &mut words);
+    fn cached_indexes_survive_insertions_and_removals() {
+        let (mut interner, mut rows) = (Interner::default(), Rows::default());
+        rows = read(rows, &(0..100).collect::<Vec<_>>(), &mut interner);
         rows.rows.iter_mut().zip(0..).for_each(|(row, n)| row.reporter = Some(n));
-        // Some are gone, some are new.
+        // Remove some pods and add others.
         let pods: Vec<u32> = (0..200).filter(|pod| !(40..45).contains(pod) && (*pod < 100 || pod % 9 == 0)).collect();
         let mixed: Vec<u32> = pods
             .iter()
@@ -210,7 +207,7 @@ mod tests {
             .chain(pods.iter().filter(|pod| **pod >= 50))
             .copied()
             .collect();
-        for (row, pod) in read(rows, &mixed, &mut words).rows.iter().zip(&mixed) {
+        for (row, pod) in read(rows, &mixed, &mut interner).rows.iter().zip(&mixed) {
             assert_eq!(row.reporter, Some(*pod).filter(|pod| *pod < 100));
         }
     }

@@ -6,43 +6,42 @@ use policy::compat::Compat;
 use policy::scrape::{Missed, Said};
 use proto::stats::Stat;
 
-/// What is asked for, and the only thing that is taken.
+/// The only content type that is requested and accepted.
 pub const CONTENT_TYPE: &str = "application/protobuf";
-/// Bytes of an answer that are read: as much as Knative reads.
+/// Maximum size of a response body, as in Knative.
 pub const BODY_BYTES_MAX: usize = 336;
 
-/// Why an answer is no stat.
+/// Why a scrape failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fault {
-    /// No connection was made.
+    /// The connection could not be established.
     Connect,
-    /// It took too long, the connection included.
+    /// The request timed out, counting the time to connect.
     Timeout,
-    /// The connection broke, or what came is no HTTP.
+    /// The connection broke, or the response is not HTTP.
     Broken,
-    /// A status as a mesh answers who addresses a pod itself (502, 503).
+    /// Status 502 or 503, with which a mesh rejects a direct request to a pod.
     Mesh,
-    /// Any other status that is no success; a redirect is not followed.
+    /// Any other unsuccessful status. Redirects are not followed.
     Status,
-    /// Not the content type that was asked for.
+    /// The content type is not [`CONTENT_TYPE`].
     ContentType,
-    /// Longer than a stat is ([`Compat::Better`]; Knative looks at the
-    /// first bytes only).
+    /// The body exceeds [`BODY_BYTES_MAX`]. Strict mode truncates it instead, as Knative does.
     TooLong,
-    /// No stat.
+    /// The body cannot be decoded.
     Format,
-    /// Its numbers make no sense ([`Compat::Better`]).
+    /// The stat has an invalid value ([`Compat::Better`] only).
     Value(Dropped),
-    /// It is of another pod than the one asked ([`Compat::Better`]).
+    /// The stat names another pod than the scraped one ([`Compat::Better`] only).
     WrongPod,
-    /// The last question is open still, so no other is asked.
+    /// The previous request to the pod is still pending, so none was sent.
     Hung,
-    /// Its turn had not come when the round was over.
+    /// The round ended while the request was still queued.
     Late,
 }
 
 impl Fault {
-    /// All of them, for counters.
+    /// Every variant, for registering counters.
     pub const ALL: [Fault; 14] = [
         Fault::Connect,
         Fault::Timeout,
@@ -60,7 +59,7 @@ impl Fault {
         Fault::Late,
     ];
 
-    /// The word for it in metrics and logs.
+    /// The label in metrics and logs.
     pub const fn as_str(self) -> &'static str {
         match self {
             Fault::Connect => "connect",
@@ -78,18 +77,18 @@ impl Fault {
         }
     }
 
-    /// What it means to the round.
+    /// The failure as the round's policy classifies it.
     pub fn missed(self) -> Missed {
         if self == Fault::Mesh { Missed::Mesh } else { Missed::Other }
     }
 
-    /// Whoever answers so may hold a place for long, or waste what it sends.
+    /// Whether the failure may have occupied a request slot for long, or wasted bandwidth.
     pub(super) fn is_costly(self) -> bool {
         matches!(self, Fault::Connect | Fault::Timeout | Fault::Broken | Fault::TooLong)
     }
 }
 
-/// Whether the head of an answer lets a stat be expected.
+/// Checks a response's status and content type.
 ///
 /// # Errors
 /// [`Fault::Mesh`], [`Fault::Status`] and [`Fault::ContentType`].
@@ -100,15 +99,14 @@ pub fn check_head(status: StatusCode, fields: &HeaderMap) -> Result<(), Fault> {
     if !status.is_success() {
         return Err(Fault::Status);
     }
-    // To the letter, as in Knative: no parameters either.
+    // As in Knative, the match is exact and allows no parameters.
     match fields.get(http::header::CONTENT_TYPE) {
         Some(kind) if kind == CONTENT_TYPE => Ok(()),
         _ => Err(Fault::ContentType),
     }
 }
 
-/// The stat in a body, of which no more than one byte beyond
-/// [`BODY_BYTES_MAX`] has to be read.
+/// Decodes a response body. Callers need to read at most one byte beyond [`BODY_BYTES_MAX`].
 ///
 /// # Errors
 /// [`Fault::TooLong`] and [`Fault::Format`].
@@ -121,7 +119,7 @@ pub fn read_body(body: &[u8], compat: Compat) -> Result<Stat, Fault> {
     proto::decode(body, BODY_BYTES_MAX).map_err(|_| Fault::Format)
 }
 
-/// Whether a stat may be counted; `pod`: who was asked, where that is known.
+/// Validates a stat. `pod` is the scraped pod's name, if known.
 ///
 /// # Errors
 /// [`Fault::Value`] and [`Fault::WrongPod`].

@@ -1,20 +1,19 @@
 //! Scrapes the pods' load every second.
 //!
-//! `policy::scrape` selects the pods and combines their results. One task with one connection pool
-//! serves all revisions, within the limits of `lanes`. In the default mode a round ends before the
-//! next begins, and pods that have not responded are assumed to carry the average load.
+//! `policy::scrape` selects the pods and combines their results. One task with one connection pool serves all
+//! revisions, within the limits of `queues`. In the default mode a round ends before the next begins, and
+//! pods that have not responded are assumed to carry the average load.
 
 pub mod answer;
-mod ask;
-mod lanes;
+mod client;
+mod queues;
 
 use crate::Autoscaler;
 use crate::scaler::decider::Target;
 use answer::Fault;
-pub use ask::question;
+pub use client::question;
 
-use ask::{Asker, Whom};
-use lanes::{Kind, Lanes, Waiting};
+use client::{Client, Destination};
 use metrics::{Counter, Gauge, counter, gauge};
 use plumbing::net::fds::Budget;
 use plumbing::runtime::clock;
@@ -31,67 +30,66 @@ use policy::scrape::{self, Ask, Candidate, Outcome, Scrape, ScrapeError};
 use policy::stat::Stat as Observed;
 use policy::world::PodName;
 use proto::stats::Stat;
+use queues::{Kind, Queues, Waiting};
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
-/// Rounds of one revision.
-const EVERY: Duration = Duration::from_secs(1);
-/// They begin so long after a second does: sidecars sum up as it begins, and
-/// decisions come later in it.
-const AFTER: Duration = Duration::from_millis(20);
-/// A round has to be over so long after it began ([`Compat::Better`]).
+const INTERVAL: Duration = Duration::from_secs(1);
+/// Offset of a round within its second: after the sidecars aggregate, and before the decisions.
+const OFFSET: Duration = Duration::from_millis(20);
+/// The deadline of a round ([`Compat::Better`] only).
 const ROUND_MAX: Duration = Duration::from_millis(900);
-/// Questions under way at most, where nothing else is said.
-const UNDER_WAY: usize = 512;
+/// The default of [`Settings::under_way`].
+const IN_FLIGHT_DEFAULT: usize = 512;
 
 /// Rounds, by outcome.
 pub(crate) const ROUNDS: &str = "zeroscale_autoscaler_scrapes_total";
-/// Questions that came to nothing, by reason.
+/// Failed requests, by reason.
 pub(crate) const FAULTS: &str = "zeroscale_autoscaler_scrape_faults_total";
-/// Questions under way.
+/// Requests in flight.
 pub(crate) const OPEN: &str = "zeroscale_autoscaler_scrape_questions";
 
-/// How pods are asked.
+/// The scraper's settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Settings {
-    /// The port of their stats (9090).
+    /// The pods' stats port; 9090 by default.
     pub port: u16,
-    /// Pod by pod, or through their service.
+    /// Whether to scrape pods directly or through their Service.
     pub mesh: MeshMode,
-    /// Pods can be addressed in a mesh too.
+    /// Whether the mesh allows addressing single pods.
     pub passthrough: bool,
-    /// Questions under way at most.
+    /// Maximum concurrent requests.
     pub under_way: usize,
-    /// Whose rules apply.
+    /// Whether to reproduce Knative's known flaws.
     pub compat: Compat,
 }
 
 impl Settings {
-    /// Knative's port and mode.
+    /// Knative's defaults.
     pub fn new(compat: Compat) -> Settings {
-        Settings { port: 9090, mesh: MeshMode::Auto, passthrough: false, under_way: UNDER_WAY, compat }
+        Settings { port: 9090, mesh: MeshMode::Auto, passthrough: false, under_way: IN_FLIGHT_DEFAULT, compat }
     }
 }
 
 impl Target {
-    fn pod(&self, place: usize) -> Option<&Pod> {
-        self.pods.get(place).and_then(|place| self.view.pods.get(*place))
+    fn pod(&self, index: usize) -> Option<&Pod> {
+        self.pods.get(index).and_then(|index| self.view.pods.get(*index))
     }
 }
 
-/// What is known of a revision between rounds.
-struct Known {
+/// A revision's state between rounds.
+struct RevisionState {
     way: Way,
     news: News,
-    /// What each pod said last, and when.
+    /// Each pod's latest stat, and when it arrived.
     last: HashMap<PodName, (Observed, Instant)>,
     seen: u64,
 }
 
-/// A round that is not over.
+/// A running round.
 struct Round {
     number: u64,
     target: Target,
@@ -99,21 +97,20 @@ struct Round {
     since: Instant,
 }
 
-/// What came of a question.
-struct Answered {
+struct Completed {
     waiting: Waiting,
     kind: Kind,
-    answer: Result<Stat, Fault>,
+    result: Result<Stat, Fault>,
 }
 
-struct Collector {
+struct Scraper {
     autoscaler: Autoscaler,
     settings: Settings,
-    asker: Asker,
-    tell: mpsc::UnboundedSender<Answered>,
-    lanes: Lanes,
+    client: Client,
+    completed_tx: mpsc::UnboundedSender<Completed>,
+    queues: Queues,
     rounds: HashMap<RevisionId, Round>,
-    known: HashMap<RevisionId, Known>,
+    known: HashMap<RevisionId, RevisionState>,
     number: u64,
     counters: Counters,
 }
@@ -152,48 +149,47 @@ impl Counters {
     }
 }
 
-/// Asks the pods of all revisions that `autoscaler` decides on, until
-/// `shutdown` drains. Connections count against `fds`.
+/// Scrapes the pods of `autoscaler`'s revisions until `shutdown` drains. Connections count against `fds`.
 pub async fn run(autoscaler: Autoscaler, settings: Settings, fds: Budget, shutdown: Shutdown) {
     let worker = Worker::here(&shutdown, fds);
-    let (tell, mut answers) = mpsc::unbounded_channel();
-    let mut collector = Collector {
+    let (completed_tx, mut completions) = mpsc::unbounded_channel();
+    let mut scraper = Scraper {
         autoscaler,
         settings,
-        asker: Asker::new(worker, settings.compat),
-        tell,
-        lanes: Lanes::new(settings.under_way),
+        client: Client::new(worker, settings.compat),
+        completed_tx,
+        queues: Queues::new(settings.under_way),
         rounds: HashMap::new(),
         known: HashMap::new(),
         number: 0,
         counters: Counters::new(),
     };
-    let mut ticks = clock::ticks(EVERY, AFTER);
+    let mut ticks = clock::ticks(INTERVAL, OFFSET);
     let mut over = None;
     loop {
         tokio::select! {
             () = shutdown.draining() => return,
             _ = ticks.tick() => {
-                collector.begin();
+                scraper.begin();
                 over = (settings.compat == Compat::Better).then(|| Instant::now() + ROUND_MAX);
             }
-            Some(answered) = answers.recv() => collector.take(answered),
+            Some(completed) = completions.recv() => scraper.complete(completed),
             () = sleep_until(over.unwrap_or_else(Instant::now)), if over.is_some() => {
                 over = None;
-                collector.end_all();
+                scraper.end_all();
             }
         }
-        collector.ask();
+        scraper.send_queued();
     }
 }
 
-impl Collector {
-    /// A round for each revision that has none open.
+impl Scraper {
+    /// Starts a round for each revision that has none running.
     fn begin(&mut self) {
         self.number += 1;
         let now = clock::now();
         for target in self.autoscaler.targets(now) {
-            let known = self.known.entry(target.revision.clone()).or_insert_with(|| Known {
+            let known = self.known.entry(target.revision.clone()).or_insert_with(|| RevisionState {
                 way: Way::new(self.settings.mesh, self.settings.passthrough),
                 news: News::default(),
                 last: HashMap::new(),
@@ -204,7 +200,7 @@ impl Collector {
             if self.rounds.contains_key(&target.revision) {
                 continue;
             }
-            let since = |place: &usize| target.view.pods.get(*place).map(|pod| Candidate { since: pod.since });
+            let since = |index: &usize| target.view.pods.get(*index).map(|pod| Candidate { since: pod.since });
             let candidates: Vec<Candidate> = target.pods.iter().filter_map(since).collect();
             let window = target.view.spec.windows.stable;
             let mut draw = |below| fastrand::usize(..below);
@@ -212,25 +208,25 @@ impl Collector {
             let revision = target.revision.clone();
             let round = Round { number: self.number, target, scrape, since: Instant::now() };
             self.rounds.insert(revision.clone(), round);
-            self.go_on(&revision);
+            self.advance(&revision);
         }
         self.known.retain(|_, known| known.seen == self.number);
-        // Twice what strict rounds may take.
-        self.lanes.forget_before(self.number.saturating_sub(10));
+        // Ten rounds are twice the longest round in strict mode.
+        self.queues.forget_before(self.number.saturating_sub(10));
     }
 
-    /// Puts the next questions of a round in line, or ends it.
-    fn go_on(&mut self, revision: &RevisionId) {
+    /// Queues a round's next requests, or ends the round.
+    fn advance(&mut self, revision: &RevisionId) {
         let Some(round) = self.rounds.get_mut(revision) else { return };
         while let Some(ask) = round.scrape.ask() {
             let pod = match ask {
-                Ask::Pod(place) => {
-                    round.target.pod(place).map(|pod| SocketAddr::new(pod.address.ip(), self.settings.port))
+                Ask::Pod(index) => {
+                    round.target.pod(index).map(|pod| SocketAddr::new(pod.address.ip(), self.settings.port))
                 }
                 Ask::Service(_) => None,
             };
             let waiting = Waiting { revision: revision.clone(), round: round.number, ask, pod };
-            if !self.lanes.put(waiting) {
+            if !self.queues.put(waiting) {
                 self.counters.fault(Fault::Hung, 1);
                 round.scrape.answer(ask, Err(Fault::Hung.missed()));
             }
@@ -240,54 +236,56 @@ impl Collector {
         }
     }
 
-    /// Asks as many as may be.
-    fn ask(&mut self) {
+    /// Sends queued requests, up to the concurrency limits.
+    fn send_queued(&mut self) {
         let rounds = &self.rounds;
         let is_open = |waiting: &Waiting| rounds.get(&waiting.revision).is_some_and(|of| of.number == waiting.round);
         let mut late = 0;
-        while let Some((kind, waiting)) = self.lanes.next(is_open, &mut late) {
-            let whom = self.whom(&waiting);
-            let (asker, tell) = (self.asker.clone(), self.tell.clone());
-            self.asker.worker.spawn(async move {
-                let answer = asker.ask(whom).await;
-                let _ = tell.send(Answered { waiting, kind, answer });
+        while let Some((kind, waiting)) = self.queues.next(is_open, &mut late) {
+            let destination = self.destination(&waiting);
+            let (client, completed_tx) = (self.client.clone(), self.completed_tx.clone());
+            self.client.worker.spawn(async move {
+                let result = client.scrape(destination).await;
+                let _ = completed_tx.send(Completed { waiting, kind, result });
             });
         }
         self.counters.fault(Fault::Late, late);
-        self.counters.open.set(self.lanes.under_way() as f64);
+        self.counters.open.set(self.queues.in_flight() as f64);
     }
 
-    fn whom(&self, waiting: &Waiting) -> Whom {
+    fn destination(&self, waiting: &Waiting) -> Destination {
         let RevisionId { namespace, name } = &waiting.revision;
         match waiting.pod {
             Some(address) => {
                 let host = self.settings.passthrough.then(|| names::passthrough_host(name, namespace));
-                Whom::Pod(address, host)
+                Destination::Pod(address, host)
             }
-            None => Whom::Service(format!("{}.{namespace}:{}", names::private_service(name), self.settings.port)),
+            None => {
+                Destination::Service(format!("{}.{namespace}:{}", names::private_service(name), self.settings.port))
+            }
         }
     }
 
-    fn take(&mut self, answered: Answered) {
-        let Answered { waiting, kind, answer } = answered;
+    fn complete(&mut self, completed: Completed) {
+        let Completed { waiting, kind, result } = completed;
         let round = self.rounds.get_mut(&waiting.revision).filter(|round| round.number == waiting.round);
         let name = round.as_ref().and_then(|round| match waiting.ask {
-            Ask::Pod(place) => round.target.pod(place).map(|pod| pod.name.clone()),
+            Ask::Pod(index) => round.target.pod(index).map(|pod| pod.name.clone()),
             Ask::Service(_) => None,
         });
-        let said = answer.and_then(|stat| answer::judge(&stat, name.as_deref(), self.settings.compat));
-        let fault = said.as_ref().err().copied();
-        self.lanes.done(kind, &waiting, fault);
+        let report = result.and_then(|stat| answer::judge(&stat, name.as_deref(), self.settings.compat));
+        let fault = report.as_ref().err().copied();
+        self.queues.done(kind, &waiting, fault);
         if let Some(fault) = fault {
             self.counters.fault(fault, 1);
-            tracing::debug!(revision = %waiting.revision, pod = ?waiting.pod, why = fault.as_str(), "no stat");
+            tracing::debug!(revision = %waiting.revision, pod = ?waiting.pod, why = fault.as_str(), "scrape request failed");
         }
-        if let (Ok(said), Some(name), Some(known)) = (&said, name, self.known.get_mut(&waiting.revision)) {
-            known.last.insert(name, (said.stat.clone(), Instant::now()));
+        if let (Ok(report), Some(name), Some(known)) = (&report, name, self.known.get_mut(&waiting.revision)) {
+            known.last.insert(name, (report.stat.clone(), Instant::now()));
         }
         if let Some(round) = round {
-            round.scrape.answer(waiting.ask, said.map_err(Fault::missed));
-            self.go_on(&waiting.revision);
+            round.scrape.answer(waiting.ask, report.map_err(Fault::missed));
+            self.advance(&waiting.revision);
         }
     }
 
@@ -296,14 +294,14 @@ impl Collector {
         open.iter().for_each(|revision| self.end(revision));
     }
 
-    /// Records what a round came to.
+    /// Passes a round's result to the scaler.
     fn end(&mut self, revision: &RevisionId) {
         let Some(round) = self.rounds.remove(revision) else { return };
         let Some(known) = self.known.get_mut(revision) else { return };
         let took = round.since.elapsed();
-        let Known { way, last, .. } = known;
+        let RevisionState { way, last, .. } = known;
         let outcome = self.autoscaler.scraped(revision, clock::now(), took, |pushes| {
-            let of = Beside { target: &round.target, last, pushes };
+            let of = PodInfo { target: &round.target, last, pushes };
             round.scrape.conclude(way, &of)
         });
         let pods = &round.target.view.pods;
@@ -314,7 +312,7 @@ impl Collector {
         self.counters.round(&outcome);
         let told = outcome.stat.as_ref().err().map(|error| Told {
             error: *error,
-            // What Knative makes anew each time.
+            // Knative wraps this error anew each time, so it never equals the previous one.
             wrapped: *error == ScrapeError::DidNotReceiveStat,
         });
         if known.news.note(told, self.settings.compat) {
@@ -326,20 +324,20 @@ impl Collector {
     }
 }
 
-/// What is known of a round's pods beside their answers.
-struct Beside<'a> {
+/// Supplies a round with each pod's push status and previous stat.
+struct PodInfo<'a> {
     target: &'a Target,
     last: &'a HashMap<PodName, (Observed, Instant)>,
     pushes: &'a dyn Fn(&str) -> bool,
 }
 
-impl scrape::Known for Beside<'_> {
-    fn pushes(&self, place: usize) -> bool {
-        self.target.pod(place).is_some_and(|pod| (self.pushes)(&pod.name))
+impl scrape::Known for PodInfo<'_> {
+    fn pushes(&self, index: usize) -> bool {
+        self.target.pod(index).is_some_and(|pod| (self.pushes)(&pod.name))
     }
 
-    fn last(&self, place: usize) -> Option<Observed> {
-        let (stat, when) = self.last.get(&self.target.pod(place)?.name)?;
+    fn last(&self, index: usize) -> Option<Observed> {
+        let (stat, when) = self.last.get(&self.target.pod(index)?.name)?;
         (when.elapsed() <= self.target.view.spec.windows.stable).then(|| stat.clone())
     }
 }
@@ -350,8 +348,8 @@ mod tests {
     use http::header::ACCEPT;
 
     #[test]
-    fn a_pod_is_asked_for_what_it_is_to_answer() {
-        let request = ask::question("10.0.0.1:9090").unwrap();
+    fn a_scrape_requests_protobuf_from_the_metrics_path() {
+        let request = client::question("10.0.0.1:9090").unwrap();
         assert_eq!(
             (request.uri().path(), &request.headers()[ACCEPT]),
             ("/metrics", &"application/protobuf".parse().unwrap())

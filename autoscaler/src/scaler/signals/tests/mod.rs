@@ -45,7 +45,7 @@ fn on_cpu() -> SignalSpec {
     SignalSpec { requests: Requests::Wake, resources: vec![cpu], behavior: stabilized(20), ..SignalSpec::default() }
 }
 
-/// A rig whose queue has asked for `pods` pods.
+/// A rig that its queue has scaled to `pods` pods.
 fn running(signals: SignalSpec, pods: usize) -> Rig {
     let mut rig = Rig::new(signals);
     rig.queue = Some(Ok(5.0 * pods as f64));

@@ -87,16 +87,16 @@ impl Inquiry {
     /// Explains the decision in effect at a past time.
     ///
     /// # Errors
-    /// When nothing is known of it.
+    /// If the history starts later.
     pub(crate) fn at(&self, at: Moment, beat: Beat, now: Moment) -> Result<Explanation, Refused> {
-        let Some((before, stood, after)) = self.history.at(at) else {
+        let Some((before, current, after)) = self.history.at(at) else {
             return Err(Refused::TooEarly { revision: self.id.to_string(), since: self.history.since() });
         };
-        let why = Why { undecided: at.since(stood.last) > down_after(beat), ..self.head(at, now) };
-        Ok(self.with_decisions(why, [before, Some(stood), after]))
+        let why = Why { undecided: at.since(current.last) > down_after(beat), ..self.head(at, now) };
+        Ok(self.with_decisions(why, [before, Some(current), after]))
     }
 
-    /// Adds the decision in question, between the one before and the one after it.
+    /// Adds the explained decision with its predecessor and successor.
     fn with_decisions(&self, why: Why, records: [Option<&Record>; 3]) -> Explanation {
         let [before, decision, after] = records.map(|record| record.map(|record| self.decision(record)));
         let [signals_before, signals, signals_after] = records.map(|record| record?.signals().cloned());
@@ -120,7 +120,7 @@ impl Inquiry {
         }
     }
 
-    fn floor(&self) -> impl FnMut(Moment) -> Option<i32> + Clone {
+    fn scheduled_minimum(&self) -> impl FnMut(Moment) -> Option<i32> + Clone {
         let mut schedules = self.schedules.clone();
         move |at| schedules.iter_mut().filter_map(|schedule| schedule.floor(clock::to_wall(at))).max()
     }
@@ -155,7 +155,7 @@ impl Inquiry {
             }
             .to_owned(),
             activity_since: seconds(activity.since()),
-            floor: (self.floor())(now),
+            floor: (self.scheduled_minimum())(now),
         }
     }
 
@@ -176,7 +176,7 @@ impl Inquiry {
             pods: !view.pods.is_empty(),
             in_path_since: (view.path == Path::Activator).then_some(view.path_since),
         };
-        let predicted = forecast(&course, beat, self.floor(), now);
+        let predicted = forecast(&course, beat, self.scheduled_minimum(), now);
         let unit = metric(view.spec.scale.metric);
         let (as_now, then) = predicted.as_now.unwrap_or_default();
         Some(Changes {
@@ -190,31 +190,31 @@ impl Inquiry {
     }
 
     fn decision(&self, record: &Record) -> Decision {
-        let made = record.made.as_ref();
+        let summary = record.summary.as_ref();
         Decision {
             from: seconds(record.at),
             to: seconds(record.last),
             times: record.times,
-            no_decision: made.err().map(|why| why.as_str().to_owned()),
-            load: made.ok().map(|made| Load {
-                stable: tidy(made.stable),
-                stable_range: made.stable_range,
-                panic: tidy(made.panic),
-                panic_range: made.panic_range,
-                target: made.target,
-                wish_stable: made.wish(made.stable).max(0.0).abs(),
-                wish_panic: made.wish(made.panic).max(0.0).abs(),
-                ratio: made.ratio,
-                in_panic: made.in_panic,
-                window: if made.by_panic_window { "panic" } else { "stable" }.to_owned(),
-                ready: made.ready,
-                starting: made.starting,
+            no_decision: summary.err().map(|why| why.as_str().to_owned()),
+            load: summary.ok().map(|summary| Load {
+                stable: tidy(summary.stable),
+                stable_range: summary.stable_range,
+                panic: tidy(summary.panic),
+                panic_range: summary.panic_range,
+                target: summary.target,
+                wish_stable: summary.needed_pods(summary.stable).max(0.0).abs(),
+                wish_panic: summary.needed_pods(summary.panic).max(0.0).abs(),
+                ratio: summary.ratio,
+                in_panic: summary.in_panic,
+                window: if summary.by_panic_window { "panic" } else { "stable" }.to_owned(),
+                ready: summary.ready,
+                starting: summary.starting,
             }),
             limits: limits(record).into_iter().map(|limit| self.limit(limit)).collect(),
-            desired: made.ok().map(|made| made.desired),
+            desired: summary.ok().map(|summary| summary.desired),
             wanted: record.ordered,
             path: path_name(record.path).to_owned(),
-            excess_burst_capacity: made.ok().map(|made| made.excess_burst_capacity),
+            excess_burst_capacity: summary.ok().map(|summary| summary.excess_burst_capacity),
         }
     }
 
@@ -253,7 +253,7 @@ fn change_of(change: &forecast::Change, unit: &str) -> Change {
     }
 }
 
-/// Describes a threshold by whichever of its two sides has fewer digits.
+/// Describes a threshold by whichever of its two bounds has fewer digits.
 fn above(edge: Edge) -> String {
     let (does, does_not) = (short(edge.does), short(edge.does_not));
     if does.len() < does_not.len() { format!("of {does} or more") } else { format!("above {does_not}") }

@@ -19,49 +19,46 @@ use std::time::Duration;
 use tokio::net::lookup_host;
 use tokio::sync::Semaphore;
 
-/// The whole question, connecting included (Knative's).
-const ANSWER_MAX: Duration = Duration::from_secs(3);
-/// Largest head of an answer, in bytes.
+/// Knative's timeout for a request, including the time to connect.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 const HEAD_BYTES_MAX: usize = 8 << 10;
-/// Names that are looked up at a time.
+/// Maximum concurrent DNS lookups.
 const LOOKUPS_MAX: usize = 32;
 const PATH: &str = "/metrics";
 
-/// What a pod is addressed as in a mesh that routes to single pods.
+/// Makes a mesh route the request to the addressed pod.
 const PASSTHROUGH: HeaderName = HeaderName::from_static("k-passthrough-lb");
-/// The same, as Knative calls it; nobody else does.
+/// Knative's name for that header when scraping.
 const PASSTHROUGH_STRICT: HeaderName = HeaderName::from_static("knative-direct-lb");
 
-/// Where a question goes.
-pub(super) enum Whom {
-    /// To a pod, over a connection that is kept; under this host in a mesh.
+pub(super) enum Destination {
+    /// A pod, over a pooled connection, with the `Host` to use in a mesh.
     Pod(SocketAddr, Option<String>),
-    /// To `HOST:PORT`, over a new one, so that another pod may answer.
+    /// `HOST:PORT`, over a new connection so that another pod may respond.
     Service(String),
 }
 
-/// Asks. Clones share what they need for it.
+/// Clones share the connection pool and the lookup limit.
 #[derive(Clone)]
-pub(super) struct Asker {
+pub(super) struct Client {
     pub(super) worker: Worker,
     compat: Compat,
     lookups: Arc<Semaphore>,
 }
 
-impl Asker {
-    pub(super) fn new(worker: Worker, compat: Compat) -> Asker {
-        Asker { worker, compat, lookups: Arc::new(Semaphore::new(LOOKUPS_MAX)) }
+impl Client {
+    pub(super) fn new(worker: Worker, compat: Compat) -> Client {
+        Client { worker, compat, lookups: Arc::new(Semaphore::new(LOOKUPS_MAX)) }
     }
 
-    pub(super) async fn ask(self, whom: Whom) -> Result<Stat, Fault> {
+    pub(super) async fn scrape(self, destination: Destination) -> Result<Stat, Fault> {
         tokio::select! {
-            answer = exchange(&self, whom) => answer,
-            () = self.worker.wheel().sleep(ANSWER_MAX) => Err(Fault::Timeout),
+            result = exchange(&self, destination) => result,
+            () = self.worker.wheel().sleep(REQUEST_TIMEOUT) => Err(Fault::Timeout),
         }
     }
 
-    /// One address of a name. A look-up cannot be given up: it takes a thread
-    /// until it ends, so there are few of them.
+    /// Resolves a host. A lookup cannot be cancelled and occupies a thread, so it holds its permit until it ends.
     async fn look_up(&self, host: String) -> Result<SocketAddr, Fault> {
         let permit = self.lookups.clone().try_acquire_owned().map_err(|_| Fault::Connect)?;
         let found = tokio::spawn(async move {
@@ -72,23 +69,22 @@ impl Asker {
     }
 }
 
-async fn exchange(asker: &Asker, whom: Whom) -> Result<Stat, Fault> {
-    let Asker { worker, compat, .. } = asker;
-    let (address, request) = match whom {
-        Whom::Pod(address, host) => (address, to_pod(address, host, *compat)?),
-        Whom::Service(host) => {
-            let address = asker.look_up(host.clone()).await?;
+async fn exchange(client: &Client, destination: Destination) -> Result<Stat, Fault> {
+    let Client { worker, compat, .. } = client;
+    let (address, request) = match destination {
+        Destination::Pod(address, host) => (address, to_pod(address, host, *compat)?),
+        Destination::Service(host) => {
+            let address = client.look_up(host.clone()).await?;
             let mut request = question(&host)?;
             request.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
             (address, request)
         }
     };
-    let trip = SendOptions { repeatable: true, head_bytes_max: Some(HEAD_BYTES_MAX), ..SendOptions::default() };
-    let answer = worker.pool().send(address, request, trip).await.map_err(fault)?;
-    let checked = check_head(answer.status(), answer.headers());
-    let mut received = answer.into_body();
-    // Also the body of an answer that is of no use: read to its end the
-    // connection can be used again.
+    let options = SendOptions { repeatable: true, head_bytes_max: Some(HEAD_BYTES_MAX), ..SendOptions::default() };
+    let response = worker.pool().send(address, request, options).await.map_err(fault)?;
+    let checked = check_head(response.status(), response.headers());
+    let mut received = response.into_body();
+    // Read the body of a rejected response too, so that the connection can be reused.
     let (body, ended) = read(&mut received).await?;
     if ended && worker.fds().room() == Room::Free {
         received.put_back();
@@ -105,10 +101,10 @@ fn to_pod(address: SocketAddr, host: Option<String>, compat: Compat) -> Result<R
     Ok(request)
 }
 
-/// The question to a pod, under this host.
+/// Builds a scrape request with the given `Host`.
 ///
 /// # Errors
-/// [`Fault::Connect`] when that is no host.
+/// [`Fault::Connect`] if `host` is not a valid header value.
 pub fn question(host: &str) -> Result<Request<Body>, Fault> {
     let mut request = Request::new(Body::empty());
     *request.method_mut() = Method::GET;
@@ -119,7 +115,7 @@ pub fn question(host: &str) -> Result<Request<Body>, Fault> {
     Ok(request)
 }
 
-/// As much of a body as is looked at, and whether that is all of it.
+/// Reads a body until it exceeds [`BODY_BYTES_MAX`], and returns whether it ended.
 async fn read(received: &mut Received) -> Result<(Vec<u8>, bool), Fault> {
     let mut body = Vec::new();
     while body.len() <= BODY_BYTES_MAX {

@@ -1,6 +1,6 @@
 //! The history file: one JSON line per revision. Invalid lines are skipped.
 
-use super::{AGE_MAX, BYTES_MAX, History, Made, Reasons, Record};
+use super::{AGE_MAX, BYTES_MAX, History, Reasons, Record, Summary};
 use crate::scaler::demand::SignalsReport;
 use policy::limit::{LimitKind, Step};
 use policy::moment::Moment;
@@ -12,9 +12,8 @@ use std::collections::BTreeMap;
 use std::io::{self, BufRead, Read, Write};
 use std::sync::Arc;
 
-/// The format of the file.
 const VERSION: u32 = 1;
-/// Bytes of one line: the records of one revision, as text.
+/// Maximum length of a line, in bytes.
 const LINE_MAX: u64 = 1 << 20;
 
 #[derive(Serialize, Deserialize)]
@@ -25,53 +24,51 @@ struct Head {
 #[derive(Serialize, Deserialize)]
 struct Line {
     revision: String,
-    /// The oldest first.
+    /// Oldest first.
     records: Vec<Row>,
-    /// By the index of their record.
+    /// Keyed by record index.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     signals: BTreeMap<usize, Arc<SignalsReport>>,
 }
 
-/// First and last time (milliseconds since 1970), times, ordered, direct,
-/// wanted; what was made, or why not; limits.
+/// A [`Record`] as an array. Times are Unix milliseconds, and the `bool` marks the direct path.
 #[derive(Serialize, Deserialize)]
-struct Row(i64, i64, u32, Option<u32>, bool, i32, Result<MadeRow, String>, Vec<(String, i32, i32)>);
+struct Row(i64, i64, u32, Option<u32>, bool, i32, Result<SummaryRow, String>, Vec<(String, i32, i32)>);
 
-/// Desired, spare capacity, ready, starting, target, both averages, the ratio,
-/// their ranges; in panic, by the panic window.
+/// A [`Summary`] as an array, in field order.
 #[derive(Serialize, Deserialize)]
-struct MadeRow(i32, i32, u32, u32, f64, f64, f64, f64, (f32, f32), (f32, f32), bool, bool);
+struct SummaryRow(i32, i32, u32, u32, f64, f64, f64, f64, (f32, f32), (f32, f32), bool, bool);
 
 impl Row {
     fn of(record: &Record) -> Row {
-        let Record { at, last, times, ordered, path, want, made, reasons: _ } = record;
-        let made = made.as_ref().map_err(|why| why.as_str().to_owned()).map(|made| {
-            let (stable, panic) = (made.stable_range, made.panic_range);
-            MadeRow(
-                made.desired,
-                made.excess_burst_capacity,
-                made.ready,
-                made.starting,
-                made.target,
-                made.stable,
-                made.panic,
-                made.ratio,
+        let Record { at, last, times, ordered, path, want, summary, reasons: _ } = record;
+        let summary = summary.as_ref().map_err(|why| why.as_str().to_owned()).map(|summary| {
+            let (stable, panic) = (summary.stable_range, summary.panic_range);
+            SummaryRow(
+                summary.desired,
+                summary.excess_burst_capacity,
+                summary.ready,
+                summary.starting,
+                summary.target,
+                summary.stable,
+                summary.panic,
+                summary.ratio,
                 stable,
                 panic,
-                made.in_panic,
-                made.by_panic_window,
+                summary.in_panic,
+                summary.by_panic_window,
             )
         });
         let steps = record.steps().iter().map(|step| (step.limit.as_str().to_owned(), step.from, step.to)).collect();
         let direct = *path == Path::Direct;
-        Row(at.unix_millis(), last.unix_millis(), *times, *ordered, direct, *want, made, steps)
+        Row(at.unix_millis(), last.unix_millis(), *times, *ordered, direct, *want, summary, steps)
     }
 
-    /// `None` when it makes no sense.
+    /// Returns `None` for an invalid row.
     fn record(self, signals: Option<Arc<SignalsReport>>) -> Option<Record> {
-        let Row(at, last, times, ordered, direct, want, made, steps) = self;
-        let made = match made {
-            Ok(row) => Ok(row.made()?),
+        let Row(at, last, times, ordered, direct, want, summary, steps) = self;
+        let summary = match summary {
+            Ok(row) => Ok(row.summary()?),
             Err(why) => Err(Undecided::parse(&why)?),
         };
         let step = |(limit, from, to): (String, i32, i32)| Some(Step { limit: LimitKind::parse(&limit)?, from, to });
@@ -83,17 +80,17 @@ impl Row {
             ordered,
             path: if direct { Path::Direct } else { Path::Activator },
             want,
-            made,
+            summary,
             reasons: Reasons::new(steps.into_iter().map(step).collect::<Option<_>>()?, signals),
         })
     }
 }
 
-impl MadeRow {
-    fn made(self) -> Option<Made> {
-        let MadeRow(desired, spare, ready, starting, target, stable, panic, ratio, low, high, in_panic, by_panic) =
+impl SummaryRow {
+    fn summary(self) -> Option<Summary> {
+        let SummaryRow(desired, spare, ready, starting, target, stable, panic, ratio, low, high, in_panic, by_panic) =
             self;
-        let made = Made {
+        let summary = Summary {
             desired,
             excess_burst_capacity: spare,
             ready,
@@ -107,38 +104,27 @@ impl MadeRow {
             in_panic,
             by_panic_window: by_panic,
         };
-        made.is_finite().then_some(made)
+        summary.is_finite().then_some(summary)
     }
 }
 
-/// Begins a file.
-///
-/// # Errors
-/// Those of the writer.
-pub(crate) fn begin(to: &mut impl Write) -> io::Result<()> {
+pub(crate) fn write_head(to: &mut impl Write) -> io::Result<()> {
     serde_json::to_writer(&mut *to, &Head { zeroscale_history: VERSION })?;
     to.write_all(b"\n")
 }
 
-/// Writes one revision's line.
-///
-/// # Errors
-/// Those of the writer.
-pub(crate) fn put(to: &mut impl Write, revision: &RevisionId, history: &History) -> io::Result<()> {
-    // JSON has no word for what is no number, which strict mode may average.
-    let sound = |record: &&Record| record.made.as_ref().map_or(true, Made::is_finite);
-    let kept = || history.newest_first().rev().filter(sound);
-    let records = kept().map(Row::of).collect();
-    let signals = kept().enumerate().filter_map(|(index, record)| Some((index, record.signals()?.clone()))).collect();
+pub(crate) fn write_line(to: &mut impl Write, revision: &RevisionId, history: &History) -> io::Result<()> {
+    // JSON cannot represent NaN or infinity, which an average can be in strict mode.
+    let is_valid = |record: &&Record| record.summary.as_ref().map_or(true, Summary::is_finite);
+    let valid = || history.newest_first().rev().filter(is_valid);
+    let records = valid().map(Row::of).collect();
+    let signals = valid().enumerate().filter_map(|(index, record)| Some((index, record.signals()?.clone()))).collect();
     serde_json::to_writer(&mut *to, &Line { revision: revision.to_string(), records, signals })?;
     to.write_all(b"\n")
 }
 
-/// Reads a file: what is young enough `now`, and no more than fits.
-///
-/// # Errors
-/// When it cannot be read, or makes no sense as a whole.
-pub(crate) fn read(mut from: impl BufRead, now: Moment, most: usize) -> io::Result<BTreeMap<RevisionId, History>> {
+/// Reads the records that have not expired, and stops once they exceed `bytes_max`.
+pub(crate) fn read(mut from: impl BufRead, now: Moment, bytes_max: usize) -> io::Result<BTreeMap<RevisionId, History>> {
     let mut line = Vec::new();
     let mut next = |line: &mut Vec<u8>| -> io::Result<bool> {
         line.clear();
@@ -156,22 +142,22 @@ pub(crate) fn read(mut from: impl BufRead, now: Moment, most: usize) -> io::Resu
         }
         None => return Err(io::Error::other("not a history file")),
     }
-    let (mut all, mut taken) = (BTreeMap::new(), 0);
-    while taken <= most && next(&mut line)? {
+    let (mut all, mut used) = (BTreeMap::new(), 0);
+    while used <= bytes_max && next(&mut line)? {
         let Ok(Line { revision, records, mut signals }) = serde_json::from_slice(&line) else { continue };
         let Some((namespace, name)) = revision.split_once('/') else { continue };
         let mut history = History::default();
         let mut newest = Moment::MIN;
         for record in records.into_iter().enumerate().filter_map(|(index, row)| row.record(signals.remove(&index))) {
-            let sound = record.at >= newest && record.last <= now + std::time::Duration::from_secs(1);
-            if sound && now.since(record.last) <= AGE_MAX {
+            let is_valid = record.at >= newest && record.last <= now + std::time::Duration::from_secs(1);
+            if is_valid && now.since(record.last) <= AGE_MAX {
                 newest = record.last;
                 history.push(record);
             }
         }
         history.shrink_to(BYTES_MAX);
         if history.since().is_some() {
-            taken += history.bytes();
+            used += history.bytes();
             all.insert(RevisionId::new(namespace, name), history);
         }
     }

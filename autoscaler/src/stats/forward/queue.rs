@@ -15,39 +15,38 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Duration, sleep};
 
-/// Stats that wait for one owner: a minute of 1,000 revisions.
+/// Maximum stats queued for one owner: a minute's worth for 1,000 revisions.
 const WAITING_MAX: usize = 65_536;
-/// Stats of one message.
 const MESSAGE_STATS_MAX: usize = 4096;
 
-/// Stats that went to another replica.
+/// Stats forwarded to another replica.
 pub(crate) const FORWARDED: &str = "zeroscale_autoscaler_forwarded_stats_total";
-/// Stats that could not, by reason.
-pub(crate) const GIVEN_UP: &str = "zeroscale_autoscaler_forward_drops_total";
+/// Stats dropped instead of forwarded, by reason.
+pub(crate) const DROPPED: &str = "zeroscale_autoscaler_forward_drops_total";
 
-/// One stat, and when it was taken.
+/// A stat with its revision and the time of its measurement.
 pub(super) struct Item {
     pub(super) revision: RevisionId,
     pub(super) stat: Stat,
     pub(super) at: Moment,
 }
 
-pub(super) struct Lane {
+pub(super) struct BucketQueue {
     pub(super) bucket: Arc<str>,
     pub(super) owners: watch::Receiver<Arc<Owners>>,
     pub(super) local: StatSink,
 }
 
-pub(super) fn given_up(why: &'static str, stats: usize) {
-    counter!(GIVEN_UP, "why" => why).increment(stats as u64);
+pub(super) fn count_drops(why: &'static str, stats: usize) {
+    counter!(DROPPED, "why" => why).increment(stats as u64);
 }
 
-impl Lane {
-    /// Until nobody puts anything in, or `shutdown` drains.
+impl BucketQueue {
+    /// Runs until the channel closes or `shutdown` drains.
     pub(super) async fn run(mut self, mut stats: mpsc::Receiver<Stats>, shutdown: Shutdown) {
         let mut outbox = Outbox::new(WAITING_MAX);
         let mut link: Option<Link> = None;
-        // Who owns it, as far as `link` goes.
+        // The owner that `link` connects to.
         let mut owner = self.owner();
         loop {
             let due = take_due(&mut outbox, clock::now());
@@ -63,9 +62,9 @@ impl Lane {
             }
             let pause = outbox.due().map(|due| due.since(clock::now()));
             tokio::select! {
-                // What has come goes before the end.
+                // Take queued stats before reacting to a shutdown.
                 biased;
-                came = stats.recv() => match came {
+                received = stats.recv() => match received {
                     Some(Stats { items, at_once }) => for item in items {
                         let now = clock::now();
                         note(if at_once { outbox.put(item, now) } else { outbox.put_later(item, now) });
@@ -87,7 +86,7 @@ impl Lane {
                 () = shutdown.draining() => break,
             }
         }
-        given_up("end", outbox.len());
+        count_drops("end", outbox.len());
         if let Some(link) = link {
             link.close();
         }
@@ -132,13 +131,13 @@ fn take_due(outbox: &mut Outbox<Item>, now: Moment) -> Vec<Parcel<Item>> {
 
 fn note(outcome: Result<(), GivenUp>) {
     if let Err(why) = outcome {
-        given_up(why.as_str(), 1);
+        count_drops(why.as_str(), 1);
     }
 }
 
 fn message(item: &Item) -> WireStatMessage {
     let mut stat = proto::stats::Stat::of(&item.stat, Duration::ZERO);
-    // The receiver would take it for its own second otherwise.
+    // Without a timestamp, the receiver would count the stat in the second of its arrival.
     stat.timestamp = plumbing::runtime::clock::to_wall(item.at).unix_seconds();
     let RevisionId { namespace, name } = &item.revision;
     WireStatMessage { namespace: namespace.as_bytes().to_vec(), name: name.as_bytes().to_vec(), stat: Some(stat) }
