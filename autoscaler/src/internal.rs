@@ -5,9 +5,10 @@ pub use crate::scaler::run::{Links, run};
 pub use crate::stats::grpc::intake::Intake;
 
 use crate::Autoscaler;
+use crate::diagnostics::explain::changes::Changes;
 use crate::stats::grpc::{Access, Limits};
 use plumbing::runtime::shutdown::Shutdown;
-use policy::internal::{Order, Snapshot};
+use policy::internal::{Order, ServiceSpec, Snapshot};
 use policy::moment::Moment;
 use policy::stat::StatBatch;
 use tokio::net::TcpListener;
@@ -32,4 +33,9 @@ pub fn evaluate_due(autoscaler: &Autoscaler, now: Moment) -> Vec<Order> {
     let mut orders = Vec::new();
     autoscaler.evaluate_due(usize::MAX, now, |order| orders.push(order));
     orders
+}
+
+/// The settings with which `explain` replays a service that was recorded with `recorded`.
+pub fn changed(changes: &Changes, recorded: &ServiceSpec) -> ServiceSpec {
+    changes.spec(recorded)
 }

@@ -33,6 +33,8 @@ mod cluster;
 mod daily;
 mod demo;
 mod explain;
+#[cfg(all(test, feature = "kube"))]
+mod front_end_tests;
 mod generate;
 #[cfg(feature = "kube")]
 mod inject;

@@ -54,6 +54,13 @@ pub(crate) struct UpFlags {
 }
 
 impl UpFlags {
+    #[cfg(all(test, feature = "kube"))]
+    pub(crate) fn spec_of(&self, service: &str) -> policy::internal::ServiceSpec {
+        let defaults = Defaults::new(&self.instance);
+        let manifest = manifest::read(&self.files, &defaults).0.unwrap_or_else(|errors| panic!("{errors:?}"));
+        (*revision::resolve(service, "", &manifest.services[service].templates[0].1, &defaults).spec).clone()
+    }
+
     /// An instance is known by its files, in any order.
     fn state(&self) -> Option<PathBuf> {
         let files: BTreeSet<PathBuf> = self.files.iter().flat_map(std::path::absolute).collect();

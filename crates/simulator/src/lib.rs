@@ -4,6 +4,8 @@
 //! [`Simulation`] steps through a run, and a [`Report`] presents the results. The same input
 //! always gives the same output.
 
+#[doc(hidden)]
+pub mod internal;
 pub mod load;
 pub mod model;
 mod plan;

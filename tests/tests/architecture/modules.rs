@@ -81,3 +81,22 @@ fn our_code_does_not_use_the_paths_kept_for_compatibility() {
     let uses: Vec<_> = ours.filter(|it| is_released(&it.to)).collect();
     assert!(uses.is_empty(), "use the current paths: {uses:#?}");
 }
+
+/// Tests and benchmarks use them on purpose, which exercises the conversions.
+#[test]
+fn the_product_does_not_use_the_released_model() {
+    let frozen = "policy::revision::RevisionSpec policy::evaluate policy::forecast platform::Platform
+        policy::world::{Frontend,Frontends,Order,Pod,PodPhase,RevisionView,Snapshot} kubernetes::snapshots
+        platform::process::{Config,Control,Extras,Options,Service,start,start_with,start_controlled}
+        platform::file::{orders,pruned_orders,snapshots,snapshots_and_routes} activator::{Links,run} autoscaler::{Links,run}";
+    let paths = frozen.split_whitespace().flat_map(|group| {
+        let (module, names) = group.rsplit_once("::").unwrap();
+        names.trim_matches(['{', '}']).split(',').map(move |name| format!("{module}::{name}"))
+    });
+    let paths: Vec<_> = paths.collect();
+    let is_product = |from: &str| !["released", "tests", "bench"].iter().any(|part| from.contains(part));
+    let is_own = |it: &Reference| it.from.starts_with("platform") && within(&it.to, "platform::file::orders");
+    let product = WORKSPACE.references.iter().filter(|it| is_product(&it.from) && !is_own(it));
+    let uses: Vec<_> = product.filter(|it| paths.iter().any(|path| within(&it.to, path))).collect();
+    assert!(uses.is_empty(), "use the types and functions of `internal`: {uses:#?}");
+}

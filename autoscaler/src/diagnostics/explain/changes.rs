@@ -4,8 +4,8 @@ use super::signals::{self, SignalChanges};
 use crate::diagnostics::text::knative_name;
 use policy::compat::Compat;
 use policy::duration;
-use policy::internal::ServiceView;
 use policy::internal::settings::{self, Given, TARGET, UTILIZATION, Value};
+use policy::internal::{ServiceSpec, ServiceView};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
@@ -83,14 +83,18 @@ impl Changes {
     }
 
     pub(super) fn view(&self, seen: &ServiceView) -> Arc<ServiceView> {
-        let mut spec = settings::change(&seen.spec, &self.given);
+        let spec = if self.is_none() { seen.spec.clone() } else { self.spec(&seen.spec).into() };
+        Arc::new(ServiceView { spec, ..seen.clone() })
+    }
+
+    pub(crate) fn spec(&self, recorded: &ServiceSpec) -> ServiceSpec {
+        let mut spec = settings::change(recorded, &self.given);
         // Here `total` is the capacity alone, and `target` the load to aim for after the utilization.
         if self.given.get(&TARGET).is_some() && self.given.get(&UTILIZATION).is_none() {
-            spec.scale.target = seen.spec.scale.target;
+            spec.scale.target = recorded.scale.target;
         }
         spec.scale.target = self.target.map_or(spec.scale.target, |target| target.0);
-        let is_changed = self.target.is_some() || self.given != Given::default();
-        Arc::new(ServiceView { spec: if is_changed { spec.into() } else { seen.spec.clone() }, ..seen.clone() })
+        spec
     }
 }
 

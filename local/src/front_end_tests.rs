@@ -1,0 +1,176 @@
+//! Every front end resolves the table of settings alike, and the manual shows that table.
+
+use crate::cli::{Cli, Command};
+use autoscaler::diagnostics::explain::changes::Changes;
+use clap::Parser;
+use platform::file::Source;
+use policy::internal::ServiceSpec;
+use policy::internal::settings::{self, ALL, Given, Kind, Platform, Setting};
+use serde_json::{Value, json};
+
+type Values = Vec<(&'static Setting, String)>;
+
+/// A value for every setting, so that a new row is covered without a change here.
+fn values(duration: &str, timeout: &str) -> Values {
+    let value = |setting: &Setting| match (setting.name, setting.kind) {
+        ("container-concurrency" | "max-scale", _) => "8",
+        ("window", _) => "24s",
+        ("response-start-timeout" | "idle-timeout" | "upgrade-timeout", _) => timeout,
+        (_, Kind::Count | Kind::Number) => "3",
+        (_, Kind::Percent) if setting.range.contains(&10.0) => "10",
+        (_, Kind::Percent) => "150",
+        (_, Kind::Duration) => duration,
+        (_, Kind::Choice(words)) => words.iter().find(|word| **word != setting.default_text(Platform::Local)).unwrap(),
+    };
+    ALL.iter().map(|setting| (*setting, value(setting).to_owned())).collect()
+}
+
+fn put(root: &mut Value, path: &str, text: &str) {
+    *path.split('.').fold(root, |parent, key| &mut parent[key]) = text.parse().unwrap_or_else(|_| text.into());
+}
+
+fn flags(values: &Values) -> impl Iterator<Item = String> {
+    values.iter().map(|(setting, text)| format!("--{}={text}", setting.name))
+}
+
+fn run(values: &Values) -> ServiceSpec {
+    let line =
+        ["zeroscale", "run"].map(String::from).into_iter().chain(flags(values)).chain(["--".into(), "true".into()]);
+    let Command::Run(flags) = Cli::try_parse_from(line).unwrap().command else { unreachable!() };
+    (*crate::settings::from_flags(&flags).unwrap().services[0].spec).clone()
+}
+
+/// The field of a Knative template that sets it.
+fn template_field(setting: &Setting) -> &'static str {
+    match setting.name {
+        "container-concurrency" => "containerConcurrency",
+        "timeout" => "timeoutSeconds",
+        "response-start-timeout" => "responseStartTimeoutSeconds",
+        "idle-timeout" => "idleTimeoutSeconds",
+        "stop-timeout" => "terminationGracePeriodSeconds",
+        _ => "",
+    }
+}
+
+fn up(values: &Values) -> ServiceSpec {
+    let (mut template, mut rest) = (json!({"spec": {"containers": [{"command": ["true"]}]}}), Values::new());
+    for (setting, text) in values {
+        match (setting.annotation, template_field(setting)) {
+            ("", "") => rest.push((setting, text.clone())),
+            ("", field) => template["spec"][field] = (setting.parse(text).unwrap().0 as u32).into(),
+            (key, _) => template["metadata"]["annotations"][key] = text.as_str().into(),
+        }
+    }
+    let (api, name) = ("serving.knative.dev/v1", json!({"name": "shop"}));
+    let file =
+        written(&json!({"apiVersion": api, "kind": "Service", "metadata": name, "spec": {"template": template}}));
+    let line = ["zeroscale", "up", file.path().to_str().unwrap()].map(String::from).into_iter().chain(flags(&rest));
+    let Command::Up(flags) = Cli::try_parse_from(line).unwrap().command else { unreachable!() };
+    flags.spec_of("shop")
+}
+
+fn written(content: &Value) -> tempfile::NamedTempFile {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, format!("{content}\n...\n")).unwrap();
+    file
+}
+
+fn snapshot_file(values: &Values) -> ServiceSpec {
+    let mut revision = json!({"name": "default/shop"});
+    values.iter().for_each(|(setting, text)| put(&mut revision, setting.file, text));
+    let file = written(&json!({"revisions": [revision]}));
+    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
+        let source = Source { path: file.path().into(), now: plumbing::runtime::clock::now };
+        let (mut snapshots, _) = platform::internal::file::follow(source, std::future::pending());
+        assert_eq!(snapshots.health.wait_for(|health| health.good + health.bad > 0).await.unwrap().fault, None);
+        (*snapshots.world.borrow().revisions.values().next().unwrap().spec).clone()
+    })
+}
+
+fn scaled_service(values: &Values) -> ServiceSpec {
+    let mut spec = json!({"scaleTargetRef": {"name": "shop"}, "service": {"name": "shop"}});
+    values.iter().for_each(|(setting, text)| put(&mut spec, setting.resource, text));
+    kubernetes::internal::service_spec(spec).unwrap()
+}
+
+fn simulate(values: &Values) -> ServiceSpec {
+    let mut scenario = json!({"duration": "1s", "load": {"constant": 1}});
+    values.iter().for_each(|(setting, text)| put(&mut scenario, setting.name, text));
+    simulator::internal::service_spec(&scenario.to_string()).unwrap()
+}
+
+fn explain(values: &Values) -> ServiceSpec {
+    let mut changes = Changes::default();
+    for (setting, text) in values {
+        changes.set(&format!("{}={text}", if **setting == settings::TARGET { "total" } else { setting.name })).unwrap();
+    }
+    autoscaler::internal::changed(&changes, &ServiceSpec::named("shop"))
+}
+
+#[test]
+fn the_same_values_give_the_same_settings_in_every_front_end() {
+    type FrontEnd = (&'static str, Platform, fn(&Setting) -> bool, fn(&Values) -> ServiceSpec);
+    let front_ends: [FrontEnd; 6] = [
+        ("run", Platform::Local, |it| !it.heading.is_empty(), run),
+        ("up", Platform::Local, |it| it.shared || !it.annotation.is_empty() || !template_field(it).is_empty(), up),
+        ("snapshot file", Platform::File, |it| !it.file.is_empty(), snapshot_file),
+        ("ScaledService", Platform::Kubernetes, |it| !it.resource.is_empty(), scaled_service),
+        ("simulate", Platform::Simulator, |it| it.decides, simulate),
+        ("explain", Platform::File, |it| it.decides, explain),
+    ];
+    for (name, platform, takes, resolve) in front_ends {
+        // Knative's resolver, which `up` uses for annotations, stops at an hour.
+        let long = if name == "up" { "1h" } else { "48h" };
+        for mut values in [Values::new(), values("7s", "9s"), values(long, "0s")] {
+            values.retain(|(setting, _)| takes(setting));
+            let mut given = Given::default();
+            values.iter().for_each(|(setting, text)| given.read(setting, text));
+            let ((expected, problems), actual) = (given.resolve("shop", platform), resolve(&values));
+            assert_eq!(problems, []);
+            // Knative's resolver writes "no activation scale" as 0.
+            let differs = |it: &Setting| name == "up" && values.is_empty() && *it == settings::ACTIVATION_SCALE;
+            for setting in ALL.iter().filter(|setting| !differs(setting)) {
+                assert_eq!(setting.of(&actual), setting.of(&expected), "{name}: {}", setting.name);
+            }
+        }
+    }
+}
+
+/// `UPDATE_GENERATED=1` rewrites the page's tables.
+#[test]
+fn the_manual_shows_the_table_of_settings() {
+    let code = |prefix: &str, text: &str| if text.is_empty() { String::new() } else { format!("`{prefix}{text}`") };
+    let mut tables = "| Setting | Meaning | Values | Default |\n| --- | --- | --- | --- |\n".to_owned();
+    for setting in ALL {
+        let (usual, mut default) = (setting.default_text(Platform::Kubernetes), String::new());
+        let others = [
+            (Platform::Local, setting.heading, "locally"),
+            (Platform::File, setting.file, "in a file"),
+            (Platform::Simulator, "-", "simulated"),
+        ];
+        for (platform, _, place) in
+            others.into_iter().filter(|it| !it.1.is_empty() && setting.default_text(it.0) != usual)
+        {
+            default += &format!("; {} {place}", setting.default_text(platform));
+        }
+        tables += &format!("| `{}` | {} | {} | {usual}{default} |\n", setting.name, setting.help, setting.range_text());
+    }
+    tables += "\n| Flag of `run` | Snapshot file | ScaledService | Knative Service | `config-autoscaler` |\n";
+    tables += "| --- | --- | --- | --- | --- |\n";
+    for setting in ALL {
+        let flag =
+            if setting.heading.is_empty() { format!("none (`{}`)", setting.name) } else { code("--", setting.name) };
+        let knative =
+            code("", setting.annotation).replace("autoscaling.knative.dev", "…") + &code("", template_field(setting));
+        let rest = [code("", setting.file), code("", setting.resource), knative, code("", setting.config)].join(" | ");
+        tables += &format!("| {flag} | {rest} |\n");
+    }
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/settings.md");
+    let page = std::fs::read_to_string(path).unwrap();
+    let [before, shown, after] = page.split("<!-- generated -->\n").collect::<Vec<_>>()[..] else { panic!("{path}") };
+    let tables = format!("\n{tables}\n");
+    if std::env::var_os("UPDATE_GENERATED").is_some() {
+        return std::fs::write(path, [before, &tables, after].join("<!-- generated -->\n")).unwrap();
+    }
+    assert_eq!(shown, tables, "run: UPDATE_GENERATED=1 cargo test -p zeroscale the_manual");
+}
