@@ -104,7 +104,7 @@ fn parse(text: &str) -> Result<Vec<Schedule>, String> {
     let File { schedules } =
         serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| error.to_string())?;
     if schedules.len() > SCHEDULES_MAX {
-        return Err(format!("there are more than {MOST} schedules"));
+        return Err(format!("there are more than {SCHEDULES_MAX} schedules"));
     }
     let schedule =
         |(number, entry): (usize, &Entry)| entry.schedule().map_err(|why| format!("schedules[{number}]: {why}"));
