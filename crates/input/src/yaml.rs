@@ -1,16 +1,10 @@
-//! Parses YAML into trees that know their line numbers, within bounds on size and depth.
+//! YAML as trees that know their line numbers.
 
+use crate::dialect::Dialect;
 use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_saphyr::Spanned;
 use std::fmt;
 use std::ops::Range;
-
-/// Kubernetes' `managedFields`, the deepest part of a saved Service, needs about half of it.
-const DEPTH_MAX: usize = 32;
-/// Values in one file, with aliases expanded.
-const NODES_MAX: usize = 250_000;
-/// Text in one file, with aliases expanded.
-const SCALAR_BYTES_MAX: usize = 8 << 20;
 
 /// A value and where it is.
 #[derive(Debug)]
@@ -41,37 +35,20 @@ pub enum Value {
 /// # Errors
 /// The line and the problem.
 pub fn parse(text: &str) -> Result<Vec<Node>, (u64, String)> {
-    let options = serde_saphyr::options! {
-        with_snippet: false,
-        non_finite_float_policy: serde_saphyr::NonFiniteFloatPolicy::PassThrough,
-        budget: serde_saphyr::budget! {
-            max_depth: DEPTH_MAX,
-            max_nodes: NODES_MAX,
-            max_documents: 10_000,
-            max_total_scalar_bytes: SCALAR_BYTES_MAX,
-            // Hundreds of services may well share one anchor.
-            enforce_alias_anchor_ratio: false,
-        },
-    };
-    let mut documents: Vec<Node> = serde_saphyr::from_str_multiple_with_options(text, options).map_err(|error| {
-        let message = error.render_with_formatter(&serde_saphyr::UserMessageFormatter);
-        let line = error.location().map_or(1, |location| location.line().max(1));
-        // The parser notices a no-break space, which looks like a plain one, only on a later line.
-        let is_pasted = text.lines().take(line as usize).any(|line| line.contains('\u{a0}'));
-        let hint = if is_pasted { "; replace the file's no-break spaces (U+00A0) with plain ones" } else { "" };
-        (line, format!("invalid YAML: {}{hint}", message.lines().next().unwrap_or_default()))
-    })?;
-    for document in &mut documents {
-        document.visit(&|node| {
-            if let Value::Interpreted(range) = &node.value {
-                node.value = Value::Text(text.get(range.clone()).unwrap_or_default().trim_matches(['"', '\'']).into());
-            }
-        });
-    }
-    Ok(documents)
+    Dialect::Bounded.trees(text).map_err(|error| (error.line.unwrap_or(1), error.problem))
 }
 
 impl Node {
+    /// Replaces each [`Value::Interpreted`] with its text in `source`.
+    pub(crate) fn restore_scalars(&mut self, source: &str) {
+        self.visit(&|node| {
+            if let Value::Interpreted(range) = &node.value {
+                let text = source.get(range.clone()).unwrap_or_default();
+                node.value = Value::Text(text.trim_matches(['"', '\'']).into());
+            }
+        });
+    }
+
     /// Applies `change` to it and to everything in it.
     pub fn visit(&mut self, change: &impl Fn(&mut Node)) {
         change(self);

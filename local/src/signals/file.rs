@@ -1,17 +1,20 @@
 //! Reads `--triggers FILE`: a list of triggers, a ScaledObject or its `spec`. Secrets and
 //! TriggerAuthentications may be further documents of the file.
 
-use super::yaml;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use input::internal::{Dialect, Errors, Field};
+use input::yaml::{self, Node};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::Path;
 use triggers::{Authentication, Behavior, Config, Credentials, Fallback, Lookup, Trigger};
 
 const MIB_MAX: u64 = 1;
+/// Longer text is not tried as a number.
+const NUMBER_LENGTH_MAX: usize = 32;
 
 /// The content of a triggers file.
 pub(crate) struct File {
@@ -55,7 +58,7 @@ struct Spec {
     _target: Option<IgnoredAny>,
 }
 
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct Advanced {
     horizontal_pod_autoscaler_config: Option<HpaConfig>,
@@ -74,106 +77,123 @@ struct HpaConfig {
 }
 
 /// # Errors
-/// What is wrong, with the line or the field but never a value.
+/// What is wrong, with the line and the field but never a value.
 pub(crate) fn read(path: &Path) -> Result<File, String> {
     parse(&input::file::unicode(&input::file::read(path, MIB_MAX)?)?)
 }
 
 fn parse(text: &str) -> Result<File, String> {
-    let (mut found, mut credentials) = (Vec::new(), LocalCredentials::default());
-    for mut document in yaml::documents(text)? {
-        let name = document["metadata"]["name"].as_str().unwrap_or_default().to_owned();
-        match document["kind"].as_str() {
-            Some("Secret") => {
-                credentials.secrets.insert(name, secret(&document)?);
-            }
+    let documents = Vec::from_iter(Dialect::Secret.trees(text)?.into_iter().map(as_mapping));
+    let (errors, mut found, mut credentials) = (Errors::default(), Vec::new(), LocalCredentials::default());
+    for document in documents.iter().map(|document| Field::root(document, Path::new(""), &errors)) {
+        let metadata: Value = document.get("metadata").typed(as_written).unwrap_or_default();
+        let name = metadata["name"].as_str().unwrap_or_default().to_owned();
+        match document.get("kind").text() {
+            Some("Secret") => credentials.secrets.extend([(name, secret(&document))]),
             Some("TriggerAuthentication") => {
-                let spec = yaml::typed(document["spec"].take(), "TriggerAuthentication.spec")?;
-                credentials.authentications.insert(name, spec);
+                credentials.authentications.extend(document.get("spec").typed(as_written).map(|spec| (name, spec)));
             }
-            Some("ScaledObject") => found.push((document["spec"].take(), document["metadata"].take())),
+            Some("ScaledObject") => {
+                check_annotations(&document, &metadata);
+                found.push((resolve(&document.get("spec")), metadata));
+            }
             // Such as the Deployment that the ScaledObject scales.
             Some(_) => {}
-            None if document.is_array() => found.push((json!({ "triggers": document }), Value::Null)),
-            None if document.get("type").is_some() => found.push((json!({ "triggers": [document] }), Value::Null)),
-            None => found.push((document, Value::Null)),
+            None => found.push((resolve(&document), Value::Null)),
         }
     }
-    let [(mut spec, metadata)] = <[_; 1]>::try_from(found).map_err(|found| match found.len() {
-        0 => "expected a list of triggers, or a document with exactly `kind: ScaledObject`".to_owned(),
-        count => format!("expected one list of triggers or one ScaledObject, found {count}"),
-    })?;
-    let mut annotations = metadata["annotations"].as_object().into_iter().flatten();
-    let is_on = |value: &Value| *value != "false" && *value != false;
-    if annotations.any(|(key, value)| key.starts_with("autoscaling.keda.sh/") && is_on(value)) {
-        return Err("metadata.annotations: those under autoscaling.keda.sh/ are not supported".to_owned());
+    match errors.or(found).map_err(|mut errors| errors.remove(0))?.as_mut_slice() {
+        [(Some((config, bounds)), metadata)] => {
+            let [namespace, name] = ["namespace", "name"].map(|key| metadata[key].as_str().map(str::to_owned));
+            Ok(File { config: std::mem::take(config), bounds: *bounds, namespace, name, credentials })
+        }
+        [] => Err("expected a list of triggers, or a document with exactly `kind: ScaledObject`".to_owned()),
+        found => Err(format!("expected one list of triggers or one ScaledObject, found {}", found.len())),
     }
-    unquote_numbers("", &mut spec);
-    let (config, bounds) = yaml::typed::<Spec>(spec, "")?.resolve()?;
-    let text = |key: &str| metadata[key].as_str().map(str::to_owned);
-    Ok(File { config, bounds, namespace: text("namespace"), name: text("name"), credentials })
+}
+
+/// A list of triggers, or a single one, stands for a `spec` that has nothing else.
+fn as_mapping(document: Node) -> Node {
+    let has = |key| matches!(&document.value, yaml::Value::Map(entries) if entries.iter().any(|(own, _)| own == key));
+    let line = document.line;
+    match document.value {
+        yaml::Value::List(_) => Node { line, value: yaml::Value::Map(vec![("triggers".into(), document)]) },
+        _ if has("type") && !has("kind") => as_mapping(Node { line, value: yaml::Value::List(vec![document]) }),
+        _ => document,
+    }
+}
+
+/// YAML's own types would turn the password `0x1F` into 31 and the list name `1.10` into 1.1.
+fn as_written(_: &[&str], _: &str) -> Option<Value> {
+    None
 }
 
 /// Trigger metadata needs quotes in KEDA, so people quote the other numbers too, or give them a unit.
-fn unquote_numbers(key: &str, value: &mut Value) {
-    match value {
-        _ if key == "triggers" => {}
-        Value::Object(entries) => entries.iter_mut().for_each(|(key, value)| unquote_numbers(key, value)),
-        Value::Array(items) => items.iter_mut().for_each(|item| unquote_numbers(key, item)),
-        Value::String(text) => {
-            let is_time = ["Interval", "Period", "Seconds"].iter().any(|suffix| key.ends_with(suffix));
-            let time = policy::duration::parse(text).ok().filter(|time| is_time && time.subsec_nanos() == 0);
-            if let Some(number) = text.trim().parse().ok().or(time.map(|time| time.as_secs())) {
-                *value = number.into();
-            }
-        }
-        _ => {}
+fn number_or_boolean(keys: &[&str], text: &str) -> Option<Value> {
+    if text.len() > NUMBER_LENGTH_MAX || keys.starts_with(&["triggers"]) && keys != ["triggers", "useCachedMetrics"] {
+        return None;
+    }
+    let is_time =
+        ["Interval", "Period", "Seconds"].iter().any(|unit| keys.last().is_some_and(|key| key.ends_with(unit)));
+    let time = policy::duration::parse(text).ok().filter(|time| is_time && time.subsec_nanos() == 0);
+    let whole = text.trim().parse().ok().or(time.map(|time| time.as_secs())).map(Value::from);
+    whole.or_else(|| Dialect::Plain.typed(text).ok().filter(|value: &Value| value.is_number() || value.is_boolean()))
+}
+
+fn check_annotations(document: &Field<'_>, metadata: &Value) {
+    let mut annotations = metadata["annotations"].as_object().into_iter().flatten();
+    let is_on = |value: &Value| value.as_str().and_then(|text| number_or_boolean(&[], text)) != Some(false.into());
+    if annotations.any(|(key, value)| key.starts_with("autoscaling.keda.sh/") && is_on(value)) {
+        document.get("metadata").get("annotations").error("those under autoscaling.keda.sh/ are not supported");
     }
 }
 
-fn secret(document: &Value) -> Result<BTreeMap<String, String>, String> {
-    let entries = |key: &str| document[key].as_object().into_iter().flatten();
+fn secret(document: &Field<'_>) -> BTreeMap<String, String> {
+    let text = |field: &Field<'_>| field.typed::<Option<String>>(as_written).flatten().unwrap_or_default();
     let mut data = BTreeMap::new();
-    for (key, value) in entries("data") {
-        let encoded: String = value.as_str().unwrap_or_default().split_whitespace().collect();
-        let text = STANDARD.decode(encoded).ok().and_then(|bytes| String::from_utf8(bytes).ok());
-        let malformed = || format!("Secret.data.{}: is not base64; plain text goes in stringData", key.escape_debug());
-        data.insert(key.clone(), text.ok_or_else(malformed)?);
+    for (key, field) in document.get("data").entries() {
+        let encoded: String = text(&field).split_whitespace().collect();
+        match STANDARD.decode(encoded).ok().and_then(|bytes| String::from_utf8(bytes).ok()) {
+            Some(decoded) => data.extend([(key.to_owned(), decoded)]),
+            None => field.error("is not base64; plain text goes in stringData"),
+        }
     }
-    data.extend(entries("stringData").map(|(key, value)| (key.clone(), value.as_str().unwrap_or_default().into())));
-    Ok(data)
+    data.extend(document.get("stringData").entries().map(|(key, field)| (key.to_owned(), text(&field))));
+    data
 }
 
-impl Spec {
-    fn resolve(self) -> Result<(Config, Bounds), &'static str> {
-        if self.triggers.is_empty() {
-            return Err("triggers: must not be empty");
-        }
-        if self.initial_cooldown_period.is_some_and(|seconds| seconds > 0) {
-            return Err("initialCooldownPeriod: is not supported; a local service starts at zero");
-        }
-        let (modifiers, hpa) = self
-            .advanced
-            .map_or((None, None), |advanced| (advanced.scaling_modifiers, advanced.horizontal_pod_autoscaler_config));
-        if modifiers.is_some_and(|modifiers| !modifiers.is_empty()) {
-            return Err("advanced.scalingModifiers: is not supported; the largest demand of all triggers applies");
-        }
-        let behavior = match (self.behavior, hpa.and_then(|hpa| hpa.behavior)) {
-            (Some(_), Some(_)) => return Err("behavior: is also set under `advanced`"),
-            (short, long) => short.or(long),
-        };
-        let (min, max) = (self.min_replica_count, self.max_replica_count);
-        if max.is_some_and(|max| max < min.unwrap_or(0).max(1)) {
-            return Err("maxReplicaCount: must be at least 1 and at least minReplicaCount");
-        }
-        let bounds = match self.idle_replica_count {
-            None => Bounds { min, max, activation: None },
-            Some(0) => Bounds { min: Some(0), max, activation: min.filter(|&min| min > 0) },
-            Some(_) => return Err("idleReplicaCount: must be 0"),
-        };
-        let Spec { triggers, polling_interval, cooldown_period, fallback, .. } = self;
-        Ok((Config { triggers, polling_interval, cooldown_period, fallback, behavior }, bounds))
+fn resolve(field: &Field<'_>) -> Option<(Config, Bounds)> {
+    let spec: Spec = field.typed(number_or_boolean)?;
+    for trigger in field.get("triggers").items() {
+        // `Trigger` would take an unquoted `{job="a"}`, which is a mapping, as its JSON text.
+        trigger.get("metadata").typed::<Option<BTreeMap<String, Option<String>>>>(as_written)?;
     }
+    if spec.triggers.is_empty() {
+        return field.get("triggers").invalid("must not be empty");
+    }
+    if spec.initial_cooldown_period.is_some_and(|seconds| seconds > 0) {
+        return field.get("initialCooldownPeriod").invalid("is not supported; a local service starts at zero");
+    }
+    let advanced = spec.advanced.unwrap_or_default();
+    if advanced.scaling_modifiers.is_some_and(|modifiers| !modifiers.is_empty()) {
+        let modifiers = field.get("advanced").get("scalingModifiers");
+        return modifiers.invalid("is not supported; the largest demand of all triggers applies");
+    }
+    let behavior = match (spec.behavior, advanced.horizontal_pod_autoscaler_config.and_then(|hpa| hpa.behavior)) {
+        (Some(_), Some(_)) => return field.get("behavior").invalid("is also set under `advanced`"),
+        (short, long) => short.or(long),
+    };
+    let (min, max) = (spec.min_replica_count, spec.max_replica_count);
+    if max.is_some_and(|max| max < min.unwrap_or(0).max(1)) {
+        return field.get("maxReplicaCount").invalid("must be at least 1 and at least minReplicaCount");
+    }
+    let bounds = match spec.idle_replica_count {
+        None => Bounds { min, max, activation: None },
+        Some(0) => Bounds { min: Some(0), max, activation: min.filter(|&min| min > 0) },
+        Some(_) => return field.get("idleReplicaCount").invalid("must be 0"),
+    };
+    let Spec { triggers, polling_interval, cooldown_period, fallback, .. } = spec;
+    Some((Config { triggers, polling_interval, cooldown_period, fallback, behavior }, bounds))
 }
 
 impl Credentials for LocalCredentials {
@@ -223,6 +243,14 @@ mod tests {
     }
 
     #[test]
+    fn numbers_and_booleans_outside_the_metadata_have_yaml_s_spellings() {
+        let text = "pollingInterval: 0x10\ntriggers: [{type: cpu, useCachedMetrics: yes, metadata: {value: &v 050}}]";
+        let config = parse(text).unwrap().config;
+        assert_eq!((config.polling_interval, config.triggers[0].use_cached_metrics), (Some(16), Some(true)));
+        assert_eq!(config.triggers[0].metadata["value"], "050");
+    }
+
+    #[test]
     fn errors_name_the_place_and_hide_the_value() {
         let with = |rest: &str| format!("triggers: [{TRIGGER}]\n{rest}");
         for (text, expected) in [
@@ -232,13 +260,17 @@ mod tests {
             ("- type: redis\n  metadata: {password: hunter2, password: hunter2}".to_owned(), "line 2"),
             (
                 "- type: redis\n  authenticationRef: hunter2".to_owned(),
-                "triggers[0].authenticationRef: must be a mapping",
+                "line 2: triggers[0].authenticationRef: must be a mapping",
             ),
-            ("- type: redis\n  password: hunter2".to_owned(), "triggers[0].password: unknown field"),
-            (with("pollingInterval: hunter2"), "pollingInterval: must be a whole number"),
-            (with("fallback: {replicas: 1}"), "fallback: missing field `failureThreshold`"),
-            (with("advanced: {scalingModifiers: {formula: a}}"), "advanced.scalingModifiers: is not supported"),
-            (with("---\nkind: Secret\ndata: {password: hunter2}"), "Secret.data.password: is not base64"),
+            ("- type: redis\n  password: hunter2".to_owned(), "line 2: triggers[0].password: unknown field"),
+            (
+                "- type: redis\n  metadata:\n    a: {hunter2}".to_owned(),
+                "line 3: triggers[0].metadata.a: must be a single",
+            ),
+            (with("pollingInterval: hunter2"), "line 2: pollingInterval: must be a whole number"),
+            (with("fallback: {replicas: 1}"), "line 2: fallback: missing field `failureThreshold`"),
+            (with("advanced: {scalingModifiers: {formula: a}}"), "line 2: advanced.scalingModifiers: is not supported"),
+            (with("---\nkind: Secret\ndata: {password: hunter2}"), "line 4: data.password: is not base64"),
         ] {
             let error = parse(&text).err().unwrap();
             assert!(error.starts_with(expected) && !error.contains("hunter2"), "{text}: {error}");

@@ -2,7 +2,6 @@
 
 pub(crate) mod file;
 mod usage;
-mod yaml;
 
 use crate::assemble::Components;
 use autoscaler::Autoscaler;

@@ -60,10 +60,13 @@ impl<'a> Own<'a> {
 
     /// The wake rules and affinity, written as for the ingress.
     pub(super) fn rules(&self) -> ServiceRules {
+        // `status` is the only number in them.
+        let number =
+            |keys: &[&str], text: &str| text.parse::<u16>().ok().filter(|_| keys == ["status"]).map(Into::into);
         let rules = ServiceRules {
-            static_responses: self.get(STATIC_RESPONSES).embedded(|field| field.typed()).unwrap_or_default(),
-            waiting_page: self.get(WAITING_PAGE).embedded(|field| field.typed()),
-            affinity: self.get(AFFINITY).embedded(|field| field.typed()),
+            static_responses: self.get(STATIC_RESPONSES).embedded(|field| field.typed(number)).unwrap_or_default(),
+            waiting_page: self.get(WAITING_PAGE).embedded(|field| field.typed(number)),
+            affinity: self.get(AFFINITY).embedded(|field| field.typed(number)),
         };
         if let Err(error) = rules.validate() {
             let keys = [("static", STATIC_RESPONSES), ("waiting", WAITING_PAGE)];

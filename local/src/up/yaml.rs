@@ -1,38 +1,12 @@
-//! Reads the YAML files of `up`, and collects their errors.
+//! Reads the YAML files of `up`.
 
-mod field;
+pub(super) use input::internal::{Errors, Field};
 
-pub(super) use field::Field;
-
-use input::printable;
+use input::internal::{Dialect, Error};
 use input::yaml::Node;
-use std::cell::RefCell;
-use std::fmt::Display;
 use std::path::Path;
 
 const MIB_MAX: u64 = 4;
-const ERRORS_MAX: usize = 20;
-/// Characters of one error, which may quote a value.
-const ERROR_LENGTH_MAX: usize = 600;
-
-/// The errors found so far, each as `FILE:LINE: FIELD: PROBLEM`.
-#[derive(Default)]
-pub(super) struct Errors(RefCell<Vec<String>>);
-
-impl Errors {
-    pub(super) fn add(&self, error: impl Display) {
-        let mut all = self.0.borrow_mut();
-        let error = printable(&error.to_string().chars().take(ERROR_LENGTH_MAX).collect::<String>());
-        if all.len() < ERRORS_MAX && !all.contains(&error) {
-            all.push(error);
-        }
-    }
-
-    pub(super) fn or<T>(self, value: T) -> Result<T, Vec<String>> {
-        let all = self.0.into_inner();
-        if all.is_empty() { Ok(value) } else { Err(all) }
-    }
-}
 
 /// Reads a file of at most 4 MiB.
 pub(super) fn bytes(path: &Path) -> Result<Vec<u8>, String> {
@@ -44,11 +18,11 @@ pub(super) fn bytes(path: &Path) -> Result<Vec<u8>, String> {
 }
 
 /// The documents of a file that are not empty.
-pub(super) fn read(path: &Path) -> Result<Vec<Node>, String> {
-    let text = bytes(path).and_then(|bytes| input::file::unicode(&bytes));
-    let text = text.map_err(|error| format!("{}: {error}", path.display()))?;
-    if text.trim().is_empty() {
-        return Err(format!("{}: it is empty", path.display()));
+pub(super) fn read(path: &Path) -> Result<Vec<Node>, Error> {
+    let file = path.display().to_string();
+    match bytes(path).and_then(|bytes| input::file::unicode(&bytes)) {
+        Ok(text) if text.trim().is_empty() => Err(Error { file, problem: "it is empty".into(), ..Error::default() }),
+        Ok(text) => Dialect::Bounded.trees(&text).map_err(|error| Error { file, ..error }),
+        Err(problem) => Err(Error { file, problem, ..Error::default() }),
     }
-    input::yaml::parse(&text).map_err(|(line, error)| format!("{}:{line}: {error}", path.display()))
 }

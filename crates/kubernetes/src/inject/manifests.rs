@@ -2,6 +2,7 @@
 
 use super::Injector;
 use crate::api::{self, PortRef, ScaledPort, Settings, StoredSpec};
+use input::internal::Dialect;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -28,12 +29,8 @@ pub fn inject(mut objects: Vec<Value>, injector: &Injector) -> Result<String, St
 ///
 /// # Errors
 /// The line or document that is not a Kubernetes object.
-pub fn parse(mut bytes: &[u8]) -> Result<Vec<Value>, String> {
-    let options = serde_saphyr::options! { legacy_octal_numbers: true };
-    // The reader also decodes UTF-16, which PowerShell writes.
-    let documents: Vec<Value> = serde_saphyr::read_with_options(&mut bytes, options)
-        .collect::<Result<_, _>>()
-        .map_err(|error| error.to_string())?;
+pub fn parse(bytes: &[u8]) -> Result<Vec<Value>, String> {
+    let documents = Dialect::Kubectl.values(&input::file::unicode(bytes)?)?;
     let mut objects = Vec::new();
     for (index, document) in documents.into_iter().enumerate() {
         match (document["kind"].as_str(), document["items"].as_array()) {

@@ -2,23 +2,22 @@
 
 use crate::file::resolve::{self, World};
 use crate::file::schema;
+use input::internal::Dialect;
 use std::fmt;
-use std::io::Read;
 use std::path::Path;
 
 /// Largest file that is read: about 40,000 pods.
-const BYTES_MAX: u64 = 8 << 20;
+const MIB_MAX: u64 = 8;
 
-/// The last line: YAML's own mark of a document's end. Without it, half a file
-/// is as good a file as a whole one, with half of the pods.
+/// YAML's end marker, required as the last line: half a file is often valid, with half of the pods.
 pub(super) const END: &str = "...";
 
-/// Why a file is of no use.
+/// Why a file was not applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Fault {
     /// It may be in the middle of being written.
     Unfinished(String),
-    /// It says nothing that makes sense.
+    /// It is unreadable or invalid.
     Bad(String),
 }
 
@@ -29,7 +28,7 @@ impl fmt::Display for Fault {
     }
 }
 
-/// What a file says of the world.
+/// Reads a snapshot file.
 pub(super) fn world(path: &Path) -> Result<World, Fault> {
     let text = text(path)?;
     let file: schema::File = parse(&text)?;
@@ -37,24 +36,15 @@ pub(super) fn world(path: &Path) -> Result<World, Fault> {
     let mut world = resolve::world(file).map_err(Fault::Bad)?;
     if has_ingress {
         // Its entries are parsed without their types, where a header value `on` would become `true`.
-        let options = serde_saphyr::options! { strict_booleans: true };
-        world.ingress =
-            serde_saphyr::from_str_with_options::<schema::IngressFile>(&text, options).map_err(invalid)?.ingress;
+        let file = Dialect::StrictBooleans.typed::<schema::IngressFile>(&text);
+        world.ingress = file.map_err(|error| Fault::Bad(error.into()))?.ingress;
     }
     Ok(world)
 }
 
-/// The text of a file that is there in full.
+/// The text of a file that is completely written.
 pub(super) fn text(path: &Path) -> Result<String, Fault> {
-    let bad = |error: std::io::Error| Fault::Bad(error.to_string());
-    let mut bytes = Vec::new();
-    let file = std::fs::File::open(path).map_err(bad)?;
-    file.take(BYTES_MAX + 1).read_to_end(&mut bytes).map_err(bad)?;
-    if bytes.len() as u64 > BYTES_MAX {
-        return Err(Fault::Bad(format!("it is longer than {BYTES_MAX} bytes")));
-    }
-    let text = String::from_utf8(bytes).map_err(|_| Fault::Bad("it is not UTF-8 text".to_owned()))?;
-    let text = text.trim_start_matches('\u{feff}').to_owned();
+    let text = input::file::read(path, MIB_MAX).and_then(|bytes| input::file::unicode(&bytes)).map_err(Fault::Bad)?;
     if text.trim().is_empty() {
         return Err(Fault::Unfinished("it is empty".to_owned()));
     }
@@ -68,19 +58,12 @@ pub(super) fn text(path: &Path) -> Result<String, Fault> {
 /// Whether only comments follow the end marker. JSON needs no marker, because
 /// half of an object does not parse.
 fn is_complete(text: &str) -> bool {
-    let mut lines = text.rsplit(['\n', '\r']).map(|line| line.split('#').next().unwrap_or_default().trim_end());
+    let mut lines = text.rsplit('\n').map(|line| line.split('#').next().unwrap_or_default().trim_end());
     lines.find(|line| !line.is_empty()) == Some(END)
         || (text.trim_start().starts_with('{') && text.trim_end().ends_with('}'))
 }
 
 /// Parses YAML of a known form.
 pub(super) fn parse<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, Fault> {
-    serde_saphyr::from_str(text).map_err(invalid)
-}
-
-/// The parser shows the place in further lines; a log line has one.
-fn invalid(error: serde_saphyr::Error) -> Fault {
-    let text = error.to_string();
-    let line = text.lines().next().unwrap_or_default();
-    Fault::Bad(line.strip_prefix("error: ").unwrap_or(line).to_owned())
+    Dialect::Plain.typed(text).map_err(|error| Fault::Bad(error.into()))
 }

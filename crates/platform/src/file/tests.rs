@@ -99,7 +99,10 @@ async fn an_invalid_file_keeps_the_last_snapshot_and_is_reported_once_per_change
         ("revisions:\n- name: default/x\n  colour: red\n...\n", "unknown field `colour`"),
         ("revisions:\n- name: x\n...\n", "namespace/name"),
         ("revisions:\n- name: a/x\n  scale: {min: 3, max: 2, window: 1s}\n...\n", "a/x: scale.window"),
-        ("revisions:\n- name: a/x\n  pods:\n  - {name: p, address: 'nowhere:1'}\n...\n", "line 4"),
+        (
+            "revisions:\n- name: a/x\n  pods:\n  - {name: p, address: 'nowhere:1'}\n...\n",
+            "line 4: revisions[0].pods[0]",
+        ),
         (
             "revisions:\n- name: a/x\n  activators: [10.0.0.1, 10.0.0.1]\n...\n",
             "a/x: activators: 10.0.0.1 is listed twice",
@@ -245,6 +248,9 @@ fn ordinary_spellings_mean_the_same() {
     }
     assert_eq!(read("revisions:\n- name: a/b\n  pods:\n...\n"), read(r#"{"revisions": [{"name": "a/b"}]}"#));
     assert!(read("revisions:\n...\n").revisions.is_empty());
+    let (expected, windows) = (read(ONE), format!("\u{feff}{}", ONE.replace('\n', "\r\n")));
+    std::fs::write(file.path(), Vec::from_iter(windows.encode_utf16().flat_map(u16::to_le_bytes))).unwrap();
+    assert_eq!(read::world(file.path()), Ok(expected));
 }
 
 #[tokio::test]

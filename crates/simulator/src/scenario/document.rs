@@ -5,8 +5,8 @@
 
 use super::keys;
 use crate::text::quote;
-use input::printable;
-use input::yaml::{self, Node, Value};
+use input::internal::{Dialect, Error};
+use input::yaml::{Node, Value};
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
@@ -26,7 +26,8 @@ struct Entry {
 
 impl Document {
     pub(crate) fn parse(file: &str, text: &str) -> Result<Document, String> {
-        let mut roots = yaml::parse(text).map_err(|(line, error)| format!("{file}:{line}: {error}"))?.into_iter();
+        let mut roots =
+            Dialect::Bounded.trees(text).map_err(|error| Error { file: file.to_owned(), ..error })?.into_iter();
         let mut document = Document { file: file.to_owned(), entries: BTreeMap::new() };
         match (roots.next(), roots.next()) {
             (_, Some(second)) => return Err(format!("{file}:{}: a scenario is a single YAML document", second.line)),
@@ -139,6 +140,6 @@ impl Document {
 }
 
 fn located(origin: &str, key: &str, problem: impl Display) -> String {
-    let key = if key.len() > 80 || key.contains(' ') { quote(key) } else { printable(key) };
-    if origin.is_empty() { format!("{key}: {problem}") } else { format!("{origin}: {key}: {problem}") }
+    let field = if key.len() > 80 || key.contains(' ') { quote(key) } else { key.to_owned() };
+    Error { file: origin.to_owned(), line: None, field, problem: problem.to_string() }.into()
 }

@@ -1,0 +1,129 @@
+//! The one way into the YAML parser: the options of each kind of file, and its error messages.
+
+use crate::error::Error;
+use crate::yaml::Node;
+use serde::de::DeserializeOwned;
+use serde_saphyr::{MessageFormatter, NonFiniteFloatPolicy, UserMessageFormatter};
+
+/// Kubernetes' `managedFields`, the deepest part of a saved Service, needs about half of it.
+const DEPTH_MAX: usize = 32;
+/// Values in one file, with aliases expanded.
+const NODES_MAX: usize = 250_000;
+/// Text in one file, with aliases expanded.
+const SCALAR_BYTES_MAX: usize = 8 << 20;
+
+/// How a kind of file differs from the parser's defaults, which bound depth, size and aliases.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Dialect {
+    /// No difference.
+    Plain,
+    /// `on` and `yes` are text, also where no type is expected.
+    StrictBooleans,
+    /// `0644` is octal.
+    Kubectl,
+    /// The bounds that `up` and the simulator document.
+    Bounded,
+    /// The file has credentials, so a syntax error quotes nothing of it.
+    Secret,
+}
+
+impl Dialect {
+    /// The documents that are not empty, with their scalars as they were written.
+    pub fn trees(self, text: &str) -> Result<Vec<Node>, Error> {
+        let mut options = self.options();
+        options.non_finite_float_policy = NonFiniteFloatPolicy::PassThrough;
+        let mut documents: Vec<Node> = serde_saphyr::from_str_multiple_with_options(text, options)
+            .map_err(|error| self.error(text, "invalid YAML: ", &error))?;
+        documents.iter_mut().for_each(|document| document.restore_scalars(text));
+        Ok(documents)
+    }
+
+    /// The documents that are not empty, with YAML's own types. The bounds apply to each one.
+    pub fn values(self, text: &str) -> Result<Vec<serde_json::Value>, Error> {
+        let mut bytes = text.as_bytes();
+        let documents = serde_saphyr::read_with_options(&mut bytes, self.options());
+        documents.collect::<Result<_, _>>().map_err(|error| self.error(text, "invalid YAML: ", &error))
+    }
+
+    /// The only document. It builds no tree, so it suits a large file.
+    pub fn typed<T: DeserializeOwned>(self, text: &str) -> Result<T, Error> {
+        serde_saphyr::from_str_with_options(text, self.options()).map_err(|error| {
+            // Tracking the field allocates for every key, so only an invalid file pays for it.
+            let mut track = serde_path_to_error::Track::new();
+            let _ = serde_saphyr::with_deserializer_from_str_with_options(text, self.options(), |yaml| {
+                T::deserialize(serde_path_to_error::Deserializer::new(yaml, &mut track))
+            });
+            let field = track.path().to_string().trim_end_matches(['.', '?']).to_owned();
+            Error { field, ..self.error(text, "", &error) }
+        })
+    }
+
+    fn options(self) -> serde_saphyr::Options {
+        let mut options = serde_saphyr::options! {
+            with_snippet: false,
+            strict_booleans: self == Dialect::StrictBooleans,
+            legacy_octal_numbers: self == Dialect::Kubectl,
+        };
+        if self == Dialect::Bounded {
+            options.budget = serde_saphyr::budget! {
+                max_depth: DEPTH_MAX,
+                max_nodes: NODES_MAX,
+                max_documents: 10_000,
+                max_total_scalar_bytes: SCALAR_BYTES_MAX,
+                // Hundreds of services may well share one anchor.
+                enforce_alias_anchor_ratio: false,
+            };
+        }
+        options
+    }
+
+    fn error(self, text: &str, prefix: &str, error: &serde_saphyr::Error) -> Error {
+        let message = UserMessageFormatter.format_message(error);
+        // The parser's messages can quote a password that starts with `*` or `!`.
+        let message = match self {
+            Dialect::Secret if message.contains("duplicate") => "a key appears twice",
+            Dialect::Secret if message.contains("tab") => "it cannot be indented with tabs",
+            Dialect::Secret => "check the indentation, and quote values with special characters",
+            _ => message.lines().next().unwrap_or_default(),
+        };
+        let line = error.location().map_or(1, |at| at.line().max(1));
+        let column = error.location().map(|at| format!(" (column {})", at.column())).unwrap_or_default();
+        // The parser notices a no-break space, which looks like a plain one, only on a later line.
+        let is_pasted = text.lines().take(line as usize).any(|line| line.contains('\u{a0}'));
+        let hint = if is_pasted { "; replace the file's no-break spaces (U+00A0) with plain ones" } else { "" };
+        Error { line: Some(line), problem: format!("{prefix}{message}{column}{hint}"), ..Error::default() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::error::Errors;
+    use crate::field::Field;
+    use std::collections::BTreeMap;
+
+    #[test]
+    fn a_type_error_names_the_file_the_line_and_the_field() {
+        let error = Dialect::Plain.typed::<BTreeMap<String, Vec<u8>>>("a: [1]\nb: [2, x]\n").unwrap_err();
+        assert_eq!(error.to_string(), "line 2: b[1]: invalid u8 (column 8)");
+        assert_eq!(Error { file: "f.yaml".into(), ..error }.to_string(), "f.yaml:2: b[1]: invalid u8 (column 8)");
+    }
+
+    #[test]
+    fn a_tree_has_the_text_that_a_string_field_gets() {
+        type Texts = BTreeMap<String, Option<String>>;
+        let scalars = "0x1F|1.10|007|no|~|NULL|''|.nan|-.inf|1e999|1_0|&a 0o7|!!str 1.0|123456789012345678901234567890";
+        for text in scalars.split('|').map(|scalar| format!("ü: {scalar} # note")) {
+            let (trees, errors) = (Dialect::Secret.trees(&text).unwrap(), Errors::default());
+            let texts = Field::root(&trees[0], "".as_ref(), &errors).typed::<Texts>(|_, _| None);
+            assert_eq!(texts, Some(Dialect::Plain.typed(&text).unwrap()), "{text}");
+        }
+    }
+
+    #[test]
+    fn only_the_secret_dialect_hides_what_the_parser_quotes() {
+        let error = |dialect: Dialect| dialect.trees("hunter2: 1\nhunter2: 2\n").unwrap_err().to_string();
+        assert!(error(Dialect::Bounded).contains("hunter2"));
+        assert_eq!(error(Dialect::Secret), "line 2: invalid YAML: a key appears twice (column 1)");
+    }
+}
