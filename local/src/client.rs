@@ -2,23 +2,18 @@
 
 use anyhow::Context;
 use bytes::Bytes;
-use http::header::HOST;
-use http::{Method, Request, Response, StatusCode};
-use http_body_util::{BodyExt, Empty, Limited};
-use hyper::body::Incoming;
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
+use http::{Method, Request, StatusCode};
+use plumbing::internal::{SimpleClient, read_body};
 use std::fmt;
 use std::io::ErrorKind;
 use std::os::unix::fs::FileTypeExt;
 use std::path::PathBuf;
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpStream, UnixStream};
+use tokio::net::UnixStream;
 use tokio::task::JoinSet;
 
 /// Far larger than any real status.
-const BODY_BYTES_MAX: usize = 256 << 20;
+pub(crate) const BODY_BYTES_MAX: usize = 256 << 20;
 
 /// An admin endpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,6 +35,29 @@ impl Port {
             Err(_) if text.contains('/') || !text.contains(':') => Port::Socket(text.into()),
             Err(_) => Port::Address(text.to_owned()),
         }
+    }
+
+    /// Has no timeout. Returns `None` for a missing or stale socket, and removes a stale one.
+    pub(crate) async fn connect(&self) -> anyhow::Result<Option<SimpleClient>> {
+        let client = match self {
+            Port::Address(address) => SimpleClient::connect(address).await.context("cannot connect")?,
+            Port::Cluster(namespace, pod) => {
+                let stream = crate::cluster::connect(namespace, pod).await.map_err(anyhow::Error::msg)?;
+                SimpleClient::over(stream, "localhost").await?
+            }
+            Port::Socket(socket) => match UnixStream::connect(socket).await {
+                Err(error) if error.kind() == ErrorKind::ConnectionRefused => {
+                    // A regular file also refuses connections, and `--admin` may name one by mistake.
+                    if socket.metadata().is_ok_and(|file| file.file_type().is_socket()) {
+                        let _ = std::fs::remove_file(socket);
+                    }
+                    return Ok(None);
+                }
+                Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+                stream => SimpleClient::over(stream?, "zeroscale").await?,
+            },
+        };
+        Ok(Some(client))
     }
 }
 
@@ -83,65 +101,14 @@ pub(crate) async fn get(port: &Port, path: &str, limit: Duration) -> Reply {
     }
 }
 
-/// Has no timeout. Returns `None` for a missing or stale socket, and removes a stale one.
+/// Has no timeout. Returns `None` for a missing or stale socket.
 pub(crate) async fn request(port: &Port, method: Method, path: &str) -> anyhow::Result<Option<(StatusCode, Bytes)>> {
-    let socket = match port {
-        Port::Address(address) => {
-            let stream = TcpStream::connect(address).await.context("cannot connect")?;
-            return exchange(stream, method, address, path).await.map(Some);
-        }
-        Port::Cluster(namespace, pod) => {
-            let stream = crate::cluster::connect(namespace, pod).await.map_err(anyhow::Error::msg)?;
-            let response = exchange(stream, method, "localhost", path).await;
-            return response.map(Some).context("no diagnostics; does it run Zeroscale's image?");
-        }
-        Port::Socket(socket) => socket,
+    let Some(mut client) = port.connect().await? else { return Ok(None) };
+    let response = match client.send(Request::builder().method(method).uri(path)).await {
+        sent if matches!(port, Port::Cluster(..)) => sent.context("no diagnostics; does it run Zeroscale's image?")?,
+        sent => sent?,
     };
-    let stream = match UnixStream::connect(socket).await {
-        Ok(stream) => stream,
-        Err(error) if error.kind() == ErrorKind::ConnectionRefused => {
-            // A regular file also refuses connections, and `--admin` may name one by mistake.
-            if socket.metadata().is_ok_and(|file| file.file_type().is_socket()) {
-                let _ = std::fs::remove_file(socket);
-            }
-            return Ok(None);
-        }
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(error.into()),
-    };
-    exchange(stream, method, "zeroscale", path).await.map(Some)
-}
-
-async fn exchange<S>(stream: S, method: Method, host: &str, path: &str) -> anyhow::Result<(StatusCode, Bytes)>
-where
-    S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
-{
-    let response = send(stream, method, host, path).await?;
-    Ok((response.status(), read_body(response, BODY_BYTES_MAX).await?))
-}
-
-/// Sends a GET over `stream` and returns once the response head has arrived.
-pub(crate) async fn begin<S>(stream: S, host: &str, path: &str) -> anyhow::Result<Response<Incoming>>
-where
-    S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
-{
-    send(stream, Method::GET, host, path).await
-}
-
-async fn send<S>(stream: S, method: Method, host: &str, path: &str) -> anyhow::Result<Response<Incoming>>
-where
-    S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
-{
-    let (mut client, connection) = http1::handshake::<_, Empty<Bytes>>(TokioIo::new(stream)).await?;
-    // Connection errors surface through the request and the body.
-    tokio::spawn(connection);
-    let request = Request::builder().method(method).uri(path).header(HOST, host).body(Empty::new())?;
-    Ok(client.send_request(request).await?)
-}
-
-pub(crate) async fn read_body(response: Response<Incoming>, bytes_max: usize) -> anyhow::Result<Bytes> {
-    let body = Limited::new(response.into_body(), bytes_max).collect().await.map_err(anyhow::Error::from_boxed)?;
-    Ok(body.to_bytes())
+    Ok(Some((response.status(), read_body(response, BODY_BYTES_MAX).await?)))
 }
 
 #[cfg(test)]

@@ -2,13 +2,14 @@
 
 use crate::auth::{Authenticator, Rejection};
 use crate::cluster::Name;
-use crate::server;
 use dashmap::DashMap;
 use generated::readiness_server::{Readiness, ReadinessServer};
 use http::HeaderMap;
 use hyper::server::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::service::TowerToHyperService;
+use plumbing::internal::accept::{self, Limits};
+use plumbing::runtime::shutdown::Shutdown;
 use proto::readiness::{AnnounceReply, Announcement};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -30,7 +31,8 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Calls at a time, in all and on one connection.
 const CALLS_MAX: usize = 512;
 const STREAMS_MAX: u32 = 2;
-const CONNECTIONS_PER_PEER: usize = 8;
+/// Calls are short, so a fixed lifetime covers every way to stall.
+const LIMITS: Limits = Limits { connections: 1024, per_peer: 8, lifetime: Duration::from_secs(30) };
 /// A message holds two names.
 const MESSAGE_BYTES_MAX: usize = 1024;
 
@@ -105,13 +107,12 @@ pub(crate) async fn serve_to(listener: TcpListener, receiver: Arc<dyn Receiver>)
     metrics::counter!(ACCEPTED).increment(0);
     let layers =
         ServiceBuilder::new().load_shed().layer(GlobalConcurrencyLimitLayer::new(CALLS_MAX)).timeout(CALL_TIMEOUT);
-    server::accept(listener, CONNECTIONS_PER_PEER, |stream, peer| {
-        let handler = Handler { peer, receiver: receiver.clone() };
+    accept::serve(listener, LIMITS, &Shutdown::new(), |stream, peer| {
+        let handler = Handler { peer: peer.ip().to_canonical(), receiver: receiver.clone() };
         let service = layers.service(ReadinessServer::new(handler).max_decoding_message_size(MESSAGE_BYTES_MAX));
-        let connection = http2::Builder::new(TokioExecutor::new())
+        http2::Builder::new(TokioExecutor::new())
             .max_concurrent_streams(STREAMS_MAX)
-            .serve_connection(TokioIo::new(stream), TowerToHyperService::new(service));
-        futures::FutureExt::map(connection, drop)
+            .serve_connection(TokioIo::new(stream), TowerToHyperService::new(service))
     })
     .await;
 }

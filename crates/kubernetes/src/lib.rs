@@ -28,7 +28,6 @@ pub mod knative;
 pub mod names;
 mod publish;
 mod released;
-mod server;
 pub mod signals;
 mod view;
 

@@ -4,11 +4,17 @@ pub use crate::admission::budget::{Budget, Charge, Reserve};
 pub use crate::admission::memory::{allow_held_bytes, of_fields as memory_of_fields};
 pub use crate::body::held::HeldMemory;
 pub use crate::body::upload::Upload;
+pub use crate::client::simple::{SimpleClient, read_body};
 pub use crate::config::head_limit::{head_limit, read_head_limit};
 pub use crate::message::spelling::{describes_client, is_same_name};
 pub use crate::message::upgrade::{decline_http2, upgrade_offers};
 pub use crate::server::blocked_write::{BlockedWrite, Progress};
 pub use crate::server::client_timeouts::{BODY_TIMEOUT, ClientTimeouts, SEND_TIMEOUT, body_timeout_response};
+
+/// The accept loop and the drain of the listeners that are off the request path.
+pub mod accept {
+    pub use crate::server::accept::{Limits, drive, next, serve};
+}
 
 use crate::body::Body;
 use crate::body::replay::{PrefixBudget, ReplayBody};

@@ -3,18 +3,14 @@
 
 use super::schedule::Schedule;
 use super::tally::Tally;
-use bytes::Bytes;
-use http::header::HOST;
 use http::{HeaderMap, Request};
-use http_body_util::{BodyExt, Empty};
-use hyper::client::conn::http1::{self, SendRequest};
-use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
+use plumbing::internal::{SimpleClient, read_body};
 use plumbing::message::headers::{COLD_START, REASON};
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -23,8 +19,8 @@ use tokio_util::sync::CancellationToken;
 const CONNECTIONS_MAX: usize = 256;
 /// A request that takes longer counts as lost.
 const TIMEOUT: Duration = Duration::from_secs(30);
-
-type Client = SendRequest<Empty<Bytes>>;
+/// The sample app responds with one line.
+const BODY_BYTES_MAX: usize = 1 << 20;
 
 /// Starts sending. The receiver resolves when the last request has finished.
 ///
@@ -84,7 +80,7 @@ struct Outcome {
 struct Clients {
     address: SocketAddr,
     permits: Semaphore,
-    idle: Mutex<Vec<Client>>,
+    idle: Mutex<Vec<SimpleClient>>,
 }
 
 impl Clients {
@@ -94,44 +90,23 @@ impl Clients {
 
     async fn get(&self) -> anyhow::Result<Outcome> {
         let _permit = self.permits.acquire().await?;
-        let mut client = match self.take_idle() {
+        // The most recently used connection, so that surplus ones stay idle.
+        let idle = std::iter::from_fn(|| self.idle.lock().pop()).find(|client| !client.is_closed());
+        let mut client = match idle {
             Some(client) => client,
-            None => self.connect().await?,
+            None => SimpleClient::connect(&self.address.to_string()).await?,
         };
-        let request = Request::get("/").header(HOST, self.address.to_string()).body(Empty::new())?;
-        let (head, mut body) = client.send_request(request).await?.into_parts();
-        while let Some(frame) = body.frame().await {
-            frame?;
-        }
-        self.idle().push(client);
-        let reason = text(&head.headers, &REASON).unwrap_or_default();
-        let cold_start = text(&head.headers, &COLD_START).and_then(|millis| millis.parse().ok());
-        Ok(Outcome {
-            good: head.status.is_success(),
-            status: format!("{} {reason}", head.status).trim_end().to_owned(),
-            cold_start: cold_start.map(Duration::from_millis),
-        })
-    }
-
-    async fn connect(&self) -> anyhow::Result<Client> {
-        let stream = TcpStream::connect(self.address).await?;
-        stream.set_nodelay(true)?;
-        let (client, connection) = http1::handshake(TokioIo::new(stream)).await?;
-        // Connection errors surface through the request.
-        tokio::spawn(connection);
-        Ok(client)
-    }
-
-    /// Takes the most recently used connection, so that surplus ones stay idle.
-    fn take_idle(&self) -> Option<Client> {
-        let mut idle = self.idle();
-        idle.retain(|client| !client.is_closed());
-        let ready = idle.iter().rposition(Client::is_ready)?;
-        Some(idle.remove(ready))
-    }
-
-    fn idle(&self) -> std::sync::MutexGuard<'_, Vec<Client>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+        let response = client.send(Request::get("/")).await?;
+        let (status, headers) = (response.status(), response.headers());
+        let reason = text(headers, &REASON).unwrap_or_default();
+        let outcome = Outcome {
+            good: status.is_success(),
+            status: format!("{status} {reason}").trim_end().to_owned(),
+            cold_start: text(headers, &COLD_START).and_then(|millis| millis.parse().ok()).map(Duration::from_millis),
+        };
+        read_body(response, BODY_BYTES_MAX).await?;
+        self.idle.lock().push(client);
+        Ok(outcome)
     }
 }
 

@@ -1,16 +1,15 @@
 //! Finds the autoscaler to record and opens its `/record` stream.
 
 use crate::admin::folder;
-use crate::client::{self, Port};
-use crate::status;
-use anyhow::{Context, bail};
+use crate::client::Port;
+use crate::{cluster, status};
+use anyhow::{Context, anyhow, bail};
 use autoscaler::diagnostics::record::Ask;
 use autoscaler::diagnostics::record::answer::PATH;
+use http::Request;
 use hyper::body::Incoming;
-use std::path::Path;
+use plumbing::internal::read_body;
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpStream, UnixStream};
 
 /// Covers connecting and receiving the response head.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -42,40 +41,19 @@ pub(super) async fn find(given: Option<&str>, services: &[String]) -> anyhow::Re
 
 /// Starts the recording, which streams as the response body.
 pub(super) async fn begin(port: &Port, ask: &Ask) -> anyhow::Result<Incoming> {
-    match port {
-        Port::Socket(path) => within(path.display().to_string(), over_socket(path, ask)).await,
-        Port::Cluster(namespace, pod) => {
-            let stream = crate::cluster::connect(namespace, pod).await.map_err(anyhow::Error::msg)?;
-            within(port.to_string(), over(stream, "localhost", ask)).await
+    let begun = async {
+        let mut client = port.connect().await?.context("no instance listens there")?;
+        let response = client.send(Request::get(format!("{PATH}?{}", ask.query()))).await?;
+        let status = response.status();
+        if status.is_success() {
+            return Ok(response.into_body());
         }
-        Port::Address(address) => within(address.clone(), over_tcp(address, ask)).await,
-    }
-}
-
-async fn within<T>(place: String, asked: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
-    let answered = tokio::time::timeout(TIMEOUT, asked).await;
-    answered.unwrap_or_else(|_| bail!("no response within {TIMEOUT:?}")).context(place)
-}
-
-async fn over_socket(path: &Path, ask: &Ask) -> anyhow::Result<Incoming> {
-    over(UnixStream::connect(path).await?, "zeroscale", ask).await
-}
-
-async fn over_tcp(address: &str, ask: &Ask) -> anyhow::Result<Incoming> {
-    over(TcpStream::connect(address).await?, address, ask).await
-}
-
-async fn over<S>(stream: S, host: &str, ask: &Ask) -> anyhow::Result<Incoming>
-where
-    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-{
-    let response = client::begin(stream, host, &format!("{PATH}?{}", ask.query())).await?;
-    let status = response.status();
-    if status.is_success() {
-        return Ok(response.into_body());
-    }
-    let why = client::read_body(response, ERROR_BODY_BYTES_MAX).await?;
-    bail!("returned {status}: {}", String::from_utf8_lossy(&why).trim_end())
+        let why = read_body(response, ERROR_BODY_BYTES_MAX).await?;
+        bail!("returned {status}: {}", String::from_utf8_lossy(&why).trim_end())
+    };
+    let limit = if matches!(port, Port::Cluster(..)) { cluster::TIMEOUT } else { TIMEOUT };
+    let begun = tokio::time::timeout(limit, begun).await;
+    begun.unwrap_or_else(|_| Err(anyhow!("no response within {limit:?}"))).context(port.to_string())
 }
 
 #[cfg(test)]

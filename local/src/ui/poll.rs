@@ -1,19 +1,14 @@
 //! Polls one endpoint's `/status`. Each has its own task, so a slow one delays no other.
 
-use crate::client::{self, Port, Reply};
+use crate::client::{BODY_BYTES_MAX, Port};
 use crate::cluster;
-use anyhow::{Context, anyhow, bail, ensure};
+use anyhow::{Context, anyhow, ensure};
 use bytes::Bytes;
 use dashboard::Dashboard;
-use http::header::HOST;
 use http::{Request, StatusCode};
-use http_body_util::Empty;
-use hyper::client::conn::http1::{self, SendRequest};
-use hyper_util::rt::TokioIo;
+use plumbing::internal::{SimpleClient, read_body};
 use std::fmt;
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -22,11 +17,8 @@ const BYTES_PER_SECOND_MAX: f64 = 1e6;
 /// The pause after a failure in a cluster, where each new connection goes through the API server.
 const CLUSTER_RETRY: Duration = Duration::from_secs(5);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
-const BODY_BYTES_MAX: usize = 256 << 20;
 /// The default of the activator's `METRICS_PROMETHEUS_PORT`.
 const ACTIVATOR_PORT: u16 = 9090;
-
-type Connection = SendRequest<Empty<Bytes>>;
 
 /// Something that serves `/status`.
 pub(super) enum Endpoint {
@@ -61,15 +53,15 @@ pub(super) async fn run(endpoint: Endpoint, dashboard: Dashboard) {
 
 impl Endpoint {
     /// Keeps a working connection in `kept`, because a port forward is expensive to open.
-    async fn get(&self, kept: &mut Option<Connection>, path: &str) -> anyhow::Result<Bytes> {
-        let mut connection = match (self, kept.take().filter(|connection| !connection.is_closed())) {
-            (Endpoint::Admin(socket @ Port::Socket(_)), _) => return get_once(socket, path).await,
-            (_, Some(connection)) => connection,
-            (_, None) => timeout(cluster::TIMEOUT, self.connect()).await.context("cannot connect")??,
+    async fn get(&self, kept: &mut Option<SimpleClient>, path: &str) -> anyhow::Result<Bytes> {
+        let mut connection = match kept.take().filter(|connection| !connection.is_closed()) {
+            Some(connection) => connection,
+            None => timeout(cluster::TIMEOUT, self.connect()).await.context("cannot connect")??,
         };
         let exchange = timeout(RESPONSE_TIMEOUT, exchange(&mut connection, path)).await;
         let body = exchange.map_err(|_| anyhow!("no response within {RESPONSE_TIMEOUT:?}"))?;
-        *kept = body.is_ok().then_some(connection);
+        // An admin socket closes its connection after each response.
+        *kept = (body.is_ok() && !matches!(self, Endpoint::Admin(Port::Socket(_)))).then_some(connection);
         match self {
             Endpoint::Activator { .. } => body.with_context(|| {
                 format!("no status; does it run Zeroscale's image, with metrics on port {ACTIVATOR_PORT}?")
@@ -78,41 +70,19 @@ impl Endpoint {
         }
     }
 
-    async fn connect(&self) -> anyhow::Result<Connection> {
+    async fn connect(&self) -> anyhow::Result<SimpleClient> {
         match self {
-            Endpoint::Admin(Port::Cluster(namespace, pod)) => {
-                handshake(cluster::connect(namespace, pod).await.map_err(anyhow::Error::msg)?).await
-            }
+            Endpoint::Admin(port) => port.connect().await?.context("not running"),
             Endpoint::Activator { namespace, pod } => {
-                handshake(cluster::connect_to(namespace, pod, ACTIVATOR_PORT).await.map_err(anyhow::Error::msg)?).await
-            }
-            Endpoint::Admin(port) => {
-                handshake(TcpStream::connect(port.to_string()).await.context("cannot connect")?).await
+                let stream = cluster::connect_to(namespace, pod, ACTIVATOR_PORT).await.map_err(anyhow::Error::msg)?;
+                Ok(SimpleClient::over(stream, "localhost").await?)
             }
         }
     }
 }
 
-/// An admin socket closes its connection after each response.
-async fn get_once(socket: &Port, path: &str) -> anyhow::Result<Bytes> {
-    match client::get(socket, path, RESPONSE_TIMEOUT).await {
-        Reply::Response(StatusCode::OK, body) => Ok(body),
-        Reply::Response(code, _) => bail!("/status returned {code}"),
-        Reply::Gone => bail!("not running"),
-        Reply::Error(error) => bail!("{}", error.trim_start_matches(&format!("{socket}: "))),
-    }
-}
-
-async fn handshake(stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static) -> anyhow::Result<Connection> {
-    let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-    // Connection errors surface through the request.
-    tokio::spawn(connection);
-    Ok(sender)
-}
-
-async fn exchange(connection: &mut Connection, path: &str) -> anyhow::Result<Bytes> {
-    connection.ready().await?;
-    let response = connection.send_request(Request::get(path).header(HOST, "localhost").body(Empty::new())?).await?;
+async fn exchange(connection: &mut SimpleClient, path: &str) -> anyhow::Result<Bytes> {
+    let response = connection.send(Request::get(path)).await?;
     ensure!(response.status() == StatusCode::OK, "/status returned {}", response.status());
-    client::read_body(response, BODY_BYTES_MAX).await
+    Ok(read_body(response, BODY_BYTES_MAX).await?)
 }

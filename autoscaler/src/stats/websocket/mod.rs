@@ -17,27 +17,24 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use metrics::{Counter, Gauge, counter, gauge};
 use plumbing::admission::quota::{Permit, Quota};
+use plumbing::internal::accept;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::telemetry::stats::StatSink;
 use policy::compat::Compat;
 use std::convert::Infallible;
-use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
-/// The head of a request must be complete this long after it began (
-/// Knative's).
+/// The head of a request must be complete this long after it began, as in Knative.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(60);
 /// Largest head, in bytes.
 const HEAD_BYTES_MAX: usize = 16 << 10;
 /// Connections beyond the limit that may be probes, and how long each may take.
 const PROBES_MAX: usize = 16;
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long to wait before accepting again when that failed.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
 
 /// Connections that are open, websockets or not yet.
 pub(crate) const CONNECTIONS: &str = "zeroscale_autoscaler_websockets";
@@ -141,25 +138,14 @@ pub async fn serve(listener: TcpListener, sinks: Sinks, settings: Settings, shut
         messages,
     });
     let probes = Quota::new(PROBES_MAX);
-    loop {
-        let accepted = tokio::select! {
-            accepted = listener.accept() => accepted,
-            () = shutdown.draining() => return,
-        };
-        match accepted {
-            Ok((stream, _)) => match Slot::take(&shared) {
-                Some(slot) => shutdown.spawn(handshake(stream, slot)),
-                None => {
-                    refused("connections");
-                    if let Some(permit) = probes.acquire(()) {
-                        shutdown.spawn(probe_only(stream, permit));
-                    }
-                }
-            },
-            Err(error) => {
-                tracing::debug!(%error, "accepting a sender's connection failed");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
-            }
+    while let Some((stream, _)) = accept::next(&shutdown, || listener.accept()).await {
+        if let Some(slot) = Slot::take(&shared) {
+            shutdown.spawn(handshake(stream, slot));
+            continue;
+        }
+        refused("connections");
+        if let Some(permit) = probes.acquire(()) {
+            shutdown.spawn(probe_only(stream, permit));
         }
     }
 }
@@ -193,14 +179,7 @@ async fn handshake(stream: TcpStream, slot: Slot) {
         async move { Ok::<_, Infallible>(answer.into_response()) }
     });
     let mut builder = http1::Builder::new();
-    builder.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT).max_buf_size(HEAD_BYTES_MAX).half_close(false);
-    let mut served = pin!(builder.serve_connection(TokioIo::new(stream), service).with_upgrades());
-    tokio::select! {
-        _ = &mut served => return,
-        () = shared.shutdown.draining() => served.as_mut().graceful_shutdown(),
-    }
-    tokio::select! {
-        _ = served => {}
-        () = shared.shutdown.stopping() => {}
-    }
+    builder.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT).max_buf_size(HEAD_BYTES_MAX);
+    let connection = builder.serve_connection(TokioIo::new(stream), service).with_upgrades();
+    accept::drive(connection, &shared.shutdown, http1::UpgradeableConnection::graceful_shutdown).await;
 }

@@ -11,7 +11,6 @@ use crate::cluster::errors::without_values;
 use crate::cluster::pod::PodInfo;
 use crate::controller::objects::ServiceInfo;
 use crate::controller::{Context, adopt};
-use crate::server;
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{Request, Response, StatusCode};
@@ -22,9 +21,12 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use kube::api::DynamicObject;
 use kube::core::admission::{AdmissionRequest, AdmissionResponse, AdmissionReview};
+use plumbing::internal::accept::{self, Limits};
+use plumbing::runtime::shutdown::Shutdown;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
@@ -33,7 +35,8 @@ use tower::BoxError;
 
 /// The API server's own limit for a request body.
 const BODY_BYTES_MAX: usize = 3 << 20;
-const CONNECTIONS_PER_PEER: usize = 64;
+/// Reviews are short, so a fixed lifetime covers every way to stall.
+const LIMITS: Limits = Limits { connections: 1024, per_peer: 64, lifetime: Duration::from_secs(30) };
 
 struct Webhook {
     context: Arc<Context>,
@@ -48,7 +51,8 @@ pub(crate) async fn serve(listener: TcpListener, context: Arc<Context>, injector
         tls.send_replace(Some(acceptor));
         ready.cancel();
     });
-    let serving = server::accept(listener, CONNECTIONS_PER_PEER, |stream, _| {
+    let never = Shutdown::new();
+    let serving = accept::serve(listener, LIMITS, &never, |stream, _| {
         let (acceptor, webhook) = (tls.borrow().clone(), webhook.clone());
         async move {
             let Some(acceptor) = acceptor else { return };

@@ -11,6 +11,7 @@ mod http2_request;
 pub mod idle;
 mod protocol;
 mod received;
+pub(crate) mod simple;
 
 pub use connect::{CONNECT_TIMEOUT, dial};
 pub use http1::Home;

@@ -1,5 +1,6 @@
 //! Downstream connections, their workers, and the responses that we generate.
 
+pub(crate) mod accept;
 pub(crate) mod blocked_write;
 pub(crate) mod client_timeouts;
 pub mod downstream;

@@ -3,6 +3,7 @@
 
 use crate::body::Body;
 use crate::runtime::shutdown::Shutdown;
+use crate::server::accept::{self, Limits};
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderValue, X_CONTENT_TYPE_OPTIONS};
 use http::{Request, Response, StatusCode};
@@ -13,20 +14,14 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use std::convert::Infallible;
 use std::error::Error;
-use std::future::Future;
-use std::pin::pin;
-use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 
-/// Connections of one port; beyond, new ones are closed at once.
-const CONNECTIONS_MAX: usize = 128;
+const LIMITS: Limits = Limits { connections: 128, per_peer: 128, lifetime: Duration::MAX };
 /// The head of a request must be complete this long after it began.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(60);
 /// Largest head, in bytes.
 const HEAD_BYTES_MAX: usize = 32 << 10;
-/// How long to wait before accepting again when that failed.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
 
 /// Serves until `shutdown` drains, then closes the listener. Connections are
 /// tracked by `shutdown`, finish the response they are at, and are dropped at
@@ -37,53 +32,23 @@ where
     F: Future<Output = Response<B>> + Send + 'static,
     B: HttpBody<Data = Bytes, Error: Into<Box<dyn Error + Send + Sync>>> + Send + 'static,
 {
-    let places = Arc::new(());
-    loop {
-        let accepted = tokio::select! {
-            accepted = listener.accept() => accepted,
-            () = shutdown.draining() => return,
-        };
-        match accepted {
-            Ok((stream, _)) if Arc::strong_count(&places) <= CONNECTIONS_MAX => {
-                shutdown.spawn(connection(stream, shutdown.clone(), handler.clone(), places.clone()));
-            }
-            Ok(_) => {}
-            Err(error) => {
-                tracing::debug!(%error, "accepting a connection on a side port failed");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
-            }
-        }
-    }
-}
-
-async fn connection<H, F, B>(stream: TcpStream, shutdown: Shutdown, handler: H, _place: Arc<()>)
-where
-    H: Fn(Request<Incoming>) -> F + Send + 'static,
-    F: Future<Output = Response<B>> + Send + 'static,
-    B: HttpBody<Data = Bytes, Error: Into<Box<dyn Error + Send + Sync>>> + Send + 'static,
-{
-    let _ = stream.set_nodelay(true);
-    let Ok(peer) = stream.peer_addr() else { return };
-    let service = service_fn(|mut request: Request<Incoming>| {
-        request.extensions_mut().insert(peer);
-        let answer = handler(request);
-        async move {
-            // Pipelined scrapes must not monopolise a thread that also serves requests and timers.
-            tokio::task::yield_now().await;
-            Ok::<_, Infallible>(answer.await)
-        }
-    });
     let mut builder = http1::Builder::new();
-    builder.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT).max_buf_size(HEAD_BYTES_MAX).half_close(false);
-    let mut served = pin!(builder.serve_connection(TokioIo::new(stream), service));
-    tokio::select! {
-        _ = &mut served => return,
-        () = shutdown.draining() => served.as_mut().graceful_shutdown(),
-    }
-    tokio::select! {
-        _ = served => {}
-        () = shutdown.stopping() => {}
-    }
+    builder.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT).max_buf_size(HEAD_BYTES_MAX);
+    accept::serve(listener, LIMITS, &shutdown, |stream, peer| {
+        let (handler, shutdown) = (handler.clone(), shutdown.clone());
+        let service = service_fn(move |mut request: Request<Incoming>| {
+            request.extensions_mut().insert(peer);
+            let response = handler(request);
+            async move {
+                // Pipelined scrapes must not monopolise a thread that also serves requests and timers.
+                tokio::task::yield_now().await;
+                Ok::<_, Infallible>(response.await)
+            }
+        });
+        let connection = builder.serve_connection(TokioIo::new(stream), service);
+        async move { accept::drive(connection, &shutdown, http1::Connection::graceful_shutdown).await }
+    })
+    .await;
 }
 
 /// The response to a path that is not there, as Knative words it.
@@ -100,6 +65,7 @@ pub fn not_found() -> Response<Body> {
 mod tests {
     use super::*;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpStream;
 
     async fn ask(stream: &mut TcpStream, request: &str) -> String {
         stream.write_all(request.as_bytes()).await.unwrap();
@@ -141,7 +107,7 @@ mod tests {
     async fn connections_beyond_the_bound_are_closed_and_half_open_ones_do_not_hold_the_end() {
         let (address, shutdown) = started().await;
         let mut held = Vec::new();
-        for _ in 0..CONNECTIONS_MAX {
+        for _ in 0..LIMITS.connections {
             let mut stream = TcpStream::connect(address).await.unwrap();
             stream.write_all(b"GET /he").await.unwrap();
             held.push(stream);

@@ -7,15 +7,13 @@ use crate::ingress::Origin;
 use crate::ingress::knative::publish::{Progress, States};
 use crate::names::ANNOUNCE_PORT;
 use bytes::Bytes;
-use http::header::HOST;
 use http::{Request, Response, StatusCode};
-use hyper_util::rt::TokioIo;
 use plumbing::body::Body;
+use plumbing::internal::SimpleClient;
 use plumbing::server::side;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpStream;
 use tokio::sync::watch;
 
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -57,15 +55,10 @@ fn path_of(name: &Name, origin: &Origin) -> String {
 
 /// Asks a replica whether it serves this version of a KIngress.
 pub(super) async fn serves(replica: SocketAddr, name: &Name, origin: &Origin) -> Result<(), String> {
-    let exchange = async {
-        let request = Request::get(path_of(name, origin)).header(HOST, replica.to_string()).body(String::new())?;
-        let stream = TokioIo::new(TcpStream::connect(replica).await?);
-        let (mut sender, connection) = hyper::client::conn::http1::handshake(stream).await?;
-        let status = async move { sender.send_request(request).await.map(|response| response.status()) };
-        Ok::<_, Box<dyn std::error::Error + Send + Sync>>(tokio::join!(status, connection).0?)
-    };
+    let exchange =
+        async { SimpleClient::connect(&replica.to_string()).await?.send(Request::get(path_of(name, origin))).await };
     match tokio::time::timeout(TIMEOUT, exchange).await {
-        Ok(Ok(StatusCode::OK)) => Ok(()),
+        Ok(Ok(response)) if response.status() == StatusCode::OK => Ok(()),
         Ok(Ok(_)) => Err(format!("replica {replica} does not serve this generation yet")),
         Ok(Err(error)) => Err(format!("replica {replica}: {error}")),
         Err(_) => Err(format!("replica {replica} does not respond")),

@@ -1,23 +1,18 @@
 //! The probe that shows an activator behind a revision's public Service, before its last pods go.
 
-use bytes::Bytes;
-use http::header::{HOST, USER_AGENT};
+use http::header::USER_AGENT;
 use http::{Request, StatusCode};
-use http_body_util::{BodyExt, Empty, Limited};
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
 use knative::pa::PodAutoscaler;
 use knative::sks::Protocol;
+use plumbing::internal::{SimpleClient, read_body};
 use plumbing::message::headers::NETWORK_PROBE;
+use std::io;
 use std::time::Duration;
-use tokio::net::TcpStream;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 const BODY_BYTES_MAX: usize = 1024;
 /// The probe header's value, which only an activator returns as the body.
 const ACTIVATOR: &str = "activator";
-
-type Error = Box<dyn std::error::Error + Send + Sync>;
 
 /// Each probe uses a new connection, so it meets the Service's current endpoints.
 pub(super) async fn reaches_activator(pa: &PodAutoscaler) -> Result<(), String> {
@@ -28,22 +23,12 @@ pub(super) async fn reaches_activator(pa: &PodAutoscaler) -> Result<(), String> 
     result.map_err(|error| format!("the probe of {host} reached no activator, so the last pods stay: {error}"))
 }
 
-async fn exchange(host: &str) -> Result<(), Error> {
-    let request = Request::get("/healthz")
-        .header(HOST, host)
-        .header(USER_AGENT, "Knative-Autoscaling-Probe")
-        .header(NETWORK_PROBE, ACTIVATOR)
-        .body(Empty::<Bytes>::new())?;
-    let (mut sender, connection) = http1::handshake(TokioIo::new(TcpStream::connect(host).await?)).await?;
-    let check = async move {
-        let (head, body) = sender.send_request(request).await?.into_parts();
-        let body = Limited::new(body, BODY_BYTES_MAX).collect().await?.to_bytes();
-        if head.status == StatusCode::OK && body == ACTIVATOR {
-            Ok(())
-        } else {
-            Err::<(), Error>(format!("something else responded with {}", head.status).into())
-        }
-    };
-    // The connection ends when `check` drops the sender.
-    tokio::join!(check, connection).0
+async fn exchange(host: &str) -> io::Result<()> {
+    let request =
+        Request::get("/healthz").header(USER_AGENT, "Knative-Autoscaling-Probe").header(NETWORK_PROBE, ACTIVATOR);
+    let response = SimpleClient::connect(host).await?.send(request).await?;
+    match (response.status(), read_body(response, BODY_BYTES_MAX).await?) {
+        (StatusCode::OK, body) if body == ACTIVATOR => Ok(()),
+        (status, _) => Err(io::Error::other(format!("something else responded with {status}"))),
+    }
 }

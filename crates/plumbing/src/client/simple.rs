@@ -1,0 +1,57 @@
+//! The HTTP/1 client of commands and controllers: one connection, and requests without a body.
+//! Callers set the timeouts.
+
+use bytes::Bytes;
+use http::Response;
+use http::header::HOST;
+use http::request::Builder;
+use http_body_util::{BodyExt, Empty, Limited};
+use hyper::body::Incoming;
+use hyper::client::conn::http1::{self, SendRequest};
+use hyper_util::rt::TokioIo;
+use std::io;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+
+/// A keep-alive connection. It closes once this and any response in flight are dropped.
+pub struct SimpleClient {
+    sender: SendRequest<Empty<Bytes>>,
+    host: String,
+}
+
+impl SimpleClient {
+    /// Connects to `HOST:PORT`.
+    pub async fn connect(address: &str) -> io::Result<SimpleClient> {
+        let stream = TcpStream::connect(address).await?;
+        stream.set_nodelay(true)?;
+        SimpleClient::over(stream, address).await
+    }
+
+    /// Uses an open stream, with `host` as the `Host` of each request.
+    pub async fn over<S>(stream: S, host: &str) -> io::Result<SimpleClient>
+    where
+        S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
+    {
+        let (sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
+        // Connection errors surface through the request and the body.
+        tokio::spawn(connection);
+        Ok(SimpleClient { sender, host: host.to_owned() })
+    }
+
+    /// Returns once the response head has arrived.
+    pub async fn send(&mut self, request: Builder) -> io::Result<Response<Incoming>> {
+        let request = request.header(HOST, &self.host).body(Empty::new()).map_err(io::Error::other)?;
+        self.sender.ready().await.map_err(io::Error::other)?;
+        self.sender.send_request(request).await.map_err(io::Error::other)
+    }
+
+    /// Whether the connection is known to have ended.
+    pub fn is_closed(&self) -> bool {
+        self.sender.is_closed()
+    }
+}
+
+/// Reads the whole body, and fails if it is larger than `bytes_max`.
+pub async fn read_body(response: Response<Incoming>, bytes_max: usize) -> io::Result<Bytes> {
+    Ok(Limited::new(response.into_body(), bytes_max).collect().await.map_err(io::Error::other)?.to_bytes())
+}
