@@ -81,6 +81,7 @@ impl Dialect {
         let message = UserMessageFormatter.format_message(error);
         // The parser's messages can quote a password that starts with `*` or `!`.
         let message = match self {
+            _ if text.trim_start().starts_with("```") => "remove Markdown's ``` lines around it",
             Dialect::Secret if message.contains("duplicate") => "a key appears twice",
             Dialect::Secret if message.contains("tab") => "it cannot be indented with tabs",
             Dialect::Secret => "check the indentation, and quote values with special characters",
@@ -118,6 +119,11 @@ mod tests {
             let texts = Field::root(&trees[0], "".as_ref(), &errors).typed::<Texts>(|_, _| None);
             assert_eq!(texts, Some(Dialect::Plain.typed(&text).unwrap()), "{text}");
         }
+    }
+
+    #[test]
+    fn a_pasted_markdown_fence_is_named() {
+        assert!(Dialect::Secret.trees("```yaml\na: 1\n```\n").unwrap_err().problem.contains("Markdown"));
     }
 
     #[test]

@@ -30,7 +30,10 @@ pub fn inject(mut objects: Vec<Value>, injector: &Injector) -> Result<String, St
 /// # Errors
 /// The line or document that is not a Kubernetes object.
 pub fn parse(bytes: &[u8]) -> Result<Vec<Value>, String> {
-    let documents = Dialect::Kubectl.values(&input::file::unicode(bytes)?)?;
+    // After a UTF-8 byte order mark, invalid bytes have always been replaced and not refused.
+    let replaced = bytes.strip_prefix(b"\xef\xbb\xbf").map(String::from_utf8_lossy);
+    let text = input::file::unicode(replaced.as_deref().map_or(bytes, str::as_bytes))?;
+    let documents = Dialect::Kubectl.values(&text)?;
     let mut objects = Vec::new();
     for (index, document) in documents.into_iter().enumerate() {
         match (document["kind"].as_str(), document["items"].as_array()) {
