@@ -10,13 +10,14 @@ mod request;
 
 use crate::stats::forward::Owners;
 use crate::stats::grpc::refused;
-use http::Request;
+use http::{Request, Response, StatusCode};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use metrics::{Counter, Gauge, counter, gauge};
 use plumbing::admission::quota::{Permit, Quota};
+use plumbing::body::Body;
 use plumbing::internal::accept;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::telemetry::stats::StatSink;
@@ -104,14 +105,14 @@ struct Shared {
     messages: Counter,
 }
 
-/// A place among the connections; given up when it is dropped.
+/// Counts one connection until it is dropped.
 struct Slot(Arc<Shared>);
 
 impl Slot {
     fn take(shared: &Arc<Shared>) -> Option<Slot> {
         let before = shared.open.fetch_add(1, Ordering::Relaxed);
         shared.gauge.increment(1.0);
-        // On refusal the place itself takes the count back.
+        // Dropping a rejected slot takes the count back.
         let slot = Slot(shared.clone());
         (before < shared.settings.limits.connections).then_some(slot)
     }
@@ -154,7 +155,7 @@ pub async fn serve(listener: TcpListener, sinks: Sinks, settings: Settings, shut
 /// restart a replica that is merely full. Any other request closes the connection.
 async fn probe_only(stream: TcpStream, _permit: Permit<()>) {
     let service = service_fn(async |request: Request<Incoming>| {
-        request::is_of_kubelet(request.headers()).then(|| request::Answer::Empty.into_response()).ok_or("not a probe")
+        request::is_of_kubelet(request.headers()).then(|| Response::new(Body::empty())).ok_or("not a probe")
     });
     let served = http1::Builder::new()
         .keep_alive(false)
@@ -163,20 +164,20 @@ async fn probe_only(stream: TcpStream, _permit: Permit<()>) {
     let _ = tokio::time::timeout(PROBE_TIMEOUT, served).await;
 }
 
-/// HTTP, until it is over or has become a websocket.
+/// Serves HTTP until the connection ends or is upgraded.
 async fn handshake(stream: TcpStream, slot: Slot) {
     let _ = stream.set_nodelay(true);
     let shared = slot.0.clone();
     let slot = Arc::new(slot);
     let service = service_fn(|mut request: Request<Incoming>| {
-        let answer = request::answer(&request, &shared.settings.owners.borrow());
-        if let request::Answer::Switch(_) = answer {
+        let response = request::respond(&request, &shared.settings.owners.borrow());
+        if response.status() == StatusCode::SWITCHING_PROTOCOLS {
             let switched = hyper::upgrade::on(&mut request);
-            // Before the switch, so that the end waits for what comes of it.
+            // Spawned before the upgrade, so that the drain waits for it.
             let forwarded = request.uri().path() == crate::stats::forward::PATH;
             shared.shutdown.spawn(connection::serve(switched, forwarded, slot.clone()));
         }
-        async move { Ok::<_, Infallible>(answer.into_response()) }
+        async move { Ok::<_, Infallible>(response) }
     });
     let mut builder = http1::Builder::new();
     builder.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT).max_buf_size(HEAD_BYTES_MAX);
