@@ -155,11 +155,12 @@ impl<'a> Field<'a> {
         read(&self.child("", documents.first()))
     }
 
-    /// Deserializes it. A scalar stays text, unless `interpret` returns a number or a boolean for
-    /// it, given the keys that lead to it. An error does not quote a value of the wrong type.
-    pub fn typed<T: DeserializeOwned>(&self, interpret: fn(&[&str], &str) -> Option<Json>) -> Option<T> {
-        let error = match serde_path_to_error::deserialize(json(self.value, &[], interpret)) {
-            Ok(typed) => return Some(typed),
+    /// Deserializes it, and returns `None` if it is absent or invalid. A scalar stays text, unless
+    /// `interpret` makes more of its key and text. An error does not quote a value of the wrong type.
+    pub fn typed<T: DeserializeOwned>(&self, interpret: fn(&str, &str) -> Option<Json>) -> Option<T> {
+        let key = self.path.rsplit('.').next().unwrap_or_default();
+        let error = match serde_path_to_error::deserialize(json(self.value, key, interpret)) {
+            Ok(typed) => return typed,
             Err(error) => error,
         };
         let field = error.path().iter().fold(self.clone(), |field, segment| match (segment, field.value) {
@@ -178,12 +179,11 @@ impl<'a> Field<'a> {
     }
 }
 
-fn json(value: &Value, keys: &[&str], interpret: fn(&[&str], &str) -> Option<Json>) -> Json {
-    let entry = |(key, node): &(String, Node)| (key.clone(), json(&node.value, &[keys, &[key]].concat(), interpret));
+fn json(value: &Value, key: &str, interpret: fn(&str, &str) -> Option<Json>) -> Json {
     match value {
         Value::Null | Value::Interpreted(_) => Json::Null,
-        Value::Text(text) => interpret(keys, text).unwrap_or_else(|| text.as_str().into()),
-        Value::List(items) => items.iter().map(|item| json(&item.value, keys, interpret)).collect(),
-        Value::Map(entries) => entries.iter().map(entry).collect(),
+        Value::Text(text) => interpret(key, text).unwrap_or_else(|| text.as_str().into()),
+        Value::List(items) => items.iter().map(|item| json(&item.value, key, interpret)).collect(),
+        Value::Map(entries) => entries.iter().map(|(key, node)| (key, json(&node.value, key, interpret))).collect(),
     }
 }

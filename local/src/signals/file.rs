@@ -5,16 +5,17 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use input::internal::{Dialect, Errors, Field};
 use input::yaml::{self, Node};
-use serde::Deserialize;
-use serde::de::IgnoredAny;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::Path;
-use triggers::{Authentication, Behavior, Config, Credentials, Fallback, Lookup, Trigger};
+use triggers::{Authentication, Config, Credentials, Lookup};
 
 const MIB_MAX: u64 = 1;
 /// Longer text is not tried as a number.
 const NUMBER_LENGTH_MAX: usize = 32;
+const SPEC_KEYS: &str = "triggers pollingInterval cooldownPeriod initialCooldownPeriod fallback behavior \
+                         minReplicaCount maxReplicaCount idleReplicaCount advanced scaleTargetRef";
+const ADVANCED_KEYS: &str = "horizontalPodAutoscalerConfig scalingModifiers restoreToOriginalReplicaCount";
 
 /// The content of a triggers file.
 pub(crate) struct File {
@@ -41,41 +42,6 @@ pub(crate) struct LocalCredentials {
     authentications: BTreeMap<String, Authentication>,
 }
 
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct Spec {
-    triggers: Vec<Trigger>,
-    polling_interval: Option<u32>,
-    cooldown_period: Option<u32>,
-    initial_cooldown_period: Option<u32>,
-    fallback: Option<Fallback>,
-    behavior: Option<Behavior>,
-    min_replica_count: Option<u32>,
-    max_replica_count: Option<u32>,
-    idle_replica_count: Option<u32>,
-    advanced: Option<Advanced>,
-    #[serde(rename = "scaleTargetRef")]
-    _target: Option<IgnoredAny>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct Advanced {
-    horizontal_pod_autoscaler_config: Option<HpaConfig>,
-    /// KEDA's webhook leaves an empty one in every stored object.
-    scaling_modifiers: Option<BTreeMap<String, IgnoredAny>>,
-    #[serde(rename = "restoreToOriginalReplicaCount")]
-    _restore: Option<IgnoredAny>,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct HpaConfig {
-    behavior: Option<Behavior>,
-    #[serde(rename = "name")]
-    _name: Option<IgnoredAny>,
-}
-
 /// # Errors
 /// What is wrong, with the line and the field but never a value.
 pub(crate) fn read(path: &Path) -> Result<File, String> {
@@ -91,19 +57,21 @@ fn parse(text: &str) -> Result<File, String> {
         match document.get("kind").text() {
             Some("Secret") => credentials.secrets.extend([(name, secret(&document))]),
             Some("TriggerAuthentication") => {
-                credentials.authentications.extend(document.get("spec").typed(as_written).map(|spec| (name, spec)));
+                credentials
+                    .authentications
+                    .extend(document.get("spec").required().typed(as_written).map(|spec| (name, spec)));
             }
             Some("ScaledObject") => {
                 check_annotations(&document, &metadata);
-                found.push((resolve(&document.get("spec")), metadata));
+                found.push((resolve(document.get("spec")), metadata));
             }
             // Such as the Deployment that the ScaledObject scales.
             Some(_) => {}
-            None => found.push((resolve(&document), Value::Null)),
+            None => found.push((resolve(document), Value::Null)),
         }
     }
     match errors.or(found).map_err(|mut errors| errors.remove(0))?.as_mut_slice() {
-        [(Some((config, bounds)), metadata)] => {
+        [((config, bounds), metadata)] => {
             let [namespace, name] = ["namespace", "name"].map(|key| metadata[key].as_str().map(str::to_owned));
             Ok(File { config: std::mem::take(config), bounds: *bounds, namespace, name, credentials })
         }
@@ -124,32 +92,33 @@ fn as_mapping(document: Node) -> Node {
 }
 
 /// YAML's own types would turn the password `0x1F` into 31 and the list name `1.10` into 1.1.
-fn as_written(_: &[&str], _: &str) -> Option<Value> {
+fn as_written(_: &str, _: &str) -> Option<Value> {
     None
 }
 
 /// Trigger metadata needs quotes in KEDA, so people quote the other numbers too, or give them a unit.
-fn number_or_boolean(keys: &[&str], text: &str) -> Option<Value> {
-    if text.len() > NUMBER_LENGTH_MAX || keys.starts_with(&["triggers"]) && keys != ["triggers", "useCachedMetrics"] {
-        return None;
-    }
-    let is_time =
-        ["Interval", "Period", "Seconds"].iter().any(|unit| keys.last().is_some_and(|key| key.ends_with(unit)));
+fn number(key: &str, text: &str) -> Option<Value> {
+    let is_time = ["Interval", "Period", "Seconds"].iter().any(|suffix| key.ends_with(suffix));
     let time = policy::duration::parse(text).ok().filter(|time| is_time && time.subsec_nanos() == 0);
     let whole = text.trim().parse().ok().or(time.map(|time| time.as_secs())).map(Value::from);
-    whole.or_else(|| Dialect::Plain.typed(text).ok().filter(|value: &Value| value.is_number() || value.is_boolean()))
+    whole.or_else(|| scalar(text).filter(Value::is_number))
+}
+
+/// What YAML makes of unquoted text, such as 16 of `0x10` and true of `yes`.
+fn scalar(text: &str) -> Option<Value> {
+    (text.len() <= NUMBER_LENGTH_MAX).then(|| Dialect::Plain.typed(text).ok())?
 }
 
 fn check_annotations(document: &Field<'_>, metadata: &Value) {
     let mut annotations = metadata["annotations"].as_object().into_iter().flatten();
-    let is_on = |value: &Value| value.as_str().and_then(|text| number_or_boolean(&[], text)) != Some(false.into());
+    let is_on = |value: &Value| value.as_str().and_then(scalar) != Some(false.into());
     if annotations.any(|(key, value)| key.starts_with("autoscaling.keda.sh/") && is_on(value)) {
         document.get("metadata").get("annotations").error("those under autoscaling.keda.sh/ are not supported");
     }
 }
 
 fn secret(document: &Field<'_>) -> BTreeMap<String, String> {
-    let text = |field: &Field<'_>| field.typed::<Option<String>>(as_written).flatten().unwrap_or_default();
+    let text = |field: &Field<'_>| field.typed::<String>(as_written).unwrap_or_default();
     let mut data = BTreeMap::new();
     for (key, field) in document.get("data").entries() {
         let encoded: String = text(&field).split_whitespace().collect();
@@ -162,38 +131,37 @@ fn secret(document: &Field<'_>) -> BTreeMap<String, String> {
     data
 }
 
-fn resolve(field: &Field<'_>) -> Option<(Config, Bounds)> {
-    let spec: Spec = field.typed(number_or_boolean)?;
-    for trigger in field.get("triggers").items() {
-        // `Trigger` would take an unquoted `{job="a"}`, which is a mapping, as its JSON text.
-        trigger.get("metadata").typed::<Option<BTreeMap<String, Option<String>>>>(as_written)?;
-    }
-    if spec.triggers.is_empty() {
-        return field.get("triggers").invalid("must not be empty");
-    }
-    if spec.initial_cooldown_period.is_some_and(|seconds| seconds > 0) {
-        return field.get("initialCooldownPeriod").invalid("is not supported; a local service starts at zero");
-    }
-    let advanced = spec.advanced.unwrap_or_default();
-    if advanced.scaling_modifiers.is_some_and(|modifiers| !modifiers.is_empty()) {
-        let modifiers = field.get("advanced").get("scalingModifiers");
-        return modifiers.invalid("is not supported; the largest demand of all triggers applies");
-    }
-    let behavior = match (spec.behavior, advanced.horizontal_pod_autoscaler_config.and_then(|hpa| hpa.behavior)) {
-        (Some(_), Some(_)) => return field.get("behavior").invalid("is also set under `advanced`"),
-        (short, long) => short.or(long),
+fn resolve(spec: Field<'_>) -> (Config, Bounds) {
+    let spec = spec.only(SPEC_KEYS);
+    let advanced = spec.get("advanced").only(ADVANCED_KEYS);
+    let hpa = advanced.get("horizontalPodAutoscalerConfig").only("behavior name");
+    let count = |key: &str| spec.get(key).typed::<u32>(number);
+    let check = |key: &str, is_invalid: bool, problem: &str| is_invalid.then(|| spec.get(key).error(problem));
+    let boolean = |key: &str, text: &str| (key == "useCachedMetrics").then(|| scalar(text))?;
+    let config = Config {
+        triggers: spec.get("triggers").typed(boolean).unwrap_or_default(),
+        polling_interval: count("pollingInterval"),
+        cooldown_period: count("cooldownPeriod"),
+        fallback: spec.get("fallback").typed(number),
+        behavior: spec.get("behavior").typed(number).or(hpa.get("behavior").typed(number)),
     };
-    let (min, max) = (spec.min_replica_count, spec.max_replica_count);
-    if max.is_some_and(|max| max < min.unwrap_or(0).max(1)) {
-        return field.get("maxReplicaCount").invalid("must be at least 1 and at least minReplicaCount");
+    for trigger in spec.get("triggers").items() {
+        // `Trigger` takes an unquoted `{job="a"}`, which is a mapping, as its JSON text.
+        trigger.get("metadata").typed::<BTreeMap<String, Option<String>>>(as_written);
     }
-    let bounds = match spec.idle_replica_count {
-        None => Bounds { min, max, activation: None },
-        Some(0) => Bounds { min: Some(0), max, activation: min.filter(|&min| min > 0) },
-        Some(_) => return field.get("idleReplicaCount").invalid("must be 0"),
-    };
-    let Spec { triggers, polling_interval, cooldown_period, fallback, .. } = spec;
-    Some((Config { triggers, polling_interval, cooldown_period, fallback, behavior }, bounds))
+    // KEDA's webhook leaves an empty one in every stored object.
+    if advanced.get("scalingModifiers").entries().count() > 0 {
+        advanced.get("scalingModifiers").error("is not supported; the largest demand of all triggers applies");
+    }
+    let [min, max, idle, initial] =
+        ["minReplicaCount", "maxReplicaCount", "idleReplicaCount", "initialCooldownPeriod"].map(count);
+    check("triggers", config.triggers.is_empty(), "must not be empty");
+    check("initialCooldownPeriod", initial > Some(0), "is not supported; a local service starts at zero");
+    check("behavior", spec.get("behavior").exists() && hpa.get("behavior").exists(), "is also set under `advanced`");
+    let is_too_low = max.is_some_and(|max| max < min.unwrap_or(0).max(1));
+    check("maxReplicaCount", is_too_low, "must be at least 1 and at least minReplicaCount");
+    check("idleReplicaCount", idle > Some(0), "must be 0");
+    (config, Bounds { min: idle.or(min), max, activation: idle.and(min).filter(|&min| min > 0) })
 }
 
 impl Credentials for LocalCredentials {
@@ -267,6 +235,8 @@ mod tests {
                 "- type: redis\n  metadata:\n    a: {hunter2}".to_owned(),
                 "line 3: triggers[0].metadata.a: must be a single",
             ),
+            (with("pollingIntervall: 1"), "line 2: pollingIntervall: unknown field; did you mean pollingInterval?"),
+            (with("idleReplicaCount: 1"), "line 2: idleReplicaCount: must be 0"),
             (with("pollingInterval: hunter2"), "line 2: pollingInterval: must be a whole number"),
             (with("fallback: {replicas: 1}"), "line 2: fallback: missing field `failureThreshold`"),
             (with("advanced: {scalingModifiers: {formula: a}}"), "line 2: advanced.scalingModifiers: is not supported"),
