@@ -28,13 +28,13 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use plumbing::internal::accept;
 use plumbing::runtime::clock;
 use plumbing::runtime::shutdown::Shutdown;
 pub(crate) use report::Source;
 use std::convert::Infallible;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -51,8 +51,6 @@ const HEAD_TIMEOUT: Duration = Duration::from_secs(2);
 const HEAD_BYTES_MAX: usize = 16 * 1024;
 /// Time to flush recordings at shutdown.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
-/// Backoff after a failed accept, which usually means that file descriptors ran out.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// A socket that is bound but not yet served.
 pub(crate) struct Listener {
@@ -113,7 +111,7 @@ impl Listener {
     pub(crate) fn serve(self, source: Source) -> Admin {
         let shutdown = Shutdown::new();
         let autoscaler = source.autoscaler().clone();
-        let accepting = accept(self.listener, Arc::new(source), self.actions, shutdown.clone());
+        let accepting = serve(self.listener, Arc::new(source), self.actions, shutdown.clone());
         tokio::spawn(accepting);
         Admin { shutdown, autoscaler, _file: self.file }
     }
@@ -134,24 +132,14 @@ impl Drop for Admin {
     }
 }
 
-async fn accept(listener: UnixListener, source: Arc<Source>, actions: Option<Actions>, shutdown: Shutdown) {
+async fn serve(listener: UnixListener, source: Arc<Source>, actions: Option<Actions>, shutdown: Shutdown) {
     let free = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-    loop {
-        let Ok(permit) = free.clone().acquire_owned().await else { return };
-        let accepted = tokio::select! {
-            accepted = listener.accept() => accepted,
-            () = shutdown.draining() => return,
-        };
-        let Ok((stream, _)) = accepted else {
-            tokio::time::sleep(ACCEPT_PAUSE).await;
-            continue;
-        };
+    while let Ok(permit) = free.clone().acquire_owned().await
+        && let Some((stream, _)) = accept::next(&shutdown, || listener.accept()).await
+    {
         let (source, actions, ending) = (source.clone(), actions.clone(), shutdown.clone());
         shutdown.spawn(async move {
-            tokio::select! {
-                () = connection(stream, source, actions.as_ref(), &ending) => {}
-                () = ending.stopping() => {}
-            }
+            connection(stream, source, actions.as_ref(), &ending).await;
             drop(permit);
         });
     }
@@ -179,35 +167,18 @@ async fn connection(stream: UnixStream, source: Arc<Source>, actions: Option<&Ac
             Ok::<_, Infallible>(answer)
         }
     });
-    let mut served = pin!(
-        http1::Builder::new()
-            .timer(TokioTimer::new())
-            .header_read_timeout(HEAD_TIMEOUT)
-            .max_buf_size(HEAD_BYTES_MAX)
-            .keep_alive(false)
-            .serve_connection(TokioIo::new(stream), service)
-    );
-    let mut life = pin!(tokio::time::sleep(CONNECTION_LIFE));
-    let (mut drains, mut is_old) = (false, false);
-    loop {
-        tokio::select! {
-            ended = &mut served => {
-                if let Err(error) = ended {
-                    tracing::debug!(%error, "admin connection failed");
-                }
-                return;
-            }
-            () = shutdown.draining(), if !drains => {
-                drains = true;
-                served.as_mut().graceful_shutdown();
-            }
-            () = &mut life, if !is_old => {
-                is_old = true;
-                if !is_long.load(Ordering::Relaxed) {
-                    return;
-                }
-            }
-        }
+    let mut builder = http1::Builder::new();
+    builder.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT).max_buf_size(HEAD_BYTES_MAX).keep_alive(false);
+    let served = builder.serve_connection(TokioIo::new(stream), service);
+    let is_expired = async {
+        tokio::time::sleep(CONNECTION_LIFE).await;
+        !is_long.load(Ordering::Relaxed)
+    };
+    tokio::select! {
+        ended = accept::drive(served, shutdown, http1::Connection::graceful_shutdown) => if let Some(Err(error)) = ended {
+            tracing::debug!(%error, "admin connection failed");
+        },
+        true = is_expired => {}
     }
 }
 

@@ -6,12 +6,11 @@ use crate::Autoscaler;
 use hyper::server::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
-use plumbing::admission::quota::Quota;
+use plumbing::internal::accept::{self, Limits};
 use plumbing::net::tls::client::Stream;
 use plumbing::runtime::shutdown::Shutdown;
 use policy::internal::Snapshot;
 use std::io;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
@@ -22,8 +21,7 @@ use tower::ServiceExt;
 use triggers::grpc::external_scaler_server::ExternalScalerServer;
 
 /// KEDA's operator uses one connection for all ScaledObjects with the same TLS settings.
-const CONNECTIONS_MAX: usize = 512;
-const CONNECTIONS_PER_PEER: usize = 256;
+const LIMITS: Limits = Limits { connections: 512, per_peer: 256, lifetime: Duration::MAX };
 /// Unary calls that a connection has room for when all streams are open.
 const CALLS_MAX: usize = 1024;
 const HEAD_BYTES_MAX: u32 = 16 << 10;
@@ -35,7 +33,6 @@ const FIRST_CALL_TIMEOUT: Duration = Duration::from_secs(10);
 const PING: Duration = Duration::from_secs(10);
 /// Time allowed for a connection to close once the drain has begun.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
-const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
 
 /// Serves until `shutdown` drains. `autoscaler` must get the stats of all revisions in `world`.
 pub async fn serve(
@@ -46,20 +43,10 @@ pub async fn serve(
     shutdown: Shutdown,
 ) {
     let service = Service::start(autoscaler, world, settings.streams_max, shutdown.clone());
-    let (all, peers) = (Quota::new(CONNECTIONS_MAX), Quota::new(CONNECTIONS_PER_PEER));
-    loop {
-        let accepted = tokio::select! {
-            accepted = listener.accept() => accepted,
-            () = shutdown.draining() => return,
-        };
-        let Ok((stream, peer)) = accepted else {
-            sleep(ACCEPT_PAUSE).await;
-            continue;
-        };
-        let Some(permits) = all.acquire(()).zip(peers.acquire(peer.ip())) else { continue };
+    accept::serve(listener, LIMITS, &shutdown, |stream, peer| {
         let connection = Connection { service: service.clone(), settings: settings.clone(), called: <_>::default() };
         let stop = shutdown.clone();
-        shutdown.spawn(async move {
+        async move {
             tokio::select! {
                 served = connection.serve(stream, &stop) => if let Err(error) = served {
                     tracing::debug!(%peer, %error, "a KEDA connection failed");
@@ -67,9 +54,9 @@ pub async fn serve(
                 Err(_) = timeout(FIRST_CALL_TIMEOUT, connection.called.cancelled()) => {}
                 () = async { stop.draining().await; sleep(DRAIN_TIMEOUT).await } => {}
             }
-            drop(permits);
-        });
-    }
+        }
+    })
+    .await;
 }
 
 struct Connection {
@@ -80,7 +67,6 @@ struct Connection {
 
 impl Connection {
     async fn serve(&self, stream: TcpStream, shutdown: &Shutdown) -> io::Result<()> {
-        stream.set_nodelay(true)?;
         let stream: Box<dyn Stream> = match &self.settings.tls {
             Some(tls) => Box::new(tls.accept(stream).await?),
             None => Box::new(stream),
@@ -99,11 +85,7 @@ impl Connection {
             .max_concurrent_streams(u32::try_from(calls).ok())
             .max_header_list_size(HEAD_BYTES_MAX)
             .serve_connection(TokioIo::new(stream), TowerToHyperService::new(server));
-        let mut connection = pin!(connection);
-        tokio::select! {
-            served = connection.as_mut() => return served.map_err(io::Error::other),
-            () = shutdown.draining() => connection.as_mut().graceful_shutdown(),
-        }
-        connection.await.map_err(io::Error::other)
+        let served = accept::drive(connection, shutdown, http2::Connection::graceful_shutdown).await;
+        served.unwrap_or(Ok(())).map_err(io::Error::other)
     }
 }

@@ -18,6 +18,7 @@ use futures::StreamExt;
 use metrics::{Counter, Gauge, counter, gauge};
 use names::Names;
 use plumbing::admission::quota::Quota;
+use plumbing::internal::accept;
 use plumbing::runtime::shutdown::Shutdown;
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -41,8 +42,6 @@ const RESETS_MAX: usize = 1024;
 /// Connections of one reporter that the platform knows. They are outside
 /// [`Limits::connections`], so that no reporter can lock out another.
 const CONNECTIONS_PER_POD: usize = 4;
-/// How long to wait before accepting again when that failed.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
 
 /// Accepted messages, by call.
 pub(crate) const MESSAGES: &str = "zeroscale_autoscaler_stat_messages_total";
@@ -127,24 +126,14 @@ pub(crate) async fn accept(
     });
     let (admitted, incoming) = mpsc::channel(1);
     shutdown.spawn(run_server(incoming));
-    loop {
-        let accepted = tokio::select! {
-            accepted = listener.accept() => accepted,
-            () = shutdown.draining() => return,
-        };
-        match accepted {
-            Ok((stream, peer)) => match Connection::admit(stream, peer.ip(), &shared, &known_peers) {
-                Some(connection) => {
-                    if admitted.send(connection).await.is_err() {
-                        return;
-                    }
+    while let Some((stream, peer)) = accept::next(&shutdown, || listener.accept()).await {
+        match Connection::admit(stream, peer.ip(), &shared, &known_peers) {
+            Some(connection) => {
+                if admitted.send(connection).await.is_err() {
+                    return;
                 }
-                None => refused("connections"),
-            },
-            Err(error) => {
-                tracing::debug!(%error, "accepting a reporter's connection failed");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
             }
+            None => refused("connections"),
         }
     }
 }
