@@ -973,7 +973,8 @@ metadata:
   labels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
 rules:
   - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}
-  - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [zeroscale-autoscaler], verbs: [get, patch]}
+  # Replicas of earlier releases use patch, and still run during an upgrade.
+  - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [zeroscale-autoscaler], verbs: [get, update, patch]}
   - {apiGroups: [""], resources: [secrets], resourceNames: [zeroscale-webhook], verbs: [get, update]}
 ---
 # Source: zeroscale/templates/rbac.yaml

@@ -9,6 +9,7 @@
 //! | service account tokens | [`auth`] | both |
 //! | readiness announced by sidecars | [`announce`] | activator |
 //! | replicas, EndpointSlices and status from orders | [`controller`] | autoscaler |
+//! | leader election | `lease` | autoscaler |
 //! | triggers and resource usage | [`signals`] | autoscaler |
 //! | sidecar injection | [`inject`] | autoscaler, CLI |
 //! | running in Knative's Deployments | [`mod@knative`] | both |
@@ -25,6 +26,7 @@ pub mod inject;
 #[doc(hidden)]
 pub mod internal;
 pub mod knative;
+mod lease;
 pub mod names;
 mod publish;
 mod released;

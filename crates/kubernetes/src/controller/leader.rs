@@ -1,60 +1,41 @@
 //! Leader election among the autoscaler replicas.
 
 use super::Context;
-use crate::cluster::cache::RETRY;
-use crate::cluster::errors::message;
-use crate::names;
-use kube_lease_manager::{LeaseManager, LeaseManagerBuilder, LeaseManagerError, Result};
-use std::convert::Infallible;
+use crate::lease::Candidate;
+use crate::names::AUTOSCALER;
+use knative::config::ElectionConfig;
+use kube::Api;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tokio::sync::Notify;
 
 const LEADER: &str = "zeroscale_autoscaler_leader";
-/// A dead leader delays wake-ups by about this long.
-const LEASE_SECONDS: u64 = 6;
-/// The Lease is renewed this long before it expires.
-const RENEW_AHEAD_SECONDS: u64 = 4;
+/// A dead leader delays wake-ups by `lease_duration` and up to one `retry_period`.
+pub(crate) const ELECTION: ElectionConfig = ElectionConfig {
+    buckets: 1,
+    lease_duration: Duration::from_secs(6),
+    renew_deadline: Duration::from_secs(5),
+    retry_period: Duration::from_secs(2),
+};
 
 /// Competes for the Lease until it is dropped.
 pub(super) async fn campaign(context: &Context, identity: &str) {
     metrics::describe_gauge!(LEADER, "1 while this replica holds the Lease.");
     set_leading(context, false);
     context.synced().await;
-    loop {
-        let Err(error) = follow(context, identity).await;
-        // Another replica may have taken over unseen.
-        set_leading(context, false);
-        tracing::warn!(error = describe(&error), "cannot read or renew the Lease");
-        tokio::time::sleep(RETRY).await;
-    }
-}
-
-async fn follow(context: &Context, identity: &str) -> Result<Infallible> {
-    let manager = manager(context, identity).await?;
-    loop {
-        set_leading(context, manager.changed().await?);
-    }
+    let report = |holder: Option<&str>| set_leading(context, holder == Some(identity));
+    candidate(context, identity).compete(AUTOSCALER, &Notify::new(), report).await;
 }
 
 pub(super) async fn resign(context: &Context, identity: &str) {
-    if context.leading.swap(false, Ordering::Relaxed)
-        && let Err(error) = async { manager(context, identity).await?.release().await }.await
-    {
-        tracing::warn!(error = describe(&error), "cannot release the Lease; it will expire");
+    if context.leading.swap(false, Ordering::Relaxed) {
+        candidate(context, identity).release(AUTOSCALER).await;
     }
 }
 
-async fn manager(context: &Context, identity: &str) -> Result<LeaseManager> {
-    LeaseManagerBuilder::new(context.cluster.client.clone(), names::AUTOSCALER)
-        .with_namespace(&context.cluster.namespace)
-        .with_identity(identity)
-        .with_duration(LEASE_SECONDS)
-        .with_grace(RENEW_AHEAD_SECONDS)
-        .build()
-        .await
-}
-
-fn describe(error: &LeaseManagerError) -> String {
-    if let LeaseManagerError::KubeError(error) = error { message(error) } else { error.to_string() }
+fn candidate(context: &Context, identity: &str) -> Candidate {
+    let api = Api::namespaced(context.cluster.client.clone(), &context.cluster.namespace);
+    Candidate { api, identity: identity.to_owned(), config: ELECTION, vacant: None }
 }
 
 fn set_leading(context: &Context, leading: bool) {

@@ -7,7 +7,7 @@
 pub(crate) mod adopt;
 mod bind;
 mod ingress;
-mod leader;
+pub(crate) mod leader;
 pub(crate) mod objects;
 mod reconcile;
 mod release;

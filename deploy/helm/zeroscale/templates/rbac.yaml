@@ -61,7 +61,8 @@ kind: Role
 {{ include "zeroscale.metadata" (list . "autoscaler") }}
 rules:
   - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}
-  - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [zeroscale-autoscaler], verbs: [get, patch]}
+  # Replicas of earlier releases use patch, and still run during an upgrade.
+  - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [zeroscale-autoscaler], verbs: [get, update, patch]}
   - {apiGroups: [""], resources: [secrets], resourceNames: [zeroscale-webhook], verbs: [get, update]}
   {{- if .Values.ingress.enabled }}
   # One for each Gateway.

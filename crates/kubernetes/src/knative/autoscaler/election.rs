@@ -1,30 +1,22 @@
-//! Competes for the buckets' Leases, by the rules of `knative::lease`.
-//!
-//! `kube-lease-manager` cannot share a Lease with client-go: it takes a released Lease for a held
-//! one, and writes without a resource version.
+//! Competes for the buckets' Leases, and tracks the holder of each.
 
 use super::{Config, address};
 use crate::cluster::Name;
-use crate::cluster::cache::{Cache, Entry, RETRY};
+use crate::cluster::cache::{Cache, Entry};
 use crate::cluster::clients::Clients;
 use crate::cluster::errors::message;
-use crate::controller::{code, post_params};
+use crate::lease::Candidate;
 use futures::future::join_all;
-use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
-use k8s_openapi::jiff::Timestamp;
+use k8s_openapi::api::coordination::v1::Lease;
 use knative::bucket::PORT;
 use knative::config::ElectionConfig;
-use knative::lease::{Claim, Observed, claim};
 use kube::Api;
-use kube::api::ObjectMeta;
 use policy::own;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::sync::{Notify, watch};
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::sleep;
 
 const BUCKETS: &str = "zeroscale_autoscaler_buckets";
 
@@ -56,27 +48,23 @@ impl Entry for HolderIdentity {
 
 pub(super) struct Election {
     clients: Clients,
-    identity: String,
+    candidate: Candidate,
     ip: IpAddr,
-    config: ElectionConfig,
     buckets: watch::Sender<Buckets>,
 }
-
-/// A Lease's last seen content, and when it was first seen.
-type LastSeen = Option<(LeaseSpec, Instant)>;
 
 impl Election {
     pub(super) fn new(clients: Clients, replica: &Config, config: ElectionConfig) -> Election {
         metrics::describe_gauge!(BUCKETS, "Knative buckets whose Lease this replica holds.");
         metrics::gauge!(BUCKETS).set(0);
         let buckets = own::bucket_names(config.buckets).into_iter().map(|bucket| (bucket.into(), Holder::Nobody));
-        Election {
-            clients,
+        let candidate = Candidate {
+            api: Api::namespaced(clients.client.clone(), &clients.namespace),
             identity: own::Holder { pod: &replica.pod, ip: &replica.ip.to_string() }.identity(),
-            ip: replica.ip,
             config,
-            buckets: watch::Sender::new(buckets.collect()),
-        }
+            vacant: Some(String::new()),
+        };
+        Election { clients, candidate, ip: replica.ip, buckets: watch::Sender::new(buckets.collect()) }
     }
 
     pub(super) fn buckets(&self) -> watch::Receiver<Buckets> {
@@ -97,71 +85,16 @@ impl Election {
     }
 
     async fn compete(&self, bucket: &str, changed_hands: &Notify) {
-        let ElectionConfig { renew_deadline, retry_period, .. } = self.config;
-        let mut last_seen = None;
-        // Until when this replica may act as the holder without another renewal.
-        let mut valid_until: Option<Instant> = None;
-        loop {
-            let began = Instant::now();
-            let deadline = valid_until.unwrap_or(began + renew_deadline);
-            let pause = match timeout_at(deadline, self.attempt(bucket, &mut last_seen)).await {
-                Ok(Ok((holder, pause))) => {
-                    valid_until = (holder == Holder::Here).then(|| began + renew_deadline);
-                    self.set(bucket, holder);
-                    pause
-                }
-                // Another replica was faster.
-                Ok(Err(error)) if code(&error) == Some(409) => RETRY,
-                Ok(Err(error)) => {
-                    tracing::warn!(bucket, error = message(&error), "cannot read or write the Lease");
-                    RETRY
-                }
-                Err(_) => Duration::ZERO,
-            };
-            if valid_until.take_if(|until| *until <= Instant::now()).is_some() {
-                tracing::warn!(bucket, "the Lease was not renewed within renew-deadline");
-                self.set(bucket, Holder::Nobody);
-            }
-            let remaining = valid_until.map_or(pause, |until| until.duration_since(Instant::now()));
-            let _ = timeout(pause.min(remaining).min(retry_period), changed_hands.notified()).await;
-        }
-    }
-
-    /// Acquires or renews the Lease if it may. Returns the holder, and the longest pause after that.
-    async fn attempt(&self, bucket: &str, last_seen: &mut LastSeen) -> kube::Result<(Holder, Duration)> {
-        let found = self.api().get_opt(bucket).await?;
-        let exists = found.is_some();
-        let new = || ObjectMeta { name: Some(bucket.to_owned()), ..ObjectMeta::default() };
-        let mut lease = found.unwrap_or_else(|| Lease { metadata: new(), spec: None });
-        let spec = lease.spec.get_or_insert_default();
-        last_seen.take_if(|(seen, _)| *seen != *spec);
-        let (_, since) = last_seen.get_or_insert_with(|| (spec.clone(), Instant::now()));
-        let observed = Observed {
-            holder: spec.holder_identity.as_deref().unwrap_or_default(),
-            duration: Duration::from_secs(spec.lease_duration_seconds.unwrap_or(0).try_into().unwrap_or(0)),
-            unchanged_for: since.elapsed(),
+        let report = |identity: Option<&str>| {
+            self.set(bucket, identity.map_or(Holder::Nobody, |identity| self.holder(bucket, identity)));
         };
-        let now = Some(MicroTime(Timestamp::now()));
-        match claim(&observed, &self.identity) {
-            Claim::Wait(remaining) => return Ok((self.holder_at(bucket, observed.holder), remaining)),
-            Claim::Renew => {}
-            Claim::Acquire => {
-                spec.holder_identity = Some(self.identity.clone());
-                spec.acquire_time = now.clone();
-                spec.lease_transitions = Some(spec.lease_transitions.map_or(0, |count| count.saturating_add(1)));
-            }
-        }
-        spec.renew_time = now;
-        spec.lease_duration_seconds = Some(self.config.lease_duration.as_secs_f64().ceil() as i32);
-        if exists {
-            self.api().replace(bucket, &post_params(), &lease).await?;
-        } else {
-            self.api().create(&post_params(), &lease).await?;
-        }
-        Ok((Holder::Here, self.config.retry_period))
+        self.candidate.compete(bucket, changed_hands, report).await;
     }
 
-    fn holder_at(&self, bucket: &str, identity: &str) -> Holder {
+    fn holder(&self, bucket: &str, identity: &str) -> Holder {
+        if identity == self.candidate.identity {
+            return Holder::Here;
+        }
         let Some(ip) = own::Holder::parse(identity).and_then(|holder| holder.ip.parse::<IpAddr>().ok()) else {
             return Holder::Nobody;
         };
@@ -187,7 +120,7 @@ impl Election {
             } else if !published {
                 if let Err(error) = address::publish(&self.clients, bucket, self.ip).await {
                     tracing::warn!(bucket, error = message(&error), "cannot publish the bucket's address; retrying");
-                    sleep(self.config.retry_period).await;
+                    sleep(self.candidate.config.retry_period).await;
                     continue;
                 }
                 published = true;
@@ -199,33 +132,6 @@ impl Election {
     /// Releases this replica's Leases, so that the next holder need not wait for them to expire.
     pub(super) async fn resign(&self) {
         let buckets: Vec<Arc<str>> = self.buckets.borrow().keys().cloned().collect();
-        join_all(buckets.iter().map(|bucket| self.release(bucket))).await;
-    }
-
-    async fn release(&self, bucket: &str) {
-        let mut result = self.try_release(bucket).await;
-        // A renewal that was cut off may still have reached the API server.
-        if result.as_ref().is_err_and(|error| code(error) == Some(409)) {
-            result = self.try_release(bucket).await;
-        }
-        if let Err(error) = result {
-            tracing::warn!(bucket, error = message(&error), "cannot release the Lease; it will expire");
-        }
-    }
-
-    async fn try_release(&self, bucket: &str) -> kube::Result<()> {
-        let Some(mut lease) = self.api().get_opt(bucket).await? else { return Ok(()) };
-        let spec = lease.spec.get_or_insert_default();
-        // A free Lease is written too, so that an acquisition that was cut off gets a conflict.
-        if spec.holder_identity.as_ref().is_none_or(|holder| holder.is_empty() || *holder == self.identity) {
-            (spec.holder_identity, spec.lease_duration_seconds) = (Some(String::new()), Some(1));
-            spec.renew_time = Some(MicroTime(Timestamp::now()));
-            self.api().replace(bucket, &post_params(), &lease).await?;
-        }
-        Ok(())
-    }
-
-    fn api(&self) -> Api<Lease> {
-        Api::namespaced(self.clients.client.clone(), &self.clients.namespace)
+        join_all(buckets.iter().map(|bucket| self.candidate.release(bucket))).await;
     }
 }

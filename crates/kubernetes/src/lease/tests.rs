@@ -1,0 +1,126 @@
+//! Two candidates with the controller's timings, against an API server in memory and in paused time.
+
+use super::*;
+use crate::controller::leader::ELECTION;
+use http::{Method, Request, Response};
+use kube::Client;
+use kube::client::Body;
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+use std::ops::Range;
+use std::sync::Arc;
+use tokio::time::sleep;
+
+/// Stores one Lease. Each call takes 10 ms, so that the candidates' calls interleave.
+#[derive(Clone)]
+struct Server {
+    lease: Arc<Mutex<Value>>,
+    began: Instant,
+    /// When a candidate began or stopped to lead.
+    log: Arc<Mutex<Vec<String>>>,
+}
+
+impl Server {
+    fn new(lease: Value) -> Server {
+        Server { lease: Arc::new(Mutex::new(lease)), began: Instant::now(), log: Arc::default() }
+    }
+
+    fn respond(&self, method: &Method, mut body: Value) -> (u16, Value) {
+        let mut lease = self.lease.lock();
+        let version = &lease["metadata"]["resourceVersion"];
+        if method == Method::GET {
+            return (if lease.is_null() { 404 } else { 200 }, lease.clone());
+        } else if *version != body["metadata"]["resourceVersion"] {
+            return (409, Value::Null);
+        }
+        body["metadata"]["resourceVersion"] = json!(format!("{}1", version.as_str().unwrap_or_default()));
+        *lease = body.clone();
+        (200, body)
+    }
+
+    /// During the seconds of `outage` its calls fail with `status`, or hang without one.
+    fn candidate(&self, identity: &str, outage: Range<u64>, status: Option<u16>) -> Candidate {
+        let server = self.clone();
+        let service = tower::service_fn(move |request: Request<Body>| {
+            let (server, is_down) = (server.clone(), outage.contains(&server.began.elapsed().as_secs()));
+            async move {
+                sleep(Duration::from_millis(10)).await;
+                let (head, body) = request.into_parts();
+                let body = serde_json::from_slice(&body.collect_bytes().await?).unwrap_or_default();
+                let (code, mut body) = match (is_down, status) {
+                    (false, _) => server.respond(&head.method, body),
+                    (true, Some(code)) => (code, Value::Null),
+                    (true, None) => std::future::pending().await,
+                };
+                if code != 200 {
+                    body =
+                        json!({"status": "Failure", "code": code, "reason": if code == 404 { "NotFound" } else { "" }});
+                }
+                kube::Result::<_>::Ok(
+                    Response::builder().status(code).body(Body::from(body.to_string().into_bytes())).unwrap(),
+                )
+            }
+        });
+        let api = Api::default_namespaced(Client::new(service, "system"));
+        Candidate { api, identity: identity.to_owned(), config: ELECTION, vacant: None }
+    }
+
+    async fn compete(&self, candidate: &Candidate, seconds: u64) {
+        let was_leading = std::cell::Cell::new(false);
+        let report = |holder: Option<&str>| {
+            let leads = holder == Some(candidate.identity.as_str());
+            if was_leading.replace(leads) != leads {
+                let (change, at) = (if leads { "leads" } else { "stops" }, self.began.elapsed().as_secs());
+                self.log.lock().push(format!("{} {change} at {at}", candidate.identity));
+            }
+        };
+        timeout(Duration::from_secs(seconds), candidate.compete("lease", &Notify::new(), report)).await.unwrap_err();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_steps_down_at_the_renew_deadline_and_before_another_takes_over() {
+    // The last renewal before each outage begins at 2 s.
+    for (outage, status, expected) in [
+        (0..0, None, "a leads at 0"),
+        (4..5, Some(429), "a leads at 0"),
+        (3..6, Some(500), "a leads at 0"),
+        (3..99, Some(429), "a leads at 0, a stops at 7, b leads at 9"),
+        (3..99, None, "a leads at 0, a stops at 7, b leads at 9"),
+    ] {
+        let server = Server::new(Value::Null);
+        let (a, b) = (server.candidate("a", outage.clone(), status), server.candidate("b", 0..1, Some(500)));
+        tokio::join!(server.compete(&a, 20), server.compete(&b, 20));
+        assert_eq!(server.log.lock().join(", "), expected, "{outage:?} {status:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_of_two_candidates_gets_a_lease_once_it_is_free_or_expired() {
+    let lease = |spec| json!({"metadata": {"name": "lease", "resourceVersion": "1"}, "spec": spec});
+    for (lease, at) in [
+        (Value::Null, "at 0"),
+        (lease(json!({"leaseTransitions": 3})), "at 0"),
+        (lease(json!({"holderIdentity": "", "leaseDurationSeconds": 1})), "at 0"),
+        (lease(json!({"holderIdentity": "old", "leaseDurationSeconds": 6})), "at 6"),
+    ] {
+        let server = Server::new(lease);
+        let [a, b] = ["a", "b"].map(|identity| server.candidate(identity, 0..0, None));
+        tokio::join!(server.compete(&a, 20), server.compete(&b, 20));
+        let log = server.log.lock();
+        assert!(matches!(&log[..], [only] if only.ends_with(at)), "{log:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_holder_releases_a_lease() {
+    let server = Server::new(Value::Null);
+    let [a, b] = ["a", "b"].map(|identity| server.candidate(identity, 0..0, None));
+    server.compete(&a, 1).await;
+    for (candidate, holder) in [(&b, json!("a")), (&a, Value::Null)] {
+        candidate.release("lease").await;
+        assert_eq!(server.lease.lock()["spec"]["holderIdentity"], holder);
+    }
+    server.compete(&b, 1).await;
+    assert_eq!(*server.log.lock(), ["a leads at 0", "b leads at 1"]);
+}
