@@ -1,11 +1,10 @@
 //! Takes a Service's endpoints from Kubernetes' controllers, and hands them back.
 
-use super::Context;
-use super::objects::{Manager, ServiceInfo};
+use super::objects::{Manager, ServiceInfo, SliceInfo};
+use super::plan::Write;
 use crate::names::{ADOPTED_LABEL, SELECTOR_ANNOTATION};
-use k8s_openapi::api::core::v1::{Endpoints, Service};
-use k8s_openapi::api::discovery::v1::EndpointSlice;
 use serde_json::{Value, json};
+use std::sync::Arc;
 
 /// The merge patch that moves the selector into an annotation, if there is one.
 /// A removed field has no owner, so the user's server-side apply meets no conflict.
@@ -21,27 +20,20 @@ pub(crate) fn patch(service: &ServiceInfo) -> Option<Value> {
     }))
 }
 
-/// Takes the next step. True once our slices are the only ones.
-pub(super) async fn take_over(context: &Context, service: &ServiceInfo) -> kube::Result<bool> {
+/// The next step. Empty once our slices are the only ones.
+pub(super) fn take_over(service: &ServiceInfo, slices: &[Arc<SliceInfo>]) -> Vec<Write> {
     if let Some(patch) = patch(service) {
-        context.patch::<Service>(&service.name, patch).await?;
-        return Ok(false);
+        return vec![Write::Service(service.name.clone(), patch)];
     }
     // Without a selector Kubernetes stops updating the slices and the Endpoints
     // object, but it deletes neither, and it starts to mirror the latter.
-    let mut stale = context.slices.find(service.key());
-    stale.retain(|slice| matches!(slice.manager, Manager::Selector | Manager::Mirror));
-    if !stale.is_empty() {
-        context.delete::<Endpoints>(&service.name).await?;
-    }
-    for slice in &stale {
-        context.delete::<EndpointSlice>(&slice.name).await?;
-    }
-    Ok(stale.is_empty())
+    let stale = || slices.iter().filter(|slice| matches!(slice.manager, Manager::Selector | Manager::Mirror));
+    let endpoints = stale().next().map(|_| Write::DeleteEndpoints(service.name.clone()));
+    endpoints.into_iter().chain(stale().map(|slice| Write::DeleteSlice(slice.name.clone()))).collect()
 }
 
 /// Puts the selector back, unless the user has set a new one.
-pub(super) async fn restore(context: &Context, service: &ServiceInfo) -> kube::Result<()> {
+pub(super) fn restore(service: &ServiceInfo) -> Write {
     let patch = json!({
         "metadata": {
             "resourceVersion": service.version,
@@ -50,5 +42,5 @@ pub(super) async fn restore(context: &Context, service: &ServiceInfo) -> kube::R
         },
         "spec": {"selector": service.selector().or(service.saved_selector.as_ref())},
     });
-    context.patch::<Service>(&service.name, patch).await
+    Write::Service(service.name.clone(), patch)
 }

@@ -6,15 +6,18 @@
 
 pub(crate) mod adopt;
 mod bind;
+mod handover;
 mod ingress;
 pub(crate) mod leader;
 pub(crate) mod objects;
+mod plan;
 mod reconcile;
-mod release;
 mod scale;
 mod slices;
 pub(crate) mod start;
 mod status;
+#[cfg(test)]
+mod tests;
 mod workers;
 
 pub use crate::released::start_controller as start;

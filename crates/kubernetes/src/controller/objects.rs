@@ -109,12 +109,6 @@ impl Entry for SliceInfo {
     }
 }
 
-impl SliceInfo {
-    pub(super) fn is_ours(&self) -> bool {
-        matches!(self.manager, Manager::Zeroscale(_))
-    }
-}
-
 /// Equal for slices that route alike and belong to the same Service object.
 pub(super) fn fingerprint(slice: &EndpointSlice) -> Key {
     Key::new(serde_json::to_vec(&(&slice.ports, &slice.endpoints, &slice.metadata.owner_references)).ok())

@@ -1,215 +1,130 @@
-//! One pass over one ScaledService: bind, route, scale, report.
+//! One pass over one ScaledService: reads the inputs of its plans, and carries out their writes.
 //!
-//! Every step writes only what differs, and every write triggers the next pass.
+//! A plan writes only what differs, and every write triggers the next pass.
 
-use super::status::{self, Observed};
-use super::{Context, adopt, bind, code, release, scale, slices};
-use crate::api::{Binding, Invalid, RequestPath, Route, Stored};
+use super::plan::{self, Inputs, Plan, Write};
+use super::{Context, Progress, bind, handover, patch_params, post_params, scale, status};
+use crate::api::Stored;
 use crate::cluster::cache::Entry;
 use crate::cluster::errors::message;
 use crate::cluster::name_of;
-use crate::cluster::pod::PodInfo;
+use crate::cluster::pod::DELETION_COST;
 use crate::cluster::scaled::Scaled;
-use crate::names::FINALIZER;
-use kube::ResourceExt;
-use policy::world::Path;
+use k8s_openapi::api::core::v1::{Endpoints, Pod, Service};
+use k8s_openapi::api::discovery::v1::EndpointSlice;
+use k8s_openapi::jiff::Timestamp;
+use kube::api::Patch;
+use kube::{Resource, ResourceExt};
 use serde_json::json;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::net::TcpStream;
 
-/// Catches what no watch reports, such as a workload that is deleted at zero.
-const RESYNC: Duration = Duration::from_secs(600);
-/// Rechecks pods that are not ready.
-const SLOW_POLL: Duration = Duration::from_secs(3);
-/// Rechecks a handover that is under way.
-const FAST_POLL: Duration = Duration::from_secs(1);
-/// Until a change of EndpointSlices is in force: kube-proxy applies them once a second.
-pub(super) const PROXY_DELAY: Duration = Duration::from_secs(2);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How a pass ended.
-#[derive(Clone, Copy)]
-pub(super) struct Outcome {
-    /// The longest time until the next pass.
-    pub(super) next: Duration,
-    /// The reason of `Ready=False`. Not every cause is watched, so the object must be checked again.
-    pub(super) refusal: Option<&'static str>,
+/// Returns the last plan that it has carried out.
+pub(super) async fn reconcile(object: &Stored, context: &Context) -> kube::Result<Plan> {
+    let scaled = &Scaled::new(name_of(object), object.clone(), None);
+    let resolved = if scaled.deleting { None } else { Some(bind::resolve(context, scaled).await) };
+    let (resolved, invalid) = match resolved {
+        Some(Err(bind::Error::Api(error))) => return Err(error),
+        Some(Err(bind::Error::Invalid(invalid))) => (None, Some(invalid)),
+        resolved => (resolved.and_then(Result::ok), None),
+    };
+    let target = scaled.binding.as_ref().map(|binding| &binding.target);
+    let service = scaled.route().and_then(|route| context.service(&scaled.name, &route.service));
+    let inputs = &mut Inputs {
+        object,
+        scaled,
+        replicas: resolved.as_ref().filter(|(new, _)| Some(&new.target) == target).map(|(_, replicas)| *replicas),
+        resolved: resolved.map(|(binding, _)| binding),
+        invalid,
+        health: context.signals.health(&scaled.name),
+        pods: context.cluster.pods_of(scaled),
+        activators: context.cluster.activators_of(scaled),
+        slices: service.iter().flat_map(|service| context.slices.find(service.key())).collect(),
+        service,
+        has_hpa: target.is_some_and(|target| !context.hpas.find(scaled.target_key(target)).is_empty()),
+        probe_passed: false,
+        progress: Progress::default(),
+        now: Instant::now(),
+        time: Timestamp::now(),
+    };
+    if handover::is_due(inputs) {
+        read_replicas(context, inputs, handover::has_finalizer(object)).await?;
+        return run(context, inputs, handover::plan).await;
+    }
+    // After a bad edit the last valid binding keeps the service running.
+    let routing = run(context, inputs, plan::route).await;
+    // A failure to route must not keep held requests from getting their pods.
+    let scaling = match read_replicas(context, inputs, !scaled.spec.is_scaled_by_keda()).await {
+        Ok(()) => run(context, inputs, plan::scale).await,
+        Err(error) => Err(error),
+    };
+    execute(context, inputs, status::plan(inputs, routing, scaling)?).await
 }
 
-pub(super) async fn reconcile(object: &Stored, context: &Context) -> kube::Result<Outcome> {
-    let scaled = Scaled::new(name_of(object), object.clone(), None);
-    let (pods, activators) = (context.cluster.pods_of(&scaled), context.cluster.activators_of(&scaled));
-    let pass = Pass { context, object, scaled: &scaled, pods: &pods, activators: &activators };
-    if scaled.deleting { pass.finalize().await.map(|next| Outcome { next, refusal: None }) } else { pass.apply().await }
+/// Reads the bound workload's replicas, unless resolving the spec already has.
+async fn read_replicas(context: &Context, inputs: &mut Inputs<'_>, is_needed: bool) -> kube::Result<()> {
+    if let Some(binding) = inputs.scaled.binding.as_ref().filter(|_| is_needed && inputs.replicas.is_none()) {
+        let scale = scale::read(context, &inputs.scaled.name, &binding.target, &binding.resource).await?;
+        inputs.replicas = scale.map(|(replicas, _)| replicas);
+    }
+    Ok(())
 }
 
-/// The inputs of one pass.
-pub(super) struct Pass<'a> {
-    pub(super) context: &'a Context,
-    pub(super) object: &'a Stored,
-    pub(super) scaled: &'a Scaled,
-    pub(super) pods: &'a [Arc<PodInfo>],
-    activators: &'a [Arc<PodInfo>],
+/// Plans from the latest progress, again if the plan needs a probe and that passes, and carries out the writes.
+async fn run(context: &Context, inputs: &mut Inputs<'_>, planner: fn(&Inputs<'_>) -> Plan) -> kube::Result<Plan> {
+    let replan = |inputs: &mut Inputs<'_>, probe_passed| {
+        inputs.progress = context.progress(&inputs.scaled.name, |progress| progress.clone());
+        (inputs.probe_passed, inputs.now, inputs.time) = (probe_passed, Instant::now(), Timestamp::now());
+        planner(inputs)
+    };
+    let mut plan = replan(inputs, false);
+    if plan.needs_probe && probe(inputs).await {
+        plan = replan(inputs, true);
+    }
+    execute(context, inputs, plan).await
 }
 
-impl Pass<'_> {
-    async fn apply(&self) -> kube::Result<Outcome> {
-        let (replicas, invalid) = match bind::resolve(self.context, self.scaled).await {
-            Ok((binding, replicas)) if self.scaled.binding.as_ref() == Some(&binding) && self.has_finalizer() => {
-                (Some(replicas), None)
+/// Whether each of the service's activators has opened its port.
+async fn probe(inputs: &Inputs<'_>) -> bool {
+    let Some(route) = inputs.scaled.route() else { return false };
+    let addresses = inputs.activators.iter().filter_map(|pod| pod.ips.first());
+    let probes: Vec<_> = addresses.map(|ip| TcpStream::connect((*ip, route.activator_port))).collect();
+    let connected = tokio::time::timeout(PROBE_TIMEOUT, futures::future::try_join_all(probes)).await;
+    matches!(connected, Ok(Ok(all)) if !all.is_empty())
+}
+
+/// Stops at the first failure, except that of an Event or a deletion cost.
+async fn execute(context: &Context, inputs: &Inputs<'_>, mut plan: Plan) -> kube::Result<Plan> {
+    let Inputs { object, scaled, .. } = *inputs;
+    let name = &scaled.name;
+    for write in std::mem::take(&mut plan.writes) {
+        match write {
+            Write::Finalizers(patch) => context.patch::<Stored>(name, patch).await?,
+            Write::Status(status) => {
+                // The cached resource version makes a stale write a conflict.
+                let object = Stored { status: Some(*status), ..object.clone() };
+                context.api::<Stored>(name).replace_status(&name.name, &post_params(), &object).await?;
             }
-            Ok((binding, _)) => return self.rebind(binding).await.map(|()| Outcome { next: FAST_POLL, refusal: None }),
-            Err(bind::Error::Invalid(invalid)) => (None, Some(invalid)),
-            Err(bind::Error::Api(error)) => return Err(error),
-        };
-        let is_unavailable = invalid.as_ref().is_some_and(|invalid| invalid.reason == bind::UNAVAILABLE);
-        let mut observed = Observed { invalid, ..Observed::default() };
-        let mut next = RESYNC;
-        // After a bad edit the last valid binding keeps the service running.
-        if let Some(binding) = &self.scaled.binding {
-            // A failure to route must not keep held requests from getting their pods.
-            let routed = match &binding.route {
-                Some(route) => self.route(route).await,
-                None => Ok(None),
-            };
-            let scaled = self.scale(binding, replicas).await;
-            observed.path = routed.as_ref().map_or(self.scaled.path, |path| *path);
-            match routed.and(scaled) {
-                Ok(wait) => next = wait,
-                Err(error) if matches!(code(&error), Some(400 | 403 | 422)) => {
-                    observed.invalid.get_or_insert(Invalid::new("WriteDenied", "spec", message(&error)));
+            Write::Event(event) => status::record(context, &object.object_ref(&()), &event).await,
+            Write::Service(service, patch) => context.patch::<Service>(&service, patch).await?,
+            Write::DeleteEndpoints(service) => context.delete::<Endpoints>(&service).await?,
+            Write::Slice(slice) => {
+                let api = context.api::<EndpointSlice>(name);
+                api.patch(&slice.name_any(), &patch_params().force(), &Patch::Apply(&slice)).await?;
+            }
+            Write::DeleteSlice(slice) => context.delete::<EndpointSlice>(&slice).await?,
+            Write::DeletionCost(pod, cost) => {
+                let patch = json!({"metadata": {"annotations": {DELETION_COST: cost}}});
+                // Any pod drains before it goes, so a failure must not hold up scaling.
+                if let Err(error) = context.patch::<Pod>(&pod, patch).await {
+                    tracing::warn!(%pod, error = message(&error), "cannot set the deletion cost");
                 }
-                // The status must be written, and it names this cause.
-                Err(error) if code(&error) == Some(503) && is_unavailable => {}
-                Err(error) => return Err(error),
             }
-            observed.order = self.context.progress(&self.scaled.name, |progress| progress.order.clone());
+            Write::Replicas(replicas) => scale::write(context, scaled, replicas).await?,
+            Write::Progress(update) => context.progress(name, |progress| update(progress, Instant::now())),
         }
-        if self.pods.iter().any(|pod| pod.started.is_some() && !pod.was_ready) {
-            next = next.min(SLOW_POLL);
-        } else if observed.invalid.is_none() && observed.path.is_none() && self.scaled.route().is_some() {
-            next = FAST_POLL;
-        }
-        status::report(self, &observed).await?;
-        Ok(Outcome { next, refusal: observed.invalid.map(|invalid| invalid.reason) })
     }
-
-    /// Records a new binding. Nothing of the user's is changed before the
-    /// finalizer and the original replicas are stored.
-    async fn rebind(&self, binding: Binding) -> kube::Result<()> {
-        if !self.has_finalizer() {
-            return self.set_finalizer(true).await;
-        }
-        let mut status = self.object.status.clone().unwrap_or_default();
-        match &self.scaled.binding {
-            Some(old) if old.route.is_some() && old.service() != binding.service() => {
-                if !release::step(self, old).await? {
-                    return Ok(());
-                }
-                status.path = None;
-            }
-            Some(old) if old.target != binding.target => _ = release::restore_replicas(self, old).await?,
-            _ => {}
-        }
-        status.binding = Some(binding);
-        status::write(self, status).await
-    }
-
-    async fn finalize(&self) -> kube::Result<Duration> {
-        if self.has_finalizer() {
-            if let Some(binding) = &self.scaled.binding
-                && !release::step(self, binding).await?
-            {
-                return Ok(FAST_POLL);
-            }
-            self.set_finalizer(false).await?;
-        }
-        Ok(RESYNC)
-    }
-
-    fn has_finalizer(&self) -> bool {
-        self.object.finalizers().iter().any(|finalizer| finalizer == FINALIZER)
-    }
-
-    async fn set_finalizer(&self, present: bool) -> kube::Result<()> {
-        let others = self.object.finalizers().iter().map(String::as_str).filter(|finalizer| *finalizer != FINALIZER);
-        let finalizers: Vec<&str> = others.chain(present.then_some(FINALIZER)).collect();
-        let patch = json!({"metadata": {"resourceVersion": self.object.resource_version(), "finalizers": finalizers}});
-        self.context.patch::<Stored>(&self.scaled.name, patch).await
-    }
-
-    /// Points the Service at the activators or the pods. `None` until it has been taken over.
-    async fn route(&self, route: &Route) -> kube::Result<Option<RequestPath>> {
-        let Pass { context, scaled, .. } = *self;
-        let proxied_since = context.progress(&scaled.name, |progress| progress.proxied_since.take());
-        let service = context.service(&scaled.name, &route.service);
-        let Some(service) = service.filter(|service| service.has_cluster_ip()) else { return Ok(None) };
-        if scaled.path.is_none() && proxied_since.is_none() && !self.activators_listen(route).await {
-            return Ok(None);
-        }
-        let unchanged = if scaled.path == Some(RequestPath::Direct) { Path::Direct } else { Path::Activator };
-        let ordered = context.progress(&scaled.name, |progress| progress.order.as_ref().map(|order| order.path));
-        // Not left to the next order: KEDA may already be removing the pods.
-        let wanted = if scaled.spec.is_scaled_by_keda() { Path::Activator } else { ordered.unwrap_or(unchanged) };
-        let path = slices::path(wanted, self.pods, self.activators);
-        slices::apply(context, &service, &slices::desired(&service, route, path, self.pods, self.activators)).await?;
-        if !adopt::take_over(context, &service).await? {
-            return Ok(scaled.path.and(Some(path)));
-        }
-        if path == RequestPath::Direct {
-            return Ok(Some(path));
-        }
-        let since = proxied_since.unwrap_or_else(Instant::now);
-        context.progress(&scaled.name, |progress| progress.proxied_since = Some(since));
-        // Whoever has waited for `Ready` expects the Service to work at once.
-        Ok((scaled.path.is_some() || since.elapsed() >= PROXY_DELAY).then_some(path))
-    }
-
-    /// Writes the ordered replicas, and returns when to look again.
-    ///
-    /// The autoscaler decides that a service is idle, but the step to zero is
-    /// taken here, where it is known whether requests really reach an activator.
-    async fn scale(&self, binding: &Binding, current: Option<i64>) -> kube::Result<Duration> {
-        let Pass { context, scaled, .. } = *self;
-        if scaled.spec.is_scaled_by_keda() {
-            return Ok(RESYNC);
-        }
-        let current = match current {
-            Some(replicas) => Some(replicas),
-            None => scale::read(context, &scaled.name, &binding.target, &binding.resource).await?.map(|read| read.0),
-        };
-        let progress = context.progress(&scaled.name, |progress| progress.clone());
-        let Some((current, order)) = current.zip(progress.order) else { return Ok(RESYNC) };
-        let wanted = match context.hpas.find(scaled.target_key(&binding.target)).is_empty() {
-            true => i64::from(order.wanted),
-            // An HPA that came later owns the replicas, but it never scales from zero.
-            false => current.max(1),
-        };
-        if wanted == current {
-            return Ok(RESYNC);
-        }
-        if let Some(route) = binding.route.as_ref().filter(|_| wanted == 0) {
-            let grace = scaled.settings.revision.bounds.grace.max(PROXY_DELAY);
-            let left = progress.proxied_since.map_or(SLOW_POLL, |since| grace.saturating_sub(since.elapsed()));
-            if !left.is_zero() {
-                return Ok(left);
-            }
-            if !self.activators_listen(route).await {
-                return Ok(SLOW_POLL);
-            }
-        } else if wanted < current && binding.route.is_some() {
-            scale::mark_idle(context, &order, self.pods).await;
-        }
-        scale::write(context, &scaled.name, binding, wanted).await?;
-        Ok(RESYNC)
-    }
-
-    /// Whether each of the service's activators has opened its port.
-    async fn activators_listen(&self, route: &Route) -> bool {
-        let addresses = self.activators.iter().filter_map(|pod| pod.ips.first());
-        let probes: Vec<_> = addresses.map(|ip| TcpStream::connect((*ip, route.activator_port))).collect();
-        let connected = tokio::time::timeout(PROBE_TIMEOUT, futures::future::try_join_all(probes)).await;
-        matches!(connected, Ok(Ok(all)) if !all.is_empty())
-    }
+    Ok(plan)
 }

@@ -1,12 +1,10 @@
 //! Orders, and the writes to the scale subresource.
 
 use super::{Context, found, patch_params};
-use crate::api::{Binding, TargetRef};
+use crate::api::TargetRef;
 use crate::cluster::Name;
 use crate::cluster::errors::message;
-use crate::cluster::pod::{DELETION_COST, PodInfo};
 use crate::cluster::scaled::Scaled;
-use k8s_openapi::api::core::v1::Pod;
 use kube::Api;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind, Patch};
 use policy::internal::Order;
@@ -16,8 +14,6 @@ use tokio::sync::{Semaphore, mpsc};
 
 /// Wake-ups that are written at a time. Further ones wait in the controller's queue.
 const WAKES_MAX: usize = 64;
-/// Marks the pods to remove first. Any other value is the user's and stays.
-const IDLE_COST: &str = "-1001";
 
 /// Keeps the latest order of each service. The autoscaler repeats them every
 /// tick, so only a change is passed on. A wake-up skips the controller's queue.
@@ -49,9 +45,7 @@ pub(super) async fn take_orders(context: Arc<Context>, mut orders: mpsc::Receive
 }
 
 async fn wake(context: &Context, scaled: &Scaled, wanted: u32) {
-    if let Some(binding) = &scaled.binding
-        && let Err(error) = write(context, &scaled.name, binding, wanted.into()).await
-    {
+    if let Err(error) = write(context, scaled, wanted.into()).await {
         tracing::warn!(service = %scaled.name, error = message(&error), "wake-up failed; retrying");
     }
     // The reconcile repeats a failed write, and corrects one that overtook a newer order.
@@ -79,25 +73,10 @@ pub(super) async fn read(
     }))
 }
 
-/// Sets the workload's replicas. False if it does not exist.
-pub(super) async fn write(context: &Context, service: &Name, binding: &Binding, replicas: i64) -> kube::Result<bool> {
+/// Sets the replicas of the bound workload, if it exists.
+pub(super) async fn write(context: &Context, scaled: &Scaled, replicas: i64) -> kube::Result<()> {
+    let Some(binding) = &scaled.binding else { return Ok(()) };
     let patch = Patch::Merge(json!({"spec": {"replicas": replicas}}));
-    let api = api(context, service, &binding.target, &binding.resource);
-    Ok(found(api.patch_scale(&binding.target.name, &patch_params(), &patch).await)?.is_some())
-}
-
-/// Makes a ReplicaSet remove the order's idlest pods first.
-pub(super) async fn mark_idle(context: &Context, order: &Order, pods: &[Arc<PodInfo>]) {
-    for pod in pods.iter().filter(|pod| !pod.terminating) {
-        let cost = match (pod.deletion_cost.as_deref(), order.go_first.contains(&pod.name.name)) {
-            (None, true) => Some(IDLE_COST),
-            (Some(IDLE_COST), false) => None,
-            _ => continue,
-        };
-        let patch = json!({"metadata": {"annotations": {DELETION_COST: cost}}});
-        // Any pod drains before it goes, so a failure must not hold up scaling.
-        if let Err(error) = context.patch::<Pod>(&pod.name, patch).await {
-            tracing::warn!(pod = %pod.name, error = message(&error), "cannot set the deletion cost");
-        }
-    }
+    let api = api(context, &scaled.name, &binding.target, &binding.resource);
+    found(api.patch_scale(&binding.target.name, &patch_params(), &patch).await).map(drop)
 }

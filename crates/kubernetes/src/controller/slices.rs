@@ -1,7 +1,7 @@
 //! The EndpointSlices of a Service.
 
-use super::objects::{MANAGER_LABEL, Manager, SERVICE_LABEL, ServiceInfo, fingerprint};
-use super::{Context, patch_params};
+use super::objects::{MANAGER_LABEL, Manager, SERVICE_LABEL, ServiceInfo, SliceInfo, fingerprint};
+use super::plan::Write;
 use crate::api::{RequestPath, Route, ScaledPort};
 use crate::cluster::pod::PodInfo;
 use crate::names;
@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::{ObjectReference, ServicePort};
 use k8s_openapi::api::discovery::v1::{Endpoint, EndpointConditions, EndpointPort, EndpointSlice};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::ResourceExt;
-use kube::api::{ObjectMeta, Patch};
+use kube::api::ObjectMeta;
 use policy::world::Path;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -109,19 +109,13 @@ fn endpoint(pod: &PodInfo, family: &str) -> Option<Endpoint> {
 }
 
 /// Writes the slices that differ, then deletes the rest of ours.
-pub(super) async fn apply(context: &Context, service: &ServiceInfo, desired: &[EndpointSlice]) -> kube::Result<()> {
-    let mut existing = context.slices.find(service.key());
-    existing.retain(|slice| slice.is_ours());
-    for slice in desired {
+pub(super) fn writes(existing: &[Arc<SliceInfo>], desired: Vec<EndpointSlice>) -> Vec<Write> {
+    let mut ours: Vec<_> = existing.iter().filter(|slice| matches!(slice.manager, Manager::Zeroscale(_))).collect();
+    let differing = desired.into_iter().filter(|slice| {
         let name = slice.name_any();
-        let current = existing.extract_if(.., |current| *current.name.name == name).next();
-        if current.is_none_or(|current| current.manager != Manager::Zeroscale(fingerprint(slice))) {
-            let api = context.api::<EndpointSlice>(&service.name);
-            api.patch(&name, &patch_params().force(), &Patch::Apply(slice)).await?;
-        }
-    }
-    for surplus in existing {
-        context.delete::<EndpointSlice>(&surplus.name).await?;
-    }
-    Ok(())
+        let current = ours.extract_if(.., |current| *current.name.name == name).next();
+        current.is_none_or(|current| current.manager != Manager::Zeroscale(fingerprint(slice)))
+    });
+    let applied: Vec<_> = differing.map(|slice| Write::Slice(slice.into())).collect();
+    applied.into_iter().chain(ours.iter().map(|surplus| Write::DeleteSlice(surplus.name.clone()))).collect()
 }

@@ -1,46 +1,60 @@
 //! A ScaledService's status, and the Events that its changes cause.
 
-use super::reconcile::Pass;
-use super::{Context, code, post_params};
-use crate::api::{Condition, Decision, Invalid, RequestPath, ScaledServiceStatus, Stored};
+use super::plan::{FAST_POLL, Inputs, Plan, SLOW_POLL, Write};
+use super::{Context, bind, code};
+use crate::api::{Condition, Decision, Invalid, RequestPath, ScaledServiceStatus as Status};
 use crate::cluster::errors;
 use crate::inject;
 use crate::signals::Health;
 use crate::view::{self, Stall};
 use k8s_openapi::api::core::v1::ObjectReference;
-use k8s_openapi::jiff::Timestamp;
-use kube::Resource;
 use kube::runtime::events::{Event, EventType};
-use policy::internal::Order;
 use policy::world::TroubleKind;
 
 /// The API's limits for an Event.
 const ACTION_BYTES_MAX: usize = 128;
 const NOTE_BYTES_MAX: usize = 1024;
 
-/// What a pass found.
-#[derive(Default)]
-pub(super) struct Observed {
-    pub(super) invalid: Option<Invalid>,
-    pub(super) path: Option<RequestPath>,
-    pub(super) order: Option<Order>,
-}
-
 /// A condition's status, reason and message.
 type State = (&'static str, &'static str, String);
 
-/// Writes the status if it has changed. It holds no load figures, so a service
-/// at rest causes no writes.
-pub(super) async fn report(pass: &Pass<'_>, observed: &Observed) -> kube::Result<()> {
-    let old = pass.object.status.clone().unwrap_or_default();
-    let new = build(pass, observed, &old, Timestamp::now());
-    if new == old {
-        return Ok(());
+/// Plans the status from the results of the pass's other plans. Fails if the pass must be retried.
+pub(super) fn plan(
+    inputs: &Inputs<'_>,
+    routing: kube::Result<Plan>,
+    scaling: kube::Result<Plan>,
+) -> kube::Result<Plan> {
+    let mut invalid = inputs.invalid.clone();
+    let is_unavailable = invalid.as_ref().is_some_and(|invalid| invalid.reason == bind::UNAVAILABLE);
+    let (path, mut next) = (routing.as_ref().map_or(inputs.scaled.path, |plan| plan.path), None);
+    match routing.and(scaling) {
+        Ok(plan) => next = plan.recheck_after,
+        Err(error) if matches!(code(&error), Some(400 | 403 | 422)) => {
+            invalid.get_or_insert(Invalid::new("WriteDenied", "spec", errors::message(&error)));
+        }
+        // The status must be written, and it names this cause.
+        Err(error) if code(&error) == Some(503) && is_unavailable => {}
+        Err(error) => return Err(error),
     }
-    write(pass, new.clone()).await?;
+    if inputs.pods.iter().any(|pod| pod.started.is_some() && !pod.was_ready) {
+        next = Some(next.map_or(SLOW_POLL, |next| next.min(SLOW_POLL)));
+    } else if invalid.is_none() && path.is_none() && inputs.scaled.route().is_some() {
+        next = Some(FAST_POLL);
+    }
+    let old = inputs.object.status.clone().unwrap_or_default();
+    let writes = writes(&old, build(inputs, ready(inputs, invalid.as_ref(), path), path, &old));
+    Ok(Plan { writes, recheck_after: next, refusal: invalid.map(|invalid| invalid.reason), ..Plan::default() })
+}
+
+/// A changed status, and then its Events. It holds no load figures, so a service at rest causes no writes.
+fn writes(old: &Status, new: Status) -> Vec<Write> {
+    if new == *old {
+        return Vec::new();
+    }
+    let mut writes = vec![Write::Status(new.clone().into())];
     if let Some(decision) = new.last_decision.filter(|decision| old.last_decision.as_ref() != Some(decision)) {
         let note = format!("Desired replicas: {} ({})", decision.desired_replicas, decision.reason);
-        publish(pass, EventType::Normal, "Scaled", &note).await;
+        writes.push(publish(EventType::Normal, "Scaled", &note));
     }
     for condition in new.conditions.iter().filter(|new| old.conditions.iter().all(|old| old.reason != new.reason)) {
         let kind = match (condition.r#type.as_str(), condition.status.as_str(), condition.reason.as_str()) {
@@ -50,21 +64,15 @@ pub(super) async fn report(pass: &Pass<'_>, observed: &Observed) -> kube::Result
             }
             _ => continue,
         };
-        publish(pass, kind, &condition.reason, &condition.message).await;
+        writes.push(publish(kind, &condition.reason, &condition.message));
     }
-    Ok(())
+    writes
 }
 
-/// Fails if the object has changed since the pass read it.
-pub(super) async fn write(pass: &Pass<'_>, status: ScaledServiceStatus) -> kube::Result<()> {
-    let (name, object) = (&pass.scaled.name, Stored { status: Some(status), ..pass.object.clone() });
-    pass.context.api::<Stored>(name).replace_status(&name.name, &post_params(), &object).await.map(drop)
-}
-
-pub(super) async fn publish(pass: &Pass<'_>, type_: EventType, reason: &str, note: &str) {
+pub(super) fn publish(type_: EventType, reason: &str, note: &str) -> Write {
     // The recorder merges Events that differ only in their note.
     let action = if reason == "Scaled" { note } else { "Reconcile" };
-    record(pass.context, &pass.object.object_ref(&()), &event(type_, reason, action, note)).await;
+    Write::Event(event(type_, reason, action, note))
 }
 
 pub(super) fn event(type_: EventType, reason: &str, action: &str, note: &str) -> Event {
@@ -87,18 +95,18 @@ pub(super) async fn record(context: &Context, object: &ObjectReference, event: &
     }
 }
 
-fn build(pass: &Pass<'_>, observed: &Observed, old: &ScaledServiceStatus, now: Timestamp) -> ScaledServiceStatus {
-    let time = format!("{now:.0}");
-    let observed_generation = pass.object.metadata.generation.unwrap_or_default();
-    let mut states = vec![("Ready", ready(pass, observed))];
+fn build(inputs: &Inputs<'_>, ready: State, path: Option<RequestPath>, old: &Status) -> Status {
+    let time = format!("{:.0}", inputs.time);
+    let observed_generation = inputs.object.metadata.generation.unwrap_or_default();
+    let mut states = vec![("Ready", ready)];
     if old.binding.is_some() {
-        states.push(("Active", active(pass, observed, now)));
+        states.push(("Active", active(inputs)));
     }
-    if let Some(route) = pass.scaled.route() {
-        let expected = inject::summary(&pass.scaled.name.name, &pass.scaled.settings, &route.port);
-        states.push(("SidecarInjected", sidecar(pass, &expected)));
+    if let Some(route) = inputs.scaled.route() {
+        let expected = inject::summary(&inputs.scaled.name.name, &inputs.scaled.settings, &route.port);
+        states.push(("SidecarInjected", sidecar(inputs, &expected)));
     }
-    states.extend(pass.context.signals.health(&pass.scaled.name).map(|health| ("SignalsHealthy", signals(health))));
+    states.extend(inputs.health.clone().map(|health| ("SignalsHealthy", signals(health))));
     let conditions = states.into_iter().map(|(kind, (status, reason, message))| {
         let same = old.conditions.iter().find(|old| old.r#type == kind && old.status == status);
         Condition {
@@ -111,43 +119,44 @@ fn build(pass: &Pass<'_>, observed: &Observed, old: &ScaledServiceStatus, now: T
         }
     });
     let decided = old.last_decision.as_ref().map(|decision| decision.desired_replicas);
-    let decision = observed.order.as_ref().filter(|order| decided != Some(order.wanted.into())).map(|order| Decision {
+    let order = inputs.progress.order.as_ref().filter(|_| old.binding.is_some());
+    let decision = order.filter(|order| decided != Some(order.wanted.into())).map(|order| Decision {
         desired_replicas: order.wanted.into(),
         reason: order.reason.to_owned(),
         time: time.clone(),
     });
-    ScaledServiceStatus {
+    Status {
         observed_generation,
         conditions: conditions.collect(),
-        ready_replicas: pass.pods.iter().map(|pod| i64::from(pod.is_serving())).sum(),
-        path: observed.path,
-        last_decision: decision.or_else(|| old.last_decision.clone()).filter(|_| !pass.scaled.spec.is_scaled_by_keda()),
+        ready_replicas: inputs.pods.iter().map(|pod| i64::from(pod.is_serving())).sum(),
+        path,
+        last_decision: decision.or(old.last_decision.clone()).filter(|_| !inputs.scaled.spec.is_scaled_by_keda()),
         binding: old.binding.clone(),
     }
 }
 
-fn ready(pass: &Pass<'_>, observed: &Observed) -> State {
-    match (&observed.invalid, observed.path) {
+fn ready(inputs: &Inputs<'_>, invalid: Option<&Invalid>, path: Option<RequestPath>) -> State {
+    match (invalid, path) {
         (Some(invalid), _) => ("False", invalid.reason, invalid.to_string()),
-        (None, _) if pass.scaled.route().is_none() => ("True", "Managed", "Signals scale the workload".to_owned()),
+        (None, _) if inputs.scaled.route().is_none() => ("True", "Managed", "Signals scale the workload".to_owned()),
         (None, None) => ("Unknown", "Pending", "Waiting for the activators to take over the Service".to_owned()),
-        (None, Some(_)) if pass.scaled.spec.is_scaled_by_keda() => {
+        (None, Some(_)) if inputs.scaled.spec.is_scaled_by_keda() => {
             ("True", "Managed", "Requests are held and counted; KEDA scales the workload".to_owned())
         }
         (None, Some(_)) => ("True", "Managed", "Requests to the Service scale the workload".to_owned()),
     }
 }
 
-fn active(pass: &Pass<'_>, observed: &Observed, now: Timestamp) -> State {
-    let is_worker = pass.scaled.route().is_none();
-    let is_idle = observed.order.as_ref().map_or(pass.pods.is_empty(), |order| order.wanted == 0);
-    let is_stateful = pass.scaled.binding.as_ref().is_some_and(|binding| binding.target.kind == "StatefulSet");
-    let old_pod = pass.pods.iter().find(|pod| pod.terminating).filter(|_| is_stateful && !is_idle);
-    match view::stall(pass.pods, pass.scaled.settings.revision.bounds.progress_deadline, now) {
+fn active(inputs: &Inputs<'_>) -> State {
+    let is_worker = inputs.scaled.route().is_none();
+    let is_idle = inputs.progress.order.as_ref().map_or(inputs.pods.is_empty(), |order| order.wanted == 0);
+    let is_stateful = inputs.scaled.binding.as_ref().is_some_and(|binding| binding.target.kind == "StatefulSet");
+    let old_pod = inputs.pods.iter().find(|pod| pod.terminating).filter(|_| is_stateful && !is_idle);
+    match view::stall(&inputs.pods, inputs.scaled.settings.revision.bounds.progress_deadline, inputs.time) {
         Some(Stall::Failed(TroubleKind::StartFailed, text)) => ("False", "StartFailed", text),
         Some(Stall::Failed(TroubleKind::StartTimeout, text)) => ("False", "StartTimeout", text),
         Some(Stall::Unschedulable(text)) => ("Unknown", "Unschedulable", text),
-        None if pass.pods.iter().any(|pod| pod.is_serving()) => ("True", "Serving", "Pods are ready".to_owned()),
+        None if inputs.pods.iter().any(|pod| pod.is_serving()) => ("True", "Serving", "Pods are ready".to_owned()),
         None if let Some(pod) = old_pod => {
             ("Unknown", "Starting", format!("The StatefulSet waits until its old pod {} has stopped", pod.name.name))
         }
@@ -167,9 +176,9 @@ fn signals((health, is_complete): (Health, bool)) -> State {
     }
 }
 
-fn sidecar(pass: &Pass<'_>, expected: &str) -> State {
-    let sidecars = || pass.pods.iter().filter(|pod| !pod.terminating).map(|pod| pod.sidecar.as_deref());
-    let (status, reason, message) = if !pass.scaled.spec.sidecar {
+fn sidecar(inputs: &Inputs<'_>, expected: &str) -> State {
+    let sidecars = || inputs.pods.iter().filter(|pod| !pod.terminating).map(|pod| pod.sidecar.as_deref());
+    let (status, reason, message) = if !inputs.scaled.spec.sidecar {
         ("False", "Disabled", "spec.sidecar is false, so the activators stay in the path")
     } else if sidecars().next().is_none() {
         ("Unknown", "NoPods", "There are no pods")

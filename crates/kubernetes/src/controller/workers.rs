@@ -1,8 +1,8 @@
 //! When each ScaledService is reconciled. Each has a task, so that its passes never overlap, and
 //! the tasks share slots in such a way that slow or failing services do not delay the others.
 
-use super::reconcile::{self, Outcome};
-use super::{CONCURRENCY, Context, ERRORS, PASS_DEADLINE, backoff, code};
+use super::plan::Plan;
+use super::{CONCURRENCY, Context, ERRORS, PASS_DEADLINE, backoff, code, reconcile};
 use crate::cluster::Name;
 use crate::cluster::cache::RETRY;
 use crate::cluster::errors::message;
@@ -15,6 +15,8 @@ use tokio::sync::{Notify, Semaphore};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, timeout};
 
+/// Catches what no watch reports, such as a workload that is deleted at zero.
+const RESYNC: Duration = Duration::from_secs(600);
 /// A pass that takes longer is slow, and goes on without its slot.
 const SLOT_TIME: Duration = Duration::from_secs(1);
 /// The first pause after an error. Most are conflicts, from a cache that was a moment behind.
@@ -68,7 +70,7 @@ async fn work(context: Arc<Context>, name: Name, changed: Arc<Notify>, slots: Ar
             metrics::counter!(ERRORS).increment(1);
             tracing::warn!(service = %name, error = message(error), "reconcile failed");
         }
-        let pause = done.map_or(Duration::MAX, |(generation, result)| failing.pause(generation, result.ok()));
+        let pause = done.map_or(Duration::MAX, |(generation, result)| failing.pause(generation, result.ok().as_ref()));
         let _ = timeout(pause, changed.notified()).await;
     }
 }
@@ -107,12 +109,12 @@ struct Failing(Option<(Cause, Instant)>);
 
 impl Failing {
     /// The time until the next pass, unless something changes before. `None` is a pass that ended in an error.
-    fn pause(&mut self, generation: Option<i64>, outcome: Option<Outcome>) -> Duration {
+    fn pause(&mut self, generation: Option<i64>, outcome: Option<&Plan>) -> Duration {
         let cause = (generation, outcome.and_then(|outcome| outcome.refusal));
         let since = self.0.take().filter(|(old, _)| *old == cause).map_or_else(Instant::now, |(_, since)| since);
-        let pause = match outcome {
-            Some(Outcome { next, refusal: None }) => return next,
-            Some(Outcome { next, .. }) => next.min(backoff(since)),
+        let pause = match outcome.map(|plan| (plan.recheck_after.unwrap_or(RESYNC), plan.refusal)) {
+            Some((next, None)) => return next,
+            Some((next, _)) => next.min(backoff(since)),
             // Held requests may be waiting for the API server to come back.
             None => since.elapsed().clamp(RETRY_MIN, RETRY),
         };
@@ -141,20 +143,20 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn pauses_grow_while_the_cause_stays_and_start_over_when_it_changes() {
-        let outcome = |refusal| Some(Outcome { next: Duration::from_secs(600), refusal });
+        let outcome = |refusal| Some(Plan { refusal, ..Plan::default() });
         let mut failing = Failing::default();
-        let mut pauses = async |count, generation, outcome| {
+        let mut pauses = async |count, generation, outcome: Option<Plan>| {
             let mut millis = Vec::new();
             for _ in 0..count {
-                let pause = failing.pause(Some(generation), outcome);
+                let pause = failing.pause(Some(generation), outcome.as_ref());
                 advance(pause).await;
                 millis.push(pause.as_millis());
             }
             millis
         };
-        let missing = outcome(Some("TargetNotFound"));
-        assert_eq!(pauses(8, 1, missing).await, [1000, 1000, 2000, 4000, 8000, 16_000, 30_000, 30_000]);
-        assert_eq!(pauses(3, 2, missing).await, [1000, 1000, 2000]);
+        let missing = || outcome(Some("TargetNotFound"));
+        assert_eq!(pauses(8, 1, missing()).await, [1000, 1000, 2000, 4000, 8000, 16_000, 30_000, 30_000]);
+        assert_eq!(pauses(3, 2, missing()).await, [1000, 1000, 2000]);
         assert_eq!(pauses(1, 2, outcome(Some("Conflict"))).await, [1000]);
         assert_eq!(pauses(7, 2, None).await, [200, 200, 400, 800, 1600, 2000, 2000]);
         assert_eq!(pauses(1, 2, outcome(None)).await, [600_000]);

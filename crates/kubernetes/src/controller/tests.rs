@@ -1,0 +1,333 @@
+//! The plans against a model of the cluster, with one pass a second.
+
+use super::objects::{MANAGER_LABEL, SERVICE_LABEL, ServiceInfo, SliceInfo};
+use super::plan::{self, Inputs, Plan, Write};
+use super::{Progress, handover, status};
+use crate::api::{Binding, Invalid, Stored};
+use crate::cluster::Name;
+use crate::cluster::cache::Entry;
+use crate::cluster::pod::PodInfo;
+use crate::cluster::scaled::Scaled;
+use k8s_openapi::jiff::Timestamp;
+use kube::ResourceExt;
+use policy::internal::Order;
+use policy::world::Path::{self, Activator, Direct};
+use serde_json::{Value, from_value, json};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+const OURS: &str = "web-zeroscale-tcp80-ipv4-0";
+const GRACE: u64 = 5;
+
+#[derive(Clone)]
+struct Model {
+    object: Value,
+    service: Value,
+    slices: BTreeMap<String, Value>,
+    replicas: i64,
+    /// Follows `replicas` after two passes.
+    pods: [i64; 2],
+    /// `None` for an invalid spec.
+    resolved: Option<Binding>,
+    has_hpa: bool,
+    activators_listen: bool,
+    progress: Progress,
+    began: Instant,
+    second: u64,
+    /// The second since which the Service has led to the activators alone.
+    proxied: Option<u64>,
+    /// Successful writes with their second, without Events and status reports.
+    log: Vec<(u64, String)>,
+    calls: usize,
+    /// The numbers of the calls that fail, and their status code.
+    failing: (std::ops::Range<usize>, u16),
+}
+
+fn entry<T: Entry>(name: &str, object: Value) -> Arc<T> {
+    Arc::new(T::new(Name::new("shop", name), from_value(object).unwrap(), None))
+}
+
+fn pod(name: &str, ip: &str) -> Arc<PodInfo> {
+    let status = json!({"podIPs": [{"ip": ip}], "conditions": [{"type": "Ready", "status": "True"}]});
+    let metadata = json!({"annotations": {"zeroscale.dev/sidecar": ""}});
+    entry(name, json!({"metadata": metadata, "spec": {"containers": [{"name": "queue-proxy"}]}, "status": status}))
+}
+
+/// A merge patch, which must have the object's resource version.
+fn merge(object: &mut Value, patch: &Value) {
+    let version = object["metadata"]["resourceVersion"].as_str().unwrap().to_owned();
+    assert_eq!(patch["metadata"]["resourceVersion"], version);
+    json_patch::merge(object, patch);
+    object["metadata"]["resourceVersion"] = json!(version + "1");
+}
+
+impl Model {
+    /// A new ScaledService for two running pods.
+    fn new() -> Model {
+        let binding = json!({
+            "target": {"name": "web"}, "resource": "deployments", "selector": "app=web", "originalReplicas": 2,
+            "service": "web", "port": {"name": "", "targetPort": 80}, "activatorPort": 20000,
+        });
+        let scaling = json!({"grace": format!("{GRACE}s")});
+        let spec = json!({"scaleTargetRef": {"name": "web"}, "service": {"name": "web"}, "scaling": scaling});
+        let ports = json!([{"port": 80, "protocol": "TCP"}]);
+        let service =
+            json!({"clusterIP": "10.1.0.1", "ipFamilies": ["IPv4"], "ports": ports, "selector": {"app": "web"}});
+        Model {
+            object: json!({"metadata": {"resourceVersion": "1", "finalizers": ["other"]}, "spec": spec}),
+            service: json!({"metadata": {"resourceVersion": "1"}, "spec": service}),
+            slices: BTreeMap::new(),
+            replicas: 2,
+            pods: [2; 2],
+            resolved: from_value(binding).unwrap(),
+            has_hpa: false,
+            activators_listen: true,
+            progress: Progress::default(),
+            began: Instant::now(),
+            second: 0,
+            proxied: None,
+            log: Vec::new(),
+            calls: 0,
+            failing: (0..0, 500),
+        }
+    }
+
+    /// Adopted, and at rest on that order.
+    fn at(wanted: u32, path: Path) -> Model {
+        Model::new().run(20).order(wanted, path).run(20).with(|model| (model.log, model.calls) = (Vec::new(), 0))
+    }
+
+    fn with(mut self, change: impl FnOnce(&mut Model)) -> Model {
+        change(&mut self);
+        self
+    }
+
+    fn order(self, wanted: u32, path: Path) -> Model {
+        let order =
+            Order { revision: Name::new("shop", "web"), wanted, path, reason: "test", go_first: vec!["web-0".into()] };
+        self.with(|model| model.progress.order = Some(order))
+    }
+
+    fn deleted(self) -> Model {
+        self.with(|model| model.object["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z"))
+    }
+
+    fn keda(self) -> Model {
+        self.with(|model| model.object["spec"]["scaledBy"] = json!("keda"))
+    }
+
+    fn run(mut self, seconds: u64) -> Model {
+        for _ in 0..seconds {
+            // Kubernetes keeps a slice of its own for a Service with a selector.
+            if !self.service["spec"]["selector"].is_null() {
+                let labels = json!({SERVICE_LABEL: "web", MANAGER_LABEL: "endpointslice-controller.k8s.io"});
+                let endpoints = json!([{"addresses": [], "conditions": {"ready": self.pods[0] > 0}}]);
+                self.slices.insert("theirs".into(), json!({"metadata": {"labels": labels}, "endpoints": endpoints}));
+            }
+            let _ = self.pass();
+            (self.pods, self.second) = ([self.pods[1], self.replicas], self.second + 1);
+        }
+        self
+    }
+
+    /// The plans in the order of `reconcile`.
+    fn pass(&mut self) -> kube::Result<()> {
+        let object: &Stored = &from_value(self.object.clone()).unwrap();
+        let scaled = &*entry::<Scaled>("web", self.object.clone());
+        let inputs = &mut Inputs {
+            object,
+            scaled,
+            resolved: self.resolved.clone().filter(|_| !scaled.deleting),
+            invalid: self.resolved.is_none().then(|| Invalid::new("InvalidSpec", "spec", "is invalid")),
+            health: None,
+            time: Timestamp::UNIX_EPOCH,
+            pods: (0..self.pods[0]).map(|n| pod(&format!("web-{n}"), &format!("10.0.0.{n}"))).collect(),
+            activators: vec![pod("activator", "10.0.1.1")],
+            service: scaled.route().map(|_| entry::<ServiceInfo>("web", self.service.clone())),
+            slices: self.slices.iter().map(|(name, slice)| entry::<SliceInfo>(name, slice.clone())).collect(),
+            has_hpa: self.has_hpa,
+            replicas: scaled.binding.as_ref().map(|_| self.replicas),
+            probe_passed: false,
+            progress: Progress::default(),
+            now: self.began + Duration::from_secs(self.second),
+        };
+        if handover::is_due(inputs) {
+            return self.carry_out(inputs, handover::plan).map(drop);
+        }
+        let (routing, scaling) = (self.carry_out(inputs, plan::route), self.carry_out(inputs, plan::scale));
+        let writes = status::plan(inputs, routing, scaling)?.writes;
+        writes.into_iter().try_for_each(|write| self.write(write, inputs.now))
+    }
+
+    fn carry_out(&mut self, inputs: &mut Inputs<'_>, planner: fn(&Inputs<'_>) -> Plan) -> kube::Result<Plan> {
+        (inputs.progress, inputs.probe_passed) = (self.progress.clone(), false);
+        inputs.probe_passed = planner(inputs).needs_probe && self.activators_listen;
+        let mut plan = planner(inputs);
+        plan.writes.drain(..).try_for_each(|write| self.write(write, inputs.now))?;
+        Ok(plan)
+    }
+
+    /// Applies one write, and checks the rules that hold after any of them.
+    fn write(&mut self, write: Write, now: Instant) -> kube::Result<()> {
+        if !matches!(write, Write::Progress(_) | Write::Event(_) | Write::DeletionCost(..)) {
+            self.calls += 1;
+            if self.failing.0.contains(&self.calls) {
+                return Err(kube::Error::Api(
+                    from_value(json!({"status": "Failure", "code": self.failing.1, "reason": "", "message": ""}))
+                        .unwrap(),
+                ));
+            }
+        }
+        if !matches!(write, Write::Finalizers(_) | Write::Status(_) | Write::Event(_) | Write::Progress(_)) {
+            assert_eq!(self.object["metadata"]["finalizers"], json!(["other", "zeroscale.dev/restore"]));
+            assert!(self.object["status"]["binding"].is_object(), "a write before the binding is stored");
+        }
+        let text = match write {
+            Write::Finalizers(patch) => {
+                merge(&mut self.object, &patch);
+                Some(
+                    if patch["metadata"]["finalizers"] == json!(["other"]) { "-finalizer" } else { "+finalizer" }
+                        .into(),
+                )
+            }
+            Write::Status(status) => {
+                let old = std::mem::replace(&mut self.object["status"], json!(status));
+                (old["binding"] != json!(status.binding)).then(|| "binding".into())
+            }
+            Write::Event(event) => Some(event.reason).filter(|reason| reason == "NoSelector"),
+            Write::Service(_, patch) => {
+                merge(&mut self.service, &patch);
+                let selector = &self.service["spec"]["selector"];
+                assert!(*selector == json!({"app": "web"}) || (selector.is_null() && self.slices.contains_key(OURS)));
+                Some(if selector.is_null() { "-selector" } else { "+selector" }.into())
+            }
+            Write::DeleteEndpoints(_) => Some("-endpoints".into()),
+            Write::Slice(slice) => {
+                self.slices.insert(slice.name_any(), json!(slice));
+                Some(format!(
+                    "slice {}",
+                    slice.endpoints.iter().map(|to| &*to.addresses[0]).collect::<Vec<_>>().join(" ")
+                ))
+            }
+            Write::DeleteSlice(name) => {
+                self.slices.remove(&*name.name).unwrap();
+                Some(if *name.name == *OURS { "-ours" } else { "-theirs" }.into())
+            }
+            Write::DeletionCost(pod, cost) => Some(format!("cost {} {}", pod.name, cost.unwrap())),
+            Write::Replicas(replicas) => {
+                let is_proxied = self.proxied.is_some_and(|since| self.second - since >= GRACE);
+                assert!(replicas > 0 || (is_proxied && self.activators_listen), "an early step to zero");
+                self.replicas = replicas;
+                Some(format!("replicas {replicas}"))
+            }
+            Write::Progress(update) => {
+                update(&mut self.progress, now);
+                None
+            }
+        };
+        let is_proxied = self.slices.values().all(|slice| slice["ports"][0]["port"] == 20000);
+        self.proxied = is_proxied.then(|| self.proxied.unwrap_or(self.second));
+        self.log.extend(text.map(|text| (self.second, text)));
+        Ok(())
+    }
+
+    /// The writes of the next 70 s, each after the seconds until then.
+    fn timeline(self) -> String {
+        let began = self.second;
+        let writes: Vec<_> = self.run(70).log.iter().map(|(at, text)| format!("{}: {text}", at - began)).collect();
+        writes.join(", ")
+    }
+
+    fn ready(&self) -> &Value {
+        &self.object["status"]["conditions"][0]["reason"]
+    }
+}
+
+/// Checks each case's writes. Then fails each of its calls in turn: the passes after that must
+/// keep the rules of [`Model::write`], and end in the same state.
+fn check<const N: usize>(cases: [(&str, Model, &str); N]) {
+    for (case, model, expected) in cases {
+        assert_eq!(model.clone().timeline(), expected, "{case}");
+        let state = |end: Model| {
+            let (finalizers, status) = (&end.object["metadata"]["finalizers"], &end.object["status"]);
+            json!([finalizers, status["binding"], status["path"], end.ready(), end.service, end.slices, end.replicas])
+        };
+        let end = model.clone().run(70);
+        for call in 1..=end.calls {
+            let resumed = model.clone().with(|model| model.failing.0 = call..call + 1).run(70);
+            assert_eq!(state(resumed), state(end.clone()), "{case}, after call {call} failed");
+        }
+    }
+}
+
+#[test]
+fn adoption_stores_the_finalizer_and_writes_slices_before_it_removes_the_selector() {
+    let adopted = "0: +finalizer, 1: binding, 2: slice 10.0.1.1, 2: -selector, 3: -endpoints, 3: -theirs";
+    let no_selector = Model::new().with(|model| model.service["spec"]["selector"] = Value::Null);
+    check([
+        ("a selector", Model::new(), adopted),
+        ("no selector", no_selector, "0: +finalizer, 1: binding, 2: slice 10.0.1.1"),
+        ("closed ports", Model::new().with(|model| model.activators_listen = false), "0: +finalizer, 1: binding"),
+        ("never valid", Model::new().order(0, Activator).with(|model| model.resolved = None), ""),
+    ]);
+    // The Service has led to the activators alone since second 4.
+    assert_eq!([6, 7].map(|seconds| Model::new().run(seconds).ready().clone()), ["Pending", "Managed"]);
+}
+
+#[test]
+fn release_restores_the_replicas_then_the_selector_and_removes_our_slices_last() {
+    let zero = || Model::at(0, Activator);
+    let rebound = |change: fn(&mut Binding)| zero().with(|model| change(model.resolved.as_mut().unwrap()));
+    let no_selector = Model::at(2, Direct).with(|model| model.service["metadata"]["annotations"] = json!({}));
+    let has_hpa = Model::at(1, Direct).with(|model| model.has_hpa = true);
+    check([
+        ("at zero", zero().deleted(), "0: replicas 2, 2: +selector, 3: -ours, 5: -finalizer"),
+        ("running", Model::at(2, Direct).deleted(), "0: +selector, 1: -ours, 3: -finalizer"),
+        ("an HPA", has_hpa.deleted(), "0: +selector, 1: -ours, 3: -finalizer"),
+        ("KEDA at zero", zero().keda().deleted(), "0: +selector, 1: -ours, 1: -finalizer"),
+        ("no selector", no_selector.deleted(), "0: NoSelector, 0: -ours, 1: NoSelector, 2: NoSelector, 2: -finalizer"),
+        ("never bound", Model::new().deleted(), ""),
+        ("now a worker", rebound(|new| new.route = None), "0: replicas 2, 2: +selector, 3: -ours, 5: binding"),
+        ("another target", rebound(|new| new.target.name = "b".into()), "0: replicas 2, 0: binding, 1: replicas 0"),
+    ]);
+    let without_pods =
+        |seconds| (0..seconds).fold(zero().deleted(), |model, _| model.with(|model| model.pods = [0; 2]).run(1));
+    assert_eq!([60, 61].map(|seconds| without_pods(seconds).log.pop().unwrap().1), ["replicas 2", "+selector"]);
+}
+
+#[test]
+fn a_path_switch_is_one_write() {
+    check([
+        ("to the pods", Model::at(2, Activator).order(2, Direct), "0: slice 10.0.0.0 10.0.0.1"),
+        ("to the activators", Model::at(2, Direct).order(2, Activator), "0: slice 10.0.1.1"),
+        ("no pod yet", Model::at(0, Activator).order(1, Direct), "0: replicas 1, 2: slice 10.0.0.0"),
+        ("KEDA", Model::at(2, Direct).keda(), "0: slice 10.0.1.1"),
+        ("no order after a restart", Model::at(2, Direct).with(|model| model.progress = Progress::default()), ""),
+    ]);
+}
+
+#[test]
+fn the_last_pod_goes_only_after_the_activators_have_been_in_the_path_for_the_grace_period() {
+    let idle = |path| Model::at(1, path).order(0, Activator);
+    check([
+        ("from the pods", idle(Direct), "0: slice 10.0.1.1, 5: replicas 0"),
+        ("from the activators", idle(Activator), "0: replicas 0"),
+        ("a new leader", idle(Activator).with(|model| model.progress.proxied_since = None), "5: replicas 0"),
+        ("an invalid edit", idle(Activator).with(|model| model.resolved = None), "0: replicas 0"),
+        ("closed ports", idle(Activator).with(|model| model.activators_listen = false), ""),
+        ("KEDA", idle(Activator).keda(), ""),
+        ("an HPA", idle(Activator).with(|model| model.has_hpa = true), ""),
+        ("an HPA at zero", Model::at(0, Activator).with(|model| model.has_hpa = true), "0: replicas 1"),
+        ("not the last pod", Model::at(2, Activator).order(1, Activator), "0: cost web-0 -1001, 0: replicas 1"),
+    ]);
+}
+
+#[test]
+fn a_failure_to_route_restarts_the_grace_period_but_does_not_delay_a_wake_up() {
+    let denied = |model: Model| model.with(|model| (model.slices, model.failing) = (BTreeMap::new(), (1..2, 403)));
+    let waking = denied(Model::at(0, Activator).order(1, Activator));
+    assert_eq!(waking.clone().run(1).ready(), "WriteDenied");
+    assert_eq!(waking.timeline(), "0: replicas 1, 1: slice 10.0.1.1");
+    assert_eq!(denied(Model::at(1, Activator).order(0, Activator)).timeline(), "1: slice 10.0.1.1, 6: replicas 0");
+}
