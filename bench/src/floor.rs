@@ -7,9 +7,9 @@
 //! - hop-by-hop headers go, `X-Forwarded-For`, `-Host` and `-Proto` are added.
 
 use crate::poller::{Poller, Ready};
-use crate::slab::Slab;
 use crate::stream::{Got, Stream};
 use anyhow::Context;
+use slab::Slab;
 use std::io::Write;
 use std::net::{SocketAddr, TcpListener, TcpStream};
 
@@ -95,14 +95,14 @@ impl Floor {
 
     fn add(&mut self, socket: TcpStream, side: Side, state: State) -> Result<usize, Broken> {
         let stream = Stream::new(socket).map_err(|_| Broken)?;
-        let index = self.connections.add(Connection { stream, side, state, peer: None, partial: Vec::new() });
-        let stream = self.connections.get(index).ok_or(Broken)?.stream.socket();
+        let index = self.connections.insert(Connection { stream, side, state, peer: None, partial: Vec::new() });
+        let stream = self.connections.get_mut(index).ok_or(Broken)?.stream.socket();
         self.poller.add(stream, index).map_err(|_| Broken)?;
         Ok(index)
     }
 
     fn event(&mut self, ready: Ready) {
-        let Some(connection) = self.connections.get(ready.token) else { return };
+        let Some(connection) = self.connections.get_mut(ready.token) else { return };
         let peer = connection.peer;
         let flushed_before = connection.stream.is_flushed();
         let mut outcome = connection.stream.on(ready).map_err(|_| Broken);
@@ -122,7 +122,7 @@ impl Floor {
     /// Reads and passes on, as long as there is something and room for it.
     fn turn(&mut self, index: usize) -> Result<(), Broken> {
         loop {
-            let Some(connection) = self.connections.get(index) else { return Ok(()) };
+            let Some(connection) = self.connections.get_mut(index) else { return Ok(()) };
             let peer = connection.peer;
             if !connection.stream.readable {
                 return Ok(());
@@ -132,12 +132,12 @@ impl Floor {
                 // client is heard again after its response.
                 return if connection.side == Side::App { Err(Broken) } else { Ok(()) };
             }
-            if let Some(peer) = peer.and_then(|peer| self.connections.get(peer))
+            if let Some(peer) = peer.and_then(|peer| self.connections.get_mut(peer))
                 && !peer.stream.is_flushed()
             {
                 return Ok(());
             }
-            let Some(connection) = self.connections.get(index) else { return Ok(()) };
+            let Some(connection) = self.connections.get_mut(index) else { return Ok(()) };
             let mut buffer = std::mem::take(&mut self.buffer);
             let outcome = match connection.stream.read(&mut buffer) {
                 Got::Bytes(read) => self.take(index, &buffer[..read]),
@@ -150,14 +150,14 @@ impl Floor {
     }
 
     fn take(&mut self, index: usize, bytes: &[u8]) -> Result<(), Broken> {
-        let connection = self.connections.get(index).ok_or(Broken)?;
+        let connection = self.connections.get_mut(index).ok_or(Broken)?;
         match (connection.state, connection.side) {
             (State::Body(left), _) => {
                 let length = bytes.len() as u64;
                 let left = left.checked_sub(length).ok_or(Broken)?;
                 connection.state = State::Body(left);
                 let peer = connection.peer.ok_or(Broken)?;
-                self.connections.get(peer).ok_or(Broken)?.stream.write(&[], bytes).map_err(|_| Broken)?;
+                self.connections.get_mut(peer).ok_or(Broken)?.stream.write(&[], bytes).map_err(|_| Broken)?;
                 if left == 0 { self.ended(index) } else { Ok(()) }
             }
             (State::Head, side) => {
@@ -179,20 +179,20 @@ impl Floor {
             Side::App => response(bytes, &mut self.head)?,
         };
         let Some((head_length, body_length)) = parsed else {
-            self.connections.get(index).ok_or(Broken)?.partial = bytes.to_vec();
+            self.connections.get_mut(index).ok_or(Broken)?.partial = bytes.to_vec();
             return Ok(());
         };
         let body = &bytes[head_length..];
         let left = body_length.checked_sub(body.len() as u64).ok_or(Broken)?;
         let peer = match side {
             Side::Client(_) => self.claim_app(index)?,
-            Side::App => self.connections.get(index).and_then(|connection| connection.peer).ok_or(Broken)?,
+            Side::App => self.connections.get_mut(index).and_then(|connection| connection.peer).ok_or(Broken)?,
         };
         let head = std::mem::take(&mut self.head);
-        let written = self.connections.get(peer).ok_or(Broken)?.stream.write(&head, body);
+        let written = self.connections.get_mut(peer).ok_or(Broken)?.stream.write(&head, body);
         self.head = head;
         written.map_err(|_| Broken)?;
-        self.connections.get(index).ok_or(Broken)?.state = State::Body(left);
+        self.connections.get_mut(index).ok_or(Broken)?.state = State::Body(left);
         if left == 0 { self.ended(index) } else { Ok(()) }
     }
 
@@ -202,30 +202,30 @@ impl Floor {
             Some(app) => app,
             None => self.add(TcpStream::connect(self.app).map_err(|_| Broken)?, Side::App, State::Done)?,
         };
-        let connection = self.connections.get(app).ok_or(Broken)?;
+        let connection = self.connections.get_mut(app).ok_or(Broken)?;
         connection.peer = Some(client);
         connection.state = State::Head;
-        self.connections.get(client).ok_or(Broken)?.peer = Some(app);
+        self.connections.get_mut(client).ok_or(Broken)?.peer = Some(app);
         Ok(app)
     }
 
     /// A message has been read to its end.
     fn ended(&mut self, index: usize) -> Result<(), Broken> {
-        let connection = self.connections.get(index).ok_or(Broken)?;
+        let connection = self.connections.get_mut(index).ok_or(Broken)?;
         connection.state = State::Done;
         if connection.side != Side::App {
             return Ok(());
         }
         let client = connection.peer.take().ok_or(Broken)?;
         self.idle.push(index);
-        let connection = self.connections.get(client).ok_or(Broken)?;
+        let connection = self.connections.get_mut(client).ok_or(Broken)?;
         connection.peer = None;
         connection.state = State::Head;
         if connection.stream.readable { self.turn(client) } else { Ok(()) }
     }
 
     fn close(&mut self, index: usize) {
-        let Some(connection) = self.connections.remove(index) else { return };
+        let Some(connection) = self.connections.try_remove(index) else { return };
         self.idle.retain(|idle| *idle != index);
         if let Some(peer) = connection.peer {
             self.close(peer);

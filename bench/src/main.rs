@@ -29,7 +29,6 @@ mod report;
 mod rows;
 mod sample;
 mod session;
-mod slab;
 mod stream;
 mod summary;
 

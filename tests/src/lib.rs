@@ -3,12 +3,10 @@
 pub mod campaign;
 pub mod counts;
 pub mod fuzz;
-mod released;
+
 pub mod replay;
 pub mod scenarios;
 pub mod simulation;
 pub mod support;
 
-#[doc(hidden)]
-pub use released::*;
 pub use support::skip::skip;

@@ -7,12 +7,12 @@ use plumbing::runtime::shutdown::Shutdown;
 use plumbing::telemetry::stats::{self, StatSink, StatSource};
 use policy::compat::Compat;
 use policy::revision::RevisionId;
-use policy::stat::{Stat, StatBatch};
+use policy::stat::StatBatch;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tests::support::rig::PATIENCE;
+use tests::support::*;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -58,7 +58,7 @@ impl Replica {
                 all.extend(batch.stats.iter().map(|(revision, stat)| (revision.name.to_string(), stat.request_count)));
             }
         };
-        let _ = timeout(3 * PATIENCE, coming).await;
+        let _ = timeout(3 * TIMEOUT, coming).await;
         all
     }
 }
@@ -78,13 +78,7 @@ fn revision(number: usize) -> RevisionId {
 }
 
 fn batch() -> StatBatch {
-    let stat = |count: usize| Stat {
-        pod_name: "activator".into(),
-        average_concurrency: 1.0,
-        average_proxied_concurrency: 0.0,
-        request_count: count as f64,
-        proxied_request_count: 0.0,
-    };
+    let stat = |count: usize| fixtures::stat("activator", 1.0, count as f64);
     StatBatch { at: clock::now(), stats: (0..REVISIONS).map(|n| (revision(n), stat(n))).collect(), poke: false }
 }
 
@@ -104,7 +98,7 @@ fn names(decided: &BTreeMap<String, f64>) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn each_stat_comes_to_who_owns_it_and_one_that_is_not_there_holds_up_nobody() {
+async fn each_stat_reaches_its_owner_and_a_hanging_replica_delays_no_other() {
     let (mut here, mut there) = (Replica::start("127.0.0.1:0"), Replica::start("127.0.0.1:0"));
     // Takes connections, and says nothing.
     let mute = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -115,7 +109,7 @@ async fn each_stat_comes_to_who_owns_it_and_one_that_is_not_there_holds_up_nobod
     here.into.send(batch());
     assert_eq!(names(&here.decided(of(0).len()).await), of(0));
     let began = Instant::now();
-    let first = timeout(PATIENCE, there.decided.next()).await.expect("in time").expect("it runs");
+    let first = timeout(TIMEOUT, there.decided.next()).await.expect("in time").expect("it runs");
     assert_eq!(first.at, sent.truncated_to_second(), "the time is that of who took it in first");
     assert_eq!(first.stats.len(), of(1).len());
     println!("it was there {:?} after", began.elapsed());
@@ -123,11 +117,11 @@ async fn each_stat_comes_to_who_owns_it_and_one_that_is_not_there_holds_up_nobod
     here.into.send(batch());
     assert_eq!(names(&there.decided(of(1).len()).await), of(1));
     here.shutdown.drain();
-    timeout(3 * PATIENCE, here.shutdown.finished()).await.expect("it ends");
+    timeout(3 * TIMEOUT, here.shutdown.finished()).await.expect("it ends");
 }
 
 #[tokio::test]
-async fn what_cannot_be_sent_waits_for_its_owner_wherever_that_turns_out_to_be() {
+async fn undeliverable_stats_wait_for_their_owner() {
     let mut here = Replica::start("127.0.0.1:0");
     // An address of its own, so that nobody takes the port meanwhile.
     let gone = Replica::start("127.0.0.84:0");

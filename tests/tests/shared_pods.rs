@@ -2,8 +2,7 @@
 //! binary, because it reads process-wide metrics.
 
 use std::time::Duration;
-use tests::support::bench::{Bench, bench};
-use tests::support::rig::{GET, Gate, PATIENCE, gated_app, read_until, send, sidecar, sidecar_config, until};
+use tests::support::*;
 use tokio::net::TcpStream;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
@@ -12,58 +11,55 @@ use tokio::time::{Instant, timeout};
 const START_MAX: Duration = Duration::from_millis(500);
 
 struct Site {
-    benches: Vec<Bench>,
-    gates: Vec<Gate>,
-    /// Kept: sidecars end with them.
-    _sidecars: Vec<tests::support::rig::Running>,
+    activators: Vec<TestActivator>,
+    apps: Vec<App>,
 }
 
 impl Site {
-    async fn new(activators: usize, pods: usize, limit: u32) -> Site {
-        let (mut gates, mut sidecars, mut benches) = (Vec::new(), Vec::new(), Vec::new());
+    async fn new(count: usize, pods: usize, limit: u32) -> Site {
+        let (mut apps, mut sidecars, mut activators) = (Vec::new(), Vec::new(), Vec::new());
         for _ in 0..pods {
-            let gate = Gate::default();
-            sidecars.push(sidecar(sidecar_config(gated_app(&gate).await, limit)).await);
-            gates.push(gate);
+            let (app, sidecar) = TestSidecar::gated(limit).await;
+            sidecars.push(sidecar);
+            apps.push(app);
         }
         let names: Vec<String> = (0..pods).map(|n| format!("p{n}")).collect();
         let ready: Vec<_> = names.iter().zip(&sidecars).map(|(name, pod)| (name.as_str(), pod.address)).collect();
-        for _ in 0..activators {
-            let one = bench(limit, |_| {}).await;
+        for _ in 0..count {
+            let one = TestActivator::start(limit).await;
             one.ready(&ready).await;
-            benches.push(one);
+            activators.push(one);
         }
-        Site { benches, gates, _sidecars: sidecars }
+        Site { activators, apps }
     }
 
     fn inside(&self) -> usize {
-        self.gates.iter().map(Gate::inside).sum()
+        self.apps.iter().map(|app| app.in_flight()).sum()
     }
 
     fn seen(&self) -> usize {
-        self.gates.iter().map(Gate::seen).sum()
+        self.apps.iter().map(|app| app.received()).sum()
     }
 
     fn held(&self) -> usize {
-        self.benches.iter().map(Bench::held).sum()
+        self.activators.iter().map(TestActivator::held).sum()
     }
 
     /// Sends one through an activator; how long until one more is at an app.
     async fn starts(&self, through: usize) -> (TcpStream, Duration) {
         let (before, began) = (self.seen(), Instant::now());
-        let client = send(self.benches[through % self.benches.len()].address, GET).await;
+        let client = send(self.activators[through % self.activators.len()].address, GET).await;
         until("it is at an app", || self.seen() > before).await;
         (client, began.elapsed())
     }
 
-    /// Lets all go that are at apps, and hears their answers.
+    /// Lets all go that are at apps, and hears their responses.
     async fn finish(&self, clients: Vec<TcpStream>) {
-        self.gates.iter().filter(|gate| gate.inside() > 0).for_each(|gate| gate.open.notify_one());
+        self.apps.iter().filter(|app| app.in_flight() > 0).for_each(|app| app.release());
         for mut client in clients {
-            let answer = read_until(&mut client, "\r\n\r\nok").await;
-            assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+            assert_ok(&mut client).await;
         }
-        until("all slots are free", || self.benches.iter().all(|bench| bench.in_flight() == 0)).await;
+        until("all slots are free", || self.activators.iter().all(|activator| activator.in_flight() == 0)).await;
     }
 }
 
@@ -95,13 +91,13 @@ async fn two_activators_and_two_pods_of_one_slot_the_second_request_is_at_the_fr
             let (one, _) = site.starts(first).await;
             // The first one does not end before: so it is the other pod.
             let (two, took) = site.starts(second).await;
-            assert_eq!(site.gates.iter().map(Gate::inside).collect::<Vec<_>>(), [1, 1]);
+            assert_eq!(site.apps.iter().map(|app| app.in_flight()).collect::<Vec<_>>(), [1, 1]);
             times.push(took);
             site.finish(vec![one, two]).await;
         }
         told(&format!("through {first} then {second}"), times);
     }
-    assert!(site.gates.iter().all(|gate| gate.most() == 1));
+    assert!(site.apps.iter().all(|app| app.max_in_flight() == 1));
 }
 
 #[tokio::test]
@@ -119,18 +115,18 @@ async fn three_activators_and_five_pods_each_request_finds_a_pod_and_each_waiter
         }
         if round % 10 == 0 {
             for n in 0..5 {
-                clients.push(send(site.benches[(round + n) % 3].address, GET).await);
+                clients.push(send(site.activators[(round + n) % 3].address, GET).await);
                 until("it waits", || site.held() == n + 1).await;
             }
             // Nobody asks again and again meanwhile.
-            until("they have looked", || site.benches.iter().all(|bench| bench.in_flight() <= 5)).await;
+            until("they have looked", || site.activators.iter().all(|activator| activator.in_flight() <= 5)).await;
             tokio::time::sleep(Duration::from_millis(100)).await;
             let before = handbacks();
             tokio::time::sleep(Duration::from_millis(200)).await;
             assert_eq!(handbacks() - before, 0, "round {round}");
-            for gate in &site.gates {
+            for app in &site.apps {
                 let (seen, began) = (site.seen(), Instant::now());
-                gate.open.notify_one();
+                app.release();
                 until("a waiter has the slot", || site.seen() > seen).await;
                 follows.push(began.elapsed());
             }
@@ -140,32 +136,32 @@ async fn three_activators_and_five_pods_each_request_finds_a_pod_and_each_waiter
     }
     told("starts at a free pod", starts);
     told("follows at a slot that freed", follows);
-    assert!(site.gates.iter().all(|gate| gate.most() == 1));
+    assert!(site.apps.iter().all(|app| app.max_in_flight() == 1));
 }
 
 #[tokio::test]
-async fn slots_of_larger_pods_are_shared_too_and_none_stays_free_while_somebody_waits() {
+async fn slots_of_larger_pods_are_shared_and_none_stays_free_while_a_request_waits() {
     let _alone = ALONE.lock().await;
     // Two activators, one pod of four slots, more requests than slots on both.
     let site = Site::new(2, 1, 4).await;
-    let gate = &site.gates[0];
+    let app = &site.apps[0];
     let mut clients = Vec::new();
     for n in 0..24 {
-        clients.push(send(site.benches[usize::from(n % 4 == 0)].address, GET).await);
+        clients.push(send(site.activators[usize::from(n % 4 == 0)].address, GET).await);
     }
-    until("the pod is full, all others wait", || gate.inside() == 4 && site.held() == 20).await;
+    until("the pod is full, all others wait", || app.in_flight() == 4 && site.held() == 20).await;
     for served in 1..=20 {
-        gate.open.notify_one();
-        until("another one has the slot", || gate.seen() == 4 + served && gate.inside() == 4).await;
+        app.release();
+        until("another one has the slot", || app.received() == 4 + served && app.in_flight() == 4).await;
     }
-    (0..4).for_each(|_| gate.open.notify_one());
+    (0..4).for_each(|_| app.release());
     let answered = async {
         for client in &mut clients {
-            assert!(read_until(client, "\r\n\r\nok").await.starts_with("HTTP/1.1 200"));
+            assert_ok(client).await;
             // A permit that nobody waited for would be lost.
-            gate.open.notify_one();
+            app.release();
         }
     };
-    timeout(PATIENCE, answered).await.expect("all are answered");
-    assert_eq!(gate.most(), 4);
+    timeout(TIMEOUT, answered).await.expect("all are answered");
+    assert_eq!(app.max_in_flight(), 4);
 }

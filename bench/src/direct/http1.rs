@@ -2,9 +2,9 @@
 
 use super::{EVENT, EVENTS, Route, WORK};
 use crate::poller::{Alarm, Poller};
-use crate::slab::Slab;
 use crate::stream::{Got, Stream};
 use anyhow::Context;
+use slab::Slab;
 use std::collections::{HashMap, VecDeque};
 use std::net::{SocketAddr, TcpListener};
 use std::rc::Rc;
@@ -51,10 +51,10 @@ pub(crate) fn serve(listener: &TcpListener) -> anyhow::Result<()> {
                 LISTENER => server.accept(listener),
                 ALARM => server.answer_late(&mut buffer)?,
                 index => {
-                    let Some(client) = server.clients.get(index) else { continue };
+                    let Some(client) = server.clients.get_mut(index) else { continue };
                     let fine = client.stream.on(*event).is_ok() && server.turn(index, &mut buffer).is_ok();
                     if !fine {
-                        server.clients.remove(index);
+                        server.clients.try_remove(index);
                     }
                 }
             }
@@ -92,20 +92,20 @@ impl Server {
             self.made += 1;
             let client =
                 Client { stream, number: self.made, partial: Vec::new(), body_left: 0, events_left: 0, waits: false };
-            let index = self.clients.add(client);
-            let added = self.clients.get(index).is_some_and(|client| {
+            let index = self.clients.insert(client);
+            let added = self.clients.get_mut(index).is_some_and(|client| {
                 let socket = client.stream.socket();
                 self.poller.add(socket, index).is_ok()
             });
             if !added {
-                self.clients.remove(index);
+                self.clients.try_remove(index);
             }
         }
     }
 
     fn turn(&mut self, index: usize, buffer: &mut [u8]) -> Result<(), Broken> {
         loop {
-            let Some(client) = self.clients.get(index) else { return Ok(()) };
+            let Some(client) = self.clients.get_mut(index) else { return Ok(()) };
             if !client.stream.readable || !client.stream.is_flushed() || client.waits {
                 return Ok(());
             }
@@ -118,7 +118,7 @@ impl Server {
     }
 
     fn take(&mut self, index: usize, bytes: &[u8]) -> Result<(), Broken> {
-        let client = self.clients.get(index).ok_or(Broken)?;
+        let client = self.clients.get_mut(index).ok_or(Broken)?;
         let mut bytes = bytes;
         if client.body_left > 0 {
             let of_body = bytes.len().min(usize::try_from(client.body_left).unwrap_or(usize::MAX));
@@ -132,7 +132,7 @@ impl Server {
         if bytes.is_empty() {
             return Ok(());
         }
-        let client = self.clients.get(index).ok_or(Broken)?;
+        let client = self.clients.get_mut(index).ok_or(Broken)?;
         let mut whole = std::mem::take(&mut client.partial);
         if !whole.is_empty() {
             whole.extend_from_slice(bytes);
@@ -173,17 +173,17 @@ impl Server {
             Route::Slow(_) => return self.delay(index),
             Route::Chunked => return self.write(index, &CHUNKED, ""),
             Route::Events => {
-                self.clients.get(index).ok_or(Broken)?.events_left = EVENTS;
+                self.clients.get_mut(index).ok_or(Broken)?.events_left = EVENTS;
                 self.write(index, EVENTS_HEAD, "")?;
                 return self.delay(index);
             }
             Route::Hold => {
-                self.clients.get(index).ok_or(Broken)?.waits = true;
+                self.clients.get_mut(index).ok_or(Broken)?.waits = true;
                 return Ok(());
             }
             Route::Unary(_) | Route::Stream(..) | Route::Unknown => {
                 let none = b"HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n";
-                return self.clients.get(index).ok_or(Broken)?.stream.write(none, &[]).map_err(|_| Broken);
+                return self.clients.get_mut(index).ok_or(Broken)?.stream.write(none, &[]).map_err(|_| Broken);
             }
         };
         self.send(index, size)
@@ -191,7 +191,7 @@ impl Server {
 
     /// Has [`Server::resume`] called after [`WORK`].
     fn delay(&mut self, index: usize) -> Result<(), Broken> {
-        let client = self.clients.get(index).ok_or(Broken)?;
+        let client = self.clients.get_mut(index).ok_or(Broken)?;
         client.waits = true;
         self.late.push_back((Instant::now() + WORK, index, client.number));
         if self.late.len() == 1 {
@@ -202,7 +202,7 @@ impl Server {
 
     /// Sends the next event, or the response to `/5ms`.
     fn resume(&mut self, index: usize) -> Result<(), Broken> {
-        let left = &mut self.clients.get(index).ok_or(Broken)?.events_left;
+        let left = &mut self.clients.get_mut(index).ok_or(Broken)?.events_left;
         match std::mem::replace(left, left.saturating_sub(1)) {
             0 => self.send(index, 1 << 10),
             1 => self.write(index, &EVENT_CHUNK, LAST_CHUNK),
@@ -211,7 +211,7 @@ impl Server {
     }
 
     fn write(&mut self, index: usize, first: &str, second: &str) -> Result<(), Broken> {
-        self.clients.get(index).ok_or(Broken)?.stream.write(first.as_bytes(), second.as_bytes()).map_err(|_| Broken)
+        self.clients.get_mut(index).ok_or(Broken)?.stream.write(first.as_bytes(), second.as_bytes()).map_err(|_| Broken)
     }
 
     fn send(&mut self, index: usize, size: usize) -> Result<(), Broken> {
@@ -222,7 +222,7 @@ impl Server {
             answer.into()
         });
         let answer = answer.clone();
-        self.clients.get(index).ok_or(Broken)?.stream.write(&answer, &[]).map_err(|_| Broken)
+        self.clients.get_mut(index).ok_or(Broken)?.stream.write(&answer, &[]).map_err(|_| Broken)
     }
 
     fn answer_late(&mut self, buffer: &mut [u8]) -> anyhow::Result<()> {
@@ -233,10 +233,10 @@ impl Server {
                 break;
             }
             self.late.pop_front();
-            let Some(client) = self.clients.get(index).filter(|client| client.number == number) else { continue };
+            let Some(client) = self.clients.get_mut(index).filter(|client| client.number == number) else { continue };
             client.waits = false;
             if self.resume(index).and_then(|()| self.turn(index, buffer)).is_err() {
-                self.clients.remove(index);
+                self.clients.try_remove(index);
             }
         }
         Ok(())

@@ -3,7 +3,7 @@
 use super::report::table;
 use super::{Arguments, Failure, Tally};
 use crate::scenarios::early_answer;
-use crate::support::front::Through;
+use crate::support::Through;
 use std::io::Write;
 
 pub(super) const ABOUT: &str = "uploads of 2 MB at 1 MB/s through the sidecar, refused by the app after 100 ms

@@ -2,7 +2,7 @@
 
 use super::report::table;
 use super::{Arguments, Failure, Tally};
-use crate::scenarios::held::{self, Size, Speaks};
+use crate::scenarios::held::{self, Protocol, Size};
 use std::io::Write;
 
 pub(super) const ABOUT: &str =
@@ -21,10 +21,10 @@ pub(super) fn run(mut arguments: Arguments, out: &mut dyn Write) -> Result<Tally
     let http2 = arguments.take("http2")?.unwrap_or(100_000);
     arguments.finish()?;
     let mut tally = Tally::default();
-    let sizes = [(Speaks::Http1, http1, HTTP1_BYTES_MAX), (Speaks::Http2, http2, HTTP2_BYTES_MAX)];
-    for (speaks, top, bytes_max) in sizes.into_iter().filter(|(_, top, _)| *top > LOW) {
-        let size = Size { speaks, low: LOW, top, bytes_max, judge_pace: true };
-        table(&format!("{top} held, {speaks:?}"), held::run(size), &mut tally, out)?;
+    let sizes = [(Protocol::Http1, http1, HTTP1_BYTES_MAX), (Protocol::Http2, http2, HTTP2_BYTES_MAX)];
+    for (protocol, top, bytes_max) in sizes.into_iter().filter(|(_, top, _)| *top > LOW) {
+        let size = Size { protocol, low: LOW, top, bytes_max, judge_pace: true };
+        table(&format!("{top} held, {protocol:?}"), held::run(size), &mut tally, out)?;
     }
     Ok(tally)
 }

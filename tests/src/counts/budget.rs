@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_count_is_held_against_what_was_agreed_on() {
+    fn a_count_is_checked_against_its_budget() {
         let mut budget = Budget { file: PathBuf::new(), counts: BTreeMap::new() };
         assert_eq!(budget.check("get", 1), Verdict::Exceeded);
         budget.set("get", 10_000);

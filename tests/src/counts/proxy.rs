@@ -1,12 +1,12 @@
 //! A proxy running under callgrind.
 
 use crate::replay::cases::env::BASE;
+use crate::support::*;
 use anyhow::{Context, ensure};
 use std::fs::File;
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
-use std::time::Duration;
+use std::process::Command;
 
 const PROMETHEUS: &str = r#"{"protocol":"prometheus","endpoint":"127.0.0.1:0"}"#;
 
@@ -22,7 +22,7 @@ pub(super) enum Proxy {
 /// Kills the proxy when dropped.
 pub(super) struct Running {
     pub(super) address: SocketAddr,
-    child: Child,
+    process: Process,
     profile: PathBuf,
 }
 
@@ -41,12 +41,11 @@ impl Proxy {
         let log = stem.with_extension("log");
         let output = File::create(&log)?;
         let child = command.stdout(output.try_clone()?).stderr(output).spawn().context("starting valgrind")?;
-        let mut running = Running { address, child, profile: stem.with_extension("1") };
-        while TcpStream::connect(address).is_err() {
-            ensure!(running.child.try_wait()?.is_none(), "the proxy exited: {}", std::fs::read_to_string(&log)?);
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-        Ok(running)
+        let process = Process::from(child);
+        let connected =
+            poll(12 * TIMEOUT, async || TcpStream::connect(address), |stream| stream.is_ok() || !process.is_running());
+        ensure!(connected.await?.is_ok(), "the proxy exited: {}", std::fs::read_to_string(&log)?);
+        Ok(Running { address, process, profile: stem.with_extension("1") })
     }
 }
 
@@ -106,16 +105,9 @@ impl Running {
 
     async fn control(&self, option: &str) -> anyhow::Result<()> {
         let mut command = Command::new("callgrind_control");
-        command.arg(option).arg(self.child.id().to_string());
+        command.arg(option).arg(self.process.pid().to_string());
         let output = tokio::task::spawn_blocking(move || command.output()).await?.context("callgrind_control")?;
         ensure!(output.status.success(), "callgrind_control {option}: {}", String::from_utf8_lossy(&output.stderr));
         Ok(())
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }

@@ -2,9 +2,9 @@
 //! written in one piece, so that the proxy always needs the same number of reads.
 
 use super::workload::{Payload, Transport, Workload};
-use crate::support::rig;
 use crate::support::wire::dual::{self, Reply};
 use crate::support::wire::h2c;
+use crate::support::*;
 use anyhow::ensure;
 use std::net::SocketAddr;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -18,7 +18,7 @@ pub(super) async fn start_app(workload: &Workload) -> SocketAddr {
         return dual::app(move |_| async move { Reply::ok(vec![b'a'; bytes]) }).await;
     }
     let response = message("HTTP/1.1 200 OK\r\nserver: app\r\ncontent-type: text/plain\r\n", workload.response);
-    rig::app(move |mut stream| {
+    listen(move |mut stream| {
         let response = response.clone();
         async move {
             let _ = stream.set_nodelay(true);
@@ -56,7 +56,7 @@ impl Client {
                     exchange(&mut TcpStream::connect(*proxy).await?, request).await?;
                 }
                 Client::Http2(client) => {
-                    let response = client.ask(h2c::request("GET", TARGET)).await?;
+                    let response = client.fetch(h2c::request("GET", TARGET)).await?;
                     ensure!(response.status == 200, "{response:?}");
                 }
             }

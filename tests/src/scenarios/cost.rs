@@ -3,17 +3,14 @@
 //! `cargo test` takes these figures of the binary that it has built for tests,
 //! with limits to match; `campaign cost` of the one that is shipped.
 
-use crate::support::binaries;
 use crate::support::local::processes::{resident_bytes, voluntary_switches};
-use crate::support::program::Program;
 use crate::support::report::{Report, median_and_worst, show};
-use crate::support::rig::{self, GET, OK, read_head, read_until, send};
+use crate::support::*;
 use anyhow::{Context, ensure};
 use std::fs;
 use std::net::SocketAddr;
 use std::process::Command;
 use std::time::{Duration, Instant};
-use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -29,7 +26,7 @@ pub struct Limits {
     pub connection: u64,
     /// Voluntary context switches of all threads in a minute.
     pub switches_a_minute: u64,
-    /// From the start of the process to the first answer.
+    /// From the start of the process to the first response.
     pub start: Duration,
 }
 
@@ -65,13 +62,10 @@ pub fn size(limits: Limits) -> anyhow::Result<Report> {
 }
 
 /// Memory at the start, and with idle connections after a request each.
-///
-/// # Errors
-/// When it cannot be measured.
 pub async fn memory(limits: Limits, connections: usize) -> anyhow::Result<Report> {
     let mut report = Report::new(1);
     plumbing::net::fds::raise()?;
-    let program = Program::start(quick_app().await, &[METRICS_ON]);
+    let program = SidecarProcess::start(App::start().await.address, &[METRICS_ON]);
     sleep(SETTLE).await;
     let at_start = resident(&program)?;
     report.at_most("resident bytes at the start", at_start, limits.resident);
@@ -84,21 +78,18 @@ pub async fn memory(limits: Limits, connections: usize) -> anyhow::Result<Report
         then,
         limits.resident + number * limits.connection,
     );
-    report.tell("bytes for each of them", then.saturating_sub(at_start) / number.max(1));
+    report.note("bytes for each of them", then.saturating_sub(at_start) / number.max(1));
     drop(kept);
     sleep(SETTLE).await;
-    report.tell("resident bytes when they have gone", resident(&program)?);
+    report.note("resident bytes when they have gone", resident(&program)?);
     Ok(report)
 }
 
 /// Wake-ups with nothing to do but a hundred kept connections.
-///
-/// # Errors
-/// When it cannot be measured.
 pub async fn wake_ups(limits: Limits, over: Duration) -> anyhow::Result<Report> {
     const KEPT: usize = 100;
     let mut report = Report::new(1);
-    let program = Program::start(quick_app().await, &[METRICS_ON]);
+    let program = SidecarProcess::start(App::start().await.address, &[METRICS_ON]);
     let kept = keep(program.main, KEPT).await?;
     sleep(SETTLE).await;
     let before = voluntary_switches(program.pid());
@@ -112,39 +103,24 @@ pub async fn wake_ups(limits: Limits, over: Duration) -> anyhow::Result<Report> 
     Ok(report)
 }
 
-/// From the start of the process to the answer to a request.
-///
-/// # Errors
-/// When it cannot be measured.
+/// From the start of the process to the response to a request.
 pub async fn start(limits: Limits, starts: usize) -> anyhow::Result<Report> {
     let mut report = Report::new(1);
-    let app = quick_app().await;
+    let app = App::start().await.address;
     // The first one may have to build the binary, or read it from the disk.
-    drop(Program::start(app, &[]));
+    drop(SidecarProcess::start(app, &[]));
     let mut took = Vec::new();
     for _ in 0..starts {
         let began = Instant::now();
-        let program = Program::start(app, &[]);
-        let answer = read_until(&mut send(program.main, GET).await, "ok").await;
+        let program = SidecarProcess::start(app, &[]);
+        let response = read_until(&mut send(program.main, GET).await, "ok").await;
         took.push(began.elapsed());
-        ensure!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+        ensure!(response.starts_with("HTTP/1.1 200"), "{response}");
     }
     let (median, worst) = median_and_worst(took);
     report.time(format!("start to first answer, median of {starts}"), median, limits.start);
-    report.tell("the slowest of them", show(worst));
+    report.note("the slowest of them", show(worst));
     Ok(report)
-}
-
-/// Answers at once, whatever is asked.
-async fn quick_app() -> SocketAddr {
-    rig::app(|mut stream| async move {
-        while !read_head(&mut stream).await.is_empty() {
-            if stream.write_all(OK).await.is_err() {
-                return;
-            }
-        }
-    })
-    .await
 }
 
 /// Connections on which a request was answered, kept open.
@@ -155,18 +131,18 @@ async fn keep(address: SocketAddr, connections: usize) -> anyhow::Result<Vec<Tcp
         for _ in 0..AT_ONCE.min(connections - kept.len()) {
             asking.spawn(async move {
                 let mut stream = send(address, GET).await;
-                let answer = read_until(&mut stream, "ok").await;
-                (stream, answer)
+                let response = read_until(&mut stream, "ok").await;
+                (stream, response)
             });
         }
-        for (stream, answer) in asking.join_all().await {
-            ensure!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+        for (stream, response) in asking.join_all().await {
+            ensure!(response.starts_with("HTTP/1.1 200"), "{response}");
             kept.push(stream);
         }
     }
     Ok(kept)
 }
 
-fn resident(program: &Program) -> anyhow::Result<u64> {
+fn resident(program: &SidecarProcess) -> anyhow::Result<u64> {
     resident_bytes(program.pid()).context("it runs")
 }

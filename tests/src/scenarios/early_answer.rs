@@ -1,11 +1,10 @@
 //! The app responds without reading the body and keeps its socket open. The client must get the complete
 //! response.
 
-use crate::support::front::{Chain, Through};
 use crate::support::report::{Report, median_and_worst, show};
-use crate::support::rig;
 use crate::support::wire::h1::Conn;
-use crate::support::wire::{PATIENCE, h2c};
+use crate::support::wire::{EXCHANGE_TIMEOUT, h2c};
+use crate::support::*;
 use anyhow::Context;
 use bytes::Bytes;
 use http::Response;
@@ -22,7 +21,7 @@ const PIECE: Bytes = Bytes::from_static(&[b'x'; 20_000]);
 const PACE: Duration = Duration::from_millis(20);
 /// How long the app thinks about the head.
 const THINKS: Duration = Duration::from_millis(100);
-/// The whole answer is there by then, and not when all has been sent (2 s).
+/// The whole response is there by then, and not when all has been sent (2 s).
 const ARRIVES: Duration = Duration::from_millis(1000);
 /// What the app says.
 const VERDICT: &str = "that is too much for me, and I have read only the beginning";
@@ -31,7 +30,7 @@ const AT_ONCE: usize = 40;
 
 /// How a client goes about it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Manner {
+pub enum Behavior {
     /// HTTP/1, and reads while it sends.
     Attentive,
     /// HTTP/1, and reads once it has sent everything, as many do.
@@ -40,42 +39,39 @@ pub enum Manner {
     Http2,
 }
 
-const MANNERS: [Manner; 3] = [Manner::Attentive, Manner::Stubborn, Manner::Http2];
+const BEHAVIORS: [Behavior; 3] = [Behavior::Attentive, Behavior::Stubborn, Behavior::Http2];
 
 /// Sends `runs` uploads in each manner.
-///
-/// # Errors
-/// When something cannot be tried at all.
 pub async fn run(through: Through, runs: usize) -> anyhow::Result<Report> {
     let mut report = Report::new(1);
-    let chain = Chain::start(through, rig::app(serve).await, &[]);
-    for manner in MANNERS {
-        judge(&mut report, manner, uploads(chain.main, manner, runs).await);
+    let chain = Chain::start(through, listen(serve).await, &[]);
+    for behavior in BEHAVIORS {
+        judge(&mut report, behavior, uploads(chain.main, behavior, runs).await);
     }
     Ok(report)
 }
 
-fn judge(report: &mut Report, manner: Manner, ends: Vec<anyhow::Result<Duration>>) {
+fn judge(report: &mut Report, behavior: Behavior, ends: Vec<anyhow::Result<Duration>>) {
     let faults: Vec<String> =
         ends.iter().filter_map(|end| end.as_ref().err()).map(|error| format!("{error:#}")).collect();
-    report.count(format!("{manner:?}: answers of the app, whole"), ends.len() - faults.len(), ends.len());
+    report.count(format!("{behavior:?}: answers of the app, whole"), ends.len() - faults.len(), ends.len());
     if let Some(first) = faults.first() {
-        report.tell(format!("{manner:?}: first of {} faults", faults.len()), first);
+        report.note(format!("{behavior:?}: first of {} faults", faults.len()), first);
     }
     let (median, worst) = median_and_worst(ends.into_iter().flatten().collect());
-    report.tell(format!("{manner:?}: from the request to its answer, worst"), show(worst));
-    if manner != Manner::Stubborn {
-        report.time(format!("{manner:?}: from the request to its answer, median"), median, ARRIVES);
+    report.note(format!("{behavior:?}: from the request to its answer, worst"), show(worst));
+    if behavior != Behavior::Stubborn {
+        report.time(format!("{behavior:?}: from the request to its answer, median"), median, ARRIVES);
     }
 }
 
-async fn uploads(sidecar: SocketAddr, manner: Manner, runs: usize) -> Vec<anyhow::Result<Duration>> {
+async fn uploads(sidecar: SocketAddr, behavior: Behavior, runs: usize) -> Vec<anyhow::Result<Duration>> {
     let (mut under_way, mut ends) = (JoinSet::new(), Vec::new());
     let mut left = runs;
     while ends.len() < runs {
         while left > 0 && under_way.len() < AT_ONCE {
             left -= 1;
-            under_way.spawn(upload(sidecar, manner));
+            under_way.spawn(upload(sidecar, behavior));
         }
         let Some(end) = under_way.join_next().await else { break };
         ends.push(end.unwrap_or_else(|error| Err(error.into())));
@@ -83,13 +79,13 @@ async fn uploads(sidecar: SocketAddr, manner: Manner, runs: usize) -> Vec<anyhow
     ends
 }
 
-/// How long the answer took, from the head's sending.
-async fn upload(sidecar: SocketAddr, manner: Manner) -> anyhow::Result<Duration> {
+/// How long the response took, from the head's sending.
+async fn upload(sidecar: SocketAddr, behavior: Behavior) -> anyhow::Result<Duration> {
     let began = Instant::now();
-    let (status, body) = match manner {
-        Manner::Attentive => attentive(sidecar).await?,
-        Manner::Stubborn => stubborn(sidecar).await?,
-        Manner::Http2 => http2(sidecar).await?,
+    let (status, body) = match behavior {
+        Behavior::Attentive => attentive(sidecar).await?,
+        Behavior::Stubborn => stubborn(sidecar).await?,
+        Behavior::Http2 => http2(sidecar).await?,
     };
     anyhow::ensure!(status == 413 && body == VERDICT.as_bytes(), "{status} {:?}", String::from_utf8_lossy(&body));
     Ok(began.elapsed())
@@ -107,7 +103,7 @@ async fn attentive(sidecar: SocketAddr) -> anyhow::Result<(u16, Vec<u8>)> {
         let _ = send_slowly(&mut writing).await;
         writing
     });
-    let got = conn.answer().await;
+    let got = conn.response().await;
     sending.abort();
     let got = got?;
     anyhow::ensure!(got.whole, "the answer is cut: {}", got.summary());
@@ -117,18 +113,18 @@ async fn attentive(sidecar: SocketAddr) -> anyhow::Result<(u16, Vec<u8>)> {
 async fn stubborn(sidecar: SocketAddr) -> anyhow::Result<(u16, Vec<u8>)> {
     let mut conn = Conn::open(sidecar).await?;
     conn.send(head().as_bytes()).await?;
-    // A reset here, and elsewhere the answer would be lost with it.
-    timeout(PATIENCE, send_slowly(&mut conn.stream)).await?.context("while it sends")?;
-    let got = conn.answer().await?;
+    // A reset here, and elsewhere the response would be lost with it.
+    timeout(EXCHANGE_TIMEOUT, send_slowly(&mut conn.stream)).await?.context("while it sends")?;
+    let got = conn.response().await?;
     anyhow::ensure!(got.whole, "the answer is cut: {}", got.summary());
     Ok((got.status, got.body))
 }
 
 async fn http2(sidecar: SocketAddr) -> anyhow::Result<(u16, Vec<u8>)> {
     let client = h2c::Client::open(sidecar).await?;
-    let (answer, mut stream) = client.begin(h2c::request("POST", "/upload"), false).await?;
+    let (response, mut stream) = client.begin(h2c::request("POST", "/upload"), false).await?;
     let sending = tokio::spawn(async move { h2c::send_slowly(&mut stream, pieces(), PACE).await });
-    let got = h2c::read(answer).await;
+    let got = h2c::read(response).await;
     sending.abort();
     got.map(|got| (got.status, got.body))
 }
@@ -162,22 +158,22 @@ async fn serve_http1(stream: TcpStream) {
         return;
     }
     sleep(THINKS).await;
-    let answer = format!("HTTP/1.1 413 Too much\r\ncontent-length: {}\r\n\r\n{VERDICT}", VERDICT.len());
-    let _ = conn.send(answer.as_bytes()).await;
-    sleep(PATIENCE).await;
+    let response = format!("HTTP/1.1 413 Too much\r\ncontent-length: {}\r\n\r\n{VERDICT}", VERDICT.len());
+    let _ = conn.send(response.as_bytes()).await;
+    sleep(EXCHANGE_TIMEOUT).await;
 }
 
 async fn serve_http2(stream: TcpStream) {
     let Ok(mut connection) = h2::server::handshake(stream).await else { return };
-    while let Some(Ok((request, mut answer))) = connection.accept().await {
+    while let Some(Ok((request, mut response))) = connection.accept().await {
         tokio::spawn(async move {
             sleep(THINKS).await;
             let head = Response::builder().status(413).body(()).expect("a head");
-            if let Ok(mut stream) = answer.send_response(head, false) {
+            if let Ok(mut stream) = response.send_response(head, false) {
                 let _ = stream.send_data(Bytes::from_static(VERDICT.as_bytes()), true);
             }
             // The stream is neither read nor given up.
-            sleep(PATIENCE).await;
+            sleep(EXCHANGE_TIMEOUT).await;
             drop(request);
         });
     }

@@ -1,7 +1,7 @@
 //! Gives the same load and settings to the simulator and to a real `zeroscale run`, and compares
 //! their ready pods every second.
 
-use crate::support::local::client::Ask;
+use crate::support::local::client::Request;
 use crate::support::local::{Instance, TestApp};
 use anyhow::anyhow;
 use simulator::{Scenario, Simulation};
@@ -98,7 +98,7 @@ async fn send(address: SocketAddr, rates: &[f64], begins: Instant) -> anyhow::Re
     for (second, rate) in rates.iter().enumerate() {
         while until_next < *rate {
             sleep_until(begins + Duration::from_secs_f64(second as f64 + until_next / rate)).await;
-            requests.spawn(async move { Ask::get("").send(address).await });
+            requests.spawn(async move { Request::get("").send(address).await });
             until_next += 1.0;
         }
         until_next -= rate;

@@ -1,15 +1,15 @@
 //! Floods against either proxy: memory stays bounded and other clients are still served.
 
-use crate::support::front::{Chain, Through};
 use crate::support::local::processes::{peak_resident_bytes, resident_bytes};
 use crate::support::report::median_and_worst;
 use crate::support::wire::dual::{self, Call, Reply};
 use crate::support::wire::frames::{self, ACK, END_HEADERS, END_STREAM, Frame, fields, frame, kind};
 use crate::support::wire::h1::{self, Conn};
 use crate::support::wire::h2c;
+use crate::support::*;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
@@ -20,8 +20,8 @@ use tokio::time::{Instant, sleep, timeout};
 const KIB: u64 = 1 << 10;
 const MIB: u64 = 1 << 20;
 /// A flood has to be over by then.
-const PATIENCE: Duration = Duration::from_secs(30);
-/// The worst that another client may wait for its answer: far below what a
+const DEADLINE: Duration = Duration::from_secs(30);
+/// The worst that another client may wait for its response: far below what a
 /// sidecar that is choked makes of it, far above what a busy machine does.
 /// Without optimisation all that is parsed takes ten times as long.
 const UNHURT: Duration = Duration::from_secs(if cfg!(debug_assertions) { 10 } else { 2 });
@@ -32,37 +32,23 @@ struct Flood {
     before: Vec<u64>,
     over: Arc<AtomicBool>,
     others: JoinHandle<Vec<Duration>>,
-    _app: Apart,
-    app: Arc<AppSeen>,
-}
-
-#[derive(Default)]
-struct AppSeen {
-    inside: AtomicUsize,
-    most: AtomicUsize,
-    seen: AtomicUsize,
-}
-
-/// Leaves when it is dropped, whyever that is.
-struct Inside(Arc<AppSeen>);
-
-impl Drop for Inside {
-    fn drop(&mut self) {
-        self.0.inside.fetch_sub(1, Ordering::SeqCst);
-    }
+    _app: Background,
+    app: Counter,
 }
 
 impl Flood {
     async fn prepare(through: Through, changes: &[(&str, &str)]) -> Flood {
-        let app = Arc::new(AppSeen::default());
-        let (address, own) = apart(serve(app.clone()));
+        let app = Counter::default();
+        let counter = app.clone();
+        // The app and the other client have their own threads, so that sending the flood does not delay them.
+        let (address, own) = Background::start(async move || serve(counter).await);
         let chain = Chain::start(through, address, changes);
         // What is made at the first request is no part of it.
         for _ in 0..3 {
-            h1::ask(chain.main, b"GET / HTTP/1.1\r\nhost: a\r\n\r\n").await.unwrap();
-            h2c::Client::open(chain.main).await.unwrap().ask(h2c::request("GET", "/")).await.unwrap();
+            h1::fetch(chain.main, b"GET / HTTP/1.1\r\nhost: a\r\n\r\n").await.unwrap();
+            h2c::Client::open(chain.main).await.unwrap().fetch(h2c::request("GET", "/")).await.unwrap();
         }
-        let before = chain.pids().into_iter().map(|pid| resident_bytes(pid).expect("it runs")).collect();
+        let before = chain.processes().map(|process| resident_bytes(process.pid()).expect("it runs")).collect();
         let over = Arc::new(AtomicBool::new(false));
         let (sidecar, until) = (chain.main, over.clone());
         let others = std::thread::spawn(move || runtime().block_on(others(sidecar, until)));
@@ -74,55 +60,31 @@ impl Flood {
     }
 
     /// Judges what the flood has done.
-    async fn over(mut self, what: &str, memory: u64) {
+    async fn over(self, what: &str, memory: u64) {
         // The others see the time after it as well.
         sleep(Duration::from_millis(100)).await;
         self.over.store(true, Ordering::SeqCst);
         let (median, worst) = median_and_worst(self.others.join().unwrap());
         println!("{what}: others: median {median:?}, worst {worst:?}");
         // Each of them by itself may take so much.
-        for (pid, before) in self.chain.pids().into_iter().zip(self.before) {
+        for (pid, before) in self.chain.processes().map(Process::pid).zip(self.before) {
             let grown = peak_resident_bytes(pid).expect("it runs").saturating_sub(before);
             println!("{what}: {} KiB before, at most {} KiB more", before / KIB, grown / KIB);
             assert!(grown <= memory, "{what}: {} KiB more, and {} may be", grown / KIB, memory / KIB);
         }
-        assert!(self.chain.is_running());
+        assert!(self.chain.processes().all(Process::is_running));
         assert!(worst < UNHURT, "{what}: somebody else waited {worst:?}");
-        assert!(h1::ask(self.chain.main, b"GET / HTTP/1.1\r\nhost: a\r\n\r\n").await.unwrap().status == 200);
+        assert!(h1::fetch(self.chain.main, b"GET / HTTP/1.1\r\nhost: a\r\n\r\n").await.unwrap().status == 200);
     }
 }
 
-/// The app and the others are on threads of their own: what is measured is the
-/// sidecar, not how busy the flood itself makes its thread.
-fn runtime() -> tokio::runtime::Runtime {
-    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap()
-}
-
-/// Ends what it runs when it is dropped.
-struct Apart {
-    _alive: tokio::sync::oneshot::Sender<()>,
-}
-
-/// Starts an app on a thread of its own.
-fn apart(app: impl Future<Output = SocketAddr> + Send + 'static) -> (SocketAddr, Apart) {
-    let (alive, ended) = tokio::sync::oneshot::channel();
-    let (tell, told) = std::sync::mpsc::channel();
-    std::thread::spawn(move || {
-        runtime().block_on(async move {
-            tell.send(app.await).unwrap();
-            let _ = ended.await;
-        });
-    });
-    (told.recv().unwrap(), Apart { _alive: alive })
-}
-
-/// Asks again and again; how long each answer took.
+/// Asks again and again; how long each response took.
 async fn others(sidecar: SocketAddr, over: Arc<AtomicBool>) -> Vec<Duration> {
     let mut times = Vec::new();
     while !over.load(Ordering::SeqCst) {
         let began = Instant::now();
-        let answer = h1::ask(sidecar, b"GET / HTTP/1.1\r\nhost: a\r\n\r\n").await.unwrap();
-        assert_eq!((answer.status, answer.body.as_slice()), (200, &b"ok"[..]));
+        let response = h1::fetch(sidecar, b"GET / HTTP/1.1\r\nhost: a\r\n\r\n").await.unwrap();
+        assert_eq!((response.status, response.body.as_slice()), (200, &b"ok"[..]));
         times.push(began.elapsed());
         sleep(Duration::from_millis(5)).await;
     }
@@ -131,15 +93,12 @@ async fn others(sidecar: SocketAddr, over: Arc<AtomicBool>) -> Vec<Duration> {
 
 /// `/large` is 1 MiB, `/slow` takes 200 ms, `/count` tells the bytes of the
 /// fields; all else is quick.
-async fn serve(seen: Arc<AppSeen>) -> SocketAddr {
+async fn serve(counter: Counter) -> SocketAddr {
     let large = bytes::Bytes::from(vec![b'x'; MIB as usize]);
     dual::app(move |call: Call| {
-        let now = seen.inside.fetch_add(1, Ordering::SeqCst) + 1;
-        seen.most.fetch_max(now, Ordering::SeqCst);
-        seen.seen.fetch_add(1, Ordering::SeqCst);
-        let (inside, large) = (Inside(seen.clone()), large.clone());
+        let (in_flight, large) = (counter.enter(), large.clone());
         async move {
-            let _inside = inside;
+            let _in_flight = in_flight;
             match call.path.as_str() {
                 "/large" => Reply::ok(large),
                 "/slow" => {
@@ -181,9 +140,6 @@ async fn pour(stream: &mut (impl AsyncWriteExt + Unpin), pieces: impl Iterator<I
 }
 
 /// Half heads, half bodies, and a preface with nothing behind it.
-///
-/// # Panics
-/// When it does not hold.
 pub async fn slow_senders_cost_little_each(through: Through) {
     const SENDERS: u64 = 300;
     let flood = Flood::prepare(through, &[]).await;
@@ -211,9 +167,6 @@ pub async fn slow_senders_cost_little_each(through: Through) {
 }
 
 /// Heads at both sides of the limit.
-///
-/// # Panics
-/// When it does not hold.
 pub async fn heads_of_100_000_bytes_pass_and_of_more_than_a_mebibyte_do_not(through: Through) {
     const CLIENTS: usize = 20;
     let flood = Flood::prepare(through, &[]).await;
@@ -226,24 +179,28 @@ pub async fn heads_of_100_000_bytes_pass_and_of_more_than_a_mebibyte_do_not(thro
                 _ => format!("x-field: {}\r\n", "y".repeat(100)).repeat(1000),
             };
             let request = format!("GET /count HTTP/1.1\r\nhost: a\r\n{lines}\r\n");
-            let answer = h1::ask(address, request.as_bytes()).await.unwrap();
-            assert_eq!((answer.status, String::from_utf8_lossy(&answer.body).as_ref()), (200, "100000"), "{number}");
+            let response = h1::fetch(address, request.as_bytes()).await.unwrap();
+            assert_eq!(
+                (response.status, String::from_utf8_lossy(&response.body).as_ref()),
+                (200, "100000"),
+                "{number}"
+            );
             let client = h2c::Client::open(address).await.unwrap();
             let mut head = h2c::request("GET", "/count");
             // As many as HTTP/2's own count of 32 bytes a field leaves room for.
             for _ in 0..100 {
                 head.headers_mut().append("x-field", "y".repeat(1000).parse().unwrap());
             }
-            let answer = client.ask(head).await.unwrap();
-            assert_eq!((answer.status, answer.body.as_slice()), (200, &b"100000"[..]));
+            let response = client.fetch(head).await.unwrap();
+            assert_eq!((response.status, response.body.as_slice()), (200, &b"100000"[..]));
         });
     }
     asked.join_all().await;
     for _ in 0..5 {
         let mut conn = Conn::open(flood.address()).await.unwrap();
         let head = format!("GET / HTTP/1.1\r\nhost: a\r\nx: {}\r\n\r\n", "y".repeat(2 << 20));
-        let _ = timeout(PATIENCE, conn.send(head.as_bytes())).await.expect("it is read or refused");
-        let status = conn.answer().await.map(|answer| answer.status);
+        let _ = timeout(DEADLINE, conn.send(head.as_bytes())).await.expect("it is read or refused");
+        let status = conn.response().await.map(|response| response.status);
         assert!(matches!(status, Ok(431) | Err(_)), "{status:?}");
     }
     flood.over("large heads", 32 * MIB).await;
@@ -282,13 +239,10 @@ async fn rapid_resets(sidecar: SocketAddr, method: &'static str, streams: u32, w
         }
     }
     drop(write);
-    let _ = timeout(PATIENCE, reading).await.expect("the connection ends");
+    let _ = timeout(DEADLINE, reading).await.expect("the connection ends");
 }
 
 /// Rapid reset.
-///
-/// # Panics
-/// When it does not hold.
 pub async fn ten_thousand_streams_opened_and_reset_leave_nothing_behind(through: Through) {
     let flood = Flood::prepare(through, &[("CONTAINER_CONCURRENCY", "10")]).await;
     let app = flood.app.clone();
@@ -300,22 +254,15 @@ pub async fn ten_thousand_streams_opened_and_reset_leave_nothing_behind(through:
             }
         }
     }
-    let most = app.most.load(Ordering::SeqCst);
-    println!("the app saw {} requests, at most {most} at once", app.seen.load(Ordering::SeqCst));
+    let most = app.max_in_flight();
+    println!("the app saw {} requests, at most {most} at once", app.received());
     // The app may not have heard yet that one was given up when the next comes.
     assert!(most <= 2 * 10 + 2, "{most} at the app at once");
-    let began = Instant::now();
-    while app.inside.load(Ordering::SeqCst) > 1 {
-        assert!(began.elapsed() < PATIENCE, "requests are left at the app");
-        sleep(Duration::from_millis(5)).await;
-    }
+    poll(DEADLINE, async || app.in_flight(), |count| *count <= 1).await.expect("the requests leave the app");
     flood.over("rapid resets", 16 * MIB).await;
 }
 
 /// A flood of CONTINUATION.
-///
-/// # Panics
-/// When it does not hold.
 pub async fn a_head_that_never_ends_is_cut_off(through: Through) {
     let flood = Flood::prepare(through, &[]).await;
     let mut clients = JoinSet::new();
@@ -336,7 +283,7 @@ pub async fn a_head_that_never_ends_is_cut_off(through: Through) {
                 write.shutdown().await.unwrap();
             }
             drop(write);
-            let _ = timeout(PATIENCE, reading).await.expect("the connection ends");
+            let _ = timeout(DEADLINE, reading).await.expect("the connection ends");
         });
     }
     clients.join_all().await;
@@ -344,10 +291,7 @@ pub async fn a_head_that_never_ends_is_cut_off(through: Through) {
 }
 
 /// Floods of SETTINGS and PING.
-///
-/// # Panics
-/// When it does not hold.
-pub async fn settings_and_pings_that_nobody_reads_the_answers_to_do_not_pile_up(through: Through) {
+pub async fn unread_settings_and_ping_acks_do_not_pile_up(through: Through) {
     let flood = Flood::prepare(through, &[]).await;
     let mut clients = JoinSet::new();
     for number in 0..6 {
@@ -370,10 +314,7 @@ pub async fn settings_and_pings_that_nobody_reads_the_answers_to_do_not_pile_up(
 }
 
 /// Windows of 0 and 1 byte, and clients that do not read.
-///
-/// # Panics
-/// When it does not hold.
-pub async fn clients_that_open_no_window_do_not_make_it_buffer_whole_answers(through: Through) {
+pub async fn a_closed_flow_control_window_does_not_buffer_whole_responses(through: Through) {
     const STREAMS: u32 = 100;
     let flood = Flood::prepare(through, &[]).await;
     let mut held = Vec::new();
@@ -397,12 +338,8 @@ pub async fn clients_that_open_no_window_do_not_make_it_buffer_whole_answers(thr
         held.push(conn.stream);
     }
     let wanted = 2 * STREAMS as usize + 50;
-    let began = Instant::now();
-    while flood.app.seen.load(Ordering::SeqCst) < wanted {
-        assert!(began.elapsed() < PATIENCE, "{} at the app", flood.app.seen.load(Ordering::SeqCst));
-        sleep(Duration::from_millis(5)).await;
-    }
+    poll(DEADLINE, async || flood.app.received(), |count| *count >= wanted).await.expect("all requests reach the app");
     sleep(Duration::from_millis(500)).await;
-    // 250 MiB of answers.
+    // 250 MiB of responses.
     flood.over("no window", 32 * MIB).await;
 }

@@ -1,10 +1,9 @@
 //! While the only pod is busy, a wave of clients arrives each second and disconnects a second later.
 
 use crate::scenarios::soak::memory::Memory;
-use crate::support::front::{Chain, Load, Through};
 use crate::support::report::Report;
-use crate::support::rig;
 use crate::support::wire::h1::Conn;
+use crate::support::*;
 use anyhow::Context;
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -84,9 +83,6 @@ impl Shared {
 }
 
 /// Sends wave after wave.
-///
-/// # Errors
-/// When something cannot be tried at all.
 pub async fn run(size: Size) -> anyhow::Result<Report> {
     let mut report = Report::new(size.slack);
     let shared = Shared::default();
@@ -108,20 +104,20 @@ pub async fn run(size: Size) -> anyhow::Result<Report> {
     shared.lock().over = true;
     let watched = tokio::task::spawn_blocking(move || watching.join().ok().flatten()).await?;
     let Watched { looks, wrong, memory, end } = watched.context("the activator was not there")?;
-    report.tell("waves, and clients in each", format!("{wave} x {WAVE}"));
+    report.note("waves, and clients in each", format!("{wave} x {WAVE}"));
     let known = shared.lock();
     report.count("clients that came and left", known.left.len(), wave as usize * WAVE);
     report.holds("looks at a crowd that stood still, some in each wave", looks >= wave as usize, looks);
     report.count("looks that found another number than there were", wrong.len(), 0);
     if let Some((there, load)) = wrong.first() {
-        report.tell("first of them", format!("{there}: {load:?}"));
+        report.note("first of them", format!("{there}: {load:?}"));
     }
     let allowed = KNOWN * size.slack;
     let late = |(id, at): &&(String, Instant)| known.left.get(id).is_some_and(|left| *at > *left + allowed);
     report.holds("requests that the app got, some of each wave", known.seen.len() >= wave as usize, known.seen.len());
     report.count("of them for clients that had left", known.seen.iter().filter(late).count(), 0);
     report.count("held or in flight at the end", end.held + end.in_flight, 0);
-    report.tell(
+    report.note(
         "resident memory once warm, and at the end, KiB",
         format!("{} {}", memory.early() / 1024, memory.late() / 1024),
     );
@@ -138,10 +134,10 @@ struct Watched {
 
 /// Compares what the activator counts with who is there, on a thread of its
 /// own: the clients are not to wait for it.
-fn watch(mut chain: Chain, size: Size, shared: Shared) -> JoinHandle<Option<Watched>> {
+fn watch(chain: Chain, size: Size, shared: Shared) -> JoinHandle<Option<Watched>> {
     std::thread::spawn(move || {
         let began = Instant::now();
-        let front = chain.front.as_mut()?;
+        let activator = chain.activator.as_ref()?;
         let mut memory = Memory::new(size.warm, size.time);
         let (mut looks, mut wrong) = (0, Vec::new());
         let steady = |known: &Known| {
@@ -150,9 +146,9 @@ fn watch(mut chain: Chain, size: Size, shared: Shared) -> JoinHandle<Option<Watc
         };
         while !shared.lock().over {
             std::thread::sleep(LOOK);
-            memory.look(began.elapsed(), front.pid());
+            memory.look(began.elapsed(), activator.pid());
             let before = steady(&shared.lock());
-            let load = front.load().ok()?;
+            let load = activator.load().ok()?;
             let after = steady(&shared.lock());
             let (Some(there), true) = (before, before == after) else { continue };
             looks += 1;
@@ -160,7 +156,7 @@ fn watch(mut chain: Chain, size: Size, shared: Shared) -> JoinHandle<Option<Watc
                 wrong.push((there, load));
             }
         }
-        let end = front.load().ok()?;
+        let end = activator.load().ok()?;
         // Also what is not looked at has to live until here.
         drop(chain);
         Some(Watched { looks, wrong, memory, end })
@@ -184,7 +180,7 @@ async fn client(address: SocketAddr, id: String, shared: Shared) {
 
 /// Answers after a time that nobody waits for.
 async fn app(shared: Shared) -> SocketAddr {
-    rig::app(move |stream| {
+    listen(move |stream| {
         let shared = shared.clone();
         async move {
             let mut conn = Conn::over(stream);

@@ -1,8 +1,7 @@
 //! Pod shutdown with a long request, late requests and a WebSocket that never closes.
 
-use crate::support::program::Program;
-use crate::support::rig::{self, OK, read_head, read_to_end};
-use crate::support::websocket::{self, CLOSE, Socket, TEXT};
+use crate::support::websocket::{CLOSE, Socket, TEXT};
+use crate::support::*;
 use anyhow::{Context, ensure};
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -30,16 +29,17 @@ const SLACK: Duration = Duration::from_secs(1);
 pub async fn live(second: Duration) -> anyhow::Result<String> {
     let limit = (second * LIMIT).as_secs().to_string();
     let tunnel_timeout = format!("{}ms", (second * TUNNEL_TIMEOUT).as_millis());
-    let app = app(second * REQUEST).await;
+    let app = App::start().await.address;
     let changes = [
         ("REVISION_TIMEOUT_SECONDS", limit.as_str()),
         ("ZEROSCALE_UPGRADE_TIMEOUT", "0"),
         ("ZEROSCALE_DRAIN_TUNNEL_TIMEOUT", tunnel_timeout.as_str()),
     ];
-    let mut program = Program::start(app, &changes);
+    let program = SidecarProcess::start(app, &changes);
     let address = program.main;
     let began = Instant::now();
-    let long = tokio::spawn(request(address, "/long"));
+    let long =
+        tokio::spawn(async move { request(address, &format!("/work/{}", (second * REQUEST).as_millis())).await });
     let socket = tokio::spawn(never_ending(address, second / 2, began));
     sleep_until(began + second * TERM).await;
     program.terminate();
@@ -54,8 +54,7 @@ pub async fn live(second: Duration) -> anyhow::Result<String> {
         }
         sleep(second / 4).await;
     }
-    let patience = second * LIMIT + SLACK * 10;
-    let code = program.ended_within(patience).await;
+    let code = program.exit_code_within(second * LIMIT + SLACK * 10).await.context("the sidecar does not exit")?;
     let exited = began.elapsed();
     ensure!(code == 0, "exit code {code}");
     ensure!(long.await?? == Some(200), "the long request was not served");
@@ -73,45 +72,23 @@ pub async fn live(second: Duration) -> anyhow::Result<String> {
     ))
 }
 
-/// `/ws` echoes, `/long` takes that long, all else is quick.
-async fn app(long: Duration) -> SocketAddr {
-    rig::app(move |mut stream| async move {
-        loop {
-            let head = read_head(&mut stream).await;
-            if head.is_empty() {
-                return;
-            }
-            if head.starts_with("GET /ws") {
-                return websocket::serve_echo(stream, &head).await;
-            }
-            if head.starts_with("GET /long") {
-                sleep(long).await;
-            }
-            if stream.write_all(OK).await.is_err() {
-                return;
-            }
-        }
-    })
-    .await
-}
-
-/// The status of a whole answer; `None` when nobody listens any more.
+/// The status of a whole response; `None` when nobody listens any more.
 async fn request(address: SocketAddr, path: &str) -> anyhow::Result<Option<u16>> {
     let Ok(mut stream) = TcpStream::connect(address).await else { return Ok(None) };
     let head = format!("GET {path} HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n");
     stream.write_all(head.as_bytes()).await?;
-    let mut answer = String::new();
-    // The rig's patience is shorter than some requests are.
+    let mut response = String::new();
+    // Some requests outlast one read's timeout.
     loop {
         let (more, ended) = read_to_end(&mut stream).await;
-        answer.push_str(&more);
+        response.push_str(&more);
         if ended {
             break;
         }
     }
-    let status = answer.split(' ').nth(1).and_then(|status| status.parse().ok());
-    ensure!(status != Some(200) || answer.ends_with("\r\n\r\nok"), "cut: {answer:?}");
-    ensure!(status.is_some(), "no answer: {answer:?}");
+    let status = response.split(' ').nth(1).and_then(|status| status.parse().ok());
+    ensure!(status != Some(200) || response.ends_with("\r\n\r\nok"), "cut: {response:?}");
+    ensure!(status.is_some(), "no answer: {response:?}");
     Ok(status)
 }
 

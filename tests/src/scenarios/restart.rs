@@ -1,9 +1,8 @@
 //! The app restarts under load: new requests wait, and interrupted ones are retried only when that is safe.
 
-use crate::support::program::Program;
 use crate::support::report::{Report, median_and_worst, show};
 use crate::support::wire::h1::Conn;
-use crate::support::wire::mortal::Mortal;
+use crate::support::*;
 use std::collections::{BTreeMap, HashMap};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -27,7 +26,7 @@ enum Kind {
     Get,
     /// Cannot.
     Post,
-    /// Its answer begins at once, and takes its time.
+    /// Its response begins at once, and takes its time.
     Drip,
 }
 
@@ -57,25 +56,23 @@ enum Outcome {
 }
 
 /// Kills and revives the app behind a sidecar with that limit (0 = none).
-///
-/// # Errors
-/// When something cannot be tried at all.
 pub async fn run(limit: u32) -> anyhow::Result<Report> {
     let mut report = Report::new(1);
     let log = Log::default();
-    let into = log.clone();
-    let mut app = Mortal::new(move |conn| serve(conn, into.clone())).await;
-    let program = Program::start(app.address, &[("CONTAINER_CONCURRENCY", &limit.to_string())]);
+    let (address, into) = (closed_address(), log.clone());
+    let serve = move |stream| serve(Conn::over(stream), into.clone());
+    let app = TcpServer::start(address, serve.clone()).await;
+    let program = SidecarProcess::start(app.address, &[("CONTAINER_CONCURRENCY", &limit.to_string())]);
     let began = Instant::now();
     let load = tokio::spawn(load(program.main, began));
     sleep_until(began + KILLED).await;
     let first_killed = Instant::now();
-    app.kill().await;
+    app.stop().await;
     let killed = Instant::now();
     let taken_along = log.lock().unwrap_or_else(PoisonError::into_inner).clone();
     sleep_until(began + BACK).await;
     let back = Instant::now();
-    app.revive().await;
+    TcpServer::start(address, serve).await;
     let ends = load.await??;
 
     let title = format!("limit {limit}");
@@ -105,7 +102,7 @@ pub async fn run(limit: u32) -> anyhow::Result<Report> {
         let good = outcomes.iter().filter(|(outcome, _)| fits(group, outcome)).map(|(_, count)| count).sum();
         report.count(format!("{title}: {group}: ended as they should"), good, total);
         let seen: Vec<String> = outcomes.iter().map(|(outcome, count)| format!("{count} {outcome:?}")).collect();
-        report.tell(format!("{title}: {group}"), seen.join(", "));
+        report.note(format!("{title}: {group}"), seen.join(", "));
     }
     let count = |group: &str| groups.get(group).map_or(0, |outcomes| outcomes.values().sum());
     report.holds(format!("{title}: enough came while it was down"), held.len() >= 50, held.len());
@@ -113,7 +110,7 @@ pub async fn run(limit: u32) -> anyhow::Result<Report> {
         report.holds(format!("{title}: {group}: some"), count(group) > 0, count(group));
     }
     let (median, worst) = median_and_worst(held);
-    report.tell(format!("{title}: held, median and worst"), format!("{} {}", show(median), show(worst)));
+    report.note(format!("{title}: held, median and worst"), format!("{} {}", show(median), show(worst)));
     Ok(report)
 }
 
@@ -158,12 +155,12 @@ async fn one(sidecar: SocketAddr, number: u32, kind: Kind) -> End {
         let mut conn = Conn::open(sidecar).await?;
         sent = Instant::now();
         conn.send(request.as_bytes()).await?;
-        conn.answer().await
+        conn.response().await
     };
     let outcome = match asked.await {
-        Ok(answer) if answer.status == 200 && answer.whole => Outcome::Whole,
-        Ok(answer) if answer.status == 200 => Outcome::Cut,
-        Ok(answer) => Outcome::Refused(answer.status, answer.field("x-zeroscale-reason").to_owned()),
+        Ok(response) if response.status == 200 && response.whole => Outcome::Whole,
+        Ok(response) if response.status == 200 => Outcome::Cut,
+        Ok(response) => Outcome::Refused(response.status, response.field("x-zeroscale-reason").to_owned()),
         Err(error) => Outcome::NoAnswer(error.to_string()),
     };
     End { kind, sent, took: sent.elapsed(), outcome }

@@ -2,10 +2,9 @@
 //! just then: none is lost, none is sent twice, and where requests come faster
 //! than that connections are used again.
 
-use crate::support::program::Program;
 use crate::support::report::Report;
-use crate::support::rig;
 use crate::support::wire::h1::Conn;
+use crate::support::*;
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -36,9 +35,6 @@ pub struct Size {
 }
 
 /// Sends them.
-///
-/// # Errors
-/// When something cannot be tried at all.
 pub async fn run(size: Size) -> anyhow::Result<Report> {
     let mut report = Report::new(1);
     for method in ["GET", "POST"] {
@@ -68,14 +64,14 @@ fn judge_loss(report: &mut Report, title: &str, chains: &[Chain]) {
         chains.iter().flat_map(|chain| &chain.ends).filter_map(|end| end.fault.as_ref()).collect();
     report.count(format!("{title}: answered with 200"), sent - faults.len(), sent);
     if let Some(first) = faults.first() {
-        report.tell(format!("{title}: first fault"), first);
+        report.note(format!("{title}: first fault"), first);
     }
     let once = chains.iter().flat_map(|chain| chain.counts.values()).filter(|count| **count == 1).count();
     report.count(format!("{title}: counted once by the app"), once, sent);
     let twice = chains.iter().flat_map(|chain| chain.counts.values()).filter(|count| **count > 1).count();
     report.count(format!("{title}: counted more than once"), twice, 0);
     let reused = chains.iter().flat_map(|chain| &chain.ends).filter(|end| end.reused).count();
-    report.tell(format!("{title}: on a connection used before"), reused);
+    report.note(format!("{title}: on a connection used before"), reused);
 }
 
 fn judge_reuse(report: &mut Report, title: &str, chains: &[Chain]) {
@@ -95,7 +91,7 @@ struct Chain {
 
 /// How one request ended.
 struct End {
-    /// Since the answer before.
+    /// Since the response before.
     gap: Duration,
     /// The app had a request on that connection before.
     reused: bool,
@@ -105,7 +101,7 @@ struct End {
 impl Chain {
     async fn run(method: &str, requests: usize, gap: impl Fn(usize) -> Duration) -> anyhow::Result<Chain> {
         let counts = Arc::new(Mutex::new(HashMap::new()));
-        let program = Program::start(app(counts.clone()).await, &[]);
+        let program = SidecarProcess::start(app(counts.clone()).await, &[]);
         let mut client = Conn::open(program.main).await?;
         let (mut ends, mut answered) = (Vec::new(), Instant::now());
         for number in 0..requests {
@@ -113,12 +109,12 @@ impl Chain {
             let request = request(method, number);
             let gap = answered.elapsed();
             client.send(request.as_bytes()).await?;
-            let answer = client.answer().await?;
+            let response = client.response().await?;
             answered = Instant::now();
-            let good = answer.status == 200 && answer.whole;
-            let fault = (!good).then(|| format!("request {number} after {gap:?}: {}", answer.summary()));
-            ends.push(End { gap, reused: answer.field("x-nth") > "1", fault });
-            if answer.field("connection").eq_ignore_ascii_case("close") {
+            let good = response.status == 200 && response.whole;
+            let fault = (!good).then(|| format!("request {number} after {gap:?}: {}", response.summary()));
+            ends.push(End { gap, reused: response.field("x-nth") > "1", fault });
+            if response.field("connection").eq_ignore_ascii_case("close") {
                 client = Conn::open(program.main).await?;
             }
         }
@@ -134,7 +130,7 @@ fn request(method: &str, number: usize) -> String {
 
 /// Counts what it is asked, and closes a connection when its time has come.
 async fn app(counts: Arc<Mutex<HashMap<String, usize>>>) -> SocketAddr {
-    rig::app(move |stream| {
+    listen(move |stream| {
         let counts = counts.clone();
         async move {
             let mut conn = Conn::over(stream);
@@ -144,8 +140,8 @@ async fn app(counts: Arc<Mutex<HashMap<String, usize>>>) -> SocketAddr {
                 let Ok(Ok(1..)) = timeout(idle_limit, conn.more()).await else { return };
                 let Some((head, _)) = conn.request().await else { return };
                 *counts.lock().unwrap_or_else(PoisonError::into_inner).entry(head.start).or_default() += 1;
-                let answer = format!("HTTP/1.1 200 OK\r\nx-nth: {}\r\ncontent-length: 2\r\n\r\nok", nth.min(9));
-                if conn.send(answer.as_bytes()).await.is_err() {
+                let response = format!("HTTP/1.1 200 OK\r\nx-nth: {}\r\ncontent-length: 2\r\n\r\nok", nth.min(9));
+                if conn.send(response.as_bytes()).await.is_err() {
                     return;
                 }
                 idle_limit = IDLE_LIMIT;

@@ -1,10 +1,10 @@
 //! Queued clients that disconnect release their positions, and their requests never reach the app.
 
-use crate::support::program::Program;
 use crate::support::report::Report;
 use crate::support::wire::dual::{self, Call, Reply};
 use crate::support::wire::h1::Conn;
-use crate::support::wire::{PATIENCE, h2c};
+use crate::support::wire::{EXCHANGE_TIMEOUT, h2c};
+use crate::support::*;
 use anyhow::Context;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ const NOTICED_MAX: Duration = Duration::from_secs(3);
 
 /// How the crowd speaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Speaks {
+pub enum Protocol {
     /// A connection each, which is closed.
     Http1,
     /// One connection for all; streams are reset.
@@ -35,30 +35,28 @@ pub enum Speaks {
 
 #[derive(Default)]
 struct Seen {
-    inside: AtomicUsize,
-    most: AtomicUsize,
+    requests: Counter,
     of_waves: AtomicUsize,
 }
 
 /// Sends so many waves.
-///
-/// # Errors
-/// When something cannot be tried at all.
-pub async fn run(speaks: Speaks, waves: usize) -> anyhow::Result<Report> {
+pub async fn run(protocol: Protocol, waves: usize) -> anyhow::Result<Report> {
     let mut report = Report::new(1);
     let seen = Arc::new(Seen::default());
     let (gate, opened) = watch::channel(false);
     let app = app(seen.clone(), opened).await;
     let depth = QUEUE.to_string();
-    let program = Program::start(app, &[("CONTAINER_CONCURRENCY", "1"), ("ZEROSCALE_QUEUE_DEPTH", &depth)]);
-    let crowd = Crowd::new(speaks, program.main).await?;
+    let program = SidecarProcess::start(app, &[("CONTAINER_CONCURRENCY", "1"), ("ZEROSCALE_QUEUE_DEPTH", &depth)]);
+    let crowd = Crowd::new(protocol, program.main).await?;
     let until = Instant::now() + HOLDS;
     let slow = tokio::spawn(crowd.clone().ask("/hold"));
-    anyhow::ensure!(comes_true(|| seen.inside.load(Ordering::SeqCst) == 1).await, "the app is not asked");
+    poll(EXCHANGE_TIMEOUT, async || seen.requests.in_flight(), |count| *count == 1)
+        .await
+        .context("the app gets no request")?;
     for wave in 1..=waves {
         let stuck = crowd.wave().await;
         if stuck > 0 || wave == waves {
-            report.count(format!("{speaks:?}: clients of wave {wave} that found no place"), stuck, 0);
+            report.count(format!("{protocol:?}: clients of wave {wave} that found no place"), stuck, 0);
         }
         if stuck > 0 {
             return Ok(report);
@@ -81,27 +79,19 @@ pub async fn run(speaks: Speaks, waves: usize) -> anyhow::Result<Report> {
         }
         full = refused == 0 && crowd.clone().ask("/one-more").await? == (503, "queue_full".to_owned());
     }
-    report.holds(format!("{speaks:?}: {QUEUE} wait, and one more is refused"), full, full);
+    report.holds(format!("{protocol:?}: {QUEUE} wait, and one more is refused"), full, full);
     gate.send_replace(true);
-    report.count(format!("{speaks:?}: the request at the app is answered"), slow.await??.0.into(), 200);
+    report.count(format!("{protocol:?}: the request at the app is answered"), slow.await??.0.into(), 200);
     let (mut served, wait) = (0, waiting.len());
-    while let Some(answer) = waiting.join_next().await {
-        served += usize::from(answer??.0 == 200);
+    while let Some(response) = waiting.join_next().await {
+        served += usize::from(response??.0 == 200);
     }
-    report.count(format!("{speaks:?}: those that wait are served"), served, wait);
-    report.count(format!("{speaks:?}: and the next"), crowd.ask("/next").await?.0.into(), 200);
-    report.count(format!("{speaks:?}: most at the app at once"), seen.most.load(Ordering::SeqCst), 1);
+    report.count(format!("{protocol:?}: those that wait are served"), served, wait);
+    report.count(format!("{protocol:?}: and the next"), crowd.ask("/next").await?.0.into(), 200);
+    report.count(format!("{protocol:?}: most at the app at once"), seen.requests.max_in_flight(), 1);
     let of_waves = seen.of_waves.load(Ordering::SeqCst);
-    report.count(format!("{speaks:?}: requests of those who left that it saw"), of_waves, 0);
+    report.count(format!("{protocol:?}: requests of those who left that it saw"), of_waves, 0);
     Ok(report)
-}
-
-async fn comes_true(holds: impl Fn() -> bool) -> bool {
-    let began = Instant::now();
-    while !holds() && began.elapsed() < PATIENCE {
-        sleep(Duration::from_millis(1)).await;
-    }
-    holds()
 }
 
 #[derive(Clone)]
@@ -112,10 +102,10 @@ struct Crowd {
 }
 
 impl Crowd {
-    async fn new(speaks: Speaks, sidecar: SocketAddr) -> anyhow::Result<Crowd> {
-        let client = match speaks {
-            Speaks::Http1 => None,
-            Speaks::Http2 => Some(h2c::Client::open(sidecar).await?),
+    async fn new(protocol: Protocol, sidecar: SocketAddr) -> anyhow::Result<Crowd> {
+        let client = match protocol {
+            Protocol::Http1 => None,
+            Protocol::Http2 => Some(h2c::Client::open(sidecar).await?),
         };
         Ok(Crowd { sidecar, client })
     }
@@ -127,12 +117,12 @@ impl Crowd {
                 let request = format!("GET {path} HTTP/1.1\r\nhost: shop.example\r\n\r\n");
                 let mut conn = Conn::open(self.sidecar).await?;
                 conn.send(request.as_bytes()).await?;
-                let answer = timeout(PATIENCE, conn.answer()).await.context("no answer")??;
-                Ok((answer.status, answer.field("x-zeroscale-reason").to_owned()))
+                let response = timeout(EXCHANGE_TIMEOUT, conn.response()).await.context("no response")??;
+                Ok((response.status, response.field("x-zeroscale-reason").to_owned()))
             }
             Some(client) => {
-                let answer = client.ask(h2c::request("GET", path)).await?;
-                Ok((answer.status, answer.field("x-zeroscale-reason").to_owned()))
+                let response = client.fetch(h2c::request("GET", path)).await?;
+                Ok((response.status, response.field("x-zeroscale-reason").to_owned()))
             }
         }
     }
@@ -158,7 +148,7 @@ impl Crowd {
         all.join_all().await.into_iter().filter(|waited| !waited).count()
     }
 
-    /// Waits and leaves; true when no answer came in between.
+    /// Waits and leaves; true when no response came in between.
     async fn stay(&self, number: usize) -> anyhow::Result<bool> {
         let Some(client) = &self.client else {
             let mut conn = Conn::open(self.sidecar).await?;
@@ -167,11 +157,11 @@ impl Crowd {
         };
         let with_body = number % 2 == 1;
         let method = if with_body { "POST" } else { "GET" };
-        let (answer, mut stream) = client.begin(h2c::request(method, "/wave"), !with_body).await?;
+        let (response, mut stream) = client.begin(h2c::request(method, "/wave"), !with_body).await?;
         if with_body {
             stream.send_data("half of it".into(), number.is_multiple_of(3))?;
         }
-        let waited = timeout(STAYS, answer).await.is_err();
+        let waited = timeout(STAYS, response).await.is_err();
         stream.send_reset(h2::Reason::CANCEL);
         Ok(waited)
     }
@@ -191,13 +181,12 @@ async fn app(seen: Arc<Seen>, opened: watch::Receiver<bool>) -> SocketAddr {
     dual::app(move |call: Call| {
         let (seen, mut opened) = (seen.clone(), opened.clone());
         async move {
-            let now = seen.inside.fetch_add(1, Ordering::SeqCst) + 1;
-            seen.most.fetch_max(now, Ordering::SeqCst);
+            let _in_flight = seen.requests.enter();
             seen.of_waves.fetch_add(usize::from(call.path == "/wave"), Ordering::SeqCst);
             if call.path == "/hold" {
                 let _ = opened.wait_for(|open| *open).await;
             }
-            seen.inside.fetch_sub(1, Ordering::SeqCst);
+
             Reply::ok("ok")
         }
     })

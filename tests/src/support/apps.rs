@@ -10,21 +10,15 @@
 //! | `/bytes`, `/received` | see `asgi.py`; with uvicorn alone |
 
 use crate::skip;
-use crate::support::program::{Lines, follow};
-use rustix::process::{Pid, Signal, kill_process_group};
+use crate::support::*;
 use std::ffi::OsString;
-use std::net::{Ipv4Addr, SocketAddr};
-use std::os::unix::process::CommandExt;
+use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Command, Stdio};
 
 /// Events of `/stream`.
 pub const EVENTS: usize = 10;
 
-/// Interpreters are slow to start on a busy machine.
-const START_MAX: Duration = Duration::from_secs(60);
-const LOOK: Duration = Duration::from_millis(2);
 /// Debian's own first: another one does not see Debian's modules.
 const PYTHONS: &[&str] = &["/usr/bin/python3", "python3"];
 /// Where Debian keeps modules of Node; its own build looks there by itself.
@@ -32,8 +26,7 @@ const NODE_PATH: &str = "/usr/share/nodejs";
 
 /// An app that runs; killed with all its children when it is dropped.
 pub struct RealApp {
-    child: Child,
-    lines: Lines,
+    _process: Process,
     /// Where it listens.
     pub address: SocketAddr,
 }
@@ -69,40 +62,11 @@ impl RealApp {
     }
 
     fn start(mut command: Command) -> RealApp {
-        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).process_group(0);
-        let mut child = command.spawn().expect("the app starts");
-        let lines = Lines::default();
-        follow(child.stdout.take(), &lines);
-        follow(child.stderr.take(), &lines);
-        let nowhere = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-        let mut app = RealApp { child, lines, address: nowhere };
-        app.address = app.listening();
-        app
-    }
-
-    /// From what it says when it listens.
-    fn listening(&mut self) -> SocketAddr {
-        let began = Instant::now();
-        loop {
-            let lines = self.lines.all();
-            let found = lines.iter().find_map(|line| {
-                let rest = line.split_once("http://127.0.0.1:")?.1;
-                rest.split(|c: char| !c.is_ascii_digit()).next()?.parse::<u16>().ok()
-            });
-            if let Some(port) = found {
-                return (Ipv4Addr::LOCALHOST, port).into();
-            }
-            let ended = self.child.try_wait().expect("its state is known");
-            assert!(ended.is_none() && began.elapsed() < START_MAX, "the app does not listen: {lines:#?}");
-            std::thread::sleep(LOOK);
+        let process = Process::spawn_group(&mut command);
+        RealApp {
+            address: process.find_line("its port", |line| port_after(line, "http://127.0.0.1:")),
+            _process: process,
         }
-    }
-}
-
-impl Drop for RealApp {
-    fn drop(&mut self) {
-        let _ = kill_process_group(Pid::from_child(&self.child), Signal::KILL);
-        let _ = self.child.wait();
     }
 }
 

@@ -8,78 +8,28 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 
-/// Looked for once in a process.
-type Found = OnceLock<Result<PathBuf, String>>;
-
-/// `zeroscale`.
-///
-/// # Errors
-/// When it is not there and cannot be built.
-pub fn zeroscale() -> anyhow::Result<PathBuf> {
-    static PATH: Found = OnceLock::new();
-    find(&PATH, "zeroscale", "zeroscale")
+/// Defines a function that finds a program, or builds it, once per process.
+macro_rules! programs {
+    ($($function:ident: $package:literal $name:literal,)*) => {$(
+        #[doc = concat!("The path of `", $name, "`.")]
+        pub fn $function() -> anyhow::Result<PathBuf> {
+            static PATH: OnceLock<Result<PathBuf, String>> = OnceLock::new();
+            let found = PATH.get_or_init(|| find($package, $name).map_err(|error| format!("{error:#}")));
+            found.clone().map_err(anyhow::Error::msg)
+        }
+    )*};
 }
 
-/// `queue-proxy`.
-///
-/// # Errors
-/// When it is not there and cannot be built.
-pub fn queue_proxy() -> anyhow::Result<PathBuf> {
-    static PATH: Found = OnceLock::new();
-    find(&PATH, "queue-proxy", "queue-proxy")
+programs! {
+    zeroscale: "zeroscale" "zeroscale",
+    queue_proxy: "queue-proxy" "queue-proxy",
+    activator: "activator" "activator",
+    autoscaler: "autoscaler" "autoscaler",
+    testactivator: "tests" "testactivator",
+    testapp: "tests" "testapp",
 }
 
-/// `activator`.
-///
-/// # Errors
-/// When it is not there and cannot be built.
-pub fn activator() -> anyhow::Result<PathBuf> {
-    static PATH: Found = OnceLock::new();
-    find(&PATH, "activator", "activator")
-}
-
-/// `autoscaler`.
-///
-/// # Errors
-/// When it is not there and cannot be built.
-pub fn autoscaler() -> anyhow::Result<PathBuf> {
-    static PATH: Found = OnceLock::new();
-    find(&PATH, "autoscaler", "autoscaler")
-}
-
-/// An activator on the file platform.
-///
-/// # Errors
-/// When it is not there and cannot be built.
-pub fn fileactivator() -> anyhow::Result<PathBuf> {
-    static PATH: Found = OnceLock::new();
-    find(&PATH, env!("CARGO_PKG_NAME"), "fileactivator")
-}
-
-/// The app of `tests::support::testapp`.
-///
-/// # Errors
-/// When it is not there and cannot be built.
-pub fn testapp() -> anyhow::Result<PathBuf> {
-    static PATH: Found = OnceLock::new();
-    find(&PATH, env!("CARGO_PKG_NAME"), "testapp")
-}
-
-/// The activator of `tests::support::front`.
-///
-/// # Errors
-/// When it is not there and cannot be built.
-pub fn front() -> anyhow::Result<PathBuf> {
-    static PATH: Found = OnceLock::new();
-    find(&PATH, env!("CARGO_PKG_NAME"), "front")
-}
-
-fn find(found: &Found, package: &str, name: &str) -> anyhow::Result<PathBuf> {
-    let found = found.get_or_init(|| look(package, name).map_err(|error| format!("{error:#}")));
-    found.clone().map_err(anyhow::Error::msg)
-}
-
-fn look(package: &str, name: &str) -> anyhow::Result<PathBuf> {
+fn find(package: &str, name: &str) -> anyhow::Result<PathBuf> {
     let place = Place::of(&std::env::current_exe()?)?;
     let own = place.folder.join(name);
     if let Some(folder) = std::env::var_os("ZEROSCALE_BIN_DIR") {

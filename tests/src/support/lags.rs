@@ -32,17 +32,19 @@ impl Lags {
     ///
     /// # Panics
     /// When there are not `expected` of them, or they are too late.
-    pub fn judge(mut self, what: &str, expected: usize) {
+    pub fn assert_timely(mut self, what: &str, expected: usize) {
         self.all.sort();
         assert_eq!(self.all.len(), expected, "{what}");
         let (median, worst) = (self.all[expected / 2], self.all[expected - 1]);
-        tell(&format!("{what}: {expected} messages, median {median:.1?}, worst {worst:.1?} after they were sent"));
+        print_uncaptured(&format!(
+            "{what}: {expected} messages, median {median:.1?}, worst {worst:.1?} after they were sent"
+        ));
         assert!(median <= MEDIAN_MAX && worst <= WORST_MAX, "{what}: {:?}", self.all);
     }
 }
 
 /// Writes past what the test harness catches: figures, and what is skipped.
-pub fn tell(line: &str) {
+pub fn print_uncaptured(line: &str) {
     // Without standard error there is nobody to tell.
     let _ = writeln!(std::io::stderr(), "{line}");
 }

@@ -1,20 +1,27 @@
-//! Clients, apps and process handles that the tests and scenarios share.
+//! The test kit: launchers, apps, clients and polling. Tests import its common names with `use tests::support::*`.
 
+mod app;
 pub mod apps;
-pub mod bench;
 pub mod binaries;
+mod client;
 pub mod cluster;
+mod counter;
 pub mod cpu;
-pub mod filehost;
-pub mod front;
+mod files;
+pub mod fixtures;
+pub mod host;
 pub mod lags;
+mod launch;
 pub mod local;
 pub mod otlp;
-pub mod program;
+mod poll;
+mod process;
 pub mod report;
-pub mod rig;
+mod server;
 pub(crate) mod skip;
-pub mod stock;
+pub mod testactivator;
 pub mod testapp;
 pub mod websocket;
 pub mod wire;
+
+pub use {app::*, client::*, counter::*, files::*, launch::*, poll::*, process::*, server::*};

@@ -1,6 +1,6 @@
 //! An OTLP collector that decodes by field number, sharing no code with the exporter.
 
-use crate::support::rig::{self, read_head};
+use crate::support::*;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -15,7 +15,7 @@ pub type Got = (String, Vec<u8>);
 /// When what comes is no such message.
 pub async fn collector() -> (SocketAddr, UnboundedReceiver<Got>) {
     let (send, got) = unbounded_channel();
-    let address = rig::app(move |mut stream| {
+    let address = listen(move |mut stream| {
         let send = send.clone();
         async move {
             let head = read_head(&mut stream).await.to_ascii_lowercase();

@@ -60,7 +60,7 @@ impl Report {
     }
 
     /// A figure beside the others.
-    pub fn tell(&mut self, what: impl Into<String>, figure: impl fmt::Display) {
+    pub fn note(&mut self, what: impl Into<String>, figure: impl fmt::Display) {
         self.row(what, figure.to_string(), String::new(), None);
     }
 

@@ -1,6 +1,6 @@
 //! A frame-level WebSocket client and server (RFC 6455).
 
-use crate::support::rig::read_to_end;
+use crate::support::*;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
@@ -67,7 +67,7 @@ impl Socket {
     /// Connects and shakes hands.
     ///
     /// # Errors
-    /// When the answer is no 101 with the right key.
+    /// When the response is no 101 with the right key.
     pub async fn open(address: SocketAddr, path: &str) -> io::Result<Socket> {
         let (reader, mut writer) = TcpStream::connect(address).await?.into_split();
         let head = format!(
@@ -76,10 +76,10 @@ impl Socket {
         );
         writer.write_all(head.as_bytes()).await?;
         let mut reader = BufReader::new(reader);
-        let answer = read_head(&mut reader).await?;
-        let accepted = field(&answer, "sec-websocket-accept") == Some(accept_key(KEY).as_str());
-        if !answer.starts_with("HTTP/1.1 101 ") || !accepted {
-            return Err(io::Error::other(format!("no websocket: {answer}")));
+        let response = read_head(&mut reader).await;
+        let accepted = field(&response, "sec-websocket-accept") == Some(accept_key(KEY).as_str());
+        if !response.starts_with("HTTP/1.1 101 ") || !accepted {
+            return Err(io::Error::other(format!("no websocket: {response}")));
         }
         Ok(Socket { reader: Reader(reader), writer: Writer { stream: writer, masks: true } })
     }
@@ -95,21 +95,18 @@ impl Socket {
 }
 
 /// A server's websocket, on a connection whose request was a handshake.
-///
-/// # Errors
-/// When the connection breaks off.
 pub async fn accept(stream: TcpStream, handshake: &str) -> io::Result<(Reader<OwnedReadHalf>, Writer<OwnedWriteHalf>)> {
     let (reader, mut writer) = stream.into_split();
     let accept = accept_key(field(handshake, "sec-websocket-key").unwrap_or_default());
-    let answer = format!(
+    let response = format!(
         "HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: websocket\r\n\
          sec-websocket-accept: {accept}\r\n\r\n"
     );
-    writer.write_all(answer.as_bytes()).await?;
+    writer.write_all(response.as_bytes()).await?;
     Ok((Reader(BufReader::new(reader)), Writer { stream: writer, masks: false }))
 }
 
-/// The answer to a request for the protocol `raw`, which has no frames.
+/// The response to a request for the protocol `raw`, which has no frames.
 pub const SWITCH_TO_RAW: &[u8] = b"HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: raw\r\n\r\n";
 
 /// An app's echo of frames, however its client ends.
@@ -131,9 +128,6 @@ pub async fn serve_raw(mut stream: TcpStream) {
 }
 
 /// Sends everything back, as a server, until the other end closes.
-///
-/// # Errors
-/// When the connection breaks off.
 pub async fn echo<R, W>(mut reader: Reader<R>, mut writer: Writer<W>) -> io::Result<()>
 where
     R: AsyncRead + Unpin,
@@ -191,26 +185,17 @@ impl<R: AsyncRead + Unpin> Reader<R> {
 
 impl<W: AsyncWrite + Unpin> Writer<W> {
     /// Sends a frame that is a whole message.
-    ///
-    /// # Errors
-    /// When the connection breaks off.
     pub async fn send(&mut self, opcode: u8, payload: &[u8]) -> io::Result<()> {
         let bytes = self.frame(opcode, payload);
         self.stream.write_all(&bytes).await
     }
 
     /// Sends bytes as they are.
-    ///
-    /// # Errors
-    /// When the connection breaks off.
     pub async fn send_raw(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.stream.write_all(bytes).await
     }
 
     /// Half-closes.
-    ///
-    /// # Errors
-    /// When the connection breaks off.
     pub async fn shutdown(&mut self) -> io::Result<()> {
         self.stream.shutdown().await
     }
@@ -246,12 +231,6 @@ fn apply(mask: [u8; 4], payload: &mut [u8]) {
     if mask != [0; 4] {
         payload.chunks_mut(4).for_each(|four| four.iter_mut().zip(mask).for_each(|(byte, mask)| *byte ^= mask));
     }
-}
-
-async fn read_head<R: AsyncRead + Unpin>(reader: &mut BufReader<R>) -> io::Result<String> {
-    let mut head = String::new();
-    while !head.ends_with("\r\n\r\n") && reader.read_line(&mut head).await? > 0 {}
-    Ok(head)
 }
 
 fn field<'a>(head: &'a str, name: &str) -> Option<&'a str> {

@@ -1,102 +1,60 @@
 //! Load balancing, and retries when a pod fails.
 
 use activator::Cluster;
-use plumbing::message::trust::Trust;
 use policy::compat::Compat;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
-use tests::support::bench::bench;
-use tests::support::rig::{
-    GET, Gate, OK, PATIENCE, Running, app, closed_address, gated_app, read_head, read_until, send, sidecar,
-    sidecar_config, until, until_free,
-};
+use tests::support::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio::time::timeout;
 
+const CLOSE: &str = "GET /close HTTP/1.1\r\nhost: a\r\n\r\n";
 const POST: &str = "POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 2\r\n\r\nhi";
 
-/// What a sidecar of the reference answers to a probe.
-const READY: &[u8] = b"HTTP/1.1 200 OK\r\ncontent-length: 5\r\n\r\nqueue";
-
-/// An app that answers at once and counts.
-async fn quick(seen: &Arc<AtomicUsize>) -> SocketAddr {
-    let seen = seen.clone();
-    app(move |mut stream| {
-        let seen = seen.clone();
-        async move {
-            loop {
-                let head = read_head(&mut stream).await;
-                if head.is_empty() {
-                    return;
-                }
-                if head.contains("content-length: 2") {
-                    stream.read_exact(&mut [0; 2]).await.unwrap();
-                }
-                seen.fetch_add(1, Ordering::SeqCst);
-                if stream.write_all(OK).await.is_err() {
-                    return;
-                }
-            }
-        }
-    })
-    .await
-}
-
-async fn quick_pod(seen: &Arc<AtomicUsize>, limit: u32) -> Running {
-    sidecar(sidecar_config(quick(seen).await, limit)).await
+async fn pod(limit: u32) -> (App, TestSidecar) {
+    let app = App::start().await;
+    let sidecar = TestSidecar::start(app.address, limit).await;
+    (app, sidecar)
 }
 
 #[tokio::test]
-async fn what_a_pod_did_not_get_goes_to_another_whatever_it_is_and_the_pod_is_passed_over() {
-    let seen = Arc::new(AtomicUsize::new(0));
-    let pod = quick_pod(&seen, 10).await;
+async fn a_refused_request_is_retried_on_another_pod_whatever_its_method() {
+    let ((app, pod), (_, gone)) = (pod(10).await, pod(10).await);
     // Its sidecar is gone; the first pod in the order, and so chosen first.
-    let bench = bench(2, |_| {}).await;
-    let gone = quick_pod(&Arc::default(), 10).await;
-    bench.ready(&[("gone", gone.address), ("there", pod.address)]).await;
+    let activator = TestActivator::start(2).await;
+
+    activator.ready(&[("gone", gone.address), ("there", pod.address)]).await;
     gone.shutdown.stop();
     gone.ended.await.unwrap();
-    until_free(gone.address).await;
+    until_closed(gone.address).await;
     for n in 1..=20 {
-        let answer = read_until(&mut send(bench.address, POST).await, "\r\n\r\nok").await;
-        assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
-        assert_eq!(seen.load(Ordering::SeqCst), n, "each is served once");
+        assert_ok(&mut send(activator.address, POST).await).await;
+        assert_eq!(app.received(), n, "each is served once");
     }
 }
 
 #[tokio::test]
-async fn a_pod_that_nobody_listens_at_gets_no_request_until_somebody_does() {
-    let bench = bench(1, |_| {}).await;
+async fn a_request_waits_until_its_pod_listens() {
+    let activator = TestActivator::start(1).await;
     let address = closed_address();
-    bench.ready(&[("late", address)]).await;
-    let mut client = send(bench.address, POST).await;
-    until("it waits", || bench.held() == 1).await;
-    let gate = Gate::default();
-    gate.open.notify_one();
-    let behind = sidecar(sidecar_config(quick(&gate.seen).await, 1)).await;
+    activator.ready(&[("late", address)]).await;
+    let mut client = send(activator.address, POST).await;
+    until("it waits", || activator.held() == 1).await;
+    let (_, behind) = pod(1).await;
     // The pod appears at the address that it had said.
-    let front = TcpListener::bind(address).await.unwrap();
-    tokio::spawn(async move {
-        while let Ok((mut stream, _)) = front.accept().await {
-            tokio::spawn(async move {
-                let mut pod = tokio::net::TcpStream::connect(behind.address).await.unwrap();
-                let _ = tokio::io::copy_bidirectional(&mut stream, &mut pod).await;
-            });
-        }
-    });
-    let answer = read_until(&mut client, "\r\n\r\nok").await;
-    assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+    TcpServer::start(address, move |client| relay(client, behind.address)).await;
+    assert_ok(&mut client).await;
 }
 
 #[tokio::test]
-async fn in_strict_mode_a_pod_that_cannot_be_reached_is_told_as_the_reference_does() {
-    let bench = bench(1, |config| config.compat = Compat::Strict).await;
-    bench.ready(&[("gone", closed_address())]).await;
-    let answer = read_until(&mut send(bench.address, GET).await, "\r\n\r\n").await;
-    assert!(answer.starts_with("HTTP/1.1 502") && answer.contains("connect_failed"), "{answer}");
+async fn in_strict_mode_an_unreachable_pod_gives_502_like_knative() {
+    let activator = TestActivator::with(1, |config| config.compat = Compat::Strict).await;
+    activator.ready(&[("gone", closed_address())]).await;
+    let response = read_until(&mut send(activator.address, GET).await, "\r\n\r\n").await;
+    assert!(response.starts_with("HTTP/1.1 502") && response.contains("connect_failed"), "{response}");
 }
 
 /// An app that takes one request, and then is gone with all its connections.
@@ -118,53 +76,43 @@ async fn dies_with_one(seen: &Arc<AtomicUsize>) -> SocketAddr {
 }
 
 #[tokio::test]
-async fn a_request_that_lost_its_pod_is_sent_again_once_if_that_does_no_harm() {
+async fn a_request_whose_pod_dies_is_retried_once_if_it_is_idempotent() {
     for (request, status) in [(GET, "HTTP/1.1 200"), (POST, "HTTP/1.1 502")] {
-        let (dead, seen) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
-        let dying = sidecar(sidecar_config(dies_with_one(&dead).await, 1)).await;
-        let bench = bench(1, |_| {}).await;
-        bench.ready(&[("dying", dying.address)]).await;
-        until("it is greeted", || bench.activator.load()[0].held == 0).await;
-        let mut client = send(bench.address, request).await;
+        let dead = Arc::new(AtomicUsize::new(0));
+        let dying = TestSidecar::start(dies_with_one(&dead).await, 1).await;
+        let activator = TestActivator::start(1).await;
+        activator.ready(&[("dying", dying.address)]).await;
+        until("it is greeted", || activator.load()[0].held == 0).await;
+        let mut client = send(activator.address, request).await;
         until("the app has it", || dead.load(Ordering::SeqCst) == 1).await;
-        let other = quick_pod(&seen, 1).await;
-        bench.ready(&[("dying", dying.address), ("other", other.address)]).await;
-        let answer = read_until(&mut client, "\r\n\r\n").await;
-        assert!(answer.starts_with(status), "{request}: {answer}");
+        let (app, other) = pod(1).await;
+        activator.ready(&[("dying", dying.address), ("other", other.address)]).await;
+        let response = read_until(&mut client, "\r\n\r\n").await;
+        assert!(response.starts_with(status), "{request}: {response}");
         let again = usize::from(request == GET);
-        assert_eq!(seen.load(Ordering::SeqCst), again, "{request}");
+        assert_eq!(app.received(), again, "{request}");
         // The next ones find the pod that is there.
-        let next = read_until(&mut send(bench.address, POST).await, "\r\n\r\nok").await;
+        let next = read_until(&mut send(activator.address, POST).await, "\r\n\r\nok").await;
         assert!(next.starts_with("HTTP/1.1 200"), "{next}");
     }
 }
 
 #[tokio::test]
-async fn a_request_whose_pod_closed_on_purpose_is_not_sent_again() {
-    let seen = Arc::new(AtomicUsize::new(0));
-    let count = seen.clone();
-    let closing = app(move |mut stream| {
-        let count = count.clone();
-        async move {
-            if !read_head(&mut stream).await.is_empty() {
-                count.fetch_add(1, Ordering::SeqCst);
-            }
-        }
-    })
-    .await;
-    let pods = [sidecar(sidecar_config(closing, 1)).await, sidecar(sidecar_config(closing, 1)).await];
-    let bench = bench(1, |_| {}).await;
-    bench.ready(&[("a", pods[0].address), ("b", pods[1].address)]).await;
-    let answer = read_until(&mut send(bench.address, GET).await, "\r\n\r\n").await;
-    assert!(answer.starts_with("HTTP/1.1 502") && answer.contains("reset_before_answer"), "{answer}");
-    assert_eq!(seen.load(Ordering::SeqCst), 1);
+async fn a_request_whose_live_app_closes_the_connection_is_not_retried() {
+    let app = App::start().await;
+    let pods = [TestSidecar::start(app.address, 1).await, TestSidecar::start(app.address, 1).await];
+    let activator = TestActivator::start(1).await;
+    activator.ready(&[("a", pods[0].address), ("b", pods[1].address)]).await;
+    let response = read_until(&mut send(activator.address, CLOSE).await, "\r\n\r\n").await;
+    assert!(response.starts_with("HTTP/1.1 502") && response.contains("reset_before_answer"), "{response}");
+    assert_eq!(app.received(), 1);
 }
 
 #[tokio::test]
-async fn a_pod_that_breaks_off_each_time_does_not_draw_all_requests_to_itself() {
-    let (broken, seen) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
+async fn a_pod_that_fails_fast_does_not_attract_all_requests() {
+    let broken = Arc::new(AtomicUsize::new(0));
     let count = broken.clone();
-    let breaks = app(move |mut stream| {
+    let breaks = listen(move |mut stream| {
         let count = count.clone();
         async move {
             if !read_head(&mut stream).await.is_empty() {
@@ -173,57 +121,39 @@ async fn a_pod_that_breaks_off_each_time_does_not_draw_all_requests_to_itself() 
         }
     })
     .await;
-    let bad = sidecar(sidecar_config(breaks, 3)).await;
-    let good = quick_pod(&seen, 3).await;
-    let bench = bench(3, |_| {}).await;
+    let bad = TestSidecar::start(breaks, 3).await;
+    let (app, good) = pod(3).await;
+    let activator = TestActivator::start(3).await;
     // First in the order: with a limit of 3 it is always chosen first.
-    bench.ready(&[("bad", bad.address), ("good", good.address)]).await;
+    activator.ready(&[("bad", bad.address), ("good", good.address)]).await;
     let mut failed = 0;
     for _ in 0..100 {
-        let answer = read_until(&mut send(bench.address, POST).await, "\r\n\r\n").await;
-        failed += usize::from(answer.starts_with("HTTP/1.1 502"));
+        let response = read_until(&mut send(activator.address, POST).await, "\r\n\r\n").await;
+        failed += usize::from(response.starts_with("HTTP/1.1 502"));
     }
-    let (broken, seen) = (broken.load(Ordering::SeqCst), seen.load(Ordering::SeqCst));
+    let (broken, seen) = (broken.load(Ordering::SeqCst), app.received());
     assert_eq!((failed + seen, broken), (100, failed));
     assert!(failed < 50, "{failed} of 100 went to the pod that breaks off");
 }
 
 #[tokio::test]
-async fn the_only_pod_is_not_taken_out_for_what_one_request_did() {
-    let seen = Arc::new(AtomicUsize::new(0));
-    let count = seen.clone();
-    let picky = app(move |mut stream| {
-        let count = count.clone();
-        async move {
-            loop {
-                let head = read_head(&mut stream).await;
-                if head.is_empty() || head.starts_with("GET /poison") {
-                    return;
-                }
-                count.fetch_add(1, Ordering::SeqCst);
-                stream.write_all(OK).await.unwrap();
-            }
-        }
-    })
-    .await;
-    let pod = sidecar(sidecar_config(picky, 1)).await;
-    let bench = bench(1, |_| {}).await;
-    bench.ready(&[("p", pod.address)]).await;
+async fn one_failed_request_does_not_eject_the_only_pod() {
+    let (app, pod) = pod(1).await;
+    let activator = TestActivator::start(1).await;
+    activator.ready(&[("p", pod.address)]).await;
     for _ in 0..5 {
-        let poison = "GET /poison HTTP/1.1\r\nhost: a\r\n\r\n";
-        let answer = read_until(&mut send(bench.address, poison).await, "\r\n\r\n").await;
-        assert!(answer.starts_with("HTTP/1.1 502"), "{answer}");
-        let answer = read_until(&mut send(bench.address, GET).await, "\r\n\r\nok").await;
-        assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+        let response = read_until(&mut send(activator.address, CLOSE).await, "\r\n\r\n").await;
+        assert!(response.starts_with("HTTP/1.1 502"), "{response}");
+        assert_ok(&mut send(activator.address, GET).await).await;
     }
-    assert_eq!(seen.load(Ordering::SeqCst), 5);
+    assert_eq!(app.by_path(Counter::received)[""], 5);
 }
 
 #[tokio::test]
-async fn offers_are_made_only_to_sidecars_that_said_that_they_are_ours() {
-    let (told, mut heard) = tokio::sync::mpsc::unbounded_channel();
+async fn only_sidecars_that_identify_as_ours_get_offers() {
+    let (told, mut received) = tokio::sync::mpsc::unbounded_channel();
     // What a stock sidecar looks like: it answers probes without our mark.
-    let stock = app(move |mut stream| {
+    let stock = listen(move |mut stream| {
         let told = told.clone();
         async move {
             loop {
@@ -231,32 +161,27 @@ async fn offers_are_made_only_to_sidecars_that_said_that_they_are_ours() {
                 if head.is_empty() {
                     return;
                 }
-                let answer = if head.contains("k-network-probe: queue") { READY } else { OK };
+                let response = if head.contains("k-network-probe: queue") { PROBE_PASSED } else { OK };
                 told.send(head).unwrap();
-                stream.write_all(answer).await.unwrap();
+                stream.write_all(response).await.unwrap();
             }
         }
     })
     .await;
     // In a cluster, where pods may have any sidecar.
     let cluster = Cluster::new("cluster.local", "127.0.0.1");
-    let bench = bench(1, |config| config.cluster = Some(cluster)).await;
-    bench.ready(&[("stock", stock)]).await;
-    let asked = timeout(PATIENCE, heard.recv()).await.unwrap().unwrap();
+    let activator = TestActivator::with(1, |config| config.cluster = Some(cluster)).await;
+    activator.ready(&[("stock", stock)]).await;
+    let asked = timeout(TIMEOUT, received.recv()).await.unwrap().unwrap();
     assert!(asked.contains("k-network-probe: queue"), "{asked}");
-    let answer = read_until(&mut send(bench.address, GET).await, "\r\n\r\nok").await;
-    assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
-    let request = timeout(PATIENCE, heard.recv()).await.unwrap().unwrap();
+    assert_ok(&mut send(activator.address, GET).await).await;
+    let request = timeout(TIMEOUT, received.recv()).await.unwrap().unwrap();
     assert!(request.contains("k-proxy-request: activator") && !request.contains("x-zeroscale-offer"), "{request}");
 
     // One of ours, seen through a pipe.
-    let gate = Gate::default();
-    gate.open.notify_one();
-    let mut config = sidecar_config(gated_app(&gate).await, 1);
-    config.trust = Trust::loopback();
-    let ours = sidecar(config).await;
-    let (told, mut heard) = tokio::sync::mpsc::unbounded_channel();
-    let piped = app(move |mut stream| {
+    let (_, ours) = pod(1).await;
+    let (told, mut received) = tokio::sync::mpsc::unbounded_channel();
+    let piped = listen(move |mut stream| {
         let told = told.clone();
         async move {
             let mut pod = tokio::net::TcpStream::connect(ours.address).await.unwrap();
@@ -267,18 +192,17 @@ async fn offers_are_made_only_to_sidecars_that_said_that_they_are_ours() {
                 }
                 told.send(head.clone()).unwrap();
                 pod.write_all(head.as_bytes()).await.unwrap();
-                let mut answer = vec![0; 4096];
-                let n = pod.read(&mut answer).await.unwrap();
-                stream.write_all(&answer[..n]).await.unwrap();
+                let mut response = vec![0; 4096];
+                let n = pod.read(&mut response).await.unwrap();
+                stream.write_all(&response[..n]).await.unwrap();
             }
         }
     })
     .await;
-    bench.ready(&[("ours", piped)]).await;
-    let answer = read_until(&mut send(bench.address, GET).await, "ok").await;
-    assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+    activator.ready(&[("ours", piped)]).await;
+    assert_ok(&mut send(activator.address, GET).await).await;
     let mut offered = false;
-    while let Ok(Some(head)) = timeout(Duration::from_millis(500), heard.recv()).await {
+    while let Ok(Some(head)) = timeout(Duration::from_millis(500), received.recv()).await {
         offered |= head.contains("x-zeroscale-offer: ");
     }
     assert!(offered);

@@ -1,8 +1,7 @@
 //! Request and frame floods against an activator with a sidecar behind it.
 
 use tests::scenarios::floods;
-use tests::support::cpu;
-use tests::support::front::Through;
+use tests::support::*;
 
 #[tokio::test]
 async fn slow_senders_cost_little_each() {
@@ -29,13 +28,13 @@ async fn a_head_that_never_ends_is_cut_off() {
 }
 
 #[tokio::test]
-async fn settings_and_pings_that_nobody_reads_the_answers_to_do_not_pile_up() {
+async fn unread_settings_and_ping_acks_do_not_pile_up() {
     let _cpu = cpu::reserve();
-    floods::settings_and_pings_that_nobody_reads_the_answers_to_do_not_pile_up(Through::Both).await;
+    floods::unread_settings_and_ping_acks_do_not_pile_up(Through::Both).await;
 }
 
 #[tokio::test]
-async fn clients_that_open_no_window_do_not_make_it_buffer_whole_answers() {
+async fn a_closed_flow_control_window_does_not_buffer_whole_responses() {
     let _cpu = cpu::reserve();
-    floods::clients_that_open_no_window_do_not_make_it_buffer_whole_answers(Through::Both).await;
+    floods::a_closed_flow_control_window_does_not_buffer_whole_responses(Through::Both).await;
 }

@@ -1,20 +1,11 @@
 //! Untrusted clients cannot set internal headers, in any spelling or HTTP version.
 
-use activator::{Activator, Config, Links, Sockets};
-use plumbing::message::trust::Trust;
-use plumbing::net::fds::Budget;
-use plumbing::runtime::shutdown::Shutdown;
-use plumbing::server::worker::{Worker, Workers};
-use plumbing::telemetry::stats;
-use policy::revision::RevisionId;
-use policy::world::{Holding, Network, Path, Pod, PodPhase, RevisionView, Routes, Snapshot};
-use std::sync::Arc;
 use std::time::Duration;
-use tests::support::bench::{EPOCH, spec};
-use tests::support::rig::{PATIENCE, app, read_head, read_until, send, sidecar, sidecar_config};
+use tests::support::fixtures::{id, snapshot, spec, view};
+use tests::support::*;
 use tokio::io::AsyncWriteExt;
-use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{mpsc, watch};
+use tokio::net::TcpStream;
+use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 const FORGED: &str = "f0r9ed";
@@ -51,18 +42,15 @@ fn odd(name: &str) -> String {
 }
 
 struct Two {
-    address: std::net::SocketAddr,
-    stats: stats::StatSource,
-    heard: mpsc::UnboundedReceiver<String>,
-    activator: Activator,
-    _world: watch::Sender<Arc<Snapshot>>,
+    received: mpsc::UnboundedReceiver<String>,
+    activator: TestActivator,
 }
 
 /// Two services, one awake and one asleep; the app says back what it got, in
 /// the names of our headers.
 async fn two() -> Two {
-    let (told, heard) = mpsc::unbounded_channel();
-    let echo = app(move |mut stream| {
+    let (told, received) = mpsc::unbounded_channel();
+    let echo = listen(move |mut stream| {
         let told = told.clone();
         async move {
             loop {
@@ -76,55 +64,29 @@ async fn two() -> Two {
                     return;
                 }
                 told.send(head.to_lowercase()).unwrap();
-                let answer = format!(
+                let response = format!(
                     "HTTP/1.1 200 OK\r\nx-zeroscale-handback: {FORGED} full\r\nx-zeroscale-proxy: {FORGED}\r\nx-zeroscale-reason: {FORGED}\r\ncontent-length: 2\r\n\r\nok"
                 );
-                if stream.write_all(answer.as_bytes()).await.is_err() {
+                if stream.write_all(response.as_bytes()).await.is_err() {
                     return;
                 }
             }
         }
     })
     .await;
-    let pod = sidecar(sidecar_config(echo, 0)).await;
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap();
-    let view = |pods| {
-        let spec = Arc::new(spec(0));
-        Arc::new(RevisionView {
-            spec,
-            pods,
-            path: Path::Activator,
-            path_since: EPOCH,
-            trouble: None,
-            without_room: 0,
-            network: Network::default(),
-        })
-    };
-    let ready = Pod { name: "p".into(), address: pod.address, phase: PodPhase::Ready, since: EPOCH, start_took: None };
-    let id = |name: &str| RevisionId::new("default", name);
-    let hosts = [("own.example".into(), id("own")), ("theirs.example".into(), id("theirs"))].into_iter().collect();
-    let revisions = [(id("own"), view(vec![ready])), (id("theirs"), view(vec![]))].into_iter().collect();
-    let routes = Routes { hosts, fallback: None };
-    let (world, seen) = watch::channel(Arc::new(Snapshot { version: 1, revisions, routes }));
-    let (holding, mut held) = watch::channel(Arc::new(Holding::default()));
-    let (sink, stats) = stats::link();
-    let shutdown = Shutdown::new();
-    let activator = Activator::new(Config::new("activator", Trust::nobody()), sink, holding);
-    let workers = Workers::only(Worker::here(&shutdown, Budget::unlimited()));
-    let links = Links { world: seen, workers };
-    tokio::spawn(activator::run(activator.clone(), Sockets { serving: vec![listener.into()] }, links, shutdown));
-    timeout(PATIENCE, held.wait_for(|held| held.version == 1)).await.unwrap().unwrap();
-    Two { address, stats, heard, activator, _world: world }
+    let pod = TestSidecar::start(echo, 0).await;
+    let revisions = [(id("own"), view(spec(0), [fixtures::pod("p", pod.address)])), (id("theirs"), view(spec(0), []))];
+    Two { received, activator: TestActivator::serving(snapshot(revisions)).await }
 }
 
 impl Two {
-    /// What the app saw of the request, after the answer to it.
-    async fn judge(&mut self, what: &str, answer: &str) {
-        let seen = timeout(PATIENCE, self.heard.recv()).await.unwrap_or_else(|_| panic!("{what}: {answer}")).unwrap();
+    /// What the app saw of the request, after the response to it.
+    async fn judge(&mut self, what: &str, response: &str) {
+        let seen =
+            timeout(TIMEOUT, self.received.recv()).await.unwrap_or_else(|_| panic!("{what}: {response}")).unwrap();
         for value in VALUES {
             assert!(!seen.contains(value), "{what}: the app sees {value}\n{seen}");
-            assert!(!answer.contains(value), "{what}: the client sees {value}\n{answer}");
+            assert!(!response.contains(value), "{what}: the client sees {value}\n{response}");
         }
         assert!(seen.contains("host: own.example\r\n"), "{what}: {seen}");
         assert_eq!(seen.matches("k-proxy-request: activator\r\n").count(), 1, "{what}: {seen}");
@@ -140,7 +102,7 @@ impl Two {
 }
 
 #[tokio::test]
-async fn no_forged_word_is_believed_passed_on_or_given_back_over_http1() {
+async fn forged_internal_headers_are_ignored_and_removed_over_http1() {
     let mut two = two().await;
     let agents = ["curl/8", "kube-probe/1.30", "Knative-Activator-Probe", "Knative-Autoscaling-Probe"];
     for (name, value) in LINES {
@@ -148,25 +110,25 @@ async fn no_forged_word_is_believed_passed_on_or_given_back_over_http1() {
             for agent in agents {
                 let lines = format!("{name}: {value}\r\n").repeat(times);
                 let request = format!("GET / HTTP/1.1\r\nHost: own.example\r\nUser-Agent: {agent}\r\n{lines}\r\n");
-                let answer = read_until(&mut send(two.address, &request).await, "\r\n\r\nok").await;
-                assert!(answer.starts_with("HTTP/1.1 200"), "{request}\n{answer}");
-                two.judge(&request, &answer).await;
+                let response = read_until(&mut send(two.activator.address, &request).await, "\r\n\r\nok").await;
+                assert!(response.starts_with("HTTP/1.1 200"), "{request}\n{response}");
+                two.judge(&request, &response).await;
             }
         }
     }
     // All of them together.
     let lines: String = LINES.iter().map(|(name, value)| format!("{}: {value}\r\n", odd(name))).collect();
     let request = format!("GET / HTTP/1.1\r\nHost: own.example\r\n{lines}{lines}\r\n");
-    let answer = read_until(&mut send(two.address, &request).await, "\r\n\r\nok").await;
-    two.judge("all", &answer).await;
+    let response = read_until(&mut send(two.activator.address, &request).await, "\r\n\r\nok").await;
+    two.judge("all", &response).await;
     two.only_its_own();
-    nobody_else_is_reported(&mut two).await;
+    assert_only_own_is_reported(&mut two).await;
 }
 
 #[tokio::test]
-async fn no_forged_word_is_believed_passed_on_or_given_back_over_http2() {
+async fn forged_internal_headers_are_ignored_and_removed_over_http2() {
     let mut two = two().await;
-    let stream = TcpStream::connect(two.address).await.unwrap();
+    let stream = TcpStream::connect(two.activator.address).await.unwrap();
     let (mut client, connection) = h2::client::handshake(stream).await.unwrap();
     tokio::spawn(connection);
     for (name, value) in LINES {
@@ -176,28 +138,28 @@ async fn no_forged_word_is_believed_passed_on_or_given_back_over_http2() {
                 let name: http::HeaderName = name.parse().unwrap();
                 request.headers_mut().append(name, value.parse().unwrap());
             }
-            let (answer, _) = client.send_request(request, true).unwrap();
-            let answer = timeout(PATIENCE, answer).await.unwrap().unwrap();
-            assert_eq!(answer.status(), 200, "{name}");
-            let fields = format!("{:?}", answer.headers());
+            let (response, _) = client.send_request(request, true).unwrap();
+            let response = timeout(TIMEOUT, response).await.unwrap().unwrap();
+            assert_eq!(response.status(), 200, "{name}");
+            let fields = format!("{:?}", response.headers());
             two.judge(&format!("{name} {times} times"), &fields).await;
         }
     }
     two.only_its_own();
-    nobody_else_is_reported(&mut two).await;
+    assert_only_own_is_reported(&mut two).await;
 }
 
 /// Two seconds of reports name one revision.
-async fn nobody_else_is_reported(two: &mut Two) {
+async fn assert_only_own_is_reported(two: &mut Two) {
     let reported = async {
         let mut ticks = 0;
         while ticks < 2 {
-            let batch = two.stats.next().await.unwrap();
+            let batch = two.activator.stats.next().await.unwrap();
             ticks += usize::from(!batch.poke);
             for (revision, _) in batch.stats {
                 assert_eq!(&*revision.name, "own");
             }
         }
     };
-    timeout(PATIENCE + Duration::from_secs(2), reported).await.expect("it is reported");
+    timeout(TIMEOUT + Duration::from_secs(2), reported).await.expect("it is reported");
 }

@@ -5,14 +5,11 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tests::support::cpu;
-use tests::support::front::{Front, Load};
 use tests::support::local::processes::resident_bytes;
-use tests::support::program::Program;
-use tests::support::rig::read_to_end;
 use tests::support::wire::dual::{self, Call, Reply};
 use tests::support::wire::h1::Conn;
-use tests::support::wire::{PATIENCE, h2c};
+use tests::support::wire::{EXCHANGE_TIMEOUT, h2c};
+use tests::support::*;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -23,8 +20,8 @@ const MIB: usize = 1 << 20;
 /// An activator without pods, and the sidecar that may become one. The app
 /// answers with what it was asked; `/gone/...` never ends unless its client does.
 struct Zero {
-    front: Front,
-    sidecar: Program,
+    activator: IsolatedActivator,
+    sidecar: SidecarProcess,
     /// Paths that the app has seen.
     seen: Arc<Mutex<Vec<String>>>,
 }
@@ -42,28 +39,28 @@ impl Zero {
                 Reply::ok(Bytes::from([call.path.as_bytes(), b" ", &call.body].concat()))
             }
         });
-        let sidecar = Program::start(app.await, &[("CONTAINER_CONCURRENCY", "1")]);
-        Zero { front: Front::start("--limit 1").unwrap(), sidecar, seen }
+        let sidecar = SidecarProcess::start(app.await, &[("CONTAINER_CONCURRENCY", "1")]);
+        Zero { activator: IsolatedActivator::start("--limit 1").unwrap(), sidecar, seen }
     }
 
     fn address(&self) -> SocketAddr {
-        self.front.address
+        self.activator.address
     }
 
-    async fn holds(&mut self, count: usize) {
-        self.front.until("so many are held", |load| load.held == count).await.unwrap();
+    async fn holds(&self, count: usize) {
+        self.activator.until("so many are held", |load| load.held == count).await.unwrap();
     }
 
-    async fn is_idle(&mut self) {
-        self.front.until("nothing is left", |load| load == Load::default()).await.unwrap();
+    async fn is_idle(&self) {
+        self.activator.until("nothing is left", |load| load == Load::default()).await.unwrap();
     }
 
-    fn wake(&mut self) {
-        self.front.pods(&[self.sidecar.main]).unwrap();
+    fn wake(&self) {
+        self.activator.pods(&[self.sidecar.main]).unwrap();
     }
 
-    fn sleep(&mut self) {
-        self.front.pods(&[]).unwrap();
+    fn sleep(&self) {
+        self.activator.pods(&[]).unwrap();
     }
 
     fn seen(&self) -> Vec<String> {
@@ -86,14 +83,14 @@ fn request(number: usize) -> (Vec<u8>, String) {
     }
 }
 
-async fn is_answered(conn: &mut Conn, with: &str) {
-    let answer = conn.answer().await.unwrap_or_else(|error| panic!("{with}: {error}"));
-    assert_eq!((answer.status, String::from_utf8_lossy(&answer.body).as_ref(), answer.whole), (200, with, true));
+async fn assert_response(conn: &mut Conn, with: &str) {
+    let response = conn.response().await.unwrap_or_else(|error| panic!("{with}: {error}"));
+    assert_eq!((response.status, String::from_utf8_lossy(&response.body).as_ref(), response.whole), (200, with, true));
 }
 
 #[tokio::test]
-async fn what_stands_behind_a_held_request_is_served_after_it_in_order() {
-    let mut zero = Zero::start().await;
+async fn requests_pipelined_behind_a_held_one_are_served_in_order() {
+    let zero = Zero::start().await;
     for first in 0..4 {
         zero.sleep();
         let requests: Vec<_> = (first..first + 12).map(request).collect();
@@ -112,8 +109,8 @@ async fn what_stands_behind_a_held_request_is_served_after_it_in_order() {
             zero.holds(1).await;
             assert!(zero.seen().is_empty(), "nobody can have it");
             zero.wake();
-            for (_, answer) in &requests {
-                is_answered(&mut conn, answer).await;
+            for (_, response) in &requests {
+                assert_response(&mut conn, response).await;
             }
             let seen = zero.seen();
             assert_eq!(seen, (first..first + 12).map(|number| format!("/{number}")).collect::<Vec<_>>(), "{cut}");
@@ -123,15 +120,15 @@ async fn what_stands_behind_a_held_request_is_served_after_it_in_order() {
 }
 
 #[tokio::test]
-async fn what_stands_behind_a_held_request_is_not_read_without_bound_and_none_of_it_is_lost() {
+async fn pipelined_input_behind_a_held_request_is_bounded_and_not_lost() {
     let _cpu = cpu::reserve();
     const REQUESTS: usize = 4000;
-    let mut zero = Zero::start().await;
+    let zero = Zero::start().await;
     // What is made at the first request is no part of it.
     zero.wake();
-    is_answered_alone(zero.address(), "/warm").await;
+    assert_served(zero.address(), "/warm").await;
     zero.sleep();
-    let before = resident_bytes(zero.front.pid()).unwrap();
+    let before = resident_bytes(zero.activator.pid()).unwrap();
     let (mut conn, mut writer) = Conn::open(zero.address()).await.unwrap().with_writer().unwrap();
     let (told, written) = watch::channel(0);
     let writing = tokio::spawn(async move {
@@ -151,38 +148,38 @@ async fn what_stands_behind_a_held_request_is_not_read_without_bound_and_none_of
         sleep(Duration::from_millis(300)).await;
     }
     assert!(before_that < REQUESTS - 1, "all of it was taken");
-    let grown = resident_bytes(zero.front.pid()).unwrap().saturating_sub(before);
+    let grown = resident_bytes(zero.activator.pid()).unwrap().saturating_sub(before);
     println!("{before_that} requests of 8 KiB are on their way, {} KiB of them in the activator", grown / KIB as u64);
     assert!(grown < MIB as u64, "{} KiB", grown / KIB as u64);
     zero.wake();
     for number in 0..REQUESTS {
-        is_answered(&mut conn, &format!("/{number} ")).await;
+        assert_response(&mut conn, &format!("/{number} ")).await;
     }
     writing.await.unwrap();
     assert_eq!(zero.seen().len(), 1 + REQUESTS, "each is served once");
 }
 
-async fn is_answered_alone(address: SocketAddr, path: &str) {
+async fn assert_served(address: SocketAddr, path: &str) {
     let mut conn = Conn::open(address).await.unwrap();
     conn.send(format!("GET {path} HTTP/1.1\r\nhost: a\r\n\r\n").as_bytes()).await.unwrap();
-    is_answered(&mut conn, &format!("{path} ")).await;
+    assert_response(&mut conn, &format!("{path} ")).await;
 }
 
 #[tokio::test]
 async fn a_connection_is_held_as_often_as_its_service_sleeps() {
-    let mut zero = Zero::start().await;
+    let zero = Zero::start().await;
     let mut conn = Conn::open(zero.address()).await.unwrap();
     for number in 0..24 {
-        let (request, answer) = request(number);
+        let (request, response) = request(number);
         conn.send(&request).await.unwrap();
         zero.holds(1).await;
         zero.wake();
-        is_answered(&mut conn, &answer).await;
+        assert_response(&mut conn, &response).await;
         // Each other time one that is not held comes between.
         if number % 2 == 1 {
-            let (request, answer) = self::request(number / 2);
+            let (request, response) = self::request(number / 2);
             conn.send(&request).await.unwrap();
-            is_answered(&mut conn, &answer).await;
+            assert_response(&mut conn, &response).await;
         }
         zero.is_idle().await;
         zero.sleep();
@@ -200,9 +197,9 @@ async fn a_connection_is_held_as_often_as_its_service_sleeps() {
         drop(begun.remove(2));
         zero.holds(4).await;
         zero.wake();
-        for (answer, path) in begun.into_iter().zip(paths.iter().filter(|path| !path.ends_with("-2"))) {
-            let answer = h2c::read(answer).await.unwrap();
-            assert_eq!((answer.status, String::from_utf8(answer.body).unwrap()), (200, format!("{path} ")));
+        for (response, path) in begun.into_iter().zip(paths.iter().filter(|path| !path.ends_with("-2"))) {
+            let response = h2c::read(response).await.unwrap();
+            assert_eq!((response.status, String::from_utf8(response.body).unwrap()), (200, format!("{path} ")));
         }
         zero.is_idle().await;
         zero.sleep();
@@ -211,8 +208,8 @@ async fn a_connection_is_held_as_often_as_its_service_sleeps() {
 }
 
 #[tokio::test]
-async fn a_slot_comes_to_the_next_whoever_leaves_and_when() {
-    let mut zero = Zero::start().await;
+async fn a_slot_passes_to_the_next_request_whenever_a_client_disconnects() {
+    let zero = Zero::start().await;
     let mut leavers = 0;
     for round in 0..40 {
         zero.sleep();
@@ -226,8 +223,8 @@ async fn a_slot_comes_to_the_next_whoever_leaves_and_when() {
             }
             _ => {
                 let client = h2c::Client::open(zero.address()).await.unwrap();
-                let answer = client.begin(h2c::request("GET", &path), true).await.unwrap().0;
-                Leaver::Http2(client, answer)
+                let response = client.begin(h2c::request("GET", &path), true).await.unwrap().0;
+                Leaver::Http2(client, response)
             }
         };
         zero.holds(1).await;
@@ -258,7 +255,7 @@ async fn a_slot_comes_to_the_next_whoever_leaves_and_when() {
         if !early {
             next.send(request.as_bytes()).await.unwrap();
         }
-        is_answered(&mut next, &format!("/{round} ")).await;
+        assert_response(&mut next, &format!("/{round} ")).await;
         let seen = zero.seen();
         assert_eq!(seen.iter().filter(|seen| **seen == format!("/{round}")).count(), 1, "{seen:?}");
         let came = seen.contains(&path);
@@ -278,19 +275,19 @@ impl Leaver {
     fn leave(self) {
         match self {
             Leaver::Http1(conn) => drop(conn),
-            Leaver::Http2(client, answer) => drop((answer, client)),
+            Leaver::Http2(client, response) => drop((response, client)),
         }
     }
 }
 
 #[tokio::test]
-async fn a_client_that_has_said_all_is_still_served_until_it_has_left() {
-    let mut zero = Zero::start().await;
+async fn a_half_closed_client_is_served_until_it_disconnects() {
+    let zero = Zero::start().await;
     for behind in [0, 1, 3] {
         zero.sleep();
         let requests: Vec<_> = (0..=behind).map(request).collect();
         let all: Vec<u8> = requests.iter().flat_map(|(request, _)| request.clone()).collect();
-        // One that waits for its answers,
+        // One that waits for its responses,
         let mut conn = Conn::open(zero.address()).await.unwrap();
         conn.send(&all).await.unwrap();
         conn.stream.shutdown().await.unwrap();
@@ -311,10 +308,10 @@ async fn a_client_that_has_said_all_is_still_served_until_it_has_left() {
         zero.holds(1).await;
         assert!(zero.seen().is_empty());
         zero.wake();
-        for (_, answer) in &requests {
-            is_answered(&mut conn, answer).await;
+        for (_, response) in &requests {
+            assert_response(&mut conn, response).await;
         }
-        let (rest, ended) = timeout(PATIENCE, read_to_end(&mut conn.stream)).await.unwrap();
+        let (rest, ended) = timeout(EXCHANGE_TIMEOUT, read_to_end(&mut conn.stream)).await.unwrap();
         assert_eq!((rest.as_str(), ended), ("", true), "it ends behind the last");
         let seen: BTreeSet<_> = zero.seen().into_iter().collect();
         assert_eq!(seen.len(), requests.len());

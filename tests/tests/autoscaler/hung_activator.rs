@@ -1,31 +1,18 @@
 //! A frozen activator's last report keeps counting, and does not delay other decisions.
 
-use platform::file::read_orders;
-use plumbing::protocol::grpc::{Call, unary};
+use crate::support::push_stats;
 use policy::stat::Stat;
-use proto::push::PUSH;
 use proto::stats::{WireStatMessage, WireStatMessages};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
-use tests::support::binaries;
-use tests::support::filehost::daemon::Daemon;
-use tests::support::filehost::world;
-use tests::support::rig::{OK, PATIENCE, app, read_head, read_to_end, read_until, send};
+use tests::support::*;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep};
 
-const VARIABLES: [(&str, &str); 5] = [
-    ("ZEROSCALE_STATS_LISTEN", "127.0.0.1:0"),
-    ("ZEROSCALE_ADMIN_LISTEN", "127.0.0.1:0"),
-    ("ZEROSCALE_WEBSOCKET_LISTEN", "127.0.0.1:0"),
-    ("PROFILING_PORT", "0"),
-    ("ZEROSCALE_SCRAPE_PORT", "0"),
-];
 /// A report, a tick, and a machine that is busy with other tests.
 const SOON: Duration = Duration::from_secs(10);
 /// The shortest window, of zeros alone.
@@ -51,45 +38,32 @@ fn text(pods: SocketAddr, shared: u32) -> String {
 
 /// What a platform does: pods come and go as they are ordered. Were there only
 /// ever one, a load for three would be a panic without an end.
-async fn carry_out(orders: PathBuf, snapshots: PathBuf, pods: SocketAddr) {
+async fn carry_out(files: Arc<PlatformFiles>, pods: SocketAddr) {
     let mut there = 1;
     loop {
-        let wanted = wanted(&orders, "shared").unwrap_or(there).max(1);
+        let wanted = files.wanted("shared").unwrap_or(there).max(1);
         if wanted != there {
             there = wanted;
-            world::put(&snapshots, &text(pods, there));
+            write_atomically(&files.snapshots, &text(pods, there));
         }
         sleep(Duration::from_millis(20)).await;
     }
 }
 
-fn wanted(orders: &Path, name: &str) -> Option<u32> {
-    let orders = read_orders(orders).ok()?;
-    orders.iter().find(|order| &*order.revision.name == name).map(|order| order.wanted)
-}
-
-struct Orders(PathBuf, SocketAddr);
+struct Orders(Arc<PlatformFiles>, SocketAddr);
 
 impl Orders {
     fn wanted(&self, name: &str) -> Option<u32> {
-        wanted(&self.0, name)
+        self.0.wanted(name)
     }
 
     /// Waits until it is as it should be.
     async fn come(&self, name: &str, longest: Duration, is_right: impl Fn(u32) -> bool) -> Duration {
         let began = Instant::now();
-        loop {
-            let wanted = self.wanted(name);
-            if wanted.is_some_and(&is_right) {
-                return began.elapsed();
-            }
-            if began.elapsed() > longest {
-                let request = "GET /status HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n";
-                let (status, _) = read_to_end(&mut send(self.1, request).await).await;
-                panic!("{name}: {wanted:?} after {longest:?}: {status}");
-            }
-            sleep(Duration::from_millis(20)).await;
+        if let Err(error) = poll(longest, async || self.wanted(name), |wanted| wanted.is_some_and(&is_right)).await {
+            panic!("{name}: {error}: {}", get(self.1, "/status", "").await);
         }
+        began.elapsed()
     }
 }
 
@@ -105,13 +79,7 @@ async fn requests(door: SocketAddr, revision: &str, count: usize) -> Vec<TcpStre
 /// What sidecars say whose requests all came through an activator.
 async fn push_zeros(stats: SocketAddr) {
     let message = |name: &str| {
-        let stat = Stat {
-            pod_name: format!("{name}-1").into(),
-            average_concurrency: 1.0,
-            average_proxied_concurrency: 1.0,
-            request_count: 0.0,
-            proxied_request_count: 0.0,
-        };
+        let stat = Stat { average_proxied_concurrency: 1.0, ..fixtures::stat(&format!("{name}-1"), 1.0, 0.0) };
         WireStatMessage {
             namespace: b"default".to_vec(),
             name: name.as_bytes().to_vec(),
@@ -120,49 +88,30 @@ async fn push_zeros(stats: SocketAddr) {
     };
     let message = proto::encode(&WireStatMessages { messages: vec![message("alone"), message("shared")] });
     loop {
-        let call = Call {
-            authority: "autoscaler",
-            path: PUSH,
-            user_agent: "tests",
-            fields: &[],
-            message: &message,
-            timeout: PATIENCE,
-            answer_max: 1024,
-        };
-        let stream = TcpStream::connect(stats).await.expect("it listens");
-        unary(stream, &call).await.expect("it takes them");
+        push_stats(stats, &message).await.unwrap();
         sleep(Duration::from_millis(500)).await;
     }
 }
 
-async fn activator(name: &str, snapshots: &Path, stats: SocketAddr) -> (Daemon, SocketAddr) {
-    let (snapshots, stats) = (snapshots.to_str().unwrap(), stats.to_string());
-    let arguments = ["--name", name, "--snapshots", snapshots, "--stats", &stats];
-    let mut activator = Daemon::start(&binaries::fileactivator().unwrap(), &arguments, &[]);
-    let door = activator.address("listening for requests");
-    // It listens before it knows the file, or has a stream.
-    let request = format!("GET / HTTP/1.1\r\nhost: {QUICK}.example\r\n\r\n");
-    let began = Instant::now();
-    let takes = |line: &String| line.contains("connected to the autoscaler");
-    while !read_until(&mut send(door, &request).await, "\r\n\r\n").await.starts_with("HTTP/1.1 200")
-        || !activator.lines().iter().any(takes)
-    {
-        assert!(began.elapsed() < PATIENCE, "{:#?}", activator.lines());
-        sleep(Duration::from_millis(10)).await;
-    }
+async fn activator(name: &str, files: &PlatformFiles, stats: SocketAddr) -> (ActivatorProcess, SocketAddr) {
+    let activator = ActivatorProcess::reporting(files, name, stats).await;
+    let door = activator.http;
+    assert_ok(&mut send(door, &format!("GET / HTTP/1.1\r\nhost: {QUICK}.example\r\n\r\n")).await).await;
     (activator, door)
 }
 
 #[tokio::test]
-async fn requests_at_an_activator_that_hangs_count_on_and_others_are_decided_on_in_time() {
+async fn a_frozen_activators_requests_keep_counting_and_delay_no_decision() {
     let inside = Arc::new(AtomicUsize::new(0));
     let counted = inside.clone();
     // Answers nobody, until they leave.
-    let pods = app(move |mut stream| {
+    let pods = listen(move |mut stream| {
         let inside = counted.clone();
         async move {
             let head = read_head(&mut stream).await;
-            if head.contains(QUICK) {
+            if head.contains("k-network-probe: queue") {
+                let _ = stream.write_all(PROBE_PASSED).await;
+            } else if head.contains(QUICK) {
                 let _ = stream.write_all(OK).await;
             } else if !head.is_empty() {
                 inside.fetch_add(1, Ordering::SeqCst);
@@ -172,19 +121,17 @@ async fn requests_at_an_activator_that_hangs_count_on_and_others_are_decided_on_
         }
     })
     .await;
-    let folder = tempfile::tempdir().unwrap();
-    let (snapshots, orders) = (folder.path().join("world.yaml"), folder.path().join("orders.yaml"));
-    world::put(&snapshots, &text(pods, 1));
-    let arguments = ["--snapshots", snapshots.to_str().unwrap(), "--orders", orders.to_str().unwrap()];
-    let mut autoscaler = Daemon::start(&binaries::autoscaler().unwrap(), &arguments, &VARIABLES);
-    let stats = autoscaler.address("listening for stats");
-    let admin = autoscaler.address("listening for admin");
-    let (_first, at_first) = activator("activator-1", &snapshots, stats).await;
-    let (_second, at_second) = activator("activator-2", &snapshots, stats).await;
-    let (third, at_third) = activator("activator-3", &snapshots, stats).await;
+    let files = Arc::new(PlatformFiles::default());
+    write_atomically(&files.snapshots, &text(pods, 1));
+    let autoscaler = AutoscalerProcess::start(&files, &[], &[]);
+    let stats = autoscaler.port("stats");
+    let admin = autoscaler.port("admin");
+    let (_first, at_first) = activator("activator-1", &files, stats).await;
+    let (_second, at_second) = activator("activator-2", &files, stats).await;
+    let (third, at_third) = activator("activator-3", &files, stats).await;
     let pushing = tokio::spawn(push_zeros(stats));
-    let platform = tokio::spawn(carry_out(orders.clone(), snapshots.clone(), pods));
-    let orders = Orders(orders, admin);
+    let platform = tokio::spawn(carry_out(files.clone(), pods));
+    let orders = Orders(files, admin);
 
     let alone = requests(at_third, "alone", 1).await;
     let at_hung = requests(at_third, "shared", 2).await;
@@ -193,8 +140,7 @@ async fn requests_at_an_activator_that_hangs_count_on_and_others_are_decided_on_
     orders.come("alone", SOON, |wanted| wanted == 1).await;
     assert_eq!(inside.load(Ordering::SeqCst), 4);
 
-    let third_pid = Pid::from_raw(third.pid()).unwrap();
-    kill_process(third_pid, Signal::STOP).unwrap();
+    third.signal(Signal::STOP);
     let stopped = Instant::now();
     let rise = requests(at_first, "shared", 5).await;
     let rose = orders.come("shared", SOON, |wanted| wanted >= 7).await;
@@ -212,9 +158,9 @@ async fn requests_at_an_activator_that_hangs_count_on_and_others_are_decided_on_
     }
     // What it said last is not good for ever, and that is too long for a test
     // (see `policy::reporters`). It goes on, and all is as it says again.
-    kill_process(third_pid, Signal::CONT).unwrap();
+    third.signal(Signal::CONT);
     let open = requests(at_third, "shared", 2).await;
-    orders.come("shared", SOON + PATIENCE, |wanted| wanted == 4).await;
+    orders.come("shared", SOON + TIMEOUT, |wanted| wanted == 4).await;
     assert_eq!(orders.wanted("alone"), Some(1));
     drop((alone, at_hung, open));
     for name in ["alone", "shared"] {

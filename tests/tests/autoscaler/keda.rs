@@ -2,101 +2,58 @@
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use serde_json::{Value, json};
-use std::io::{BufRead, BufReader, Write};
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::{Child, Stdio};
-use std::sync::mpsc;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
-use tests::support::filehost::daemon::Daemon;
-use tests::support::filehost::world::{self, Line};
-use tests::support::rig::{GET, closed_address, send};
-use tests::support::{apps, binaries};
+use std::time::{SystemTime, UNIX_EPOCH};
+use tests::support::*;
 
-const PATIENCE: Duration = Duration::from_secs(40);
-const VARIABLES: [(&str, &str); 6] = [
-    ("ZEROSCALE_STATS_LISTEN", "127.0.0.1:0"),
-    ("ZEROSCALE_KEDA_LISTEN", "127.0.0.1:0"),
-    ("ZEROSCALE_ADMIN_LISTEN", "127.0.0.1:0"),
-    ("ZEROSCALE_WEBSOCKET_LISTEN", "127.0.0.1:0"),
-    ("PROFILING_PORT", "0"),
-    ("ZEROSCALE_SCRAPE_PORT", "0"),
-];
-
-fn put_world(folder: &Path, target: u32, pods: &[Line]) {
+fn put_world(files: &PlatformFiles, target: u32, pods: &[PodEntry]) {
     let scale = format!("  scale: {{target: {target}, targetUtilizationPercentage: 50, window: 6s}}\n");
-    world::put(&folder.join("world.yaml"), &world::text(&scale, pods));
+    files.publish(&scale, pods);
 }
 
-fn autoscaler(folder: &Path, flags: &[&str]) -> (Daemon, SocketAddr) {
-    let (snapshots, orders) = (folder.join("world.yaml"), folder.join("orders.yaml"));
-    let files = ["--snapshots", snapshots.to_str().unwrap(), "--orders", orders.to_str().unwrap()];
-    let mut daemon = Daemon::start(&binaries::autoscaler().unwrap(), &[&files, flags].concat(), &VARIABLES);
-    let address = daemon.address("listening for KEDA");
-    (daemon, address)
+fn autoscaler(files: &PlatformFiles, flags: &[&str]) -> (AutoscalerProcess, SocketAddr) {
+    let process = AutoscalerProcess::start(files, flags, &[("ZEROSCALE_KEDA_LISTEN", "127.0.0.1:0")]);
+    let address = process.port("KEDA");
+    (process, address)
 }
 
 /// One connection of `keda_client.py`. A stream occupies it until the stream ends.
-struct Client {
-    child: Child,
-    lines: mpsc::Receiver<String>,
-}
+struct Client(Process);
 
 impl Client {
     fn start(address: SocketAddr, files: &[&str]) -> Option<Client> {
-        let mut command = apps::keda_client(address)?;
-        let mut child = command.args(files).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        let (output, (sender, lines)) = (BufReader::new(child.stdout.take().unwrap()), mpsc::channel());
-        std::thread::spawn(move || output.lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));
-        Some(Client { child, lines })
+        Some(Client(Process::spawn(apps::keda_client(address)?.args(files))))
     }
 
     /// Returns the first message. `changes` replaces keys of a call for `default/rev`.
     fn call(&self, method: &str, changes: Value) -> Value {
         let mut call = json!({"method": method, "namespace": "default", "name": "rev"});
         call.as_object_mut().unwrap().extend(changes.as_object().cloned().unwrap_or_default());
-        writeln!(self.child.stdin.as_ref().unwrap(), "{call}").unwrap();
+        self.0.write_line(&call.to_string()).unwrap();
         self.next()
     }
 
     fn next(&self) -> Value {
-        serde_json::from_str(&self.lines.recv_timeout(PATIENCE).expect("a message")).unwrap()
+        serde_json::from_str(&self.0.take_line().unwrap()).unwrap()
     }
 
     fn until(&self, method: &str, holds: impl Fn(&Value) -> bool) {
-        let began = Instant::now();
-        loop {
-            let response = self.call(method, Value::Null);
-            if holds(&response) {
-                return;
-            }
-            assert!(began.elapsed() < PATIENCE, "{method}: {response}");
-            std::thread::sleep(Duration::from_millis(50));
-        }
-    }
-}
-
-impl Drop for Client {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        poll_blocking(4 * TIMEOUT, || self.call(method, Value::Null), holds).expect(method);
     }
 }
 
 #[tokio::test]
 async fn held_requests_are_pushed_and_counted_also_across_a_restart() {
-    let folder = tempfile::tempdir().unwrap();
-    put_world(folder.path(), 5, &[]);
+    let files = PlatformFiles::default();
+    put_world(&files, 5, &[]);
     let stats = closed_address().to_string();
     // With this tick, only the request itself can cause a prompt push.
     let flags = ["--stats-listen", &stats, "--tick", "60s"];
-    let (first, address) = autoscaler(folder.path(), &flags);
+    let (first, address) = autoscaler(&files, &flags);
     let (Some(calls), Some(pushes)) = (Client::start(address, &[]), Client::start(address, &[])) else { return };
-    let snapshots = folder.path().join("world.yaml");
-    let arguments = ["--name", "activator", "--snapshots", snapshots.to_str().unwrap(), "--stats", &stats];
-    let mut activator = Daemon::start(&binaries::fileactivator().unwrap(), &arguments, &[]);
-    let door = activator.address("listening for requests");
-    activator.says("connected to the autoscaler").await;
+    let activator = ActivatorProcess::reporting(&files, "activator", stats.parse().unwrap()).await;
+    let door = activator.http;
 
     assert_eq!(pushes.call("StreamIsActive", Value::Null)["active"], false);
     let sent = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs_f64();
@@ -115,10 +72,10 @@ async fn held_requests_are_pushed_and_counted_also_across_a_restart() {
     assert_eq!(calls.call("IsActive", json!({"metadata": {"metric": "rps", "window": "panic"}}))["active"], true);
     assert_eq!(calls.call("GetMetrics", json!({"metricName": "rps"}))["metrics"][0][0], "rps");
 
-    assert_eq!(first.terminate().await.0, 0);
+    first.assert_stops().await;
     let end = std::iter::repeat_with(|| pushes.next()).find(|message| message["active"] != true).unwrap();
     assert_eq!(end["code"], "OK", "an error would lengthen KEDA's backoff");
-    let (_second, address) = autoscaler(folder.path(), &flags);
+    let (_second, address) = autoscaler(&files, &flags);
     let (calls, pushes) = (Client::start(address, &[]).unwrap(), Client::start(address, &[]).unwrap());
     calls.until("GetMetrics", |response| {
         assert!(response["code"] == "UNAVAILABLE" || response["metrics"][0][2].as_f64() > Some(0.0), "{response}");
@@ -133,12 +90,12 @@ async fn held_requests_are_pushed_and_counted_also_across_a_restart() {
 
 #[test]
 fn specs_follow_the_service_and_what_is_unknown_is_an_error() {
-    let folder = tempfile::tempdir().unwrap();
-    let (_autoscaler, address) = autoscaler(folder.path(), &["--keda-streams-max", "1"]);
+    let files = PlatformFiles::default();
+    let (_autoscaler, address) = autoscaler(&files, &["--keda-streams-max", "1"]);
     let (Some(calls), Some(specs)) = (Client::start(address, &[]), Client::start(address, &[])) else { return };
     assert_eq!(calls.call("IsActive", Value::Null)["code"], "UNAVAILABLE", "there is no snapshot yet");
-    let silent = [Line { name: "silent".into(), address: closed_address(), phase: "ready" }];
-    put_world(folder.path(), 5, &silent);
+    let silent = [("silent", closed_address(), "ready")];
+    put_world(&files, 5, &silent);
     calls.until("GetMetricSpec", |response| response["metrics"] == json!([["concurrency", 3, 2.5]]));
     let metadata = json!({"scalerAddress": "a:1", "service": "rev", "metric": "rps", "target": "40"});
     let spec = calls.call("GetMetricSpec", json!({"name": "other", "metadata": metadata}));
@@ -158,15 +115,15 @@ fn specs_follow_the_service_and_what_is_unknown_is_an_error() {
 
     assert_eq!(specs.call("StreamMetricSpec", Value::Null)["metrics"][0][2], 2.5);
     assert_eq!(calls.call("StreamIsActive", Value::Null)["code"], "RESOURCE_EXHAUSTED");
-    put_world(folder.path(), 8, &silent);
+    put_world(&files, 8, &silent);
     assert_eq!(specs.next()["metrics"][0][2], 4.0);
     calls.until("GetMetrics", |response| {
         assert_eq!(response["code"], "UNAVAILABLE", "a pod that does not report may be busy");
         response["details"].as_str().unwrap().contains("do not report")
     });
-    world::put(&folder.path().join("world.yaml"), "revisions: []\n...\n");
+    write_atomically(&files.snapshots, "revisions: []\n...\n");
     assert_eq!(specs.next()["code"], "OK");
-    put_world(folder.path(), 8, &[]);
+    put_world(&files, 8, &[]);
     calls.until("IsActive", |response| response["active"] == false);
     assert_eq!(calls.call("StreamIsActive", Value::Null)["active"], false, "the ended stream has freed its place");
 }
@@ -188,12 +145,11 @@ fn issue(folder: &Path, name: &str) -> [String; 3] {
 
 #[test]
 fn mutual_tls_admits_only_clients_of_the_current_authority() {
-    let folder = tempfile::tempdir().unwrap();
-    put_world(folder.path(), 5, &[]);
-    let [server, keda, other] = ["server", "keda", "other"].map(|name| issue(folder.path(), name));
+    let files = PlatformFiles::default();
+    put_world(&files, 5, &[]);
+    let [server, keda, other] = ["server", "keda", "other"].map(|name| issue(files.folder.path(), name));
     let flags = ["--keda-tls-cert", &server[1], "--keda-tls-key", &server[2], "--keda-tls-client-ca", &keda[0]];
-    let ((_mutual, mutual), (_one_way, one_way)) =
-        (autoscaler(folder.path(), &flags), autoscaler(folder.path(), &flags[..4]));
+    let ((_mutual, mutual), (_one_way, one_way)) = (autoscaler(&files, &flags), autoscaler(&files, &flags[..4]));
     let Some(anonymous) = Client::start(one_way, &[&server[0]]) else { return };
     anonymous.until("GetMetricSpec", |response| response["metrics"].is_array());
     let (as_keda, as_other) = ([&*server[0], &keda[1], &keda[2]], [&*server[0], &other[1], &other[2]]);

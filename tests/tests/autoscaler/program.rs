@@ -1,47 +1,28 @@
 //! The autoscaler program: Knative's ports, and shutdown.
 
-use crate::FREE;
-use std::net::SocketAddr;
-use std::path::Path;
 use std::time::Duration;
 use tests::scenarios::scraped::pods::{Pods, well};
-use tests::support::binaries;
-use tests::support::filehost::daemon::Daemon;
-use tests::support::filehost::world::{self, Line};
-use tests::support::rig::{PATIENCE, read_to_end, send};
 use tests::support::websocket::{BINARY, CLOSE, Socket};
+use tests::support::*;
 use tokio::time::{sleep, timeout};
 
-fn start(folder: &Path, changes: &[(&str, &str)]) -> Daemon {
-    let (snapshots, orders) = (folder.join("world.yaml"), folder.join("orders.yaml"));
-    let arguments = ["--snapshots", snapshots.to_str().unwrap(), "--orders", orders.to_str().unwrap()];
-    Daemon::start(&binaries::autoscaler().unwrap(), &arguments, &[&FREE, changes].concat())
-}
-
-async fn ask(address: SocketAddr, path: &str, fields: &str) -> String {
-    let request = format!("GET {path} HTTP/1.1\r\nhost: {address}\r\nconnection: close\r\n{fields}\r\n");
-    read_to_end(&mut send(address, &request).await).await.0
-}
-
 #[tokio::test]
-async fn its_ports_answer_as_the_references_and_its_end_is_told() {
-    let folder = tempfile::tempdir().unwrap();
+async fn its_ports_respond_like_knatives_and_shutdown_closes_websockets() {
     let pods = Pods::start();
     pods.carry(3.0);
-    let pod = Line { name: "well-0".into(), address: (well(0), 8012).into(), phase: "ready" };
-    world::put(&folder.path().join("world.yaml"), &world::text("  containerConcurrency: 10\n", &[pod]));
-    let mut autoscaler = start(folder.path(), &[("ZEROSCALE_SCRAPE_PORT", &pods.port.to_string())]);
-    let websockets = autoscaler.address("listening for websockets");
-    let (profiling, admin) = (autoscaler.address("listening for profiling"), autoscaler.address("listening for admin"));
-    for (address, path, fields, answer) in [
+    let files = PlatformFiles::with("  containerConcurrency: 10\n", &[("well-0", (well(0), 8012).into(), "ready")]);
+    let autoscaler = AutoscalerProcess::start(&files, &[], &[("ZEROSCALE_SCRAPE_PORT", &pods.port.to_string())]);
+    let websockets = autoscaler.port("websockets");
+    let (profiling, admin) = (autoscaler.port("profiling"), autoscaler.port("admin"));
+    for (address, path, fields, response) in [
         (websockets, "/", "user-agent: kube-probe/1.30\r\n", "HTTP/1.1 200"),
         (websockets, "/healthz", "k-kubelet-probe: autoscaler\r\n", "HTTP/1.1 200"),
         (websockets, "/", "", "HTTP/1.1 400"),
         (profiling, "/debug/pprof/", "", "HTTP/1.1 404"),
         (admin, "/livez", "", "HTTP/1.1 200"),
     ] {
-        let got = ask(address, path, fields).await;
-        assert!(got.starts_with(answer), "{path} {fields}: {got}");
+        let got = get(address, path, fields).await;
+        assert!(got.starts_with(response), "{path} {fields}: {got}");
     }
     // A stat of an activator: 5 requests, of a pod that carries 3 itself.
     let mut socket = Socket::open(websockets, "/").await.unwrap();
@@ -50,7 +31,7 @@ async fn its_ports_answer_as_the_references_and_its_end_is_told() {
     let known = async {
         loop {
             socket.writer.send(BINARY, stat).await.unwrap();
-            let page = ask(admin, "/metrics", "").await;
+            let page = get(admin, "/metrics", "").await;
             let line = page.lines().find(|line| line.starts_with("kn_revision_concurrency_stable{"));
             let value = line.and_then(|line| line.rsplit_once(' ')?.1.parse::<f64>().ok());
             // Asking alone gives 3 at most, and the activator alone no round.
@@ -61,7 +42,7 @@ async fn its_ports_answer_as_the_references_and_its_end_is_told() {
             sleep(Duration::from_millis(500)).await;
         }
     };
-    let page = timeout(3 * PATIENCE, known).await.expect("both count");
+    let page = timeout(3 * TIMEOUT, known).await.expect("both count");
     for name in [
         "kn_revision_pods_desired{",
         "kn_revision_pods_requested{",
@@ -75,19 +56,17 @@ async fn its_ports_answer_as_the_references_and_its_end_is_told() {
     ] {
         assert!(page.contains(name), "{name}: {page}");
     }
-    let ending = tokio::spawn(autoscaler.terminate());
-    let frame = timeout(PATIENCE, socket.reader.next()).await.expect("in time").unwrap().expect("a frame");
+    autoscaler.terminate();
+    let frame = timeout(TIMEOUT, socket.reader.next()).await.expect("in time").unwrap().expect("a frame");
     assert_eq!((frame.opcode, frame.code()), (CLOSE, Some(1012)));
     socket.writer.send(CLOSE, &frame.payload).await.unwrap();
-    let (code, lines) = timeout(3 * PATIENCE, ending).await.expect("it ends").unwrap();
-    assert_eq!(code, 0, "{lines:#?}");
+    assert_eq!(autoscaler.exit_code().await, 0, "{:#?}", autoscaler.lines());
 }
 
 #[tokio::test]
-async fn what_it_must_know_in_strict_mode_it_asks_for_by_name() {
-    let folder = tempfile::tempdir().unwrap();
-    let (code, lines) = start(folder.path(), &[("ZEROSCALE_COMPAT", "strict")]).ended().await;
-    let text = lines.join("\n");
+async fn strict_mode_names_its_missing_variables() {
+    let process = AutoscalerProcess::start(&PlatformFiles::default(), &[], &[("ZEROSCALE_COMPAT", "strict")]);
+    let (code, text) = (process.exit_code().await, process.lines().join("\n"));
     assert_eq!(code, 1);
     for name in ["POD_NAME", "POD_IP"] {
         assert!(text.contains(&format!("required key {name} missing value")), "{text}");

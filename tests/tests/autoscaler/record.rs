@@ -1,18 +1,11 @@
 //! Recording the autoscaler across scrapes, pushed stats, snapshot changes and a restart.
 
-use crate::FREE;
 use std::path::Path;
 use std::process::{Command, Output};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use tests::scenarios::scraped::pods::{Pods, well};
-use tests::support::binaries;
-use tests::support::filehost::daemon::Daemon;
-use tests::support::filehost::world::{self, Line};
 use tests::support::websocket::{BINARY, Socket};
-use tokio::time::sleep;
-
-/// Whatever takes longer than this is broken.
-const PATIENCE: Duration = Duration::from_secs(60);
+use tests::support::*;
 
 /// 5 requests at an activator, of `default/rev`.
 const STAT: &[u8] = b"\x0a\x1e\x0a\x07default\x12\x03rev\x1a\x0e\x0a\x03act\x11\0\0\0\0\0\0\x14\x40";
@@ -28,19 +21,10 @@ fn text(folder: &Path) -> String {
     entries.map(|entry| std::fs::read_to_string(entry.unwrap().path()).unwrap()).collect()
 }
 
-async fn until(what: &str, holds: impl Fn() -> bool) {
-    let began = Instant::now();
-    while !holds() {
-        assert!(began.elapsed() < PATIENCE, "not so: {what}");
-        sleep(Duration::from_millis(50)).await;
-    }
-}
-
 #[tokio::test]
 async fn a_recording_of_the_program_is_decided_alike_before_and_after_a_restart() {
-    let here = tempfile::tempdir().unwrap();
-    let path = |name: &str| here.path().join(name).to_str().unwrap().to_owned();
-    let (world_file, schedules) = (path("world.yaml"), path("schedules.json"));
+    let files = PlatformFiles::default();
+    let (state, schedules) = (files.path("state.json"), files.path("schedules.json"));
     // Together they cover every day of the year.
     let floors = [("1 1", "31 12"), ("1 7", "30 6")].map(|(from, to)| {
         let (from, to) = (format!("0 0 {from} *"), format!("0 0 {to} *"));
@@ -49,38 +33,32 @@ async fn a_recording_of_the_program_is_decided_alike_before_and_after_a_restart(
     std::fs::write(&schedules, serde_json::json!({"schedules": floors}).to_string()).unwrap();
     let pods = Pods::start();
     pods.carry(3.0);
-    let pod = |n: u8| Line { name: format!("well-{n}"), address: (well(n.into()), 8012).into(), phase: "ready" };
+    let both = [("well-0", (well(0), 8012).into(), "ready"), ("well-1", (well(1), 8012).into(), "ready")];
     let (short, target) = ("  containerConcurrency: 10\n", "  scale: {window: 6s, target: 2}\n");
-    world::put(here.path().join("world.yaml").as_path(), &world::text(short, &[pod(0)]));
-    let (state, orders, port) = (path("state.json"), path("orders.yaml"), pods.port.to_string());
-    let flags = ["--snapshots", &world_file, "--orders", &orders, "--state", &state, "--schedules", &schedules];
+    files.publish(short, &both[..1]);
+    let flags = ["--state", &state, "--schedules", &schedules];
     for round in 0..2 {
-        let mut autoscaler = Daemon::start(
-            &binaries::autoscaler().unwrap(),
-            &flags,
-            &[&FREE[..], &[("ZEROSCALE_SCRAPE_PORT", &port)]].concat(),
-        );
-        let (admin, websockets) =
-            (autoscaler.address("listening for admin"), autoscaler.address("listening for websockets"));
-        let folder = here.path().join(format!("recording-{round}"));
+        let autoscaler = AutoscalerProcess::start(&files, &flags, &[("ZEROSCALE_SCRAPE_PORT", &pods.port.to_string())]);
+        let (admin, websockets) = (autoscaler.port("admin"), autoscaler.port("websockets"));
+        let folder = files.folder.path().join(format!("recording-{round}"));
         let (admin, out) = (admin.to_string(), folder.to_str().unwrap());
         let arguments = ["record", "--admin", &admin, "--out", out];
-        let recorder = Daemon::start(&binaries::zeroscale().unwrap(), &arguments, &[]);
+        let recorder = Process::spawn(Command::new(binaries::zeroscale().unwrap()).args(arguments).env_clear());
         let mut socket = Socket::open(websockets, "/").await.unwrap();
-        until("pods are asked", || text(&folder).contains("service-scraper")).await;
+        wait_for("pods are asked", async || text(&folder).contains("service-scraper")).await.unwrap();
         socket.writer.send(BINARY, STAT).await.unwrap();
-        until("the activator is heard", || text(&folder).contains("\"pod\":\"act\"")).await;
+        wait_for("the activator is heard", async || text(&folder).contains("\"pod\":\"act\"")).await.unwrap();
         let more = if round == 0 { [short, target].concat() } else { short.to_owned() };
-        world::put(here.path().join("world.yaml").as_path(), &world::text(&more, &[pod(0), pod(1)]));
-        until("the snapshot is followed", || text(&folder).contains("\"got\":{\"view\"")).await;
-        until("some decisions are made", || text(&folder).matches("\"got\":\"due\"").count() > 3).await;
+        files.publish(&more, &both);
+        wait_for("the snapshot is followed", async || text(&folder).contains("\"got\":{\"view\"")).await.unwrap();
+        wait_for("some decisions are made", async || text(&folder).matches("\"got\":\"due\"").count() > 3)
+            .await
+            .unwrap();
 
         drop(socket);
         let began = Instant::now();
-        let (code, lines) = autoscaler.terminate().await;
-        assert_eq!(code, 0, "{lines:#?}");
-        let mut recorder = recorder;
-        let (code, said) = recorder.ended().await;
+        autoscaler.assert_stops().await;
+        let (code, said) = (recorder.exit_code().await, recorder.lines());
         assert_eq!(code, 0, "{said:#?}");
         assert!(said.iter().any(|line| line.contains("no gaps")), "{said:#?}");
         println!("both ended after {:?}", began.elapsed());

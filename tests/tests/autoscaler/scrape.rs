@@ -7,27 +7,20 @@ use plumbing::runtime::clock;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::telemetry::stats;
 use policy::compat::Compat;
-use policy::moment::Moment;
-use policy::revision::{Aggregation, Bounds, RevisionId, RevisionSpec, ScaleSpec, Timeouts, WindowSpec};
-use policy::stat::{Stat, StatBatch};
-use policy::world::{Path, Pod, PodPhase, RevisionView, Snapshot};
+use policy::revision::{Aggregation, Bounds, RevisionSpec, ScaleSpec, Timeouts, WindowSpec};
+use policy::stat::StatBatch;
+use policy::world::{Path, RevisionView, Snapshot};
 use std::sync::Arc;
 use std::time::Duration;
 use tests::scenarios::scraped::pods::{Pods, well};
-use tests::support::rig::PATIENCE;
+use tests::support::*;
 use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 const WINDOW: Duration = Duration::from_secs(6);
 
 fn snapshot(pods: usize) -> Arc<Snapshot> {
-    let pod = |number: usize| Pod {
-        name: format!("well-{number}").into(),
-        address: (well(number), 8012).into(),
-        phase: PodPhase::Ready,
-        since: Moment::default(),
-        start_took: None,
-    };
+    let pod = |number: usize| fixtures::pod(&format!("well-{number}"), (well(number), 8012).into());
     let limit = Duration::from_secs(300);
     let spec = RevisionSpec {
         service: "rev".into(),
@@ -45,33 +38,13 @@ fn snapshot(pods: usize) -> Arc<Snapshot> {
             progress_deadline: limit,
         },
     };
-    let view = RevisionView {
-        spec: Arc::new(spec),
-        pods: (0..pods).map(pod).collect(),
-        path: Path::Direct,
-        path_since: Moment::default(),
-        trouble: None,
-        network: policy::world::Network::default(),
-        without_room: 0,
-    };
-    let mut snapshot = Snapshot { version: 1, ..Snapshot::default() };
-    snapshot.revisions.insert(id(), Arc::new(view));
-    Arc::new(snapshot)
-}
-
-fn id() -> RevisionId {
-    RevisionId::new("default", "rev")
+    let view = RevisionView { path: Path::Direct, ..fixtures::view(spec, (0..pods).map(pod)) };
+    Arc::new(fixtures::snapshot([(fixtures::id("rev"), view)]))
 }
 
 fn push(number: usize, load: f64) -> StatBatch {
-    let stat = Stat {
-        pod_name: format!("well-{number}").into(),
-        average_concurrency: load,
-        average_proxied_concurrency: 0.0,
-        request_count: 0.0,
-        proxied_request_count: 0.0,
-    };
-    StatBatch { at: clock::now(), stats: vec![(id(), stat)], poke: false }
+    let stat = fixtures::stat(&format!("well-{number}"), load, 0.0);
+    StatBatch { at: clock::now(), stats: vec![(fixtures::id("rev"), stat)], poke: false }
 }
 
 /// The average over the stable window, as decided on last.
@@ -98,12 +71,7 @@ async fn mixed(compat: Compat) -> Vec<f64> {
     tokio::spawn(autoscaler::run(autoscaler.clone(), links, shutdown.clone()));
     let settings = Settings { port: pods.port, ..Settings::new(compat) };
     tokio::spawn(scrape::run(autoscaler.clone(), settings, Budget::unlimited(), shutdown.clone()));
-    let known = async {
-        while stable(&autoscaler).is_none() {
-            sleep(Duration::from_millis(20)).await;
-        }
-    };
-    timeout(PATIENCE, known).await.expect("it is known");
+    until("the first decision", || stable(&autoscaler).is_some()).await;
     // Pushes come at any time of a second, on average.
     let mut ticks = clock::ticks(Duration::from_secs(1), Duration::from_millis(333));
     let (began, mut seen) = (Instant::now(), Vec::new());
@@ -121,7 +89,7 @@ async fn mixed(compat: Compat) -> Vec<f64> {
 }
 
 #[tokio::test]
-async fn who_pushes_is_not_counted_twice_nor_left_out() {
+async fn a_pod_that_pushes_is_counted_exactly_once() {
     let seen = mixed(Compat::Better).await;
     println!("{seen:?}");
     let most = seen.iter().copied().fold(0.0, f64::max);

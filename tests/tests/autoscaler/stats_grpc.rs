@@ -2,20 +2,20 @@
 
 #![allow(deprecated, reason = "the released stream client can send pre-encoded messages")]
 
+use crate::support::{call, push_stats};
 use activator::stats::grpc as client;
 use autoscaler::stats::grpc::{self, Limits};
+use plumbing::protocol::grpc::CallError;
 use plumbing::protocol::grpc::stream::{Event, Opening, Stream};
-use plumbing::protocol::grpc::{Call, CallError, unary};
 use plumbing::runtime::clock;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::telemetry::stats::{self, StatSink, StatSource};
-use policy::revision::RevisionId;
-use policy::stat::{Stat, StatBatch};
-use proto::push::PUSH;
+use policy::stat::StatBatch;
 use proto::report::{Batch, REPORT};
 use std::net::SocketAddr;
 use std::time::Duration;
-use tests::support::rig::PATIENCE;
+use tests::support::fixtures::batch;
+use tests::support::*;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -38,16 +38,13 @@ impl Ingest {
     }
 
     async fn next(&mut self) -> StatBatch {
-        timeout(PATIENCE, self.stats.next()).await.expect("a batch").expect("it serves")
+        timeout(TIMEOUT, self.stats.next()).await.expect("a batch").expect("it serves")
     }
 
     async fn kill(self) {
         self.shutdown.stop();
         self.shutdown.finished().await;
-        // The listener closes with its task.
-        while TcpStream::connect(self.address).await.is_ok() {
-            tokio::time::sleep(Duration::from_millis(1)).await;
-        }
+        until_closed(self.address).await;
     }
 }
 
@@ -69,19 +66,8 @@ impl Uplink {
     }
 
     async fn connected(&mut self, expected: bool) {
-        timeout(PATIENCE, self.connected.wait_for(|now| *now == expected)).await.expect("in time").expect("it runs");
+        timeout(TIMEOUT, self.connected.wait_for(|now| *now == expected)).await.expect("in time").expect("it runs");
     }
-}
-
-fn batch(count: f64, revision: &str, poke: bool) -> StatBatch {
-    let stat = Stat {
-        pod_name: "activator-1".into(),
-        average_concurrency: 1.0,
-        average_proxied_concurrency: 0.0,
-        request_count: count,
-        proxied_request_count: 0.0,
-    };
-    StatBatch { at: clock::now(), stats: vec![(RevisionId::new("default", revision), stat)], poke }
 }
 
 fn counts(batch: &StatBatch) -> Vec<f64> {
@@ -145,21 +131,21 @@ async fn a_poke_that_was_on_its_way_when_the_link_broke_is_sent_again() {
     let deaf = TcpListener::bind("127.0.0.80:0").await.unwrap();
     let address = deaf.local_addr().unwrap();
     let uplink = Uplink::start(address);
-    let (stream, _) = timeout(PATIENCE, deaf.accept()).await.unwrap().unwrap();
+    let (stream, _) = timeout(TIMEOUT, deaf.accept()).await.unwrap().unwrap();
     let mut connection = h2::server::handshake(stream).await.unwrap();
-    let (request, _respond) = timeout(PATIENCE, connection.accept()).await.unwrap().unwrap().unwrap();
+    let (request, _respond) = timeout(TIMEOUT, connection.accept()).await.unwrap().unwrap().unwrap();
     assert_eq!(request.uri().path(), REPORT);
     uplink.sink.send(batch(1.0, "a", true));
     let mut body = request.into_body();
-    let heard = async {
+    let received = async {
         tokio::select! {
             chunk = body.data() => chunk.unwrap().unwrap(),
             _ = connection.accept() => panic!("it goes on"),
         }
     };
-    assert!(!timeout(PATIENCE, heard).await.unwrap().is_empty());
+    assert!(!timeout(TIMEOUT, received).await.unwrap().is_empty());
     drop((connection, body, deaf));
-    tests::support::rig::until_free(address).await;
+    until_closed(address).await;
     let mut ingest = Ingest::start(&address.to_string(), Limits::default()).await;
     let got = ingest.next().await;
     assert_eq!((counts(&got), got.poke), (vec![1.0], true));
@@ -178,27 +164,14 @@ async fn a_report_from_a_clock_that_is_slightly_ahead_counts_for_its_own_second(
 }
 
 #[tokio::test]
-async fn at_its_end_an_activator_says_what_is_left() {
+async fn an_activator_flushes_its_stats_at_shutdown() {
     let mut ingest = Ingest::start("127.0.0.1:0", Limits::default()).await;
     let mut uplink = Uplink::start(ingest.address);
     uplink.connected(true).await;
     uplink.sink.send(batch(7.0, "a", false));
     uplink.end.drain();
-    timeout(PATIENCE, uplink.task).await.unwrap().unwrap();
+    timeout(TIMEOUT, uplink.task).await.unwrap().unwrap();
     assert_eq!(counts(&ingest.next().await), [7.0]);
-}
-
-async fn push(address: SocketAddr, path: &str, message: &[u8]) -> Result<bytes::Bytes, CallError> {
-    let call = Call {
-        authority: "autoscaler",
-        path,
-        user_agent: "test/1",
-        fields: &[],
-        message,
-        timeout: PATIENCE,
-        answer_max: 1024,
-    };
-    unary(TcpStream::connect(address).await.unwrap(), &call).await
 }
 
 async fn report(address: SocketAddr) -> Stream<TcpStream> {
@@ -212,8 +185,8 @@ fn message(number: u64) -> Vec<u8> {
 }
 
 #[track_caller]
-fn is_status(answer: Result<impl std::fmt::Debug, CallError>, expected: u32, word: &str) {
-    match answer {
+fn is_status(response: Result<impl std::fmt::Debug, CallError>, expected: u32, word: &str) {
+    match response {
         Err(CallError::Status { code, message }) => {
             let message = message.replace("%20", " ");
             assert!(code == expected && message.contains(word), "{code}: {message}");
@@ -223,7 +196,7 @@ fn is_status(answer: Result<impl std::fmt::Debug, CallError>, expected: u32, wor
 }
 
 #[tokio::test]
-async fn each_bound_has_its_answer() {
+async fn each_limit_has_its_grpc_status() {
     const RESOURCE_EXHAUSTED: u32 = 8;
     const OUT_OF_RANGE: u32 = 11;
     const UNIMPLEMENTED: u32 = 12;
@@ -232,10 +205,10 @@ async fn each_bound_has_its_answer() {
     let mut ingest = Ingest::start("127.0.0.1:0", limits).await;
     let address = ingest.address;
 
-    assert!(push(address, PUSH, b"").await.unwrap().is_empty());
+    assert!(push_stats(address, b"").await.unwrap().is_empty());
     assert!(ingest.next().await.stats.is_empty());
-    is_status(push(address, PUSH, &[0; 101]).await, OUT_OF_RANGE, "too large");
-    is_status(push(address, "/zeroscale.v1.Stats/Other", b"").await, UNIMPLEMENTED, "Push");
+    is_status(push_stats(address, &[0; 101]).await, OUT_OF_RANGE, "too large");
+    is_status(call(address, "/zeroscale.v1.Stats/Other", b"").await, UNIMPLEMENTED, "Push");
 
     // The rate ends the stream that goes beyond it.
     let mut one = report(address).await;
@@ -244,7 +217,7 @@ async fn each_bound_has_its_answer() {
         let _ = one.send(&message(number));
     }
     let ended = loop {
-        match timeout(PATIENCE, one.next()).await.unwrap() {
+        match timeout(TIMEOUT, one.next()).await.unwrap() {
             Ok(Event::Message(_)) => receipts += 1,
             Ok(_) => {}
             Err(error) => break error,
@@ -257,22 +230,22 @@ async fn each_bound_has_its_answer() {
     // Two streams may report, a third may not; its place is free again at once.
     let (mut one, mut two) = (report(address).await, report(address).await);
     for stream in [&mut one, &mut two] {
-        assert_eq!(timeout(PATIENCE, stream.next()).await.unwrap(), Ok(Event::Accepted));
+        assert_eq!(timeout(TIMEOUT, stream.next()).await.unwrap(), Ok(Event::Accepted));
     }
-    is_status(timeout(PATIENCE, report(address).await.next()).await.unwrap(), RESOURCE_EXHAUSTED, "2 streams");
+    is_status(timeout(TIMEOUT, report(address).await.next()).await.unwrap(), RESOURCE_EXHAUSTED, "2 streams");
     drop(two);
     let mut three = loop {
         let mut stream = report(address).await;
-        if timeout(PATIENCE, stream.next()).await.unwrap() == Ok(Event::Accepted) {
+        if timeout(TIMEOUT, stream.next()).await.unwrap() == Ok(Event::Accepted) {
             break stream;
         }
     };
 
     // The end is told to who reports.
     ingest.shutdown.drain();
-    is_status(timeout(PATIENCE, three.next()).await.unwrap(), UNAVAILABLE, "shutting down");
-    timeout(PATIENCE, async { while one.next().await.is_ok() {} }).await.unwrap();
-    timeout(PATIENCE, ingest.shutdown.finished()).await.unwrap();
+    is_status(timeout(TIMEOUT, three.next()).await.unwrap(), UNAVAILABLE, "shutting down");
+    timeout(TIMEOUT, async { while one.next().await.is_ok() {} }).await.unwrap();
+    timeout(TIMEOUT, ingest.shutdown.finished()).await.unwrap();
 }
 
 #[tokio::test]
@@ -280,13 +253,11 @@ async fn connections_beyond_the_bound_are_closed_at_once() {
     let ingest = Ingest::start("127.0.0.1:0", Limits { connections: 2, ..Limits::default() }).await;
     let (mut one, mut two) = (report(ingest.address).await, report(ingest.address).await);
     for stream in [&mut one, &mut two] {
-        assert_eq!(timeout(PATIENCE, stream.next()).await.unwrap(), Ok(Event::Accepted));
+        assert_eq!(timeout(TIMEOUT, stream.next()).await.unwrap(), Ok(Event::Accepted));
     }
-    assert!(matches!(push(ingest.address, PUSH, b"").await, Err(CallError::Broken(_))));
+    assert!(matches!(push_stats(ingest.address, b"").await, Err(CallError::Broken(_))));
     drop(one);
-    while push(ingest.address, PUSH, b"").await.is_err() {
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
+    poll(TIMEOUT, async || push_stats(ingest.address, b"").await, Result::is_ok).await.expect("a free slot").unwrap();
 }
 
 #[tokio::test]
@@ -294,8 +265,8 @@ async fn silent_connections_neither_stay_nor_lock_out_an_activator() {
     let ingest = Ingest::start("127.0.0.1:0", Limits { connections: 1, streams: 1, ..Limits::default() }).await;
     let mut silent = tokio::net::TcpStream::connect(ingest.address).await.unwrap();
     let mut activator = report(ingest.address).await;
-    assert_eq!(timeout(PATIENCE, activator.next()).await.unwrap(), Ok(Event::Accepted));
-    timeout(3 * PATIENCE, tokio::io::copy(&mut silent, &mut tokio::io::sink())).await.unwrap().unwrap();
+    assert_eq!(timeout(TIMEOUT, activator.next()).await.unwrap(), Ok(Event::Accepted));
+    timeout(3 * TIMEOUT, tokio::io::copy(&mut silent, &mut tokio::io::sink())).await.unwrap().unwrap();
     activator.send(&message(1)).unwrap();
-    assert!(matches!(timeout(PATIENCE, activator.next()).await.unwrap(), Ok(Event::Message(_))));
+    assert!(matches!(timeout(TIMEOUT, activator.next()).await.unwrap(), Ok(Event::Message(_))));
 }

@@ -8,14 +8,14 @@ use plumbing::runtime::shutdown::Shutdown;
 use plumbing::telemetry::stats::{self, StatSource};
 use policy::compat::Compat;
 use policy::moment::Moment;
-use policy::revision::RevisionId;
-use policy::stat::{Stat, StatBatch};
+use policy::stat::StatBatch;
 use proto::stats::{WireStatMessage, WireStatMessages};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tests::support::rig::PATIENCE;
+use tests::support::fixtures::batch;
 use tests::support::websocket::{BINARY, CLOSE, PING, PONG, Socket, TEXT};
+use tests::support::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -44,11 +44,11 @@ impl Server {
     }
 
     async fn open(&self) -> Socket {
-        timeout(PATIENCE, Socket::open(self.address, "/")).await.expect("in time").expect("a websocket")
+        timeout(TIMEOUT, Socket::open(self.address, "/")).await.expect("in time").expect("a websocket")
     }
 
     async fn next(&mut self) -> StatBatch {
-        timeout(PATIENCE, self.stats.next()).await.expect("a batch").expect("it serves")
+        timeout(TIMEOUT, self.stats.next()).await.expect("a batch").expect("it serves")
     }
 
     /// The requests of the next stat, by which tests tell stats apart.
@@ -59,9 +59,7 @@ impl Server {
     async fn kill(self) {
         self.shutdown.stop();
         self.shutdown.finished().await;
-        while TcpStream::connect(self.address).await.is_ok() {
-            sleep(Duration::from_millis(1)).await;
-        }
+        until_closed(self.address).await;
     }
 }
 
@@ -81,7 +79,7 @@ async fn closed(socket: &mut Socket) -> Option<u16> {
         }
         None
     };
-    timeout(PATIENCE, closing).await.expect("it ends")
+    timeout(TIMEOUT, closing).await.expect("it ends")
 }
 
 #[tokio::test]
@@ -90,11 +88,9 @@ async fn connections_beyond_the_bound_are_closed_and_their_places_come_back() {
     let mut open = vec![server.open().await, server.open().await, server.open().await];
     let mut beyond = TcpStream::connect(server.address).await.unwrap();
     let _ = beyond.write_all(b"GET / HTTP/1.1\r\nhost: a\r\n\r\n").await;
-    assert_eq!(timeout(PATIENCE, beyond.read(&mut [0; 8])).await.unwrap().unwrap_or(0), 0);
-    let mut kubelet =
-        tests::support::rig::send(server.address, "GET / HTTP/1.1\r\nhost: a\r\nuser-agent: kube-probe/1.34\r\n\r\n")
-            .await;
-    assert!(tests::support::rig::read_head(&mut kubelet).await.starts_with("HTTP/1.1 200"));
+    assert_eq!(timeout(TIMEOUT, beyond.read(&mut [0; 8])).await.unwrap().unwrap_or(0), 0);
+    let mut kubelet = send(server.address, "GET / HTTP/1.1\r\nhost: a\r\nuser-agent: kube-probe/1.34\r\n\r\n").await;
+    assert!(read_head(&mut kubelet).await.starts_with("HTTP/1.1 200"));
     for (n, socket) in open.iter_mut().enumerate() {
         socket.writer.send(BINARY, &message(n as f64, 0)).await.unwrap();
         assert_eq!(server.count().await, n as f64);
@@ -109,11 +105,11 @@ async fn connections_beyond_the_bound_are_closed_and_their_places_come_back() {
             sleep(Duration::from_millis(5)).await;
         }
     };
-    assert_eq!(timeout(PATIENCE, again).await.expect("room").opcode, PONG);
+    assert_eq!(timeout(TIMEOUT, again).await.expect("room").opcode, PONG);
 }
 
 #[tokio::test]
-async fn who_breaks_a_rule_is_told_why_and_nobody_else_notices() {
+async fn a_protocol_violation_closes_only_its_connection_with_a_code() {
     let mut server = Server::start(Limits { message_bytes: 1000, ..Limits::default() });
     let mut good = server.open().await;
     // A length is known by the head: nothing of the message has to come.
@@ -144,12 +140,12 @@ async fn who_breaks_a_rule_is_told_why_and_nobody_else_notices() {
     }
     good.writer.send(BINARY, &message(77.0, 0)).await.unwrap();
     assert_eq!(server.count().await, 77.0);
-    let answer = good.exchange(CLOSE, &1000_u16.to_be_bytes()).await.unwrap();
-    assert_eq!((answer.opcode, answer.code()), (CLOSE, Some(1000)));
+    let response = good.exchange(CLOSE, &1000_u16.to_be_bytes()).await.unwrap();
+    assert_eq!((response.opcode, response.code()), (CLOSE, Some(1000)));
 }
 
 #[tokio::test]
-async fn what_all_together_have_on_its_way_is_bounded() {
+async fn buffered_bytes_are_bounded_across_connections() {
     let mut server = Server::start(Limits { message_bytes: 800, bytes: 1000, ..Limits::default() });
     // 600 bytes of a message of 800.
     let part = [&[0x82, 0xfe, 0x03, 0x20, 0, 0, 0, 0][..], &[0; 600]].concat();
@@ -188,7 +184,7 @@ async fn a_sender_that_is_too_quick_is_slowed_down_and_loses_nothing() {
 }
 
 #[tokio::test]
-async fn while_the_decisions_stand_still_senders_are_held_back_and_nothing_is_lost() {
+async fn a_full_stats_queue_applies_backpressure_and_loses_nothing() {
     let mut server = Server::start(Limits { rate: 1_000_000, ..Limits::default() });
     let mut socket = server.open().await;
     const ALL: u32 = 3000;
@@ -202,7 +198,7 @@ async fn while_the_decisions_stand_still_senders_are_held_back_and_nothing_is_lo
 }
 
 #[tokio::test]
-async fn a_connection_that_says_nothing_is_given_up_and_one_that_pings_is_not() {
+async fn a_silent_connection_times_out_and_one_that_pings_does_not() {
     let server = Server::start(Limits { silence: Duration::from_millis(1500), ..Limits::default() });
     let (mut silent, mut here) = (server.open().await, server.open().await);
     let began = Instant::now();
@@ -214,7 +210,7 @@ async fn a_connection_that_says_nothing_is_given_up_and_one_that_pings_is_not() 
 }
 
 #[tokio::test]
-async fn times_are_the_senders_but_none_is_of_the_future() {
+async fn timestamps_are_the_senders_but_never_in_the_future() {
     let now = clock::now();
     let (past, future) = (now.unix_seconds() - 30, now.unix_seconds() + 86_400);
     for compat in [Compat::Better, Compat::Strict] {
@@ -232,7 +228,7 @@ async fn times_are_the_senders_but_none_is_of_the_future() {
 }
 
 #[tokio::test]
-async fn in_the_end_all_are_told_to_come_back_and_who_does_not_listen_holds_up_nothing_for_long() {
+async fn shutdown_sends_1012_and_does_not_wait_long_for_a_silent_client() {
     let server = Server::start(Limits::default());
     let mut polite = Vec::new();
     for _ in 0..20 {
@@ -242,26 +238,15 @@ async fn in_the_end_all_are_told_to_come_back_and_who_does_not_listen_holds_up_n
     let began = Instant::now();
     server.shutdown.drain();
     for socket in &mut polite {
-        let frame = timeout(PATIENCE, socket.reader.next()).await.expect("in time").unwrap().expect("a frame");
+        let frame = timeout(TIMEOUT, socket.reader.next()).await.expect("in time").unwrap().expect("a frame");
         assert_eq!((frame.code(), &frame.payload[2..]), (Some(1012), &b"Restarting"[..]));
         socket.writer.send(CLOSE, &frame.payload).await.unwrap();
-        assert!(timeout(PATIENCE, socket.reader.next()).await.expect("in time").unwrap().is_none());
+        assert!(timeout(TIMEOUT, socket.reader.next()).await.expect("in time").unwrap().is_none());
     }
     let answered = began.elapsed();
-    timeout(3 * PATIENCE, server.shutdown.finished()).await.expect("it ends");
+    timeout(3 * TIMEOUT, server.shutdown.finished()).await.expect("it ends");
     println!("all were told within {answered:?}, the end took {:?}", began.elapsed());
     assert!(TcpStream::connect(server.address).await.is_err());
-}
-
-fn batch(count: f64, revision: &str, poke: bool) -> StatBatch {
-    let stat = Stat {
-        pod_name: "activator-1".into(),
-        average_concurrency: 1.0,
-        average_proxied_concurrency: 0.0,
-        request_count: count,
-        proxied_request_count: 0.0,
-    };
-    StatBatch { at: clock::now(), stats: vec![(RevisionId::new("default", revision), stat)], poke }
 }
 
 #[tokio::test]
@@ -275,7 +260,7 @@ async fn our_activators_link_loses_no_poke_over_restarts_of_our_server() {
     let settings = client::Settings { autoscaler: address.to_string(), compat: Compat::Better };
     let linked = tokio::spawn(client::run(settings, source, reach, end.clone()));
     for round in 0..3 {
-        timeout(PATIENCE, reached.wait_for(|reach| *reach == Reach::Up)).await.expect("in time").expect("it runs");
+        timeout(TIMEOUT, reached.wait_for(|reach| *reach == Reach::Up)).await.expect("in time").expect("it runs");
         for n in 0..50 {
             sink.send(batch(f64::from(n), "steady", false));
             let got = server.next().await;
@@ -283,7 +268,7 @@ async fn our_activators_link_loses_no_poke_over_restarts_of_our_server() {
             assert!(got.at > Moment::default());
         }
         server.kill().await;
-        timeout(PATIENCE, reached.wait_for(|reach| *reach == Reach::Lost)).await.expect("in time").expect("it runs");
+        timeout(TIMEOUT, reached.wait_for(|reach| *reach == Reach::Lost)).await.expect("in time").expect("it runs");
         for n in 0..100 {
             sink.send(batch(f64::from(n), &format!("r{n}"), true));
         }
@@ -296,7 +281,7 @@ async fn our_activators_link_loses_no_poke_over_restarts_of_our_server() {
         assert_eq!(poked, expected, "round {round}: each once, in order");
     }
     end.drain();
-    timeout(PATIENCE, linked).await.expect("it ends").unwrap();
+    timeout(TIMEOUT, linked).await.expect("it ends").unwrap();
 }
 
 #[tokio::test]

@@ -131,7 +131,7 @@ fn nothing_of_a_case_stays_behind() {
 }
 
 #[test]
-fn cases_can_be_picked_and_are_told_step_by_step() {
+fn cases_can_be_picked_and_are_printed_step_by_step() {
     let bench = Bench::new("picked", SAYS_SO);
     let rows = [recorded(MISSING), recorded("get-basic")];
     let (code, out) = bench.replay(&rows, &["--case", MISSING]);

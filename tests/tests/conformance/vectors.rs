@@ -425,7 +425,7 @@ fn broken_row(text: &str, how: &Break) -> (String, String) {
 
 /// Recordings must not be edited to make a test pass. The list is in `sha256sum` format.
 #[test]
-fn the_copy_of_the_vectors_is_as_handed() {
+fn the_vectors_match_their_checksums() {
     let listed: Vec<&str> = include_str!("../../vectors.sha256").lines().collect();
     let files = tree(&vectors());
     assert_eq!(files.len(), listed.len(), "tests/vectors.sha256 lists every file");
@@ -502,7 +502,7 @@ fn a_failure_counts_more_than_an_unknown_file() {
 }
 
 #[test]
-fn the_cluster_recording_is_passed_over_without_a_word() {
+fn the_cluster_recording_is_skipped_silently() {
     let cluster = vectors().join("knative-cluster");
     let file = cluster.join("reads.json");
     for path in [cluster, file] {

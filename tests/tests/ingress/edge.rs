@@ -2,8 +2,8 @@
 
 use crate::support::{ALL_TO_A, File, Ingress, Response, curl, encode, output, revision, upstream};
 use serde_json::json;
-use tests::support::rig::{self, GET, Gate, read_to_end};
 use tests::support::wire::{frames, h1};
+use tests::support::*;
 use tokio::net::TcpSocket;
 
 const TO_REVISION: &str = "{name: r, hosts: r, rules: [{backends: [{revision: default/r}]}]}";
@@ -61,7 +61,7 @@ async fn the_proxy_protocol_is_required_of_listed_peers_and_refused_from_others(
         for piece in [header, GET.as_bytes()].concat().chunks(piece) {
             connection.send(piece).await.ok()?;
         }
-        let response = connection.answer().await.ok().filter(|response| response.status == 200)?;
+        let response = connection.response().await.ok().filter(|response| response.status == 200)?;
         Some(Response::from(response).seen("x-forwarded-for"))
     };
     let v1 = &b"PROXY TCP6 2001:db8::1 ::1 1 80\r\n"[..];
@@ -120,7 +120,7 @@ async fn only_a_local_client_sees_why_a_start_failed() {
         socket.bind(format!("{from}:0").parse().unwrap()).unwrap();
         let mut connection = h1::Conn::over(socket.connect(ingress.http).await.unwrap());
         connection.send(format!("{request}\r\n\r\n").as_bytes()).await.unwrap();
-        let response = Response::from(connection.answer().await.unwrap());
+        let response = Response::from(connection.response().await.unwrap());
         assert_eq!(response.source(), "503 start_failed");
         response.body.contains("the-secret")
     };
@@ -143,20 +143,20 @@ async fn only_a_local_client_sees_why_a_start_failed() {
 async fn an_unfinished_head_times_out() {
     let ingress = Ingress::start(&File::default(), &[("ZEROSCALE_INGRESS_HEADER_TIMEOUT", "300ms")]).await;
     for sent in ["", "GET / HTTP/1.1\r\nho"] {
-        assert_eq!(read_to_end(&mut rig::send(ingress.http, sent).await).await, (String::new(), true));
+        assert_eq!(read_to_end(&mut send(ingress.http, sent).await).await, (String::new(), true));
     }
 }
 
 #[tokio::test]
 async fn idle_connections_close_and_busy_ones_do_not() {
-    let (gate, mut file) =
-        (Gate::default(), File::with(&["{name: s, hosts: s, rules: [{backends: [{upstream: s}]}]}"]).await);
-    file.upstreams.push(upstream("s", &[rig::gated_app(&gate).await]));
+    let (app, mut file) =
+        (App::gated().await, File::with(&["{name: s, hosts: s, rules: [{backends: [{upstream: s}]}]}"]).await);
+    file.upstreams.push(upstream("s", &[app.address]));
     let ingress = Ingress::start(&file, &[("ZEROSCALE_INGRESS_IDLE_TIMEOUT", "200ms")]).await;
-    let mut busy = rig::send(ingress.http, &encode("GET s/", &[])).await;
-    let (mut http1, mut http2) = (rig::send(ingress.http, GET).await, frames::open(ingress.http, &[]).await.unwrap());
+    let mut busy = send(ingress.http, &encode("GET s/", &[])).await;
+    let (mut http1, mut http2) = (send(ingress.http, GET).await, frames::open(ingress.http, &[]).await.unwrap());
     assert!(read_to_end(&mut http1).await.1 && read_to_end(&mut http2).await.1);
-    gate.open.notify_one();
+    app.release();
     let (response, closed) = read_to_end(&mut busy).await;
     assert!(response.ends_with("ok") && closed, "{response}");
 }
@@ -175,9 +175,9 @@ async fn every_request_is_one_json_line_whatever_it_contains() {
         assert_eq!(entry["time"].as_str().unwrap().len(), "2000-01-01T00:00:00.000Z".len());
     }
 
-    h1::ask(ingress.http, b"GET /lost HTTP/1.1\r\nhost: x\r\nuser-agent: \xff\t.\r\n\r\n").await.unwrap();
+    h1::fetch(ingress.http, b"GET /lost HTTP/1.1\r\nhost: x\r\nuser-agent: \xff\t.\r\n\r\n").await.unwrap();
     let lost = &ingress.logged("/lost", 1).await[0];
     assert_eq!(json!([lost["status"], lost["reason"], lost["user_agent"]]), json!([404, "no_route", "\u{fffd}\t."]));
-    drop(rig::send(ingress.http, &encode("GET r/hang", &[])).await);
+    drop(send(ingress.http, &encode("GET r/hang", &[])).await);
     assert_eq!(ingress.logged("/hang", 1).await[0]["status"], 499);
 }

@@ -7,10 +7,9 @@ use crate::support::{File, Ingress, echo, pod, revision, upstream};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 use tests::support::local::processes::{cpu_time, peak_resident_bytes, resident_bytes};
-use tests::support::program::Program;
 use tests::support::wire::frames::{self, END_STREAM, GET, PREFACE, fields, frame, kind};
 use tests::support::wire::h1;
-use tests::support::{cpu, rig};
+use tests::support::*;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
@@ -63,7 +62,7 @@ async fn flood(shape: Shape, fills_budget: bool) {
     plumbing::net::fds::raise().unwrap();
     let (requests, growth_max) = if is_full_size() { (10_000, 220 << 20) } else { (2500, 110 << 20) };
     let app = crate::stalls::app().await;
-    let sidecar = Program::start(app, &[("CONTAINER_CONCURRENCY", "0"), ("ZEROSCALE_APP_PROTOCOL", "http1")]);
+    let sidecar = SidecarProcess::start(app, &[("CONTAINER_CONCURRENCY", "0"), ("ZEROSCALE_APP_PROTOCOL", "http1")]);
     let mut file = File {
         revisions: vec![
             revision("cold", "hosts: [cold]", &[]),
@@ -98,14 +97,14 @@ async fn flood(shape: Shape, fills_budget: bool) {
         // Larger than any gap that the flood may have left.
         let request = padded(1_000_000);
         let began = Instant::now();
-        let response = h1::ask(ingress.http, request.as_bytes()).await.unwrap();
+        let response = h1::fetch(ingress.http, request.as_bytes()).await.unwrap();
         took = began.elapsed();
         assert_eq!(response.summary(), "503 held_bytes_full", "{}", shape.name);
     }
-    let mut waiting = h1::Conn::over(rig::send(ingress.http, "GET / HTTP/1.1\r\nhost: other\r\n\r\n").await);
+    let mut waiting = h1::Conn::over(send(ingress.http, "GET / HTTP/1.1\r\nhost: other\r\n\r\n").await);
     file.revisions[2] = revision("other", "hosts: [other]", &[pod(echo("other").await, 0).await]);
     ingress.apply(&file).await;
-    assert_eq!(waiting.answer().await.unwrap().status, 200, "{}", shape.name);
+    assert_eq!(waiting.response().await.unwrap().status, 200, "{}", shape.name);
     let (peak, of_sidecar) =
         (peak_resident_bytes(pid).expect("it runs"), peak_resident_bytes(sidecar.pid()).expect("it runs"));
     println!("{}: peak {} MiB, sidecar {} MiB, refused in {took:?}", shape.name, peak >> 20, of_sidecar >> 20);
@@ -196,20 +195,20 @@ async fn a_service_keeps_its_reserve_when_others_have_filled_the_queue() {
         let mut held = Vec::new();
         for host in ["a", "b"] {
             for _ in 0..100 {
-                held.push(rig::send(ingress.http, &request(host)).await);
+                held.push(send(ingress.http, &request(host)).await);
             }
             let refused =
-                async || timeout(Duration::from_secs(1), h1::ask(ingress.http, request(host).as_bytes())).await;
+                async || timeout(Duration::from_secs(1), h1::fetch(ingress.http, request(host).as_bytes())).await;
             ingress.until(async || refused().await.is_ok_and(|response| response.unwrap().summary() == reason)).await;
         }
         let mut others = Vec::new();
         for _ in 0..5 {
-            others.push(h1::Conn::over(rig::send(ingress.http, &request("c")).await));
+            others.push(h1::Conn::over(send(ingress.http, &request("c")).await));
         }
         file.revisions[2] = revision("c", "hosts: [c]", &[pod(echo("c").await, 0).await]);
         ingress.apply(&file).await;
         for mut other in others {
-            assert_eq!(other.answer().await.unwrap().status, 200, "{limit}");
+            assert_eq!(other.response().await.unwrap().status, 200, "{limit}");
         }
     }
 }
@@ -218,7 +217,7 @@ async fn a_service_keeps_its_reserve_when_others_have_filled_the_queue() {
 async fn the_limit_on_heads_is_a_setting() {
     for (limit, status) in [("", 404), ("16", 431)] {
         let ingress = Ingress::start(&File::default(), &[("ZEROSCALE_HEAD_KIB_MAX", limit)]).await;
-        assert_eq!(h1::ask(ingress.http, padded(1_000_000).as_bytes()).await.unwrap().status, status);
-        assert_eq!(h1::ask(ingress.http, padded(15_000).as_bytes()).await.unwrap().status, 404);
+        assert_eq!(h1::fetch(ingress.http, padded(1_000_000).as_bytes()).await.unwrap().status, status);
+        assert_eq!(h1::fetch(ingress.http, padded(15_000).as_bytes()).await.unwrap().status, 404);
     }
 }

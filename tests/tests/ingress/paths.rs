@@ -44,7 +44,7 @@ async fn a_target_that_grows_too_long_is_refused() {
     let ingress = Ingress::start(&File::with(&[ROUTE]).await, &[]).await;
     for start in ["/admin/%x?", "/old/x?"] {
         let request = format!("GET {start:a<65534} HTTP/1.1\r\nhost: h\r\n\r\n");
-        assert_eq!(h1::ask(ingress.http, request.as_bytes()).await.unwrap().status, 414, "{start}");
+        assert_eq!(h1::fetch(ingress.http, request.as_bytes()).await.unwrap().status, 414, "{start}");
     }
 }
 

@@ -11,7 +11,7 @@ async fn under_traffic(ingress: &Ingress, changes: impl Future<Output = ()>) {
         let mut connection = h1::Conn::open(ingress.http).await.unwrap();
         loop {
             connection.send(encode("POST h/", &[]).as_bytes()).await.unwrap();
-            assert_eq!(connection.answer().await.unwrap().summary(), "200 ");
+            assert_eq!(connection.response().await.unwrap().summary(), "200 ");
             sent.set(sent.get() + 1);
         }
     };
@@ -56,12 +56,12 @@ async fn a_bad_route_names_its_field_and_keeps_its_last_version() {
             file.routes =
                 vec![format!("{{name: all, hosts: {hosts}, rules: [{{backends: [{{upstream: b}}], {rule}}}]}}")];
             ingress.apply(&file).await;
-            ingress.process.says(&format!("routes[all]: {field}")).await;
+            ingress.process.logged(&format!("routes[all]: {field}")).await;
             assert_eq!(ingress.send("GET h/", &[]).await.source(), "a");
         }
         file.routes.push("{name: twin, rules: [{backends: [{upstream: b}]}]}".into());
         ingress.apply(&file).await;
-        ingress.process.says("routes[twin]: route all has the same match").await;
+        ingress.process.logged("routes[twin]: route all has the same match").await;
         assert_eq!(ingress.send("GET h/", &[]).await.source(), "a");
     })
     .await;
@@ -72,7 +72,7 @@ async fn listeners_come_and_go_and_keep_their_routes_apart() {
     let without = File::with(&["{name: private, ports: [SECOND], rules: [{backends: [{upstream: a}]}]}"]).await;
     let ingress = Ingress::start(&without, &[]).await;
     let status =
-        async || h1::ask(ingress.second, encode("GET h/", &[]).as_bytes()).await.ok().map(|response| response.status);
+        async || h1::fetch(ingress.second, encode("GET h/", &[]).as_bytes()).await.ok().map(|response| response.status);
     for _ in 0..2 {
         ingress.apply(&File { listeners: vec!["{port: 'SECOND'}".into()], ..without.clone() }).await;
         ingress.until(async || status().await == Some(200)).await;

@@ -2,7 +2,7 @@
 
 use crate::support::{File, Ingress, echo, encode, revision, upstream, version_app};
 use std::collections::BTreeMap;
-use tests::support::rig;
+use tests::support::*;
 use tokio::io::AsyncWriteExt;
 
 #[tokio::test]
@@ -49,7 +49,7 @@ async fn a_split_is_exact_and_a_missing_backend_fails_only_its_share() {
         ingress.apply(&file).await;
     }
     assert_eq!(counts, [("r".into(), 14), ("a".into(), 4), ("500 no_route".into(), 2)].into());
-    ingress.process.says("routes[split]: there is no upstream nosuch").await;
+    ingress.process.logged("routes[split]: there is no upstream nosuch").await;
 }
 
 #[tokio::test]
@@ -146,16 +146,10 @@ async fn an_upstream_gets_its_own_protocol_whatever_the_client_speaks() {
 
 #[tokio::test]
 async fn an_upgrade_becomes_a_tunnel_to_a_plain_upstream() {
-    let app = rig::app(|mut stream| async move {
-        rig::read_head(&mut stream).await;
-        stream.write_all(b"HTTP/1.1 101 Switching\r\nconnection: upgrade\r\nupgrade: echo\r\n\r\n").await.unwrap();
-        let (mut from, mut to) = stream.split();
-        let _ = tokio::io::copy(&mut from, &mut to).await;
-    });
-    let ingress = in_front_of(vec![upstream("u0", &[app.await])]).await;
+    let ingress = in_front_of(vec![upstream("u0", &[App::start().await.address])]).await;
     let mut client =
-        rig::send(ingress.http, &encode("GET u0/", &[("connection", "upgrade"), ("upgrade", "echo")])).await;
-    assert!(rig::read_head(&mut client).await.starts_with("HTTP/1.1 101"));
+        send(ingress.http, &encode("GET u0/echo", &[("connection", "upgrade"), ("upgrade", "echo")])).await;
+    assert!(read_head(&mut client).await.starts_with("HTTP/1.1 101"));
     client.write_all(b"ping").await.unwrap();
-    assert_eq!(rig::read_until(&mut client, "ping").await, "ping");
+    assert_eq!(read_until(&mut client, "ping").await, "ping");
 }

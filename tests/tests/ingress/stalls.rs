@@ -6,15 +6,14 @@ use plumbing::client::AppProtocol;
 use plumbing::internal::ClientTimeouts;
 use std::net::SocketAddr;
 use std::time::Duration;
-use tests::support::cpu;
-use tests::support::rig::{self, OK, read_to_end, read_until};
 use tests::support::wire::frames::{self, END_STREAM, GET, fields, frame, kind};
-use tests::support::wire::{PATIENCE, h1, h2c};
+use tests::support::wire::{EXCHANGE_TIMEOUT, h1, h2c};
+use tests::support::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
-const TIMEOUT: Duration = Duration::from_secs(1);
+const STALL: Duration = Duration::from_secs(1);
 const BOTH: [(&str, &str); 3] =
     [("ZEROSCALE_BODY_TIMEOUT", "1s"), ("ZEROSCALE_SEND_TIMEOUT", "1s"), ("ZEROSCALE_ACCESS_LOG", "true")];
 /// More than the kernel's buffers take.
@@ -22,7 +21,7 @@ const LARGE: usize = 64 << 20;
 
 /// `/large` has a long response, `/late` is read after two timeouts, and `/tunnel` echoes.
 pub(crate) async fn app() -> SocketAddr {
-    rig::app(|stream| async move {
+    listen(|stream| async move {
         static ZEROS: [u8; 1 << 16] = [0; 1 << 16];
         let mut connection = h1::Conn::over(stream);
         let port = connection.stream.local_addr().unwrap().port();
@@ -42,7 +41,7 @@ pub(crate) async fn app() -> SocketAddr {
                     continue;
                 }
                 if head.start.contains("/late") {
-                    sleep(2 * TIMEOUT).await;
+                    sleep(2 * STALL).await;
                 }
                 let mut left: usize = head.get("content-length").map_or(0, |length| length.parse().unwrap());
                 let chunked = head.get("transfer-encoding").is_some();
@@ -64,18 +63,19 @@ pub(crate) async fn app() -> SocketAddr {
 }
 
 async fn sidecar(limit: u32, timeout: Option<Duration>, total: Duration) -> SocketAddr {
-    let (mut config, mut options) = (rig::sidecar_config(app().await, limit), queue_proxy::Options::default());
-    config.timeouts.total = total;
-    options.app_protocol = AppProtocol::Http1;
-    options.client_timeouts = ClientTimeouts { body: timeout, send: timeout };
-    rig::sidecar_with(config, options, Default::default()).await.address
+    let change = |config: &mut queue_proxy::Config, options: &mut queue_proxy::Options| {
+        config.timeouts.total = total;
+        options.app_protocol = AppProtocol::Http1;
+        options.client_timeouts = ClientTimeouts { body: timeout, send: timeout };
+    };
+    TestSidecar::with(app().await, limit, change).await.address
 }
 
 /// An ingress in front of a plain upstream, one in front of a revision, and a sidecar alone.
 async fn entries(variables: &[(&str, &str)], timeout: Option<Duration>, total: Duration) -> (Ingress, [SocketAddr; 3]) {
     let rule = format!("timeouts: {{request: {total:?}}}, backends");
     let file = File {
-        revisions: vec![revision("r", "", &[sidecar(0, timeout, 3 * PATIENCE).await])],
+        revisions: vec![revision("r", "", &[sidecar(0, timeout, 3 * EXCHANGE_TIMEOUT).await])],
         listeners: vec!["{port: SECOND}".into()],
         upstreams: vec![upstream("a", &[app().await])],
         routes: vec![
@@ -87,7 +87,7 @@ async fn entries(variables: &[(&str, &str)], timeout: Option<Duration>, total: D
     let all = [ingress.http, ingress.second, sidecar(0, timeout, total).await];
     for to in all {
         // This also leaves a pooled connection, which the fast path needs.
-        assert_eq!(h1::ask(to, rig::GET.as_bytes()).await.unwrap().status, 200);
+        assert_eq!(h1::fetch(to, tests::support::GET.as_bytes()).await.unwrap().status, 200);
     }
     (ingress, all)
 }
@@ -99,7 +99,10 @@ async fn at_each([a, b, c]: [SocketAddr; 3], check: impl AsyncFn(SocketAddr)) {
 
 /// Waits for a reset without reading.
 async fn until_reset(client: &TcpStream) {
-    timeout(PATIENCE, client.ready(tokio::io::Interest::ERROR)).await.expect("the connection is reset").unwrap();
+    timeout(EXCHANGE_TIMEOUT, client.ready(tokio::io::Interest::ERROR))
+        .await
+        .expect("the connection is reset")
+        .unwrap();
 }
 
 /// Asks for `/large` over HTTP/2 with this window.
@@ -113,19 +116,19 @@ async fn large_by_http2(to: SocketAddr, window: u32) -> TcpStream {
 async fn until_frame(client: &mut TcpStream, wanted: u8) {
     let mut unread = Vec::new();
     let reading = async { while frames::next(client, &mut unread).await.expect("it is open").kind != wanted {} };
-    timeout(PATIENCE, reading).await.expect("the frame comes");
+    timeout(EXCHANGE_TIMEOUT, reading).await.expect("the frame comes");
 }
 
 async fn stop_reading(to: SocketAddr) {
-    let fast = rig::send(to, "GET /large HTTP/1.1\r\nhost: a\r\n\r\n").await;
-    let general = rig::send(to, "GET /large HTTP/1.1\r\nhost: a\r\nte: trailers\r\n\r\n").await;
+    let fast = send(to, "GET /large HTTP/1.1\r\nhost: a\r\n\r\n").await;
+    let general = send(to, "GET /large HTTP/1.1\r\nhost: a\r\nte: trailers\r\n\r\n").await;
     let mut closed_window = large_by_http2(to, 100).await;
     tokio::join!(until_reset(&fast), until_reset(&general), until_frame(&mut closed_window, kind::RST_STREAM));
 }
 
 #[tokio::test]
 async fn a_client_that_stops_reading_is_cut_off_at_the_send_timeout() {
-    let (ingress, all) = entries(&BOTH, Some(TIMEOUT), 3 * PATIENCE).await;
+    let (ingress, all) = entries(&BOTH, Some(STALL), 3 * EXCHANGE_TIMEOUT).await;
     at_each(all, stop_reading).await;
     for entry in ingress.logged("/large", 6).await {
         assert_eq!(entry["aborted"], "send_timeout", "{entry}");
@@ -135,16 +138,17 @@ async fn a_client_that_stops_reading_is_cut_off_at_the_send_timeout() {
 
 #[tokio::test]
 async fn a_client_that_stops_reading_is_cut_off_at_the_requests_timeout() {
-    let (_ingress, all) = entries(&[], None, 2 * TIMEOUT).await;
+    let (_ingress, all) = entries(&[], None, 2 * STALL).await;
     at_each(all, stop_reading).await;
 }
 
 #[tokio::test]
 async fn a_body_that_stops_arriving_gets_408() {
-    let (ingress, all) = entries(&BOTH, Some(TIMEOUT), 3 * PATIENCE).await;
+    let (ingress, all) = entries(&BOTH, Some(STALL), 3 * EXCHANGE_TIMEOUT).await;
     at_each(all, async |to| {
         let http1 = async |rest: &str| {
-            let response = h1::ask(to, format!("PUT /stalled HTTP/1.1\r\nhost: a\r\n{rest}").as_bytes()).await.unwrap();
+            let response =
+                h1::fetch(to, format!("PUT /stalled HTTP/1.1\r\nhost: a\r\n{rest}").as_bytes()).await.unwrap();
             assert_eq!((&*response.summary(), response.field("connection")), ("408 body_timeout", "close"));
         };
         let http2 = async {
@@ -161,26 +165,26 @@ async fn a_body_that_stops_arriving_gets_408() {
 #[tokio::test]
 async fn slow_and_quiet_clients_and_those_that_we_hold_back_are_not_cut_off() {
     let _cpu = cpu::reserve();
-    let (_ingress, all) = entries(&BOTH, Some(TIMEOUT), 3 * PATIENCE).await;
+    let (_ingress, all) = entries(&BOTH, Some(STALL), 3 * EXCHANGE_TIMEOUT).await;
     at_each(all, async |to| {
         let slow_upload = async {
-            let mut client = rig::send(to, "PUT / HTTP/1.1\r\nhost: a\r\ncontent-length: 25\r\n\r\n").await;
+            let mut client = send(to, "PUT / HTTP/1.1\r\nhost: a\r\ncontent-length: 25\r\n\r\n").await;
             for _ in 0..25 {
-                sleep(TIMEOUT / 10).await;
+                sleep(STALL / 10).await;
                 client.write_all(b"x").await.unwrap();
             }
             assert!(read_until(&mut client, "\r\n").await.starts_with("HTTP/1.1 200"));
         };
         let slow_download = async {
-            let mut client = rig::send(to, "GET /large HTTP/1.1\r\nhost: a\r\n\r\n").await;
+            let mut client = send(to, "GET /large HTTP/1.1\r\nhost: a\r\n\r\n").await;
             for _ in 0..25 {
-                sleep(TIMEOUT / 10).await;
+                sleep(STALL / 10).await;
                 client.read_exact(&mut vec![0; 128 << 10]).await.unwrap();
             }
         };
         let held_back = async {
             let mut client =
-                rig::send(to, &format!("PUT /late HTTP/1.1\r\nhost: a\r\ncontent-length: {LARGE}\r\n\r\n")).await;
+                send(to, &format!("PUT /late HTTP/1.1\r\nhost: a\r\ncontent-length: {LARGE}\r\n\r\n")).await;
             client.write_all(&vec![0; LARGE]).await.unwrap();
             assert!(read_until(&mut client, "\r\n").await.starts_with("HTTP/1.1 200"));
         };
@@ -188,14 +192,14 @@ async fn slow_and_quiet_clients_and_those_that_we_hold_back_are_not_cut_off() {
             let mut call = h2c::request("POST", "/");
             call.headers_mut().insert("content-type", "application/grpc".parse().unwrap());
             let (response, mut messages) = h2c::Client::open(to).await.unwrap().begin(call, false).await.unwrap();
-            sleep(2 * TIMEOUT).await;
+            sleep(2 * STALL).await;
             messages.send_data(Bytes::from_static(&[0; 5]), true).unwrap();
             assert_eq!(h2c::read(response).await.unwrap().body, b"ok");
         };
         let quiet_tunnel = async {
             let request = "GET /tunnel HTTP/1.1\r\nhost: a\r\nconnection: upgrade\r\nupgrade: echo\r\n\r\n";
-            let mut client = rig::send(to, request).await;
-            sleep(2 * TIMEOUT).await;
+            let mut client = send(to, request).await;
+            sleep(2 * STALL).await;
             client.write_all(b"again").await.unwrap();
             assert!(read_until(&mut client, "again").await.ends_with("again"));
         };
@@ -206,14 +210,14 @@ async fn slow_and_quiet_clients_and_those_that_we_hold_back_are_not_cut_off() {
 
 #[tokio::test]
 async fn a_missing_small_body_takes_no_slot() {
-    let (pod, alone) = (sidecar(1, None, 3 * PATIENCE).await, sidecar(1, None, 3 * PATIENCE).await);
+    let (pod, alone) = (sidecar(1, None, 3 * EXCHANGE_TIMEOUT).await, sidecar(1, None, 3 * EXCHANGE_TIMEOUT).await);
     let file =
         File { revisions: vec![revision("r", "fallback: true, containerConcurrency: 1", &[pod])], ..File::default() };
     let ingress = Ingress::start(&file, &[]).await;
     for to in [ingress.http, alone] {
-        let mut late = rig::send(to, "PUT / HTTP/1.1\r\nhost: a\r\ncontent-length: 4\r\n\r\nso").await;
+        let mut late = send(to, "PUT / HTTP/1.1\r\nhost: a\r\ncontent-length: 4\r\n\r\nso").await;
         for _ in 0..3 {
-            assert_eq!(h1::ask(to, rig::GET.as_bytes()).await.unwrap().status, 200);
+            assert_eq!(h1::fetch(to, tests::support::GET.as_bytes()).await.unwrap().status, 200);
         }
         late.write_all(b"me").await.unwrap();
         assert!(read_until(&mut late, "\r\n").await.starts_with("HTTP/1.1 200"));
@@ -222,7 +226,7 @@ async fn a_missing_small_body_takes_no_slot() {
 
 #[tokio::test]
 async fn a_slow_or_broken_upload_ejects_no_pod() {
-    let pods = [sidecar(0, None, TIMEOUT).await, sidecar(0, None, TIMEOUT).await];
+    let pods = [sidecar(0, None, STALL).await, sidecar(0, None, STALL).await];
     let ingress =
         Ingress::start(&File { revisions: vec![revision("r", "fallback: true", &pods)], ..File::default() }, &[]).await;
     let reaches_both = async || {
@@ -233,7 +237,7 @@ async fn a_slow_or_broken_upload_ejects_no_pod() {
         ports.len() == 2
     };
     ingress.until(reaches_both).await;
-    let stalled = h1::ask(ingress.http, b"PUT / HTTP/1.1\r\nhost: a\r\ncontent-length: 10\r\n\r\n").await.unwrap();
+    let stalled = h1::fetch(ingress.http, b"PUT / HTTP/1.1\r\nhost: a\r\ncontent-length: 10\r\n\r\n").await.unwrap();
     assert_eq!(stalled.summary(), "504 total_timeout");
     assert!(reaches_both().await);
 }
@@ -241,15 +245,13 @@ async fn a_slow_or_broken_upload_ejects_no_pod() {
 #[tokio::test]
 async fn upload_progress_restarts_the_idle_timeout() {
     let _cpu = cpu::reserve();
-    let mut config = rig::sidecar_config(app().await, 0);
-    config.timeouts.idle = Some(TIMEOUT);
-    let pod = rig::sidecar(config).await.address;
+    let pod = TestSidecar::with(app().await, 0, |config, _| config.timeouts.idle = Some(STALL)).await.address;
     let file =
         File { revisions: vec![revision("r", "fallback: true, timeouts: {idle: 1s}", &[pod])], ..File::default() };
     let ingress = Ingress::start(&file, &[]).await;
-    let mut client = rig::send(ingress.http, "PUT / HTTP/1.1\r\nhost: a\r\ncontent-length: 30\r\n\r\n").await;
+    let mut client = send(ingress.http, "PUT / HTTP/1.1\r\nhost: a\r\ncontent-length: 30\r\n\r\n").await;
     for _ in 0..30 {
-        sleep(TIMEOUT / 10).await;
+        sleep(STALL / 10).await;
         client.write_all(b"x").await.unwrap();
     }
     assert!(read_until(&mut client, "\r\n").await.starts_with("HTTP/1.1 200"));
@@ -268,7 +270,7 @@ async fn an_unfinished_http2_head_times_out() {
 
 #[tokio::test]
 async fn a_connection_that_cancels_too_many_streams_is_retired() {
-    let (_ingress, all) = entries(&[], None, 3 * PATIENCE).await;
+    let (_ingress, all) = entries(&[], None, 3 * EXCHANGE_TIMEOUT).await;
     at_each(all, async |to| {
         let (mut client, mut unread) = (frames::open(to, &[]).await.unwrap(), Vec::new());
         let post = fields(&[(":method", "POST"), GET[1], GET[2], GET[3]]);

@@ -4,17 +4,13 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::process::Command;
-use std::time::{Duration, Instant};
-use tempfile::TempDir;
-use tests::support::filehost::daemon::Daemon;
-use tests::support::filehost::world;
-use tests::support::rig::{self, PATIENCE};
 use tests::support::wire::dual::{self, Call, Reply};
 use tests::support::wire::{h1, h2c};
+use tests::support::*;
 
 pub(crate) struct Ingress {
-    pub(crate) process: Daemon,
-    pub(crate) folder: TempDir,
+    pub(crate) process: ActivatorProcess,
+    pub(crate) files: PlatformFiles,
     pub(crate) http: SocketAddr,
     /// `SECOND` in the file.
     pub(crate) second: SocketAddr,
@@ -53,12 +49,12 @@ pub(crate) fn revision(name: &str, settings: &str, pods: &[SocketAddr]) -> Strin
 }
 
 pub(crate) async fn pod(app: SocketAddr, limit: u32) -> SocketAddr {
-    rig::sidecar(rig::sidecar_config(app, limit)).await.address
+    TestSidecar::start(app, limit).await.address
 }
 
 /// An HTTP/1 app that responds with its name and the request. It never responds to `/hang`.
 pub(crate) async fn echo(name: &'static str) -> SocketAddr {
-    rig::app(move |stream| async move {
+    listen(move |stream| async move {
         let mut connection = h1::Conn::over(stream);
         while let Some((head, _)) = connection.request().await {
             // The sidecar's HTTP/2 preface ends in a line without a target.
@@ -117,8 +113,8 @@ impl Response {
     }
 }
 
-impl From<h1::Answer> for Response {
-    fn from(response: h1::Answer) -> Response {
+impl From<h1::Response> for Response {
+    fn from(response: h1::Response) -> Response {
         assert!(response.whole);
         Response {
             status: response.status,
@@ -134,24 +130,9 @@ impl Ingress {
         let ip = Ipv4Addr::new(127, fastrand::u8(100..200), fastrand::u8(..), fastrand::u8(1..255));
         // Below the range from which the kernel assigns the activator's other ports.
         let [http, second] = [1997, 1998].map(|port| SocketAddr::from((ip, port)));
-        let folder = tempfile::tempdir().unwrap();
-        let (platform, bind) = (format!("file:{}/world.yaml", folder.path().display()), ip.to_string());
-        let mut all = vec![
-            ("POD_NAME", "ingress"),
-            ("POD_IP", "127.0.0.1"),
-            ("SYSTEM_NAMESPACE", "test"),
-            ("ZEROSCALE_PLATFORM", &platform),
-            ("ZEROSCALE_BIND", &bind),
-            ("ZEROSCALE_AUTOSCALER", "127.0.0.1:9"),
-            ("ZEROSCALE_WORKERS", "1"),
-        ];
-        all.extend(
-            ["ZEROSCALE_HTTP_PORT", "ZEROSCALE_HTTP2_PORT", "PROFILING_PORT", "METRICS_PROMETHEUS_PORT"]
-                .map(|name| (name, "0")),
-        );
-        all.extend(variables);
-        let process = Daemon::start(&tests::support::binaries::activator().unwrap(), &[], &all);
-        let ingress = Ingress { process, folder, http, second };
+        let (files, bind) = (PlatformFiles::default(), ip.to_string());
+        let changes = [&[("ZEROSCALE_BIND", &*bind), ("ZEROSCALE_WORKERS", "1")], variables].concat();
+        let ingress = Ingress { process: ActivatorProcess::start(&files, &changes), files, http, second };
         ingress.apply(file).await;
         ingress
     }
@@ -166,23 +147,21 @@ impl Ingress {
         let text = format!(
             "revisions:{revisions}\ningress:\n  listeners:{listeners}\n  upstreams:{upstreams}\n  routes:{routes}\n...\n"
         );
-        world::put(&self.folder.path().join("world.yaml"), &text.replace("SECOND", &self.second.port().to_string()));
+        write_atomically(&self.files.snapshots, &text.replace("SECOND", &self.second.port().to_string()));
         let request = format!("GET / HTTP/1.1\r\nhost: {version}\r\n\r\n");
-        self.until(async || h1::ask(self.http, request.as_bytes()).await.is_ok_and(|response| response.status == 303))
-            .await;
+        self.until(async || {
+            h1::fetch(self.http, request.as_bytes()).await.is_ok_and(|response| response.status == 303)
+        })
+        .await;
     }
 
     pub(crate) async fn until(&self, holds: impl AsyncFn() -> bool) {
-        let began = Instant::now();
-        while !holds().await {
-            assert!(began.elapsed() < 6 * PATIENCE, "{:#?}", self.process.lines());
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
+        poll(6 * TIMEOUT, holds, |holds| *holds).await.unwrap_or_else(|_| panic!("{:#?}", self.process.lines()));
     }
 
     /// `request` is `METHOD host/target`.
     pub(crate) async fn send(&self, request: &str, headers: &[(&str, &str)]) -> Response {
-        h1::ask(self.http, encode(request, headers).as_bytes()).await.unwrap().into()
+        h1::fetch(self.http, encode(request, headers).as_bytes()).await.unwrap().into()
     }
 
     /// Sends a request on every path: parsed as fast but without a pooled connection, fast, general, and HTTP/2.
@@ -192,7 +171,7 @@ impl Ingress {
         let (method, url) = request.split_once(' ').unwrap();
         let head = http::Request::builder().method(method).uri(format!("http://{url}"));
         let head = headers.iter().fold(head, |head, (name, value)| head.header(*name, *value)).body(()).unwrap();
-        let response = h2c::Client::open(self.http).await.unwrap().ask(head).await.unwrap();
+        let response = h2c::Client::open(self.http).await.unwrap().fetch(head).await.unwrap();
         let headers =
             joined(response.fields.iter().map(|(name, value)| (name.to_string(), value.to_str().unwrap().into())));
         [

@@ -1,21 +1,21 @@
 //! TLS termination, with curl as the client.
 
 use crate::support::{ALL_TO_A, File, Ingress, curl, output};
-use tests::support::filehost::world::put;
+use tests::support::*;
 
 /// Writes `NAME.crt` and `NAME.key`, and the certificate again as `trusted`.
 fn issue(ingress: &Ingress, name: &str, host: &str, trusted: &str) {
-    let (pair, folder) = (rcgen::generate_simple_self_signed([host.to_owned()]).unwrap(), ingress.folder.path());
-    put(&folder.join(trusted), &pair.cert.pem());
-    put(&folder.join(format!("{name}.crt")), &pair.cert.pem());
-    put(&folder.join(format!("{name}.key")), &pair.signing_key.serialize_pem());
+    let (pair, folder) = (rcgen::generate_simple_self_signed([host.to_owned()]).unwrap(), ingress.files.folder.path());
+    write_atomically(&folder.join(trusted), &pair.cert.pem());
+    write_atomically(&folder.join(format!("{name}.crt")), &pair.cert.pem());
+    write_atomically(&folder.join(format!("{name}.key")), &pair.signing_key.serialize_pem());
 }
 
 /// The body and the HTTP version, if the server presents the `trusted` certificate.
 async fn get(ingress: &Ingress, host: &str, trusted: &str, options: &[&str]) -> Option<String> {
     let (url, address) = (format!("https://{host}/"), format!("::{}", ingress.second));
     let mut command = curl(&[&url, "--connect-to", &address, "--write-out", "%{http_version}", "--cacert"]);
-    command.arg(ingress.folder.path().join(trusted)).args(options);
+    command.arg(ingress.files.folder.path().join(trusted)).args(options);
     output(command).await
 }
 
@@ -57,7 +57,7 @@ async fn sni_chooses_the_certificate_and_alpn_the_protocol() {
         }
     }
     assert_eq!(get(&ingress, "other.example", "wide", &["--insecure"]).await, None);
-    ingress.process.says("no.crt").await;
+    ingress.process.logged("no.crt").await;
 }
 
 /// The pairs of these names, without `hosts`.
@@ -73,7 +73,7 @@ async fn without_hosts_a_certificate_is_chosen_by_its_own_names() {
     }
     for host in ["other.example", "127.0.0.1"] {
         let response = get(&ingress, host, "wide", &["--insecure", "--write-out", "%{certs}"]).await.unwrap();
-        let first = std::fs::read_to_string(ingress.folder.path().join("wide")).unwrap();
+        let first = std::fs::read_to_string(ingress.files.folder.path().join("wide")).unwrap();
         assert!(response.contains(first.lines().nth(4).unwrap()), "{host}: {response}");
     }
 }
@@ -101,8 +101,11 @@ async fn a_host_with_another_certificate_gets_421_unless_the_connections_is_vali
 #[tokio::test]
 async fn a_new_certificate_is_loaded_and_a_broken_one_is_not() {
     let ingress = start().await;
-    put(&ingress.folder.path().join("pay.key"), &rcgen::KeyPair::generate().unwrap().serialize_pem());
-    ingress.process.says("do not make a pair").await;
+    write_atomically(
+        &ingress.files.folder.path().join("pay.key"),
+        &rcgen::KeyPair::generate().unwrap().serialize_pem(),
+    );
+    ingress.process.logged("do not make a pair").await;
     assert!(get(&ingress, "pay.shop.example", "pay", &[]).await.is_some());
 
     issue(&ingress, "pay", "pay.shop.example", "renewed");

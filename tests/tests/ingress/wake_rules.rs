@@ -1,14 +1,11 @@
 //! Static responses, the waiting page and affinity.
 
 use crate::support::{File, Ingress, echo, encode, pod, revision};
-use rustix::process::{Pid, Signal, kill_process_group};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::os::unix::process::CommandExt;
-use std::process::{Child, Command, Stdio};
-use tests::support::rig;
+use std::process::Command;
 use tests::support::wire::dual::{self, Reply};
-use tests::support::wire::h1;
+use tests::support::*;
 
 const PAGE: &str = "waitingPage: {title: '<img src=/injected>'}";
 
@@ -17,12 +14,7 @@ fn service(settings: &str, pods: &[SocketAddr]) -> File {
 }
 
 async fn has_metric(ingress: &Ingress, name: &str, value: u32) -> bool {
-    ingress.process.says(r#""name":"metrics""#).await;
-    let line = ingress.process.lines().into_iter().find(|line| line.contains(r#""name":"metrics""#)).unwrap();
-    let address =
-        serde_json::from_str::<serde_json::Value>(&line).unwrap()["address"].as_str().unwrap().parse().unwrap();
-    let page =
-        String::from_utf8(h1::ask(address, encode("GET h/metrics", &[]).as_bytes()).await.unwrap().body).unwrap();
+    let page = get(ingress.process.metrics, "/metrics", "").await;
     page.lines().any(|line| line.starts_with(name) && line.ends_with(&format!(" {value}")))
 }
 
@@ -38,7 +30,7 @@ async fn static_responses_do_not_wake_the_service() {
         }
     }
     assert!(has_metric(&ingress, "zeroscale_activator_wakes_total", 0).await);
-    let _held = rig::send(ingress.http, &encode("POST h/healthz", &[])).await;
+    let _held = send(ingress.http, &encode("POST h/healthz", &[])).await;
     ingress.until(async || has_metric(&ingress, "zeroscale_activator_wakes_total", 1).await).await;
 }
 
@@ -55,21 +47,12 @@ async fn a_browser_gets_the_waiting_page_while_other_clients_are_held() {
     for (request, headers) in
         [("GET h/", &[][..]), ("POST h/", &[html]), ("GET h/", &[html, ("sec-fetch-mode", "cors")])]
     {
-        held.push(rig::send(ingress.http, &encode(request, headers)).await);
+        held.push(send(ingress.http, &encode(request, headers)).await);
     }
     assert_eq!(ingress.send("GET h/", &[html]).await.source(), "503 waiting_page");
     ingress.apply(&service(PAGE, &[pod(echo("r").await, 0).await])).await;
     for mut client in held {
-        assert!(rig::read_head(&mut client).await.starts_with("HTTP/1.1 200"));
-    }
-}
-
-struct Browser(Child);
-
-impl Drop for Browser {
-    fn drop(&mut self) {
-        let _ = kill_process_group(Pid::from_child(&self.0), Signal::KILL);
-        let _ = self.0.wait();
+        assert!(read_head(&mut client).await.starts_with("HTTP/1.1 200"));
     }
 }
 
@@ -80,16 +63,14 @@ async fn in_chromium_the_waiting_page_leads_to_the_app() {
     }
     let ingress = Ingress::start(&service(PAGE, &[]), &[("ZEROSCALE_ACCESS_LOG", "true")]).await;
     let profile = tempfile::tempdir().unwrap();
-    let browser = Command::new("chromium")
+    let mut command = Command::new("chromium");
+    command
         .args(["--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--remote-debugging-port=0"])
         .args(["--no-proxy-server", "--disable-background-networking"])
         .arg(format!("--host-resolver-rules=MAP shop.example {}, MAP * ~NOTFOUND", ingress.http.ip()))
         .arg(format!("--user-data-dir={}", profile.path().display()))
-        .arg(format!("http://shop.example:{}/cart/<img src=/injected>#top", ingress.http.port()))
-        .stderr(Stdio::null())
-        .process_group(0)
-        .spawn();
-    let _browser = Browser(browser.unwrap());
+        .arg(format!("http://shop.example:{}/cart/<img src=/injected>#top", ingress.http.port()));
+    let _browser = Process::spawn_group(&mut command);
     assert!(ingress.logged("/cart", 2).await.iter().all(|entry| entry["reason"] == "waiting_page"));
     let app = dual::app(|_| async {
         Reply::ok("<script>fetch('/shown/' + location.hash.slice(1))</script>").with("content-type", "text/html")
@@ -115,7 +96,7 @@ async fn affinity_keeps_a_key_at_its_pod_until_that_is_full() {
             assert_eq!(BTreeSet::from(responses.map(|response| response.source())).len(), 1);
         }
         let preferred = app_of(0).await;
-        let _busy = rig::send(ingress.http, &encode("GET h/hang", &[(header, &format!("{prefix}0"))])).await;
+        let _busy = send(ingress.http, &encode("GET h/hang", &[(header, &format!("{prefix}0"))])).await;
         ingress.until(async || has_metric(&ingress, "kn_revision_request_active", 1).await).await;
         assert_eq!(app_of(0).await, if preferred == "a" { "b" } else { "a" });
     }

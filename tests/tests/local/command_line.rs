@@ -2,9 +2,10 @@
 
 use rustix::process::Signal;
 use std::net::TcpListener;
-use tests::support::local::client::Ask;
+use tests::support::local::client::Request;
 use tests::support::local::instance::{Ended, run_to_end};
-use tests::support::local::{Instance, TestApp, until};
+use tests::support::local::{Instance, TestApp};
+use tests::support::*;
 use tokio::task::JoinHandle;
 
 /// Lines of our own, without what the log says.
@@ -13,7 +14,7 @@ fn lines(ended: &Ended) -> Vec<&str> {
 }
 
 #[tokio::test]
-async fn all_faults_of_the_flags_are_told_together_each_naming_its_flag() {
+async fn all_invalid_flags_are_reported_together_by_name() {
     let faulty = ["run", "--min-scale", "5", "--max-scale", "2", "--window", "1s", "--name", "No Name", "--", "true"];
     let ended = run_to_end(&faulty).await.unwrap();
     assert_eq!(ended.code, Some(64), "{}", ended.stderr);
@@ -56,7 +57,7 @@ async fn a_taken_port_is_named_and_nothing_is_started() {
     assert_eq!(ended.code, Some(1), "{}", ended.stderr);
     let told = lines(&ended);
     assert!(told.len() == 1 && told[0].contains(&address) && told[0].contains("in use"), "{}", ended.stderr);
-    assert_eq!(app.sightings().0, [], "no app was started");
+    assert_eq!(app.journal().0, [], "no app was started");
 }
 
 /// An instance with a request inside its app.
@@ -65,16 +66,16 @@ async fn busy() -> (Instance, TestApp, JoinHandle<bool>) {
     let instance = Instance::start("--window 6s", &app.command).await.unwrap();
     let address = instance.address;
     let request = tokio::spawn(async move {
-        let ask = Ask::get("long").path("/stream/1500");
-        ask.send(address).await.is_ok_and(|answer| answer.is_good())
+        let ask = Request::get("long").path("/stream/1500");
+        ask.send(address).await.is_ok_and(|response| response.is_good())
     });
-    until("the app has it", async || app.sightings().of("begin").count() == 1).await.unwrap();
+    wait_for("the app has it", async || app.journal().of("begin").count() == 1).await.unwrap();
     (instance, app, request)
 }
 
 #[tokio::test]
 async fn term_lets_requests_finish_and_ends_with_0() {
-    let (mut instance, _app, request) = busy().await;
+    let (instance, _app, request) = busy().await;
     instance.signal(Signal::TERM).unwrap();
     let ended = instance.ended().await.unwrap();
     assert_eq!(ended.code, Some(0), "{}", ended.stderr);
@@ -86,16 +87,16 @@ async fn term_lets_requests_finish_and_ends_with_0() {
 
 #[tokio::test]
 async fn int_ends_with_130_and_a_second_one_at_once() {
-    let (mut instance, _app, request) = busy().await;
+    let (instance, _app, request) = busy().await;
     instance.signal(Signal::INT).unwrap();
     let ended = instance.ended().await.unwrap();
     assert_eq!(ended.code, Some(130), "{}", ended.stderr);
     assert!(request.await.unwrap(), "the request ended whole: {}", ended.stderr);
     assert_eq!(instance.processes(), []);
 
-    let (mut instance, _app, request) = busy().await;
+    let (instance, _app, request) = busy().await;
     instance.signal(Signal::INT).unwrap();
-    until("it ends", async || std::net::TcpStream::connect(instance.address).is_err()).await.unwrap();
+    wait_for("it ends", async || std::net::TcpStream::connect(instance.address).is_err()).await.unwrap();
     instance.signal(Signal::INT).unwrap();
     let ended = instance.ended().await.unwrap();
     assert_eq!(ended.code, Some(1), "{}", ended.stderr);
@@ -106,13 +107,13 @@ async fn int_ends_with_130_and_a_second_one_at_once() {
 #[tokio::test]
 async fn requests_are_not_waited_for_beyond_the_shutdown_timeout() {
     let app = TestApp::new("").unwrap();
-    let mut instance = Instance::start("--window 6s --shutdown-timeout 200ms", &app.command).await.unwrap();
+    let instance = Instance::start("--window 6s --shutdown-timeout 200ms", &app.command).await.unwrap();
     let address = instance.address;
-    let request = tokio::spawn(async move { Ask::get("long").path("/stream/60000").send(address).await });
-    until("the app has it", async || app.sightings().of("begin").count() == 1).await.unwrap();
+    let request = tokio::spawn(async move { Request::get("long").path("/stream/60000").send(address).await });
+    wait_for("the app has it", async || app.journal().of("begin").count() == 1).await.unwrap();
     instance.signal(Signal::TERM).unwrap();
     let ended = instance.ended().await.unwrap();
     assert_eq!(ended.code, Some(0), "{}", ended.stderr);
-    assert!(!request.await.unwrap().is_ok_and(|answer| answer.is_good()), "the request was cut off, and shows it");
+    assert!(!request.await.unwrap().is_ok_and(|response| response.is_good()), "the request was cut off, and shows it");
     assert_eq!(instance.processes(), []);
 }

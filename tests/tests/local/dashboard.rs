@@ -6,12 +6,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 use std::time::Duration;
 use tempfile::TempDir;
-use tests::support::filehost::daemon::Daemon;
-use tests::support::filehost::host::{Host, Settings};
+use tests::support::host::Host;
 use tests::support::local::instance::run_to_end;
-use tests::support::local::until;
-use tests::support::rig::{read_to_end, send};
-use tests::support::{binaries, cpu};
+use tests::support::*;
 
 /// Runs one of the Playwright scripts in `crates/dashboard/web/test/`.
 fn in_chromium(script: &str) {
@@ -38,7 +35,7 @@ fn in_chromium_the_page_is_usable_with_1000_services_and_stalled_viewers() {
 
 /// A command that serves the dashboard, with a private folder for admin sockets and programs.
 struct Ui {
-    daemon: Daemon,
+    process: Process,
     address: SocketAddr,
     token: String,
     folder: TempDir,
@@ -52,11 +49,12 @@ impl Ui {
         std::fs::set_permissions(&opener, std::fs::Permissions::from_mode(0o700)).unwrap();
         let path = folder.path().to_str().unwrap();
         let variables = [("XDG_RUNTIME_DIR", path), ("PATH", path)];
-        let daemon = Daemon::start(&binaries::zeroscale().unwrap(), arguments, &variables);
-        daemon.says("zeroscale: dashboard at http://127.0.0.1:").await;
-        let line = daemon.lines().into_iter().find_map(|line| Some(line.split_once("http://")?.1.to_owned())).unwrap();
+        let process =
+            Process::spawn(Command::new(binaries::zeroscale().unwrap()).args(arguments).env_clear().envs(variables));
+        process.logged("zeroscale: dashboard at http://127.0.0.1:").await;
+        let line = process.lines().into_iter().find_map(|line| Some(line.split_once("http://")?.1.to_owned())).unwrap();
         let (address, token) = line.trim().split_once("/?token=").unwrap();
-        Ui { daemon, address: address.parse().unwrap(), token: token.to_owned(), folder }
+        Ui { process, address: address.parse().unwrap(), token: token.to_owned(), folder }
     }
 
     async fn updates(&self, query: &str) -> String {
@@ -64,9 +62,9 @@ impl Ui {
     }
 
     /// Waits for an update that `holds`.
-    async fn until(&self, what: &str, query: &str, holds: impl Fn(&Value) -> bool) -> Value {
+    async fn update_with(&self, what: &str, query: &str, holds: impl Fn(&Value) -> bool) -> Value {
         let mut update = json!({"version": 0});
-        let waited = until(what, async || {
+        let waited = wait_for(what, async || {
             let response = self.updates(&format!("{query}&after={}", update["version"])).await;
             update = serde_json::from_str(response.split_once("\r\n\r\n").unwrap().1).unwrap();
             holds(&update)
@@ -78,7 +76,7 @@ impl Ui {
 
 async fn request(address: SocketAddr, line: &str, host: &str) -> String {
     let request = format!("{line} HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\n\r\n");
-    read_to_end(&mut send(address, &request).await).await.0
+    exchange(address, &request).await
 }
 
 #[track_caller]
@@ -111,7 +109,7 @@ async fn every_route_needs_the_token_and_a_loopback_host() {
     }
     assert_rejected(&request(ui.address, &format!("POST /?token={token}"), "localhost").await, 405, "malformed");
     assert_rejected(&request(ui.address, &format!("GET /a?token={token}"), "localhost").await, 404, "no_route");
-    assert_eq!(ui.daemon.terminate().await.0, 0);
+    ui.process.assert_stops().await;
 }
 
 #[tokio::test]
@@ -121,7 +119,7 @@ async fn viewers_beyond_the_limit_are_rejected_until_others_leave() {
         assert!(ui.updates(&format!("viewer={viewer}")).await.starts_with("HTTP/1.1 200 "));
     }
     assert_rejected(&ui.updates("viewer=late").await, 503, "viewers_full");
-    until("a place", async || ui.updates("viewer=late").await.starts_with("HTTP/1.1 200 ")).await.unwrap();
+    wait_for("a place", async || ui.updates("viewer=late").await.starts_with("HTTP/1.1 200 ")).await.unwrap();
 }
 
 #[tokio::test]
@@ -135,66 +133,47 @@ async fn the_demo_opens_its_dashboard_and_goes_on_after_the_load() {
     let ui = Ui::start(&["demo", "--ui", "--open", "--load", "1s"]).await;
     let url = format!("http://{}/?token={}\n", ui.address, ui.token);
     let opened = async || std::fs::read_to_string(ui.folder.path().join("opened")).is_ok_and(|text| text == url);
-    until("the browser", opened).await.unwrap();
-    let update = ui.until("a pod", "", |update| update["data"][0]["ready"].as_u64() > Some(0)).await;
-    ui.daemon.says("completed, 0 lost; pods 0 -> ").await;
+    wait_for("the browser", opened).await.unwrap();
+    let update = ui.update_with("a pod", "", |update| update["data"][0]["ready"].as_u64() > Some(0)).await;
+    ui.process.logged("completed, 0 lost; pods 0 -> ").await;
     let service = format!("service={}", update["data"][0]["id"].as_str().unwrap());
-    ui.until("a second round", &service, |update| update["data"]["cold_start_count"] == 2).await;
-    assert_eq!(ui.daemon.terminate().await.0, 0);
+    ui.update_with("a second round", &service, |update| update["data"]["cold_start_count"] == 2).await;
+    ui.process.assert_stops().await;
 }
 
 /// The same responses and the same kept connections as in a cluster, without the port forward.
 #[tokio::test]
 async fn an_autoscaler_and_two_activators_add_up_and_each_loss_shows() {
     binaries::queue_proxy().and_then(|_| binaries::testapp()).unwrap();
-    let folder = tempfile::tempdir().unwrap();
-    let (snapshots, orders) = (folder.path().join("snapshots.yaml"), folder.path().join("orders.json"));
-    let files = ["--snapshots", snapshots.to_str().unwrap(), "--orders", orders.to_str().unwrap()];
-    let ports = ["ZEROSCALE_STATS_LISTEN", "ZEROSCALE_ADMIN_LISTEN", "ZEROSCALE_WEBSOCKET_LISTEN"];
-    let ports =
-        [&ports.map(|name| (name, "127.0.0.1:0"))[..], &[("PROFILING_PORT", "0"), ("ZEROSCALE_SCRAPE_PORT", "0")]];
-    let mut autoscaler = Daemon::start(&binaries::autoscaler().unwrap(), &files, &ports.concat());
-    let (stats, admin) = (autoscaler.address("listening for stats"), autoscaler.address("listening for admin"));
-    let (platform, stats) = (format!("file:{}", snapshots.display()), format!("grpc://{stats}"));
-    let revision = "  service: web\n  scale: {max: 1}\n".to_owned();
-    let _host = Host::start(Settings { snapshots, orders, revision, work: Duration::ZERO, sidecar: Vec::new() });
-    let [mut first, mut second] = ["activator-1", "activator-2"].map(|name| activator(name, &platform, &stats));
-    let sources = [admin, first.address("name=\"metrics\""), second.address("name=\"metrics\"")];
+    let files = PlatformFiles::default();
+    let autoscaler = AutoscalerProcess::start(&files, &[], &[]);
+    let (stats, admin) = (autoscaler.port("stats"), autoscaler.port("admin"));
+    let _host = Host::start(&files, "  service: web\n  scale: {max: 1}\n", Duration::ZERO, &[]);
+    let first = ActivatorProcess::reporting(&files, "activator-1", stats).await;
+    let second = ActivatorProcess::reporting(&files, "activator-2", stats).await;
+    let sources = [admin, first.metrics, second.metrics];
     let sources = sources.map(|address| format!("--admin={address}"));
     let ui = Ui::start(&["ui", &sources[0], &sources[1], &sources[2]]).await;
-    let until = async |what, holds: fn(&Value) -> bool| {
-        ui.until(what, "service=default/web", |update| holds(&update["data"])).await
+    let service = async |what, holds: fn(&Value) -> bool| {
+        ui.update_with(what, "service=default/web", |update| holds(&update["data"])).await
     };
-    until("zero", |web| web["state"] == "asleep" && web["held"] == 0).await;
+    service("zero", |web| web["state"] == "asleep" && web["held"] == 0).await;
 
-    let doors = [first.address("name=\"http\""), second.address("name=\"http\"")];
+    let doors = [first.http, second.http];
     assert!(request(doors[0], "GET /", "web").await.starts_with("HTTP/1.1 200 "));
     let slow = "GET /work/60000 HTTP/1.1\r\nhost: web\r\n\r\n";
     let _requests = [send(doors[0], slow).await, send(doors[1], slow).await];
-    let both =
-        until("both requests", |web| web["ready"] == 1 && web["in_flight"] == 2.0 && web["rate"].as_f64() > Some(0.0))
-            .await;
+    let both = service("both requests", |web| {
+        web["ready"] == 1 && web["in_flight"] == 2.0 && web["rate"].as_f64() > Some(0.0)
+    })
+    .await;
     assert_eq!(both["data"]["in_flight_is_average"], false);
     assert!(both["data"]["cold_starts"][0]["phase_seconds"]["start"].is_f64(), "{both}");
 
     drop((first, second));
-    let lost = until("no activator", |web| web["held"].is_null() && web["rejections"].is_null()).await;
+    let lost = service("no activator", |web| web["held"].is_null() && web["rejections"].is_null()).await;
     let failed = lost["sources"].as_array().unwrap().iter().filter(|source| source["error"].is_string());
     assert_eq!(failed.map(|source| &source["kind"]).collect::<Vec<_>>(), ["activator"; 2]);
     drop(autoscaler);
-    until("no autoscaler", |web| web["state"] == "unknown" && web["ready"].is_null()).await;
-}
-
-fn activator(name: &str, platform: &str, autoscaler: &str) -> Daemon {
-    let ports = ["ZEROSCALE_HTTP_PORT", "ZEROSCALE_HTTP2_PORT", "PROFILING_PORT", "METRICS_PROMETHEUS_PORT"];
-    let variables = [
-        ("POD_NAME", name),
-        ("POD_IP", "127.0.0.1"),
-        ("SYSTEM_NAMESPACE", "default"),
-        ("ZEROSCALE_PLATFORM", platform),
-        ("ZEROSCALE_AUTOSCALER", autoscaler),
-        ("ZEROSCALE_BIND", "127.0.0.1"),
-        ("ZEROSCALE_LOG_FORMAT", "text"),
-    ];
-    Daemon::start(&binaries::activator().unwrap(), &[], &[&variables[..], &ports.map(|name| (name, "0"))].concat())
+    service("no autoscaler", |web| web["state"] == "unknown" && web["ready"].is_null()).await;
 }

@@ -18,7 +18,7 @@ async fn the_client_is_the_last_entry_of_x_forwarded_for() {
         let instance = run(flags, ECHO).await;
         for general in ["", "", "te: trailers\r\n"] {
             let request = format!("GET / HTTP/1.1\r\nhost: a\r\n{general}x-forwarded-for: 192.0.2.1\r\n\r\n");
-            let head = String::from_utf8(h1::ask(instance.address, request.as_bytes()).await.unwrap().body).unwrap();
+            let head = String::from_utf8(h1::fetch(instance.address, request.as_bytes()).await.unwrap().body).unwrap();
             assert!(head.contains(&format!("\r\nX-Forwarded-For: {expected}\r\n")), "{head}");
         }
     }

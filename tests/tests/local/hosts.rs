@@ -5,22 +5,21 @@ use rustix::process::Signal;
 use std::io::Write;
 use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
-use std::process::{Child, Command, Stdio};
-use tests::support::binaries;
-use tests::support::local::client::Ask;
+use std::process::{Command, Stdio};
+use tests::support::local::client::Request;
 use tests::support::local::instance::kill;
-use tests::support::local::until;
+use tests::support::*;
 
 /// One of the four programs, listening on loopback.
-struct Program {
-    child: Child,
+struct Daemon {
+    process: Process,
     address: SocketAddr,
     _folder: tempfile::TempDir,
 }
 
-impl Program {
+impl Daemon {
     /// Runs it by way of `wrapper`, with stdout and stderr on `output`.
-    async fn start(name: &str, wrapper: &[&str], output: OwnedFd) -> Program {
+    async fn start(name: &str, wrapper: &[&str], output: OwnedFd) -> Daemon {
         let (folder, port) = (tempfile::tempdir().unwrap(), free_port());
         let (binary, arguments) = match name {
             "zeroscale" => (binaries::zeroscale(), format!("run --listen {port} --")),
@@ -47,26 +46,18 @@ impl Program {
         }
         command.current_dir(folder.path()).env("XDG_RUNTIME_DIR", folder.path()).stdin(Stdio::null());
         let child = command.stdout(output.try_clone().unwrap()).stderr(output).spawn().unwrap();
-        let program = Program { child, address: ([127, 0, 0, 1], port).into(), _folder: folder };
-        until(&format!("{name} responds"), async || program.status().await > 0).await.unwrap();
+        let program = Daemon { process: child.into(), address: ([127, 0, 0, 1], port).into(), _folder: folder };
+        wait_for(&format!("{name} responds"), async || program.status().await > 0).await.unwrap();
         program
     }
 
     async fn status(&self) -> u16 {
-        Ask::get("").send(self.address).await.unwrap_or_default().status
+        Request::get("").send(self.address).await.unwrap_or_default().status
     }
 
-    async fn exit_code_after(&mut self, signal: Signal) -> Option<i32> {
-        kill(self.child.id().cast_signed(), signal).unwrap();
-        until("it exits", async || self.child.try_wait().unwrap().is_some()).await.unwrap();
-        self.child.wait().unwrap().code()
-    }
-}
-
-impl Drop for Program {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+    async fn exit_code_after(&self, signal: Signal) -> i32 {
+        self.process.signal(signal);
+        self.process.exit_code().await
     }
 }
 
@@ -81,8 +72,8 @@ async fn every_program_serves_and_drains_on_hup_whatever_happens_to_its_log() {
         stalled.write_all(&vec![0; rustix::pipe::fcntl_getpipe_size(&stalled).unwrap()]).unwrap();
         let (_, closed) = std::io::pipe().unwrap();
         for (case, output) in [("stalled", stalled.into()), ("closed", closed.into()), ("full", device("/dev/full"))] {
-            let mut program = Program::start(name, &[], output).await;
-            assert_eq!(program.exit_code_after(Signal::HUP).await, Some(0), "{name}, {case}");
+            let program = Daemon::start(name, &[], output).await;
+            assert_eq!(program.exit_code_after(Signal::HUP).await, 0, "{name}, {case}");
         }
     }
 }
@@ -90,28 +81,26 @@ async fn every_program_serves_and_drains_on_hup_whatever_happens_to_its_log() {
 #[tokio::test]
 async fn dropped_log_lines_are_counted() {
     let port = free_port();
-    let _program =
-        Program::start("activator", &[&format!("METRICS_PROMETHEUS_PORT={port}")], device("/dev/full")).await;
+    let _program = Daemon::start("activator", &[&format!("METRICS_PROMETHEUS_PORT={port}")], device("/dev/full")).await;
     let counted = async || {
-        let page = Ask::get("").path("/metrics").send(([127, 0, 0, 1], port).into()).await.unwrap().text;
+        let page = Request::get("").path("/metrics").send(([127, 0, 0, 1], port).into()).await.unwrap().text;
         page.lines()
             .any(|line| line.strip_prefix("zeroscale_log_lines_dropped_total ").is_some_and(|count| count != "0"))
     };
-    until("dropped lines are counted", counted).await.unwrap();
+    wait_for("dropped lines are counted", counted).await.unwrap();
 }
 
 #[tokio::test]
 async fn hup_is_ignored_under_nohup() {
-    let mut program = Program::start("zeroscale", &["nohup"], device("/dev/null")).await;
-    kill(program.child.id().cast_signed(), Signal::HUP).unwrap();
+    let program = Daemon::start("zeroscale", &["nohup"], device("/dev/null")).await;
+    program.process.signal(Signal::HUP);
     assert_eq!(program.status().await, 200);
-    assert_eq!(program.exit_code_after(Signal::INT).await, Some(130));
+    assert_eq!(program.exit_code_after(Signal::INT).await, 130);
 }
 
 #[tokio::test]
 async fn hup_does_not_cut_a_drain_short() {
-    let mut instance =
-        run("", "serve(listen(), lambda _: (200, print('working', flush=True) or wait_for('go')))").await;
+    let instance = run("", "serve(listen(), lambda _: (200, print('working', flush=True) or wait_for('go')))").await;
     tokio::join!(body(&instance, "/"), async {
         until_logged(&instance, "working").await;
         instance.signal(Signal::TERM).unwrap();
@@ -129,14 +118,14 @@ async fn as_pid_1_zeroscale_reaps_children_that_it_did_not_start() {
         return tests::skip("cannot create a PID namespace");
     }
     let wrapper = [&unshare[..], &["sh", "-c", "sleep 600 & exec \"$@\"", "sh"]].concat();
-    let program = Program::start("zeroscale", &wrapper, device("/dev/null")).await;
+    let program = Daemon::start("zeroscale", &wrapper, device("/dev/null")).await;
     let children = |pid: i32| -> Vec<i32> {
         let list = std::fs::read_to_string(format!("/proc/{pid}/task/{pid}/children")).unwrap();
         list.split_whitespace().flat_map(str::parse).collect()
     };
-    let init = children(program.child.id().cast_signed())[0];
+    let init = children(program.process.pid())[0];
     let sleep = children(init)[0];
     kill(sleep, Signal::KILL).unwrap();
-    until("the zombie is reaped", async || !children(init).contains(&sleep)).await.unwrap();
+    wait_for("the zombie is reaped", async || !children(init).contains(&sleep)).await.unwrap();
     assert_eq!(program.status().await, 200);
 }

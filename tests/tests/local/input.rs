@@ -2,9 +2,9 @@
 
 use crate::support::{body, python};
 use std::process::Command;
-use tests::support::binaries;
+use tests::support::local::Instance;
 use tests::support::local::instance::run_to_end;
-use tests::support::local::{Instance, until};
+use tests::support::*;
 
 #[test]
 fn every_program_has_help_and_a_version() {
@@ -32,7 +32,7 @@ async fn typed_flags_take_effect_and_status_and_why_report_them() {
         let output = zeroscale.args([command, "app"]).env("XDG_RUNTIME_DIR", instance.file("")).output();
         String::from_utf8(output.unwrap().stdout).unwrap()
     };
-    until("a decision", async || printed("status").contains("target 2.1 = 1 pod")).await.unwrap();
+    wait_for("a decision", async || printed("status").contains("target 2.1 = 1 pod")).await.unwrap();
     let (status, why) = (printed("status"), printed("why"));
     assert!(status.contains("rps") && !status.contains("1 pods"), "{status}");
     assert_eq!(why.matches("no requests for").count(), 1, "{why}");

@@ -10,13 +10,13 @@ use tests::support::cpu;
 const SLACK: u32 = 10;
 
 #[tokio::test]
-async fn a_killed_app_loses_what_it_had_in_its_hands_and_nothing_that_was_held() {
+async fn a_killed_app_fails_its_requests_in_flight_and_no_held_one() {
     let _cpu = cpu::reserve();
     kills::app(2, 10, SLACK).await.unwrap().assert();
 }
 
 #[tokio::test]
-async fn apps_killed_under_load_lose_what_they_had_in_their_hands_and_nothing_else() {
+async fn apps_killed_under_load_fail_only_their_requests_in_flight() {
     let _cpu = cpu::reserve();
     for pods in [3, 1] {
         let size = Size { pods, rate: 200, time: Duration::from_secs(6), kills: 3, slack: SLACK };
@@ -35,7 +35,7 @@ async fn a_killed_guard_takes_its_processes_with_it_and_is_replaced() {
 }
 
 #[tokio::test]
-async fn requests_outlive_the_wish_for_their_pods() {
+async fn long_requests_finish_while_their_pods_are_scaled_down() {
     kills::long_requests(Duration::from_secs(12), SLACK).await.unwrap().assert();
 }
 

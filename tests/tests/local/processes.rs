@@ -2,8 +2,9 @@
 
 use crate::support::{body, free_port, post, run, until_logged};
 use rustix::process::Signal;
+use tests::support::local::Instance;
 use tests::support::local::instance::kill;
-use tests::support::local::{Instance, until};
+use tests::support::*;
 
 #[tokio::test]
 async fn an_app_on_ipv6_loopback_is_served() {
@@ -55,7 +56,7 @@ async fn a_port_forwarder_is_not_ready_before_the_app_behind_it() {
 #[tokio::test]
 async fn an_app_that_listens_and_exits_without_accepting_fails_to_start() {
     let instance = run("", "server = listen(); time.sleep(1); exit('worker failed')").await;
-    until("start_failed", async || post(&instance, "/").await.reason() == Some("start_failed")).await.unwrap();
+    wait_for("start_failed", async || post(&instance, "/").await.reason() == Some("start_failed")).await.unwrap();
 }
 
 #[tokio::test]

@@ -8,19 +8,19 @@ use tests::support::cpu;
 const SLACK: u32 = 10;
 
 #[tokio::test]
-async fn a_missing_command_is_told_at_once_and_used_once_it_is_there() {
+async fn a_missing_command_is_reported_immediately_and_used_once_it_exists() {
     let _cpu = cpu::reserve();
     missing_command(SLACK).await.unwrap().assert();
 }
 
 #[tokio::test]
-async fn three_crashes_are_told_with_the_apps_last_words_and_end_when_it_is_mended() {
+async fn three_crashes_are_reported_with_the_apps_output_until_it_is_fixed() {
     let _cpu = cpu::reserve();
     crashes(SLACK).await.unwrap().assert();
 }
 
 #[tokio::test]
-async fn a_port_that_never_opens_is_told_at_the_start_timeout_and_ends_when_it_does() {
+async fn a_port_that_never_opens_is_reported_at_the_start_timeout_until_it_does() {
     let _cpu = cpu::reserve();
     never_opens(Duration::from_secs(1), SLACK).await.unwrap().assert();
 }

@@ -4,7 +4,8 @@ use std::ffi::OsString;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU16, Ordering};
 use tests::support::local::Instance;
-use tests::support::local::client::{Answer, Ask};
+use tests::support::local::client::{Request, Response};
+use tests::support::*;
 
 /// A command that runs `script` after the definitions in `app.py`.
 pub(crate) fn python(script: &str) -> Vec<OsString> {
@@ -16,20 +17,20 @@ pub(crate) async fn run(flags: &str, script: &str) -> Instance {
 }
 
 /// A POST, so that no retry can hide a request sent too early.
-pub(crate) async fn post(instance: &Instance, path: &str) -> Answer {
-    Ask::get("").path(path).body(0).send(instance.address).await.unwrap()
+pub(crate) async fn post(instance: &Instance, path: &str) -> Response {
+    Request::get("").path(path).body(0).send(instance.address).await.unwrap()
 }
 
 /// The body of a response that must be a 200.
 pub(crate) async fn body(instance: &Instance, path: &str) -> String {
-    let answer = post(instance, path).await;
-    assert!(answer.is_good(), "{}", answer.text);
-    answer.text.split_once("\r\n\r\n").unwrap().1.to_owned()
+    let response = post(instance, path).await;
+    assert!(response.is_good(), "{}", response.text);
+    response.text.split_once("\r\n\r\n").unwrap().1.to_owned()
 }
 
 pub(crate) async fn until_logged(instance: &Instance, text: &str) {
     let logged = async || std::fs::read_to_string(instance.file("stderr")).unwrap().contains(text);
-    tests::support::local::until(text, logged).await.unwrap();
+    wait_for(text, logged).await.unwrap();
 }
 
 /// A free port below the range that the kernel and `zeroscale` assign from.

@@ -11,8 +11,8 @@ use policy::compat::Compat;
 use queue_proxy::Readiness;
 use std::net::SocketAddr;
 use std::time::Duration;
-use tests::support::rig::{self, Gate};
 use tests::support::wire::h1::{self, Conn};
+use tests::support::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::time::{sleep, timeout};
@@ -47,7 +47,7 @@ async fn a_burst_passes_through_a_small_listen_backlog() {
 
 #[tokio::test]
 async fn idle_connections_starve_neither_requests_nor_probes() {
-    let app = serial_app(usize::MAX, rig::OK);
+    let app = serial_app(usize::MAX, OK);
     let probe = format!(r#"{{"httpGet":{{"port":{}}},"periodSeconds":1,"timeoutSeconds":10}}"#, app.port());
     let readiness = Readiness::parse(&probe, false, app, Compat::Better).unwrap();
     let proxies = Proxies::with(app, |config, _| config.readiness = readiness).await;
@@ -59,13 +59,13 @@ async fn idle_connections_starve_neither_requests_nor_probes() {
         Client::Http2.expect_all(entry, 3, 1, "ok").await;
     }
     let probe = b"GET / HTTP/1.1\r\nhost: a\r\nuser-agent: kube-probe/1\r\nk-network-probe: queue\r\n\r\n";
-    assert_eq!(h1::ask(proxies.sidecar.address, probe).await.unwrap().body, b"queue");
+    assert_eq!(h1::fetch(proxies.sidecar.address, probe).await.unwrap().body, b"queue");
 }
 
 #[tokio::test]
 async fn after_an_early_response_the_close_is_announced_or_the_connection_goes_on() {
-    let app = rig::app(|mut socket| async move {
-        let response = match rig::read_head(&mut socket).await.starts_with("PUT /streamed") {
+    let app = listen(|mut socket| async move {
+        let response = match read_head(&mut socket).await.starts_with("PUT /streamed") {
             true => "HTTP/1.1 200 OK\r\nconnection: close\r\ntransfer-encoding: chunked\r\n\r\n0\r\n\r\n",
             false => "HTTP/1.1 413 Too Large\r\nconnection: close\r\ncontent-length: 0\r\n\r\n",
         };
@@ -83,13 +83,13 @@ async fn after_an_early_response_the_close_is_announced_or_the_connection_goes_o
             let mut client = Conn::open(entry).await.unwrap();
             client.send(format!("PUT {path} HTTP/1.1\r\nhost: a\r\n{framing}\r\n\r\n").as_bytes()).await.unwrap();
             assert_eq!(
-                client.answer().await.unwrap().field("connection") == "close",
+                client.response().await.unwrap().field("connection") == "close",
                 rest.is_none(),
                 "{path} {framing}"
             );
             if let Some(rest) = rest {
-                client.send(&[&vec![0; rest], rig::GET.as_bytes()].concat()).await.unwrap();
-                assert_eq!(client.answer().await.unwrap().status, 413);
+                client.send(&[&vec![0; rest], GET.as_bytes()].concat()).await.unwrap();
+                assert_eq!(client.response().await.unwrap().status, 413);
             }
         }
     }
@@ -98,8 +98,8 @@ async fn after_an_early_response_the_close_is_announced_or_the_connection_goes_o
 #[tokio::test]
 async fn a_websocket_that_times_out_gets_a_close_frame() {
     const UPGRADE: &str = "connection: upgrade\r\nupgrade: websocket\r\n\r\n";
-    let app = rig::app(|mut socket| async move {
-        rig::read_head(&mut socket).await;
+    let app = listen(|mut socket| async move {
+        read_head(&mut socket).await;
         let _ = socket.write_all(format!("HTTP/1.1 101 Switching\r\n{UPGRADE}").as_bytes()).await;
         let _ = socket.read_to_end(&mut Vec::new()).await;
     })
@@ -107,10 +107,10 @@ async fn a_websocket_that_times_out_gets_a_close_frame() {
     let limit = Some(Duration::from_secs(2));
     for limits in [(limit, None), (None, limit)] {
         let proxies = Proxies::with(app, |config, _| (config.timeouts.upgrade, config.timeouts.idle) = limits).await;
-        let mut client = rig::send(proxies.activator.address, &format!("GET / HTTP/1.1\r\nhost: a\r\n{UPGRADE}")).await;
-        assert!(rig::read_head(&mut client).await.starts_with("HTTP/1.1 101"));
+        let mut client = send(proxies.activator.address, &format!("GET / HTTP/1.1\r\nhost: a\r\n{UPGRADE}")).await;
+        assert!(read_head(&mut client).await.starts_with("HTTP/1.1 101"));
         let mut frames = Vec::new();
-        timeout(rig::PATIENCE, client.read_to_end(&mut frames)).await.unwrap().unwrap();
+        timeout(TIMEOUT, client.read_to_end(&mut frames)).await.unwrap().unwrap();
         assert_eq!(frames, GOING_AWAY);
     }
 }
@@ -118,40 +118,37 @@ async fn a_websocket_that_times_out_gets_a_close_frame() {
 #[tokio::test]
 async fn a_held_slot_outlasts_its_client() {
     for (hold_slot, wait_ms, free) in [(false, 10_000, "1"), (true, 300, "0")] {
-        let gate = Gate::default();
-        let config = rig::sidecar_config(rig::gated_app(&gate).await, 1);
-        let mut options = queue_proxy::Options::default();
-        options.hold_slot = hold_slot;
-        let sidecar = rig::sidecar_with(config, options, Default::default()).await;
+        let app = App::gated().await;
+        let sidecar = TestSidecar::with(app.address, 1, |_, options| options.hold_slot = hold_slot).await;
         let free_slots = async |wait_ms| {
             let header = plumbing::message::headers::AWAIT_SLOT;
             let probe = format!(
                 "GET / HTTP/1.1\r\nhost: a\r\nuser-agent: kube-probe/1\r\nk-network-probe: queue\r\n{header}: {wait_ms}\r\n\r\n"
             );
-            h1::ask(sidecar.address, probe.as_bytes())
+            h1::fetch(sidecar.address, probe.as_bytes())
                 .await
                 .unwrap()
                 .field(plumbing::message::headers::FREE.as_str())
                 .to_owned()
         };
-        let client = rig::send(sidecar.address, rig::GET).await;
-        rig::until("the app has the request", || gate.inside() == 1).await;
+        let client = send(sidecar.address, GET).await;
+        until("the app has the request", || app.in_flight() == 1).await;
         client.set_zero_linger().unwrap();
         drop(client);
         assert_eq!(free_slots(wait_ms).await, free);
-        gate.open.notify_one();
+        app.release();
         assert_eq!(free_slots(10_000).await, "1");
     }
 }
 
 #[tokio::test]
 async fn accepted_connections_run_a_keepalive_timer() {
-    let proxies = Proxies::start(serial_app(usize::MAX, rig::OK)).await;
+    let proxies = Proxies::start(serial_app(usize::MAX, OK)).await;
     for entry in proxies.entries() {
         Client::Http1.expect_all(entry, 1, 0, "ok").await;
-        let client = rig::send(entry, "G").await;
+        let client = send(entry, "G").await;
         let ends = format!(":{:04X} 0100007F:{:04X} ", entry.port(), client.local_addr().unwrap().port());
-        rig::until("the kernel shows timer 2, keepalive", || {
+        until("the kernel shows timer 2, keepalive", || {
             let sockets = std::fs::read_to_string("/proc/net/tcp").unwrap();
             sockets.lines().any(|line| line.contains(&ends) && line.contains(" 02:"))
         })
@@ -169,7 +166,7 @@ async fn a_lingering_port_serves_its_backlog_and_then_closes_idle_connections() 
     let port = Port::from(listener).lingering(Duration::from_secs(4));
     serve(port, workers, Settings::default(), shutdown, |_, _| async { http::Response::new(Body::empty()) }).await;
     assert!(timeout(Duration::from_millis(700), late.more()).await.is_err(), "the connection stays open");
-    late.send(rig::GET.as_bytes()).await.unwrap();
-    assert_eq!(late.answer().await.unwrap().field("connection"), "close");
+    late.send(GET.as_bytes()).await.unwrap();
+    assert_eq!(late.response().await.unwrap().field("connection"), "close");
     assert_eq!(idle.more().await.unwrap(), 0);
 }

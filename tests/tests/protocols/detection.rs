@@ -6,9 +6,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
-use tests::support::rig;
 use tests::support::wire::dual::{self, Call, Reply};
 use tests::support::wire::frames::{frame, kind};
+use tests::support::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::OnceCell;
@@ -20,7 +20,7 @@ const SLOW_START: Duration = Duration::from_millis(1300);
 
 /// What an app speaks, and how it treats the other version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum App {
+enum Upstream {
     Both,
     Http1,
     Http1WithoutStatusLine,
@@ -33,20 +33,20 @@ async fn has_preface(socket: &TcpStream) -> bool {
     socket.peek(&mut start).await.is_ok() && start == *b"PRI"
 }
 
-impl App {
+impl Upstream {
     /// Responds with `body`, from `delay` after its first connection.
     async fn start(self, delay: Duration, body: fn(&Call) -> String) -> SocketAddr {
         let started = Arc::new(OnceCell::new());
-        rig::app(move |mut socket| {
+        listen(move |mut socket| {
             let started = started.clone();
             async move {
                 let http2 = has_preface(&socket).await;
                 started.get_or_init(|| tokio::time::sleep(delay)).await;
                 let _ = match (self, http2) {
-                    (App::Http1, true) => socket.write(b"HTTP/1.1 400 Bad Request\r\n\r\n").await,
-                    (App::Http1WithoutStatusLine, true) => socket.write(b"<!DOCTYPE HTML>").await,
-                    (App::Http1Silent, true) => socket.read_to_end(&mut Vec::new()).await,
-                    (App::Http2, false) => socket.write(&frame(kind::SETTINGS, 0, 0, &[])).await,
+                    (Upstream::Http1, true) => socket.write(b"HTTP/1.1 400 Bad Request\r\n\r\n").await,
+                    (Upstream::Http1WithoutStatusLine, true) => socket.write(b"<!DOCTYPE HTML>").await,
+                    (Upstream::Http1Silent, true) => socket.read_to_end(&mut Vec::new()).await,
+                    (Upstream::Http2, false) => socket.write(&frame(kind::SETTINGS, 0, 0, &[])).await,
                     _ => return dual::serve(socket, move |call| async move { Reply::ok(body(&call)) }).await,
                 };
             }
@@ -57,7 +57,7 @@ impl App {
 
 #[tokio::test]
 async fn the_first_requests_of_every_client_reach_every_app() {
-    use App::*;
+    use Upstream::*;
     for app in [Both, Http1, Http1WithoutStatusLine, Http1Silent, Http2] {
         for (entry, concurrent) in [(0, 1), (1, 3)] {
             let mut cases = JoinSet::new();
@@ -83,7 +83,7 @@ async fn the_first_requests_of_every_client_reach_every_app() {
 
 #[tokio::test]
 async fn the_setting_overrides_the_version_of_the_client() {
-    let app = App::Both.start(Duration::ZERO, |call| format!("{:?}", call.version)).await;
+    let app = Upstream::Both.start(Duration::ZERO, |call| format!("{:?}", call.version)).await;
     for (setting, version) in [("http1", "HTTP/1.1"), ("h2c", "HTTP/2.0")] {
         let proxies = Proxies::with(app, |_, options| options.app_protocol = setting.parse().unwrap()).await;
         for client in CLIENTS {
@@ -94,7 +94,7 @@ async fn the_setting_overrides_the_version_of_the_client() {
 
 #[tokio::test]
 async fn a_wrong_setting_fails_instead_of_waiting() {
-    for (app, setting) in [(App::Http1, AppProtocol::H2c), (App::Http2, AppProtocol::Http1)] {
+    for (app, setting) in [(Upstream::Http1, AppProtocol::H2c), (Upstream::Http2, AppProtocol::Http1)] {
         let app = app.start(Duration::ZERO, |_| String::new()).await;
         let proxies = Proxies::with(app, |_, options| options.app_protocol = setting).await;
         assert_eq!(Client::Http1.post(proxies.activator.address, 3).await.unwrap().0, 502);
@@ -104,10 +104,10 @@ async fn a_wrong_setting_fails_instead_of_waiting() {
 #[tokio::test]
 async fn a_post_dropped_by_an_app_that_speaks_both_is_not_repeated() {
     static POSTS: AtomicUsize = AtomicUsize::new(0);
-    let app = rig::app(|mut socket| async move {
+    let app = listen(|mut socket| async move {
         if has_preface(&socket).await {
             dual::serve(socket, |_| async { Reply::ok("repeated") }).await;
-        } else if rig::read_head(&mut socket).await.starts_with("POST") {
+        } else if read_head(&mut socket).await.starts_with("POST") {
             POSTS.fetch_add(1, Ordering::SeqCst);
         }
     });
@@ -119,7 +119,7 @@ async fn a_post_dropped_by_an_app_that_speaks_both_is_not_repeated() {
 #[tokio::test]
 async fn an_http2_app_whose_first_settings_were_lost_is_recognised() {
     static CONNECTIONS: AtomicUsize = AtomicUsize::new(0);
-    let app = rig::app(|mut socket| async move {
+    let app = listen(|mut socket| async move {
         match CONNECTIONS.fetch_add(1, Ordering::SeqCst) {
             0 => drop(socket.read(&mut [0; 4096]).await),
             _ => match tokio::time::timeout(Duration::from_millis(50), has_preface(&socket)).await {
@@ -134,9 +134,9 @@ async fn an_http2_app_whose_first_settings_were_lost_is_recognised() {
 #[tokio::test]
 async fn an_app_that_is_replaced_may_change_its_version() {
     static CONNECTIONS: AtomicUsize = AtomicUsize::new(0);
-    let app = rig::app(|mut socket| async move {
+    let app = listen(|mut socket| async move {
         if CONNECTIONS.fetch_add(1, Ordering::SeqCst) == 0 {
-            rig::read_head(&mut socket).await;
+            read_head(&mut socket).await;
             return socket.write_all(b"HTTP/1.0 200 OK\r\n\r\nok").await.unwrap();
         }
         let mut peer = Peer::server(socket, &[]).await;

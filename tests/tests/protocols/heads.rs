@@ -3,10 +3,9 @@
 use crate::support::{Peer, Proxies, Recorder};
 use plumbing::client::AppProtocol;
 use std::net::SocketAddr;
-use tests::support::bench::bench;
-use tests::support::rig;
 use tests::support::wire::frames::{END_STREAM, GET, frame, kind};
 use tests::support::wire::{h1, h2c};
+use tests::support::*;
 
 /// Calls `check` for each proxy in front of an app of each version.
 async fn each_way(check: impl AsyncFn(SocketAddr, &Recorder)) {
@@ -20,7 +19,7 @@ async fn each_way(check: impl AsyncFn(SocketAddr, &Recorder)) {
 }
 
 async fn status(to: SocketAddr, request: &str) -> u16 {
-    h1::ask(to, request.as_bytes()).await.unwrap().status
+    h1::fetch(to, request.as_bytes()).await.unwrap().status
 }
 
 async fn is_reset(to: SocketAddr, lines: &[(&str, &str)]) -> bool {
@@ -132,7 +131,7 @@ async fn the_app_is_never_offered_http2() {
 #[tokio::test]
 async fn the_app_may_switch_only_to_a_protocol_that_it_was_offered() {
     for (chosen, expected) in [("b", 101), ("h2c", 502), ("c", 502)] {
-        let app = rig::app(move |stream| async move {
+        let app = listen(move |stream| async move {
             let mut connection = h1::Conn::over(stream);
             let response = format!("HTTP/1.1 101 x\r\nconnection: upgrade\r\nupgrade: {chosen}\r\n\r\n");
             let _ = (connection.head().await, connection.send(response.as_bytes()).await);
@@ -147,15 +146,15 @@ async fn the_app_may_switch_only_to_a_protocol_that_it_was_offered() {
 
 #[tokio::test]
 async fn our_own_responses_to_head_have_no_body() {
-    let sidecar = Proxies::with(rig::closed_address(), |config, _| config.connect_retry = Default::default()).await;
-    let activator = bench(0, |config| config.held_per_revision_max = 0).await;
+    let sidecar = Proxies::with(closed_address(), |config, _| config.connect_retry = Default::default()).await;
+    let activator = TestActivator::with(0, |config| config.held_per_revision_max = 0).await;
     for to in [sidecar.sidecar.address, activator.address] {
         // The `h2` client fails a response to HEAD that has data.
-        let response = h2c::Client::open(to).await.unwrap().ask(h2c::request("HEAD", "/")).await.unwrap();
+        let response = h2c::Client::open(to).await.unwrap().fetch(h2c::request("HEAD", "/")).await.unwrap();
         assert!(response.status >= 502 && response.body.is_empty() && response.field("content-length") != "0");
         for rest in ["host: a\r\nconnection: close", "host: a b"] {
             let request = format!("HEAD / HTTP/1.1\r\n{rest}\r\n\r\n");
-            let (response, _) = rig::read_to_end(&mut rig::send(to, &request).await).await;
+            let (response, _) = read_to_end(&mut send(to, &request).await).await;
             assert!(response.contains("x-zeroscale-reason") && response.ends_with("\r\n\r\n"), "{response}");
         }
     }

@@ -11,43 +11,32 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use std::convert::Infallible;
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use tests::support::bench::bench;
-use tests::support::rig::{PATIENCE, sidecar, sidecar_config, until};
-use tokio::net::{TcpListener, TcpStream};
+use tests::support::*;
+use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// Echoes each frame of the body as it comes; ends with a trailer. `/hang`
 /// never answers. Counts what is inside.
-async fn echo_app(inside: Arc<AtomicUsize>) -> SocketAddr {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap();
-    tokio::spawn(async move {
-        while let Ok((stream, _)) = listener.accept().await {
-            let inside = inside.clone();
-            let service = service_fn(move |request: Request<Incoming>| echo(request, inside.clone()));
-            let server = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
-            tokio::spawn(server.serve_connection(TokioIo::new(stream), service));
-        }
-    });
-    address
+async fn echo_app(inside: Counter) -> SocketAddr {
+    http2_app(move |request| echo(request, inside.clone())).await
 }
 
-struct Inside(Arc<AtomicUsize>);
-
-impl Drop for Inside {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::SeqCst);
-    }
+/// An app on hyper that speaks only HTTP/2.
+async fn http2_app<F>(respond: impl Fn(Request<Incoming>) -> F + Clone + Send + 'static) -> SocketAddr
+where
+    F: Future<Output = Result<Response<BoxBody<Bytes, hyper::Error>>, Infallible>> + Send + 'static,
+{
+    let server = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
+    TcpServer::start(ANY_PORT, move |stream| server.serve_connection(TokioIo::new(stream), service_fn(respond.clone())))
+        .await
+        .address
 }
 
 async fn echo(
     request: Request<Incoming>,
-    inside: Arc<AtomicUsize>,
+    inside: Counter,
 ) -> Result<Response<BoxBody<Bytes, hyper::Error>>, Infallible> {
-    inside.fetch_add(1, Ordering::SeqCst);
-    let guard = Inside(inside);
+    let guard = inside.enter();
     if request.uri().path() == "/hang" {
         std::future::pending::<()>().await;
     }
@@ -83,33 +72,33 @@ fn request<B>(path: &str, body: B) -> Request<B> {
 
 #[tokio::test]
 async fn a_unary_call_keeps_host_body_and_trailers_even_from_zero() {
-    let pod = sidecar(sidecar_config(echo_app(Arc::default()).await, 1)).await;
-    let bench = bench(1, |_| {}).await;
-    let mut sender = client(bench.address).await;
+    let pod = TestSidecar::start(echo_app(Counter::default()).await, 1).await;
+    let activator = TestActivator::start(1).await;
+    let mut sender = client(activator.address).await;
     let call = tokio::spawn(async move { sender.send_request(request("/call", Full::<Bytes>::from("hello"))).await });
-    until("it is held", || bench.held() == 1).await;
-    bench.ready(&[("p", pod.address)]).await;
-    let response = timeout(PATIENCE, call).await.unwrap().unwrap().unwrap();
+    until("it is held", || activator.held() == 1).await;
+    activator.ready(&[("p", pod.address)]).await;
+    let response = timeout(TIMEOUT, call).await.unwrap().unwrap().unwrap();
     assert_eq!(response.status(), 200);
     assert_eq!(response.headers()["x-authority"], "shop.example");
-    let body = timeout(PATIENCE, response.into_body().collect()).await.unwrap().unwrap();
+    let body = timeout(TIMEOUT, response.into_body().collect()).await.unwrap().unwrap();
     assert_eq!(body.trailers().unwrap()["grpc-status"], "0");
     assert_eq!(body.to_bytes(), "hello");
-    until("the slot is free again", || bench.in_flight() == 0).await;
+    until("the slot is free again", || activator.in_flight() == 0).await;
 }
 
 #[tokio::test]
 async fn a_stream_flows_both_ways_at_once_and_holds_its_slot_until_it_ends() {
-    let pod = sidecar(sidecar_config(echo_app(Arc::default()).await, 1)).await;
-    let bench = bench(1, |_| {}).await;
-    bench.ready(&[("p", pod.address)]).await;
+    let pod = TestSidecar::start(echo_app(Counter::default()).await, 1).await;
+    let activator = TestActivator::start(1).await;
+    activator.ready(&[("p", pod.address)]).await;
     let (mut write, body): (Sender<Bytes>, Channel<Bytes>) = Channel::new(4);
-    let mut sender = client(bench.address).await;
-    let answer = sender.send_request(request("/stream", body));
+    let mut sender = client(activator.address).await;
+    let response = sender.send_request(request("/stream", body));
     write.send_data(Bytes::from("one")).await.unwrap();
-    let mut answer = timeout(PATIENCE, answer).await.unwrap().unwrap().into_body();
+    let mut response = timeout(TIMEOUT, response).await.unwrap().unwrap().into_body();
     let mut next = async || -> Option<Frame<Bytes>> {
-        timeout(PATIENCE, answer.frame()).await.expect("the echo comes").map(Result::unwrap)
+        timeout(TIMEOUT, response.frame()).await.expect("the echo comes").map(Result::unwrap)
     };
     assert_eq!(next().await.unwrap().into_data().unwrap(), "one");
     // More than the kept prefix, both ways.
@@ -120,20 +109,20 @@ async fn a_stream_flows_both_ways_at_once_and_holds_its_slot_until_it_ends() {
             seen += next().await.unwrap().into_data().unwrap().len();
         }
     }
-    assert_eq!(bench.in_flight(), 1);
+    assert_eq!(activator.in_flight(), 1);
     drop(write);
     let last = next().await.unwrap();
     assert_eq!(last.into_trailers().unwrap()["grpc-status"], "0");
-    until("the slot is free again", || bench.in_flight() == 0).await;
+    until("the slot is free again", || activator.in_flight() == 0).await;
 }
 
 #[tokio::test]
-async fn uploads_that_wait_on_a_connection_leave_room_for_the_one_that_runs() {
-    let pod = sidecar(sidecar_config(echo_app(Arc::default()).await, 1)).await;
-    let bench = bench(1, |_| {}).await;
-    bench.ready(&[("p", pod.address)]).await;
+async fn queued_uploads_leave_flow_control_window_for_the_active_one() {
+    let pod = TestSidecar::start(echo_app(Counter::default()).await, 1).await;
+    let activator = TestActivator::start(1).await;
+    activator.ready(&[("p", pod.address)]).await;
     let body = Bytes::from(vec![b'x'; 3 << 20]);
-    for address in [pod.address, bench.address] {
+    for address in [pod.address, activator.address] {
         let sender = client(address).await;
         let upload = |_| {
             let call = sender.clone().send_request(request("/upload", Full::new(body.clone())));
@@ -141,7 +130,7 @@ async fn uploads_that_wait_on_a_connection_leave_room_for_the_one_that_runs() {
         };
         let calls: Vec<_> = (0..8).map(upload).collect();
         for call in calls {
-            assert_eq!(timeout(PATIENCE, call).await.expect("its turn comes").unwrap(), body.len());
+            assert_eq!(timeout(TIMEOUT, call).await.expect("its turn comes").unwrap(), body.len());
         }
     }
 }
@@ -155,95 +144,82 @@ async fn bare_client(address: SocketAddr) -> h2::client::SendRequest<Bytes> {
 }
 
 #[tokio::test]
-async fn an_upload_that_is_reset_is_not_taken_for_whole_whatever_the_reason() {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let app = listener.local_addr().unwrap();
+async fn a_reset_upload_never_looks_complete() {
     let (seen, mut ends) = tokio::sync::mpsc::unbounded_channel();
-    let begun = Arc::new(AtomicUsize::new(0));
-    let count = begun.clone();
-    tokio::spawn(async move {
-        while let Ok((stream, _)) = listener.accept().await {
-            let (seen, count) = (seen.clone(), count.clone());
-            let service = service_fn(move |request: Request<Incoming>| {
-                let (seen, count) = (seen.clone(), count.clone());
-                async move {
-                    count.fetch_add(1, Ordering::SeqCst);
-                    seen.send(request.into_body().collect().await.is_ok()).unwrap();
-                    Ok::<_, Infallible>(Response::new(Empty::<Bytes>::new()))
-                }
-            });
-            let server = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
-            tokio::spawn(server.serve_connection(TokioIo::new(stream), service));
+    let begun = Counter::default();
+    let counter = begun.clone();
+    let app = http2_app(move |request| {
+        let seen = seen.clone();
+        counter.enter();
+        async move {
+            seen.send(request.into_body().collect().await.is_ok()).unwrap();
+            Ok(Response::default())
         }
-    });
-    let pod = sidecar(sidecar_config(app, 1)).await;
+    })
+    .await;
+    let pod = TestSidecar::start(app, 1).await;
     for (n, reason) in [h2::Reason::NO_ERROR, h2::Reason::CANCEL].into_iter().enumerate() {
         let mut sender = bare_client(pod.address).await;
         let (_answer, mut body) = sender.send_request(request("/upload", ()), false).unwrap();
         body.send_data(Bytes::from("half"), false).unwrap();
-        until("the app has it", || begun.load(Ordering::SeqCst) == n + 1).await;
+        until("the app has it", || begun.received() == n + 1).await;
         body.send_reset(reason);
-        assert!(!timeout(PATIENCE, ends.recv()).await.unwrap().unwrap(), "{reason}");
+        assert!(!timeout(TIMEOUT, ends.recv()).await.unwrap().unwrap(), "{reason}");
     }
 }
 
 #[tokio::test]
-async fn a_call_that_the_app_has_not_touched_is_sent_once_more() {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let app = listener.local_addr().unwrap();
-    tokio::spawn(async move {
-        while let Ok((stream, _)) = listener.accept().await {
-            tokio::spawn(async move {
-                let Ok(mut connection) = h2::server::handshake(stream).await else { return };
-                let mut refuses = true;
-                while let Some(Ok((_, mut answer))) = connection.accept().await {
-                    if std::mem::replace(&mut refuses, false) {
-                        answer.send_reset(h2::Reason::REFUSED_STREAM);
-                        continue;
-                    }
-                    answer.send_response(Response::new(()), true).unwrap();
-                }
-            });
+async fn a_refused_stream_is_retried() {
+    let app = listen(|stream| async move {
+        let Ok(mut connection) = h2::server::handshake(stream).await else { return };
+        let mut refuses = true;
+        while let Some(Ok((_, mut response))) = connection.accept().await {
+            if std::mem::replace(&mut refuses, false) {
+                response.send_reset(h2::Reason::REFUSED_STREAM);
+                continue;
+            }
+            response.send_response(Response::new(()), true).unwrap();
         }
-    });
-    let pod = sidecar(sidecar_config(app, 10)).await;
+    })
+    .await;
+    let pod = TestSidecar::start(app, 10).await;
     let mut sender = bare_client(pod.address).await;
-    let (answer, _) = sender.send_request(request("/", ()), true).unwrap();
-    assert_eq!(timeout(PATIENCE, answer).await.unwrap().unwrap().status(), 200);
+    let (response, _) = sender.send_request(request("/", ()), true).unwrap();
+    assert_eq!(timeout(TIMEOUT, response).await.unwrap().unwrap().status(), 200);
 }
 
 #[tokio::test]
 async fn a_stream_that_its_client_resets_frees_its_place_waiting_or_running() {
-    let inside = Arc::new(AtomicUsize::new(0));
-    let pod = sidecar(sidecar_config(echo_app(inside.clone()).await, 1)).await;
-    let bench = bench(1, |_| {}).await;
-    let mut sender = client(bench.address).await;
+    let inside = Counter::default();
+    let pod = TestSidecar::start(echo_app(inside.clone()).await, 1).await;
+    let activator = TestActivator::start(1).await;
+    let mut sender = client(activator.address).await;
     let waiting = tokio::spawn(sender.send_request(request("/hang", Empty::<Bytes>::new())));
-    until("it is held", || bench.held() == 1).await;
+    until("it is held", || activator.held() == 1).await;
     waiting.abort();
-    until("its place is free", || bench.held() == 0).await;
-    bench.ready(&[("p", pod.address)]).await;
+    until("its place is free", || activator.held() == 0).await;
+    activator.ready(&[("p", pod.address)]).await;
     let running = tokio::spawn(sender.send_request(request("/hang", Empty::<Bytes>::new())));
-    until("it is at the app", || inside.load(Ordering::SeqCst) == 1).await;
+    until("it is at the app", || inside.in_flight() == 1).await;
     running.abort();
-    until("app and slot are free", || inside.load(Ordering::SeqCst) == 0 && bench.in_flight() == 0).await;
+    until("app and slot are free", || inside.in_flight() == 0 && activator.in_flight() == 0).await;
 }
 
 #[tokio::test]
 async fn many_streams_of_one_connection_share_the_limit_in_order() {
-    let inside = Arc::new(AtomicUsize::new(0));
-    let pod = sidecar(sidecar_config(echo_app(inside.clone()).await, 3)).await;
-    let bench = bench(3, |_| {}).await;
-    bench.ready(&[("p", pod.address)]).await;
-    let mut sender = client(bench.address).await;
+    let inside = Counter::default();
+    let pod = TestSidecar::start(echo_app(inside.clone()).await, 3).await;
+    let activator = TestActivator::start(3).await;
+    activator.ready(&[("p", pod.address)]).await;
+    let mut sender = client(activator.address).await;
     let calls: Vec<_> = (0..200)
         .map(|n| {
-            let answer = sender.send_request(request("/call", Full::<Bytes>::from(format!("call {n}"))));
-            tokio::spawn(async move { answer.await.unwrap().into_body().collect().await.unwrap().to_bytes() })
+            let response = sender.send_request(request("/call", Full::<Bytes>::from(format!("call {n}"))));
+            tokio::spawn(async move { response.await.unwrap().into_body().collect().await.unwrap().to_bytes() })
         })
         .collect();
     for (n, call) in calls.into_iter().enumerate() {
-        assert_eq!(timeout(PATIENCE, call).await.unwrap().unwrap(), format!("call {n}"));
+        assert_eq!(timeout(TIMEOUT, call).await.unwrap().unwrap(), format!("call {n}"));
     }
-    until("all slots are free again", || bench.in_flight() == 0 && bench.held() == 0).await;
+    until("all slots are free again", || activator.in_flight() == 0 && activator.held() == 0).await;
 }

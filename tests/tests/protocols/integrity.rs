@@ -5,10 +5,9 @@ use fastrand::Rng;
 use plumbing::client::AppProtocol;
 use std::collections::HashMap;
 use std::net::SocketAddr;
-use tests::support::bench::bench;
-use tests::support::rig;
 use tests::support::wire::frames::{self, END_STREAM, PREFACE, fields, frame, kind};
 use tests::support::wire::h1;
+use tests::support::*;
 use tokio::io::AsyncWriteExt;
 
 const REQUESTS_PER_WAY: usize = 60;
@@ -125,13 +124,13 @@ async fn send(to: SocketAddr, request: &Generated, cut: usize, http2: bool, rand
     let _ = connection.send(&request.wire[pause..cut]).await;
     if cut < request.wire.len() || request.invalid {
         let _ = connection.stream.shutdown().await;
-        assert!(rig::read_to_end(&mut connection.stream).await.1, "the proxy closes");
+        assert!(read_to_end(&mut connection.stream).await.1, "the proxy closes");
     } else if http2 {
         while let Some(frame) = frames::next(&mut connection.stream, &mut connection.seen).await
             && !(frame.stream == 1 && (frame.kind == kind::RST_STREAM || frame.flags & END_STREAM != 0))
         {}
     } else {
-        assert_eq!(connection.answer().await.unwrap().status, 200);
+        assert_eq!(connection.response().await.unwrap().status, 200);
     }
 }
 
@@ -143,7 +142,7 @@ async fn check(seed: u64, http2: bool, protocol: AppProtocol) {
         options.app_protocol = protocol;
     })
     .await;
-    let queueing = bench(1, |_| {}).await;
+    let queueing = TestActivator::start(1).await;
     let ways = [
         ("sidecar", proxies.sidecar.address),
         ("activator", proxies.activator.address),
@@ -157,7 +156,7 @@ async fn check(seed: u64, http2: bool, protocol: AppProtocol) {
         let cut = request.cut(&mut random);
         queueing.ready(&[]).await;
         let wake = async {
-            rig::until("a request is held", || queueing.held() > 0).await;
+            until("a request is held", || queueing.held() > 0).await;
             queueing.ready(&[("pod", limited.sidecar.address)]).await;
             std::future::pending().await
         };

@@ -1,10 +1,10 @@
 //! HTTP/2 carries what HTTP/1 carries.
 
 use crate::support::{Peer, Proxies};
-use tests::support::rig;
 use tests::support::wire::dual::{self, Reply};
 use tests::support::wire::frames::{END_HEADERS, END_STREAM, GET, fields, frame, kind};
 use tests::support::wire::{h1, h2c};
+use tests::support::*;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 
 const POST: &[(&str, &str)] = &[(":method", "POST"), (":scheme", "http"), (":authority", "a"), (":path", "/")];
@@ -16,7 +16,7 @@ fn contains(bytes: &[u8], part: &[u8]) -> bool {
 #[tokio::test]
 async fn large_response_heads_pass_and_an_oversized_one_fails_alone() {
     static PARKED: tokio::sync::Notify = tokio::sync::Notify::const_new();
-    let app = rig::app(|socket| async move {
+    let app = listen(|socket| async move {
         let mut peer = Peer::server(socket, &[]).await;
         while let Some(bystander) = peer.next_end().await {
             PARKED.notify_one();
@@ -30,8 +30,8 @@ async fn large_response_heads_pass_and_an_oversized_one_fails_alone() {
     for entry in proxies.entries() {
         let client = h2c::Client::open(entry).await.unwrap();
         let (bystander, _stream) = client.begin(h2c::request("GET", "/"), true).await.unwrap();
-        tokio::time::timeout(rig::PATIENCE, PARKED.notified()).await.unwrap();
-        let failed = client.ask(h2c::request("GET", "/")).await.unwrap();
+        tokio::time::timeout(TIMEOUT, PARKED.notified()).await.unwrap();
+        let failed = client.fetch(h2c::request("GET", "/")).await.unwrap();
         assert_eq!((failed.status, failed.field("x-zeroscale-reason")), (502, "bad_answer"));
         assert!(contains(&failed.body, b"limit of 1 MiB"));
         assert_eq!(h2c::read(bystander).await.unwrap().field("x-large").len(), 200_000);
@@ -40,7 +40,7 @@ async fn large_response_heads_pass_and_an_oversized_one_fails_alone() {
 
 #[tokio::test]
 async fn a_request_head_beyond_our_limit_or_the_apps_fails_alone() {
-    let app = rig::app(|socket| async move {
+    let app = listen(|socket| async move {
         let mut peer = Peer::server(socket, &[0, 6, 0, 0, 16, 0]).await;
         while let Some(end) = peer.next_end().await {
             peer.respond(end.stream).await;
@@ -61,7 +61,7 @@ async fn a_request_head_beyond_our_limit_or_the_apps_fails_alone() {
 
 #[tokio::test]
 async fn early_hints_reach_clients_of_both_versions() {
-    let app = rig::app(|socket| async move {
+    let app = listen(|socket| async move {
         let mut peer = Peer::server(socket, &[]).await;
         while let Some(end) = peer.next_end().await {
             peer.head(end.stream, 0, &[(":status", "103"), ("link", "</a>")]).await;
@@ -74,7 +74,7 @@ async fn early_hints_reach_clients_of_both_versions() {
         client.head(1, END_STREAM, GET).await;
         let hints = client.next().await.unwrap().payload;
         assert!(contains(&hints, b"103") && contains(&hints, b"</a>"), "{hints:?}");
-        let response = rig::read_until(&mut rig::send(entry, rig::GET).await, "200 OK").await;
+        let response = read_until(&mut send(entry, tests::support::GET).await, "200 OK").await;
         assert!(response.starts_with("HTTP/1.1 103 Early Hints\r\nlink: </a>\r\n"), "{response}");
     }
 }
@@ -97,7 +97,7 @@ async fn an_http2_client_gets_one_continue() {
 
 #[tokio::test]
 async fn targets_reach_the_app_byte_for_byte() {
-    let app = rig::app(|socket| async move {
+    let app = listen(|socket| async move {
         let (mut socket, mut line) = (BufReader::new(socket), Vec::new());
         socket.read_until(b'\n', &mut line).await.unwrap();
         let head = format!("HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {}\r\n\r\n", line.len());
@@ -107,7 +107,7 @@ async fn targets_reach_the_app_byte_for_byte() {
     for entry in proxies.entries() {
         for target in [&b"/?q={\"a\":1}"[..], b"/<a>`^|\\", b"/\xe9?q=\xff", b"/\xc3\xa9"] {
             let line = [b"GET ", target, b" HTTP/1.1\r\n"].concat();
-            assert_eq!(h1::ask(entry, &[&line[..], b"host: a\r\n\r\n"].concat()).await.unwrap().body, line);
+            assert_eq!(h1::fetch(entry, &[&line[..], b"host: a\r\n\r\n"].concat()).await.unwrap().body, line);
             let mut client = Peer::client(entry).await;
             let block = [&fields(&GET[..3])[..], &[4, target.len() as u8], target].concat();
             client.write(&frame(kind::HEADERS, END_HEADERS | END_STREAM, 1, &block)).await;
@@ -119,7 +119,7 @@ async fn targets_reach_the_app_byte_for_byte() {
 
 #[tokio::test]
 async fn an_empty_grpc_stream_ends_with_a_data_frame() {
-    let app = rig::app(|socket| async move {
+    let app = listen(|socket| async move {
         let mut peer = Peer::server(socket, &[]).await;
         while let Some(end) = peer.next_end().await.filter(|end| end.kind == kind::DATA) {
             peer.respond(end.stream).await;

@@ -2,10 +2,10 @@
 
 use crate::support::{Client, Peer, Proxies, payload};
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
-use tests::support::rig;
 use tests::support::wire::dual::{self, Reply};
 use tests::support::wire::frames::{END_STREAM, frame, kind};
 use tests::support::wire::h1::Conn;
+use tests::support::*;
 
 fn goaway(last: u32, code: u32) -> Vec<u8> {
     frame(kind::GOAWAY, 0, 0, &[last.to_be_bytes(), code.to_be_bytes()].concat())
@@ -22,7 +22,7 @@ async fn proxies(app: impl Future<Output = std::net::SocketAddr>) -> Proxies {
 #[tokio::test]
 async fn streams_beyond_goaway_are_retried_however_often_it_comes() {
     for code in [0, 11] {
-        let app = rig::app(move |socket| async move {
+        let app = listen(move |socket| async move {
             let mut peer = Peer::server(socket, &[]).await;
             while let Some(end) = peer.next_end().await {
                 if end.stream == 1 {
@@ -43,7 +43,7 @@ async fn streams_beyond_goaway_are_retried_however_often_it_comes() {
 async fn a_refused_upload_is_retried_from_its_first_byte() {
     static CONNECTIONS: AtomicUsize = AtomicUsize::new(0);
     const LENGTH: usize = 1_000_000;
-    let app = rig::app(|socket| async move {
+    let app = listen(|socket| async move {
         if CONNECTIONS.fetch_add(1, SeqCst) > 0 {
             return dual::serve(socket, |call| async move { Reply::ok((call.body == payload(LENGTH)).to_string()) })
                 .await;
@@ -59,7 +59,7 @@ async fn a_refused_upload_is_retried_from_its_first_byte() {
 #[tokio::test]
 async fn a_stream_that_goaway_covers_is_not_retried() {
     static SEEN: AtomicUsize = AtomicUsize::new(0);
-    let app = rig::app(|socket| async move {
+    let app = listen(|socket| async move {
         let mut peer = Peer::server(socket, &[]).await;
         if let Some(end) = peer.next_end().await {
             SEEN.fetch_add(1, SeqCst);
@@ -72,7 +72,7 @@ async fn a_stream_that_goaway_covers_is_not_retried() {
 
 #[tokio::test]
 async fn a_lasting_refusal_is_passed_on() {
-    let app = rig::app(|socket| async move {
+    let app = listen(|socket| async move {
         let mut peer = Peer::server(socket, &[]).await;
         while let Some(end) = peer.next_end().await {
             peer.write(&refuse(end.stream)).await;
@@ -89,7 +89,7 @@ async fn a_lasting_refusal_is_passed_on() {
 #[tokio::test]
 async fn the_stream_limit_holds_from_the_first_request() {
     static MOST: AtomicUsize = AtomicUsize::new(0);
-    let app = rig::app(|socket| async move {
+    let app = listen(|socket| async move {
         let (mut peer, mut open) = (Peer::server(socket, &[0, 3, 0, 0, 0, 2]).await, Vec::new());
         loop {
             // Responding only in pauses lets an excess stream show.
@@ -111,10 +111,10 @@ async fn the_stream_limit_holds_from_the_first_request() {
 
 #[tokio::test]
 async fn an_idempotency_key_allows_a_retry_after_a_stale_connection() {
-    let app = rig::app(|socket| async move {
+    let app = listen(|socket| async move {
         let mut connection = Conn::over(socket);
         connection.request().await;
-        let _ = connection.send(rig::OK).await;
+        let _ = connection.send(OK).await;
         connection.request().await;
     });
     let proxies = Proxies::start(app.await).await;
@@ -125,7 +125,7 @@ async fn an_idempotency_key_allows_a_retry_after_a_stale_connection() {
             .send(format!("POST / HTTP/1.1\r\nhost: a\r\n{header}\r\ncontent-length: 0\r\n\r\n").as_bytes())
             .await
             .unwrap();
-        assert_eq!(client.answer().await.unwrap().status, 200, "{header}");
+        assert_eq!(client.response().await.unwrap().status, 200, "{header}");
     }
 }
 
@@ -136,16 +136,15 @@ async fn a_long_http2_upload_survives_a_handback() {
     let app = dual::app(|call| async move { Reply::ok((call.body == payload(LENGTH)).to_string()) }).await;
     let unreachable = tokio::net::TcpSocket::new_v4().unwrap();
     unreachable.bind(([127, 0, 0, 1], 0).into()).unwrap();
-    let broken = rig::sidecar(rig::sidecar_config(unreachable.local_addr().unwrap(), 0)).await;
-    let tap = rig::app(move |mut socket| async move {
+    let broken = TestSidecar::start(unreachable.local_addr().unwrap(), 0).await;
+    let tap = listen(move |socket| {
         OFFERS.fetch_add(1, SeqCst);
-        let mut sidecar = tokio::net::TcpStream::connect(broken.address).await.unwrap();
-        let _ = tokio::io::copy_bidirectional(&mut socket, &mut sidecar).await;
+        relay(socket, broken.address)
     });
     let Proxies { sidecar, activator } = Proxies::start(app).await;
     activator.ready(&[("broken", tap.await)]).await;
     let upload = tokio::spawn(Client::Http2.expect_all(activator.address, 1, LENGTH, "true"));
-    rig::until("the request is handed back", || OFFERS.load(SeqCst) > 0 && activator.held() == 1).await;
+    until("the request is handed back", || OFFERS.load(SeqCst) > 0 && activator.held() == 1).await;
     activator.ready(&[("pod", sidecar.address)]).await;
     upload.await.unwrap();
 }

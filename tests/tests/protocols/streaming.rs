@@ -3,13 +3,11 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 use tests::support::apps::{RealApp, grpc_client};
-use tests::support::cpu;
-use tests::support::front::{Chain, Through};
-use tests::support::lags::{Lags, tell};
-use tests::support::rig::{self, OK, read_head, read_to_end, read_until, send};
+use tests::support::lags::{Lags, print_uncaptured};
 use tests::support::testapp::monotonic_ns;
-use tests::support::websocket::{self, CLOSE, PING, PONG, Socket, TEXT};
+use tests::support::websocket::{CLOSE, PING, PONG, Socket, TEXT};
 use tests::support::wire::h1::Conn;
+use tests::support::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::sleep;
 
@@ -20,7 +18,7 @@ const EVENTS: usize = 10;
 /// `/ws` echoes frames, `/raw` speaks bytes, `/events` streams, `/upload`
 /// counts a body, all else answers at once.
 async fn app() -> SocketAddr {
-    rig::app(|mut stream| async move {
+    listen(|mut stream| async move {
         loop {
             let head = read_head(&mut stream).await;
             let path = head.split(' ').nth(1).unwrap_or_default().to_owned();
@@ -46,8 +44,8 @@ async fn app() -> SocketAddr {
                     let mut body = vec![0; length.and_then(|length| length.parse().ok()).unwrap_or(0)];
                     stream.read_exact(&mut body).await.unwrap();
                     let said = body.len().to_string();
-                    let answer = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{said}", said.len());
-                    stream.write_all(answer.as_bytes()).await.unwrap();
+                    let response = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{said}", said.len());
+                    stream.write_all(response.as_bytes()).await.unwrap();
                 }
                 _ => {
                     if stream.write_all(OK).await.is_err() {
@@ -75,8 +73,8 @@ async fn websockets() {
         assert_eq!(close.code(), Some(1000), "{way:?}");
         assert_eq!(socket.reader.next().await.expect("a clean end"), None, "{way:?}");
         drop(socket);
-        let mut front = chain.front.expect("an activator");
-        front.until("its slot is free again", |load| load.in_flight == 0).await.unwrap();
+        let activator = chain.activator.expect("an activator");
+        activator.until("its slot is free again", |load| load.in_flight == 0).await.unwrap();
     }
 }
 
@@ -97,7 +95,7 @@ async fn events_are_passed_on_one_by_one() {
                 count += 1;
             }
         }
-        lags.judge(&format!("events, {way:?}"), EVENTS);
+        lags.assert_timely(&format!("events, {way:?}"), EVENTS);
     }
 }
 
@@ -107,8 +105,8 @@ async fn a_half_closed_tunnel_and_a_half_closed_request_go_on() {
         let chain = Chain::start(way, app().await, &[]);
         let mut client = send(chain.main, "GET / HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n").await;
         client.shutdown().await.unwrap();
-        let (answer, ended) = read_to_end(&mut client).await;
-        assert!(answer.starts_with("HTTP/1.1 200") && answer.ends_with("ok") && ended, "{way:?}: {answer}");
+        let (response, ended) = read_to_end(&mut client).await;
+        assert!(response.starts_with("HTTP/1.1 200") && response.ends_with("ok") && ended, "{way:?}: {response}");
         let upgrade = "GET /raw HTTP/1.1\r\nhost: a\r\nconnection: upgrade\r\nupgrade: raw\r\n\r\n";
         let mut client = send(chain.main, upgrade).await;
         assert!(read_until(&mut client, "\r\n\r\n").await.starts_with("HTTP/1.1 101"), "{way:?}");
@@ -119,7 +117,7 @@ async fn a_half_closed_tunnel_and_a_half_closed_request_go_on() {
 }
 
 #[tokio::test]
-async fn a_client_that_waits_to_be_asked_for_its_body_is_asked_once() {
+async fn a_client_that_expects_100_continue_gets_one() {
     for way in WAYS {
         // Within the prefix that is kept, and beyond it.
         for length in [1_000, 100_000] {
@@ -131,7 +129,7 @@ async fn a_client_that_waits_to_be_asked_for_its_body_is_asked_once() {
             assert!(asked.starts_with("HTTP/1.1 100"), "{way:?}, {length}: {asked}");
             client.write_all(&vec![b'x'; length]).await.unwrap();
             let mut conn = Conn::over(client);
-            let head = conn.head().await.expect("an answer");
+            let head = conn.head().await.expect("a response");
             assert_eq!(head.status(), Some(200), "{way:?}, {length}: one 100 and no more");
         }
     }
@@ -148,7 +146,7 @@ async fn grpc(way: Through, app: SocketAddr, scenario: &'static str) -> serde_js
     let output = output.await.expect("it ends");
     let text = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{way:?} {scenario}: {text}");
-    tell(&format!("{way:?}, grpc {scenario}: {}", text.trim()));
+    print_uncaptured(&format!("{way:?}, grpc {scenario}: {}", text.trim()));
     serde_json::from_str(text.trim()).expect("it says what it saw")
 }
 

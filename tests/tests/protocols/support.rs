@@ -10,18 +10,17 @@ use plumbing::client::AppProtocol;
 use queue_proxy::{Config, Options};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
-use tests::support::bench::{Bench, bench};
-use tests::support::rig::{self, Running};
 use tests::support::wire::frames::{self, ACK, END_STREAM, Frame, PREFACE, fields, frame, kind};
-use tests::support::wire::{PATIENCE, h1, h2c};
+use tests::support::wire::{EXCHANGE_TIMEOUT, h1, h2c};
+use tests::support::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// A sidecar and an activator in front of it.
 pub(crate) struct Proxies {
-    pub(crate) sidecar: Running,
-    pub(crate) activator: Bench,
+    pub(crate) sidecar: TestSidecar,
+    pub(crate) activator: TestActivator,
 }
 
 impl Proxies {
@@ -30,11 +29,7 @@ impl Proxies {
     }
 
     pub(crate) async fn with(app: SocketAddr, change: impl FnOnce(&mut Config, &mut Options)) -> Proxies {
-        let mut config = rig::sidecar_config(app, 0);
-        let mut options = Options::default();
-        change(&mut config, &mut options);
-        let (sidecar, activator) =
-            (rig::sidecar_with(config, options, Default::default()).await, bench(0, |_| {}).await);
+        let (sidecar, activator) = (TestSidecar::with(app, 0, change).await, TestActivator::start(0).await);
         activator.ready(&[("pod", sidecar.address)]).await;
         Proxies { sidecar, activator }
     }
@@ -67,7 +62,7 @@ impl Client {
             }
         };
         let head = format!("POST / HTTP/1.1\r\nhost: a\r\n{upgrade}content-length: {length}\r\n\r\n");
-        let response = h1::ask(to, &[head.into_bytes(), payload(length)].concat()).await?;
+        let response = h1::fetch(to, &[head.into_bytes(), payload(length)].concat()).await?;
         Ok((response.status, String::from_utf8(response.body)?))
     }
 
@@ -116,7 +111,7 @@ impl Recorder {
                 hyper::Result::Ok(Response::new("ok".to_owned()))
             }
         });
-        let address = rig::app(move |socket| {
+        let address = listen(move |socket| {
             let (socket, service) = (TokioIo::new(socket), service.clone());
             async move {
                 let _ = match protocol {
@@ -181,7 +176,7 @@ impl Peer {
     /// The next HEADERS, DATA or RST_STREAM frame.
     pub(crate) async fn next(&mut self) -> Option<Frame> {
         loop {
-            let next = timeout(PATIENCE, frames::next(&mut self.socket, &mut self.unread)).await.ok()??;
+            let next = timeout(EXCHANGE_TIMEOUT, frames::next(&mut self.socket, &mut self.unread)).await.ok()??;
             match next.kind {
                 kind::SETTINGS if next.flags == 0 => self.write(&frame(kind::SETTINGS, ACK, 0, &[])).await,
                 kind::HEADERS | kind::DATA | kind::RST_STREAM => return Some(next),

@@ -3,20 +3,19 @@
 
 use proto::stats::Stat;
 use std::net::SocketAddr;
+use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
-use tests::support::binaries;
-use tests::support::cluster::app::App;
 use tests::support::cluster::container::Container;
 use tests::support::cluster::deployment::{Deployment, recorded};
 use tests::support::cluster::network::{NODE, Namespace, Network, POD, missing};
 use tests::support::cluster::peers;
+use tests::support::wire::dual::{self, Call, Reply};
+use tests::support::*;
 use tokio::net::TcpStream;
 
 /// What a client calls the service.
 const HOST: &str = "shop.rec.example.com";
 const STOP_HOOK: u16 = 8022;
-const PATIENCE: Duration = Duration::from_secs(20);
-const LOOK: Duration = Duration::from_millis(10);
 
 /// The recorded Deployment of that name, once.
 fn deployment(name: &str) -> Deployment {
@@ -59,21 +58,15 @@ impl Pod {
         let environment = deployment.environment(POD, NODE);
         let binary = binaries::queue_proxy().unwrap();
         let sidecar = Container::start(&binary, &environment, &deployment.pod, &network.pod).unwrap();
-        let mut pod = Pod { deployment, network, sidecar };
+        let pod = Pod { deployment, network, sidecar };
         let port = pod.deployment.port("queue-port");
         pod.until("its port is open", |pod| open(&pod.network.node, port));
         pod
     }
 
-    /// Looks until it holds.
-    fn until(&mut self, what: &str, mut holds: impl FnMut(&mut Pod) -> bool) {
-        let began = Instant::now();
-        while !holds(self) {
-            if began.elapsed() > PATIENCE || !self.sidecar.runs() {
-                panic!("not so: {what}\n{}", self.sidecar.last_words());
-            }
-            std::thread::sleep(LOOK);
-        }
+    fn until(&self, what: &str, holds: impl Fn(&Pod) -> bool) {
+        let held = poll_blocking(2 * TIMEOUT, || holds(self), |holds| *holds || !self.sidecar.process.is_running());
+        assert!(held.unwrap_or(false), "{what}: {:#?}", self.sidecar.process.lines());
     }
 
     fn readiness(&self) -> u16 {
@@ -87,12 +80,27 @@ fn open(node: &Namespace, port: u16) -> bool {
     node.run(move || async move { TcpStream::connect((POD, port)).await.is_ok() })
 }
 
+/// Starts an app in the pod that responds `ok` and passes on each request.
+fn start_app(pod: &Pod) -> (Receiver<Call>, Background) {
+    let (enter, port) = (pod.network.pod.entrance(), pod.deployment.user_port());
+    Background::start(async move || {
+        enter();
+        let (sender, requests) = channel();
+        let record = move |call| {
+            let _ = sender.send(call);
+            async { Reply::ok("ok") }
+        };
+        TcpServer::start(([127, 0, 0, 1], port).into(), move |stream| dual::serve(stream, record.clone())).await;
+        requests
+    })
+}
+
 fn serves(name: &str) {
     if let Some(why) = missing() {
         tests::skip(&why);
         return;
     }
-    let mut pod = Pod::start(deployment(name));
+    let pod = Pod::start(deployment(name));
     it_has_no_rights(&pod);
     let port = |name: &str| pod.deployment.port(name);
     let (serving, tls) = (port("queue-port"), port("https-port"));
@@ -103,11 +111,11 @@ fn serves(name: &str) {
     }
     // An eager probe goes on asking for longer than the kubelet waits.
     assert!([0, 503].contains(&pod.readiness()), "there is no app yet");
-    let app = App::start(&pod.network.pod, pod.deployment.user_port(), pod.deployment.speaks_h2c());
+    let (app, _app_thread) = start_app(&pod);
     pod.until("the kubelet's probe passes", |pod| pod.readiness() == 200);
     let main = SocketAddr::from((POD, serving));
-    let answer = pod.network.node.run(move || peers::activator_probe(main));
-    assert_eq!((answer.status, answer.body.as_str()), (200, "queue"), "{answer:?}");
+    let response = pod.network.node.run(move || peers::activator_probe(main));
+    assert_eq!((response.status, response.body.as_str()), (200, "queue"), "{response:?}");
     one_request_is_counted_once(&pod, &app, main);
     the_hook_answers(&pod);
     it_ends_with_the_pod(pod);
@@ -133,31 +141,31 @@ fn it_has_no_rights(pod: &Pod) {
 fn reports(pod: &Pod, enough: impl Fn(&[Stat]) -> bool + Send + 'static) -> Vec<Stat> {
     let address = SocketAddr::from((POD, pod.deployment.port("http-autometric")));
     pod.network.node.run(move || async move {
-        let (mut told, began) = (Vec::<Stat>::new(), Instant::now());
-        while !enough(&told) {
-            assert!(began.elapsed() < PATIENCE, "{told:?}");
-            let stat = peers::scrape(address).await;
-            // Each report is told many times, and is known by its time.
+        let mut told = Vec::<Stat>::new();
+        let collect = |stat: &Stat| {
+            // A report is scraped many times; its uptime identifies it.
             if told.last().is_none_or(|last| last.process_uptime != stat.process_uptime) {
-                told.push(stat);
+                told.push(stat.clone());
             }
-            tokio::time::sleep(LOOK).await;
-        }
+            enough(&told)
+        };
+        poll(2 * TIMEOUT, async || peers::scrape(address).await, collect).await.unwrap();
         told
     })
 }
 
-fn one_request_is_counted_once(pod: &Pod, app: &App, main: SocketAddr) {
-    let (h2c, before) = (pod.deployment.speaks_h2c(), app.seen().len());
+fn one_request_is_counted_once(pod: &Pod, app: &Receiver<Call>, main: SocketAddr) {
+    let h2c = pod.deployment.speaks_h2c();
+    app.try_iter().for_each(drop);
     let told = reports(pod, |told| !told.is_empty());
     assert_eq!(told[0].observed().pod_name.as_ref(), pod.deployment.pod, "the pod's own name");
-    let answer = pod.network.node.run(move || async move {
+    let response = pod.network.node.run(move || async move {
         match h2c {
             true => peers::proxied_h2c(main, HOST, "/cart?id=7").await,
             false => peers::proxied_http1(main, HOST, "/cart?id=7").await,
         }
     });
-    assert_eq!((answer.status, answer.body.as_str()), (200, "ok"), "{answer:?}");
+    assert_eq!((response.status, response.body.as_str()), (200, "ok"), "{response:?}");
     let told = reports(pod, |told| {
         let seen = told.iter().position(|stat| stat.request_count > 0.0);
         // Two more after it: none may tell of it again.
@@ -165,12 +173,12 @@ fn one_request_is_counted_once(pod: &Pod, app: &App, main: SocketAddr) {
     });
     let sum = |what: fn(&Stat) -> f64| told.iter().map(what).sum::<f64>();
     assert_eq!((sum(|stat| stat.request_count), sum(|stat| stat.proxied_request_count)), (1.0, 1.0), "{told:?}");
-    let seen = app.seen();
-    let seen: Vec<_> = seen[before..].iter().filter(|request| request.target != "/healthz").collect();
+    let seen: Vec<_> = app.try_iter().filter(|request| request.path != "/healthz").collect();
     assert_eq!(seen.len(), 1, "{seen:?}");
-    assert_eq!((seen[0].target.as_str(), seen[0].host.as_str()), ("/cart?id=7", HOST), "{seen:?}");
-    assert_eq!(seen[0].get("k-original-host"), None);
-    let path = seen[0].get("x-forwarded-for").unwrap_or_default().replace(' ', "");
+    assert_eq!((seen[0].path.as_str(), seen[0].host.as_str()), ("/cart?id=7", HOST), "{seen:?}");
+    assert_eq!(seen[0].version == http::Version::HTTP_2, h2c);
+    assert_eq!(seen[0].fields.get("k-original-host"), None);
+    let path = seen[0].fields["x-forwarded-for"].to_str().unwrap().replace(' ', "");
     assert_eq!(path, format!("203.0.113.9,10.244.0.9,{NODE}"));
 }
 
@@ -178,15 +186,15 @@ fn the_hook_answers(pod: &Pod) {
     let hook = pod.deployment.app["lifecycle"]["preStop"].clone();
     assert_eq!(hook["httpGet"]["port"], STOP_HOOK);
     let began = Instant::now();
-    let answer = pod.network.node.run(move || async move { peers::kubelet_hook(POD, &hook).await });
-    assert_eq!((answer.status, answer.body.as_str()), (200, ""), "{answer:?}");
+    let response = pod.network.node.run(move || async move { peers::kubelet_hook(POD, &hook).await });
+    assert_eq!((response.status, response.body.as_str()), (200, ""), "{response:?}");
     assert!(began.elapsed() >= Duration::from_millis(990), "it waits a second for TERM: {:?}", began.elapsed());
     assert_eq!(pod.readiness(), 200, "no TERM came: the pod stays");
 }
 
 /// Hook and TERM, as when a pod is deleted: it is gone within the grace period.
 /// Only where that is short.
-fn it_ends_with_the_pod(mut pod: Pod) {
+fn it_ends_with_the_pod(pod: Pod) {
     let grace = Duration::from_secs(pod.deployment.grace_seconds);
     if grace > Duration::from_secs(20) {
         return;
@@ -194,9 +202,10 @@ fn it_ends_with_the_pod(mut pod: Pod) {
     let hook = pod.deployment.app["lifecycle"]["preStop"].clone();
     let hook = pod.network.node.spawn(move || async move { peers::kubelet_hook(POD, &hook).await });
     pod.until("probes fail", |pod| pod.readiness() == 503);
-    pod.sidecar.terminate();
+    pod.sidecar.process.terminate();
     assert_eq!(hook.join().unwrap().status, 200);
-    assert_eq!(pod.sidecar.ended(grace), 0, "{}", pod.sidecar.last_words());
+    let code = runtime().block_on(pod.sidecar.process.exit_code_within(grace));
+    assert_eq!(code, Some(0), "{:#?}", pod.sidecar.process.lines());
 }
 
 /// Namespaces are made of processes: none may stay.

@@ -4,19 +4,18 @@
 use fastrand::Rng;
 use std::net::SocketAddr;
 use std::time::Duration;
-use tests::support::cpu;
-use tests::support::rig;
+use tests::support::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 /// What an app does with a request; told to it in the target.
 #[derive(Clone, Copy, Debug)]
-enum Manner {
+enum Behavior {
     /// Answers when it has read all.
     Well,
     /// Answers at once, and reads then.
     Early,
-    /// Ends its answer this many bytes early, and the connection with it.
+    /// Ends its response this many bytes early, and the connection with it.
     Short(usize),
     /// Sends more than its head says.
     Long(usize),
@@ -26,7 +25,7 @@ enum Manner {
     Leaving,
     /// In chunks.
     Chunked,
-    /// After an interim answer.
+    /// After an interim response.
     Interim,
 }
 
@@ -35,16 +34,16 @@ fn bytes(length: usize, seed: usize) -> Vec<u8> {
 }
 
 /// `/LENGTH/SEED/MANNER/EXTRA`
-fn target(length: usize, seed: usize, manner: Manner) -> String {
-    let (word, extra) = match manner {
-        Manner::Well => ("well", 0),
-        Manner::Early => ("early", 0),
-        Manner::Short(by) => ("short", by),
-        Manner::Long(by) => ("long", by),
-        Manner::Closing => ("closing", 0),
-        Manner::Leaving => ("leaving", 0),
-        Manner::Chunked => ("chunked", 0),
-        Manner::Interim => ("interim", 0),
+fn target(length: usize, seed: usize, behavior: Behavior) -> String {
+    let (word, extra) = match behavior {
+        Behavior::Well => ("well", 0),
+        Behavior::Early => ("early", 0),
+        Behavior::Short(by) => ("short", by),
+        Behavior::Long(by) => ("long", by),
+        Behavior::Closing => ("closing", 0),
+        Behavior::Leaving => ("leaving", 0),
+        Behavior::Chunked => ("chunked", 0),
+        Behavior::Interim => ("interim", 0),
     };
     format!("/{length}/{seed}/{word}/{extra}")
 }
@@ -72,7 +71,7 @@ async fn app(mut stream: TcpStream) {
         let body_bytes: usize = said.map_or(0, |length| length.parse().unwrap());
         let words: Vec<&str> = head.split(' ').nth(1).unwrap().split('/').collect();
         let (length, seed): (usize, usize) = (words[1].parse().unwrap(), words[2].parse().unwrap());
-        let (manner, extra): (&str, usize) = (words[3], words[4].parse().unwrap());
+        let (behavior, extra): (&str, usize) = (words[3], words[4].parse().unwrap());
         let read_body = async |stream: &mut TcpStream, input: &mut Vec<u8>| {
             while input.len() < body_bytes {
                 let mut piece = [0; 4096];
@@ -85,11 +84,11 @@ async fn app(mut stream: TcpStream) {
             assert_eq!(body, bytes(body_bytes, seed), "a request's body");
             true
         };
-        if manner != "early" && !read_body(&mut stream, &mut input).await {
+        if behavior != "early" && !read_body(&mut stream, &mut input).await {
             return;
         }
         let mut body = bytes(length, seed + 1);
-        let framing = if manner == "chunked" {
+        let framing = if behavior == "chunked" {
             let size = format!("{length:x}\r\n");
             let chunk = if length > 0 { [size.as_bytes(), &body, b"\r\n"].concat() } else { Vec::new() };
             body = [&chunk[..], b"0\r\n\r\n"].concat();
@@ -97,17 +96,17 @@ async fn app(mut stream: TcpStream) {
         } else {
             format!("content-LENGTH: {length}")
         };
-        match manner {
+        match behavior {
             "short" => body.truncate(length - extra.min(length)),
             "long" => body.extend_from_slice(&bytes(extra, 9)),
             _ => {}
         }
-        let interim = if manner == "interim" { "HTTP/1.1 103 Early Hints\r\nLink: </x>\r\n\r\n" } else { "" };
-        let close = if manner == "closing" { "Connection: close\r\n" } else { "" };
-        let answer = format!("{interim}HTTP/1.1 200 Fine\r\n{close}{framing}\r\nx-seed: {seed}\r\n\r\n");
-        let mut answer = answer.into_bytes();
-        answer.extend_from_slice(&body);
-        let mut rest = &answer[..];
+        let interim = if behavior == "interim" { "HTTP/1.1 103 Early Hints\r\nLink: </x>\r\n\r\n" } else { "" };
+        let close = if behavior == "closing" { "Connection: close\r\n" } else { "" };
+        let response = format!("{interim}HTTP/1.1 200 Fine\r\n{close}{framing}\r\nx-seed: {seed}\r\n\r\n");
+        let mut response = response.into_bytes();
+        response.extend_from_slice(&body);
+        let mut rest = &response[..];
         while !rest.is_empty() {
             let count = rest.len().min(if rng.u8(..3) == 0 { rng.usize(1..200) } else { rng.usize(1..200_000) });
             if stream.write_all(&rest[..count]).await.is_err() {
@@ -118,16 +117,16 @@ async fn app(mut stream: TcpStream) {
                 tokio::task::yield_now().await;
             }
         }
-        if manner == "early" && !read_body(&mut stream, &mut input).await {
+        if behavior == "early" && !read_body(&mut stream, &mut input).await {
             return;
         }
-        if matches!(manner, "short" | "closing" | "leaving") {
+        if matches!(behavior, "short" | "closing" | "leaving") {
             return;
         }
     }
 }
 
-/// What a client has got: interim answers, status, body; and whether the
+/// What a client has got: interim responses, status, body; and whether the
 /// connection goes on.
 #[derive(Debug, PartialEq, Eq)]
 struct Got {
@@ -208,10 +207,10 @@ async fn exchange(stream: &mut TcpStream, request: &[u8], rng: &mut Rng, slow: b
 }
 
 #[tokio::test]
-async fn a_plain_exchange_is_to_both_sides_what_it_is_on_the_whole_way() {
+async fn the_fast_path_and_the_general_path_give_the_same_exchange() {
     let _cpu = cpu::reserve();
-    let address = rig::app(app).await;
-    let sidecar = rig::sidecar(rig::sidecar_config(address, 10)).await;
+    let address = listen(app).await;
+    let sidecar = TestSidecar::start(address, 10).await;
     let mut rng = Rng::with_seed(5);
     let connect = async |address: SocketAddr| TcpStream::connect(address).await.unwrap();
     let mut ways = [connect(sidecar.address).await, connect(sidecar.address).await];
@@ -220,17 +219,17 @@ async fn a_plain_exchange_is_to_both_sides_what_it_is_on_the_whole_way() {
         let length = sizes[rng.usize(..if round % 10 == 0 { 11 } else { 9 })] + rng.usize(..3);
         let body_bytes =
             if rng.bool() { 0 } else { [1, 500, 5_000, 8_100, 10_240, 30_000, 65_536, 90_000][rng.usize(..8)] };
-        let manner = match rng.u8(..16) {
-            0 => Manner::Early,
-            1 => Manner::Short(1 + rng.usize(..length + 1)),
-            2 => Manner::Long(1 + rng.usize(..5_000)),
-            3 => Manner::Closing,
-            4 => Manner::Leaving,
-            5 => Manner::Chunked,
-            6 => Manner::Interim,
-            _ => Manner::Well,
+        let behavior = match rng.u8(..16) {
+            0 => Behavior::Early,
+            1 => Behavior::Short(1 + rng.usize(..length + 1)),
+            2 => Behavior::Long(1 + rng.usize(..5_000)),
+            3 => Behavior::Closing,
+            4 => Behavior::Leaving,
+            5 => Behavior::Chunked,
+            6 => Behavior::Interim,
+            _ => Behavior::Well,
         };
-        let (target, method) = (target(length, round, manner), if body_bytes > 0 { "POST" } else { "GET" });
+        let (target, method) = (target(length, round, behavior), if body_bytes > 0 { "POST" } else { "GET" });
         let framing = if body_bytes > 0 { format!("content-length: {body_bytes}\r\n") } else { String::new() };
         let mut got = Vec::new();
         let slow = rng.u8(..4) == 0;
@@ -239,7 +238,7 @@ async fn a_plain_exchange_is_to_both_sides_what_it_is_on_the_whole_way() {
             let request = [head.as_bytes(), &bytes(body_bytes, round)].concat();
             let exchanged = exchange(stream, &request, &mut rng, slow);
             let one = tokio::time::timeout(Duration::from_secs(60), exchanged).await;
-            let one = one.unwrap_or_else(|_| panic!("round {round}, {manner:?}: no end"));
+            let one = one.unwrap_or_else(|_| panic!("round {round}, {behavior:?}: no end"));
             if !one.goes_on {
                 *stream = connect(sidecar.address).await;
             }
@@ -249,17 +248,17 @@ async fn a_plain_exchange_is_to_both_sides_what_it_is_on_the_whole_way() {
         let said = |got: &Got| (got.interims, got.head.clone(), got.body.len(), got.goes_on);
         assert_eq!(said(plain), said(whole), "round {round}: {method} {target}, body of {body_bytes}");
         assert!(plain.body == whole.body, "round {round}: {method} {target}: other bytes");
-        if matches!(manner, Manner::Well | Manner::Early | Manner::Long(_) | Manner::Interim) {
+        if matches!(behavior, Behavior::Well | Behavior::Early | Behavior::Long(_) | Behavior::Interim) {
             assert!(plain.body == bytes(length, round + 1), "round {round}: {target}: {} bytes", plain.body.len());
         }
     }
 }
 
-/// Long answers are spliced, all through one pipe.
+/// Long responses are spliced, all through one pipe.
 #[tokio::test]
-async fn long_answers_side_by_side_reach_their_own_clients_whoever_stalls_leaves_or_breaks_off() {
+async fn concurrent_long_responses_reach_their_own_clients_despite_stalls_and_disconnects() {
     let _cpu = cpu::reserve();
-    let sidecar = rig::sidecar(rig::sidecar_config(rig::app(app).await, 4)).await;
+    let sidecar = TestSidecar::start(listen(app).await, 4).await;
     let mut clients = tokio::task::JoinSet::new();
     for seed in 0..8 {
         let mut rng = Rng::with_seed(seed as u64);
@@ -269,12 +268,12 @@ async fn long_answers_side_by_side_reach_their_own_clients_whoever_stalls_leaves
             for _ in 0..10 {
                 let length = [50_000, 400_000, all.len()][rng.usize(..3)] - rng.usize(..3_000);
                 let by = rng.usize(1..length);
-                let (manner, expected) = match rng.u8(..6) {
-                    0 => (Manner::Short(by), length - by),
-                    1 => (Manner::Closing, length),
-                    _ => (Manner::Well, length),
+                let (behavior, expected) = match rng.u8(..6) {
+                    0 => (Behavior::Short(by), length - by),
+                    1 => (Behavior::Closing, length),
+                    _ => (Behavior::Well, length),
                 };
-                let request = format!("GET {} HTTP/1.1\r\nhost: app.example\r\n\r\n", target(length, seed, manner));
+                let request = format!("GET {} HTTP/1.1\r\nhost: app.example\r\n\r\n", target(length, seed, behavior));
                 let mut stream = TcpStream::connect(sidecar.address).await.unwrap();
                 if rng.u8(..5) == 0 {
                     stream.write_all(request.as_bytes()).await.unwrap();
@@ -295,17 +294,17 @@ const CHUNKED: &str = "HTTP/1.1 200 OK\r\nDate: today\r\nTransfer-Encoding: chun
 
 /// Sends a request through a new sidecar. Returns the client's socket, and the app's once it has
 /// read the request. An earlier request fills the pool, without which there is no fast path.
-async fn in_flight(headers: &str) -> (TcpStream, TcpStream, rig::Running) {
+async fn in_flight(headers: &str) -> (TcpStream, TcpStream, TestSidecar) {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let sidecar = rig::sidecar(rig::sidecar_config(listener.local_addr().unwrap(), 1)).await;
-    let mut client = rig::send(sidecar.address, "GET / HTTP/1.1\r\nhost: a\r\n\r\n").await;
+    let sidecar = TestSidecar::start(listener.local_addr().unwrap(), 1).await;
+    let mut client = send(sidecar.address, "GET / HTTP/1.1\r\nhost: a\r\n\r\n").await;
     let mut app = listener.accept().await.unwrap().0;
     app.set_nodelay(true).unwrap();
-    rig::read_head(&mut app).await;
-    app.write_all(rig::OK).await.unwrap();
-    rig::read_until(&mut client, "\r\n\r\nok").await;
+    read_head(&mut app).await;
+    app.write_all(OK).await.unwrap();
+    read_until(&mut client, "\r\n\r\nok").await;
     client.write_all(format!("GET / HTTP/1.1\r\nhost: a\r\n{headers}\r\n").as_bytes()).await.unwrap();
-    assert!(!rig::read_head(&mut app).await.contains("close"));
+    assert!(!read_head(&mut app).await.contains("close"));
     (client, app, sidecar)
 }
 
@@ -349,10 +348,10 @@ async fn events_are_forwarded_one_by_one_and_both_connections_are_reused() {
             ("\r\n", "0\r\n\r\n"),
         ] {
             app.write_all(sent.as_bytes()).await.unwrap();
-            assert!(rig::read_until(&mut client, expected).await.ends_with(expected), "{path:?}, {sent:?}");
+            assert!(read_until(&mut client, expected).await.ends_with(expected), "{path:?}, {sent:?}");
         }
         client.write_all(b"GET /next HTTP/1.1\r\nhost: a\r\n\r\n").await.unwrap();
-        assert!(rig::read_head(&mut app).await.contains(" /next "));
+        assert!(read_head(&mut app).await.contains(" /next "));
     }
 }
 
@@ -361,7 +360,7 @@ async fn a_client_that_leaves_an_event_stream_cancels_it() {
     for path in PATHS {
         let (mut client, mut app, _sidecar) = in_flight(path).await;
         app.write_all(CHUNKED.as_bytes()).await.unwrap();
-        rig::read_head(&mut client).await;
+        read_head(&mut client).await;
         client.set_zero_linger().unwrap();
         drop(client);
         assert_eq!(read_all(&mut app).await, "");
@@ -384,6 +383,6 @@ async fn connection_close_ends_after_one_complete_response_even_with_a_pipelined
 
 async fn read_all(stream: &mut TcpStream) -> String {
     let mut text = String::new();
-    tokio::time::timeout(rig::PATIENCE, stream.read_to_string(&mut text)).await.expect("a close").unwrap();
+    tokio::time::timeout(TIMEOUT, stream.read_to_string(&mut text)).await.expect("a close").unwrap();
     text
 }

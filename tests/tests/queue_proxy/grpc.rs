@@ -5,18 +5,17 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::process::{Child, Stdio};
 use tests::support::apps::{RealApp, grpc_client};
-use tests::support::cpu;
-use tests::support::lags::{Lags, tell};
-use tests::support::program::Program;
+use tests::support::lags::{Lags, print_uncaptured};
+use tests::support::*;
 
 /// What it takes until an app sees that a call is over: far below any limit of
 /// a request, far above what a busy machine adds.
 const SOON_MS: u64 = 5_000;
 
 /// The sidecar in front of a gRPC app, as for a container port named `h2c`.
-fn proxied(changes: &[(&str, &str)]) -> Option<(RealApp, Program)> {
+fn proxied(changes: &[(&str, &str)]) -> Option<(RealApp, SidecarProcess)> {
     let app = RealApp::grpc()?;
-    let program = Program::start(app.address, changes);
+    let program = SidecarProcess::start(app.address, changes);
     Some((app, program))
 }
 
@@ -34,7 +33,7 @@ fn report(client: Child, scenario: &str) -> Value {
     let output = client.wait_with_output().expect("it ends");
     let text = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{scenario}: {text}");
-    tell(&format!("grpc {scenario}: {}", text.trim()));
+    print_uncaptured(&format!("grpc {scenario}: {}", text.trim()));
     serde_json::from_str(text.trim()).expect("it says what it saw")
 }
 
@@ -60,11 +59,11 @@ fn each_message_of_a_stream_is_passed_on_at_once() {
     let Some((_app, program)) = proxied(&[]) else { return };
     let stream = seen(program.main, "server_stream");
     assert_eq!(stream["code"], "OK");
-    lags(&stream, "lags").judge("grpc, to the client", 10);
+    lags(&stream, "lags").assert_timely("grpc, to the client", 10);
     let both = seen(program.main, "both_ways");
     assert_eq!(both["code"], "OK");
-    lags(&both, "there").judge("grpc both ways, to the app", 10);
-    lags(&both, "back").judge("grpc both ways, to the client", 10);
+    lags(&both, "there").assert_timely("grpc both ways, to the app", 10);
+    lags(&both, "back").assert_timely("grpc both ways, to the client", 10);
 }
 
 #[test]
@@ -81,7 +80,7 @@ fn a_status_of_the_app_arrives_with_and_without_messages_before_it() {
 }
 
 #[test]
-fn a_deadline_is_told_to_the_app_and_ends_the_call_there_too() {
+fn a_deadline_reaches_the_app_and_ends_the_call_there() {
     let _cpu = cpu::reserve();
     let Some((_app, program)) = proxied(&[("CONTAINER_CONCURRENCY", "2")]) else { return };
     let ended = seen(program.main, "deadline");
@@ -102,7 +101,7 @@ fn a_cancelled_call_is_cancelled_at_the_app() {
 }
 
 #[test]
-fn a_call_without_a_place_is_told_so_in_the_words_of_grpc() {
+fn a_full_queue_gives_the_grpc_status_unavailable() {
     let _cpu = cpu::reserve();
     let changes = [("CONTAINER_CONCURRENCY", "1"), ("ZEROSCALE_QUEUE_DEPTH", "1")];
     let Some((_app, program)) = proxied(&changes) else { return };
@@ -114,13 +113,13 @@ fn a_call_without_a_place_is_told_so_in_the_words_of_grpc() {
 }
 
 #[test]
-fn a_passed_limit_is_an_exceeded_deadline_and_an_app_that_is_down_is_unavailable() {
+fn a_timeout_is_deadline_exceeded_and_a_dead_app_is_unavailable() {
     let _cpu = cpu::reserve();
     let Some((_app, program)) = proxied(&[("REVISION_TIMEOUT_SECONDS", "1")]) else { return };
     let ended = seen(program.main, "hang");
     assert_eq!((&ended["code"], &ended["reason"]), (&"DEADLINE_EXCEEDED".into(), &"total_timeout".into()), "{ended}");
     assert_eq!(ended["details"], "request timeout");
-    let down = Program::start((Ipv4Addr::LOCALHOST, 1).into(), &[("ZEROSCALE_CONNECT_RETRY", "0s")]);
+    let down = SidecarProcess::start((Ipv4Addr::LOCALHOST, 1).into(), &[("ZEROSCALE_CONNECT_RETRY", "0s")]);
     let ended = seen(down.main, "refused");
     assert_eq!((&ended["code"], &ended["reason"]), (&"UNAVAILABLE".into(), &"connect_failed".into()), "{ended}");
 }
@@ -138,7 +137,7 @@ fn a_stream_that_is_cut_does_not_look_whole() {
 #[tokio::test]
 async fn a_stream_that_runs_outlives_the_drain_and_later_calls_are_served_or_may_be_tried_again() {
     let _cpu = cpu::reserve();
-    let Some((_app, mut program)) = proxied(&[("ZEROSCALE_DRAIN_SETTLE", "700ms")]) else { return };
+    let Some((_app, program)) = proxied(&[("ZEROSCALE_DRAIN_SETTLE", "700ms")]) else { return };
     let mut client = client(program.main, "drain");
     let mut output = BufReader::new(client.stdout.take().expect("a pipe"));
     let mut line = String::new();
@@ -151,9 +150,9 @@ async fn a_stream_that_runs_outlives_the_drain_and_later_calls_are_served_or_may
         output.read_line(&mut line).expect("it reports");
         line
     });
-    assert_eq!(program.ended().await, 0);
+    assert_eq!(program.exit_code().await, 0);
     let line = reading.await.expect("it reports");
-    tell(&format!("grpc drain: {}", line.trim()));
+    print_uncaptured(&format!("grpc drain: {}", line.trim()));
     assert!(client.wait().expect("it ends").success());
     let seen: Value = serde_json::from_str(&line).expect("it says what it saw");
     assert_eq!((&seen["stream"]["code"], &seen["stream"]["messages"]), (&"OK".into(), &10.into()));

@@ -5,13 +5,11 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tests::support::cpu;
-use tests::support::program::Program;
 use tests::support::report::{Report, median_and_worst};
-use tests::support::rig::{Gate, closed_address, gated_app, send, until};
 use tests::support::wire::dual::{self, Call, Reply};
 use tests::support::wire::h1::{self, Conn};
 use tests::support::wire::h2c;
+use tests::support::*;
 use tokio::time::{Instant, timeout};
 
 /// Offers of each kind.
@@ -24,7 +22,7 @@ const SLACK: u32 = 10;
 
 const NONCE: &str = "0011223344556677";
 
-/// A marked POST whose body is never sent: an answer can only come from the
+/// A marked POST whose body is never sent: a response can only come from the
 /// head. As our activator does, it waits for a word before it sends a body.
 async fn offer_http1(sidecar: SocketAddr, nonce: &str) -> (Duration, u16, String) {
     let head = format!(
@@ -43,13 +41,14 @@ async fn offer_http2(client: &h2c::Client, nonce: &str) -> (Duration, u16, Strin
     head.headers_mut().insert("x-zeroscale-offer", nonce.parse().unwrap());
     head.headers_mut().insert("content-length", BODY_BYTES.into());
     let began = Instant::now();
-    let (answer, _stream) = client.begin(head, false).await.unwrap();
-    let answer = timeout(Duration::from_secs(10), h2c::read(answer)).await.expect("it answers without a body").unwrap();
-    (began.elapsed(), answer.status, answer.field("x-zeroscale-handback").to_owned())
+    let (response, _stream) = client.begin(head, false).await.unwrap();
+    let response =
+        timeout(Duration::from_secs(10), h2c::read(response)).await.expect("it answers without a body").unwrap();
+    (began.elapsed(), response.status, response.field("x-zeroscale-handback").to_owned())
 }
 
 /// Makes offers in both versions; all must come back for that reason.
-async fn all_come_back(report: &mut Report, program: &Program, why: &str) {
+async fn all_come_back(report: &mut Report, program: &SidecarProcess, why: &str) {
     let client = h2c::Client::open(program.main).await.unwrap();
     // Once for what is made at the first request.
     offer_http1(program.main, NONCE).await;
@@ -75,16 +74,16 @@ async fn all_come_back(report: &mut Report, program: &Program, why: &str) {
         report.holds(format!("{why}, {version}: handed back"), faults.is_empty(), format!("{faults:?}"));
         let (median, worst) = median_and_worst(times);
         report.time(format!("{why}, {version}: median"), median, BACK);
-        report.tell(format!("{why}, {version}: worst"), format!("{worst:?}"));
+        report.note(format!("{why}, {version}: worst"), format!("{worst:?}"));
     }
 }
 
 #[tokio::test]
-async fn a_marked_request_comes_back_at_once_when_the_app_is_down() {
+async fn an_offer_is_handed_back_immediately_when_the_app_is_down() {
     let _cpu = cpu::reserve();
     for limit in ["0", "1"] {
         let mut report = Report::new(SLACK);
-        let program = Program::start(closed_address(), &[("CONTAINER_CONCURRENCY", limit)]);
+        let program = SidecarProcess::start(closed_address(), &[("CONTAINER_CONCURRENCY", limit)]);
         all_come_back(&mut report, &program, "not-sent").await;
         println!("limit {limit}\n{report}");
         report.assert();
@@ -92,24 +91,23 @@ async fn a_marked_request_comes_back_at_once_when_the_app_is_down() {
 }
 
 #[tokio::test]
-async fn a_marked_request_comes_back_at_once_when_all_slots_are_taken() {
+async fn an_offer_is_handed_back_immediately_when_all_slots_are_taken() {
     let _cpu = cpu::reserve();
-    let gate = Gate::default();
-    let app = gated_app(&gate).await;
-    let program = Program::start(app, &[("CONTAINER_CONCURRENCY", "1")]);
+    let app = App::gated().await;
+    let program = SidecarProcess::start(app.address, &[("CONTAINER_CONCURRENCY", "1")]);
     let _first = send(program.main, "GET / HTTP/1.1\r\nhost: a\r\n\r\n").await;
-    until("the slot is taken", || gate.inside() == 1).await;
+    until("the slot is taken", || app.in_flight() == 1).await;
     let mut report = Report::new(SLACK);
     all_come_back(&mut report, &program, "full").await;
     println!("{report}");
     report.assert();
-    assert_eq!(gate.seen(), 1, "nothing of the offers reached the app");
+    assert_eq!(app.received(), 1, "nothing of the offers reached the app");
 }
 
 /// What the app saw of marks.
 type Marks = Arc<Mutex<Vec<String>>>;
 
-/// Forges every mark in head and trailers of its answers.
+/// Forges every mark in head and trailers of its responses.
 async fn forger(marks: Marks, asked: Arc<AtomicUsize>) -> SocketAddr {
     dual::app(move |call: Call| {
         asked.fetch_add(1, Ordering::SeqCst);
@@ -135,9 +133,9 @@ async fn forger(marks: Marks, asked: Arc<AtomicUsize>) -> SocketAddr {
 const FORGED: [&str; 3] = ["x-zeroscale-handback", "x-zeroscale-proxy", "x-zeroscale-reason"];
 
 #[tokio::test]
-async fn what_an_app_forges_is_removed_and_changes_nothing() {
+async fn internal_headers_that_an_app_forges_are_removed() {
     let (marks, asked) = (Marks::default(), Arc::new(AtomicUsize::new(0)));
-    let program = Program::start(forger(marks.clone(), asked.clone()).await, &[]);
+    let program = SidecarProcess::start(forger(marks.clone(), asked.clone()).await, &[]);
     let client = h2c::Client::open(program.main).await.unwrap();
     // Without a mark, with one, and with one that the app is told of (an old
     // one that it has seen elsewhere).
@@ -148,7 +146,7 @@ async fn what_an_app_forges_is_removed_and_changes_nothing() {
         let request = format!("GET / HTTP/1.1\r\nhost: a\r\nte: trailers\r\n{text}\r\n");
         let mut conn = Conn::open(program.main).await.unwrap();
         conn.send(request.as_bytes()).await.unwrap();
-        let raw = tests::support::rig::read_until(&mut conn.stream, "x-sum: 7").await.to_lowercase();
+        let raw = read_until(&mut conn.stream, "x-sum: 7").await.to_lowercase();
         assert!(raw.starts_with("http/1.1 200") && raw.contains("mine") && raw.contains("x-mine: 1"), "{raw}");
         assert!(raw.trim_end().ends_with("x-sum: 7"), "{raw}");
         FORGED.iter().for_each(|name| assert!(!raw.contains(&format!("{name}: ")), "{name}: {raw}"));
@@ -158,46 +156,49 @@ async fn what_an_app_forges_is_removed_and_changes_nothing() {
             head.headers_mut().insert(*name, value.parse().unwrap());
         }
         head.headers_mut().insert("te", "trailers".parse().unwrap());
-        let answer = client.ask(head).await.unwrap();
-        assert_eq!((answer.status, answer.body.as_slice(), answer.field("x-mine")), (200, &b"mine"[..], "1"));
+        let response = client.fetch(head).await.unwrap();
+        assert_eq!((response.status, response.body.as_slice(), response.field("x-mine")), (200, &b"mine"[..], "1"));
         let forged = |fields: &HeaderMap| FORGED.iter().any(|name| fields.contains_key(*name));
-        assert!(!forged(&answer.fields) && !forged(&answer.trailers), "{answer:?}");
-        assert_eq!(answer.trailers["x-sum"], "7");
+        assert!(!forged(&response.fields) && !forged(&response.trailers), "{response:?}");
+        assert_eq!(response.trailers["x-sum"], "7");
     }
     assert_eq!(asked.load(Ordering::SeqCst), sent, "each went to the app once");
     assert_eq!(*marks.lock().unwrap(), Vec::<String>::new(), "the app sees no mark");
 }
 
 #[tokio::test]
-async fn marks_of_peers_that_are_not_trusted_mean_nothing() {
+async fn offers_from_untrusted_peers_are_ignored() {
     let changes = [("ZEROSCALE_TRUSTED_PEERS", "192.0.2.0/24"), ("ZEROSCALE_CONNECT_RETRY", "0s")];
-    let program = Program::start(closed_address(), &changes);
+    let program = SidecarProcess::start(closed_address(), &changes);
     let offer = format!("GET / HTTP/1.1\r\nhost: a\r\nx-zeroscale-offer: {NONCE}\r\n\r\n");
-    let answer = h1::ask(program.main, offer.as_bytes()).await.unwrap();
-    assert_eq!((answer.status, answer.field("x-zeroscale-handback")), (502, ""));
+    let response = h1::fetch(program.main, offer.as_bytes()).await.unwrap();
+    assert_eq!((response.status, response.field("x-zeroscale-handback")), (502, ""));
 }
 
 #[tokio::test]
-async fn strict_mode_ignores_marks() {
+async fn strict_mode_ignores_offers() {
     let strict = ("ZEROSCALE_COMPAT", "strict");
     let offer = format!("GET / HTTP/1.1\r\nhost: a\r\nx-zeroscale-offer: {NONCE}\r\n\r\n");
-    let program = Program::start(closed_address(), &[strict]);
-    let answer = h1::ask(program.main, offer.as_bytes()).await.unwrap();
-    assert_eq!((answer.status, answer.field("x-zeroscale-handback")), (502, ""), "the app is down: an error as ever");
+    let program = SidecarProcess::start(closed_address(), &[strict]);
+    let response = h1::fetch(program.main, offer.as_bytes()).await.unwrap();
+    assert_eq!(
+        (response.status, response.field("x-zeroscale-handback")),
+        (502, ""),
+        "the app is down: an error as ever"
+    );
 
-    let gate = Gate::default();
-    let app = gated_app(&gate).await;
-    let program = Program::start(app, &[strict, ("CONTAINER_CONCURRENCY", "1")]);
+    let app = App::gated().await;
+    let program = SidecarProcess::start(app.address, &[strict, ("CONTAINER_CONCURRENCY", "1")]);
     let mut first = Conn::open(program.main).await.unwrap();
     first.send(b"GET / HTTP/1.1\r\nhost: a\r\n\r\n").await.unwrap();
-    until("the slot is taken", || gate.inside() == 1).await;
+    until("the slot is taken", || app.in_flight() == 1).await;
     let mut marked = Conn::open(program.main).await.unwrap();
     marked.send(offer.as_bytes()).await.unwrap();
     let waits = timeout(Duration::from_millis(200), marked.more()).await;
     assert!(waits.is_err(), "all slots are taken: it waits like others");
-    gate.open.notify_one();
-    assert_eq!(first.answer().await.unwrap().status, 200);
-    gate.open.notify_one();
-    assert_eq!(marked.answer().await.unwrap().status, 200);
-    assert_eq!(gate.seen(), 2);
+    app.release();
+    assert_eq!(first.response().await.unwrap().status, 200);
+    app.release();
+    assert_eq!(marked.response().await.unwrap().status, 200);
+    assert_eq!(app.received(), 2);
 }

@@ -2,8 +2,7 @@
 
 use std::net::SocketAddr;
 use std::time::Duration;
-use tests::support::program::Program;
-use tests::support::rig::{self, GET, read_head, read_to_end, read_until, send};
+use tests::support::*;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep};
@@ -15,7 +14,7 @@ const HOOK: &str = "GET /wait-for-drain HTTP/1.1\r\nhost: a\r\n\r\n";
 /// Answers with the head that it got as the body, and what the path asks for
 /// as its lease: `/10m`; `/late/10m` does so after three seconds.
 async fn app() -> SocketAddr {
-    rig::app(|mut stream| async move {
+    listen(|mut stream| async move {
         loop {
             let head = read_head(&mut stream).await;
             let Some(path) = head.split(' ').nth(1) else { return };
@@ -27,8 +26,8 @@ async fn app() -> SocketAddr {
                 "" => String::new(),
                 span => format!("x-zeroscale-lease: {span}\r\n"),
             };
-            let answer = format!("HTTP/1.1 200 OK\r\n{lease}content-length: {}\r\n\r\n{head}", head.len());
-            if stream.write_all(answer.as_bytes()).await.is_err() {
+            let response = format!("HTTP/1.1 200 OK\r\n{lease}content-length: {}\r\n\r\n{head}", head.len());
+            if stream.write_all(response.as_bytes()).await.is_err() {
                 return;
             }
         }
@@ -38,12 +37,9 @@ async fn app() -> SocketAddr {
 
 /// One request on a connection of its own: status line, head, body.
 async fn ask(address: SocketAddr, method: &str, path: &str) -> (u16, String, String) {
-    let request = format!("{method} {path} HTTP/1.1\r\nhost: a\r\nconnection: close\r\ncontent-length: 0\r\n\r\n");
-    let (answer, ended) = read_to_end(&mut send(address, &request).await).await;
-    assert!(ended, "{answer}");
-    let (head, body) = answer.split_once("\r\n\r\n").expect("a head");
+    let (head, body) = head_and_body(address, method, path, "content-length: 0\r\n").await;
     let status = head.split(' ').nth(1).and_then(|code| code.parse().ok()).expect("a status");
-    (status, head.to_ascii_lowercase(), body.to_owned())
+    (status, head, body)
 }
 
 /// What is left, in milliseconds.
@@ -61,7 +57,7 @@ async fn lease(address: SocketAddr, span: &str) {
 
 #[tokio::test]
 async fn a_lease_is_one_request_in_progress_until_it_ends() {
-    let mut program = Program::start(app().await, &[PORT, ("ZEROSCALE_BIND", "")]);
+    let program = SidecarProcess::start(app().await, &[PORT, ("ZEROSCALE_BIND", "")]);
     let port = program.port("lease");
     assert_eq!(left(port).await, 0);
     lease(port, "10m").await;
@@ -81,8 +77,8 @@ async fn a_lease_is_one_request_in_progress_until_it_ends() {
 }
 
 #[tokio::test]
-async fn what_is_wrong_is_told_by_the_name_of_the_parameter() {
-    let mut program = Program::start(app().await, &[PORT]);
+async fn an_invalid_lease_request_names_its_parameter() {
+    let program = SidecarProcess::start(app().await, &[PORT]);
     let port = program.port("lease");
     for (method, path, status, told) in [
         ("POST", "/v1/lease", 400, "for: is missing, as in /v1/lease?for=10m\n"),
@@ -106,7 +102,7 @@ async fn what_is_wrong_is_told_by_the_name_of_the_parameter() {
 
 #[tokio::test]
 async fn a_lease_holds_the_drain_and_its_hook_until_the_app_ends_it() {
-    let mut program = Program::start(app().await, &[PORT, SHORT]);
+    let program = SidecarProcess::start(app().await, &[PORT, SHORT]);
     let port = program.port("lease");
     lease(port, "1h").await;
     program.terminate();
@@ -118,27 +114,27 @@ async fn a_lease_holds_the_drain_and_its_hook_until_the_app_ends_it() {
     assert!(late.starts_with("HTTP/1.1 200"), "requests are served meanwhile: {late}");
     let ended = Instant::now();
     lease(port, "0").await;
-    let (answer, _) = read_to_end(&mut hook).await;
-    assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
-    assert_eq!(program.ended().await, 0);
+    let (response, _) = read_to_end(&mut hook).await;
+    assert!(response.starts_with("HTTP/1.1 200"), "{response}");
+    assert_eq!(program.exit_code().await, 0);
     assert!(ended.elapsed() < Duration::from_secs(10), "{:?}", ended.elapsed());
 }
 
 #[tokio::test]
 async fn a_lease_that_is_not_renewed_ends_the_drain_by_itself() {
-    let mut program = Program::start(app().await, &[PORT, SHORT]);
+    let program = SidecarProcess::start(app().await, &[PORT, SHORT]);
     let port = program.port("lease");
     lease(port, "1h").await;
     program.terminate();
     let began = Instant::now();
     lease(port, "1500ms").await;
-    assert_eq!(program.ended().await, 0);
+    assert_eq!(program.exit_code().await, 0);
     assert!(began.elapsed() >= Duration::from_millis(1500), "{:?}", began.elapsed());
 }
 
 #[tokio::test]
-async fn an_answer_can_say_it_too_and_the_client_does_not_see_it() {
-    let mut program = Program::start(app().await, &[PORT, SHORT]);
+async fn a_response_header_sets_the_lease_and_is_removed() {
+    let program = SidecarProcess::start(app().await, &[PORT, SHORT]);
     let port = program.port("lease");
     let (status, head, _) = ask(program.main, "GET", "/10m").await;
     assert!(status == 200 && !head.contains("lease"), "{head}");
@@ -153,37 +149,35 @@ async fn an_answer_can_say_it_too_and_the_client_does_not_see_it() {
     }
     // What a client says never reaches the app, which may send back what it got.
     let asked = "GET / HTTP/1.1\r\nhost: a\r\nx-zeroscale-lease: 1h\r\nconnection: close\r\n\r\n";
-    let (answer, _) = read_to_end(&mut send(program.main, asked).await).await;
-    assert!(answer.contains("GET / HTTP/1.1") && !answer.contains("lease"), "{answer}");
-    program.terminate();
-    assert_eq!(program.ended().await, 0);
+    let (response, _) = read_to_end(&mut send(program.main, asked).await).await;
+    assert!(response.contains("GET / HTTP/1.1") && !response.contains("lease"), "{response}");
+    program.assert_stops().await;
     let told = program.lines().iter().filter(|line| line.contains("`never` is not a duration")).count();
     assert_eq!(told, 1, "{:#?}", program.lines());
 }
 
 #[tokio::test]
-async fn a_lease_of_an_answer_that_comes_while_all_is_closed_holds_the_end() {
-    let mut program = Program::start(app().await, &[PORT, SHORT]);
+async fn a_lease_set_by_a_response_during_the_drain_delays_shutdown() {
+    let program = SidecarProcess::start(app().await, &[PORT, SHORT]);
     let port = program.port("lease");
     let mut late = send(program.main, "GET /late/1500ms HTTP/1.1\r\nhost: a\r\n\r\n").await;
     program.stat_with("it is counted", |stat| stat.average_concurrent_requests > 0.0).await;
     program.terminate();
-    let answer = read_until(&mut late, "\r\n\r\n").await;
+    let response = read_until(&mut late, "\r\n\r\n").await;
     let began = Instant::now();
-    assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+    assert!(response.starts_with("HTTP/1.1 200"), "{response}");
     assert!(left(port).await > 0);
-    assert_eq!(program.ended().await, 0);
+    assert_eq!(program.exit_code().await, 0);
     assert!(began.elapsed() >= Duration::from_millis(1400), "{:?}", began.elapsed());
 }
 
 #[tokio::test]
 async fn strict_mode_knows_no_lease() {
-    let mut program = Program::start(app().await, &[PORT, SHORT, ("ZEROSCALE_COMPAT", "strict")]);
+    let program = SidecarProcess::start(app().await, &[PORT, SHORT, ("ZEROSCALE_COMPAT", "strict")]);
     let asked = "GET /1h HTTP/1.1\r\nhost: a\r\nx-zeroscale-lease: 1h\r\nconnection: close\r\n\r\n";
-    let (answer, _) = read_to_end(&mut send(program.main, asked).await).await;
-    let lines = answer.to_ascii_lowercase().matches("x-zeroscale-lease: 1h").count();
-    assert_eq!(lines, 2, "passed on both ways: {answer}");
-    program.terminate();
-    assert_eq!(program.ended().await, 0);
+    let (response, _) = read_to_end(&mut send(program.main, asked).await).await;
+    let lines = response.to_ascii_lowercase().matches("x-zeroscale-lease: 1h").count();
+    assert_eq!(lines, 2, "passed on both ways: {response}");
+    program.assert_stops().await;
     assert!(!program.lines().iter().any(|line| line.contains("server lease")), "{:#?}", program.lines());
 }

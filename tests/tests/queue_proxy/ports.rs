@@ -2,36 +2,17 @@
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
-use tests::support::cpu;
-use tests::support::program::Program;
-use tests::support::rig::{self, OK, read_head, read_to_end, read_until, send};
-use tokio::io::AsyncWriteExt;
+use tests::support::*;
 
-/// An app that takes 300 ms for each request.
-async fn slow_app() -> SocketAddr {
-    rig::app(|mut stream| async move {
-        while !read_head(&mut stream).await.is_empty() {
-            tokio::time::sleep(Duration::from_millis(300)).await;
-            if stream.write_all(OK).await.is_err() {
-                return;
-            }
-        }
-    })
-    .await
-}
+const WORK: Duration = Duration::from_millis(300);
 
-/// One request on a connection of its own: the answer's head, and its body.
 async fn ask(address: SocketAddr, method: &str, path: &str) -> (String, String) {
-    let request = format!("{method} {path} HTTP/1.1\r\nhost: a\r\naccept: text/plain\r\nconnection: close\r\n\r\n");
-    let (answer, ended) = read_to_end(&mut send(address, &request).await).await;
-    assert!(ended, "{answer}");
-    let (head, body) = answer.split_once("\r\n\r\n").expect("a head");
-    (head.to_ascii_lowercase(), body.to_owned())
+    head_and_body(address, method, path, "accept: text/plain\r\n").await
 }
 
 #[tokio::test]
 async fn before_the_first_report_the_stat_is_the_name_alone_for_any_method() {
-    let program = Program::start(slow_app().await, &[]);
+    let program = SidecarProcess::start(App::slow(WORK).await.address, &[]);
     for method in ["GET", "POST", "DELETE"] {
         let (head, body) = ask(program.metrics, method, "/metrics").await;
         assert!(head.starts_with("http/1.1 200"), "{head}");
@@ -43,24 +24,19 @@ async fn before_the_first_report_the_stat_is_the_name_alone_for_any_method() {
 }
 
 #[tokio::test]
-async fn the_last_second_is_told_and_stays_until_the_next_report() {
+async fn a_scrape_returns_the_last_second_until_the_next_report() {
     let _cpu = cpu::reserve();
     for mode in ["strict", "better"] {
         // A stall of the machine changes what is measured, so such a run is repeated.
         let mut attempts = 0..4;
         let next = loop {
             attempts.next().expect("the first two reports come a second apart");
-            let program = Program::start(slow_app().await, &[("ZEROSCALE_COMPAT", mode)]);
-            let report_after = async |uptime: f64| loop {
-                let stat = program.stat().await;
-                if stat.process_uptime > uptime {
-                    break stat;
-                }
-                tokio::time::sleep(Duration::from_millis(10)).await;
-            };
+            let program = SidecarProcess::start(App::slow(WORK).await.address, &[("ZEROSCALE_COMPAT", mode)]);
+            let report_after =
+                async |uptime: f64| program.stat_with("a report", |stat| stat.process_uptime > uptime).await;
             let (first, began) = (report_after(0.0).await, Instant::now());
             let proxied = "GET / HTTP/1.1\r\nhost: a\r\nk-proxy-request: activator\r\n\r\n";
-            let (mut one, mut two) = (send(program.main, rig::GET).await, send(program.main, proxied).await);
+            let (mut one, mut two) = (send(program.main, GET).await, send(program.main, proxied).await);
             assert!(read_until(&mut one, "ok").await.contains("ok") && read_until(&mut two, "ok").await.contains("ok"));
             let (again, took) = (program.stat().await, began.elapsed());
             let next = report_after(first.process_uptime).await;
@@ -78,8 +54,8 @@ async fn the_last_second_is_told_and_stays_until_the_next_report() {
 }
 
 #[tokio::test]
-async fn all_other_paths_are_not_there() {
-    let program = Program::start(slow_app().await, &[]);
+async fn other_paths_get_404() {
+    let program = SidecarProcess::start(App::slow(WORK).await.address, &[]);
     for (address, path) in
         [(program.metrics, "/"), (program.metrics, "/metrics/x"), (program.admin, "/"), (program.admin, "/health")]
     {

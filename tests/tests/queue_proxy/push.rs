@@ -4,17 +4,13 @@ use proto::push::{PUSH, PushReply};
 use proto::stats::{Stat, WireStatMessage, WireStatMessages};
 use std::convert::Infallible;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
-use std::thread::JoinHandle;
 use std::time::Duration;
 use tests::replay::cases::env::BASE;
-use tests::support::binaries;
-use tests::support::program::Program;
-use tests::support::rig::{self, GET, Gate, closed_address, read_until, send, until};
+use tests::support::*;
+use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
-use tokio::runtime::Builder;
-use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
@@ -30,8 +26,7 @@ const ADDR: &str = "ZEROSCALE_STATS_ADDR";
 struct Seen {
     calls: Mutex<Vec<WireStatMessages>>,
     /// Calls in the handler.
-    inside: AtomicUsize,
-    inside_most: AtomicUsize,
+    handler: Counter,
     /// While true no call is answered.
     hangs: AtomicBool,
 }
@@ -49,7 +44,7 @@ impl Seen {
     }
 
     async fn take(self: Arc<Self>, messages: WireStatMessages) -> PushReply {
-        let inside = Inside::of(&self);
+        let inside = self.handler.enter();
         self.calls.lock().unwrap().push(messages);
         while self.hangs.load(Ordering::SeqCst) {
             sleep(Duration::from_millis(5)).await;
@@ -59,28 +54,10 @@ impl Seen {
     }
 }
 
-/// Counts a call, also one that is called off.
-struct Inside(Arc<Seen>);
-
-impl Inside {
-    fn of(seen: &Arc<Seen>) -> Inside {
-        let now = seen.inside.fetch_add(1, Ordering::SeqCst) + 1;
-        seen.inside_most.fetch_max(now, Ordering::SeqCst);
-        Inside(seen.clone())
-    }
-}
-
-impl Drop for Inside {
-    fn drop(&mut self) {
-        self.0.inside.fetch_sub(1, Ordering::SeqCst);
-    }
-}
-
 /// A tonic server on a thread of its own, which dies with it, connections
 /// included.
 struct Receiver {
-    kill: Option<oneshot::Sender<()>>,
-    thread: Option<JoinHandle<()>>,
+    _thread: Background,
     address: SocketAddr,
 }
 
@@ -89,25 +66,9 @@ impl Receiver {
         let listener = std::net::TcpListener::bind(address).unwrap();
         listener.set_nonblocking(true).unwrap();
         let address = listener.local_addr().unwrap();
-        let (kill, killed) = oneshot::channel();
-        let seen = seen.clone();
-        let thread = std::thread::spawn(move || {
-            let runtime = Builder::new_current_thread().enable_all().build().unwrap();
-            runtime.block_on(async {
-                tokio::select! {
-                    served = serve(listener, seen) => panic!("the server ended: {served:?}"),
-                    _ = killed => {}
-                }
-            });
-        });
-        Receiver { kill: Some(kill), thread: Some(thread), address }
-    }
-}
-
-impl Drop for Receiver {
-    fn drop(&mut self) {
-        drop(self.kill.take());
-        let _ = self.thread.take().map(JoinHandle::join);
+        let serving = serve(listener, seen.clone());
+        let ((), _thread) = Background::start(async || drop(tokio::spawn(async { serving.await.unwrap() })));
+        Receiver { _thread, address }
     }
 }
 
@@ -128,33 +89,24 @@ async fn serve(listener: std::net::TcpListener, seen: Arc<Seen>) -> Result<(), t
     Server::builder().serve_with_incoming(service, incoming).await
 }
 
-/// A sidecar that pushes to `address`, and the gate of its app.
-async fn pushing(address: SocketAddr, changes: &[(&str, &str)]) -> (Program, Gate) {
-    let gate = Gate::default();
+/// A sidecar that pushes to `address`, and the app of its app.
+async fn pushing(address: SocketAddr, changes: &[(&str, &str)]) -> (SidecarProcess, App) {
+    let app = App::gated().await;
     let address = address.to_string();
     let all: Vec<_> = [(ADDR, address.as_str()), SHORT].into_iter().chain(changes.iter().copied()).collect();
-    (Program::start(rig::gated_app(&gate).await, &all), gate)
+    (SidecarProcess::start(app.address, &all), app)
 }
 
 /// Waits for so many more calls.
 async fn got(seen: &Seen, more: usize) {
-    let (before, began) = (seen.count(), Instant::now());
-    while seen.count() < before + more {
-        assert!(began.elapsed() < BACK_OFF_MAX + rig::PATIENCE, "{} of {more} stats", seen.count() - before);
-        sleep(Duration::from_millis(5)).await;
-    }
-}
-
-/// True when some line of the log says so.
-fn says(program: &Program, what: &str) -> bool {
-    program.lines().iter().any(|line| line.contains(what))
+    let before = seen.count();
+    poll(BACK_OFF_MAX + TIMEOUT, async || seen.count() - before, |count| *count >= more).await.expect("more stats");
 }
 
 /// It ends sooner than it would have given a call up; all that it has written.
-async fn ends_soon(mut program: Program) -> Vec<String> {
+async fn ends_soon(program: SidecarProcess) -> Vec<String> {
     let began = Instant::now();
-    program.terminate();
-    assert_eq!(program.ended().await, 0);
+    program.assert_stops().await;
     assert!(began.elapsed() < Duration::from_millis(1900), "{:?}", began.elapsed());
     program.lines()
 }
@@ -164,10 +116,10 @@ async fn each_second_the_stat_that_is_scraped_is_pushed_too() {
     for mode in ["better", "strict"] {
         let seen = Arc::new(Seen::default());
         let receiver = Receiver::start("127.0.0.1:0", &seen);
-        let (program, gate) =
+        let (program, app) =
             pushing(receiver.address, &[("ZEROSCALE_COMPAT", mode), ("SERVING_REVISION", "rev-7")]).await;
         let _running = send(program.main, GET).await;
-        until("the request is at the app", || gate.inside() == 1).await;
+        until("the request is at the app", || app.in_flight() == 1).await;
         let began = Instant::now();
         got(&seen, 4).await;
         let took = began.elapsed();
@@ -184,26 +136,26 @@ async fn each_second_the_stat_that_is_scraped_is_pushed_too() {
             calls.iter().any(|call| call.messages[0].stat.as_ref() == Some(&scraped))
         })
         .await;
-        gate.open.notify_one();
+        app.release();
         ends_soon(program).await;
     }
 }
 
 #[tokio::test]
-async fn a_receiver_that_was_killed_is_found_again_and_nothing_is_made_up_for() {
+async fn a_restarted_receiver_is_reconnected_and_gets_no_old_stats() {
     let seen = Arc::new(Seen::default());
     // An address of its own, so that nobody takes the port meanwhile.
     let receiver = Receiver::start("127.0.0.77:0", &seen);
-    let (program, gate) = pushing(receiver.address, &[]).await;
+    let (program, app) = pushing(receiver.address, &[]).await;
     got(&seen, 2).await;
     let address = receiver.address.to_string();
     drop(receiver);
-    until("it is told", || says(&program, "stats cannot be pushed")).await;
+    program.logged("stats cannot be pushed").await;
     // The request path does not notice.
     for _ in 0..50 {
         let mut stream = send(program.main, GET).await;
-        gate.open.notify_one();
-        assert!(read_until(&mut stream, "ok").await.starts_with("HTTP/1.1 200"));
+        app.release();
+        assert_ok(&mut stream).await;
     }
     let before = seen.count();
     sleep(Duration::from_millis(2500)).await;
@@ -222,19 +174,19 @@ async fn a_receiver_that_was_killed_is_found_again_and_nothing_is_made_up_for() 
 async fn a_receiver_that_hangs_has_one_call_and_then_the_newest_stat() {
     let seen = Arc::new(Seen::default());
     let receiver = Receiver::start("127.0.0.1:0", &seen);
-    let (program, gate) = pushing(receiver.address, &[]).await;
+    let (program, app) = pushing(receiver.address, &[]).await;
     got(&seen, 1).await;
     seen.hangs.store(true, Ordering::SeqCst);
-    until("it is told", || says(&program, "no response within 2s")).await;
+    program.logged("no response within 2s").await;
     let mut stream = send(program.main, GET).await;
-    gate.open.notify_one();
-    assert!(read_until(&mut stream, "ok").await.starts_with("HTTP/1.1 200"));
+    app.release();
+    assert_ok(&mut stream).await;
     sleep(Duration::from_millis(1500)).await;
     seen.hangs.store(false, Ordering::SeqCst);
-    until("what hung is gone", || seen.inside.load(Ordering::SeqCst) == 0).await;
+    until("what hung is gone", || seen.handler.in_flight() == 0).await;
     let (newest, before) = (program.stat().await, seen.count());
     got(&seen, 3).await;
-    assert_eq!(seen.inside_most.load(Ordering::SeqCst), 1, "one call at a time");
+    assert_eq!(seen.handler.max_in_flight(), 1, "one call at a time");
     // One may have been on its way while that one was made.
     let next = seen.of_call(before).stat.expect("a stat");
     assert!(next.process_uptime > newest.process_uptime - 1.5, "{next:?}, {newest:?}");
@@ -243,7 +195,7 @@ async fn a_receiver_that_hangs_has_one_call_and_then_the_newest_stat() {
 }
 
 #[tokio::test]
-async fn whatever_the_receiver_is_the_end_does_not_wait_for_it() {
+async fn shutdown_never_waits_for_the_receiver() {
     // One that hangs in its call.
     let seen = Arc::new(Seen::default());
     let hanging = Receiver::start("127.0.0.1:0", &seen);
@@ -253,18 +205,17 @@ async fn whatever_the_receiver_is_the_end_does_not_wait_for_it() {
     ends_soon(program).await;
     // One that never reads, one that is no gRPC server, and one that is not there.
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let web = rig::app(|mut stream| async move {
-        use tokio::io::AsyncWriteExt;
+    let web = listen(|mut stream| async move {
         let _ = stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n").await;
     })
     .await;
     let nobody = closed_address();
     for address in [silent.local_addr().unwrap(), web, nobody] {
-        let (program, gate) = pushing(address, &[]).await;
+        let (program, app) = pushing(address, &[]).await;
         sleep(Duration::from_millis(1200)).await;
         let mut stream = send(program.main, GET).await;
-        gate.open.notify_one();
-        assert!(read_until(&mut stream, "ok").await.starts_with("HTTP/1.1 200"));
+        app.release();
+        assert_ok(&mut stream).await;
         assert_eq!(program.stat().await.observed().pod_name.as_ref(), "pod-1", "the scrape goes on");
         ends_soon(program).await;
     }
@@ -289,7 +240,7 @@ echo "took $((($(date +%s%N) - began) / 1000000)) ms"
 "#;
 
 #[test]
-fn a_name_that_is_being_looked_up_does_not_hold_the_end() {
+fn a_hanging_dns_lookup_does_not_delay_shutdown() {
     let resolv = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(resolv.path(), "nameserver 10.99.0.1\noptions timeout:15\n").unwrap();
     let mut command = std::process::Command::new("unshare");

@@ -4,12 +4,10 @@ use bytes::Bytes;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
-use tests::support::cpu;
-use tests::support::front::{Chain, Through};
-use tests::support::rig;
-use tests::support::wire::PATIENCE;
+use tests::support::wire::EXCHANGE_TIMEOUT;
 use tests::support::wire::dual::{self, Call, Reply};
 use tests::support::wire::h2c::{Client, read, request};
+use tests::support::*;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
@@ -20,7 +18,7 @@ const SLOW: usize = 20;
 /// `/large` is 2 MiB, `/some` 1 MiB, all else a few bytes. Counts connections.
 async fn app(connections: Arc<AtomicUsize>) -> std::net::SocketAddr {
     let large = Bytes::from(vec![b'x'; 2 * MIB]);
-    rig::app(move |stream| {
+    listen(move |stream| {
         connections.fetch_add(1, Ordering::SeqCst);
         let large = large.clone();
         dual::serve(stream, move |call: Call| {
@@ -38,13 +36,13 @@ async fn app(connections: Arc<AtomicUsize>) -> std::net::SocketAddr {
 }
 
 #[tokio::test]
-async fn one_that_does_not_read_does_not_stop_others_on_the_connection_to_the_app() {
+async fn a_stalled_reader_does_not_block_others_on_the_upstream_connection() {
     let _cpu = cpu::reserve();
     for through in [Through::Sidecar, Through::Both] {
         let connections = Arc::new(AtomicUsize::new(0));
         let chain = Chain::start(through, app(connections.clone()).await, &[]);
         // Those that come before there is a connection make more of them.
-        Client::open(chain.main).await.unwrap().ask(request("GET", "/")).await.unwrap();
+        Client::open(chain.main).await.unwrap().fetch(request("GET", "/")).await.unwrap();
         let before = connections.load(Ordering::SeqCst);
         // One that has all of its connection to itself, and many on another.
         let mut slow = Vec::new();
@@ -55,11 +53,11 @@ async fn one_that_does_not_read_does_not_stop_others_on_the_connection_to_the_ap
             }
         }
         let mut unread = Vec::new();
-        for (answer, client) in slow {
+        for (response, client) in slow {
             // The head has come: the app is at it. Nothing of the body is read.
-            let answer = timeout(PATIENCE, answer).await.expect("a head").unwrap();
-            assert_eq!(answer.status(), 200);
-            unread.push((answer.into_body(), client));
+            let response = timeout(EXCHANGE_TIMEOUT, response).await.expect("a head").unwrap();
+            assert_eq!(response.status(), 200);
+            unread.push((response.into_body(), client));
         }
         // Whatever may be under way on its account is.
         sleep(Duration::from_millis(200)).await;
@@ -70,8 +68,8 @@ async fn one_that_does_not_read_does_not_stop_others_on_the_connection_to_the_ap
                 let client = Client::open(main).await.unwrap();
                 for turn in 0..25 {
                     let (path, length) = if turn % 5 == 0 { ("/some", MIB) } else { ("/", 2) };
-                    let answer = client.ask(request("GET", path)).await.expect("a whole answer");
-                    assert_eq!((answer.status, answer.body.len()), (200, length), "{through:?}");
+                    let response = client.fetch(request("GET", path)).await.expect("a whole answer");
+                    assert_eq!((response.status, response.body.len()), (200, length), "{through:?}");
                 }
             });
         }
@@ -93,10 +91,10 @@ async fn one_that_does_not_read_does_not_stop_others_on_the_connection_to_the_ap
                 drop(client);
             });
         }
-        timeout(PATIENCE, read_at_last.join_all()).await.expect("all of it");
+        timeout(EXCHANGE_TIMEOUT, read_at_last.join_all()).await.expect("all of it");
         println!("{through:?}: all took {:?}", began.elapsed());
         let after = Client::open(chain.main).await.unwrap();
-        let (answer, _stream) = after.begin(request("GET", "/"), true).await.unwrap();
-        assert_eq!(read(answer).await.unwrap().body, b"ok");
+        let (response, _stream) = after.begin(request("GET", "/"), true).await.unwrap();
+        assert_eq!(read(response).await.unwrap().body, b"ok");
     }
 }

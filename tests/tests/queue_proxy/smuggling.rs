@@ -1,8 +1,7 @@
 //! Ambiguous requests are rejected or normalised.
 
 use tests::scenarios::smuggling::{self, list, list_h2};
-use tests::support::cpu;
-use tests::support::front::Through;
+use tests::support::*;
 
 #[tokio::test]
 async fn over_http1_the_app_never_gets_two_requests_for_one() {

@@ -2,15 +2,13 @@
 
 use std::net::SocketAddr;
 use std::time::Duration;
-use tests::support::cpu;
-use tests::support::lags::tell;
-use tests::support::program::Program;
-use tests::support::rig::{self, GET, OK, read_head, read_to_end, read_until, send};
-use tests::support::websocket::{self, BINARY, CLOSE, PING, PONG, SWITCH_TO_RAW, Socket, TEXT};
+use tests::support::lags::print_uncaptured;
+use tests::support::websocket::{BINARY, CLOSE, PING, PONG, SWITCH_TO_RAW, Socket, TEXT};
+use tests::support::*;
 use tokio::io::AsyncWriteExt;
 use tokio::time::{Instant, sleep, timeout};
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const DEADLINE: Duration = Duration::from_secs(30);
 const SOCKETS: usize = 1_000;
 /// Opened at a time, so that no backlog overflows.
 const AT_ONCE: usize = 50;
@@ -18,7 +16,7 @@ const AT_ONCE: usize = 50;
 /// `/ws` echoes frames; `/raw` and `/first` speak no frames, see below; all
 /// else answers at once.
 async fn app() -> SocketAddr {
-    rig::app(|mut stream| async move {
+    listen(|mut stream| async move {
         loop {
             let head = read_head(&mut stream).await;
             let path = head.split(' ').nth(1).unwrap_or_default().to_owned();
@@ -53,7 +51,7 @@ fn raw(path: &str) -> String {
 async fn a_thousand_sockets_each_hold_a_slot_and_give_it_back() {
     let _cpu = cpu::reserve();
     let limit = SOCKETS.to_string();
-    let program = Program::start(app().await, &[("CONTAINER_CONCURRENCY", limit.as_str())]);
+    let program = SidecarProcess::start(app().await, &[("CONTAINER_CONCURRENCY", limit.as_str())]);
     let address = program.main;
     let began = Instant::now();
     let mut sockets = Vec::new();
@@ -63,7 +61,7 @@ async fn a_thousand_sockets_each_hold_a_slot_and_give_it_back() {
             sockets.push(socket.await.unwrap().expect("a websocket"));
         }
     }
-    tell(&format!("{SOCKETS} websockets open after {:.1?}", began.elapsed()));
+    print_uncaptured(&format!("{SOCKETS} websockets open after {:.1?}", began.elapsed()));
     let mut waiting = send(address, GET).await;
     let echoes: Vec<_> = sockets
         .into_iter()
@@ -81,9 +79,9 @@ async fn a_thousand_sockets_each_hold_a_slot_and_give_it_back() {
         .collect();
     let mut sockets = Vec::new();
     for echo in echoes {
-        sockets.push(timeout(PATIENCE, echo).await.expect("in time").expect("its own echo"));
+        sockets.push(timeout(DEADLINE, echo).await.expect("in time").expect("its own echo"));
     }
-    tell(&format!("and three echoes each after {:.1?}", began.elapsed()));
+    print_uncaptured(&format!("and three echoes each after {:.1?}", began.elapsed()));
     let early = timeout(Duration::from_millis(50), read_until(&mut waiting, "ok")).await;
     assert!(early.is_err(), "there is no slot left: {early:?}");
     // One slot is free, and it is enough.
@@ -93,7 +91,7 @@ async fn a_thousand_sockets_each_hold_a_slot_and_give_it_back() {
     assert_eq!(one.reader.next().await.expect("a clean end"), None);
     // Until then it is half-closed, and might go on.
     drop(one);
-    assert!(read_until(&mut waiting, "ok").await.starts_with("HTTP/1.1 200"));
+    assert_ok(&mut waiting).await;
     // Some leave without a word.
     drop(sockets.split_off(SOCKETS / 2));
     for mut socket in sockets {
@@ -105,20 +103,20 @@ async fn a_thousand_sockets_each_hold_a_slot_and_give_it_back() {
     while again.len() < SOCKETS {
         let opening: Vec<_> = (0..AT_ONCE).map(|_| tokio::spawn(Socket::open(address, "/ws"))).collect();
         for socket in opening {
-            again.push(timeout(PATIENCE, socket).await.expect("a slot").unwrap().expect("a websocket"));
+            again.push(timeout(DEADLINE, socket).await.expect("a slot").unwrap().expect("a websocket"));
         }
     }
 }
 
 #[tokio::test]
 async fn pings_pass_both_ways() {
-    let program = Program::start(app().await, &[]);
+    let program = SidecarProcess::start(app().await, &[]);
     let mut socket = Socket::open(program.main, "/ws").await.expect("a websocket");
     let pong = socket.exchange(PING, b"there?").await.expect("a pong");
     assert_eq!((pong.opcode, pong.payload.as_slice()), (PONG, &b"there?"[..]));
     // And from an app whose library asks by itself.
     let Some(node) = tests::support::apps::RealApp::node("http") else { return };
-    let program = Program::start(node.address, &[]);
+    let program = SidecarProcess::start(node.address, &[]);
     let mut socket = Socket::open(program.main, "/ws").await.expect("a websocket");
     let ping = socket.exchange(TEXT, b"ping me").await.expect("a ping");
     assert_eq!((ping.opcode, ping.payload.as_slice()), (PING, &b"are you there"[..]));
@@ -128,7 +126,7 @@ async fn pings_pass_both_ways() {
 
 #[tokio::test]
 async fn a_half_closed_tunnel_goes_on_the_other_way() {
-    let program = Program::start(app().await, &[("CONTAINER_CONCURRENCY", "1")]);
+    let program = SidecarProcess::start(app().await, &[("CONTAINER_CONCURRENCY", "1")]);
     let mut client = send(program.main, &raw("/raw")).await;
     assert!(read_until(&mut client, "\r\n\r\n").await.starts_with("HTTP/1.1 101"));
     client.write_all(b"hello").await.unwrap();
@@ -142,13 +140,13 @@ async fn a_half_closed_tunnel_goes_on_the_other_way() {
     client.shutdown().await.unwrap();
     // It is, once the app has seen the rest; else it would panic and hold it.
     let mut next = send(program.main, GET).await;
-    assert!(read_until(&mut next, "ok").await.starts_with("HTTP/1.1 200"));
+    assert_ok(&mut next).await;
 }
 
 #[tokio::test]
-async fn silence_ends_a_socket_and_bytes_of_any_kind_are_no_silence() {
+async fn the_idle_timeout_closes_a_websocket_and_any_frame_restarts_it() {
     let changes = [("REVISION_IDLE_TIMEOUT_SECONDS", "1"), ("REVISION_RESPONSE_START_TIMEOUT_SECONDS", "1")];
-    let program = Program::start(app().await, &changes);
+    let program = SidecarProcess::start(app().await, &changes);
     let mut socket = Socket::open(program.main, "/ws").await.expect("a websocket");
     let mut last = Instant::now();
     for turn in 0..8 {
@@ -157,7 +155,7 @@ async fn silence_ends_a_socket_and_bytes_of_any_kind_are_no_silence() {
         let opcode = if turn % 2 == 0 { PING } else { BINARY };
         socket.exchange(opcode, b"x").await.expect("it lives on");
     }
-    let ended = timeout(PATIENCE, socket.reader.next()).await.expect("it ends");
+    let ended = timeout(DEADLINE, socket.reader.next()).await.expect("it ends");
     // A close frame is fine, and so is an end without one.
     assert!(!matches!(&ended, Ok(Some(frame)) if frame.opcode != CLOSE), "{ended:?}");
     let silent = last.elapsed();
@@ -165,13 +163,13 @@ async fn silence_ends_a_socket_and_bytes_of_any_kind_are_no_silence() {
 }
 
 #[tokio::test]
-async fn a_socket_lives_as_long_as_its_own_limit_and_not_as_a_request() {
+async fn a_websocket_has_the_upgrade_timeout_instead_of_the_request_timeout() {
     let changes = [("REVISION_TIMEOUT_SECONDS", "1"), ("ZEROSCALE_UPGRADE_TIMEOUT", "2s")];
-    let program = Program::start(app().await, &changes);
+    let program = SidecarProcess::start(app().await, &changes);
     let began = Instant::now();
     let mut socket = Socket::open(program.main, "/ws").await.expect("a websocket");
     while matches!(socket.exchange(BINARY, b"x").await, Ok(frame) if frame.opcode == BINARY) {
-        assert!(began.elapsed() < PATIENCE, "it has no limit");
+        assert!(began.elapsed() < DEADLINE, "it has no limit");
         sleep(Duration::from_millis(50)).await;
     }
     let lived = began.elapsed();
@@ -181,7 +179,7 @@ async fn a_socket_lives_as_long_as_its_own_limit_and_not_as_a_request() {
 #[tokio::test]
 async fn at_the_end_of_the_pod_a_socket_is_closed_with_going_away() {
     let changes = [("ZEROSCALE_DRAIN_SETTLE", "200ms"), ("ZEROSCALE_DRAIN_TUNNEL_TIMEOUT", "800ms")];
-    let mut program = Program::start(app().await, &changes);
+    let program = SidecarProcess::start(app().await, &changes);
     let mut quiet = Socket::open(program.main, "/ws").await.expect("a websocket");
     // One whose app is in the middle of a frame most of the time.
     let mut busy = Socket::open(program.main, "/ws").await.expect("a websocket");
@@ -199,21 +197,21 @@ async fn at_the_end_of_the_pod_a_socket_is_closed_with_going_away() {
     assert_eq!(echo.payload, b"hello");
     let began = Instant::now();
     program.terminate();
-    let close = timeout(PATIENCE, quiet.reader.next()).await.expect("in time").expect("a frame").expect("a frame");
+    let close = timeout(DEADLINE, quiet.reader.next()).await.expect("in time").expect("a frame").expect("a frame");
     assert_eq!(close.code(), Some(1001));
     assert!(began.elapsed() >= Duration::from_millis(950), "{:?}", began.elapsed());
     // As the protocol has it: the same code back, then the end.
     quiet.writer.send(CLOSE, &1001_u16.to_be_bytes()).await.expect("it is taken");
     assert_eq!(quiet.reader.next().await.expect("a clean end"), None);
-    assert_eq!(timeout(PATIENCE, busy).await.expect("in time").expect("no frame was broken"), (Some(1001), None));
-    assert_eq!(program.ended().await, 0);
+    assert_eq!(timeout(DEADLINE, busy).await.expect("in time").expect("no frame was broken"), (Some(1001), None));
+    assert_eq!(program.exit_code().await, 0);
     assert!(began.elapsed() < Duration::from_millis(5000), "{:?}", began.elapsed());
 }
 
 #[tokio::test]
-async fn a_pod_that_much_holds_ends_when_it_may_and_loses_nothing() {
+async fn a_busy_pod_drains_on_time_and_loses_nothing() {
     match tests::scenarios::pod_end::live(Duration::from_millis(100)).await {
-        Ok(figures) => tell(&figures),
+        Ok(figures) => print_uncaptured(&figures),
         Err(error) => panic!("{error:#}"),
     }
 }

@@ -15,7 +15,7 @@ async fn a_burst_at_zero_is_served_one_at_a_time_by_all_the_pods_there_may_be() 
 }
 
 #[tokio::test]
-async fn crowds_that_give_up_leave_nothing_behind_whatever_they_had_to_send() {
+async fn clients_that_disconnect_leave_nothing_behind_whatever_their_body() {
     let _cpu = cpu::reserve();
     let size = |body_bytes| leavers::Size {
         clients: 100,

@@ -1,29 +1,29 @@
 //! Memory per held request and latency of the wake signal: the `held` and `wake-signal` campaigns at a
 //! reduced size.
 
-use tests::scenarios::held::{self, Size, Speaks};
+use tests::scenarios::held::{self, Protocol, Size};
 use tests::scenarios::wake_signal;
 use tests::support::cpu;
 
 /// The limits of the full size.
-fn size(speaks: Speaks, top: usize, kib: u64) -> Size {
-    Size { speaks, low: 300, top, bytes_max: kib * 1024, judge_pace: false }
+fn size(protocol: Protocol, top: usize, kib: u64) -> Size {
+    Size { protocol, low: 300, top, bytes_max: kib * 1024, judge_pace: false }
 }
 
 #[tokio::test]
-async fn a_request_that_is_held_costs_little_and_is_answered_http1() {
+async fn a_held_http1_request_costs_little_and_gets_its_response() {
     let _cpu = cpu::reserve();
-    held::run(size(Speaks::Http1, 1500, 6)).await.unwrap().assert();
+    held::run(size(Protocol::Http1, 1500, 6)).await.unwrap().assert();
 }
 
 #[tokio::test]
-async fn a_request_that_is_held_costs_little_and_is_answered_http2() {
+async fn a_held_http2_request_costs_little_and_gets_its_response() {
     let _cpu = cpu::reserve();
-    held::run(size(Speaks::Http2, 10_000, 4)).await.unwrap().assert();
+    held::run(size(Protocol::Http2, 10_000, 4)).await.unwrap().assert();
 }
 
 #[test]
-fn the_signal_that_asks_for_a_pod_leaves_at_once() {
+fn the_poke_for_a_first_request_leaves_immediately() {
     let _cpu = cpu::reserve();
     wake_signal::run(300, 10).unwrap().assert();
 }

@@ -5,7 +5,7 @@ use tests::scenarios::scraped::{Settings, run};
 use tests::support::cpu;
 
 #[tokio::test]
-async fn a_thousand_are_decided_on_in_time_whatever_some_others_answer() {
+async fn a_thousand_revisions_are_decided_on_in_time_despite_misbehaving_pods() {
     let _cpu = cpu::reserve();
     let settings = Settings {
         well: 1000,

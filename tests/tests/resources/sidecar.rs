@@ -21,7 +21,7 @@ async fn an_idle_sidecar_wakes_once_a_second() {
 }
 
 #[tokio::test]
-async fn it_is_there_at_once() {
+async fn the_sidecar_starts_quickly() {
     let _cpu = cpu::reserve();
     cost::start(HERE, 9).await.unwrap().assert();
 }

@@ -7,11 +7,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
-use tests::support::bench::bench;
-use tests::support::cpu;
-use tests::support::rig::{
-    OK, Running, app, closed_address, read_head, read_until, send, sidecar, sidecar_config, until,
-};
+use tests::support::*;
 use tokio::io::AsyncWriteExt;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -37,9 +33,9 @@ struct Seen {
     all: AtomicUsize,
 }
 
-async fn pod(n: usize, seen: &Arc<Seen>) -> Running {
+async fn pod(n: usize, seen: &Arc<Seen>) -> TestSidecar {
     let (seen, inside) = (seen.clone(), Arc::new(AtomicUsize::new(0)));
-    let app = app(move |mut stream| {
+    let app = listen(move |mut stream| {
         let (seen, inside) = (seen.clone(), inside.clone());
         async move {
             while !read_head(&mut stream).await.is_empty() {
@@ -55,15 +51,15 @@ async fn pod(n: usize, seen: &Arc<Seen>) -> Running {
         }
     })
     .await;
-    sidecar(sidecar_config(app, LIMIT)).await
+    TestSidecar::start(app, LIMIT).await
 }
 
 #[tokio::test]
 async fn a_burst_is_served_by_all_pods_as_they_come_and_go() {
     let _cpu = cpu::reserve();
     let seen = Arc::new(Seen::default());
-    let bench = bench(LIMIT, |_| {}).await;
-    let mut pods: Vec<Running> = Vec::new();
+    let activator = TestActivator::start(LIMIT).await;
+    let mut pods: Vec<TestSidecar> = Vec::new();
     for n in 0..READY {
         pods.push(pod(n, &seen).await);
     }
@@ -71,19 +67,18 @@ async fn a_burst_is_served_by_all_pods_as_they_come_and_go() {
     // Pods that are not ready have an address at which nobody listens.
     let nobody: SocketAddr = closed_address();
     let first: Vec<_> = (0..READY).map(|n| (names[n].as_str(), pods[n].address)).collect();
-    bench.ready(&first).await;
+    activator.ready(&first).await;
 
     // Requests keep waiting until every new pod has served one.
     let done = Arc::new(AtomicBool::new(false));
     let mut clients = JoinSet::new();
     for _ in 0..CLIENTS {
-        let (address, done) = (bench.address, done.clone());
+        let (address, done) = (activator.address, done.clone());
         clients.spawn(async move {
             let mut sent = 0;
             while !done.load(Ordering::SeqCst) {
                 let request = "POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 0\r\n\r\n";
-                let answer = read_until(&mut send(address, request).await, "\r\n\r\nok").await;
-                assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+                assert_ok(&mut send(address, request).await).await;
                 sent += 1;
             }
             sent
@@ -120,7 +115,7 @@ async fn a_burst_is_served_by_all_pods_as_they_come_and_go() {
                 n => (names[n].as_str(), nobody, PodPhase::Starting),
             })
             .collect();
-        bench.publish(&shown, Path::Activator, None).await;
+        activator.publish(&shown, Path::Activator, None).await;
         sleep(OVER / 10).await;
     }
     assert_eq!(ready_since.len(), MORE / 10);
@@ -135,5 +130,5 @@ async fn a_burst_is_served_by_all_pods_as_they_come_and_go() {
         let late = first[n].saturating_duration_since(*since);
         assert!(late <= WORKS_WITHIN * SLACK, "{} worked after {late:?}", names[*n]);
     }
-    assert_eq!((bench.held(), bench.in_flight()), (0, 0));
+    assert_eq!((activator.held(), activator.in_flight()), (0, 0));
 }

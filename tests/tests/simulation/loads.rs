@@ -383,7 +383,7 @@ fn a_busy_lease_keeps_the_pod() {
 }
 
 #[test]
-fn the_campaign_takes_files_and_tells_of_both_modes() {
+fn the_campaign_takes_files_and_reports_both_modes() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("steps.csv");
     let rows: Vec<String> = (0..120).map(|at| if at < 60 { "70,2".to_owned() } else { "350,20".to_owned() }).collect();

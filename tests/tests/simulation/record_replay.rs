@@ -469,7 +469,7 @@ fn other_settings_are_seen_to_differ_and_the_first_difference_is_named() {
 }
 
 #[test]
-fn a_slow_reader_holds_up_nobody_and_gets_a_marked_gap() {
+fn a_slow_reader_blocks_nothing_and_gets_a_marked_gap() {
     let mut world = World::new(3, Compat::Better);
     (0..300).for_each(|step| world.step(step));
     let autoscaler = world.autoscaler.clone();
@@ -508,7 +508,7 @@ fn recordings_are_few_and_end_with_their_reader_or_the_autoscaler() {
 }
 
 #[test]
-fn a_damaged_recording_is_told_of_and_nothing_worse() {
+fn a_damaged_recording_is_reported_without_a_crash() {
     let lines = short_recording(11);
     // From its beginning: without the head and the states the rest says nothing.
     let lines = &lines[..lines[..120_000].iter().rposition(|byte| *byte == b'\n').unwrap() + 1];
@@ -554,7 +554,7 @@ fn a_damaged_recording_is_told_of_and_nothing_worse() {
 }
 
 #[test]
-fn what_is_wrong_with_a_line_is_told_with_its_field() {
+fn an_invalid_line_names_its_field() {
     let lines = String::from_utf8(short_recording(13)).unwrap();
     let all: Vec<&str> = lines.lines().collect();
     let fault = |line: &str, from: &str, to: &str| {

@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn the_default_mode_is_what_is_there_without_a_word() {
+    fn the_default_mode_sets_no_variable() {
         let all = environment(&case("{}"), Compat::Better, Some(Path::new("/c")));
         assert!(!all.contains_key("ZEROSCALE_COMPAT"));
         assert_eq!(all["ZEROSCALE_CERT_DIR"], "/c");

@@ -24,7 +24,6 @@ pub mod observed;
 pub mod pattern;
 mod print;
 pub mod schedule;
-pub mod sidecar;
 pub mod stage;
 pub mod stat;
 pub mod steps;

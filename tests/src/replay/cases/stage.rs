@@ -4,7 +4,11 @@ use super::app::{Log, Running};
 use super::case::Case;
 use super::client::Conn;
 use super::env::environment;
-use super::sidecar::Sidecar;
+use crate::support::*;
+use anyhow::Context;
+use std::process::Command;
+use std::process::Stdio;
+
 use super::steps::h2::H2Conn;
 use super::tls::Mounted;
 use anyhow::bail;
@@ -18,9 +22,6 @@ use tokio::net::TcpStream;
 /// How long the ports may take to open.
 const STARTS_WITHIN: Duration = Duration::from_secs(15);
 
-/// How often a port is tried.
-const TRY_EVERY: Duration = Duration::from_millis(5);
-
 /// Everything of a running case.
 pub struct Stage {
     /// Its apps.
@@ -28,7 +29,11 @@ pub struct Stage {
     /// What they saw.
     pub log: Arc<Log>,
     /// Its sidecar.
-    pub sidecar: Sidecar,
+    pub sidecar: Process,
+    /// When the sidecar was started.
+    pub started: Instant,
+    /// When the sidecar was started or last signalled.
+    pub signalled: Instant,
     /// Client connections by name.
     pub conns: BTreeMap<String, Conn>,
     /// HTTP/2 connections by name.
@@ -51,29 +56,28 @@ impl Stage {
         }
         let mounted = case.tls.then(Mounted::new).transpose()?;
         let environment = environment(case, mode, mounted.as_ref().map(Mounted::folder));
-        let sidecar = Sidecar::start(binary, &environment)?;
+        let mut command = Command::new(binary);
+        command.env_clear().envs(&environment).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let sidecar = Process::from(command.spawn().with_context(|| binary.display().to_string())?);
+        let started = Instant::now();
         let (conns, h2) = (BTreeMap::new(), BTreeMap::new());
-        let mut stage = Stage { apps, log, sidecar, conns, h2, mounted };
+        let stage = Stage { apps, log, sidecar, started, signalled: started, conns, h2, mounted };
         if case.wait_for_ports {
             let mut ports: Vec<u16> = vec![8022, 9090];
             ports.extend(environment.get("QUEUE_SERVING_PORT").and_then(|port| port.parse::<u16>().ok()));
             ports.extend(case.tls.then_some(8112));
-            stage.wait_for(&ports).await?;
+            stage.wait_for_ports(&ports).await?;
         }
         Ok(stage)
     }
 
-    async fn wait_for(&mut self, ports: &[u16]) -> anyhow::Result<()> {
-        let deadline = Instant::now() + STARTS_WITHIN;
+    async fn wait_for_ports(&self, ports: &[u16]) -> anyhow::Result<()> {
         for port in ports {
-            while TcpStream::connect(("127.0.0.1", *port)).await.is_err() {
-                if let Some(code) = self.sidecar.wait(Duration::ZERO).await {
-                    bail!("the sidecar ended with code {code} before port {port} was open: {}", self.last_words());
-                }
-                if Instant::now() > deadline {
-                    bail!("port {port} did not open within {STARTS_WITHIN:?}: {}", self.last_words());
-                }
-                tokio::time::sleep(TRY_EVERY).await;
+            let is_open = async || TcpStream::connect(("127.0.0.1", *port)).await.is_ok();
+            let opened = poll(STARTS_WITHIN, is_open, |open| *open || !self.sidecar.is_running()).await;
+            if !opened.with_context(|| format!("port {port} did not open: {}", self.last_words()))? {
+                let code = self.sidecar.exit_code().await;
+                bail!("the sidecar ended with code {code} before port {port} was open: {}", self.last_words());
             }
         }
         Ok(())
@@ -81,8 +85,7 @@ impl Stage {
 
     /// The end of what the sidecar wrote.
     pub fn last_words(&self) -> String {
-        let mut lines = self.sidecar.stdout();
-        lines.extend(self.sidecar.stderr());
+        let lines = self.sidecar.lines();
         let from = lines.len().saturating_sub(8);
         lines[from..].join(" | ")
     }

@@ -85,7 +85,7 @@ mod tests {
 
     /// More than the rows ask for: every word of a fault is as recorded.
     #[test]
-    fn the_texts_of_all_faults_are_as_recorded() {
+    fn all_error_messages_are_as_recorded() {
         let rows = include_str!("../../../vectors/autoscaler/config.jsonl");
         let mut faults = 0;
         for line in rows.lines() {

@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_free_is_free_and_nothing_else() {
+    fn only_the_date_and_a_guessed_content_type_may_differ() {
         let want = "HTTP/1.1 200 OK\r\nDate: DATE\r\nContent-Type: text/plain\r\nX-From: pod\r\n\r\nhi";
         assert_eq!(answers(want, "HTTP/1.1 200 OK\r\nx-from: pod\r\n\r\nhi"), Ok(()));
         for other in [

@@ -20,7 +20,7 @@ use row::{Row, Seen};
 use std::io::{self, Write};
 use std::path::Path;
 use tokio::runtime::Builder;
-use tokio::task::JoinSet;
+use tokio::task::{JoinSet, LocalSet};
 
 /// Rows that run at once where the command line does not say.
 const AT_ONCE: usize = 8;
@@ -50,7 +50,7 @@ pub fn drive(path: &Path, options: &Options, out: &mut dyn Write) -> io::Result<
         }
     }
     let runtime = Builder::new_current_thread().enable_all().build()?;
-    let outcomes = runtime.block_on(run(&rows, options.jobs.unwrap_or(AT_ONCE)));
+    let outcomes = LocalSet::new().block_on(&runtime, run(&rows, options.jobs.unwrap_or(AT_ONCE)));
     for ((row, mode), outcome) in rows.iter().zip(&outcomes) {
         print(row, *mode, outcome.as_ref(), &mut tally, out)?;
         if options.verbose || !options.cases.is_empty() {
@@ -80,7 +80,7 @@ async fn run(rows: &[(Row, Compat)], at_once: usize) -> Vec<Option<Outcome>> {
             && let Some((place, (row, mode))) = waiting.next()
         {
             let (row, mode) = (row.clone(), *mode);
-            running.spawn(async move { (place, stage::play(&row, mode).await) });
+            running.spawn_local(async move { (place, stage::play(&row, mode).await) });
         }
         match running.join_next().await {
             Some(Ok((place, outcome))) => outcomes[place] = Some(outcome),

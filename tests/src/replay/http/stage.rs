@@ -3,21 +3,17 @@
 use super::super::cases::latin;
 use super::pod::Pod;
 use super::row::{Row, Seen};
-use crate::support::bench::{EPOCH, spec};
+use crate::support::*;
 use activator::stats::websocket::Reach;
-use activator::{Activator, Cluster, Config, Links, Sockets};
+use activator::{Cluster, Config};
 use observe::{Component, Identity, Observer, Setup};
 use plumbing::message::trust::Trust;
 use plumbing::net::fds::Budget;
-use plumbing::runtime::shutdown::Shutdown;
-use plumbing::server::worker::{Worker, Workers};
-use plumbing::telemetry::stats;
 use policy::compat::Compat;
 use policy::mesh::MeshMode;
 use policy::revision::{RevisionId, RevisionSpec, Timeouts};
-use policy::world::{Holding, Network, Path, Pod as PodView, PodPhase, RevisionView, Routes, Snapshot};
+use policy::world::{Routes, Snapshot};
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -27,7 +23,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 /// What NUL in a request stands for.
 const PAUSE: Duration = Duration::from_millis(150);
 /// How long anything may take.
-const PATIENCE: Duration = Duration::from_secs(15);
+const DEADLINE: Duration = Duration::from_secs(15);
 /// How long an upgraded connection is watched, and how often a byte is sent.
 const WATCHED: Duration = Duration::from_millis(2500);
 const BYTE_EVERY: Duration = Duration::from_millis(100);
@@ -39,10 +35,11 @@ const POD_LATER: Duration = Duration::from_millis(1500);
 /// # Errors
 /// When something beside the activator does not work.
 pub(super) async fn play(row: &Row, mode: Compat) -> Result<Seen, String> {
-    let shutdown = Shutdown::new();
-    let played = timeout(PATIENCE, Stage::set(row, mode, &shutdown).await.map_err(words)?.play(row, mode)).await;
+    let stage = Stage::set(row, mode).await.map_err(words)?;
+    let shutdown = stage.activator.shutdown.clone();
+    let played = timeout(DEADLINE, stage.play(row, mode)).await;
     shutdown.stop();
-    played.map_err(|_| format!("nothing came of it within {PATIENCE:?}"))?.map_err(words)
+    played.map_err(|_| format!("nothing came of it within {DEADLINE:?}"))?.map_err(words)
 }
 
 fn words(error: std::io::Error) -> String {
@@ -50,9 +47,7 @@ fn words(error: std::io::Error) -> String {
 }
 
 struct Stage {
-    address: SocketAddr,
-    activator: Activator,
-    world: watch::Sender<Arc<Snapshot>>,
+    activator: TestActivator,
     pod: Pod,
     /// Where it listens, or would.
     pod_address: SocketAddr,
@@ -62,7 +57,7 @@ struct Stage {
 }
 
 impl Stage {
-    async fn set(row: &Row, mode: Compat, shutdown: &Shutdown) -> std::io::Result<Stage> {
+    async fn set(row: &Row, mode: Compat) -> std::io::Result<Stage> {
         let number = row.number();
         let (pod, pod_listener) = (Pod::of(row), TcpListener::bind("127.0.0.1:0").await?);
         let pod_address = pod_listener.local_addr()?;
@@ -78,27 +73,14 @@ impl Stage {
                 None
             }
         };
-        let listener = TcpListener::bind("127.0.0.1:0").await?;
-        let address = listener.local_addr()?;
-        let (world, seen) = watch::channel(snapshot(1, unborn.is_none().then_some(pod_address), &REVISIONS));
-        let (holding, mut taken_in) = watch::channel(Arc::new(Holding::default()));
-        let (sink, _source) = stats::link();
-        let activator = Activator::new(config(row, mode), sink, holding);
+        let activator = TestActivator::empty(Budget::unlimited(), |config| configure(config, row, mode)).await;
         let (reach, reached) = watch::channel(if number == 31 { Reach::NeverYet } else { Reach::Up });
         activator.reaches(reached);
         if matches!(number, 32..=34) {
             activator.terminate();
         }
-        let workers = Workers::only(Worker::here(shutdown, Budget::unlimited()));
-        let links = Links { world: seen, workers };
-        tokio::spawn(activator::run(
-            activator.clone(),
-            Sockets { serving: vec![listener.into()] },
-            links,
-            shutdown.clone(),
-        ));
-        let _ = taken_in.wait_for(|held| held.version >= 1).await;
-        Ok(Stage { address, activator, world, pod, pod_address, unborn, _reach: reach })
+        activator.apply(snapshot(unborn.is_none().then_some(pod_address), &REVISIONS)).await;
+        Ok(Stage { activator, pod, pod_address, unborn, _reach: reach })
     }
 
     async fn play(mut self, row: &Row, mode: Compat) -> std::io::Result<Seen> {
@@ -109,8 +91,9 @@ impl Stage {
             self.earlier().await?;
         }
         let began = Instant::now();
-        let mut client = TcpStream::connect(self.address).await?;
-        let later = self.later(row.number(), mode);
+        let mut client = TcpStream::connect(self.activator.address).await?;
+        let unborn = self.unborn.take();
+        let later = self.later(row.number(), mode, unborn);
         let exchange = async {
             for (number, part) in row.request.split('\0').enumerate() {
                 if number > 0 {
@@ -118,7 +101,7 @@ impl Stage {
                 }
                 client.write_all(part.as_bytes()).await?;
             }
-            let until = began + row.reads_for().unwrap_or(PATIENCE);
+            let until = began + row.reads_for().unwrap_or(DEADLINE);
             read(&mut client, began, until).await
         };
         let (exchange, ()) = tokio::join!(exchange, later);
@@ -130,46 +113,30 @@ impl Stage {
 
     /// A request over the connection that the next one uses too.
     async fn earlier(&self) -> std::io::Result<()> {
-        let mut client = TcpStream::connect(self.address).await?;
+        let mut client = TcpStream::connect(self.activator.address).await?;
         let request = "GET /a/b?q=1 HTTP/1.1\r\nHost: app.example.com\r\nConnection: close\r\n\
                        Knative-Serving-Revision: rev\r\nKnative-Serving-Namespace: ns\r\n\r\n";
         client.write_all(request.as_bytes()).await?;
-        let _ = read(&mut client, Instant::now(), Instant::now() + PATIENCE).await?;
+        let _ = read(&mut client, Instant::now(), Instant::now() + DEADLINE).await?;
         Ok(())
     }
 
     /// What happens while the request waits.
-    fn later(&mut self, number: u32, mode: Compat) -> impl Future<Output = ()> + use<> {
-        let (world, activator, address) = (self.world.clone(), self.activator.clone(), self.pod_address);
-        let (pod, unborn) = (self.pod.clone(), self.unborn.take());
-        async move {
-            let held = async {
-                while activator.load().iter().all(|load| load.held == 0) {
-                    sleep(Duration::from_millis(1)).await;
-                }
-            };
-            match (number, mode) {
-                (41, _) => {
-                    held.await;
-                    world.send_replace(snapshot(2, None, &REVISIONS[1..]));
-                }
-                // Longer than the limit that is not to count.
-                (42 | 43, Compat::Better) => {
-                    held.await;
-                    sleep(POD_LATER).await;
-                    if let Some(listener) = unborn {
-                        pod.serve(listener);
-                    }
-                    world.send_replace(snapshot(2, Some(address), &REVISIONS));
-                }
-                (48, Compat::Better) => {
-                    held.await;
-                    if let Ok(listener) = TcpListener::bind(address).await {
-                        pod.serve(listener);
-                    }
-                }
-                _ => {}
-            }
+    async fn later(&self, number: u32, mode: Compat, unborn: Option<TcpListener>) {
+        if !matches!((number, mode), (41, _) | (42 | 43 | 48, Compat::Better))
+            || poll(DEADLINE, async || self.activator.held(), |held| *held > 0).await.is_err()
+        {
+            return;
+        }
+        if number == 41 {
+            self.activator.apply(snapshot(None, &REVISIONS[1..])).await;
+        } else if let Some(listener) = unborn {
+            // Longer than the timeout, which must not count this wait.
+            sleep(POD_LATER).await;
+            self.pod.serve(listener);
+            self.activator.apply(snapshot(Some(self.pod_address), &REVISIONS)).await;
+        } else if let Ok(listener) = TcpListener::bind(self.pod_address).await {
+            self.pod.serve(listener);
         }
     }
 
@@ -180,7 +147,7 @@ impl Stage {
             62 => "idleshort",
             _ => "rev",
         };
-        let mut client = TcpStream::connect(self.address).await?;
+        let mut client = TcpStream::connect(self.activator.address).await?;
         let request = format!(
             "GET /ws HTTP/1.1\r\nHost: h\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\
              Knative-Serving-Revision: {revision}\r\nKnative-Serving-Namespace: ns\r\n\r\n"
@@ -230,8 +197,8 @@ async fn read(
     Ok((latin::text(&seen), first_byte, ended))
 }
 
-fn config(row: &Row, mode: Compat) -> Config {
-    let mut config = Config::new("activator", Trust::everybody());
+fn configure(config: &mut Config, row: &Row, mode: Compat) {
+    config.trust = Trust::everybody();
     config.compat = mode;
     let mut cluster = Cluster::new("cluster.local", "127.0.0.1");
     cluster.probing.passthrough = row.passthrough_lb;
@@ -247,7 +214,6 @@ fn config(row: &Row, mode: Compat) -> Config {
     if row.number() == 39 {
         config.held_per_revision_max = 0;
     }
-    config
 }
 
 /// Names, and their limits in seconds: total, to the first byte, idle.
@@ -258,11 +224,7 @@ const REVISIONS: [(&str, u64, Option<u64>, Option<u64>); 4] = [
     ("idleshort", 10, None, Some(1)),
 ];
 
-fn snapshot(
-    version: u64,
-    pod: Option<SocketAddr>,
-    revisions: &[(&str, u64, Option<u64>, Option<u64>)],
-) -> Arc<Snapshot> {
+fn snapshot(pod: Option<SocketAddr>, revisions: &[(&str, u64, Option<u64>, Option<u64>)]) -> Snapshot {
     let seconds = Duration::from_secs;
     let view = |&(name, total, first, idle): &(&str, u64, Option<u64>, Option<u64>)| {
         let timeouts = Timeouts {
@@ -271,24 +233,8 @@ fn snapshot(
             idle: idle.map(seconds),
             upgrade: Some(seconds(total)),
         };
-        let pod = pod.map(|address| PodView {
-            name: format!("{name}-pod").into(),
-            address,
-            phase: PodPhase::Ready,
-            since: EPOCH,
-            start_took: None,
-        });
-        let view = RevisionView {
-            spec: Arc::new(RevisionSpec { timeouts, ..spec(0) }),
-            pods: pod.into_iter().collect(),
-            path: Path::Activator,
-            path_since: EPOCH,
-            trouble: None,
-            without_room: 0,
-            network: Network::default(),
-        };
-        (RevisionId::new("ns", name), Arc::new(view))
+        let pod = pod.map(|address| fixtures::pod(&format!("{name}-pod"), address));
+        (RevisionId::new("ns", name), fixtures::view(RevisionSpec { timeouts, ..fixtures::spec(0) }, pod))
     };
-    let revisions = revisions.iter().map(view).collect();
-    Arc::new(Snapshot { version, revisions, routes: Routes::default() })
+    Snapshot { routes: Routes::default(), ..fixtures::snapshot(revisions.iter().map(view)) }
 }

@@ -19,7 +19,7 @@ const SOURCES: u8 = 8;
 
 /// By which protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Speaks {
+pub enum Protocol {
     /// HTTP/1: a connection each.
     Http1,
     /// HTTP/2 without TLS: 250 on a connection.
@@ -27,7 +27,7 @@ pub enum Speaks {
 }
 
 pub(super) struct Crowd {
-    speaks: Speaks,
+    protocol: Protocol,
     front: SocketAddr,
     connections: Vec<TcpStream>,
     clients: Vec<h2c::Client>,
@@ -35,13 +35,13 @@ pub(super) struct Crowd {
 }
 
 impl Crowd {
-    pub(super) fn new(speaks: Speaks, front: SocketAddr) -> Crowd {
-        Crowd { speaks, front, connections: Vec::new(), clients: Vec::new(), streams: Vec::new() }
+    pub(super) fn new(protocol: Protocol, front: SocketAddr) -> Crowd {
+        Crowd { protocol, front, connections: Vec::new(), clients: Vec::new(), streams: Vec::new() }
     }
 
     /// More of them come, until there are so many.
     pub(super) async fn grow_to(&mut self, count: usize) -> anyhow::Result<()> {
-        while self.speaks == Speaks::Http1 && self.connections.len() < count {
+        while self.protocol == Protocol::Http1 && self.connections.len() < count {
             let mut opening = JoinSet::new();
             for number in self.connections.len()..count.min(self.connections.len() + AT_ONCE) {
                 opening.spawn(ask(self.front, number));
@@ -50,7 +50,7 @@ impl Crowd {
                 self.connections.push(opened?);
             }
         }
-        while self.speaks == Speaks::Http2 && self.streams.len() < count {
+        while self.protocol == Protocol::Http2 && self.streams.len() < count {
             if self.streams.len() >= self.clients.len() * STREAMS {
                 self.clients.push(h2c::Client::open(self.front).await?);
             }
@@ -60,18 +60,18 @@ impl Crowd {
         Ok(())
     }
 
-    /// Reads all answers; how many are good.
-    pub(super) async fn answers(&mut self) -> usize {
+    /// Reads all responses; how many are good.
+    pub(super) async fn responses(&mut self) -> usize {
         let mut reading = JoinSet::new();
         for stream in self.connections.drain(..) {
             reading.spawn(http1(stream));
         }
-        for (answer, _) in self.streams.drain(..) {
-            reading.spawn(http2(answer));
+        for (response, _) in self.streams.drain(..) {
+            reading.spawn(http2(response));
         }
         let mut good = 0;
-        while let Some(answer) = reading.join_next().await {
-            good += usize::from(answer.unwrap_or(false));
+        while let Some(response) = reading.join_next().await {
+            good += usize::from(response.unwrap_or(false));
         }
         good
     }
@@ -86,14 +86,16 @@ async fn ask(front: SocketAddr, number: usize) -> std::io::Result<TcpStream> {
 }
 
 async fn http1(mut stream: TcpStream) -> bool {
-    let mut answer = Vec::with_capacity(512);
-    stream.read_to_end(&mut answer).await.is_ok() && answer.starts_with(b"HTTP/1.1 200") && answer.ends_with(b"\r\nok")
+    let mut response = Vec::with_capacity(512);
+    stream.read_to_end(&mut response).await.is_ok()
+        && response.starts_with(b"HTTP/1.1 200")
+        && response.ends_with(b"\r\nok")
 }
 
-async fn http2(answer: ResponseFuture) -> bool {
-    let Ok(answer) = answer.await else { return false };
-    let good = answer.status() == 200;
-    let mut content = answer.into_body();
+async fn http2(response: ResponseFuture) -> bool {
+    let Ok(response) = response.await else { return false };
+    let good = response.status() == 200;
+    let mut content = response.into_body();
     let mut body = Vec::new();
     while let Some(piece) = content.data().await {
         let Ok(piece) = piece else { return false };

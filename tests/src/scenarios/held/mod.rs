@@ -4,12 +4,12 @@
 
 mod crowd;
 
-pub use crowd::Speaks;
+pub use crowd::Protocol;
 
-use crate::support::front::Front;
 use crate::support::local::processes::resident_bytes;
 use crate::support::report::{Report, show};
 use crate::support::wire::dual::{self, Call, Reply};
+use crate::support::*;
 use anyhow::Context;
 use crowd::Crowd;
 use plumbing::net::fds;
@@ -21,16 +21,16 @@ use std::time::{Duration, Instant};
 const PODS: u32 = 5;
 /// Requests at one of them at a time.
 const LIMIT: u32 = 20;
-/// How long an answer takes there.
+/// How long a response takes there.
 const TAKES: Duration = Duration::from_millis(100);
-/// How much longer than the pods' own pace all answers may take.
+/// How much longer than the pods' own pace all responses may take.
 const BEHIND_PERCENT: f64 = 10.0;
 
 /// How much is done.
 #[derive(Clone, Copy, Debug)]
 pub struct Size {
     /// By which protocol.
-    pub speaks: Speaks,
+    pub protocol: Protocol,
     /// Memory is compared between so many held requests,
     pub low: usize,
     /// and so many.
@@ -41,12 +41,9 @@ pub struct Size {
     pub judge_pace: bool,
 }
 
-/// Holds the crowd, wakes the pods, and reads the answers.
-///
-/// # Errors
-/// When something cannot be tried at all.
+/// Holds the crowd, wakes the pods, and reads the responses.
 pub async fn run(size: Size) -> anyhow::Result<Report> {
-    let Size { speaks, low, top, .. } = size;
+    let Size { protocol, low, top, .. } = size;
     fds::raise()?;
     let mut report = Report::new(1);
     let first = Arc::new(Mutex::new(None));
@@ -54,33 +51,33 @@ pub async fn run(size: Size) -> anyhow::Result<Report> {
     for _ in 0..PODS {
         pods.push(pod(first.clone()).await);
     }
-    let mut front = Front::start(&format!("--limit {LIMIT} --held-max {} --wait-limit 3600000", 2 * top))?;
-    let mut crowd = Crowd::new(speaks, front.address);
+    let activator = IsolatedActivator::start(&format!("--limit {LIMIT} --held-max {} --wait-limit 3600000", 2 * top))?;
+    let mut crowd = Crowd::new(protocol, activator.address);
     crowd.grow_to(low).await?;
-    front.until("some are held", |load| load.held == low).await?;
-    let before = resident_bytes(front.pid()).context("it runs")?;
+    activator.until("some are held", |load| load.held == low).await?;
+    let before = resident_bytes(activator.pid()).context("it runs")?;
     crowd.grow_to(top).await?;
-    front.until("all are held", |load| load.held == top).await?;
-    let after = resident_bytes(front.pid()).context("it runs")?;
+    activator.until("all are held", |load| load.held == top).await?;
+    let after = resident_bytes(activator.pid()).context("it runs")?;
     let each = after.saturating_sub(before) / (top - low) as u64;
-    report.tell(format!("{speaks:?}: resident memory at {low} and {top}, KiB"), kib(before) + " " + &kib(after));
-    report.at_most(format!("{speaks:?}: bytes of memory for each held request"), each, size.bytes_max);
-    front.pods(&pods)?;
-    let answered = crowd.answers().await;
+    report.note(format!("{protocol:?}: resident memory at {low} and {top}, KiB"), kib(before) + " " + &kib(after));
+    report.at_most(format!("{protocol:?}: bytes of memory for each held request"), each, size.bytes_max);
+    activator.pods(&pods)?;
+    let answered = crowd.responses().await;
     let last = Instant::now();
-    report.count(format!("{speaks:?}: answered after the wake"), answered, top);
+    report.count(format!("{protocol:?}: answered after the wake"), answered, top);
     let began = first.lock().unwrap_or_else(PoisonError::into_inner).context("no pod was asked")?;
     let took = last - began;
     let own = TAKES.mul_f64(top as f64 / f64::from(PODS * LIMIT));
-    report.tell(format!("{speaks:?}: the pods' own pace for all of them"), show(own));
-    report.tell(format!("{speaks:?}: from the first slot to the last answer"), show(took));
+    report.note(format!("{protocol:?}: the pods' own pace for all of them"), show(own));
+    report.note(format!("{protocol:?}: from the first slot to the last answer"), show(took));
     let behind = 100.0 * (took.as_secs_f64() / own.as_secs_f64() - 1.0);
     match size.judge_pace {
-        true => report.percent(format!("{speaks:?}: slower than that by"), behind, BEHIND_PERCENT),
-        false => report.tell(format!("{speaks:?}: slower than that by"), format!("{behind:.2} %")),
+        true => report.percent(format!("{protocol:?}: slower than that by"), behind, BEHIND_PERCENT),
+        false => report.note(format!("{protocol:?}: slower than that by"), format!("{behind:.2} %")),
     }
-    let end = front.load()?;
-    report.count(format!("{speaks:?}: left behind"), end.held + end.in_flight, 0);
+    let end = activator.load()?;
+    report.count(format!("{protocol:?}: left behind"), end.held + end.in_flight, 0);
     Ok(report)
 }
 

@@ -1,6 +1,6 @@
 //! A burst at zero, for an app with a concurrency limit of one.
 
-use crate::support::local::client::{Answer, Ask};
+use crate::support::local::client::{Request, Response};
 use crate::support::local::jitter::Jitter;
 use crate::support::local::{Instance, TestApp};
 use crate::support::report::{Report, show};
@@ -25,9 +25,6 @@ pub struct Size {
 }
 
 /// Sends the burst and judges by what the app wrote down.
-///
-/// # Errors
-/// When something cannot be tried at all.
 pub async fn run(size: Size) -> anyhow::Result<Report> {
     let mut report = Report::new(size.slack);
     let app = TestApp::new(&format!("--work {}", size.work.as_millis()))?;
@@ -35,11 +32,11 @@ pub async fn run(size: Size) -> anyhow::Result<Report> {
     let instance = Instance::start(&flags, &app.command).await?;
     let jitter = Jitter::measure();
     let began = Instant::now();
-    let answers = at_once(&instance, size.requests).await;
+    let responses = at_once(&instance, size.requests).await;
     let took = began.elapsed();
     let late = jitter.finish();
-    report.count("answers 200", answers.iter().filter(|answer| answer.is_good()).count(), size.requests);
-    let seen = app.sightings();
+    report.count("answers 200", responses.iter().filter(|response| response.is_good()).count(), size.requests);
+    let seen = app.journal();
     report.count("requests that the app saw", seen.of("begin").count(), size.requests);
     report.count("pods", seen.of("open").count(), size.pods);
     let made = || seen.of("exec").map(|exec| exec.at);
@@ -48,20 +45,20 @@ pub async fn run(size: Size) -> anyhow::Result<Report> {
     report.count("most at once in one pod", seen.most_at_once(), 1);
     let gap = late.without_stall(seen.longest_gap(), size.slack);
     report.time("longest gap in a pod while a client waited", gap, late.at_once());
-    report.tell("longest time from a pod's open port to its first request", show(seen.longest_first_wait()));
-    report.tell("lateness of timers meanwhile, of a hundred all but one", show(late.p99));
-    report.tell("lateness of timers meanwhile, worst", show(late.worst));
-    report.tell("all answered after", show(took));
+    report.note("longest time from a pod's open port to its first request", show(seen.longest_first_wait()));
+    report.note("lateness of timers meanwhile, of a hundred all but one", show(late.p99));
+    report.note("lateness of timers meanwhile, worst", show(late.worst));
+    report.note("all answered after", show(took));
     let requests = u32::try_from(size.requests).unwrap_or(u32::MAX);
-    report.tell("as fast as all pods from the start could", show(size.work * requests / size.pods as u32));
+    report.note("as fast as all pods from the start could", show(size.work * requests / size.pods as u32));
     Ok(report)
 }
 
-async fn at_once(instance: &Instance, requests: usize) -> Vec<Answer> {
+async fn at_once(instance: &Instance, requests: usize) -> Vec<Response> {
     let mut clients = JoinSet::new();
     for id in 0..requests {
         let address = instance.address;
-        clients.spawn(async move { Ask::get(id).send(address).await.unwrap_or_default() });
+        clients.spawn(async move { Request::get(id).send(address).await.unwrap_or_default() });
     }
     clients.join_all().await
 }

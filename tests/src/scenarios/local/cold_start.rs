@@ -3,10 +3,11 @@
 //! The app can tell when its process was made, not when it was exec'd a moment
 //! later; the table tells how long both and the loader took together.
 
-use crate::support::local::client::Ask;
+use crate::support::local::client::Request;
 use crate::support::local::processes::cpu_time;
-use crate::support::local::{Instance, TestApp, until};
+use crate::support::local::{Instance, TestApp};
 use crate::support::report::{Report, median_and_worst, show};
+use crate::support::*;
 use anyhow::Context;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::process::Command;
@@ -41,7 +42,7 @@ struct Start {
     to_process: Duration,
     /// From the open port to the request at the app.
     to_request: Duration,
-    /// From the app's answer to its first byte at the client.
+    /// From the app's response to its first byte at the client.
     to_client: Duration,
     /// From the app's process to its first instruction: its own time.
     load: Duration,
@@ -52,9 +53,6 @@ struct Start {
 
 /// Measures starts of an app that opens its port after so many milliseconds
 /// (`0-2` = by a draw).
-///
-/// # Errors
-/// When something cannot be tried at all.
 pub async fn run(open_after: &str, size: Size) -> anyhow::Result<Report> {
     let mut instances = Vec::new();
     for _ in 0..size.instances {
@@ -74,19 +72,19 @@ pub async fn run(open_after: &str, size: Size) -> anyhow::Result<Report> {
 
 fn judge(starts: &[Start], bare: &[Start], slack: u32) -> Report {
     let mut report = Report::new(slack);
-    report.tell("starts", starts.len());
+    report.note("starts", starts.len());
     let (median, worst) = median_and_worst(starts.iter().map(|start| start.overhead).collect());
     report.time("overhead of a start, median", median, MEDIAN);
     report.time("overhead of a start, worst", worst, WORST);
     let (median, _) = median_and_worst(starts.iter().map(|start| start.overhead + start.load).collect());
-    report.tell("the same if the app began with its first instruction, median", show(median));
+    report.note("the same if the app began with its first instruction, median", show(median));
     tell_phases(&mut report, "", starts);
     let (median, worst) = median_and_worst(bare.iter().map(|start| start.overhead).collect());
-    report.tell("bare fork, exec and connect instead, median", show(median));
-    report.tell("bare fork, exec and connect instead, worst", show(worst));
+    report.note("bare fork, exec and connect instead, median", show(median));
+    report.note("bare fork, exec and connect instead, worst", show(worst));
     tell_phases(&mut report, "bare: ", bare);
     let (cpu, _) = median_and_worst(starts.iter().map(|start| start.cpu).collect());
-    report.tell("processor time of zeroscale and guard for one start, median", show(cpu));
+    report.note("processor time of zeroscale and guard for one start, median", show(cpu));
     let whole: Duration = starts.iter().map(|start| start.whole).sum();
     if whole > LONG_START * u32::try_from(starts.len()).unwrap_or(u32::MAX) {
         let spent: Duration = starts.iter().map(|start| start.cpu).sum();
@@ -106,7 +104,7 @@ fn tell_phases(report: &mut Report, prefix: &str, starts: &[Start]) {
     ];
     for (what, phase) in phases {
         let (median, worst) = median_and_worst(starts.iter().map(phase).collect());
-        report.tell(format!("  {prefix}{what}, median and worst"), format!("{} {}", show(median), show(worst)));
+        report.note(format!("  {prefix}{what}, median and worst"), format!("{} {}", show(median), show(worst)));
     }
 }
 
@@ -114,15 +112,15 @@ async fn start(instance: &Instance, app: &TestApp) -> anyhow::Result<Start> {
     let pids: Vec<i32> = instance.processes().iter().map(|process| process.pid).collect();
     let cpu = || pids.iter().map(|pid| cpu_time(*pid)).sum::<Duration>();
     let before = cpu();
-    let (sent, first) = Ask::get("cold").first_byte(instance.address).await?;
+    let (sent, first) = Request::get("cold").first_byte(instance.address).await?;
     let cpu = cpu().saturating_sub(before);
     Start::of(app, sent, first, cpu)
 }
 
 impl Start {
     fn of(app: &TestApp, sent: u64, first: u64, cpu: Duration) -> anyhow::Result<Start> {
-        let seen = app.sightings();
-        let last = |kind: &str| seen.of(kind).last().map(|sighting| sighting.at).with_context(|| format!("no {kind}"));
+        let seen = app.journal();
+        let last = |kind: &str| seen.of(kind).last().map(|entry| entry.at).with_context(|| format!("no {kind}"));
         let (exec, open, begin, end) = (last("exec")?, last("open")?, last("begin")?, last("end")?);
         let between = |from: u64, to: u64| Duration::from_nanos(to.saturating_sub(from));
         Ok(Start {
@@ -142,18 +140,18 @@ async fn bare_start(open_after: &str) -> anyhow::Result<Start> {
     let address = free_address()?;
     let app = TestApp::new(&format!("--open-after {open_after} --port {}", address.port()))?;
     let sent = crate::support::testapp::monotonic_ns();
-    let mut child = Command::new(&app.command[0]).args(&app.command[1..]).spawn()?;
+    let child = Process::from(Command::new(&app.command[0]).args(&app.command[1..]).spawn()?);
     let began = Instant::now();
+    // Polls ten times as often as `poll` does, because this delay is measured.
     let connected = tokio::task::spawn_blocking(move || {
-        while TcpStream::connect(address).is_err() && began.elapsed() < crate::support::local::PATIENCE {
+        while TcpStream::connect(address).is_err() && began.elapsed() < 3 * TIMEOUT {
             std::thread::sleep(Duration::from_micros(100));
         }
     });
     connected.await?;
-    let (_, first) = Ask::get("bare").first_byte(address).await?;
-    child.kill()?;
-    child.wait()?;
-    until("the port is free again", async || TcpListener::bind(address).is_ok()).await?;
+    let (_, first) = Request::get("bare").first_byte(address).await?;
+    drop(child);
+    wait_for("the port is free again", async || TcpListener::bind(address).is_ok()).await?;
     Start::of(&app, sent, first, Duration::ZERO)
 }
 

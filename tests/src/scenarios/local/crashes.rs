@@ -1,10 +1,11 @@
 //! Apps that are killed, one after another, under a steady load of requests
 //! that must not be sent twice.
 
-use crate::support::local::client::{Answer, Ask};
+use crate::support::local::client::{Request, Response};
 use crate::support::local::instance::kill;
-use crate::support::local::{Instance, TestApp, until};
+use crate::support::local::{Instance, TestApp};
 use crate::support::report::{Report, show};
+use crate::support::*;
 use anyhow::Context;
 use rustix::process::Signal;
 use std::collections::BTreeMap;
@@ -32,9 +33,6 @@ const LIMIT: usize = 10;
 const WORK_MS: u32 = 20;
 
 /// Sends the load, kills, and judges by what the apps wrote down.
-///
-/// # Errors
-/// When something cannot be tried at all.
 pub async fn run(size: Size) -> anyhow::Result<Report> {
     let mut report = Report::new(size.slack);
     let app = TestApp::new(&format!("--work {WORK_MS}"))?;
@@ -50,34 +48,34 @@ pub async fn run(size: Size) -> anyhow::Result<Report> {
         clients.spawn(async move {
             sleep_until(due).await;
             let id = format!("post-{n}");
-            (id.clone(), Ask::get(id).body(10).send(address).await.unwrap_or_default())
+            (id.clone(), Request::get(id).body(10).send(address).await.unwrap_or_default())
         });
     }
     for n in 1..=size.kills {
         sleep_until(began + size.time * n / (size.kills + 1)).await;
         // The one that works: a pod that has just been started may have nothing yet.
-        until("an app runs", async || !instance.apps().is_empty()).await?;
+        wait_for("an app runs", async || !instance.apps().is_empty()).await?;
         kill(instance.apps().first().context("an app runs")?.pid, Signal::KILL)?;
     }
-    let answers = clients.join_all().await;
+    let responses = clients.join_all().await;
     let took = began.elapsed();
 
-    let seen = app.sightings();
+    let seen = app.journal();
     let mut begins: BTreeMap<&str, usize> = BTreeMap::new();
     seen.of("begin").for_each(|begin| *begins.entry(&begin.id).or_default() += 1);
-    let failed: Vec<&(String, Answer)> = answers.iter().filter(|answer| !answer.1.is_good()).collect();
-    let told = |answer: &Answer| answer.status == 502 && answer.reason() == Some("reset_before_answer");
-    let untold = failed.iter().filter(|answer| !told(&answer.1));
-    let texts: Vec<&str> = untold.map(|answer| answer.1.text.lines().next().unwrap_or("no answer")).collect();
+    let failed: Vec<&(String, Response)> = responses.iter().filter(|response| !response.1.is_good()).collect();
+    let told = |response: &Response| response.status == 502 && response.reason() == Some("reset_before_answer");
+    let untold = failed.iter().filter(|response| !told(&response.1));
+    let texts: Vec<&str> = untold.map(|response| response.1.text.lines().next().unwrap_or("no response")).collect();
     report.holds("failures without their reason", texts.is_empty(), format!("{texts:?}"));
     let in_hands = size.kills as usize * LIMIT;
     report.at_most("requests that failed", failed.len() as u64, in_hands as u64);
-    let unseen = failed.iter().filter(|answer| !begins.contains_key(answer.0.as_str()));
-    report.tell("of them, in an app's hands and not read by it yet", unseen.count());
+    let unseen = failed.iter().filter(|response| !begins.contains_key(response.0.as_str()));
+    report.note("of them, in an app's hands and not read by it yet", unseen.count());
     report.count("requests that apps saw twice", begins.values().filter(|times| **times > 1).count(), 0);
     report.count("processes", seen.of("open").count(), pods + size.kills as usize);
-    report.tell("requests", answers.len());
-    report.tell("all answered after", show(took));
+    report.note("requests", responses.len());
+    report.note("all answered after", show(took));
     report.time("later than the load itself", took.saturating_sub(size.time), Duration::from_secs(1));
     Ok(report)
 }

@@ -1,6 +1,6 @@
 //! Clients that disconnect before the app has started.
 
-use crate::support::local::client::Ask;
+use crate::support::local::client::Request;
 use crate::support::local::processes::resident_bytes;
 use crate::support::local::{Instance, TestApp};
 use crate::support::report::{Report, median_and_worst, show};
@@ -32,9 +32,6 @@ pub struct Size {
 
 /// Sends crowd after crowd. In each round but the first a patient client is
 /// among them.
-///
-/// # Errors
-/// When something cannot be tried at all.
 pub async fn run(size: Size) -> anyhow::Result<Report> {
     let mut report = Report::new(size.slack);
     let app = TestApp::new(&format!("--open-after {}", size.open_after.as_millis()))?;
@@ -45,7 +42,7 @@ pub async fn run(size: Size) -> anyhow::Result<Report> {
         instance.until_zero().await?;
         let patient = round > 1;
         let address = instance.address;
-        let waiting = patient.then(|| tokio::spawn(async move { Ask::get("patient").send(address).await }));
+        let waiting = patient.then(|| tokio::spawn(async move { Request::get("patient").send(address).await }));
         let crowd = crowd(&instance, &size).await?;
         most_held = most_held.min(crowd.most_held);
         asked += crowd.asked;
@@ -53,18 +50,18 @@ pub async fn run(size: Size) -> anyhow::Result<Report> {
             instance.until_status("nobody is held for those who left", |status| status.held() == usize::from(patient));
         noticed.push(took.await?);
         if let Some(waiting) = waiting {
-            served += usize::from(waiting.await?.is_ok_and(|answer| answer.is_good()));
+            served += usize::from(waiting.await?.is_ok_and(|response| response.is_good()));
         }
         instance.until_status("nobody is held", |status| status.held() == 0 && status.in_flight() == 0).await?;
         memory.push(resident_bytes(instance.pid()).context("it is gone")?);
     }
-    let seen = app.sightings();
+    let seen = app.journal();
     let (median, worst) = median_and_worst(noticed);
-    report.tell("clients that left, and rounds", format!("{} x {}", size.clients, size.rounds));
-    report.tell("bytes each had to send", size.body_bytes.map_or("no body".to_owned(), |bytes| bytes.to_string()));
+    report.note("clients that left, and rounds", format!("{} x {}", size.clients, size.rounds));
+    report.note("bytes each had to send", size.body_bytes.map_or("no body".to_owned(), |bytes| bytes.to_string()));
     report.count("requests of theirs that went out", asked, size.clients * size.rounds);
     report.holds("most held at once, at least half in each round", most_held >= size.clients / 2, most_held);
-    report.tell("all noticed after the last had left, median", show(median));
+    report.note("all noticed after the last had left, median", show(median));
     report.time("all noticed after the last had left, worst", worst, NOTICED);
     report.count("patient clients served", served, size.rounds - 1);
     let others = seen.of("begin").filter(|begin| begin.id != "patient").count();
@@ -78,7 +75,7 @@ fn judge_memory(report: &mut Report, memory: &[u64]) {
     let middle = memory[(memory.len() - 1) / 2] as f64;
     let last = memory[memory.len() - 1] as f64;
     let mebibytes: Vec<String> = memory.iter().map(|bytes| format!("{:.1}", *bytes as f64 / 1048576.0)).collect();
-    report.tell("resident memory after each round, MiB", mebibytes.join(" "));
+    report.note("resident memory after each round, MiB", mebibytes.join(" "));
     let growth = 100.0 * (last / middle - 1.0);
     report.percent("growth from the middle round to the last", growth, GROWTH_PERCENT);
 }
@@ -96,7 +93,7 @@ async fn crowd(instance: &Instance, size: &Size) -> anyhow::Result<Crowd> {
     let Size { clients, body_bytes, patience, .. } = *size;
     let mut left = JoinSet::new();
     for id in 0..clients {
-        let ask = Ask { body_bytes, ..Ask::get(id) };
+        let ask = Request { body_bytes, ..Request::get(id) };
         let address = instance.address;
         left.spawn(async move { ask.leave_after(address, patience).await });
     }

@@ -1,6 +1,6 @@
 //! Many services under `zeroscale up`: their cost at zero, and forty woken at once.
 
-use crate::support::local::client::Ask;
+use crate::support::local::client::Request;
 use crate::support::local::{Instance, TestApp, processes};
 use crate::support::report::{Report, show};
 use anyhow::Context;
@@ -54,7 +54,7 @@ pub async fn run(Size { services, idle }: Size) -> anyhow::Result<Report> {
         let resident = processes::resident_bytes(instance.pid()).context("zeroscale has exited")? >> 10;
         // The guard is the same program, so its other pages are among those of `zeroscale`.
         let [anonymous, guard] = own.map(|pid| anonymous_kib(pid).unwrap_or(u64::MAX >> 1));
-        report.tell("resident KiB of zeroscale, and the anonymous part", format!("{resident}, {anonymous}"));
+        report.note("resident KiB of zeroscale, and the anonymous part", format!("{resident}, {anonymous}"));
         report.at_most("resident KiB with the guard's anonymous memory", resident + guard, mib_max << 10);
     }
     let status = instance.status().await?;
@@ -63,10 +63,11 @@ pub async fn run(Size { services, idle }: Size) -> anyhow::Result<Report> {
     report.at_most("threads", std::fs::read_dir(format!("/proc/{}/task", instance.pid()))?.count() as u64, 16);
 
     let (began, address) = (Instant::now(), instance.address);
-    let request =
-        |number| async move { Ask::get(number).body(1).send_to(&format!("service-{number}.localhost"), address).await };
+    let request = |number| async move {
+        Request::get(number).body(1).send_to(&format!("service-{number}.localhost"), address).await
+    };
     let responses = (0..WOKEN).map(request).collect::<JoinSet<_>>().join_all().await;
-    report.tell("until the last of forty responded", show(began.elapsed()));
+    report.note("until the last of forty responded", show(began.elapsed()));
     report.count("good responses", responses.iter().flatten().filter(|response| response.is_good()).count(), WOKEN);
     report.count("ready pods", instance.status().await?.pods("ready"), WOKEN);
     Ok(report)

@@ -1,8 +1,9 @@
 //! A daemon that leaves its session and ignores SIGTERM still ends with its pod.
 
-use crate::support::local::client::Ask;
+use crate::support::local::client::Request;
 use crate::support::local::{Instance, TestApp};
 use crate::support::report::Report;
+use crate::support::*;
 use rustix::process::Signal;
 use std::time::Duration;
 
@@ -21,16 +22,13 @@ pub enum End {
 }
 
 /// Starts the app, ends its pod, and looks for what is left.
-///
-/// # Errors
-/// When something cannot be tried at all.
 pub async fn run(end: End, slack: u32) -> anyhow::Result<Report> {
     let mut report = Report::new(slack);
     let app = TestApp::deaf("--daemon")?;
-    let mut instance = Instance::start("--window 6s --stop-timeout 300ms", &app.command).await?;
-    let answer = Ask::get("one").send(instance.address).await?;
-    report.holds(format!("{end:?}: the app serves"), answer.is_good(), answer.status);
-    crate::support::local::until("its daemon is there", async || app.sightings().of("daemon").count() == 1).await?;
+    let instance = Instance::start("--window 6s --stop-timeout 300ms", &app.command).await?;
+    let response = Request::get("one").send(instance.address).await?;
+    report.holds(format!("{end:?}: the app serves"), response.is_good(), response.status);
+    wait_for("its daemon is there", async || app.journal().of("daemon").count() == 1).await?;
     report.count(format!("{end:?}: processes of the app"), instance.apps().len(), 2);
     match end {
         End::ScaleDown => {

@@ -1,7 +1,7 @@
 //! Failed starts are reported promptly, and the service recovers once the cause is fixed.
 
 use crate::support::binaries;
-use crate::support::local::client::{Answer, Ask};
+use crate::support::local::client::{Request, Response};
 use crate::support::local::{Instance, TestApp};
 use crate::support::report::{Report, show};
 use crate::support::testapp::monotonic_ns;
@@ -16,17 +16,14 @@ const AFTER_CRASHES: Duration = Duration::from_secs(1);
 const MENDED: Duration = Duration::from_secs(12);
 
 /// A command that is not there, and then is.
-///
-/// # Errors
-/// When something cannot be tried at all.
 pub async fn missing_command(slack: u32) -> anyhow::Result<Report> {
     let mut report = Report::new(slack);
     let folder = tempfile::tempdir()?;
     let program = folder.path().join("app");
     let app = TestApp::at(program.clone(), "")?;
     let instance = Instance::start("--window 6s", &app.command).await?;
-    let (answer, took) = asked(&instance).await?;
-    refused(&mut report, "missing command", &answer, "start_failed", "No such file");
+    let (response, took) = asked(&instance).await?;
+    refused(&mut report, "missing command", &response, "start_failed", "No such file");
     report.time("missing command: refused after", took, AT_ONCE);
     fails_fast(&mut report, &instance).await?;
     std::os::unix::fs::symlink(binaries::testapp()?, program)?;
@@ -35,22 +32,19 @@ pub async fn missing_command(slack: u32) -> anyhow::Result<Report> {
 }
 
 /// A command that exits with 1, until a file is there.
-///
-/// # Errors
-/// When something cannot be tried at all.
 pub async fn crashes(slack: u32) -> anyhow::Result<Report> {
     let mut report = Report::new(slack);
     let folder = tempfile::tempdir()?;
     let mended = folder.path().join("mended");
     let app = TestApp::new(&format!("--exit 1 --exit-unless {}", mended.display()))?;
     let instance = Instance::start("--window 6s", &app.command).await?;
-    let (answer, took) = asked(&instance).await?;
+    let (response, took) = asked(&instance).await?;
     let refused_at = monotonic_ns();
-    refused(&mut report, "exits with 1", &answer, "start_failed", "exits with 1 as told");
-    let seen = app.sightings();
+    refused(&mut report, "exits with 1", &response, "start_failed", "exits with 1 as told");
+    let seen = app.journal();
     let third = seen.of("exit").nth(2).context("there were no three crashes")?;
     let after = Duration::from_nanos(refused_at.saturating_sub(third.at));
-    report.tell("exits with 1: refused after", show(took));
+    report.note("exits with 1: refused after", show(took));
     report.time("exits with 1: refused after the third crash", after, AFTER_CRASHES);
     fails_fast(&mut report, &instance).await?;
     std::fs::write(mended, "")?;
@@ -59,9 +53,6 @@ pub async fn crashes(slack: u32) -> anyhow::Result<Report> {
 }
 
 /// A command that does not open its port, until a file is there.
-///
-/// # Errors
-/// When something cannot be tried at all.
 pub async fn never_opens(start_timeout: Duration, slack: u32) -> anyhow::Result<Report> {
     let mut report = Report::new(slack);
     let folder = tempfile::tempdir()?;
@@ -69,8 +60,8 @@ pub async fn never_opens(start_timeout: Duration, slack: u32) -> anyhow::Result<
     let app = TestApp::new(&format!("--open-when {}", mended.display()))?;
     let flags = format!("--window 6s --start-timeout {}ms", start_timeout.as_millis());
     let instance = Instance::start(&flags, &app.command).await?;
-    let (answer, took) = asked(&instance).await?;
-    refused(&mut report, "never opens its port", &answer, "start_timeout", "did not open port");
+    let (response, took) = asked(&instance).await?;
+    refused(&mut report, "never opens its port", &response, "start_timeout", "did not open port");
     report.holds("never opens its port: not refused before the start timeout", took >= start_timeout, show(took));
     report.time("never opens its port: refused after", took.saturating_sub(start_timeout), AT_ONCE);
     fails_fast(&mut report, &instance).await?;
@@ -79,23 +70,23 @@ pub async fn never_opens(start_timeout: Duration, slack: u32) -> anyhow::Result<
     Ok(report)
 }
 
-async fn asked(instance: &Instance) -> anyhow::Result<(Answer, Duration)> {
+async fn asked(instance: &Instance) -> anyhow::Result<(Response, Duration)> {
     let began = Instant::now();
-    Ok((Ask::get("asked").send(instance.address).await?, began.elapsed()))
+    Ok((Request::get("asked").send(instance.address).await?, began.elapsed()))
 }
 
-fn refused(report: &mut Report, what: &str, answer: &Answer, reason: &str, words: &str) {
-    report.count(format!("{what}: status"), answer.status.into(), 503);
-    let said = answer.reason().unwrap_or("nothing");
+fn refused(report: &mut Report, what: &str, response: &Response, reason: &str, words: &str) {
+    report.count(format!("{what}: status"), response.status.into(), 503);
+    let said = response.reason().unwrap_or("nothing");
     report.holds(format!("{what}: x-zeroscale-reason is {reason}"), said == reason, said);
-    let body = answer.text.split_once("\r\n\r\n").map_or("", |parts| parts.1).trim().to_owned();
+    let body = response.text.split_once("\r\n\r\n").map_or("", |parts| parts.1).trim().to_owned();
     report.holds(format!("{what}: its text says `{words}`"), body.contains(words), format!("`{body}`"));
 }
 
 /// While the trouble lasts nobody is held for nothing.
 async fn fails_fast(report: &mut Report, instance: &Instance) -> anyhow::Result<()> {
-    let (answer, took) = asked(instance).await?;
-    report.count("the next request: status", answer.status.into(), 503);
+    let (response, took) = asked(instance).await?;
+    report.count("the next request: status", response.status.into(), 503);
     report.time("the next request: refused after", took, AT_ONCE);
     Ok(())
 }
@@ -103,12 +94,12 @@ async fn fails_fast(report: &mut Report, instance: &Instance) -> anyhow::Result<
 /// Nothing is restarted by hand.
 async fn recovers(report: &mut Report, instance: &Instance) -> anyhow::Result<()> {
     let began = Instant::now();
-    let mut answer = Answer::default();
-    while !answer.is_good() && began.elapsed() < MENDED {
-        answer = Ask::get("again").send(instance.address).await?;
+    let mut response = Response::default();
+    while !response.is_good() && began.elapsed() < MENDED {
+        response = Request::get("again").send(instance.address).await?;
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    report.holds("served again once the cause is mended", answer.is_good(), answer.status);
+    report.holds("served again once the cause is mended", response.is_good(), response.status);
     report.time("served again after", began.elapsed(), MENDED);
     let trouble = instance.status().await?.revisions.into_iter().find_map(|revision| revision.trouble);
     report.holds("status tells of no trouble any more", trouble.is_none(), trouble.unwrap_or_default());

@@ -2,7 +2,7 @@
 //! and a second request wakes the service again.
 
 use crate::support::local::Instance;
-use crate::support::local::client::Ask;
+use crate::support::local::client::Request;
 use crate::support::report::Report;
 use std::ffi::OsString;
 use std::time::{Duration, Instant};
@@ -11,16 +11,13 @@ use std::time::{Duration, Instant};
 const TO_ZERO: Duration = Duration::from_secs(15);
 
 /// Serves `command` through `rounds` sleeps.
-///
-/// # Errors
-/// When something cannot be tried at all.
 pub async fn run(command: &[OsString], rounds: usize, slack: u32) -> anyhow::Result<Report> {
     let mut report = Report::new(slack);
     let instance = Instance::start("--window 6s", command).await?;
     report.count("processes of the app before the first request", instance.apps().len(), 0);
     for round in 1..=rounds {
-        let answer = Ask::get(round).send(instance.address).await?;
-        report.holds(format!("request {round} at zero"), answer.is_good(), answer.status);
+        let response = Request::get(round).send(instance.address).await?;
+        report.holds(format!("request {round} at zero"), response.is_good(), response.status);
         report.count(format!("processes of the app after request {round}"), instance.apps().len(), 1);
         let began = Instant::now();
         instance.until_zero().await?;

@@ -3,14 +3,11 @@
 
 pub mod pods;
 
-use crate::support::binaries;
-use crate::support::filehost::daemon::Daemon;
-use crate::support::filehost::world::put;
 use crate::support::local::processes::{cpu_time, resident_bytes};
 use crate::support::report::Report;
-use crate::support::rig::send;
-use anyhow::{Context, Result, ensure};
-use pods::{Manner, Pods, hostile, well};
+use crate::support::*;
+use anyhow::{Context, Result};
+use pods::{Behavior, Pods, hostile, well};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -50,56 +47,42 @@ pub async fn run(settings: Settings) -> Result<Report> {
     // As many connections as pods.
     plumbing::net::fds::raise().context("file descriptors")?;
     let pods = Pods::start();
-    let folder = tempfile::tempdir()?;
-    let (world, orders) = (folder.path().join("world.yaml"), folder.path().join("orders.yaml"));
-    put(&world, &text(settings));
-    let port = pods.port.to_string();
-    let variables = [
-        ("ZEROSCALE_STATS_LISTEN", "127.0.0.1:0"),
-        ("ZEROSCALE_ADMIN_LISTEN", "127.0.0.1:0"),
-        ("ZEROSCALE_WEBSOCKET_LISTEN", "127.0.0.1:0"),
-        ("PROFILING_PORT", "0"),
-        ("ZEROSCALE_SCRAPE_PORT", port.as_str()),
-    ];
-    let (snapshots, ordered) = (world.to_string_lossy(), orders.to_string_lossy());
-    let arguments = ["--snapshots", &*snapshots, "--orders", &*ordered];
-    let binary = binaries::autoscaler()?;
-    let mut autoscaler = Daemon::start(&binary, &arguments, &variables);
-    let admin = autoscaler.address("listening for admin");
-    let bench = Bench { settings, admin, orders };
+    let files = PlatformFiles::default();
+    write_atomically(&files.snapshots, &text(settings));
+    let autoscaler = AutoscalerProcess::start(&files, &[], &[("ZEROSCALE_SCRAPE_PORT", &pods.port.to_string())]);
+    let observer = Observer { settings, admin: autoscaler.port("admin"), orders: files.orders.clone() };
     let mut report = Report::new(settings.slack);
 
-    bench.all_are_known().await?;
+    observer.all_are_known().await?;
     let warm = resident_bytes(autoscaler.pid()).unwrap_or_default();
     let (began, before, cpu) = (Instant::now(), pods.asked_well(), cpu_time(autoscaler.pid()));
     for (load, wanted) in [(1.0, 2), (2.0, 3), (3.0, 5)] {
         pods.carry(load);
-        let took = bench.all_want(wanted).await?;
+        let took = observer.all_want(wanted).await?;
         report.time(format!("all follow a change to {load}"), took, FOLLOWED_MAX);
     }
     sleep(settings.watched.saturating_sub(began.elapsed())).await;
     let took = began.elapsed().as_secs_f64();
-    let answers = (pods.asked_well() - before) as f64;
+    let responses = (pods.asked_well() - before) as f64;
     let cpu = cpu_time(autoscaler.pid()).saturating_sub(cpu);
-    report.tell("answers of well pods a second", format_args!("{:.0}", answers / took));
-    report.tell("processor time an answer", format_args!("{:.1} us", cpu.as_secs_f64() * 1e6 / answers));
-    report.tell("pods a core, asked each second", format_args!("{:.0}", answers / cpu.as_secs_f64()));
+    report.note("answers of well pods a second", format_args!("{:.0}", responses / took));
+    report.note("processor time an answer", format_args!("{:.1} us", cpu.as_secs_f64() * 1e6 / responses));
+    report.note("pods a core, asked each second", format_args!("{:.0}", responses / cpu.as_secs_f64()));
     let late = resident_bytes(autoscaler.pid()).unwrap_or_default();
-    report.tell("memory when all are known, KiB", warm >> 10);
+    report.note("memory when all are known, KiB", warm >> 10);
     report.at_most("memory that it grew by, KiB", late.saturating_sub(warm) >> 10, GROWTH_MAX >> 10);
     if settings.hostile {
-        let asked = Manner::ALL.map(|(manner, _)| pods.asked(manner));
-        let page = bench.page().await?;
+        let asked = Behavior::ALL.map(|(behavior, _)| pods.asked(behavior));
+        let page = observer.page().await?;
         for (why, counted, least) in faults(&page, &asked) {
             report.holds(format!("faults: {why}"), counted >= least, format_args!("{counted} of {least}"));
         }
         let known = desired(&page);
         let misled: Vec<String> =
-            Manner::ALL.iter().map(|(manner, _)| manner.name()).filter(|name| known.contains_key(name)).collect();
+            Behavior::ALL.iter().map(|(behavior, _)| behavior.name()).filter(|name| known.contains_key(name)).collect();
         report.holds("nothing is decided on nonsense", misled.is_empty(), format_args!("{misled:?}"));
     }
-    let (code, lines) = autoscaler.terminate().await;
-    ensure!(code == 0, "it ended with {code}: {lines:#?}");
+    autoscaler.assert_stops().await;
     Ok(report)
 }
 
@@ -107,7 +90,7 @@ pub async fn run(settings: Settings) -> Result<Report> {
 /// least.
 fn faults(page: &str, asked: &[usize]) -> Vec<(&'static str, u64, u64)> {
     let mut least: BTreeMap<&'static str, u64> = BTreeMap::new();
-    for ((_, why), asked) in Manner::ALL.iter().zip(asked) {
+    for ((_, why), asked) in Behavior::ALL.iter().zip(asked) {
         // Questions may be open still, at one or two addresses.
         *least.entry(why).or_default() += (*asked as u64).saturating_sub(2).max(1);
     }
@@ -118,42 +101,42 @@ fn faults(page: &str, asked: &[usize]) -> Vec<(&'static str, u64, u64)> {
     least.into_iter().map(|(why, least)| (why, counted(why), least)).collect()
 }
 
-struct Bench {
+struct Observer {
     settings: Settings,
     admin: SocketAddr,
     orders: PathBuf,
 }
 
-impl Bench {
+impl Observer {
     /// Waits until so many pods are wanted at least, of every revision with
     /// pods that answer well.
     async fn all_want(&self, wanted: u32) -> Result<Duration> {
         let began = Instant::now();
-        loop {
+        let missing = async || {
             let ordered = ordered(&std::fs::read_to_string(&self.orders).unwrap_or_default());
-            let missing = |name: &String| ordered.get(name).is_none_or(|ordered| *ordered < wanted);
-            let missing: Vec<_> = self.names().into_iter().filter(missing).collect();
-            if missing.is_empty() {
-                return Ok(began.elapsed());
-            }
-            let late = missing.len();
-            let in_time = began.elapsed() < self.settings.patience;
-            ensure!(in_time, "{late} do not want {wanted}: {:?}", &missing[..late.min(5)]);
-            sleep(Duration::from_millis(20)).await;
-        }
+            Vec::from_iter(
+                self.names()
+                    .into_iter()
+                    .filter(|name| ordered.get(name).is_none_or(|ordered| *ordered < wanted))
+                    .take(5),
+            )
+        };
+        poll(self.settings.patience, missing, Vec::is_empty)
+            .await
+            .with_context(|| format!("some do not want {wanted}"))?;
+        Ok(began.elapsed())
     }
 
     /// Waits until something has been decided on what they said.
     async fn all_are_known(&self) -> Result<()> {
-        let began = Instant::now();
-        loop {
+        let all_known = async || {
             let desired = desired(&self.page().await?);
-            if self.names().iter().all(|name| desired.contains_key(name)) {
-                return Ok(());
-            }
-            ensure!(began.elapsed() < self.settings.patience, "nothing is known of some");
-            sleep(Duration::from_millis(100)).await;
-        }
+            Ok(self.names().iter().all(|name| desired.contains_key(name)))
+        };
+        poll(self.settings.patience, all_known, |known| !matches!(known, Ok(false)))
+            .await
+            .context("some have no decision")?
+            .map(drop)
     }
 
     fn names(&self) -> Vec<String> {
@@ -207,12 +190,12 @@ fn text(settings: Settings) -> String {
         revision(&name, &[(name.clone(), well(number))]);
     }
     if settings.hostile {
-        for (manner, _) in Manner::ALL {
-            revision(&manner.name(), &[(manner.name(), hostile(manner, 0))]);
+        for (behavior, _) in Behavior::ALL {
+            revision(&behavior.name(), &[(behavior.name(), hostile(behavior, 0))]);
         }
         let apart = settings.well;
         let pod = |number: usize| (format!("well-{number}"), well(number));
-        revision(MIXED, &[pod(apart), pod(apart + 1), ("dripping".to_owned(), hostile(Manner::Drip, 1))]);
+        revision(MIXED, &[pod(apart), pod(apart + 1), ("dripping".to_owned(), hostile(Behavior::Drip, 1))]);
     }
     text + "\n...\n"
 }

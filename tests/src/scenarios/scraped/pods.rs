@@ -1,18 +1,18 @@
 //! Healthy and misbehaving scrape targets: one server, with an address per pod.
 
+use crate::support::*;
 use proto::stats::Stat;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::thread;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::time::sleep;
 
 /// What a pod does when it is asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Manner {
+pub enum Behavior {
     /// A body without end, as fast as it goes.
     EndlessBody,
     /// A body of 1 GB, slowly.
@@ -21,7 +21,7 @@ pub enum Manner {
     Drip,
     /// A head without end.
     EndlessHead,
-    /// Interim answers without end.
+    /// Interim responses without end.
     Interims,
     /// Nothing at all.
     Mute,
@@ -51,27 +51,27 @@ pub enum Manner {
     Garbage,
 }
 
-impl Manner {
+impl Behavior {
     /// All of them, each with the reason by which it is counted.
-    pub const ALL: [(Manner, &'static str); 18] = [
-        (Manner::EndlessBody, "too-long"),
-        (Manner::SlowGigabyte, "too-long"),
-        (Manner::Drip, "timeout"),
-        (Manner::EndlessHead, "broken"),
-        (Manner::Interims, "broken"),
-        (Manner::Mute, "timeout"),
-        (Manner::Reset, "broken"),
-        (Manner::NoHttp, "broken"),
-        (Manner::NotANumber, "not-finite"),
-        (Manner::Infinite, "not-finite"),
-        (Manner::MinusInfinite, "not-finite"),
-        (Manner::Negative, "negative"),
-        (Manner::Huge, "absurd"),
-        (Manner::OtherName, "wrong-pod"),
-        (Manner::Redirect, "status"),
-        (Manner::Hidden, "mesh"),
-        (Manner::Text, "content-type"),
-        (Manner::Garbage, "format"),
+    pub const ALL: [(Behavior, &'static str); 18] = [
+        (Behavior::EndlessBody, "too-long"),
+        (Behavior::SlowGigabyte, "too-long"),
+        (Behavior::Drip, "timeout"),
+        (Behavior::EndlessHead, "broken"),
+        (Behavior::Interims, "broken"),
+        (Behavior::Mute, "timeout"),
+        (Behavior::Reset, "broken"),
+        (Behavior::NoHttp, "broken"),
+        (Behavior::NotANumber, "not-finite"),
+        (Behavior::Infinite, "not-finite"),
+        (Behavior::MinusInfinite, "not-finite"),
+        (Behavior::Negative, "negative"),
+        (Behavior::Huge, "absurd"),
+        (Behavior::OtherName, "wrong-pod"),
+        (Behavior::Redirect, "status"),
+        (Behavior::Hidden, "mesh"),
+        (Behavior::Text, "content-type"),
+        (Behavior::Garbage, "format"),
     ];
 
     /// Its pod's name, and its revision's.
@@ -86,22 +86,23 @@ pub fn well(number: usize) -> Ipv4Addr {
 }
 
 /// The address of the pod with this manner; `which` tells several apart.
-pub fn hostile(manner: Manner, which: u8) -> Ipv4Addr {
-    Ipv4Addr::new(127, 20, which, 1 + manner as u8)
+pub fn hostile(behavior: Behavior, which: u8) -> Ipv4Addr {
+    Ipv4Addr::new(127, 20, which, 1 + behavior as u8)
 }
 
-/// Pods, on a thread of their own until the process ends.
+/// The pods, on a thread of their own.
 pub struct Pods {
     /// The port of their stats.
     pub port: u16,
     shared: Arc<Shared>,
+    _thread: Background,
 }
 
 #[derive(Default)]
 struct Shared {
     /// Requests in progress at each one that answers well, as bits.
     load: AtomicU64,
-    asked: [AtomicUsize; Manner::ALL.len()],
+    asked: [AtomicUsize; Behavior::ALL.len()],
     asked_well: AtomicUsize,
 }
 
@@ -111,24 +112,13 @@ impl Pods {
     /// # Panics
     /// When no port is to be had.
     pub fn start() -> Pods {
-        let listener = std::net::TcpListener::bind("0.0.0.0:0").expect("a free port");
-        listener.set_nonblocking(true).expect("a listener");
-        let port = listener.local_addr().expect("an address").port();
         let shared = Arc::new(Shared::default());
         let serving = shared.clone();
-        thread::spawn(move || {
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-            runtime.block_on(async {
-                let listener = TcpListener::from_std(listener).expect("a listener");
-                loop {
-                    match listener.accept().await {
-                        Ok((stream, _)) => drop(tokio::spawn(serve(stream, serving.clone()))),
-                        Err(_) => sleep(Duration::from_millis(1)).await,
-                    }
-                }
-            });
-        });
-        Pods { port, shared }
+        let start = async move || {
+            TcpServer::start(([0, 0, 0, 0], 0).into(), move |stream| serve(stream, serving.clone())).await
+        };
+        let (server, _thread) = Background::start(start);
+        Pods { port: server.address.port(), shared, _thread }
     }
 
     /// Sets the load of each pod that answers well.
@@ -137,8 +127,8 @@ impl Pods {
     }
 
     /// How often a pod with this manner was asked.
-    pub fn asked(&self, manner: Manner) -> usize {
-        self.shared.asked[manner as usize].load(Ordering::SeqCst)
+    pub fn asked(&self, behavior: Behavior) -> usize {
+        self.shared.asked[behavior as usize].load(Ordering::SeqCst)
     }
 
     /// How often those that answer well were asked.
@@ -152,15 +142,15 @@ async fn serve(mut stream: TcpStream, shared: Arc<Shared>) {
     let Ok(SocketAddr::V4(here)) = stream.local_addr() else { return };
     let [_, kind, high, low] = here.ip().octets();
     if kind == 20 {
-        let (manner, _) = Manner::ALL[usize::from(low) - 1];
-        let _ = misbehave(&mut stream, manner, &shared).await;
+        let (behavior, _) = Behavior::ALL[usize::from(low) - 1];
+        let _ = misbehave(&mut stream, behavior, &shared).await;
         return;
     }
     let name = format!("well-{}", usize::from(high) * 250 + usize::from(low) - 1);
     while asked(&mut stream).await {
         shared.asked_well.fetch_add(1, Ordering::SeqCst);
         let load = f64::from_bits(shared.load.load(Ordering::SeqCst));
-        if answer(&mut stream, &stat(&name, load)).await.is_err() {
+        if response(&mut stream, &stat(&name, load)).await.is_err() {
             return;
         }
     }
@@ -183,70 +173,70 @@ fn stat(name: &str, average: f64) -> Vec<u8> {
     proto::encode(&of)
 }
 
-async fn answer(stream: &mut TcpStream, body: &[u8]) -> std::io::Result<()> {
+async fn response(stream: &mut TcpStream, body: &[u8]) -> std::io::Result<()> {
     let head =
         format!("HTTP/1.1 200 OK\r\ncontent-type: application/protobuf\r\ncontent-length: {}\r\n\r\n", body.len());
     stream.write_all(&[head.as_bytes(), body].concat()).await
 }
 
 /// Answers each question by its manner, until the connection is closed.
-async fn misbehave(stream: &mut TcpStream, manner: Manner, shared: &Shared) -> std::io::Result<()> {
+async fn misbehave(stream: &mut TcpStream, behavior: Behavior, shared: &Shared) -> std::io::Result<()> {
     const OK: &str = "HTTP/1.1 200 OK\r\ncontent-type: application/protobuf\r\n";
     while asked(stream).await {
-        shared.asked[manner as usize].fetch_add(1, Ordering::SeqCst);
-        let name = manner.name();
+        shared.asked[behavior as usize].fetch_add(1, Ordering::SeqCst);
+        let name = behavior.name();
         let of_value = |value: f64| stat(&name, value);
-        match manner {
-            Manner::EndlessBody => {
+        match behavior {
+            Behavior::EndlessBody => {
                 stream.write_all(format!("{OK}\r\n").as_bytes()).await?;
                 loop {
                     stream.write_all(&[10; 1 << 16]).await?;
                 }
             }
-            Manner::SlowGigabyte => {
+            Behavior::SlowGigabyte => {
                 stream.write_all(format!("{OK}content-length: 1000000000\r\n\r\n").as_bytes()).await?;
                 loop {
                     stream.write_all(&[10; 100]).await?;
                     sleep(Duration::from_millis(50)).await;
                 }
             }
-            Manner::Drip => {
+            Behavior::Drip => {
                 for byte in OK.bytes().chain(std::iter::repeat(b'a')) {
                     stream.write_all(&[byte]).await?;
                     sleep(Duration::from_secs(1)).await;
                 }
             }
-            Manner::EndlessHead => {
+            Behavior::EndlessHead => {
                 stream.write_all(OK.as_bytes()).await?;
                 loop {
                     stream.write_all(format!("x-more: {}\r\n", "a".repeat(1000)).as_bytes()).await?;
                 }
             }
-            Manner::Interims => loop {
+            Behavior::Interims => loop {
                 stream.write_all(b"HTTP/1.1 103 Early Hints\r\nlink: x\r\n\r\n").await?;
             },
-            Manner::Mute => sleep(Duration::from_secs(3600)).await,
-            Manner::Reset => return Ok(()),
-            Manner::NoHttp => stream.write_all(b"this is not what was asked for\r\n\r\n").await?,
-            Manner::NotANumber => answer(stream, &of_value(f64::NAN)).await?,
-            Manner::Infinite => answer(stream, &of_value(f64::INFINITY)).await?,
-            Manner::MinusInfinite => answer(stream, &of_value(f64::NEG_INFINITY)).await?,
-            Manner::Negative => answer(stream, &of_value(-5.0)).await?,
-            Manner::Huge => answer(stream, &of_value(1e308)).await?,
-            Manner::OtherName => answer(stream, &stat("somebody-else", 7.0)).await?,
-            Manner::Redirect => {
+            Behavior::Mute => sleep(Duration::from_secs(3600)).await,
+            Behavior::Reset => return Ok(()),
+            Behavior::NoHttp => stream.write_all(b"this is not what was asked for\r\n\r\n").await?,
+            Behavior::NotANumber => response(stream, &of_value(f64::NAN)).await?,
+            Behavior::Infinite => response(stream, &of_value(f64::INFINITY)).await?,
+            Behavior::MinusInfinite => response(stream, &of_value(f64::NEG_INFINITY)).await?,
+            Behavior::Negative => response(stream, &of_value(-5.0)).await?,
+            Behavior::Huge => response(stream, &of_value(1e308)).await?,
+            Behavior::OtherName => response(stream, &stat("somebody-else", 7.0)).await?,
+            Behavior::Redirect => {
                 let to = format!("location: http://{}/metrics\r\n", stream.local_addr()?);
                 let head = format!("HTTP/1.1 302 Found\r\n{to}content-length: 0\r\n\r\n");
                 stream.write_all(head.as_bytes()).await?;
             }
-            Manner::Hidden => {
+            Behavior::Hidden => {
                 stream.write_all(b"HTTP/1.1 503 Service Unavailable\r\ncontent-length: 0\r\n\r\n").await?;
             }
-            Manner::Text => {
+            Behavior::Text => {
                 let head = "HTTP/1.1 200 OK\r\ncontent-type: text/plain\r\ncontent-length: 2\r\n\r\nok";
                 stream.write_all(head.as_bytes()).await?;
             }
-            Manner::Garbage => answer(stream, b"\xff\xff\xff").await?,
+            Behavior::Garbage => response(stream, b"\xff\xff\xff").await?,
         }
     }
     Ok(())

@@ -42,12 +42,12 @@ pub fn judge(case: &Case, outcome: &Outcome) -> Result<usize, String> {
     if case.http2 {
         return Ok(of_case);
     }
-    let statuses = statuses(&outcome.answers);
+    let statuses = statuses(&outcome.responses);
     let served = statuses.iter().filter(|status| **status < 400).count();
     if served > of_case || statuses.len() > of_case + 1 {
         return Err(format!("{of_case} at the app, and the client got these answers: {statuses:?}"));
     }
-    let text = String::from_utf8_lossy(&outcome.answers).to_ascii_lowercase();
+    let text = String::from_utf8_lossy(&outcome.responses).to_ascii_lowercase();
     // A body that turns out to be malformed on its way is a 502, as in the reference.
     let of_body = text.contains("x-zeroscale-reason: malformed");
     match statuses.first() {
@@ -118,7 +118,7 @@ fn streams(bytes: &[u8]) -> usize {
     opened.len()
 }
 
-/// The statuses of all final answers.
+/// The statuses of all final responses.
 fn statuses(bytes: &[u8]) -> Vec<u16> {
     let text = String::from_utf8_lossy(bytes);
     let codes = text.split("HTTP/1.").skip(1).filter_map(|part| part.get(2..5)?.parse().ok());
@@ -126,7 +126,7 @@ fn statuses(bytes: &[u8]) -> Vec<u16> {
 }
 
 fn short(outcome: &Outcome) -> String {
-    let text = String::from_utf8_lossy(&outcome.answers).into_owned();
+    let text = String::from_utf8_lossy(&outcome.responses).into_owned();
     let app: Vec<_> = outcome.recorded.iter().map(|bytes| String::from_utf8_lossy(bytes).into_owned()).collect();
     format!("{text:?}; the app {app:?}")
 }
@@ -139,14 +139,14 @@ mod tests {
     const REFUSED: &str = "HTTP/1.1 400 Bad Request\r\n\r\n";
     const SERVED: &str = "HTTP/1.1 200 OK\r\n\r\nok";
 
-    fn verdict(may: May, answers: &str, app: &str) -> Result<usize, String> {
+    fn verdict(may: May, responses: &str, app: &str) -> Result<usize, String> {
         let case = Case { name: String::new(), bytes: Vec::new(), may, http2: false };
-        let outcome = Outcome { answers: answers.into(), recorded: vec![app.into()], after: 200 };
+        let outcome = Outcome { responses: responses.into(), recorded: vec![app.into()], after: 200 };
         judge(&case, &outcome)
     }
 
     #[test]
-    fn refused_or_one_request_is_well() {
+    fn a_rejection_or_one_request_passes() {
         assert_eq!(verdict(May::Nothing, REFUSED, AFTER), Ok(0));
         let one = format!("POST /case HTTP/1.1\r\nhost: a\r\ncontent-length: 2\r\n\r\nhi{AFTER}");
         assert_eq!(verdict(May::One, SERVED, &one), Ok(1));

@@ -15,9 +15,9 @@ pub mod list;
 pub mod list_h2;
 pub mod recorder;
 
-use crate::support::front::{Chain, Through};
 use crate::support::report::Report;
 use crate::support::wire::h1::{self, Conn};
+use crate::support::*;
 use recorder::Recorder;
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -62,7 +62,7 @@ const AT_ONCE: usize = 16;
 #[derive(Debug, Default)]
 pub struct Outcome {
     /// What the client got.
-    pub answers: Vec<u8>,
+    pub responses: Vec<u8>,
     /// What the app got, a connection each.
     pub recorded: Vec<Vec<u8>>,
     /// Status of an honest request of somebody else, sent afterwards.
@@ -92,8 +92,8 @@ pub async fn run(through: Through, cases: Vec<Case>) -> Report {
             Err(fault) => faults.push((case.name, fault)),
         }
     }
-    report.tell("refused", refused);
-    report.tell("one request at the app", served);
+    report.note("refused", refused);
+    report.note("one request at the app", served);
     report.count("of all cases", refused + served, total);
     faults.sort();
     for (name, fault) in faults {
@@ -107,9 +107,9 @@ async fn try_out(through: Through, case: &Case) -> anyhow::Result<Outcome> {
     let app = recorder.address;
     // Starting one blocks.
     let chain = tokio::task::spawn_blocking(move || Chain::start(through, app, &[])).await?;
-    let answers = speak(chain.main, &case.bytes).await?;
-    let after = h1::ask(chain.main, b"GET /after HTTP/1.1\r\nhost: shop.example\r\n\r\n").await?.status;
-    Ok(Outcome { answers, recorded: recorder.recorded(), after })
+    let responses = speak(chain.main, &case.bytes).await?;
+    let after = h1::fetch(chain.main, b"GET /after HTTP/1.1\r\nhost: shop.example\r\n\r\n").await?.status;
+    Ok(Outcome { responses, recorded: recorder.recorded(), after })
 }
 
 /// Sends the bytes; what came until the end, or until nothing more came.

@@ -5,8 +5,8 @@
 //! Over HTTP/2 a library behind it answers; the bytes are written down before
 //! it sees them.
 
-use crate::support::rig;
 use crate::support::wire::dual::{self, Reply};
+use crate::support::*;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -31,7 +31,7 @@ impl Recorder {
     pub async fn start() -> Recorder {
         let recorded = Recorded::default();
         let into = recorded.clone();
-        let address = rig::app(move |stream| record(stream, into.clone())).await;
+        let address = listen(move |stream| record(stream, into.clone())).await;
         Recorder { address, recorded }
     }
 
@@ -63,7 +63,7 @@ async fn record(mut stream: TcpStream, recorded: Recorded) {
             }
             Err(_) if unanswered.windows(4).any(|four| four == b"\r\n\r\n") => {
                 unanswered.clear();
-                if stream.write_all(rig::OK).await.is_err() {
+                if stream.write_all(OK).await.is_err() {
                     return;
                 }
             }

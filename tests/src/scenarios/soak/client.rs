@@ -9,8 +9,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// No answer takes longer.
-const ANSWER_MAX: Duration = Duration::from_secs(30);
+/// No response takes longer.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What is asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,11 +20,11 @@ pub(super) enum Kind {
     Post(usize),
     /// The same, of unknown length.
     Chunked(usize),
-    /// An answer that comes in pieces, for so many milliseconds.
+    /// A response that comes in pieces, for so many milliseconds.
     Stream(u64),
-    /// The client leaves before the answer.
+    /// The client leaves before the response.
     Leave,
-    /// The client leaves within the answer.
+    /// The client leaves within the response.
     LeaveStream,
     /// The client leaves within its own body.
     LeaveBody,
@@ -36,7 +36,7 @@ pub(super) struct Seen {
     pub(super) kind: Kind,
     pub(super) began: Instant,
     pub(super) ended: Instant,
-    /// 0 without an answer.
+    /// 0 without a response.
     pub(super) status: u16,
     pub(super) reason: Option<String>,
     pub(super) whole: bool,
@@ -91,8 +91,8 @@ impl Client {
     pub(super) async fn ask(&mut self, kind: Kind) -> Seen {
         let began = Instant::now();
         let left = matches!(kind, Kind::Leave | Kind::LeaveStream | Kind::LeaveBody);
-        let answer = timeout(ANSWER_MAX, self.exchange(kind)).await.ok().flatten();
-        let (status, reason, whole) = answer.unwrap_or_default();
+        let response = timeout(RESPONSE_TIMEOUT, self.exchange(kind)).await.ok().flatten();
+        let (status, reason, whole) = response.unwrap_or_default();
         Seen { kind, began, ended: Instant::now(), status, reason, whole, left }
     }
 

@@ -10,8 +10,8 @@ mod app;
 mod client;
 pub(crate) mod memory;
 
-use crate::support::program::Program;
 use crate::support::report::Report;
+use crate::support::*;
 use anyhow::ensure;
 use app::App;
 use client::{Client, Kind, Seen};
@@ -51,18 +51,15 @@ pub struct Size {
 }
 
 /// Runs it.
-///
-/// # Errors
-/// When it cannot be tried at all.
 pub async fn run(size: Size) -> anyhow::Result<Report> {
     let mut report = Report::new(1);
-    let app = App::start()?;
-    let program = Program::start(app.address, &[LIMIT]);
+    let mut app = App::start()?;
+    let program = SidecarProcess::start(app.address, &[LIMIT]);
     let files = open_files(program.pid());
     let capacity = capacity(program.main).await?;
-    report.tell("capacity, requests a second", capacity);
+    report.note("capacity, requests a second", capacity);
     let every = Duration::from_secs_f64(2.0 * CLIENTS as f64 / capacity as f64);
-    report.tell("load, one request each", format!("{:.1} ms", every.as_secs_f64() * 1e3 / CLIENTS as f64));
+    report.note("load, one request each", format!("{:.1} ms", every.as_secs_f64() * 1e3 / CLIENTS as f64));
 
     let (began, until) = (Instant::now(), Instant::now() + size.time);
     let mut clients = JoinSet::new();
@@ -84,15 +81,15 @@ pub async fn run(size: Size) -> anyhow::Result<Report> {
     let (good, others): (Vec<usize>, Vec<Vec<Seen>>) = clients.join_all().await.into_iter().unzip();
     memory.last(program.pid());
     let good: usize = good.iter().sum();
-    report.tell("answers 200 whole", good);
+    report.note("answers 200 whole", good);
     let rate = good as u64 / size.time.as_secs().max(1);
-    report.tell("of them a second, and of the capacity", format!("{rate}, {} %", 100 * rate / capacity));
+    report.note("of them a second, and of the capacity", format!("{rate}, {} %", 100 * rate / capacity));
     judge_answers(&mut report, &others.concat(), &app);
     let (early, late) = (memory.early(), memory.late());
     let most = early + GROWTH.0.max(early * GROWTH.1 / 100);
-    report.tell("resident bytes once it was warm, median", early);
+    report.note("resident bytes once it was warm, median", early);
     report.at_most("resident bytes at the end, median", late, most);
-    report.tell("resident bytes, the most ever", memory.most());
+    report.note("resident bytes, the most ever", memory.most());
     judge_end(&mut report, &program, files).await?;
     Ok(report)
 }
@@ -115,7 +112,7 @@ async fn capacity(address: SocketAddr) -> anyhow::Result<u64> {
     Ok((answered / MEASURED.as_secs()).max(1))
 }
 
-/// A client at its pace: how many answers were 200 and whole, and all others.
+/// A client at its pace: how many responses were 200 and whole, and all others.
 async fn drive(mut client: Client, every: Duration, until: Instant) -> (usize, Vec<Seen>) {
     let (mut good, mut others) = (0, Vec::new());
     let mut next = Instant::now();
@@ -139,10 +136,10 @@ fn judge_answers(report: &mut Report, seen: &[Seen], app: &App) {
         *by_status.entry((one.status, one.what())).or_default() += 1;
     }
     for ((status, what), count) in by_status {
-        report.tell(format!("answers {status} {what}"), count);
+        report.note(format!("answers {status} {what}"), count);
     }
-    let restarts = app.absences();
-    report.tell("restarts of the app", restarts.len());
+    let restarts = &app.absences;
+    report.note("restarts of the app", restarts.len());
     let hit = |one: &&Seen| restarts.iter().any(|gone| one.began < gone.1 && one.ended > gone.0);
     let bad = |one: &&Seen| !one.left;
     let unexplained: Vec<&Seen> = seen.iter().filter(bad).filter(|one| !hit(one)).collect();
@@ -151,18 +148,13 @@ fn judge_answers(report: &mut Report, seen: &[Seen], app: &App) {
     let untold = seen.iter().filter(bad).filter(hit).filter(|one| !told(one)).count();
     report.count("of those hit by a restart: neither 502 with a reason nor visibly cut", untold, 0);
     for one in unexplained.iter().take(5) {
-        report.tell("one of them", format!("{:?}: {} {}", one.kind, one.status, one.what()));
+        report.note("one of them", format!("{:?}: {} {}", one.kind, one.status, one.what()));
     }
 }
 
-async fn judge_end(report: &mut Report, program: &Program, files: usize) -> anyhow::Result<()> {
-    let began = Instant::now();
-    let mut quiet = false;
-    while !quiet && began.elapsed() < QUIET {
-        sleep(Duration::from_millis(200)).await;
-        let stat = program.stat().await;
-        quiet = stat.average_concurrent_requests == 0.0 && stat.request_count == 0.0;
-    }
+async fn judge_end(report: &mut Report, program: &SidecarProcess, files: usize) -> anyhow::Result<()> {
+    let is_idle = |stat: &proto::stats::Stat| stat.average_concurrent_requests == 0.0 && stat.request_count == 0.0;
+    let quiet = poll(QUIET, async || program.stat().await, is_idle).await.is_ok();
     report.holds("in flight at the end: 0", quiet, if quiet { "0" } else { "not 0" });
     // Connections to the app are kept; to clients there is none left.
     let kept = open_files(program.pid()).saturating_sub(files);

@@ -10,13 +10,13 @@ mod side;
 
 use crate::support::local::processes::resident_bytes;
 use crate::support::report::{Report, median_and_worst};
+use crate::support::*;
 use anyhow::{Result, ensure};
 use autoscaler::Tick;
 use policy::revision::{RevisionId, WindowSpec};
-use policy::world::{Network, Path, Pod, PodPhase, RevisionView, Routes, Snapshot};
+use policy::world::{Path, RevisionView, Routes, Snapshot};
 use senders::Senders;
 use side::Side;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -63,11 +63,11 @@ pub fn run(settings: Settings) -> Result<Report> {
     ensure!(idle_tick.revisions == revisions, "{} of {revisions} were decided on", idle_tick.revisions);
     let (history, fresh) = side.autoscaler.bytes();
     let grown = resident()?.saturating_sub(before);
-    report.tell("revisions", revisions);
+    report.note("revisions", revisions);
     report.tick("a tick of all, idle", &[idle_tick]);
-    report.tell("an idle revision: resident bytes, history included", grown / all);
-    report.tell("of them its history", history as u64 / all);
-    report.tell("of them the autoscaler's own state", fresh as u64 / all);
+    report.note("an idle revision: resident bytes, history included", grown / all);
+    report.note("of them its history", history as u64 / all);
+    report.note("of them the autoscaler's own state", fresh as u64 / all);
     report.at_most(
         "an idle revision: bytes without history",
         grown.saturating_sub(history as u64) / all,
@@ -91,13 +91,13 @@ pub fn run(settings: Settings) -> Result<Report> {
     let (_, active) = side.autoscaler.bytes();
     let stats = sent.taken as u64 * (revisions * pods) as u64 / settings.streams as u64;
     let deciding: Duration = ticks.iter().map(|tick| tick.deciding).sum();
-    report.tell("streams, and bytes of a message", format_args!("{}, {message_bytes}", settings.streams));
-    report.tell("stats a second", format_args!("{:.0}", stats as f64 / took.as_secs_f64()));
+    report.note("streams, and bytes of a message", format_args!("{}, {message_bytes}", settings.streams));
+    report.note("stats a second", format_args!("{:.0}", stats as f64 / took.as_secs_f64()));
     report.tick("a tick of all, under load", &ticks);
     report.time("from a batch to its receipt, the longest", sent.slowest, Duration::from_secs(1));
-    report.tell("processor use, of one core", format_args!("{:.0} %", 100.0 * cpu.as_secs_f64() / took.as_secs_f64()));
+    report.note("processor use, of one core", format_args!("{:.0} %", 100.0 * cpu.as_secs_f64() / took.as_secs_f64()));
     let alone = cpu.saturating_sub(deciding).as_secs_f64() * 1e9 / stats.max(1) as f64;
-    report.tell("a stat, without the decisions", format_args!("{alone:.0} ns"));
+    report.note("a stat, without the decisions", format_args!("{alone:.0} ns"));
     // From tick to tick, since others on the machine take their share of its caches.
     let rate = stats as f64 / took.as_secs_f64();
     let of =
@@ -106,12 +106,12 @@ pub fn run(settings: Settings) -> Result<Report> {
     each.sort_unstable();
     let median = each.get(each.len() / 2).copied().unwrap_or_default();
     report.at_most("a stat, with all else, median: ns", median, STAT_MAX.as_nanos() as u64 * u64::from(slack));
-    report.tell(
+    report.note(
         "the same at its least and most",
         format_args!("{} ns, {} ns", each.first().unwrap_or(&0), each.last().unwrap_or(&0)),
     );
-    report.tell("stats a second of processor time", format_args!("{:.0}", 1e9 / median.max(1) as f64));
-    report.tell("an active revision: the autoscaler's own state, bytes", active as u64 / all);
+    report.note("stats a second of processor time", format_args!("{:.0}", 1e9 / median.max(1) as f64));
+    report.note("an active revision: the autoscaler's own state, bytes", active as u64 / all);
 
     // Windows have emptied a second after their length, by the next tick.
     let until = Instant::now() + settings.window + Duration::from_secs(4);
@@ -138,8 +138,8 @@ impl Report {
         let ((median, worst), (deciding, _), (_, longest)) = (of(|t| t.took), of(|t| t.deciding), of(|t| t.longest));
         self.time(format!("{what}: median"), median, TICK_MAX);
         self.time(format!("{what}: the longest of {}", ticks.len()), worst, TICK_MAX);
-        self.tell(format!("{what}: the decisions alone, median"), crate::support::report::show(deciding));
-        self.tell(format!("{what}: the longest stretch"), crate::support::report::show(longest));
+        self.note(format!("{what}: the decisions alone, median"), crate::support::report::show(deciding));
+        self.note(format!("{what}: the longest stretch"), crate::support::report::show(longest));
     }
 }
 
@@ -159,28 +159,14 @@ fn pod_name(revision: usize, pod: usize) -> String {
 /// All revisions, each with so many pods that are ready.
 fn world(settings: &Settings, pods: usize) -> Snapshot {
     let view = |revision: usize| {
-        let mut spec = crate::support::bench::spec(100);
+        let mut spec = fixtures::spec(100);
         spec.service = format!("service-{revision:05}").into();
         spec.configuration = spec.service.clone();
         spec.windows =
             WindowSpec { stable: settings.window, panic: WindowSpec::panic_of(settings.window, 10.0), ..spec.windows };
         spec.scale.stable_window = settings.window;
-        let pod = |pod: usize| Pod {
-            name: pod_name(revision, pod).into(),
-            address: SocketAddr::from(([127, 0, 0, 1], 1)),
-            phase: PodPhase::Ready,
-            since: crate::support::bench::EPOCH,
-            start_took: None,
-        };
-        Arc::new(RevisionView {
-            spec: Arc::new(spec),
-            pods: (0..pods).map(pod).collect(),
-            path: Path::Direct,
-            path_since: crate::support::bench::EPOCH,
-            trouble: None,
-            without_room: 0,
-            network: Network::default(),
-        })
+        let pod = |pod| fixtures::pod(&pod_name(revision, pod), ([127, 0, 0, 1], 1).into());
+        Arc::new(RevisionView { path: Path::Direct, ..fixtures::view(spec, (0..pods).map(pod)) })
     };
     Snapshot {
         version: 1 + pods as u64,

@@ -3,9 +3,9 @@
 #![allow(deprecated, reason = "the released stream client can send pre-encoded messages")]
 
 use super::{Settings, id, pod_name};
+use crate::support::*;
 use anyhow::{Context, Result, bail};
 use plumbing::protocol::grpc::stream::{Event, Opening, Stream};
-use policy::stat::Stat;
 use proto::encode;
 use proto::report::{Batch, REPORT};
 use proto::stats::{WireStatMessage, WireStatMessages};
@@ -22,7 +22,7 @@ const EVERY: Duration = Duration::from_secs(1);
 /// Each pod has so many requests in progress.
 const LOAD: f64 = 50.0;
 /// How long the last receipts may take.
-const PATIENCE: Duration = Duration::from_secs(20);
+const DEADLINE: Duration = Duration::from_secs(20);
 
 pub(super) struct Senders {
     stop: Arc<Notify>,
@@ -55,13 +55,7 @@ fn encoded(settings: &Settings, load: f64) -> Vec<Vec<u8>> {
     let mut batches = vec![WireStatMessages::default(); settings.streams];
     let all = (0..settings.pods).flat_map(|pod| (0..settings.revisions).map(move |revision| (revision, pod)));
     for (place, (revision, pod)) in all.enumerate() {
-        let stat = Stat {
-            pod_name: pod_name(revision, pod).into(),
-            average_concurrency: load,
-            average_proxied_concurrency: 0.0,
-            request_count: 2.0 * load,
-            proxied_request_count: 0.0,
-        };
+        let stat = fixtures::stat(&pod_name(revision, pod), load, 2.0 * load);
         let id = id(revision);
         batches[place % settings.streams].messages.push(WireStatMessage {
             namespace: id.namespace.as_bytes().to_vec(),
@@ -77,10 +71,7 @@ impl Senders {
     pub(super) fn start(address: SocketAddr, batches: Vec<Batches>) -> Senders {
         let stop = Arc::new(Notify::new());
         let stopped = stop.clone();
-        let thread = std::thread::spawn(move || {
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-            runtime.block_on(all(address, batches, stopped))
-        });
+        let thread = std::thread::spawn(move || runtime().block_on(all(address, batches, stopped)));
         Senders { stop, thread }
     }
 
@@ -145,7 +136,7 @@ async fn one(
                 stream.send(&message).map_err(ended)?;
                 open.push_back(Instant::now());
             }
-            event = tokio::time::timeout(PATIENCE, stream.next()) => {
+            event = tokio::time::timeout(DEADLINE, stream.next()) => {
                 if let Event::Message(_) = event.context("no receipt")?.map_err(ended)? {
                     let since = open.pop_front().context("a receipt for nothing")?;
                     sent = Sent { taken: sent.taken + 1, slowest: sent.slowest.max(since.elapsed()) };

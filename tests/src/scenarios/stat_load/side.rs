@@ -1,7 +1,8 @@
 //! The autoscaler as its program puts it together: ingest, decisions and the
 //! order file on one thread.
 
-use anyhow::{Context, Result, ensure};
+use crate::support::*;
+use anyhow::{Context, Result};
 use autoscaler::stats::grpc::{self, Intake, Limits};
 use autoscaler::{Autoscaler, Config, Links, Tick};
 use platform::file;
@@ -14,13 +15,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-const PATIENCE: Duration = Duration::from_secs(60);
-const LOOK: Duration = Duration::from_millis(10);
+const DEADLINE: Duration = Duration::from_secs(60);
 
 pub(super) struct Side {
     pub(super) autoscaler: Autoscaler,
@@ -41,8 +41,7 @@ impl Side {
         let (tell, told) = channel();
         let (decides, stop) = (autoscaler.clone(), shutdown.clone());
         let thread = std::thread::spawn(move || {
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-            runtime.block_on(async move {
+            runtime().block_on(async move {
                 let listener = TcpListener::bind("127.0.0.1:0").await?;
                 let folder = tempfile::tempdir()?;
                 let over = CancellationToken::new();
@@ -59,21 +58,13 @@ impl Side {
                 written.await.context("the order file")
             })
         });
-        let (address, times) = told.recv_timeout(PATIENCE)?;
+        let (address, times) = told.recv_timeout(DEADLINE)?;
         Ok(Side { autoscaler, world, address, shutdown, times, thread })
     }
 
     /// Waits for the end of a round of decisions that is later than that one.
     pub(super) fn tick_after(&self, number: u64) -> Result<Tick> {
-        let began = Instant::now();
-        loop {
-            let tick = self.autoscaler.last_tick();
-            if tick.number > number {
-                return Ok(tick);
-            }
-            ensure!(began.elapsed() < PATIENCE, "no round of decisions comes to its end");
-            std::thread::sleep(LOOK);
-        }
+        poll_blocking(DEADLINE, || self.autoscaler.last_tick(), |tick| tick.number > number)
     }
 
     /// Its thread's processor time so far.

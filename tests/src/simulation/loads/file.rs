@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_is_told_with_its_line() {
+    fn an_invalid_file_names_its_line() {
         for (text, line) in [("1\nx\n", "line 2"), ("1\n-1\n", "line 2"), ("1,nan\n", "line 1"), ("a\nb\n", "line 2")] {
             assert!(numbers(text).unwrap_err().starts_with(line), "{text:?}");
         }

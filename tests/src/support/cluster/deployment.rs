@@ -82,9 +82,6 @@ impl Deployment {
     }
 
     /// A variable of the sidecar that has a value.
-    ///
-    /// # Panics
-    /// When there is none.
     pub fn variable(&self, name: &str) -> &str {
         let entries = self.sidecar["env"].as_array().expect("variables");
         let entry = entries.iter().find(|entry| entry["name"] == name).expect("the variable");
@@ -101,9 +98,6 @@ impl Deployment {
     }
 
     /// The app's port.
-    ///
-    /// # Panics
-    /// When it is none.
     pub fn user_port(&self) -> u16 {
         self.variable("USER_PORT").parse().expect("a port")
     }
@@ -115,17 +109,11 @@ impl Deployment {
 }
 
 /// Port of a handler in a container's spec.
-///
-/// # Panics
-/// When it is none.
 pub fn number(port: &Value) -> u16 {
     port.as_u64().and_then(|port| u16::try_from(port).ok()).expect("a port")
 }
 
 /// A string in a container's spec.
-///
-/// # Panics
-/// When it is none.
 pub fn text(value: &Value) -> &str {
     value.as_str().expect("text")
 }

@@ -7,10 +7,8 @@
 //! | what the recording says of the container | [`deployment`] |
 //! | two network namespaces, and code that runs in them | [`network`] |
 //! | the process in its container | [`container`] |
-//! | the app behind it | [`app`] |
 //! | what kubelet, activator and autoscaler ask | [`peers`] |
 
-pub mod app;
 pub mod container;
 pub mod deployment;
 pub mod network;

@@ -3,19 +3,19 @@
 //! Each namespace is held by a process that ends when this one does, and the
 //! namespace with it: nothing is left on the machine.
 
+use crate::support::*;
 use anyhow::{Context, ensure};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use std::fs::File;
-use std::io::{BufRead, BufReader};
 use std::net::{IpAddr, Ipv4Addr};
 use std::os::fd::AsFd;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 use tokio::time::timeout;
 
 /// How long code in a namespace may take.
-const PATIENCE: Duration = Duration::from_secs(60);
+const DEADLINE: Duration = Duration::from_secs(60);
 
 /// The pod's address.
 pub const POD: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 244, 0, 78));
@@ -42,7 +42,7 @@ pub fn missing() -> Option<String> {
 
 /// A network namespace.
 pub struct Namespace {
-    holder: Child,
+    holder: Process,
 }
 
 /// The two of them.
@@ -60,7 +60,7 @@ impl Network {
     /// When one of the steps fails.
     pub fn new() -> anyhow::Result<Network> {
         let network = Network { pod: Namespace::new()?, node: Namespace::new()? };
-        let (pod, node) = (network.pod.holder.id().to_string(), network.node.holder.id().to_string());
+        let (pod, node) = (network.pod.holder.pid().to_string(), network.node.holder.pid().to_string());
         run(Command::new("ip")
             .args(["link", "add", "name", "eth0", "netns", &pod])
             .args(["type", "veth", "peer", "name", "eth0", "netns", &node]))?;
@@ -76,21 +76,13 @@ impl Namespace {
     fn new() -> anyhow::Result<Namespace> {
         // `cat` ends with the other end of its pipe, however this process ends.
         let script = "ip link set lo up && echo up && exec cat";
-        let mut holder = Command::new("unshare")
-            .args(["--net", "sh", "-c", script])
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .context("unshare")?;
-        let mut line = String::new();
-        BufReader::new(holder.stdout.take().context("a pipe")?).read_line(&mut line)?;
-        let namespace = Namespace { holder };
-        ensure!(line == "up\n", "no network namespace");
-        Ok(namespace)
+        let holder = Process::spawn(Command::new("unshare").args(["--net", "sh", "-c", script]));
+        ensure!(holder.take_line()? == "up", "no network namespace");
+        Ok(Namespace { holder })
     }
 
     fn path(&self) -> String {
-        format!("/proc/{}/ns/net", self.holder.id())
+        format!("/proc/{}/ns/net", self.holder.pid())
     }
 
     /// A command that runs in here.
@@ -109,13 +101,17 @@ impl Namespace {
         T: Send + 'static,
         F: Future<Output = T>,
     {
-        let namespace = File::open(self.path()).expect("its namespace");
+        let enter = self.entrance();
         thread::spawn(move || {
-            // Of this thread alone, and before the runtime has a socket.
-            move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network)).expect("entering it");
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-            runtime.block_on(work())
+            enter();
+            runtime().block_on(work())
         })
+    }
+
+    /// A function that moves the calling thread, and the sockets that it opens later, into this namespace.
+    pub fn entrance(&self) -> impl FnOnce() + Send + use<> {
+        let namespace = File::open(self.path()).expect("the namespace");
+        move || move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network)).expect("entering it")
     }
 
     /// Runs code in here to its end.
@@ -127,15 +123,8 @@ impl Namespace {
         T: Send + 'static,
         F: Future<Output = T>,
     {
-        let limited = || async { timeout(PATIENCE, work()).await.expect("it takes too long") };
+        let limited = || async { timeout(DEADLINE, work()).await.expect("it takes too long") };
         self.spawn(limited).join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-    }
-}
-
-impl Drop for Namespace {
-    fn drop(&mut self) {
-        let _ = self.holder.kill();
-        let _ = self.holder.wait();
     }
 }
 

@@ -1,23 +1,19 @@
 //! The requests that the kubelet, activator and autoscaler send to a sidecar.
 
 use super::deployment::{number, text};
-use crate::support::rig::{read_to_end, read_until, send};
-use bytes::Bytes;
+use crate::support::wire::h2c;
+use crate::support::*;
 use http::Request;
 use proto::stats::Stat;
 use serde_json::Value;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// A stat that is longer than this the autoscaler does not read.
-const STAT_MAX: usize = 336;
-
-/// An answer.
+/// A response.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Answer {
+pub struct Response {
     /// 0 when there was none.
     pub status: u16,
     /// As it stands, in lower case.
@@ -26,20 +22,20 @@ pub struct Answer {
     pub body: String,
 }
 
-impl Answer {
-    fn read(bytes: &str) -> Answer {
+impl Response {
+    fn read(bytes: &str) -> Response {
         let (head, body) = bytes.split_once("\r\n\r\n").unwrap_or((bytes, ""));
         let status = head.split(' ').nth(1).and_then(|code| code.parse().ok()).unwrap_or_default();
-        Answer { status, head: head.to_ascii_lowercase(), body: body.to_owned() }
+        Response { status, head: head.to_ascii_lowercase(), body: body.to_owned() }
     }
 }
 
-/// A container's readiness probe, sent once by a kubelet; without an answer in
+/// A container's readiness probe, sent once by a kubelet; without a response in
 /// `timeoutSeconds` its status is 0.
 ///
 /// # Panics
 /// When the probe is no HTTP probe, or nobody listens.
-pub async fn kubelet_probe(pod: IpAddr, probe: &Value) -> Answer {
+pub async fn kubelet_probe(pod: IpAddr, probe: &Value) -> Response {
     let get = &probe["httpGet"];
     let (port, path) = (number(&get["port"]), text(&get["path"]));
     let configured = get["httpHeaders"].as_array().into_iter().flatten();
@@ -48,15 +44,15 @@ pub async fn kubelet_probe(pod: IpAddr, probe: &Value) -> Answer {
         "GET {path} HTTP/1.1\r\nHost: {pod}:{port}\r\nUser-Agent: kube-probe/1.34\r\nAccept: */*\r\n{fields}Connection: close\r\n\r\n"
     );
     let limit = Duration::from_secs(probe["timeoutSeconds"].as_u64().unwrap_or(1));
-    let asked = async { read_to_end(&mut send((pod, port).into(), &request).await).await.0 };
-    timeout(limit, asked).await.map(|text| Answer::read(&text)).unwrap_or_default()
+    let asked = async { exchange((pod, port).into(), &request).await };
+    timeout(limit, asked).await.map(|text| Response::read(&text)).unwrap_or_default()
 }
 
 /// A container's preStop hook, called by a kubelet.
 ///
 /// # Panics
 /// When the hook is no HTTP hook, or nobody listens.
-pub async fn kubelet_hook(pod: IpAddr, hook: &Value) -> Answer {
+pub async fn kubelet_hook(pod: IpAddr, hook: &Value) -> Response {
     let get = &hook["httpGet"];
     let (port, path) = (number(&get["port"]), text(&get["path"]));
     let request = format!(
@@ -66,18 +62,15 @@ pub async fn kubelet_hook(pod: IpAddr, hook: &Value) -> Answer {
     // The drain may take its time: a kubelet waits for the grace period.
     let mut bytes = Vec::new();
     let _ = stream.read_to_end(&mut bytes).await;
-    Answer::read(&String::from_utf8_lossy(&bytes))
+    Response::read(&String::from_utf8_lossy(&bytes))
 }
 
 /// The activator's question whether the pod is ready.
-///
-/// # Panics
-/// When nobody listens.
-pub async fn activator_probe(pod: SocketAddr) -> Answer {
+pub async fn activator_probe(pod: SocketAddr) -> Response {
     let request = format!(
         "GET /healthz HTTP/1.1\r\nHost: {pod}\r\nUser-Agent: Knative-Activator-Probe\r\nK-Network-Probe: queue\r\nConnection: close\r\n\r\n"
     );
-    Answer::read(&read_to_end(&mut send(pod, &request).await).await.0)
+    Response::read(&exchange(pod, &request).await)
 }
 
 /// What the activator adds to a request for `host`.
@@ -93,54 +86,43 @@ fn from_activator(host: &str) -> [(&'static str, &str); 6] {
 }
 
 /// A client's request for `host`, passed on by an activator over HTTP/1.1.
-///
-/// # Panics
-/// When nobody listens.
-pub async fn proxied_http1(pod: SocketAddr, host: &str, path: &str) -> Answer {
+pub async fn proxied_http1(pod: SocketAddr, host: &str, path: &str) -> Response {
     let fields: String = from_activator(host).iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();
     let mut stream = send(pod, &format!("GET {path} HTTP/1.1\r\nHost: {pod}\r\n{fields}\r\n")).await;
-    Answer::read(&read_until(&mut stream, "ok").await)
+    Response::read(&read_until(&mut stream, "ok").await)
 }
 
 /// The same over HTTP/2 with prior knowledge.
 ///
 /// # Panics
-/// When there is no answer.
-pub async fn proxied_h2c(pod: SocketAddr, host: &str, path: &str) -> Answer {
-    let stream = TcpStream::connect(pod).await.expect("a connection");
-    let (mut client, connection) = h2::client::handshake(stream).await.expect("HTTP/2");
-    let driver = tokio::spawn(connection);
+/// When there is no response.
+pub async fn proxied_h2c(pod: SocketAddr, host: &str, path: &str) -> Response {
+    let client = h2c::Client::open(pod).await.expect("a connection");
     let mut request = Request::get(format!("http://{pod}{path}"));
     for (name, value) in from_activator(host) {
         request = request.header(name, value);
     }
-    let (answer, _) = client.send_request(request.body(()).expect("a request"), true).expect("a stream");
-    let answer = answer.await.expect("an answer");
-    let status = answer.status().as_u16();
-    let mut body = answer.into_body();
-    let mut bytes = Vec::new();
-    while let Some(data) = body.data().await {
-        let data: Bytes = data.expect("the whole answer");
-        let _ = body.flow_control().release_capacity(data.len());
-        bytes.extend_from_slice(&data);
+    let response = client.fetch(request.body(()).expect("a request")).await.expect("a response");
+    Response {
+        status: response.status,
+        head: String::new(),
+        body: String::from_utf8_lossy(&response.body).into_owned(),
     }
-    driver.abort();
-    Answer { status, head: String::new(), body: String::from_utf8_lossy(&bytes).into_owned() }
 }
 
 /// The stat, scraped as the autoscaler does.
 ///
 /// # Panics
-/// When it would not take the answer.
+/// When it would not take the response.
 pub async fn scrape(pod: SocketAddr) -> Stat {
     let request = format!(
         "GET /metrics HTTP/1.1\r\nHost: {pod}\r\nUser-Agent: Go-http-client/1.1\r\nAccept: application/protobuf\r\nConnection: close\r\n\r\n"
     );
-    let mut answer = Vec::new();
-    send(pod, &request).await.read_to_end(&mut answer).await.expect("an answer");
-    let end = answer.windows(4).position(|window| window == b"\r\n\r\n").expect("a head");
-    let head = String::from_utf8_lossy(&answer[..end]).to_ascii_lowercase();
+    let mut response = Vec::new();
+    send(pod, &request).await.read_to_end(&mut response).await.expect("a response");
+    let end = response.windows(4).position(|window| window == b"\r\n\r\n").expect("a head");
+    let head = String::from_utf8_lossy(&response[..end]).to_ascii_lowercase();
     assert!(head.starts_with("http/1.1 200"), "{head}");
     assert!(head.lines().any(|line| line == "content-type: application/protobuf"), "{head}");
-    proto::decode(&answer[end + 4..], STAT_MAX).expect("a stat")
+    proto::decode(&response[end + 4..], STAT_BYTES_MAX).expect("a stat")
 }

@@ -8,13 +8,13 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// Longest wait for an answer.
-const ANSWER_MAX: Duration = Duration::from_secs(120);
+/// Longest wait for a response.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
 const HOST: &str = "app.localhost";
 
 /// What is asked.
 #[derive(Clone, Debug)]
-pub struct Ask {
+pub struct Request {
     /// Where it goes.
     pub path: String,
     /// By which the app's journal names it.
@@ -25,44 +25,44 @@ pub struct Ask {
 
 /// What came back.
 #[derive(Clone, Debug, Default)]
-pub struct Answer {
+pub struct Response {
     /// The status; 0 when there was none.
     pub status: u16,
     /// Head and body as they came.
     pub text: String,
-    /// The answer came to its own end; false when it was cut off.
+    /// The response came to its own end; false when it was cut off.
     pub whole: bool,
 }
 
-impl Ask {
+impl Request {
     /// A GET of `/`.
-    pub fn get(id: impl ToString) -> Ask {
-        Ask { path: "/".to_owned(), id: id.to_string(), body_bytes: None }
+    pub fn get(id: impl ToString) -> Request {
+        Request { path: "/".to_owned(), id: id.to_string(), body_bytes: None }
     }
 
     /// To another path.
-    pub fn path(self, path: impl Into<String>) -> Ask {
-        Ask { path: path.into(), ..self }
+    pub fn path(self, path: impl Into<String>) -> Request {
+        Request { path: path.into(), ..self }
     }
 
     /// With a body.
-    pub fn body(self, bytes: usize) -> Ask {
-        Ask { body_bytes: Some(bytes), ..self }
+    pub fn body(self, bytes: usize) -> Request {
+        Request { body_bytes: Some(bytes), ..self }
     }
 
-    /// Sends it and reads the answer.
+    /// Sends it and reads the response.
     ///
     /// # Errors
-    /// When there is no connection, or no answer in time.
-    pub async fn send(&self, address: SocketAddr) -> io::Result<Answer> {
+    /// When there is no connection, or no response in time.
+    pub async fn send(&self, address: SocketAddr) -> io::Result<Response> {
         self.send_to(HOST, address).await
     }
 
-    /// Like [`Ask::send`], with this `Host`.
+    /// Like [`Request::send`], with this `Host`.
     ///
     /// # Errors
-    /// When there is no connection, or no answer in time.
-    pub async fn send_to(&self, host: &str, address: SocketAddr) -> io::Result<Answer> {
+    /// When there is no connection, or no response in time.
+    pub async fn send_to(&self, host: &str, address: SocketAddr) -> io::Result<Response> {
         let exchange = async {
             let mut stream = TcpStream::connect(address).await?;
             let sent = stream.write_all(self.head(host).as_bytes()).await;
@@ -70,14 +70,14 @@ impl Ask {
                 Some(bytes) if sent.is_ok() => stream.write_all(&vec![b'x'; bytes]).await,
                 _ => sent,
             };
-            let mut answer = Vec::new();
+            let mut response = Vec::new();
             // A refusal may come before the body has gone out; read it anyhow.
-            match (stream.read_to_end(&mut answer).await, sent) {
-                (Err(error), _) | (Ok(0), Err(error)) if answer.is_empty() => Err(error),
-                _ => Ok(Answer::parse(answer)),
+            match (stream.read_to_end(&mut response).await, sent) {
+                (Err(error), _) | (Ok(0), Err(error)) if response.is_empty() => Err(error),
+                _ => Ok(Response::parse(response)),
             }
         };
-        tokio::time::timeout(ANSWER_MAX, exchange).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+        tokio::time::timeout(RESPONSE_TIMEOUT, exchange).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
     }
 
     /// Sends it and leaves when `patience` has passed since its head went out,
@@ -96,7 +96,7 @@ impl Ask {
     }
 
     fn head(&self, host: &str) -> String {
-        let Ask { path, id, body_bytes } = self;
+        let Request { path, id, body_bytes } = self;
         let method = if body_bytes.is_some() { "POST" } else { "GET" };
         let length = body_bytes.map_or(String::new(), |bytes| format!("content-length: {bytes}\r\n"));
         format!("{method} {path} HTTP/1.1\r\nhost: {host}\r\nx-id: {id}\r\nconnection: close\r\n{length}\r\n")
@@ -107,14 +107,14 @@ impl Ask {
     /// processes.
     ///
     /// # Errors
-    /// When there is no connection or no answer.
+    /// When there is no connection or no response.
     pub async fn first_byte(&self, address: SocketAddr) -> anyhow::Result<(u64, u64)> {
         let head = self.head(HOST);
         let asked = tokio::task::spawn_blocking(move || -> io::Result<(u64, u64)> {
             let sent = monotonic_ns();
             let mut stream = std::net::TcpStream::connect(address)?;
             stream.set_nodelay(true)?;
-            stream.set_read_timeout(Some(ANSWER_MAX))?;
+            stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
             stream.write_all(head.as_bytes())?;
             stream.read_exact(&mut [0])?;
             let first = monotonic_ns();
@@ -125,10 +125,10 @@ impl Ask {
     }
 }
 
-impl Answer {
-    fn parse(bytes: Vec<u8>) -> Answer {
+impl Response {
+    fn parse(bytes: Vec<u8>) -> Response {
         let text = String::from_utf8_lossy(&bytes).into_owned();
-        let Some((head, body)) = text.split_once("\r\n\r\n") else { return Answer { text, ..Answer::default() } };
+        let Some((head, body)) = text.split_once("\r\n\r\n") else { return Response { text, ..Response::default() } };
         let status = head.split(' ').nth(1).and_then(|status| status.parse().ok()).unwrap_or(0);
         let field = |name: &str| {
             let fields = head.lines().filter_map(|line| line.split_once(':'));
@@ -138,10 +138,10 @@ impl Answer {
             Some(length) => length.parse() == Ok(body.len()),
             None => field("transfer-encoding").is_some() && body.ends_with("0\r\n\r\n"),
         };
-        Answer { status, whole, text }
+        Response { status, whole, text }
     }
 
-    /// A whole answer with status 200.
+    /// A whole response with status 200.
     pub fn is_good(&self) -> bool {
         self.status == 200 && self.whole
     }
@@ -158,8 +158,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_that_was_cut_off_is_not_good() {
-        let parse = |text: &str| Answer::parse(text.as_bytes().to_vec());
+    fn a_truncated_response_is_not_good() {
+        let parse = |text: &str| Response::parse(text.as_bytes().to_vec());
         assert!(parse("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok").is_good());
         assert!(parse("HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n2\r\nok\r\n0\r\n\r\n").is_good());
         for cut in [

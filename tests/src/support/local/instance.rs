@@ -1,21 +1,18 @@
 //! A running `zeroscale run` with a private folder, admin socket and environment marker.
 
-use super::processes::{self, MARK, Process};
+use super::processes::{self, MARK, Marked};
 use super::status::Status;
-use super::{PATIENCE, until};
-use crate::support::binaries;
-use anyhow::{Context, bail, ensure};
+use crate::support::*;
+use anyhow::{Context, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use std::ffi::OsString;
 use std::fs::File;
-use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tempfile::TempDir;
-use tokio::sync::mpsc;
 
 /// The one line on stdout that tells where requests go.
 const LISTENING: &str = "zeroscale: listening on http://";
@@ -24,7 +21,7 @@ const LISTENING: &str = "zeroscale: listening on http://";
 pub struct Instance {
     /// Where it takes requests.
     pub address: SocketAddr,
-    child: Child,
+    process: Process,
     mark: String,
     folder: TempDir,
 }
@@ -53,21 +50,8 @@ impl Instance {
     /// # Errors
     /// When it ends instead, with what it said.
     pub async fn listen(flags: &str, command: &[OsString], address: &str) -> anyhow::Result<Instance> {
-        let folder = tempfile::tempdir()?;
-        let mark = new_mark();
-        let flags = format!("run --listen {address} {flags} --");
-        let flags = flags.split_ascii_whitespace().map(OsString::from);
-        let mut child = spawn(flags.chain(command.iter().cloned()), folder.path(), &mark)?;
-        let mut lines = lines_of(&mut child)?;
-        let line = tokio::time::timeout(PATIENCE, lines.recv()).await;
-        let address = match line.ok().flatten().as_deref().and_then(|line| line.strip_prefix(LISTENING)) {
-            Some(address) => address.parse().with_context(|| format!("{address} is no address"))?,
-            None => {
-                let _ = child.kill();
-                bail!("zeroscale did not begin: {:?}, {}", child.wait()?, stderr_of(folder.path()));
-            }
-        };
-        Ok(Instance { address, child, mark, folder })
+        let mut run = zeroscale(["run", "--listen", address])?;
+        Instance::launch(run.args(flags.split_ascii_whitespace()).arg("--").args(command)).await
     }
 
     /// Starts `zeroscale run --worker FLAGS -- COMMAND` with these variables, and waits for its admin socket.
@@ -75,13 +59,10 @@ impl Instance {
     /// # Errors
     /// When it does not respond, with its log.
     pub async fn worker(flags: &str, command: &[OsString], variables: &[(&str, &str)]) -> anyhow::Result<Instance> {
-        let (folder, mark) = (tempfile::tempdir()?, new_mark());
-        let flags = format!("run --worker {flags} --");
-        let arguments = flags.split_ascii_whitespace().map(OsString::from).chain(command.iter().cloned());
-        let mut program = program(arguments, folder.path(), &mark)?;
-        let child =
-            program.envs(variables.iter().copied()).stdout(File::create(folder.path().join("stdout"))?).spawn()?;
-        let instance = Instance { address: ([0, 0, 0, 0], 0).into(), child, mark, folder };
+        let mut run = zeroscale(["run", "--worker"])?;
+        let instance = Instance::spawn(
+            run.args(flags.split_ascii_whitespace()).arg("--").args(command).envs(variables.iter().copied()),
+        )?;
         let started = instance.until_status("the admin socket responds", |_| true).await;
         started.with_context(|| stderr_of(instance.folder.path()))?;
         Ok(instance)
@@ -89,11 +70,11 @@ impl Instance {
 
     /// Its process number.
     pub fn pid(&self) -> i32 {
-        self.child.id().cast_signed()
+        self.process.pid()
     }
 
     /// All that came from it and runs, itself and its guard too.
-    pub fn processes(&self) -> Vec<Process> {
+    pub fn processes(&self) -> Vec<Marked> {
         processes::marked(&self.mark)
     }
 
@@ -103,7 +84,7 @@ impl Instance {
     }
 
     /// What runs for the service: all but itself and its guard.
-    pub fn apps(&self) -> Vec<Process> {
+    pub fn apps(&self) -> Vec<Marked> {
         // One scan, or a guard that starts between two would count as an app.
         let mut all = self.processes();
         let guard = guard_among(&all);
@@ -130,34 +111,27 @@ impl Instance {
     /// # Errors
     /// When that is not soon, or it does not answer.
     pub async fn until_status(&self, what: &str, mut holds: impl FnMut(&Status) -> bool) -> anyhow::Result<Duration> {
-        until(what, async || self.status().await.is_ok_and(|status| holds(&status))).await
+        wait_for(what, async || self.status().await.is_ok_and(|status| holds(&status))).await
     }
 
     /// Waits until the service is at zero: no pod, no process, none wanted.
-    ///
-    /// # Errors
-    /// When that is not soon.
     pub async fn until_zero(&self) -> anyhow::Result<Duration> {
         let waited = self.until_status("no pod is left", |status| status.is_at_zero()).await;
         let took = waited.with_context(|| format!("stderr of zeroscale:\n{}", stderr_of(self.folder.path())))?;
-        Ok(took + until("no process is left", async || self.apps().is_empty()).await?)
+        Ok(took + wait_for("no process is left", async || self.apps().is_empty()).await?)
     }
 
     /// Sends it a signal.
-    ///
-    /// # Errors
-    /// When it is not there any more.
     pub fn signal(&self, signal: Signal) -> anyhow::Result<()> {
         kill(self.pid(), signal)
     }
 
     /// Waits for its end.
-    ///
-    /// # Errors
-    /// When that is not soon.
-    pub async fn ended(&mut self) -> anyhow::Result<Ended> {
-        let status = wait_for(&mut self.child).await?;
-        Ok(Ended { code: status.code(), stderr: stderr_of(self.folder.path()) })
+    pub async fn ended(&self) -> anyhow::Result<Ended> {
+        let code = poll(3 * TIMEOUT, async || self.process.try_exit_code(), Option::is_some)
+            .await
+            .context("zeroscale does not exit")?;
+        Ok(Ended { code: code.filter(|code| *code >= 0), stderr: stderr_of(self.folder.path()) })
     }
 
     /// Waits until nothing runs that came from it; how long that took.
@@ -165,12 +139,10 @@ impl Instance {
     /// # Errors
     /// Naming what is left.
     pub async fn until_nothing_is_left(&self) -> anyhow::Result<Duration> {
-        let waited = until("nothing is left", async || self.processes().is_empty()).await;
+        let waited = wait_for("nothing is left", async || self.processes().is_empty()).await;
         waited.with_context(|| format!("left: {:?}", self.processes()))
     }
-}
 
-impl Instance {
     /// Starts `zeroscale up FLAGS FILE` on a free port.
     ///
     /// # Errors
@@ -185,17 +157,22 @@ impl Instance {
     /// # Errors
     /// When it ends instead, with what it said.
     pub async fn launch(command: &mut Command) -> anyhow::Result<Instance> {
+        let mut instance = Instance::spawn(command)?;
+        let started = async || !instance.process.stdout().is_empty() || !instance.process.is_running();
+        wait_for("zeroscale starts", started).await.with_context(|| stderr_of(instance.folder.path()))?;
+        let address = instance.process.stdout().first().and_then(|line| line.strip_prefix(LISTENING)?.parse().ok());
+        instance.address = address.with_context(|| format!("no start: {}", stderr_of(instance.folder.path())))?;
+        Ok(instance)
+    }
+
+    fn spawn(command: &mut Command) -> anyhow::Result<Instance> {
         let (folder, mark) = (tempfile::tempdir()?, new_mark());
         command
-            .envs([("XDG_RUNTIME_DIR", folder.path()), ("XDG_STATE_HOME", &folder.path().join("state"))])
+            .env("XDG_RUNTIME_DIR", folder.path())
+            .env("XDG_STATE_HOME", folder.path().join("state"))
             .env(MARK, &mark);
         let child = command.stdout(Stdio::piped()).stderr(File::create(folder.path().join("stderr"))?).spawn()?;
-        let mut instance = Instance { address: ([0, 0, 0, 0], 0).into(), child, mark, folder };
-        let line = tokio::time::timeout(PATIENCE, lines_of(&mut instance.child)?.recv()).await.ok().flatten();
-        let address = line.as_deref().and_then(|line| line.strip_prefix(LISTENING));
-        instance.address =
-            address.with_context(|| format!("no start: {}", stderr_of(instance.folder.path())))?.parse()?;
-        Ok(instance)
+        Ok(Instance { address: ANY_PORT, process: child.into(), mark, folder })
     }
 }
 
@@ -214,8 +191,7 @@ impl Drop for Instance {
         if std::thread::panicking() {
             eprintln!("--- stderr of zeroscale {}\n{}", self.pid(), stderr_of(self.folder.path()));
         }
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        self.process.kill();
         for process in self.processes() {
             let _ = kill(process.pid, Signal::KILL);
         }
@@ -223,69 +199,21 @@ impl Drop for Instance {
 }
 
 /// Runs `zeroscale` with a command line that should end by itself.
-///
-/// # Errors
-/// When it does not end.
 pub async fn run_to_end(arguments: &[&str]) -> anyhow::Result<Ended> {
-    let folder = tempfile::tempdir()?;
-    let mark = new_mark();
-    let mut child = spawn(arguments.iter().map(OsString::from), folder.path(), &mark)?;
-    let ended = wait_for(&mut child).await;
-    let _ = child.kill();
-    let left = processes::marked(&mark);
+    let instance = Instance::spawn(&mut zeroscale(arguments)?)?;
+    let (ended, left) = (instance.ended().await?, instance.processes());
     ensure!(left.is_empty(), "left running: {left:?}");
-    Ok(Ended { code: ended?.code(), stderr: stderr_of(folder.path()) })
+    Ok(ended)
 }
 
 /// Sends a signal to any process of a test.
-///
-/// # Errors
-/// When it is not there.
 pub fn kill(pid: i32, signal: Signal) -> anyhow::Result<()> {
     let pid = Pid::from_raw(pid).context("0 is no process")?;
     kill_process(pid, signal).with_context(|| format!("signal to {pid:?}"))
 }
 
-fn spawn(arguments: impl Iterator<Item = OsString>, folder: &Path, mark: &str) -> anyhow::Result<Child> {
-    Ok(program(arguments, folder, mark)?.spawn()?)
-}
-
-fn program(arguments: impl Iterator<Item = OsString>, folder: &Path, mark: &str) -> anyhow::Result<Command> {
-    let mut command = Command::new(binaries::zeroscale()?);
-    command
-        .args(arguments)
-        .env("XDG_RUNTIME_DIR", folder)
-        .env("XDG_STATE_HOME", folder.join("state"))
-        .env(MARK, mark)
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(File::create(folder.join("stderr"))?);
-    Ok(command)
-}
-
 fn stderr_of(folder: &Path) -> String {
     std::fs::read_to_string(folder.join("stderr")).unwrap_or_default()
-}
-
-fn lines_of(child: &mut Child) -> anyhow::Result<mpsc::UnboundedReceiver<String>> {
-    let stdout = child.stdout.take().context("stdout is a pipe")?;
-    let (send, lines) = mpsc::unbounded_channel();
-    // Read to its end, so that nobody blocks on a full pipe.
-    std::thread::spawn(move || {
-        BufReader::new(stdout).lines().map_while(Result::ok).for_each(|line| drop(send.send(line)));
-    });
-    Ok(lines)
-}
-
-async fn wait_for(child: &mut Child) -> anyhow::Result<ExitStatus> {
-    let began = Instant::now();
-    loop {
-        if let Some(status) = child.try_wait()? {
-            return Ok(status);
-        }
-        ensure!(began.elapsed() < PATIENCE, "zeroscale {} does not end", child.id());
-        tokio::time::sleep(Duration::from_millis(2)).await;
-    }
 }
 
 fn new_mark() -> String {
@@ -302,9 +230,6 @@ pub struct TestApp {
 
 impl TestApp {
     /// With these options (see `tests::support::testapp`).
-    ///
-    /// # Errors
-    /// When the app is not there.
     pub fn new(options: &str) -> anyhow::Result<TestApp> {
         TestApp::at(binaries::testapp()?, options)
     }
@@ -321,9 +246,6 @@ impl TestApp {
     }
 
     /// One that does not hear TERM, and whose children do not either.
-    ///
-    /// # Errors
-    /// When the app is not there.
     pub fn deaf(options: &str) -> anyhow::Result<TestApp> {
         let mut app = TestApp::new(options)?;
         // What is ignored stays so over exec.
@@ -333,12 +255,12 @@ impl TestApp {
     }
 
     /// What the app wrote down so far.
-    pub fn sightings(&self) -> super::sightings::Sightings {
-        super::sightings::Sightings::read(self.journal.path())
+    pub fn journal(&self) -> super::journal::Entries {
+        super::journal::Entries::read(self.journal.path())
     }
 }
 
-fn guard_among(processes: &[Process]) -> Option<i32> {
-    let is_guard = |process: &&Process| process.arguments.get(1).is_some_and(|first| first == "__guard");
+fn guard_among(processes: &[Marked]) -> Option<i32> {
+    let is_guard = |process: &&Marked| process.arguments.get(1).is_some_and(|first| first == "__guard");
     processes.iter().find(is_guard).map(|guard| guard.pid)
 }

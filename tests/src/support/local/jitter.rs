@@ -1,7 +1,7 @@
 //! Measures timer jitter, so that latency limits can allow for it.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -30,9 +30,7 @@ impl Jitter {
         let thread = thread::spawn(move || {
             let mut late = Vec::new();
             while !stopped.load(Ordering::Relaxed) {
-                let began = Instant::now();
-                thread::sleep(STEP);
-                late.push(began.elapsed().saturating_sub(STEP));
+                late.push(oversleep(STEP));
             }
             late
         });
@@ -60,4 +58,24 @@ impl Lateness {
     pub fn at_once(&self) -> Duration {
         (self.p99 * 3).max(Duration::from_millis(5))
     }
+}
+
+/// The worst delay of this machine's timers since the first call.
+pub fn lateness() -> Duration {
+    static WORST_MICROS: AtomicU64 = AtomicU64::new(0);
+    static MEASURING: std::sync::Once = std::sync::Once::new();
+    MEASURING.call_once(|| {
+        thread::spawn(|| {
+            loop {
+                WORST_MICROS.fetch_max(oversleep(2 * STEP).as_micros() as u64, Ordering::Relaxed);
+            }
+        });
+    });
+    Duration::from_micros(WORST_MICROS.load(Ordering::Relaxed))
+}
+
+fn oversleep(step: Duration) -> Duration {
+    let began = Instant::now();
+    thread::sleep(step);
+    began.elapsed().saturating_sub(step)
 }

@@ -7,9 +7,9 @@ use std::time::Duration;
 /// The environment's variable that carries the mark.
 pub const MARK: &str = "ZEROSCALE_TEST_MARK";
 
-/// A process that runs.
+/// A running process that carries the mark.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Process {
+pub struct Marked {
     /// Its number.
     pub pid: i32,
     /// Its command line.
@@ -17,7 +17,7 @@ pub struct Process {
 }
 
 /// All that run with this mark, zombies not among them.
-pub fn marked(mark: &str) -> Vec<Process> {
+pub fn marked(mark: &str) -> Vec<Marked> {
     let wanted = format!("{MARK}={mark}");
     let has_mark = |pid: i32| {
         let environment = fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
@@ -25,7 +25,7 @@ pub fn marked(mark: &str) -> Vec<Process> {
     };
     let pids = fs::read_dir("/proc").into_iter().flatten().flatten();
     let pids = pids.filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
-    pids.filter(|pid| has_mark(*pid)).map(|pid| Process { pid, arguments: arguments(pid) }).collect()
+    pids.filter(|pid| has_mark(*pid)).map(|pid| Marked { pid, arguments: arguments(pid) }).collect()
 }
 
 fn arguments(pid: i32) -> Vec<String> {

@@ -7,9 +7,9 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 
-const ANSWER_MAX: Duration = Duration::from_secs(5);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The answer to GET /status.
+/// The response to GET /status.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Status {
     /// One service in these tests.
@@ -46,7 +46,7 @@ impl Status {
     /// # Errors
     /// When nobody answers, or not with a status.
     pub async fn ask(socket: &Path) -> anyhow::Result<Status> {
-        tokio::time::timeout(ANSWER_MAX, ask(socket)).await.context("no status in time")?
+        tokio::time::timeout(RESPONSE_TIMEOUT, ask(socket)).await.context("no status in time")?
     }
 
     /// Requests that wait.
@@ -73,9 +73,9 @@ impl Status {
 async fn ask(socket: &Path) -> anyhow::Result<Status> {
     let mut stream = UnixStream::connect(socket).await.with_context(|| socket.display().to_string())?;
     stream.write_all(b"GET /status HTTP/1.1\r\nhost: admin\r\nconnection: close\r\n\r\n").await?;
-    let mut answer = Vec::new();
-    stream.read_to_end(&mut answer).await?;
-    let answer = String::from_utf8(answer)?;
-    let (_, body) = answer.split_once("\r\n\r\n").context("no body")?;
+    let mut response = Vec::new();
+    stream.read_to_end(&mut response).await?;
+    let response = String::from_utf8(response)?;
+    let (_, body) = response.split_once("\r\n\r\n").context("no body")?;
     Ok(serde_json::from_str(body)?)
 }

@@ -12,9 +12,11 @@ mod serve;
 pub use journal::{Journal, monotonic_ns, process_made_ns};
 pub use options::Options;
 
+use crate::support::*;
 use std::ffi::OsString;
 use std::io;
 use std::net::{Ipv4Addr, TcpListener};
+use std::net::{SocketAddr, TcpStream};
 use std::process::{Command, ExitCode, Stdio};
 use std::sync::Arc;
 use std::thread;
@@ -26,6 +28,15 @@ const STAY: &str = "__stay";
 
 /// How often a file that is waited for is looked for.
 const LOOK_EVERY: Duration = Duration::from_millis(1);
+
+/// Starts the app as a process at `address` or on a free port, and blocks until it listens.
+pub fn spawn(address: Option<SocketAddr>, work: Duration) -> anyhow::Result<(SocketAddr, Process)> {
+    let address = address.map_or_else(|| TcpListener::bind(ANY_PORT)?.local_addr(), Ok)?;
+    let (port, work) = (address.port().to_string(), work.as_millis().to_string());
+    let app = Process::spawn(Command::new(binaries::testapp()?).args(["--port", &port, "--work", &work]));
+    poll_blocking(3 * TIMEOUT, || TcpStream::connect(address), |stream| stream.is_ok() || !app.is_running())??;
+    Ok((address, app))
+}
 
 /// Runs the app; `born` is when its process was made, and when its first
 /// instruction ran.

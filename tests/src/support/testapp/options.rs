@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_refused() {
+    fn invalid_options_are_rejected() {
         for line in ["--nonsense", "--work", "--work soon", "--open-after x-2"] {
             assert!(parse(line).is_err(), "{line}");
         }

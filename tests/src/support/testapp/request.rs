@@ -15,7 +15,7 @@ pub(super) struct Head {
     pub(super) chunked: bool,
     /// It waits for a `100 Continue`.
     pub(super) expects: bool,
-    /// The connection ends after the answer.
+    /// The connection ends after the response.
     pub(super) close: bool,
 }
 

@@ -46,11 +46,11 @@ impl App {
         }
         thread::sleep(millis(&head.path, "/work/").unwrap_or(self.work));
         let body = format!("{} {} {length}\n", std::process::id(), head.id);
-        let answer = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}", body.len());
-        // Before the answer goes out: after it, the next request may be here
+        let response = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+        // Before the response goes out: after it, the next request may be here
         // already, and it would look as if both had been at once.
         self.journal.write("end", &head.id);
-        stream.write_all(answer.as_bytes())
+        stream.write_all(response.as_bytes())
     }
 
     fn stream(&self, head: &Head, time: Duration, stream: &mut TcpStream) -> io::Result<()> {

@@ -1,7 +1,7 @@
 //! An app that speaks HTTP/1 and HTTP/2 on one port, known by the preface.
 
 use super::h1::Conn;
-use crate::support::rig;
+use crate::support::*;
 use bytes::Bytes;
 use http::{HeaderMap, Response, StatusCode, Version};
 use std::future::Future;
@@ -15,6 +15,8 @@ pub struct Call {
     pub method: String,
     /// The path, with its query.
     pub path: String,
+    /// `Host`, or `:authority`.
+    pub host: String,
     /// The fields.
     pub fields: HeaderMap,
     /// The body.
@@ -47,18 +49,12 @@ impl Reply {
     }
 
     /// With a field.
-    ///
-    /// # Panics
-    /// When it is none.
     pub fn with(mut self, name: &'static str, value: &str) -> Reply {
         self.head.headers_mut().append(name, value.parse().expect("a value"));
         self
     }
 
     /// With a field after the body.
-    ///
-    /// # Panics
-    /// When it is none.
     pub fn trailing(mut self, name: &'static str, value: &str) -> Reply {
         self.trailers.append(name, value.parse().expect("a value"));
         self
@@ -71,7 +67,7 @@ where
     S: Fn(Call) -> F + Clone + Send + Sync + 'static,
     F: Future<Output = Reply> + Send + 'static,
 {
-    rig::app(move |stream| serve(stream, handle.clone())).await
+    listen(move |stream| serve(stream, handle.clone())).await
 }
 
 /// Serves one connection.
@@ -109,7 +105,15 @@ where
                 fields.append(name, value);
             }
         }
-        let reply = handle(Call { method, path, fields, body, version: Version::HTTP_11 }).await;
+        let reply = handle(Call {
+            method,
+            path,
+            host: head.get("host").unwrap_or_default().to_owned(),
+            fields,
+            body,
+            version: Version::HTTP_11,
+        })
+        .await;
         if conn.send(&on_the_wire(&reply)).await.is_err() {
             return;
         }
@@ -143,17 +147,17 @@ where
     let mut builder = h2::server::Builder::new();
     builder.max_header_list_size(4 << 20).initial_window_size(1 << 20);
     let Ok(mut connection) = builder.handshake::<_, Bytes>(stream).await else { return };
-    while let Some(Ok((request, answer))) = connection.accept().await {
+    while let Some(Ok((request, response))) = connection.accept().await {
         let handle = handle.clone();
         tokio::spawn(async move {
-            let _ = exchange(request, answer, handle).await;
+            let _ = exchange(request, response, handle).await;
         });
     }
 }
 
 async fn exchange<F, S>(
     request: http::Request<h2::RecvStream>,
-    mut answer: h2::server::SendResponse<Bytes>,
+    mut response: h2::server::SendResponse<Bytes>,
     handle: S,
 ) -> Result<(), h2::Error>
 where
@@ -169,13 +173,14 @@ where
     }
     let path = head.uri.path_and_query().map_or("", |path| path.as_str()).to_owned();
     let method = head.method.as_str().to_owned();
-    let reply = handle(Call { method, path, fields: head.headers, body, version: Version::HTTP_2 });
+    let host = head.uri.authority().map(ToString::to_string).unwrap_or_default();
+    let reply = handle(Call { method, path, host, fields: head.headers, body, version: Version::HTTP_2 });
     let reply = tokio::select! {
         reply = reply => reply,
         // The other side has given up.
-        _ = std::future::poll_fn(|cx| answer.poll_reset(cx)) => return Ok(()),
+        _ = std::future::poll_fn(|cx| response.poll_reset(cx)) => return Ok(()),
     };
-    let mut stream = answer.send_response(reply.head, false)?;
+    let mut stream = response.send_response(reply.head, false)?;
     let bare = reply.trailers.is_empty();
     stream.send_data(reply.body, bare)?;
     if !bare {

@@ -28,7 +28,7 @@ pub mod kind {
 pub const END_STREAM: u8 = 1;
 /// On HEADERS and CONTINUATION: the head ends.
 pub const END_HEADERS: u8 = 4;
-/// On SETTINGS and PING: an answer.
+/// On SETTINGS and PING: a response.
 pub const ACK: u8 = 1;
 
 /// What a client says first.
@@ -107,9 +107,6 @@ pub fn take(seen: &mut Vec<u8>) -> Option<Frame> {
 }
 
 /// Connects, and says what a client says first, with these settings.
-///
-/// # Errors
-/// When that fails.
 pub async fn open(address: SocketAddr, settings: &[(u16, u32)]) -> std::io::Result<TcpStream> {
     let mut stream = TcpStream::connect(address).await?;
     stream.set_nodelay(true)?;

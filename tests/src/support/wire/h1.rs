@@ -1,6 +1,6 @@
 //! HTTP/1 on one connection, byte for byte, as a client or as an app.
 
-use super::PATIENCE;
+use super::EXCHANGE_TIMEOUT;
 use crate::replay::cases::wire::{Body, Framing, Head};
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
@@ -16,9 +16,9 @@ pub struct Conn {
     pub seen: Vec<u8>,
 }
 
-/// An answer.
+/// A response.
 #[derive(Clone, Debug)]
-pub struct Answer {
+pub struct Response {
     /// Its status.
     pub status: u16,
     /// Its head.
@@ -29,7 +29,7 @@ pub struct Answer {
     pub whole: bool,
 }
 
-impl Answer {
+impl Response {
     /// A field of its head, or nothing.
     pub fn field(&self, name: &str) -> &str {
         self.head.get(name).unwrap_or_default()
@@ -50,11 +50,8 @@ impl Conn {
     }
 
     /// Connects.
-    ///
-    /// # Errors
-    /// When that fails.
     pub async fn open(address: SocketAddr) -> io::Result<Conn> {
-        let connected = timeout(PATIENCE, TcpStream::connect(address)).await;
+        let connected = timeout(EXCHANGE_TIMEOUT, TcpStream::connect(address)).await;
         Ok(Conn::over(connected.map_err(|_| io::Error::from(ErrorKind::TimedOut))??))
     }
 
@@ -69,17 +66,11 @@ impl Conn {
     }
 
     /// Sends bytes.
-    ///
-    /// # Errors
-    /// When that fails.
     pub async fn send(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.stream.write_all(bytes).await
     }
 
     /// Reads some more; 0 at the end.
-    ///
-    /// # Errors
-    /// When that fails.
     pub async fn more(&mut self) -> io::Result<usize> {
         self.seen.reserve(16 * 1024);
         self.stream.read_buf(&mut self.seen).await
@@ -117,18 +108,18 @@ impl Conn {
         }
     }
 
-    /// Reads the final answer to a request that was not HEAD.
+    /// Reads the final response to a request that was not HEAD.
     ///
     /// # Errors
     /// When none comes in time, or the connection ends before its head has.
-    pub async fn answer(&mut self) -> io::Result<Answer> {
-        match timeout(PATIENCE, self.read_answer()).await {
-            Ok(answer) => answer,
+    pub async fn response(&mut self) -> io::Result<Response> {
+        match timeout(EXCHANGE_TIMEOUT, self.read_answer()).await {
+            Ok(response) => response,
             Err(_) => Err(ErrorKind::TimedOut.into()),
         }
     }
 
-    async fn read_answer(&mut self) -> io::Result<Answer> {
+    async fn read_answer(&mut self) -> io::Result<Response> {
         let head = loop {
             let head = self.head().await?;
             if !head.status().is_some_and(|status| (100..200).contains(&status) && status != 101) {
@@ -142,7 +133,7 @@ impl Conn {
             let body = Body::read(&self.seen, framing, ended);
             if body.whole || body.broken || ended {
                 self.seen.drain(..body.len.min(self.seen.len()));
-                return Ok(Answer { status, head, body: body.data, whole: body.whole });
+                return Ok(Response { status, head, body: body.data, whole: body.whole });
             }
             // A reset ends it just as well: it has not come whole.
             ended = !matches!(self.more().await, Ok(1..));
@@ -150,12 +141,12 @@ impl Conn {
     }
 }
 
-/// Sends one request on a connection of its own; the answer.
+/// Sends one request on a connection of its own; the response.
 ///
 /// # Errors
-/// When no answer comes.
-pub async fn ask(address: SocketAddr, request: &[u8]) -> io::Result<Answer> {
+/// When no response comes.
+pub async fn fetch(address: SocketAddr, request: &[u8]) -> io::Result<Response> {
     let mut conn = Conn::open(address).await?;
     conn.send(request).await?;
-    conn.answer().await
+    conn.response().await
 }

@@ -1,6 +1,6 @@
 //! A client over HTTP/2 without TLS.
 
-use super::PATIENCE;
+use super::EXCHANGE_TIMEOUT;
 use anyhow::Context;
 use bytes::Bytes;
 use h2::SendStream;
@@ -17,9 +17,9 @@ pub struct Client {
     send: SendRequest<Bytes>,
 }
 
-/// An answer.
+/// A response.
 #[derive(Clone, Debug)]
-pub struct Answer {
+pub struct Response {
     /// Its status.
     pub status: u16,
     /// Its fields.
@@ -30,7 +30,7 @@ pub struct Answer {
     pub trailers: HeaderMap,
 }
 
-impl Answer {
+impl Response {
     /// A field of its head, or nothing.
     pub fn field(&self, name: &str) -> &str {
         self.fields.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
@@ -39,11 +39,8 @@ impl Answer {
 
 impl Client {
     /// Connects.
-    ///
-    /// # Errors
-    /// When that fails.
     pub async fn open(address: SocketAddr) -> anyhow::Result<Client> {
-        let stream = timeout(PATIENCE, TcpStream::connect(address)).await??;
+        let stream = timeout(EXCHANGE_TIMEOUT, TcpStream::connect(address)).await??;
         stream.set_nodelay(true)?;
         let (send, connection) = h2::client::Builder::new().handshake(stream).await?;
         tokio::spawn(connection);
@@ -55,39 +52,36 @@ impl Client {
     /// # Errors
     /// When the connection is of no use any more.
     pub async fn begin(&self, head: Request<()>, ended: bool) -> anyhow::Result<(ResponseFuture, SendStream<Bytes>)> {
-        let mut send = timeout(PATIENCE, self.send.clone().ready()).await.context("no stream is free")??;
+        let mut send = timeout(EXCHANGE_TIMEOUT, self.send.clone().ready()).await.context("no stream is free")??;
         Ok(send.send_request(head, ended)?)
     }
 
     /// One request without a body.
     ///
     /// # Errors
-    /// When no whole answer comes.
-    pub async fn ask(&self, head: Request<()>) -> anyhow::Result<Answer> {
-        let (answer, _stream) = self.begin(head, true).await?;
-        read(answer).await
+    /// When no whole response comes.
+    pub async fn fetch(&self, head: Request<()>) -> anyhow::Result<Response> {
+        let (response, _stream) = self.begin(head, true).await?;
+        read(response).await
     }
 }
 
 /// A request for a path.
-///
-/// # Panics
-/// When that is none.
 pub fn request(method: &str, path: &str) -> Request<()> {
     let uri = format!("http://shop.example{path}");
     Request::builder().method(method).uri(uri).version(http::Version::HTTP_2).body(()).expect("a request")
 }
 
-/// Reads a whole answer.
+/// Reads a whole response.
 ///
 /// # Errors
 /// When it does not come, or not whole.
-pub async fn read(answer: ResponseFuture) -> anyhow::Result<Answer> {
-    timeout(PATIENCE, read_all(answer)).await.context("no whole answer in time")?
+pub async fn read(response: ResponseFuture) -> anyhow::Result<Response> {
+    timeout(EXCHANGE_TIMEOUT, read_all(response)).await.context("no whole answer in time")?
 }
 
-async fn read_all(answer: ResponseFuture) -> anyhow::Result<Answer> {
-    let (head, mut content) = answer.await.context("no head")?.into_parts();
+async fn read_all(response: ResponseFuture) -> anyhow::Result<Response> {
+    let (head, mut content) = response.await.context("no head")?.into_parts();
     let mut body = Vec::new();
     while let Some(piece) = content.data().await {
         let piece = piece.context("the body is cut")?;
@@ -95,7 +89,7 @@ async fn read_all(answer: ResponseFuture) -> anyhow::Result<Answer> {
         body.extend_from_slice(&piece);
     }
     let trailers = content.trailers().await.context("the trailers are cut")?.unwrap_or_default();
-    Ok(Answer { status: head.status.as_u16(), fields: head.headers, body, trailers })
+    Ok(Response { status: head.status.as_u16(), fields: head.headers, body, trailers })
 }
 
 /// Sends a body piece by piece, as flow control lets it; one piece a `pace`.

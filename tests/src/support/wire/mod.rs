@@ -4,9 +4,8 @@ pub mod dual;
 pub mod frames;
 pub mod h1;
 pub mod h2c;
-pub mod mortal;
 
 use std::time::Duration;
 
-/// How long one exchange may take before it is given up.
-pub const PATIENCE: Duration = Duration::from_secs(20);
+/// How long one request and its response may take.
+pub const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(20);

@@ -4,17 +4,14 @@
 mod server;
 
 use activator::stats::websocket::{self, Reach};
-use plumbing::runtime::clock;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::telemetry::stats::{self, StatSink};
 use policy::compat::Compat;
-use policy::revision::RevisionId;
-use policy::stat::{Stat, StatBatch};
 use proto::stats::WireStatMessages;
-use server::{Heard, Manner, Server};
+use server::{Behavior, Received, Server};
 use std::net::TcpListener;
 use std::time::Duration;
-use tests::support::rig::{PATIENCE, closed_address};
+use tests::support::*;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
@@ -37,7 +34,7 @@ impl Link {
     }
 
     async fn is(&mut self, reach: Reach) {
-        timeout(PATIENCE, self.reach.wait_for(|now| *now == reach)).await.expect("it never is").unwrap();
+        timeout(TIMEOUT, self.reach.wait_for(|now| *now == reach)).await.expect("it never is").unwrap();
     }
 
     fn report(&self, revision: &str, count: f64) {
@@ -49,14 +46,7 @@ impl Link {
     }
 
     fn send(&self, revision: &str, count: f64, poke: bool) {
-        let stat = Stat {
-            pod_name: "activator-1".into(),
-            average_concurrency: 1.0,
-            average_proxied_concurrency: 0.0,
-            request_count: count,
-            proxied_request_count: 0.0,
-        };
-        self.stats.send(StatBatch { at: clock::now(), stats: vec![(RevisionId::new("ns", revision), stat)], poke });
+        self.stats.send(fixtures::batch(count, revision, poke));
     }
 }
 
@@ -68,10 +58,10 @@ fn one(messages: &WireStatMessages) -> (String, f64) {
 
 #[tokio::test]
 async fn each_batch_is_one_message_in_order_on_one_connection() {
-    let mut server = Server::start(&[Manner::Serve]);
+    let mut server = Server::start(&[Behavior::Serve]);
     let mut link = Link::to(server.address, Compat::Better);
     link.is(Reach::Up).await;
-    assert_eq!(server.next().await, Heard::Connected("/".into()));
+    assert_eq!(server.next().await, Received::Connected("/".into()));
     for n in 0..500 {
         if n % 10 == 0 { link.poke(&format!("rev-{n}")) } else { link.report("rev", f64::from(n)) }
     }
@@ -84,7 +74,7 @@ async fn each_batch_is_one_message_in_order_on_one_connection() {
 }
 
 #[tokio::test]
-async fn what_is_told_while_nobody_listens_arrives_in_order_when_somebody_does() {
+async fn stats_queued_during_an_outage_arrive_in_order() {
     let address = closed_address();
     let link = Link::to(address, Compat::Better);
     for n in 0..1000 {
@@ -94,7 +84,7 @@ async fn what_is_told_while_nobody_listens_arrives_in_order_when_somebody_does()
     // Long enough for reports to be told apart from those of now.
     tokio::time::sleep(Duration::from_millis(2100)).await;
     assert_eq!(*link.reach.borrow(), Reach::NeverYet);
-    let mut server = Server::on(TcpListener::bind(address).unwrap(), &[Manner::Serve]);
+    let mut server = Server::on(TcpListener::bind(address).unwrap(), &[Behavior::Serve]);
     let (mut pokes, mut reports) = (Vec::new(), Vec::new());
     while pokes.len() < 1000 || reports.last() != Some(&999.0) {
         let stats = server.stats().await;
@@ -113,17 +103,17 @@ async fn what_is_told_while_nobody_listens_arrives_in_order_when_somebody_does()
 }
 
 #[tokio::test]
-async fn a_server_that_restarts_is_answered_and_come_back_to() {
-    let mut server = Server::start(&[Manner::CloseAfter(2, 1012), Manner::Serve]);
+async fn a_restarting_server_gets_a_close_reply_and_a_new_connection() {
+    let mut server = Server::start(&[Behavior::CloseAfter(2, 1012), Behavior::Serve]);
     let mut link = Link::to(server.address, Compat::Better);
     link.is(Reach::Up).await;
     link.poke("a");
     link.report("a", 5.0);
-    assert_eq!(server.next().await, Heard::Connected("/".into()));
+    assert_eq!(server.next().await, Received::Connected("/".into()));
     assert_eq!([one(&server.stats().await).0, one(&server.stats().await).0], ["a", "a"]);
     link.is(Reach::Lost).await;
     link.poke("b");
-    assert_eq!(server.next().await, Heard::Closed(Some(1012)), "the close is answered with its code");
+    assert_eq!(server.next().await, Received::Closed(Some(1012)), "the close is answered with its code");
     let mut came = Vec::new();
     while !came.contains(&"b".to_owned()) {
         came.push(one(&server.stats().await).0);
@@ -132,8 +122,8 @@ async fn a_server_that_restarts_is_answered_and_come_back_to() {
 }
 
 #[tokio::test]
-async fn a_poke_that_was_sent_to_nobody_is_sent_again() {
-    let mut server = Server::start(&[Manner::Swallow, Manner::Swallow, Manner::Serve]);
+async fn an_unacknowledged_poke_is_sent_again() {
+    let mut server = Server::start(&[Behavior::Swallow, Behavior::Swallow, Behavior::Serve]);
     let mut link = Link::to(server.address, Compat::Better);
     link.is(Reach::Up).await;
     link.poke("a");
@@ -142,13 +132,13 @@ async fn a_poke_that_was_sent_to_nobody_is_sent_again() {
 
 #[tokio::test]
 async fn a_poke_that_has_arrived_is_not_sent_again() {
-    let mut server = Server::start(&[Manner::CloseAfter(2, 1001), Manner::Serve]);
+    let mut server = Server::start(&[Behavior::CloseAfter(2, 1001), Behavior::Serve]);
     let mut link = Link::to(server.address, Compat::Better);
     link.is(Reach::Up).await;
     link.poke("a");
     assert_eq!(one(&server.stats().await).0, "a");
     // Its ping has been heard, and answered before anything else was.
-    while !matches!(server.any().await, Heard::Ping(_)) {}
+    while !matches!(server.any().await, Received::Ping(_)) {}
     tokio::time::sleep(Duration::from_millis(200)).await;
     link.report("b", 1.0);
     assert_eq!(one(&server.stats().await).0, "b");
@@ -158,15 +148,15 @@ async fn a_poke_that_has_arrived_is_not_sent_again() {
 }
 
 #[tokio::test]
-async fn whoever_does_not_shake_hands_is_tried_again() {
+async fn a_failed_handshake_is_retried() {
     let other = "HTTP/1.1 101 Switching Protocols\r\nupgrade: websocket\r\nconnection: upgrade\r\n\
                  sec-websocket-accept: AAAAAAAAAAAAAAAAAAAAAAAAAAA=\r\n\r\n";
     let mut server = Server::start(&[
-        Manner::Answer("HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n"),
-        Manner::Answer("what?"),
-        Manner::Answer(""),
-        Manner::Answer(other),
-        Manner::Serve,
+        Behavior::Response("HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n"),
+        Behavior::Response("what?"),
+        Behavior::Response(""),
+        Behavior::Response(other),
+        Behavior::Serve,
     ]);
     let link = Link::to(server.address, Compat::Better);
     link.poke("a");
@@ -174,8 +164,8 @@ async fn whoever_does_not_shake_hands_is_tried_again() {
 }
 
 #[tokio::test]
-async fn a_server_that_does_not_read_holds_nobody_up_and_misses_no_poke() {
-    let mut server = Server::start(&[Manner::Stall(Duration::from_secs(2)), Manner::Serve]);
+async fn a_stalled_server_blocks_no_sender_and_misses_no_poke() {
+    let mut server = Server::start(&[Behavior::Stall(Duration::from_secs(2)), Behavior::Serve]);
     let mut link = Link::to(server.address, Compat::Better);
     link.is(Reach::Up).await;
     let long = "x".repeat(60_000);
@@ -195,8 +185,8 @@ async fn a_server_that_does_not_read_holds_nobody_up_and_misses_no_poke() {
 }
 
 #[tokio::test]
-async fn a_server_that_never_answers_a_ping_is_given_up_after_ten_seconds() {
-    let mut server = Server::start(&[Manner::Mute, Manner::Serve]);
+async fn a_server_that_sends_no_pong_times_out_after_ten_seconds() {
+    let mut server = Server::start(&[Behavior::Mute, Behavior::Serve]);
     let mut link = Link::to(server.address, Compat::Strict);
     link.is(Reach::Up).await;
     let began = Instant::now();
@@ -204,47 +194,47 @@ async fn a_server_that_never_answers_a_ping_is_given_up_after_ten_seconds() {
     loop {
         match server.any().await {
             // Final, empty, and masked.
-            Heard::Ping(bytes) => {
+            Received::Ping(bytes) => {
                 assert_eq!(bytes[..2], [0x89, 0x80]);
                 pings += 1;
             }
-            Heard::Connected(_) => {}
+            Received::Connected(_) => {}
             _ => break,
         }
     }
     let held = began.elapsed();
-    assert!(pings >= 2 && held >= Duration::from_secs(9) && held < 2 * PATIENCE, "{pings} pings in {held:?}");
+    assert!(pings >= 2 && held >= Duration::from_secs(9) && held < 2 * TIMEOUT, "{pings} pings in {held:?}");
     link.is(Reach::Up).await;
 }
 
 #[tokio::test]
-async fn in_strict_mode_what_cannot_be_sent_at_once_is_lost() {
+async fn in_strict_mode_stats_are_dropped_while_disconnected() {
     let address = closed_address();
     let mut link = Link::to(address, Compat::Strict);
     link.poke("lost");
     link.report("lost", 1.0);
     tokio::time::sleep(Duration::from_millis(100)).await;
-    let mut server = Server::on(TcpListener::bind(address).unwrap(), &[Manner::Serve]);
+    let mut server = Server::on(TcpListener::bind(address).unwrap(), &[Behavior::Serve]);
     link.is(Reach::Up).await;
     link.poke("heard");
     assert_eq!(one(&server.stats().await).0, "heard");
 }
 
 #[tokio::test]
-async fn at_the_end_what_is_left_is_sent_and_a_close_frame_after_it() {
-    let mut server = Server::start(&[Manner::Serve]);
+async fn shutdown_flushes_stats_and_sends_a_close_frame() {
+    let mut server = Server::start(&[Behavior::Serve]);
     let mut link = Link::to(server.address, Compat::Better);
     link.is(Reach::Up).await;
     link.report("last", 1.0);
     link.shutdown.drain();
     assert_eq!(one(&server.stats().await).0, "last");
-    assert_eq!(server.next().await, Heard::Closed(Some(1001)));
-    timeout(PATIENCE, link.ended).await.expect("it ends").unwrap();
-    assert!(server.next().await == Heard::Gone && server.is_silent(Duration::from_millis(300)).await);
+    assert_eq!(server.next().await, Received::Closed(Some(1001)));
+    timeout(TIMEOUT, link.ended).await.expect("it ends").unwrap();
+    assert!(server.next().await == Received::Gone && server.is_silent(Duration::from_millis(300)).await);
 }
 
 #[tokio::test]
-async fn the_end_does_not_wait_for_an_autoscaler_that_is_not_there() {
+async fn shutdown_does_not_wait_for_an_unreachable_autoscaler() {
     let address = closed_address();
     let link = Link::to(address, Compat::Better);
     link.poke("a");

@@ -6,7 +6,7 @@ use std::io::Read;
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::thread;
 use std::time::Duration;
-use tests::support::rig::PATIENCE;
+use tests::support::*;
 use tokio::sync::mpsc;
 use tungstenite::handshake::server::{Request, Response};
 use tungstenite::protocol::CloseFrame;
@@ -15,13 +15,13 @@ use tungstenite::{Message, accept_hdr};
 
 /// What a server does with a connection.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Manner {
+pub(crate) enum Behavior {
     /// Takes everything.
     Serve,
-    /// Takes so many messages, closes with this code, and waits for the answer.
+    /// Takes so many messages, closes with this code, and waits for the response.
     CloseAfter(usize, u16),
     /// Answers this instead of a handshake.
-    Answer(&'static str),
+    Response(&'static str),
     /// Shakes hands, takes bytes until the first message has come, answers
     /// nothing, and breaks off.
     Swallow,
@@ -33,7 +33,7 @@ pub(crate) enum Manner {
 
 /// What was heard.
 #[derive(Debug, PartialEq)]
-pub(crate) enum Heard {
+pub(crate) enum Received {
     /// A handshake, and the path it was for.
     Connected(String),
     /// A message.
@@ -49,52 +49,52 @@ pub(crate) enum Heard {
 /// A running server.
 pub(crate) struct Server {
     pub(crate) address: SocketAddr,
-    heard: mpsc::UnboundedReceiver<Heard>,
+    received: mpsc::UnboundedReceiver<Received>,
 }
 
 impl Server {
     /// On a free port: the first connection gets the first manner, and all
     /// after the last get the last.
-    pub(crate) fn start(manners: &[Manner]) -> Server {
-        Server::on(TcpListener::bind("127.0.0.1:0").unwrap(), manners)
+    pub(crate) fn start(behaviors: &[Behavior]) -> Server {
+        Server::on(TcpListener::bind("127.0.0.1:0").unwrap(), behaviors)
     }
 
-    pub(crate) fn on(listener: TcpListener, manners: &[Manner]) -> Server {
-        let (tell, heard) = mpsc::unbounded_channel();
+    pub(crate) fn on(listener: TcpListener, behaviors: &[Behavior]) -> Server {
+        let (tell, received) = mpsc::unbounded_channel();
         let address = listener.local_addr().unwrap();
-        let manners = manners.to_vec();
+        let behaviors = behaviors.to_vec();
         thread::spawn(move || {
             for (nth, stream) in listener.incoming().enumerate() {
                 let (Ok(stream), tell) = (stream, tell.clone()) else { return };
-                let manner = manners[nth.min(manners.len() - 1)];
+                let behavior = behaviors[nth.min(behaviors.len() - 1)];
                 thread::spawn(move || {
-                    serve(stream, manner, &tell);
-                    let _ = tell.send(Heard::Gone);
+                    serve(stream, behavior, &tell);
+                    let _ = tell.send(Received::Gone);
                 });
             }
         });
-        Server { address, heard }
+        Server { address, received }
     }
 
     /// The next thing that was heard, pings aside.
-    pub(crate) async fn next(&mut self) -> Heard {
+    pub(crate) async fn next(&mut self) -> Received {
         loop {
             match self.any().await {
-                Heard::Ping(_) => {}
-                heard => return heard,
+                Received::Ping(_) => {}
+                received => return received,
             }
         }
     }
 
     /// The next thing that was heard.
-    pub(crate) async fn any(&mut self) -> Heard {
-        tokio::time::timeout(2 * PATIENCE, self.heard.recv()).await.expect("nothing was heard").expect("it serves")
+    pub(crate) async fn any(&mut self) -> Received {
+        tokio::time::timeout(2 * TIMEOUT, self.received.recv()).await.expect("nothing was heard").expect("it serves")
     }
 
     /// The next message.
     pub(crate) async fn stats(&mut self) -> WireStatMessages {
         loop {
-            if let Heard::Stats(stats) = self.next().await {
+            if let Received::Stats(stats) = self.next().await {
                 return stats;
             }
         }
@@ -107,39 +107,39 @@ impl Server {
 }
 
 #[expect(clippy::result_large_err, reason = "the shape that the library asks for")]
-fn serve(mut stream: TcpStream, manner: Manner, tell: &mpsc::UnboundedSender<Heard>) {
+fn serve(mut stream: TcpStream, behavior: Behavior, tell: &mpsc::UnboundedSender<Received>) {
     let _ = stream.set_nodelay(true);
-    if let Manner::Answer(text) = manner {
+    if let Behavior::Response(text) = behavior {
         let _ = stream.read(&mut [0; 4096]);
         let _ = std::io::Write::write_all(&mut stream, text.as_bytes());
         return;
     }
     let raw = stream.try_clone().unwrap();
     let hello = |request: &Request, response: Response| {
-        let _ = tell.send(Heard::Connected(request.uri().to_string()));
+        let _ = tell.send(Received::Connected(request.uri().to_string()));
         Ok(response)
     };
     let Ok(mut socket) = accept_hdr(stream, hello) else { return };
-    match manner {
-        Manner::Swallow => return swallow(raw),
-        Manner::Mute => return listen_only(raw, tell),
-        Manner::Stall(span) => thread::sleep(span),
+    match behavior {
+        Behavior::Swallow => return swallow(raw),
+        Behavior::Mute => return listen_only(raw, tell),
+        Behavior::Stall(span) => thread::sleep(span),
         _ => {}
     }
     let mut messages = 0;
     loop {
         match socket.read() {
             Ok(Message::Binary(bytes)) => {
-                let _ = tell.send(Heard::Stats(proto::decode(&bytes, 64 << 20).unwrap()));
+                let _ = tell.send(Received::Stats(proto::decode(&bytes, 64 << 20).unwrap()));
                 messages += 1;
-                if matches!(manner, Manner::CloseAfter(most, _) if most == messages) {
-                    let Manner::CloseAfter(_, code) = manner else { return };
+                if matches!(behavior, Behavior::CloseAfter(most, _) if most == messages) {
+                    let Behavior::CloseAfter(_, code) = behavior else { return };
                     let frame = CloseFrame { code: CloseCode::from(code), reason: "Restarting".into() };
                     let _ = socket.close(Some(frame));
                 }
             }
-            Ok(Message::Ping(payload)) => _ = tell.send(Heard::Ping(payload.to_vec())),
-            Ok(Message::Close(frame)) => _ = tell.send(Heard::Closed(frame.map(|frame| frame.code.into()))),
+            Ok(Message::Ping(payload)) => _ = tell.send(Received::Ping(payload.to_vec())),
+            Ok(Message::Close(frame)) => _ = tell.send(Received::Closed(frame.map(|frame| frame.code.into()))),
             Ok(other) => panic!("a client that sends {other:?}"),
             Err(_) => return,
         }
@@ -154,11 +154,11 @@ fn swallow(mut stream: TcpStream) {
 }
 
 /// Hears pings, and says nothing.
-fn listen_only(mut stream: TcpStream, tell: &mpsc::UnboundedSender<Heard>) {
+fn listen_only(mut stream: TcpStream, tell: &mpsc::UnboundedSender<Received>) {
     let mut chunk = [0; 4096];
     while let Ok(read @ 1..) = stream.read(&mut chunk) {
         if chunk[0] & 0x0f == 9 {
-            let _ = tell.send(Heard::Ping(chunk[..read].to_vec()));
+            let _ = tell.send(Received::Ping(chunk[..read].to_vec()));
         }
     }
 }

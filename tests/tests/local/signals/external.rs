@@ -4,7 +4,7 @@ use super::servers::{Server, installed};
 use super::support::*;
 use crate::support::until_logged;
 use serde_json::{Value, json};
-use tests::support::local::until;
+use tests::support::*;
 
 /// Debian's modules are only visible to Debian's interpreter.
 const PYTHON: &str = "/usr/bin/python3";
@@ -36,7 +36,7 @@ async fn an_external_scaler_scales_from_zero_and_back() {
     // The name, the namespace and two metadata entries, as protobuf.
     let parts = ["\n\x03app\x12\x07default", "\n\x05queue\x12\x04mail", "\n\x0ctokenFromEnv\x12\x07hunter2"];
     let sent = async || parts.iter().all(|part| server.read("request.bin").contains(part));
-    until("the scaler gets the metadata", sent).await.unwrap();
+    wait_for("the scaler gets the metadata", sent).await.unwrap();
 
     set_jobs(&server, 10);
     until_pods(&instance, 1).await;
@@ -50,7 +50,7 @@ async fn a_push_wakes_between_polls_also_after_the_scaler_restarts() {
     let Some(mut server) = scaler("").await else { return };
     let trigger = json!({"type": "external-push", "metadata": {"scalerAddress": format!("127.0.0.1:{}", server.port)}});
     let instance = worker(&json!({"pollingInterval": 3600, "triggers": [trigger]}).to_string(), &[]).await;
-    until("the first poll", async || server.file("request.bin").exists()).await.unwrap();
+    wait_for("the first poll", async || server.file("request.bin").exists()).await.unwrap();
     until_pods(&instance, 0).await;
     server.stop();
     until_logged(&instance, "push stream").await;
@@ -67,11 +67,11 @@ async fn metrics_are_combined_and_checked_over_mutual_tls() {
     let metadata = json!({"scalerAddress": format!("localhost:{}", server.port)});
     let read = async |metrics: Value| {
         server.write("state.json", &json!({"metrics": metrics}).to_string());
-        poll("external", metadata.clone(), secret.clone()).await
+        poll_once("external", metadata.clone(), secret.clone()).await
     };
     let several = json!({"many": {"target": 100, "values": [90]}, "urgent": {"target": 0.5, "values": [1, 1.5]}});
     assert_eq!(read(several).await, "2.5");
-    assert_has(&poll("external", metadata.clone(), json!({"caCert": cert})).await, "GetMetricSpec failed");
+    assert_has(&poll_once("external", metadata.clone(), json!({"caCert": cert})).await, "GetMetricSpec failed");
     assert_has(&read(json!({})).await, "must return 1 to 16 metrics");
     assert_has(&read(json!({"jobs": {"target": 0, "values": [1]}})).await, "not positive");
     for (values, error) in [(json!([]), "no value"), (json!(["nan"]), "NaN"), (json!([-1.0]), "negative")] {

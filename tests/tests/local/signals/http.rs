@@ -42,7 +42,7 @@ async fn each_kind_of_authentication_is_sent() {
         (json!({"authMode": "apiKey", "method": "query"}), json!({"apiKey": "k&"}), "GET /a?b=c&api_key=k%26 "),
         (json!({"customHeaders": "X-A=1, X-B=2=="}), json!({}), "x-b: 2==\r"),
     ] {
-        assert_eq!(poll("metrics-api", merged(&base, metadata), secret).await, "1");
+        assert_eq!(poll_once("metrics-api", merged(&base, metadata), secret).await, "1");
         assert_has(server.requests().last().unwrap(), sent);
     }
 }
@@ -55,7 +55,7 @@ async fn credentials_reach_neither_an_error_nor_another_origin() {
         "serverAddress": format!("http://me:hunter2-b@{}/prefix?key=hunter2-c", server.address),
         "query": "up", "threshold": 1, "customHeaders": "X-A=hunter2-d",
     });
-    let read = async || poll("prometheus", metadata.clone(), json!({"apiKey": "hunter2-a"})).await;
+    let read = async || poll_once("prometheus", metadata.clone(), json!({"apiKey": "hunter2-a"})).await;
     assert_has(&read().await, "HTTP 401 Unauthorized: token ***, user ***, key ***, header ***");
     assert_has(&server.requests()[0], "GET /prefix/api/v1/query?key=hunter2-c&query=up ");
 

@@ -1,7 +1,9 @@
 //! The `prometheus` trigger, against a real Prometheus that scrapes the test.
 
 use super::servers::{Endpoint, Response, Server, installed, ok};
-use super::support::{FAST, assert_has, merged, poll, poller, reading, until_fallback, until_pods, until_why, worker};
+use super::support::{
+    FAST, assert_has, merged, poll_once, poller, reading, until_fallback, until_pods, until_why, worker,
+};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -77,7 +79,7 @@ async fn each_kind_of_result_is_read_over_tls() {
     let trusted = json!({"ca": server.read("tls.crt")});
     reading(poller("prometheus", base.clone(), trusted.clone()), Result::is_ok).await.unwrap();
 
-    let read = async |more: Value| poll("prometheus", merged(&base, more), trusted.clone()).await;
+    let read = async |more: Value| poll_once("prometheus", merged(&base, more), trusted.clone()).await;
     for (query, value) in [("vector(2.5)", "2.5"), ("1 + 2", "3"), ("vector(-4)", "0")] {
         assert_eq!(read(json!({"query": query})).await, value, "{query}");
     }
@@ -93,6 +95,6 @@ async fn each_kind_of_result_is_read_over_tls() {
     ] {
         assert_has(&read(json!({"query": query, "ignoreNullValues": true})).await, error);
     }
-    assert_has(&poll("prometheus", base.clone(), json!({})).await, "certificate");
-    assert_eq!(poll("prometheus", merged(&base, json!({"unsafeSsl": true})), json!({})).await, "7");
+    assert_has(&poll_once("prometheus", base.clone(), json!({})).await, "certificate");
+    assert_eq!(poll_once("prometheus", merged(&base, json!({"unsafeSsl": true})), json!({})).await, "7");
 }

@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
-use tests::support::local::{instance, until};
+use tests::support::local::instance;
+use tests::support::*;
 
 const PASSWORD: &str = "s3cr3t-hunter2";
 
@@ -15,7 +16,7 @@ async fn redis(flags: &str) -> Option<Server> {
     installed(&["redis-server", "--version"]).then_some(())?;
     let mut server = Server::new(&format!("redis-server --bind 127.0.0.1 --unixsocket socket {flags}"));
     server.start().await;
-    until("Redis has its socket", async || server.file("socket").exists()).await.unwrap();
+    wait_for("Redis has its socket", async || server.file("socket").exists()).await.unwrap();
     Some(server)
 }
 
@@ -42,7 +43,7 @@ async fn a_list_scales_from_zero_and_back_and_the_run_replays_without_its_passwo
     until_pods(&instance, 0).await;
     execute(&server, "RPUSH jobs a b c d e; -n 3 SADD mail a");
     until_pods(&instance, 3).await;
-    tests::support::local::until("three processes run", async || instance.apps().len() == 3).await.unwrap();
+    wait_for("three processes run", async || instance.apps().len() == 3).await.unwrap();
     // The other trigger's demand is now the largest.
     execute(&server, "DEL jobs");
     until_pods(&instance, 1).await;
@@ -123,7 +124,7 @@ async fn collections_and_streams_are_counted_over_mutual_tls() {
     let base = json!({"address": format!("localhost:{}", server.port), "timeout": "20s"});
 
     execute(&server, "RPUSH list a; ZADD zset 1 a 2 b; HSET hash a 1 b 2 c 3; SET text a");
-    let length = async |name: &str| poll("redis", merged(&base, json!({"listName": name})), secret.clone()).await;
+    let length = async |name: &str| poll_once("redis", merged(&base, json!({"listName": name})), secret.clone()).await;
     for (name, count) in [("none", "0"), ("list", "1"), ("zset", "2"), ("hash", "3")] {
         assert_eq!(length(name).await, count, "{name}");
     }
@@ -134,7 +135,7 @@ async fn collections_and_streams_are_counted_over_mutual_tls() {
     }
 
     let stream = merged(&base, json!({"stream": "s"}));
-    let count = async |more: Value| poll("redis-streams", merged(&stream, more), secret.clone()).await;
+    let count = async |more: Value| poll_once("redis-streams", merged(&stream, more), secret.clone()).await;
     let lag = async || count(json!({"consumerGroup": "g", "lagCount": 1})).await;
     let pending = async || count(json!({"consumerGroup": "g"})).await;
     assert_eq!([count(json!({})).await, lag().await, pending().await], ["0"; 3]);

@@ -3,12 +3,12 @@
 use crate::support::free_port;
 use rustix::process::Signal;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
 use tempfile::TempDir;
-use tests::support::local::{instance, until};
+use tests::support::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 
 /// Whether `command` succeeds. If it does not, the test is reported as skipped.
 pub(super) fn installed(command: &[&str]) -> bool {
@@ -24,7 +24,7 @@ pub(super) struct Server {
     pub(super) port: u16,
     folder: TempDir,
     command: Vec<String>,
-    child: Option<Child>,
+    child: Option<Process>,
 }
 
 impl Server {
@@ -42,18 +42,18 @@ impl Server {
     pub(super) async fn start(&mut self) {
         let mut command = Command::new(&self.command[0]);
         command.args(&self.command[1..]).current_dir(self.folder.path()).stdout(Stdio::null()).stderr(Stdio::null());
-        self.child = Some(command.spawn().unwrap());
-        until("the server listens", async || TcpStream::connect(("127.0.0.1", self.port)).await.is_ok()).await.unwrap();
+        self.child = Some(command.spawn().unwrap().into());
+        wait_for("the server listens", async || TcpStream::connect(("127.0.0.1", self.port)).await.is_ok())
+            .await
+            .unwrap();
     }
 
     pub(super) fn stop(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            let _ = (child.kill(), child.wait());
-        }
+        self.child = None;
     }
 
     pub(super) fn signal(&self, signal: Signal) {
-        instance::kill(self.child.as_ref().unwrap().id().cast_signed(), signal).unwrap();
+        self.child.as_ref().unwrap().signal(signal);
     }
 
     pub(super) fn file(&self, name: impl AsRef<Path>) -> PathBuf {
@@ -66,14 +66,7 @@ impl Server {
 
     /// Replaces the file atomically, because the server may be reading it.
     pub(super) fn write(&self, name: &str, text: &str) {
-        std::fs::write(self.file("partial"), text).unwrap();
-        std::fs::rename(self.file("partial"), self.file(name)).unwrap();
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        self.stop();
+        write_atomically(&self.file(name), text);
     }
 }
 
@@ -97,15 +90,10 @@ pub(super) struct Endpoint {
 
 impl Endpoint {
     pub(super) async fn start(response: Response) -> Endpoint {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (address, state) = (listener.local_addr().unwrap().to_string(), Arc::new(Mutex::new((response, vec![]))));
-        let endpoint = Endpoint { address, state: state.clone() };
-        tokio::spawn(async move {
-            while let Ok((stream, _)) = listener.accept().await {
-                tokio::spawn(respond(stream, state.clone()));
-            }
-        });
-        endpoint
+        let state = Arc::new(Mutex::new((response, vec![])));
+        let shared = state.clone();
+        let server = TcpServer::start(ANY_PORT, move |stream| respond(stream, shared.clone())).await;
+        Endpoint { address: server.address.to_string(), state }
     }
 
     pub(super) fn set(&self, response: Response) {

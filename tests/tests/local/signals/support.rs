@@ -7,9 +7,9 @@ use std::ffi::OsString;
 use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
-use tests::support::binaries;
+use tests::support::local::Instance;
 use tests::support::local::status::Status;
-use tests::support::local::{Instance, PATIENCE, until};
+use tests::support::*;
 use triggers::{Credentials, Lookup, Poller};
 
 /// Reacts within seconds. A failing trigger falls back to two pods.
@@ -66,7 +66,7 @@ pub(super) async fn until_pods(instance: &Instance, count: u32) {
 
 pub(super) async fn until_why(instance: &Instance, text: &str) {
     let mut why = String::new();
-    let found = until(text, async || {
+    let found = wait_for(text, async || {
         tokio::time::sleep(Duration::from_millis(200)).await;
         why = output(instance, "why app").await;
         why.contains(text)
@@ -129,12 +129,12 @@ pub(super) async fn reading(
     };
     tokio::select! {
         never = poller.run(move |reading| drop(sender.send(reading))) => match never {},
-        value = tokio::time::timeout(PATIENCE, receive) => value.expect("a reading arrives"),
+        value = tokio::time::timeout(3 * TIMEOUT, receive) => value.expect("a reading arrives"),
     }
 }
 
 /// The first poll's value, or its error.
-pub(super) async fn poll(kind: &str, metadata: Value, secret: Value) -> String {
+pub(super) async fn poll_once(kind: &str, metadata: Value, secret: Value) -> String {
     let first = reading(poller(kind, metadata, secret), |_| true).await;
     first.map_or_else(|error| error.to_string(), |value| value.value.to_string())
 }

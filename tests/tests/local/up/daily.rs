@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
-use tests::support::binaries;
 
 fn pids(instance: &Instance) -> BTreeSet<i32> {
     instance.apps().iter().map(|process| process.pid).collect()
@@ -24,7 +23,7 @@ async fn a_service_wakes_and_sleeps_on_command() {
     assert_eq!((instance.status().await.unwrap().pods("ready"), pids(&instance).len(), served(&app)), (1, 1, 0));
 
     let slow = tokio::spawn(post(instance.address, "web", "/work/1000"));
-    until("the request has begun", async || app.sightings().of("begin").count() == 1).await.unwrap();
+    wait_for("the request has begun", async || app.journal().of("begin").count() == 1).await.unwrap();
     assert_eq!(output(&instance, "sleep web").await, "web is asleep\n");
     assert!(slow.await.unwrap().is_good() && instance.apps().is_empty());
     // The load before it must not bring the pod back at a later decision.
@@ -33,7 +32,7 @@ async fn a_service_wakes_and_sleeps_on_command() {
         let newest = &status[0]["revisions"][0]["decisions"][0];
         newest["wanted"] == 0 && newest["times"].as_u64() > Some(1)
     };
-    until("a second decision for zero", repeated).await.unwrap();
+    wait_for("a second decision for zero", repeated).await.unwrap();
     assert!(instance.status().await.unwrap().is_at_zero());
 
     let load = Load::on(instance.address, "web");
@@ -72,12 +71,12 @@ async fn a_restart_replaces_all_pods_under_load_unless_the_new_ones_fail() {
         assert_eq!(output(&instance, "restart web").await, "web has restarted\n");
         let replaced =
             async || pids(&instance).is_disjoint(&old) && instance.status().await.unwrap().pods("ready") == min;
-        until("only new pods run", replaced).await.unwrap();
+        wait_for("only new pods run", replaced).await.unwrap();
         if max > min {
             let running = pids(&instance);
             std::fs::remove_file(works).unwrap();
             assert!(error(&instance, "restart web").await.contains("3 times in a row"));
-            until("the old pods are left", async || pids(&instance) == running).await.unwrap();
+            wait_for("the old pods are left", async || pids(&instance) == running).await.unwrap();
         }
         until_served(&app).await;
         assert_eq!(load.finish().await, served(&app));
@@ -88,14 +87,14 @@ async fn a_restart_replaces_all_pods_under_load_unless_the_new_ones_fail() {
 async fn logs_are_shown_as_text_and_a_stalled_reader_slows_nothing() {
     let printer = python("serve(listen(), lambda path: (200, print(eval(path[1:]), flush=True)))");
     let file = File::with(yaml(&[&service("one", &printer), &service("two", &printer)]));
-    let mut instance = file.up("").await;
+    let instance = file.up("").await;
     let print = async |name: &str, text: &str| {
-        let request = Ask::get("").path(format!("/{text}"));
+        let request = Request::get("").path(format!("/{text}"));
         assert!(request.send_to(&format!("{name}.localhost"), instance.address).await.unwrap().is_good());
     };
     print("one", "'first'+chr(27)+'[2J'").await;
     print("two", "'second'").await;
-    until("both lines are there", async || output(&instance, "logs").await.lines().count() == 2).await.unwrap();
+    wait_for("both lines are there", async || output(&instance, "logs").await.lines().count() == 2).await.unwrap();
     let one = output(&instance, "logs one").await;
     assert!(one.contains(" one-00001-") && one.ends_with(" | first\\u{1b}[2J\n") && !one.contains("second"), "{one}");
     assert!(error(&instance, "logs three").await.contains("no service is named three"));
@@ -109,7 +108,9 @@ async fn logs_are_shown_as_text_and_a_stalled_reader_slows_nothing() {
         print("two", "('x'*999+chr(10))*30").await;
     }
     print("two", "'last'").await;
-    until("the last line is there", async || output(&instance, "logs -n 1").await.ends_with("| last\n")).await.unwrap();
+    wait_for("the last line is there", async || output(&instance, "logs -n 1").await.ends_with("| last\n"))
+        .await
+        .unwrap();
     assert_eq!(lines.by_ref().take_while(|line| !line.ends_with("| last")).count(), 310);
     instance.signal(Signal::TERM).unwrap();
     instance.ended().await.unwrap();
@@ -122,7 +123,7 @@ async fn the_last_pod_stops_after_the_idle_time_and_the_history_survives_a_resta
     let file =
         File::with(yaml(&[&annotated(service("web", &app.command), json!({"zeroscale.dev/sleep-after": "2s"}))]));
     let flags = format!("--sleep-after 1h --state-dir {}", file.folder.path().join("state").display());
-    let mut instance = file.up(&flags).await;
+    let instance = file.up(&flags).await;
     let sent = Instant::now();
     assert!(post(instance.address, "web", "/").await.is_good());
     instance.until_zero().await.unwrap();
@@ -152,14 +153,14 @@ async fn with_a_passed_socket_a_restart_refuses_no_connection() {
     let address = socket.local_addr().unwrap();
     let link = std::fs::read_link(format!("/proc/self/fd/{}", std::os::fd::AsRawFd::as_raw_fd(&socket))).unwrap();
 
-    let mut run = activate(&[&["run".into(), "--".into()], &probe[..]].concat()).await;
+    let run = activate(&[&["run".into(), "--".into()], &probe[..]].concat()).await;
     assert_eq!((run.address, body(&run, "/").await.as_str()), (address, "[]"));
     run.signal(Signal::TERM).unwrap();
     run.ended().await.unwrap();
 
     let load = Load::on(address, "web");
     for _ in 0..3 {
-        let mut instance = activate(&["up".into(), file.path.clone().into()]).await;
+        let instance = activate(&["up".into(), file.path.clone().into()]).await;
         until_served(&app).await;
         for pid in pids(&instance).into_iter().chain(instance.guard()) {
             let open = std::fs::read_dir(format!("/proc/{pid}/fd")).unwrap().flatten();

@@ -6,7 +6,7 @@ use rustix::process::Signal;
 use std::io::Write;
 
 async fn until_in_status(instance: &Instance, text: &str) {
-    until(text, async || output(instance, "status").await.contains(text)).await.unwrap();
+    wait_for(text, async || output(instance, "status").await.contains(text)).await.unwrap();
 }
 
 #[tokio::test]
@@ -77,7 +77,7 @@ async fn a_removed_service_serves_its_held_requests_and_then_stops() {
     instance.status().await.unwrap();
     assert_eq!(post(instance.address, "goes", "/").await.reason(), Some("no_route"));
     std::fs::write(open, "").unwrap();
-    assert!(held.join_all().await.iter().all(Answer::is_good));
+    assert!(held.join_all().await.iter().all(Response::is_good));
     until_stopped(&instance, &goes).await;
     instance.until_status("one revision is left", |status| status.revisions.len() == 1).await.unwrap();
     load.finish().await;
@@ -133,7 +133,7 @@ async fn an_earlier_revision_can_be_named_after_a_restart_but_not_changed() {
     };
     let file = File::with(named("web-v1", &old));
     let flags = format!("--state-dir {}", file.folder.path().join("state").display());
-    let mut instance = file.up(&flags).await;
+    let instance = file.up(&flags).await;
     file.save(named("web-v1", &new));
     until_logged(&instance, "spec.template.metadata.name: web-v1 runs another template").await;
     instance.signal(Signal::TERM).unwrap();

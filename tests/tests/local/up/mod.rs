@@ -13,9 +13,10 @@ use std::process::Output;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tempfile::TempDir;
-use tests::support::local::client::{Answer, Ask};
+use tests::support::local::client::{Request, Response};
 use tests::support::local::instance::zeroscale;
-use tests::support::local::{Instance, TestApp, until};
+use tests::support::local::{Instance, TestApp};
+use tests::support::*;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -65,8 +66,8 @@ impl File {
 }
 
 /// A POST, so that no retry can hide a loss.
-async fn post(address: SocketAddr, service: &str, path: &str) -> Answer {
-    Ask::get("").path(path).body(1).send_to(&format!("{service}.localhost"), address).await.unwrap()
+async fn post(address: SocketAddr, service: &str, path: &str) -> Response {
+    Request::get("").path(path).body(1).send_to(&format!("{service}.localhost"), address).await.unwrap()
 }
 
 /// Runs a command that finds this instance.
@@ -91,18 +92,18 @@ async fn error(instance: &Instance, line: &str) -> String {
 }
 
 fn served(app: &TestApp) -> usize {
-    app.sightings().of("end").count()
+    app.journal().of("end").count()
 }
 
 async fn until_served(app: &TestApp) {
     let before = served(app);
-    until("the app gets requests", async || served(app) > before + 3).await.unwrap();
+    wait_for("the app gets requests", async || served(app) > before + 3).await.unwrap();
 }
 
 async fn until_stopped(instance: &Instance, app: &TestApp) {
     let journal = app.command[2].to_str().unwrap().to_owned();
     let stopped = async || !instance.apps().iter().any(|process| process.arguments.contains(&journal));
-    until("the app has stopped", stopped).await.unwrap();
+    wait_for("the app has stopped", stopped).await.unwrap();
 }
 
 /// Clients that always have requests in flight, and must get a 200 for each.

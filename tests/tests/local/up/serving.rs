@@ -12,7 +12,7 @@ fn evaluator(name: &str) -> Value {
 }
 
 async fn evaluate(address: SocketAddr, host: &str, expression: &str) -> String {
-    let response = Ask::get("").path(format!("/{expression}")).send_to(host, address).await.unwrap();
+    let response = Request::get("").path(format!("/{expression}")).send_to(host, address).await.unwrap();
     assert!(response.is_good(), "{}", response.text);
     response.text.split_once("\r\n\r\n").unwrap().1.to_owned()
 }
@@ -26,7 +26,7 @@ async fn a_service_gets_its_arguments_variables_hosts_and_siblings() {
     container["env"] = json!([{"name": "A", "value": 1.5}, {"name": "B", "value": "$(A) $(K_REVISION)"}]);
     container["args"] = json!(["$(B)", "$$(B)", "$(PORT)", "$(BACK_END_URL)"]);
     let file = File::with(yaml(&[&front, &evaluator("back-end")]));
-    let mut instance = file.up("").await;
+    let instance = file.up("").await;
     let ask = async |expression| evaluate(instance.address, "front.localhost:80", expression).await;
 
     assert_eq!(ask("sys.argv[1:3]").await, "['1.5 front-00001', '$(B)']");
@@ -44,7 +44,9 @@ async fn a_service_gets_its_arguments_variables_hosts_and_siblings() {
     let (response, ()) = tokio::join!(evaluate(own, "any", &late), async {
         until_logged(&instance, "waiting").await;
         instance.signal(Signal::TERM).unwrap();
-        until("the port has closed", async || std::net::TcpStream::connect(instance.address).is_err()).await.unwrap();
+        wait_for("the port has closed", async || std::net::TcpStream::connect(instance.address).is_err())
+            .await
+            .unwrap();
         std::fs::write(instance.file("go"), "").unwrap();
     });
     assert_eq!(response, "back-end");
@@ -73,7 +75,7 @@ h.HTTPServer(('127.0.0.1', PORT), App).serve_forever()";
     instance.until_status("min-scale has started a pod", |status| status.pods("ready") == 1).await.unwrap();
     assert!(error(&instance, "sleep limited").await.contains("its min-scale is 1"));
 
-    let request = Ask::get("");
+    let request = Request::get("");
     let (response, ()) = tokio::join!(request.send_to("probed.localhost", instance.address), async {
         until_logged(&instance, "/ready HTTP/1.1\" 503").await;
         assert_eq!(instance.status().await.unwrap().held(), 1);
@@ -82,8 +84,8 @@ h.HTTPServer(('127.0.0.1', PORT), App).serve_forever()";
     assert_eq!(response.unwrap().status, 200);
 
     let burst: JoinSet<_> = (0..6).map(|_| post(instance.address, "limited", "/work/100")).collect();
-    assert!(burst.join_all().await.iter().all(Answer::is_good));
-    assert_eq!(app.sightings().most_at_once(), 2);
+    assert!(burst.join_all().await.iter().all(Response::is_good));
+    assert_eq!(app.journal().most_at_once(), 2);
     assert_eq!(post(instance.address, "limited", "/work/60000").await.reason(), Some("first_byte_timeout"));
 }
 
@@ -139,7 +141,7 @@ async fn tls_and_wake_rules_work_as_in_the_ingress() {
     until_logged(&instance, "ingress.listeners[0].certificates[0]").await;
     assert_eq!(get("/healthz"), "fine");
     issue();
-    until("the new certificate is served", async || get("/healthz") == "fine").await.unwrap();
+    wait_for("the new certificate is served", async || get("/healthz") == "fine").await.unwrap();
     assert!(get("/").contains("Warming &lt;up&gt;"));
 }
 

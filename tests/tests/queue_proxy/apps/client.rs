@@ -11,8 +11,8 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// How long an answer may take on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// How long a response may take on a busy machine.
+const DEADLINE: Duration = Duration::from_secs(30);
 
 pub(crate) struct Client(SendRequest<Full<Bytes>>);
 
@@ -25,7 +25,7 @@ impl Client {
         Some(Client(sender))
     }
 
-    /// The head of an answer, and its body as it comes.
+    /// The head of a response, and its body as it comes.
     pub(crate) async fn begin(
         &mut self,
         method: Method,
@@ -37,14 +37,14 @@ impl Client {
             self.0.ready().await?;
             self.0.send_request(request.body(Full::new(body)).expect("a request")).await
         };
-        timeout(PATIENCE, exchange).await.expect("an answer in time")
+        timeout(DEADLINE, exchange).await.expect("an answer in time")
     }
 
     /// Status and body.
     pub(crate) async fn ask(&mut self, method: Method, path: &str, body: Bytes) -> Result<(u16, Bytes), hyper::Error> {
-        let answer = self.begin(method, path, body).await?;
-        let status = answer.status().as_u16();
-        let body = timeout(PATIENCE, answer.into_body().collect()).await.expect("the whole answer in time")?;
+        let response = self.begin(method, path, body).await?;
+        let status = response.status().as_u16();
+        let body = timeout(DEADLINE, response.into_body().collect()).await.expect("the whole answer in time")?;
         Ok((status, body.to_bytes()))
     }
 

@@ -13,29 +13,21 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use tests::support::apps::EVENTS;
 use tests::support::testapp::monotonic_ns;
-use tests::support::websocket;
-use tokio::net::TcpListener;
+use tests::support::*;
 use tokio::time::sleep;
 
 const EVERY: Duration = Duration::from_millis(200);
 
-type Answer = Response<BoxBody<Bytes, hyper::Error>>;
+type Reply = Response<BoxBody<Bytes, hyper::Error>>;
 
 /// Starts it; it lives as long as the test.
 pub(crate) async fn start() -> SocketAddr {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap();
-    tokio::spawn(async move {
-        while let Ok((stream, _)) = listener.accept().await {
-            let connection =
-                hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service_fn(answer));
-            tokio::spawn(connection.with_upgrades());
-        }
-    });
-    address
+    let builder = hyper::server::conn::http1::Builder::new();
+    let serve = move |stream| builder.serve_connection(TokioIo::new(stream), service_fn(reply)).with_upgrades();
+    TcpServer::start(ANY_PORT, serve).await.address
 }
 
-async fn answer(request: Request<Incoming>) -> Result<Answer, hyper::Error> {
+async fn reply(request: Request<Incoming>) -> Result<Reply, hyper::Error> {
     let path = request.uri().path().to_owned();
     if request.headers().contains_key(UPGRADE) {
         return Ok(switch(request));
@@ -53,11 +45,11 @@ async fn answer(request: Request<Incoming>) -> Result<Answer, hyper::Error> {
     })
 }
 
-fn whole(body: Bytes) -> Answer {
+fn whole(body: Bytes) -> Reply {
     Response::new(Full::new(body).map_err(|never| match never {}).boxed())
 }
 
-fn stream() -> Answer {
+fn stream() -> Reply {
     let (mut sender, body) = Channel::<Bytes, hyper::Error>::new(1);
     tokio::spawn(async move {
         for _ in 0..EVENTS {
@@ -68,13 +60,13 @@ fn stream() -> Answer {
             sleep(EVERY).await;
         }
     });
-    let mut answer = Response::new(body.boxed());
-    answer.headers_mut().insert(CONTENT_TYPE, "text/event-stream".parse().unwrap());
-    answer
+    let mut reply = Response::new(body.boxed());
+    reply.headers_mut().insert(CONTENT_TYPE, "text/event-stream".parse().unwrap());
+    reply
 }
 
 /// To a websocket that echoes.
-fn switch(mut request: Request<Incoming>) -> Answer {
+fn switch(mut request: Request<Incoming>) -> Reply {
     let upgrade = hyper::upgrade::on(&mut request);
     tokio::spawn(async move {
         if let Ok(upgraded) = upgrade.await {
@@ -83,12 +75,12 @@ fn switch(mut request: Request<Incoming>) -> Answer {
         }
     });
     let key = request.headers()["sec-websocket-key"].to_str().unwrap();
-    let mut answer = whole(Bytes::new());
-    *answer.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
+    let mut reply = whole(Bytes::new());
+    *reply.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
     let mut fields = HeaderMap::new();
     fields.insert(CONNECTION, "Upgrade".parse().unwrap());
     fields.insert(UPGRADE, "websocket".parse().unwrap());
     fields.insert("sec-websocket-accept", websocket::accept_key(key).parse().unwrap());
-    *answer.headers_mut() = fields;
-    answer
+    *reply.headers_mut() = fields;
+    reply
 }

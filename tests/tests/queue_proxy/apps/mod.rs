@@ -12,12 +12,10 @@ use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 use tests::support::apps::{EVENTS, RealApp};
-use tests::support::cpu;
-use tests::support::lags::{Lags, tell};
-use tests::support::program::Program;
-use tests::support::rig::{read_until, send};
+use tests::support::lags::{Lags, print_uncaptured};
 use tests::support::testapp::monotonic_ns;
 use tests::support::websocket::{BINARY, CLOSE, Socket, TEXT};
+use tests::support::*;
 use tokio::io::AsyncWriteExt;
 use tokio::time::sleep;
 
@@ -69,7 +67,7 @@ async fn serves(name: &str, app: SocketAddr) {
 async fn load(name: &str, app: SocketAddr) {
     let _cpu = cpu::reserve();
     let changes = [("CONTAINER_CONCURRENCY", "10"), ("ZEROSCALE_QUEUE_DEPTH", "100")];
-    let program = Program::start(app, &changes);
+    let program = SidecarProcess::start(app, &changes);
     let (address, began) = (program.main, Instant::now());
     let clients: Vec<_> = (0..CLIENTS)
         .map(|number| {
@@ -77,13 +75,13 @@ async fn load(name: &str, app: SocketAddr) {
                 let mut client = Client::open(address).await.expect("it listens");
                 for turn in 0..REQUESTS_EACH {
                     let body = Bytes::from(format!("{number} {turn} ").repeat(BODY_BYTES / 5));
-                    let (status, answer) = match turn % 2 {
+                    let (status, response) = match turn % 2 {
                         0 => client.get("/").await,
                         _ => client.ask(Method::POST, "/echo", body.clone()).await,
                     }
                     .unwrap_or_else(|error| panic!("client {number}, request {turn}: {error:?}"));
-                    assert_eq!(status, 200, "client {number}, request {turn}: {answer:?}");
-                    assert!(answer == if turn % 2 == 0 { Bytes::from("ok") } else { body }, "another's body");
+                    assert_eq!(status, 200, "client {number}, request {turn}: {response:?}");
+                    assert!(response == if turn % 2 == 0 { Bytes::from("ok") } else { body }, "another's body");
                 }
             })
         })
@@ -92,19 +90,19 @@ async fn load(name: &str, app: SocketAddr) {
         client.await.expect("no request is lost");
     }
     let each_second = (CLIENTS * REQUESTS_EACH) as f64 / began.elapsed().as_secs_f64();
-    tell(&format!("{name}: {} requests, {each_second:.0} a second", CLIENTS * REQUESTS_EACH));
+    print_uncaptured(&format!("{name}: {} requests, {each_second:.0} a second", CLIENTS * REQUESTS_EACH));
 }
 
 /// Server-sent events, each of which is seen when it is sent.
 async fn stream(name: &str, app: SocketAddr) {
-    let program = Program::start(app, &[]);
+    let program = SidecarProcess::start(app, &[]);
     let mut client = Client::open(program.main).await.expect("it listens");
-    let answer = client.begin(Method::GET, "/stream", Bytes::new()).await.expect("an answer");
+    let response = client.begin(Method::GET, "/stream", Bytes::new()).await.expect("a response");
     assert_eq!(
-        answer.headers()["content-type"].as_bytes().split(|&b| b == b';').next(),
+        response.headers()["content-type"].as_bytes().split(|&b| b == b';').next(),
         Some(&b"text/event-stream"[..])
     );
-    let (mut body, mut lags, mut text) = (answer.into_body(), Lags::default(), String::new());
+    let (mut body, mut lags, mut text) = (response.into_body(), Lags::default(), String::new());
     while let Some(frame) = body.frame().await {
         let data = frame.expect("it is not cut").into_data().expect("no trailers");
         text.push_str(std::str::from_utf8(&data).expect("text"));
@@ -114,13 +112,13 @@ async fn stream(name: &str, app: SocketAddr) {
             text = rest.to_owned();
         }
     }
-    lags.judge(&format!("{name}, events"), EVENTS);
+    lags.assert_timely(&format!("{name}, events"), EVENTS);
 }
 
 /// TERM while requests run, come, and go on kept connections: none is lost.
 async fn drain(name: &str, app: SocketAddr) {
     // Steady requests put the end of the quiet time off, to two thirds of this.
-    let mut program = Program::start(app, &[("REVISION_TIMEOUT_SECONDS", "5")]);
+    let program = SidecarProcess::start(app, &[("REVISION_TIMEOUT_SECONDS", "5")]);
     let address = program.main;
     let work = move || {
         tokio::spawn(async move {
@@ -132,7 +130,7 @@ async fn drain(name: &str, app: SocketAddr) {
     for _ in 0..8 {
         running.push(work());
     }
-    let steady: Vec<_> = (0..4).map(|_| tokio::spawn(until_closed(address))).collect();
+    let steady: Vec<_> = (0..4).map(|_| tokio::spawn(repeat_until_closed(address))).collect();
     sleep(Duration::from_millis(150)).await;
     let began = Instant::now();
     program.terminate();
@@ -141,7 +139,7 @@ async fn drain(name: &str, app: SocketAddr) {
     for _ in 0..8 {
         running.push(work());
     }
-    assert_eq!(program.ended().await, 0);
+    assert_eq!(program.exit_code().await, 0);
     let took = began.elapsed();
     for request in running {
         assert_eq!(request.await.expect("it is not lost"), (200, Bytes::from("done")));
@@ -150,15 +148,15 @@ async fn drain(name: &str, app: SocketAddr) {
     for client in steady {
         served += client.await.expect("none is lost");
     }
-    tell(&format!("{name}: drained in {took:.1?}, {served} requests on kept connections"));
+    print_uncaptured(&format!("{name}: drained in {took:.1?}, {served} requests on kept connections"));
     assert!(served > 20, "{served}");
     // The latest began after 1.2 s and took 3 s.
     assert!(took >= Duration::from_millis(4100) && took < Duration::from_secs(8), "{took:?}");
 }
 
 /// Asks again and again on one connection, until it is closed between two
-/// requests; how often there was an answer.
-async fn until_closed(address: SocketAddr) -> u32 {
+/// requests; how often there was a response.
+async fn repeat_until_closed(address: SocketAddr) -> u32 {
     let mut client = Client::open(address).await.expect("it listens");
     let mut served = 0;
     loop {
@@ -186,7 +184,7 @@ fn is_reset(error: &hyper::Error) -> bool {
 async fn socket_of_large_frames(name: &str, app: SocketAddr) {
     let _cpu = cpu::reserve();
     const FRAMES: u8 = 16;
-    let program = Program::start(app, &[("CONTAINER_CONCURRENCY", "1")]);
+    let program = SidecarProcess::start(app, &[("CONTAINER_CONCURRENCY", "1")]);
     let Socket { mut reader, mut writer } = Socket::open(program.main, "/ws").await.expect("a websocket");
     let began = Instant::now();
     let sending = tokio::spawn(async move {
@@ -210,7 +208,7 @@ async fn socket_of_large_frames(name: &str, app: SocketAddr) {
     let last = reader.next().await.expect("a frame").expect("it goes on");
     assert_eq!((last.opcode, last.payload.as_slice()), (TEXT, &b"that is all"[..]));
     let mut writer = sending.await.expect("all was sent");
-    tell(&format!("{name}: {FRAMES} frames of 1 MiB both ways in {:.1?}", began.elapsed()));
+    print_uncaptured(&format!("{name}: {FRAMES} frames of 1 MiB both ways in {:.1?}", began.elapsed()));
     writer.send(CLOSE, &1000_u16.to_be_bytes()).await.expect("it is taken");
     let close = reader.next().await.expect("a frame").expect("its close frame");
     assert_eq!(close.code(), Some(1000));
@@ -218,15 +216,15 @@ async fn socket_of_large_frames(name: &str, app: SocketAddr) {
     // The one slot is free again.
     drop(writer);
     let mut next = Client::open(program.main).await.expect("it listens");
-    assert_eq!(next.get("/").await.expect("an answer").0, 200);
+    assert_eq!(next.get("/").await.expect("a response").0, 200);
 }
 
 #[tokio::test]
 async fn single_bytes_are_passed_on_at_once_in_both_directions() {
     let Some(app) = RealApp::uvicorn() else { return };
-    let program = Program::start(app.address, &[]);
+    let program = SidecarProcess::start(app.address, &[]);
     let mut client = Client::open(program.main).await.expect("it listens");
-    let mut body = client.begin(Method::GET, "/bytes", Bytes::new()).await.expect("an answer").into_body();
+    let mut body = client.begin(Method::GET, "/bytes", Bytes::new()).await.expect("a response").into_body();
     let (mut seen, mut times) = (Vec::new(), Vec::new());
     while let Some(frame) = body.frame().await {
         let data = frame.expect("it is not cut").into_data().expect("no trailers");
@@ -248,8 +246,8 @@ async fn single_bytes_are_passed_on_at_once_in_both_directions() {
         sleep(Duration::from_millis(200)).await;
     }
     stream.write_all(b"0\r\n\r\n").await.expect("it is taken");
-    let answer = read_until(&mut stream, "]]").await;
-    let list = &answer[answer.find("[[").expect("a list")..answer.find("]]").expect("its end") + 2];
+    let response = read_until(&mut stream, "]]").await;
+    let list = &response[response.find("[[").expect("a list")..response.find("]]").expect("its end") + 2];
     let received: Vec<(u64, u64)> = serde_json::from_str(list).expect("when each came");
     assert!(received.iter().all(|&(_, length)| length == 1), "{received:?}");
     let seen: Vec<u64> = received.iter().map(|&(when, _)| when).collect();
@@ -260,5 +258,5 @@ fn lags(what: &str, sent: &[u64], seen: &[u64]) {
     let mut lags = Lags::default();
     assert_eq!(sent.len(), seen.len(), "{what}: none is joined with another");
     sent.iter().zip(seen).for_each(|(sent, seen)| lags.add(seen.saturating_sub(*sent)));
-    lags.judge(what, EVENTS);
+    lags.assert_timely(what, EVENTS);
 }

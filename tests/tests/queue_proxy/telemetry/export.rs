@@ -1,10 +1,10 @@
 //! OTLP: TLS, retries, connection reuse and partial success.
 
-use super::support::{CONFIG, Certificate, Reply, Server, app, get, logged, series};
+use super::support::{CONFIG, Certificate, Reply, Server, app, until_series};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::json;
 use std::time::Duration;
-use tests::support::program::Program;
+use tests::support::*;
 
 const HTTP: &str = "http/protobuf";
 const GRPC: &str = "grpc";
@@ -18,11 +18,11 @@ fn success(protocol: &str, message: &[u8]) -> Reply {
 }
 
 /// A sidecar that exports metrics every 50 ms. Timestamps make each message unique.
-async fn exporter(protocol: &str, scheme: &str, collector: &Server, variables: &[(&str, &str)]) -> Program {
+async fn exporter(protocol: &str, scheme: &str, collector: &Server, variables: &[(&str, &str)]) -> SidecarProcess {
     let endpoint = format!("{scheme}{}", collector.address);
     let config =
         json!({ "requestMetrics": { "protocol": protocol, "endpoint": endpoint, "exportInterval": 50_000_000 } });
-    Program::start(app().await, &[&[(CONFIG, config.to_string().as_str())], variables].concat())
+    SidecarProcess::start(app().await, &[&[(CONFIG, config.to_string().as_str())], variables].concat())
 }
 
 fn as_ca(params: &mut rcgen::CertificateParams) {
@@ -73,7 +73,7 @@ async fn nothing_is_sent_to_a_collector_that_cannot_be_verified() {
         let variables = [(ROOTS, roots), ("OTEL_EXPORTER_OTLP_TIMEOUT", "2000")];
         let program =
             exporter(HTTP, "", &collector, &[&variables[..], &[("SERVING_LOGGING_LEVEL", "debug")]].concat()).await;
-        logged(&program, error).await;
+        program.logged(error).await;
         assert!(collector.received.is_empty(), "{error}");
     }
 }
@@ -122,10 +122,10 @@ async fn rejected_spans_are_counted_and_logged() {
             "requestMetrics": { "protocol": "prometheus", "endpoint": ":0" },
             "tracing": { "protocol": protocol, "endpoint": format!("http://{}", collector.address), "samplingRate": 1 },
         });
-        let mut program = Program::start(app().await, &[(CONFIG, &config.to_string())]);
+        let program = SidecarProcess::start(app().await, &[(CONFIG, &config.to_string())]);
         get(program.main, "/", "").await;
-        series(&mut program, "zeroscale_telemetry_dropped_total", &["spans"], 2).await;
-        logged(&program, "too old").await;
+        until_series(&program, "zeroscale_telemetry_dropped_total", &["spans"], 2).await;
+        program.logged("too old").await;
         assert_eq!(collector.received.len(), 1);
     };
     tokio::join!(check(HTTP), check(GRPC));

@@ -3,8 +3,7 @@
 
 use super::support::{CONFIG, Reply, Server};
 use serde_json::{Value, json};
-use tests::support::program::Program;
-use tests::support::rig::{read_head, until};
+use tests::support::*;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
@@ -12,9 +11,9 @@ const PARENT: &str = "b7ad6b7169203331";
 const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
 
 /// Sends a request on the general path, then twice on the fast path. Returns the `traceparent`s that the app got.
-async fn send_on_both_paths(config: &Value) -> (Program, Vec<String>) {
+async fn send_on_both_paths(config: &Value) -> (SidecarProcess, Vec<String>) {
     let mut app = Server::start(vec![Reply::http(201, &[])], None).await;
-    let sidecar = Program::start(app.address, &[(CONFIG, &config.to_string()), ("CONTAINER_CONCURRENCY", "1")]);
+    let sidecar = SidecarProcess::start(app.address, &[(CONFIG, &config.to_string()), ("CONTAINER_CONCURRENCY", "1")]);
     let mut client = TcpStream::connect(sidecar.main).await.unwrap();
     let mut parents = Vec::new();
     for path in ["te: trailers\r\n", "", ""] {
@@ -30,7 +29,7 @@ async fn send_on_both_paths(config: &Value) -> (Program, Vec<String>) {
     (sidecar, parents)
 }
 
-async fn lines_with(sidecar: &Program, text: &str, count: usize) -> Vec<String> {
+async fn lines_with(sidecar: &SidecarProcess, text: &str, count: usize) -> Vec<String> {
     let lines = || sidecar.lines().into_iter().filter(|line| line.contains(text)).collect::<Vec<_>>();
     until(text, || lines().len() == count).await;
     lines()

@@ -1,20 +1,19 @@
 //! Readiness probes and the drain hook.
 
-use super::support::{Certificate, Reply, STRICT, Server, app, get, logged};
+use super::support::{Certificate, Reply, STRICT, Server, app};
 use std::net::SocketAddr;
 use std::time::Duration;
-use tests::support::program::Program;
-use tests::support::rig::{self, read_head, read_to_end};
+use tests::support::*;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpSocket;
 
-async fn is_ready(program: &Program) -> bool {
+async fn is_ready(program: &SidecarProcess) -> bool {
     get(program.main, "/", "user-agent: kube-probe/1\r\nk-network-probe: queue\r\n").await.starts_with("HTTP/1.1 200")
 }
 
-fn probing(app: SocketAddr, scheme: &str, seconds: u32, variables: &[(&str, &str)]) -> Program {
+fn probing(app: SocketAddr, scheme: &str, seconds: u32, variables: &[(&str, &str)]) -> SidecarProcess {
     let probe = format!(r#"{{"httpGet":{{"scheme":"{scheme}"}},"periodSeconds":1,"timeoutSeconds":{seconds}}}"#);
-    Program::start(app, &[&[("SERVING_READINESS_PROBE", probe.as_str())], variables].concat())
+    SidecarProcess::start(app, &[&[("SERVING_READINESS_PROBE", probe.as_str())], variables].concat())
 }
 
 #[tokio::test]
@@ -25,7 +24,7 @@ async fn a_probe_reads_the_body_to_its_end_and_no_further() {
         ["204 ", "No Content", "\r\n", "\r\n"],
     ] {
         let (sender, mut outcome) = tokio::sync::mpsc::unbounded_channel();
-        let app = rig::app(move |mut stream| {
+        let app = listen(move |mut stream| {
             let sender = sender.clone();
             async move {
                 read_head(&mut stream).await;
@@ -47,7 +46,7 @@ async fn a_probe_reads_the_body_to_its_end_and_no_further() {
 #[tokio::test]
 async fn a_stalled_or_endless_body_does_not_fail_the_probe() {
     for (endless, seconds) in [(false, 3), (true, 600)] {
-        let app = rig::app(move |mut stream| async move {
+        let app = listen(move |mut stream| async move {
             read_head(&mut stream).await;
             stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.unwrap();
             while endless && stream.write_all(&[0; 8192]).await.is_ok() {}
@@ -82,14 +81,14 @@ async fn a_redirect_is_followed_only_on_the_same_host() {
 
 #[tokio::test]
 async fn only_a_trusted_peer_may_call_the_drain_hook() {
-    let program = Program::start(app().await, &[("ZEROSCALE_TRUSTED_PEERS", "127.0.0.1/32")]);
+    let program = SidecarProcess::start(app().await, &[("ZEROSCALE_TRUSTED_PEERS", "127.0.0.1/32")]);
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind("127.0.0.9:0".parse().unwrap()).unwrap();
     let mut stranger = socket.connect(program.admin).await.unwrap();
     stranger.write_all(b"GET /wait-for-drain HTTP/1.1\r\nhost: a\r\n\r\n").await.unwrap();
     assert!(read_head(&mut stranger).await.starts_with("HTTP/1.1 403"));
     assert!(is_ready(&program).await);
-    logged(&program, "127.0.0.9").await;
+    program.logged("127.0.0.9").await;
     assert!(get(program.admin, "/wait-for-drain", "").await.starts_with("HTTP/1.1 200"));
 }
 

@@ -1,16 +1,16 @@
 //! Client text in a JSON request log.
 
-use super::support::{CONFIG, app, get, logged};
+use super::support::{CONFIG, app};
 use serde_json::{Value, json};
-use tests::support::program::Program;
+use tests::support::*;
 
 const INJECTION: &str = r#"x", "severity": "ERROR"#;
 
 async fn line(template: &str, header: &str, value: &str) -> Value {
     let config = json!({ "enableRequestLog": true, "requestLogTemplate": template });
-    let program = Program::start(app().await, &[(CONFIG, &config.to_string())]);
+    let program = SidecarProcess::start(app().await, &[(CONFIG, &config.to_string())]);
     get(program.main, "/", &format!("{header}: {value}\r\n")).await;
-    serde_json::from_str(&logged(&program, r#"{"a":"#).await).unwrap()
+    serde_json::from_str(&program.logged(r#"{"a":"#).await).unwrap()
 }
 
 #[tokio::test]

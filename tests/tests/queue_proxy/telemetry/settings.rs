@@ -1,8 +1,7 @@
 //! Invalid telemetry settings, and the environment of Knative 1.15 to 1.18.
 
-use super::support::{CONFIG, PROMETHEUS, STRICT, app, get, logged, series};
-use tests::support::program::{Program, run};
-use tests::support::rig::{self, GET, read_head, read_until, send};
+use super::support::{CONFIG, PROMETHEUS, STRICT, app, until_series};
+use tests::support::*;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::mpsc::unbounded_channel;
 
@@ -25,15 +24,15 @@ async fn a_bad_telemetry_setting_is_a_warning_that_names_it() {
         &[(BACKEND, "opencensus"), NO_CONFIG],
         &[("TRACING_CONFIG_BACKEND", "zipkin"), (BACKEND, ""), NO_CONFIG],
     ] {
-        let program = Program::start(app, variables);
+        let program = SidecarProcess::start(app, variables);
         assert!(get(program.main, "/", "").await.starts_with("HTTP/1.1 200"), "{variables:?}");
-        assert!(logged(&program, variables[0].0).await.contains("WARNING"), "{variables:?}");
+        assert!(program.logged(variables[0].0).await.contains("WARNING"), "{variables:?}");
     }
 }
 
 #[test]
 fn strict_mode_exits_on_a_malformed_config_like_knative() {
-    assert_eq!(run(&[(CONFIG, "{"), STRICT], &[]).0, 1);
+    assert_eq!(SidecarProcess::run(&[(CONFIG, "{"), STRICT], &[]).0, 1);
 }
 
 #[tokio::test]
@@ -46,19 +45,19 @@ async fn an_old_controller_gets_metrics_and_the_request_log() {
         ("SERVING_ENABLE_PROBE_REQUEST_LOG", "true"),
         ("SERVING_REQUEST_LOG_TEMPLATE", "served {{.Request.URL.Path}}"),
     ];
-    let mut program = Program::start(app().await, &variables);
+    let program = SidecarProcess::start(app().await, &variables);
     for (path, headers) in [("/request", ""), ("/probe", "user-agent: kube-probe/1\r\nk-network-probe: queue\r\n")] {
         get(program.main, path, headers).await;
-        logged(&program, &format!("served {path}")).await;
+        program.logged(&format!("served {path}")).await;
     }
-    series(&mut program, "http_server_request_duration_seconds_count", &[], 1).await;
+    until_series(&program, "http_server_request_duration_seconds_count", &[], 1).await;
 }
 
 #[tokio::test]
 async fn under_an_old_controller_the_timeout_ends_at_the_first_byte() {
     let check = async |mode, config: &str| {
         let (sender, mut upstreams) = unbounded_channel();
-        let app = rig::app(move |mut stream| {
+        let app = listen(move |mut stream| {
             let sender = sender.clone();
             async move {
                 if read_head(&mut stream).await.starts_with("GET") {
@@ -68,7 +67,7 @@ async fn under_an_old_controller_the_timeout_ends_at_the_first_byte() {
         });
         let variables =
             [(CONFIG, config), (BACKEND, "none"), ("REVISION_TIMEOUT_SECONDS", "3"), ("ZEROSCALE_COMPAT", mode)];
-        let program = Program::start(app.await, &variables);
+        let program = SidecarProcess::start(app.await, &variables);
         let mut client = send(program.main, GET).await;
         let mut upstream = upstreams.recv().await.unwrap();
         upstream.write_all(b"HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n5\r\nfirst\r\n").await.unwrap();

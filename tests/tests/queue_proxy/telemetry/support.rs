@@ -13,9 +13,8 @@ use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
-use tests::support::program::Program;
-use tests::support::rig::{self, PATIENCE, read_to_end, send, until};
+use std::time::Instant;
+use tests::support::*;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio_rustls::TlsAcceptor;
 
@@ -66,7 +65,7 @@ impl Server {
         let (sender, received) = unbounded_channel();
         let is_http2 = replies.last().unwrap().trailers.is_some();
         let served = Arc::new(AtomicUsize::new(0));
-        let address = rig::app(move |stream| {
+        let address = listen(move |stream| {
             let (replies, sender, served, tls) = (replies.clone(), sender.clone(), served.clone(), tls.clone());
             let peer = stream.peer_addr().unwrap();
             let service = hyper::service::service_fn(move |request: Request<Incoming>| {
@@ -103,7 +102,7 @@ impl Server {
     }
 
     pub(crate) async fn next(&mut self) -> Received {
-        tokio::time::timeout(PATIENCE, self.received.recv()).await.expect("a request").unwrap()
+        tokio::time::timeout(TIMEOUT, self.received.recv()).await.expect("a request").unwrap()
     }
 }
 
@@ -151,29 +150,8 @@ impl Certificate {
     }
 }
 
-/// The whole response to a GET; each of `headers` ends in CRLF.
-pub(crate) async fn get(address: SocketAddr, path: &str, headers: &str) -> String {
-    let request = format!("GET {path} HTTP/1.1\r\nhost: a\r\nconnection: close\r\n{headers}\r\n");
-    read_to_end(&mut send(address, &request).await).await.0
-}
-
-/// Waits for a log line that contains `text`.
-pub(crate) async fn logged(program: &Program, text: &str) -> String {
-    let find = || program.lines().into_iter().find(|line| line.contains(text));
-    until(&format!("the log mentions {text}"), || find().is_some()).await;
-    find().unwrap()
-}
-
 /// Waits until a series of `name` with these labels has `value`; returns the page.
-pub(crate) async fn series(program: &mut Program, name: &str, labels: &[&str], value: u64) -> String {
-    let (address, began) = (program.port("user-metrics"), Instant::now());
-    loop {
-        let page = get(address, "/metrics", "").await;
-        let mut named = page.lines().filter(|line| line.starts_with(name) && line.ends_with(&format!(" {value}")));
-        if named.any(|line| labels.iter().all(|label| line.contains(label))) {
-            return page;
-        }
-        assert!(began.elapsed() < PATIENCE * 2, "no {name} {labels:?} {value} in {page}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+pub(crate) async fn until_series(program: &SidecarProcess, name: &str, labels: &[&str], value: u64) -> String {
+    let has_value = |page: &str| series(page, name, labels).iter().any(|line| line.ends_with(&format!(" {value}")));
+    metrics_with(program.port("user-metrics"), &format!("{name} {labels:?} {value}"), has_value).await
 }

@@ -5,7 +5,7 @@ use super::super::client::Conn;
 use super::super::exposition;
 use super::super::latin;
 use super::super::pattern::Pattern;
-use super::super::sidecar::Sidecar;
+use super::super::stage::Stage;
 use super::super::stat;
 use anyhow::{Context, bail};
 use serde_json::{Value, json};
@@ -24,8 +24,8 @@ const TICKS_WITHIN: Duration = Duration::from_secs(6);
 const LOOK: Duration = Duration::from_millis(10);
 
 /// Reads the Stat.
-pub(super) async fn stat(sidecar: &Sidecar) -> anyhow::Result<Value> {
-    let age = sidecar.started.elapsed().as_millis();
+pub(super) async fn stat(stage: &Stage) -> anyhow::Result<Value> {
+    let age = stage.started.elapsed().as_millis();
     let answer = get(STAT_PORT, "/metrics").await?;
     let mut told = json!({ "status": answer["status"], "content_type": header(&answer, "content-type") });
     let body = latin::bytes(answer["body"].as_str().unwrap_or_default(), None)?;

@@ -38,12 +38,12 @@ pub async fn take(stage: &mut Stage, step: &Step) -> anyhow::Result<Value> {
             json!({})
         }
         Op::Signal { signal } => {
-            stage.sidecar.signal(signal)?;
+            process::signal(stage, signal)?;
             json!({})
         }
-        Op::WaitExit { timeout_ms } => process::wait_exit(&mut stage.sidecar, millis(*timeout_ms)).await,
+        Op::WaitExit { timeout_ms } => process::wait_exit(stage, millis(*timeout_ms)).await,
         Op::WaitTick => metrics::wait_tick().await?,
-        Op::Stat => metrics::stat(&stage.sidecar).await?,
+        Op::Stat => metrics::stat(stage).await?,
         Op::Text { port, path, grep } => {
             metrics::text(port.as_ref(), path.as_deref().unwrap_or("/metrics"), grep.as_deref()).await?
         }

@@ -1,14 +1,26 @@
 //! Steps on the process: its end, and what it wrote.
 
 use super::super::pattern::Pattern;
-use super::super::sidecar::Sidecar;
+use super::super::stage::Stage;
+use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::time::Duration;
+use std::time::Instant;
 
-pub(super) async fn wait_exit(sidecar: &mut Sidecar, limit: Duration) -> Value {
-    match sidecar.wait(limit).await {
+pub(super) fn signal(stage: &mut Stage, name: &str) -> anyhow::Result<()> {
+    let signal = match name {
+        "TERM" => Signal::TERM,
+        "INT" => Signal::INT,
+        other => anyhow::bail!("malformed row: signal {other}"),
+    };
+    stage.signalled = Instant::now();
+    crate::support::local::instance::kill(stage.sidecar.pid(), signal)
+}
+
+pub(super) async fn wait_exit(stage: &Stage, limit: Duration) -> Value {
+    match stage.sidecar.exit_code_within(limit).await {
         Some(code) => {
-            json!({ "exit_code": code, "elapsed_ms_since_signal_or_start": sidecar.since.elapsed().as_millis() })
+            json!({ "exit_code": code, "elapsed_ms_since_signal_or_start": stage.signalled.elapsed().as_millis() })
         }
         None => json!({ "running": true }),
     }

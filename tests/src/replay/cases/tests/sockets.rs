@@ -51,7 +51,7 @@ async fn without_a_route_the_app_says_ok_and_keeps_the_connection() {
 }
 
 #[tokio::test]
-async fn pipelined_answers_are_read_one_after_another() {
+async fn pipelined_responses_are_read_one_after_another() {
     let (port, _) = app("http1", "{}").await;
     let mut conn = conn(port).await;
     let first = ask(&mut conn, "GET /1 HTTP/1.1\r\n\r\nGET /2 HTTP/1.1\r\n\r\n").await;
@@ -60,7 +60,7 @@ async fn pipelined_answers_are_read_one_after_another() {
 }
 
 #[tokio::test]
-async fn a_cut_shows_as_incomplete_and_a_missing_answer_as_the_end() {
+async fn a_truncated_response_is_incomplete_and_a_missing_one_is_a_close() {
     let head = r#"{"send":"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n4\r\npart\r\n"}"#;
     let routes =
         format!(r#"{{"/cut":[{head},{{"close":true}}],"/none":[{{"close":true}}],"/rst":[{{"reset":true}}]}}"#);
@@ -80,7 +80,7 @@ async fn a_cut_shows_as_incomplete_and_a_missing_answer_as_the_end() {
 }
 
 #[tokio::test]
-async fn an_answer_before_the_rest_was_sent_is_told_apart() {
+async fn an_early_response_is_recognised() {
     let early =
         r#"{"/e":[{"before_body":true},{"send":"HTTP/1.1 200 OK\r\nContent-Length: 1\r\n\r\nx"},{"read_body":true}]}"#;
     let (port, log) = app("http1", early).await;
@@ -220,7 +220,7 @@ async fn secured(mounted: &Mounted, versions: &'static [&'static rustls::Support
 }
 
 #[tokio::test]
-async fn the_mounted_certificate_serves_and_what_was_agreed_is_told() {
+async fn the_mounted_certificate_serves_and_the_negotiation_is_reported() {
     let mounted = Mounted::new().unwrap();
     let port = secured(&mounted, rustls::ALL_VERSIONS).await;
     let wanted = Tls { max: None, alpn: vec!["h2".to_owned(), "http/1.1".to_owned()] };

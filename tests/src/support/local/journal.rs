@@ -6,7 +6,7 @@ use std::time::Duration;
 
 /// One line of the journal.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Sighting {
+pub struct Entry {
     /// The process that wrote it.
     pub pid: i32,
     /// When, in nanoseconds of the clock of all processes.
@@ -19,18 +19,18 @@ pub struct Sighting {
 
 /// All lines.
 #[derive(Clone, Debug, Default)]
-pub struct Sightings(pub Vec<Sighting>);
+pub struct Entries(pub Vec<Entry>);
 
-impl Sightings {
+impl Entries {
     /// Reads the journal.
-    pub fn read(path: &Path) -> Sightings {
+    pub fn read(path: &Path) -> Entries {
         let text = std::fs::read_to_string(path).unwrap_or_default();
-        Sightings(text.lines().filter_map(parse).collect())
+        Entries(text.lines().filter_map(parse).collect())
     }
 
     /// Those of one kind.
-    pub fn of<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = &'a Sighting> {
-        self.0.iter().filter(move |sighting| sighting.kind == kind)
+    pub fn of<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = &'a Entry> {
+        self.0.iter().filter(move |entry| entry.kind == kind)
     }
 
     /// The most requests that were inside one pod at once.
@@ -67,7 +67,7 @@ impl Sightings {
     fn spans(&self) -> BTreeMap<i32, Vec<(u64, u64)>> {
         let mut pods: BTreeMap<i32, Vec<(u64, u64)>> = BTreeMap::new();
         for begin in self.of("begin") {
-            let same = |other: &&Sighting| other.pid == begin.pid && other.id == begin.id && other.at >= begin.at;
+            let same = |other: &&Entry| other.pid == begin.pid && other.id == begin.id && other.at >= begin.at;
             let ended = self.0.iter().filter(|other| matches!(other.kind.as_str(), "end" | "cut")).find(same);
             pods.entry(begin.pid).or_default().push((begin.at, ended.map_or(u64::MAX, |end| end.at)));
         }
@@ -75,10 +75,10 @@ impl Sightings {
     }
 }
 
-fn parse(line: &str) -> Option<Sighting> {
+fn parse(line: &str) -> Option<Entry> {
     let mut words = line.split(' ');
     let (pid, at) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
-    Some(Sighting { pid, at, kind: words.next()?.to_owned(), id: words.next()?.to_owned() })
+    Some(Entry { pid, at, kind: words.next()?.to_owned(), id: words.next()?.to_owned() })
 }
 
 fn most_at_once(spans: &[(u64, u64)]) -> usize {
@@ -103,13 +103,13 @@ fn longest_gap(spans: &[(u64, u64)], until: u64) -> u64 {
 mod tests {
     use super::*;
 
-    fn sightings(lines: &str) -> Sightings {
-        Sightings(lines.lines().filter_map(parse).collect())
+    fn journal(lines: &str) -> Entries {
+        Entries(lines.lines().filter_map(parse).collect())
     }
 
     #[test]
     fn overlaps_and_gaps_are_found_by_pod() {
-        let seen = sightings(
+        let seen = journal(
             "1 5 exec -\n1 10 open -\n1 11 begin a\n1 20 end a\n1 26 begin b\n1 40 end b\n\
              2 12 begin c\n2 30 begin d\n2 31 end c\n2 50 end d\n1 45 begin e\n1 60 end e",
         );
@@ -120,7 +120,7 @@ mod tests {
 
     #[test]
     fn a_pod_that_is_left_idle_while_others_are_queued_for_shows() {
-        let seen = sightings("1 0 begin a\n1 10 end a\n2 0 begin b\n2 90 end b\n2 91 begin c\n2 99 end c");
+        let seen = journal("1 0 begin a\n1 10 end a\n2 0 begin b\n2 90 end b\n2 91 begin c\n2 99 end c");
         assert_eq!((seen.most_at_once(), seen.longest_gap()), (1, Duration::from_nanos(81)));
     }
 }

@@ -1,0 +1,138 @@
+//! Starts a sidecar.
+
+use crate::replay::cases::env::BASE;
+use crate::support::wire::h1;
+use crate::support::{
+    ANY_PORT, App, Process, TIMEOUT, Variables, binaries, closed_address, fixtures, poll, port_after,
+};
+use observe::Observer;
+use plumbing::config::http1::Http1;
+use plumbing::message::trust::Trust;
+use plumbing::net::fds::Budget;
+use plumbing::runtime::shutdown::Shutdown;
+use plumbing::server::worker::Worker;
+use plumbing::telemetry::stats::{self, StatSource};
+use proto::stats::Stat;
+use queue_proxy::{Config, Links, Options, Sockets};
+use std::net::SocketAddr;
+use std::process::Command;
+use tokio::net::TcpListener;
+
+/// The autoscaler reads no more of a scraped stat.
+pub const STAT_BYTES_MAX: usize = 336;
+
+/// A sidecar on the test's runtime.
+pub struct TestSidecar {
+    /// Where it listens.
+    pub address: SocketAddr,
+    /// Drains or stops it.
+    pub shutdown: Shutdown,
+    /// Its reports.
+    pub stats: StatSource,
+    /// Resolves when it has ended.
+    pub ended: tokio::task::JoinHandle<()>,
+}
+
+impl TestSidecar {
+    /// Starts one in front of `app`, with this concurrency limit and long timeouts.
+    pub async fn start(app: SocketAddr, limit: u32) -> TestSidecar {
+        TestSidecar::with(app, limit, |_, _| {}).await
+    }
+
+    /// Starts an [`App::gated`] and a sidecar in front of it.
+    pub async fn gated(limit: u32) -> (App, TestSidecar) {
+        let app = App::gated().await;
+        let sidecar = TestSidecar::start(app.address, limit).await;
+        (app, sidecar)
+    }
+
+    /// Like [`TestSidecar::start`], with changed settings.
+    pub async fn with(app: SocketAddr, limit: u32, change: impl FnOnce(&mut Config, &mut Options)) -> TestSidecar {
+        TestSidecar::with_codec(Http1::Own, app, limit, change).await
+    }
+
+    /// Like [`TestSidecar::with`], on either HTTP/1 codec.
+    pub async fn with_codec(
+        http1: Http1,
+        app: SocketAddr,
+        limit: u32,
+        change: impl FnOnce(&mut Config, &mut Options),
+    ) -> TestSidecar {
+        let (mut config, mut options) =
+            (Config::new("pod-1", fixtures::id("rev"), app, Trust::loopback()), Options::default());
+        config.limit_to(limit);
+        config.timeouts = fixtures::LONG_TIMEOUTS;
+        change(&mut config, &mut options);
+        let listener = TcpListener::bind(ANY_PORT).await.expect("a free port");
+        let address = listener.local_addr().expect("an address");
+        let ((sink, stats), shutdown) = (stats::link(), Shutdown::new());
+        let worker = Worker::with(&shutdown, Budget::unlimited(), http1);
+        let links = Links { stats: Some(sink), observer: Observer::off(), worker };
+        let run = queue_proxy::run_with(config, options, Sockets::serving(listener), links, shutdown.clone());
+        TestSidecar { address, shutdown, stats, ended: tokio::spawn(run) }
+    }
+}
+
+/// The `queue-proxy` program.
+pub struct SidecarProcess {
+    /// Where it takes requests.
+    pub main: SocketAddr,
+    /// Where it serves the drain hook.
+    pub admin: SocketAddr,
+    /// Where the autoscaler scrapes it.
+    pub metrics: SocketAddr,
+    process: Process,
+}
+
+deref!(SidecarProcess, process: Process);
+
+impl SidecarProcess {
+    /// The command with the environment of Knative's controller, free ports, and `changes`.
+    fn command(app: SocketAddr, changes: &Variables) -> Command {
+        let ports = ["QUEUE_SERVING_PORT", "QUEUE_SERVING_TLS_PORT", "ZEROSCALE_ADMIN_PORT", "ZEROSCALE_METRICS_PORT"];
+        let mut command = Command::new(binaries::queue_proxy().expect("the program"));
+        command.env_clear().envs(BASE.iter().copied()).envs(ports.map(|name| (name, "0"))).envs([
+            ("SERVING_READINESS_PROBE", r#"{"tcpSocket":{"host":"127.0.0.1"},"successThreshold":1}"#),
+            ("USER_PORT", &app.port().to_string()),
+            ("ZEROSCALE_APP_ADDR", &app.ip().to_string()),
+            ("ZEROSCALE_BIND", "127.0.0.1"),
+        ]);
+        command.envs(changes.iter().copied());
+        command
+    }
+
+    /// Starts it in front of `app`, and blocks until it listens.
+    pub fn start(app: SocketAddr, changes: &Variables) -> SidecarProcess {
+        let process = Process::spawn(&mut SidecarProcess::command(app, changes));
+        let mut sidecar = SidecarProcess { main: ANY_PORT, admin: ANY_PORT, metrics: ANY_PORT, process };
+        [sidecar.main, sidecar.admin, sidecar.metrics] = ["main", "admin", "metrics"].map(|name| sidecar.port(name));
+        sidecar
+    }
+
+    /// Runs it to its end without the `removed` variables. Returns the exit code and standard error.
+    pub fn run(changes: &Variables, removed: &[&str]) -> (i32, Vec<String>) {
+        let mut command = SidecarProcess::command(closed_address(), changes);
+        let output = removed.iter().fold(&mut command, Command::env_remove).output().expect("it runs");
+        (
+            output.status.code().unwrap_or(-1),
+            String::from_utf8_lossy(&output.stderr).lines().map(str::to_owned).collect(),
+        )
+    }
+
+    /// The address of the server `name`, from its log.
+    pub fn port(&self, name: &str) -> SocketAddr {
+        let marker = format!("Starting http server {name}:");
+        self.find_line(&marker, |line| port_after(line, &marker))
+    }
+
+    /// Scrapes its stat.
+    pub async fn stat(&self) -> Stat {
+        let response = h1::fetch(self.metrics, b"GET /metrics HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n").await;
+        proto::decode(&response.expect("a response").body, STAT_BYTES_MAX).expect("a stat that the autoscaler accepts")
+    }
+
+    /// Scrapes until a stat `holds`, and returns it.
+    pub async fn stat_with(&self, what: &str, holds: impl Fn(&Stat) -> bool) -> Stat {
+        poll(2 * TIMEOUT, async || self.stat().await, holds).await.expect(what)
+    }
+}

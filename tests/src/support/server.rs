@@ -1,0 +1,108 @@
+//! Loopback TCP servers and background threads, on which apps are built.
+
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::thread::JoinHandle;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::runtime::{Builder, Runtime};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+/// Lets the kernel choose a loopback port.
+pub const ANY_PORT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
+
+/// A loopback address that no other test uses. It refuses connections until the caller listens on it.
+///
+/// Binding port 0 and closing it is not enough: a concurrent test may be assigned that port.
+pub fn closed_address() -> SocketAddr {
+    // Below the ports that tests, `zeroscale` and the kernel assign, which may be bound on all addresses.
+    const PORT: u16 = 1999;
+    ([127, fastrand::u8(64..255), fastrand::u8(..), fastrand::u8(1..255)], PORT).into()
+}
+
+/// Waits until `address` refuses connections. A process that another test is starting holds a copy of a dropped
+/// listener until its `exec`.
+pub async fn until_closed(address: SocketAddr) {
+    super::until("the port closes", || std::net::TcpStream::connect(address).is_err()).await;
+}
+
+/// A listener with a task per connection. It runs until it is stopped or its runtime ends.
+#[derive(Clone)]
+pub struct TcpServer {
+    /// Where it listens.
+    pub address: SocketAddr,
+    stop: CancellationToken,
+    tasks: TaskTracker,
+}
+
+impl TcpServer {
+    /// Gives each connection to `serve`.
+    pub async fn start<F>(address: SocketAddr, serve: impl Fn(TcpStream) -> F + Send + 'static) -> TcpServer
+    where
+        F: Future<Output: Send> + Send + 'static,
+    {
+        let listener = TcpListener::bind(address).await.expect("a free port");
+        let address = listener.local_addr().expect("an address");
+        let server = TcpServer { address, stop: CancellationToken::new(), tasks: TaskTracker::new() };
+        let TcpServer { stop, tasks, .. } = server.clone();
+        server.tasks.spawn(stop.clone().run_until_cancelled_owned(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                tasks.spawn(stop.clone().run_until_cancelled_owned(serve(stream)));
+            }
+        }));
+        server
+    }
+
+    /// Closes the listener and all connections, as a killed process does.
+    pub async fn stop(&self) {
+        self.stop.cancel();
+        self.tasks.close();
+        self.tasks.wait().await;
+    }
+}
+
+/// Starts a [`TcpServer`] on a free port, for an app that needs control over every byte.
+pub async fn listen<F>(serve: impl Fn(TcpStream) -> F + Send + 'static) -> SocketAddr
+where
+    F: Future<Output = ()> + Send + 'static,
+{
+    TcpServer::start(ANY_PORT, serve).await.address
+}
+
+/// Copies bytes both ways between `client` and a new connection to `upstream`.
+pub async fn relay(mut client: TcpStream, upstream: SocketAddr) {
+    let mut upstream = TcpStream::connect(upstream).await.expect("the upstream listens");
+    let _ = tokio::io::copy_bidirectional(&mut client, &mut upstream).await;
+}
+
+/// A runtime for the current thread.
+pub fn runtime() -> Runtime {
+    Builder::new_current_thread().enable_all().build().expect("a runtime")
+}
+
+/// A thread with its own runtime. Dropping it ends all of its tasks.
+pub struct Background {
+    stop: CancellationToken,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl Background {
+    /// Runs `start` on a new thread, and returns its result. The tasks that it has spawned keep running.
+    pub fn start<T: Send + 'static>(start: impl AsyncFnOnce() -> T + Send + 'static) -> (T, Background) {
+        let (stop, (sender, started)) = (CancellationToken::new(), std::sync::mpsc::channel());
+        let stopped = stop.clone().cancelled_owned();
+        let thread = std::thread::spawn(move || {
+            runtime().block_on(async {
+                let _ = sender.send(start().await);
+                stopped.await;
+            });
+        });
+        (started.recv().expect("the thread starts"), Background { stop, thread: Some(thread) })
+    }
+}
+
+impl Drop for Background {
+    fn drop(&mut self) {
+        self.stop.cancel();
+        let _ = self.thread.take().map(JoinHandle::join);
+    }
+}
