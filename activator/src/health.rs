@@ -60,14 +60,14 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_autoscaler_is_no_reason_to_be_restarted() {
+    fn a_lost_autoscaler_does_not_fail_liveness() {
         assert!(!seen(Compat::Better, Reach::NeverYet) && !seen(Compat::Strict, Reach::NeverYet));
         assert!(seen(Compat::Better, Reach::Lost) && !seen(Compat::Strict, Reach::Lost));
         assert!(seen(Compat::Better, Reach::Up) && seen(Compat::Strict, Reach::Up));
     }
 
     #[test]
-    fn its_end_counts_more_than_all_else() {
+    fn sigterm_makes_the_activator_unhealthy() {
         let health = Health::new(Compat::Better);
         assert_eq!(health.problem(), None);
         health.terminate();

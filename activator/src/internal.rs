@@ -14,7 +14,6 @@ use std::sync::atomic::Ordering;
 use tokio::sync::watch;
 
 pub struct Links {
-    /// The platform's snapshots.
     pub world: watch::Receiver<Arc<Snapshot>>,
     /// The threads that serve connections.
     pub workers: Workers,

@@ -160,7 +160,6 @@ impl Shared {
 /// One revision's current load at an activator.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RevisionLoad {
-    /// The revision.
     pub revision: RevisionId,
     /// Requests that wait.
     pub held: usize,
@@ -281,7 +280,6 @@ impl Activator {
         self.shared.table.load().revisions.for_host(&head.host).map(|revision| revision.id.clone())
     }
 
-    /// The current load of each revision.
     pub fn load(&self) -> Vec<RevisionLoad> {
         self.shared.table.all().iter().map(|revision| revision.load()).collect()
     }

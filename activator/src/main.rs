@@ -183,7 +183,6 @@ async fn serve(mut settings: Settings, listeners: Listeners, mode: Mode) -> Exit
     }
 }
 
-/// Everything that runs.
 struct Running {
     activator: Activator,
     serving: tokio::task::JoinHandle<()>,

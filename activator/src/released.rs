@@ -10,9 +10,7 @@ use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 use tokio::sync::watch;
 
-/// An activator's inputs.
 pub struct Links {
-    /// The platform's snapshots.
     pub world: watch::Receiver<Arc<Snapshot>>,
     /// The threads that serve its connections.
     pub workers: Workers,

@@ -24,7 +24,6 @@ pub(crate) mod paths {
 
 /// An autoscaler's input and output channels.
 pub struct Links {
-    /// The platform's snapshots.
     pub world: watch::Receiver<Arc<Snapshot>>,
     /// Takes the orders to the platform.
     pub orders: mpsc::Sender<Order>,

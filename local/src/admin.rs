@@ -47,7 +47,6 @@ const CONNECTIONS_MAX: usize = 64;
 const CONNECTION_LIFE: Duration = Duration::from_secs(10);
 /// For the head of the request.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(2);
-/// Largest head, in bytes.
 const HEAD_BYTES_MAX: usize = 16 * 1024;
 /// Time to flush recordings at shutdown.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);

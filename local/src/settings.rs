@@ -18,7 +18,6 @@ use std::time::Duration;
 /// stay within the 63 bytes of a DNS label.
 pub(crate) const NAME_MAX: usize = 48;
 
-/// Settings of one instance of `zeroscale`.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
     pub(crate) services: Vec<App>,

@@ -13,11 +13,8 @@ use prost::encoding::{DecodeContext, WireType, check_wire_type, decode_key, deco
 /// One entry of a batch, as [`crate::stats::WireStatMessage`].
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Entry<'a> {
-    /// Namespace of the revision.
     pub namespace: &'a [u8],
-    /// Name of the revision.
     pub name: &'a [u8],
-    /// The reporting pod.
     pub pod_name: &'a [u8],
     /// The stat's values. An entry without them is ignored.
     pub stat: Option<Numbers>,
@@ -26,15 +23,10 @@ pub struct Entry<'a> {
 /// The numbers of a [`Stat`].
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Numbers {
-    /// [`Stat::average_concurrent_requests`].
     pub average_concurrency: f64,
-    /// [`Stat::average_proxied_concurrent_requests`].
     pub average_proxied_concurrency: f64,
-    /// [`Stat::request_count`].
     pub request_count: f64,
-    /// [`Stat::proxied_request_count`].
     pub proxied_request_count: f64,
-    /// [`Stat::timestamp`].
     pub timestamp: i64,
 }
 

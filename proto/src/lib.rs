@@ -15,18 +15,11 @@ pub mod stats;
 
 use prost::Message;
 
-/// A decoding error.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Malformed {
     /// The message exceeds the size limit.
     #[error("message of {bytes} bytes exceeds the limit of {most}")]
-    TooLong {
-        /// The message's length in bytes.
-        bytes: usize,
-        /// The limit in bytes.
-        most: usize,
-    },
-    /// The message is truncated.
+    TooLong { bytes: usize, most: usize },
     #[error("the message ends in the middle of a field")]
     CutOff,
     /// The bytes are not valid protobuf.

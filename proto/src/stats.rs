@@ -46,7 +46,6 @@ impl Stat {
 }
 
 impl WireStatMessage {
-    /// The revision that the stat belongs to.
     pub fn revision(&self) -> RevisionId {
         RevisionId::new(text(&self.namespace), text(&self.name))
     }

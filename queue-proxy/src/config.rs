@@ -19,12 +19,10 @@ const TUNNEL_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long an app that cannot be reached is tried again.
 const CONNECT_RETRY: Duration = Duration::from_secs(3);
 
-/// A sidecar's settings.
 #[derive(Clone)]
 pub struct Config {
     /// The pod's name, sent in every stat (`SERVING_POD`).
     pub pod: PodName,
-    /// Its revision.
     pub revision: RevisionId,
     /// Where the app listens.
     pub app: SocketAddr,
@@ -48,7 +46,6 @@ pub struct Config {
     /// A response may start before the request body is read (`ENABLE_HTTP_FULL_DUPLEX`). Only
     /// strict mode waits otherwise.
     pub full_duplex: bool,
-    /// The drain's timing.
     pub drain: Rules,
     /// How long tunnels may hold the end, from the end of the quiet time on.
     pub tunnel_timeout: Duration,

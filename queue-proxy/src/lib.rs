@@ -85,7 +85,6 @@ pub async fn run(config: Config, sockets: Sockets, links: Links, shutdown: Shutd
     run_with(config, Options::default(), sockets, links, shutdown).await;
 }
 
-/// Like [`run`], with options.
 pub async fn run_with(mut config: Config, options: Options, sockets: Sockets, links: Links, shutdown: Shutdown) {
     let mut plain = Port::from(sockets.serving);
     if options.is_injected() {

@@ -25,7 +25,6 @@ pub struct Options {
     /// Knative's system namespace (`SYSTEM_NAMESPACE`). If the pod has a token for our audience,
     /// readiness is announced to the activators there.
     pub knative_namespace: Option<String>,
-    /// The timeouts for stalled clients.
     #[doc(hidden)]
     pub client_timeouts: ClientTimeouts,
     /// Its clients' requests come through an activator in the same process, which is no hop for `X-Forwarded-For`.

@@ -47,16 +47,13 @@ pub enum Autoscaler {
     Stream(String),
 }
 
-/// All settings of the program.
 #[derive(Clone)]
 pub struct Settings {
-    /// Proxy settings.
     pub config: Config,
     /// The namespace, name and address used in telemetry.
     pub identity: Identity,
     /// Request metrics, traces and logs.
     pub observe: observe::Config,
-    /// What it listens on.
     pub ports: Ports,
     /// Settings of the HTTPS port; `None` when there are no certificates.
     pub tls: Option<tls::Settings>,
@@ -70,7 +67,6 @@ pub struct Settings {
     pub workers: usize,
     /// How long it keeps accepting requests after SIGTERM.
     pub settle: Duration,
-    /// How its log is written.
     pub log: (Format, tracing::Level),
 }
 

@@ -19,7 +19,7 @@ fn settings(lines: &[(&str, &str)]) -> Settings {
 }
 
 #[test]
-fn what_a_stock_deployment_sets_is_enough_beside_the_platform() {
+fn knatives_variables_and_the_platform_are_sufficient() {
     let settings = settings(&[]);
     assert_eq!((&*settings.config.pod_name, &*settings.identity.pod_ip), ("activator-1", "10.0.0.7"));
     assert_eq!(settings.platform, Platform::File("/world.yaml".into()));

@@ -24,7 +24,6 @@ const BODY_MAX: usize = 1024;
 /// The timeout of probes outside the readiness schedule.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The probe request for `address`.
 pub(crate) fn request(revision: &Revision, address: SocketAddr) -> Request<Body> {
     let mut request = Request::new(Body::empty());
     *request.uri_mut() = http::Uri::from_static("/healthz");

@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_client_is_the_last_address_that_no_trusted_proxy_has() {
+    fn the_client_is_the_last_untrusted_address() {
         let proxies = "10.0.0.0/8".parse().unwrap();
         for (list, client) in [
             ("192.0.2.1, 10.0.0.1", "192.0.2.1"),

@@ -45,7 +45,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_nonce_of_the_very_try_counts() {
+    fn only_the_current_attempts_nonce_is_accepted() {
         let nonce = HeaderValue::from_static("00c0ffee00c0ffee");
         assert_eq!(handback(&response("00c0ffee00c0ffee full free=0"), &nonce), Some(Handback::Full));
         assert_eq!(handback(&response("00c0ffee00c0ffee not-sent"), &nonce), Some(Handback::NotSent));

@@ -57,7 +57,6 @@ impl Parked {
         self.bytes.len() * if self.extensions.get::<AsItCame>().is_some() { 2 } else { 1 }
     }
 
-    /// Unpacks the request.
     pub(super) fn resume(self) -> Box<InboundRequest> {
         let Parked { bytes, fields, version, idempotent, method, extensions, body, interim, upgrade } = self;
         let mut pieces = Pieces(Bytes::from(bytes));
@@ -124,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_is_after_its_wait_what_it_was_before() {
+    fn a_parked_request_resumes_unchanged() {
         let long = "v".repeat(70_000);
         let mut secret = HeaderValue::from_static("s");
         secret.set_sensitive(true);
@@ -165,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_waits_is_hardly_longer_than_its_head() {
+    fn a_parked_request_is_barely_larger_than_its_head() {
         let fields = [("host", "127.0.0.1:80"), ("user-agent", "agent"), ("accept", "*/*"), ("x-forwarded-for", "::1")];
         let request = fields.iter().fold(Request::get("/path"), |request, (name, value)| request.header(*name, *value));
         let head: usize = fields.iter().map(|(name, value)| name.len() + value.len()).sum();

@@ -96,12 +96,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_sent_is_shown_without_markup() {
+    fn html_is_escaped() {
         assert_eq!(escape_html("<a href='x'>\"&"), "&lt;a href=&#39;x&#39;&gt;&#34;&amp;");
     }
 
     #[test]
-    fn the_kubelet_is_known_by_its_agent_or_by_its_header() {
+    fn the_kubelet_is_detected_by_user_agent_or_probe_header() {
         let fields = |name: http::HeaderName, value: &'static str| -> HeaderMap {
             [(name, HeaderValue::from_static(value))].into_iter().collect()
         };

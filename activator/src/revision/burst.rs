@@ -6,7 +6,6 @@ use policy::internal::ServiceSpec;
 use policy::revision::Metric;
 use policy::scale::burst_threshold;
 
-/// The burst reports of one revision.
 #[derive(Debug, Default)]
 pub(crate) struct Burst(Mutex<State>);
 

@@ -52,7 +52,6 @@ use tokio_util::sync::CancellationToken;
 #[repr(C)]
 pub(crate) struct Revision {
     pub(crate) limiter: Limiter,
-    /// Its request metrics.
     pub(crate) series: Series,
     /// See [`passthrough`].
     passed_through: bool,
@@ -168,7 +167,6 @@ impl Revision {
         }
     }
 
-    /// Applies the platform's latest view.
     pub(crate) fn apply(&self, view: &Arc<ServiceView>) {
         {
             let mut state = self.state.write();

@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn pods_are_chosen_from_in_the_order_in_which_they_are_given() {
+    fn pods_are_chosen_in_the_given_order() {
         let bench = bench();
         bench.choose(&["b", "a"], 1);
         assert_eq!(bench.go().1, "b");
@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_that_comes_back_while_it_has_requests_has_no_more_slots_for_that() {
+    fn a_pod_that_returns_with_requests_in_flight_gains_no_slots() {
         let bench = bench();
         bench.choose(&["a"], 2);
         let first = bench.go().0;

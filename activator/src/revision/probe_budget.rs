@@ -28,7 +28,6 @@ impl ProbeBudget {
     }
 }
 
-/// Permits one probe.
 #[derive(Debug)]
 pub(crate) struct ProbePermit {
     _permit: OwnedSemaphorePermit,

@@ -10,7 +10,6 @@ use policy::world::PodName;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The pod at each address.
 pub(crate) type KnownPods = BTreeMap<Destination, Arc<Pod>>;
 
 /// The pods in order of preference, and the concurrency limit of each.
@@ -97,7 +96,7 @@ mod tests {
     const SECOND: Place = Place { activators: 2, index: Some(1), left: false };
 
     #[test]
-    fn stock_pods_are_shared_out_and_ours_are_everybodys_the_own_ones_first() {
+    fn knative_pods_are_sharded_and_ours_are_shared_with_assigned_ones_first() {
         let share = |ours: &[usize], compat| {
             let known = known(4, ours);
             let backends = Backends::Pods(known.keys().cloned().collect());
@@ -110,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn one_address_has_a_part_of_the_slots_of_all_or_no_limit() {
+    fn a_cluster_ip_gets_a_share_of_all_slots_or_no_limit() {
         let known = known(3, &[]);
         let of = |limit, ready: usize| {
             let ready = known.keys().take(ready).cloned().collect();

@@ -15,7 +15,6 @@ const TRIAL_AFTER: Duration = Duration::from_secs(1);
 /// How long a trial waits at most.
 pub(crate) const TRIAL_MAX: Duration = Duration::from_secs(10);
 
-/// A revision's current start failure.
 #[derive(Default)]
 pub(crate) struct StartFailures(Mutex<State>);
 
@@ -96,7 +95,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn one_request_at_a_time_tries_again_and_only_news_refuses_it() {
+    async fn one_trial_runs_at_a_time_and_only_a_new_failure_rejects_it() {
         let troubled = Arc::<StartFailures>::default();
         assert_eq!(troubled.update(Some(&failure("a"))), Some(TroubleKind::StartFailed));
         assert!(troubled.trial().is_none(), "just heard");

@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_was_not_seen_has_no_length_of_its_own() {
+    async fn an_unobserved_phase_has_zero_duration() {
         let wake = Arc::new(Wake::begin());
         tokio::time::advance(Duration::from_millis(7)).await;
         wake.ready(None);

@@ -32,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_backend_is_ever_two_requests_from_its_share() {
+    fn each_backend_stays_less_than_two_requests_from_its_share() {
         let mut random = fastrand::Rng::with_seed(1);
         for _ in 0..200 {
             let weights: Vec<u32> = (0..random.usize(0..5)).map(|_| random.u32(0..3) * random.u32(1..50)).collect();

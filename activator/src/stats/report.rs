@@ -25,7 +25,6 @@ const BURST_DELAY: Duration = Duration::from_millis(5);
 /// The shortest time between two reports of a burst.
 const BURST_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The batch of pokes to send.
 #[derive(Default)]
 pub(crate) struct PendingPokes {
     stats: Mutex<Vec<(RevisionId, Stat)>>,

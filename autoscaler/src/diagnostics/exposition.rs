@@ -48,7 +48,6 @@ impl Row {
     }
 }
 
-/// Zeroscale's own metrics.
 const OWN: &[Family] = &[
     ("zeroscale_autoscaler_desired_pods", "Desired pods, before bounds.", |d| {
         (d.desired >= 0).then_some(f64::from(d.desired))

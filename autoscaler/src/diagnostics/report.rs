@@ -14,7 +14,6 @@ use std::sync::Arc;
 /// second, so one alone would be too noisy.
 const RECENT_SECONDS: i64 = 3;
 
-/// One revision in the status API.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct RevisionReport {

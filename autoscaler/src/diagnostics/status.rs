@@ -13,16 +13,13 @@ use serde::{Deserialize, Serialize};
 /// Decisions in a status; `why` has more.
 pub(crate) const DECISIONS_SHOWN: usize = 32;
 
-/// One revision's status.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RevisionStatus {
     /// `namespace/name`.
     pub revision: String,
-    /// The service it belongs to.
     pub service: String,
     /// Pods wanted; `None` before the first decision.
     pub wanted: Option<u32>,
-    /// The number of ready pods.
     pub ready: u32,
     /// All pods, in any phase.
     pub pods: Vec<PodStatus>,
@@ -54,10 +51,8 @@ pub struct RevisionStatus {
     pub decisions: Vec<DecisionStatus>,
 }
 
-/// One pod's status.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PodStatus {
-    /// The pod's name.
     pub name: String,
     /// `starting`, `ready` or `terminating`.
     pub phase: String,
@@ -78,7 +73,6 @@ pub struct DecisionStatus {
     pub last_seconds: f64,
     /// The number of merged decisions.
     pub times: u32,
-    /// Pods wanted.
     pub wanted: Option<u32>,
     /// Desired pods before the minimum and maximum apply; `None` without data.
     pub desired: Option<i32>,
@@ -88,7 +82,6 @@ pub struct DecisionStatus {
     pub stable: Option<f64>,
     /// Average load over the panic window at the time.
     pub panic: Option<f64>,
-    /// True in panic mode.
     pub panic_mode: bool,
     /// `activator` or `direct`.
     pub path: String,

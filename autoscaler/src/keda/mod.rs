@@ -15,7 +15,6 @@ pub use tls::{Tls, TlsFiles};
 /// Open streams by default: two for each service that a cluster can have, and some to spare.
 pub const STREAMS_MAX: usize = 30_000;
 
-/// The server's settings.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// `None` serves clear text.

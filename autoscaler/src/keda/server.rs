@@ -22,14 +22,14 @@ use triggers::grpc::external_scaler_server::ExternalScalerServer;
 
 /// KEDA's operator uses one connection for all ScaledObjects with the same TLS settings.
 const LIMITS: Limits = Limits { connections: 512, per_peer: 256, lifetime: Duration::MAX };
-/// Unary calls that a connection has room for when all streams are open.
+/// Concurrent unary calls per connection, in addition to the streaming calls.
 const CALLS_MAX: usize = 1024;
 const HEAD_BYTES_MAX: u32 = 16 << 10;
 /// A trigger's metadata may include certificates.
 const MESSAGE_BYTES_MAX: usize = 64 << 10;
 /// Time allowed for the handshakes and the first call.
 const FIRST_CALL_TIMEOUT: Duration = Duration::from_secs(10);
-/// Interval and timeout of HTTP/2 pings. KEDA sends none, so a dead one would keep its streams.
+/// Interval and timeout of HTTP/2 pings. KEDA sends none, so a dead peer would keep its streams.
 const PING: Duration = Duration::from_secs(10);
 /// Time allowed for a connection to close once the drain has begun.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);

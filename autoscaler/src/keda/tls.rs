@@ -16,12 +16,10 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-/// The server's PEM files.
 #[derive(Clone, Debug)]
 pub struct TlsFiles {
     /// The certificate chain.
     pub certificate: PathBuf,
-    /// The certificate's private key.
     pub key: PathBuf,
     /// If set, clients need a certificate from one of these authorities.
     pub client_ca: Option<PathBuf>,

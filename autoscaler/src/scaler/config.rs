@@ -13,7 +13,6 @@ const AFTER_REPORTS: Duration = Duration::from_millis(100);
 /// which would dominate a panic window of one or two seconds.
 pub const AFTER_ANSWERS: Duration = Duration::from_millis(500);
 
-/// An autoscaler's settings.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// Whether to reproduce Knative's known flaws.

@@ -173,7 +173,6 @@ impl Deciders {
         self.all.iter().flatten()
     }
 
-    /// All deciders, sorted by revision.
     pub(crate) fn sorted(&self) -> Vec<(&RevisionId, &Decider)> {
         let found = |(id, index): (_, &usize)| Some((id, self.all.get(*index)?.as_ref()?));
         let mut all: Vec<_> = self.indexes.iter().filter_map(found).collect();

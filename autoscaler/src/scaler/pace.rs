@@ -9,7 +9,6 @@ const TICK: &str = "zeroscale_autoscaler_tick_seconds";
 /// The last round of decisions over all revisions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tick {
-    /// The round's sequence number.
     pub number: u64,
     /// Revisions evaluated.
     pub revisions: usize,

@@ -14,7 +14,6 @@ const SLICE: usize = 256;
 
 /// An autoscaler's input and output channels.
 pub struct Links<O = Order> {
-    /// The platform's snapshots.
     pub world: watch::Receiver<Arc<Snapshot>>,
     /// Carries orders to the platform.
     pub orders: mpsc::Sender<O>,

@@ -14,7 +14,6 @@ const BYTES_MAX: usize = 4 << 20;
 /// A minimum pod count that applies during recurring periods.
 #[derive(Clone, Debug)]
 pub struct Schedule {
-    /// The revision that the minimum applies to.
     pub revision: RevisionId,
     from: Crontab,
     to: Crontab,

@@ -34,7 +34,6 @@ impl<'a> Field<'a> {
         self.located("").to_string()
     }
 
-    /// Reports a problem.
     pub fn error(&self, problem: impl Display) {
         self.errors.add(self.located(problem));
     }
@@ -81,7 +80,6 @@ impl<'a> Field<'a> {
         }
     }
 
-    /// The value of a key in this mapping.
     pub fn get(&self, key: &str) -> Field<'a> {
         self.entry(key, self.map().iter().find(|(own, _)| own == key).map(|(_, node)| node))
     }
@@ -91,7 +89,6 @@ impl<'a> Field<'a> {
         self.map().iter().map(|(key, node)| (key.as_str(), self.entry(key, Some(node))))
     }
 
-    /// The items of this list.
     pub fn items(&self) -> Vec<Field<'a>> {
         match self.value {
             Value::List(items) => {

@@ -11,11 +11,9 @@ use std::ops::Range;
 pub struct Node {
     /// Counted from 1. In a mapping, the line of its key.
     pub line: u64,
-    /// The content.
     pub value: Value,
 }
 
-/// Any YAML value.
 #[derive(Debug)]
 pub enum Value {
     /// `null`, `~` or nothing.
@@ -24,7 +22,6 @@ pub enum Value {
     Text(String),
     /// Only while parsing: where a number or a boolean is in the source. The parser does not give its text.
     Interpreted(Range<usize>),
-    /// A sequence.
     List(Vec<Node>),
     /// A mapping, in the order of the file.
     Map(Vec<(String, Node)>),

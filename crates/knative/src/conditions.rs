@@ -9,10 +9,8 @@ pub const READY: &str = "Ready";
 /// `Ready`'s reason and message between a spec change and its reconciliation.
 const NEW_GENERATION: (&str, &str) = ("NewObservedGenFailure", "unsuccessfully observed a new generation");
 
-/// A condition's status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Truth {
-    /// The condition holds.
     True,
     /// The condition does not hold.
     False,
@@ -21,7 +19,6 @@ pub enum Truth {
 }
 
 impl Truth {
-    /// The name in the API.
     pub const fn as_str(self) -> &'static str {
         match self {
             Truth::True => "True",
@@ -31,12 +28,10 @@ impl Truth {
     }
 }
 
-/// One condition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Condition {
     /// The condition's `type`.
     pub kind: String,
-    /// Whether it holds.
     pub truth: Truth,
     /// The condition has severity `Info`, and does not affect `Ready`.
     pub info: bool,
@@ -83,7 +78,6 @@ impl Conditions {
         self.list.iter()
     }
 
-    /// The condition of one type.
     pub fn get(&self, kind: &str) -> Option<&Condition> {
         self.list.iter().find(|condition| condition.kind == kind)
     }

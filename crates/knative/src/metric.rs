@@ -8,12 +8,9 @@ use policy::scrape::ScrapeError;
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// The spec of a Metric.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetricSpec {
-    /// Length of the stable window.
     pub stable_window: Duration,
-    /// Length of the panic window.
     pub panic_window: Duration,
     /// The Service whose pods are scraped; empty disables scraping.
     pub scrape_target: String,
@@ -69,7 +66,6 @@ impl From<Option<ScrapeError>> for Collected {
     }
 }
 
-/// The status of a Metric.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetricStatus {
     /// The generation of the spec that this status describes.

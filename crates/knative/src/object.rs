@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 /// The fields of `metadata` that reconciliation uses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Meta {
-    /// The object's namespace.
     pub namespace: String,
     /// The name, unique per kind and namespace.
     pub name: String,
@@ -27,9 +26,7 @@ pub struct Meta {
 pub struct ObjectRef {
     /// Group and version of the kind.
     pub api_version: String,
-    /// The kind, such as `Deployment`.
     pub kind: String,
-    /// The referenced object's name.
     pub name: String,
 }
 
@@ -58,33 +55,23 @@ pub struct Kind {
     pub name: &'static str,
 }
 
-/// `PodAutoscaler`.
 pub const POD_AUTOSCALER: Kind =
     Kind { api_version: "autoscaling.internal.knative.dev/v1alpha1", name: "PodAutoscaler" };
-/// `Metric`.
 pub const METRIC: Kind = Kind { api_version: "autoscaling.internal.knative.dev/v1alpha1", name: "Metric" };
-/// `ServerlessService`.
 pub const SERVERLESS_SERVICE: Kind =
     Kind { api_version: "networking.internal.knative.dev/v1alpha1", name: "ServerlessService" };
-/// `HorizontalPodAutoscaler`.
 pub const HORIZONTAL_POD_AUTOSCALER: Kind = Kind { api_version: "autoscaling/v2", name: "HorizontalPodAutoscaler" };
-/// `Service`.
 pub const SERVICE: Kind = Kind { api_version: "v1", name: "Service" };
-/// `Endpoints`.
 pub const ENDPOINTS: Kind = Kind { api_version: "v1", name: "Endpoints" };
 
 /// The metadata of a child object to create.
 #[derive(Clone, Debug)]
 pub struct Child<'a> {
-    /// The child's type.
     pub kind: Kind,
-    /// The child's name.
     pub name: &'a str,
-    /// The owner's type.
     pub owner_kind: Kind,
     /// The owner, whose labels and annotations the child inherits.
     pub owner: &'a Meta,
-    /// Additional labels.
     pub labels: &'a [(&'a str, &'a str)],
     /// An annotation that is not inherited.
     pub without: Option<&'a str>,

@@ -5,13 +5,11 @@
 pub enum Phase {
     /// The pod is unscheduled, or its containers have not started.
     Pending,
-    /// The pod is running.
     Running,
     /// Succeeded, failed or unknown.
     Other,
 }
 
-/// The state of one pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pod {
     /// `status.phase`.
@@ -36,7 +34,6 @@ pub struct Counts {
 }
 
 impl Counts {
-    /// Counts `pods`.
     pub fn of(pods: impl IntoIterator<Item = Pod>) -> Counts {
         let mut counts = Counts::default();
         for pod in pods {

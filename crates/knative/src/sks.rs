@@ -20,7 +20,6 @@ pub const ACTIVATOR_ENDPOINTS_POPULATED: &str = "ActivatorEndpointsPopulated";
 /// A revision's request protocol (`spec.protocolType`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Protocol {
-    /// HTTP/1.1.
     #[default]
     Http1,
     /// HTTP/2 without TLS.
@@ -61,7 +60,6 @@ pub const fn mode(path: Path) -> &'static str {
     }
 }
 
-/// The spec of a ServerlessService.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SksSpec {
     /// `mode`.
@@ -70,7 +68,6 @@ pub struct SksSpec {
     pub num_activators: u32,
     /// The workload that runs the pods (`objectRef`).
     pub target: ObjectRef,
-    /// `protocolType`.
     pub protocol: Protocol,
 }
 
@@ -99,7 +96,6 @@ impl SksSpec {
     }
 }
 
-/// The status of a ServerlessService.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SksStatus {
     /// The public Service; empty until it exists.
@@ -144,14 +140,10 @@ impl SksStatus {
     }
 }
 
-/// A ServerlessService object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServerlessService {
-    /// Name and generation.
     pub meta: Meta,
-    /// The desired state.
     pub spec: SksSpec,
-    /// The observed state.
     pub status: SksStatus,
 }
 

@@ -35,9 +35,7 @@ const SWEEP: Duration = Duration::from_secs(60);
 pub enum Rejection {
     /// There is no bearer token.
     Missing,
-    /// The token has expired.
     Expired,
-    /// The token is for another audience.
     Audience,
     /// The token is malformed, forged, or not bound to an existing pod.
     Invalid,
@@ -77,7 +75,6 @@ pub struct Caller {
 }
 
 impl Caller {
-    /// The pod's name.
     pub fn name(&self) -> &str {
         &self.pod.name.name
     }
@@ -93,7 +90,6 @@ impl Caller {
     }
 }
 
-/// Verifies tokens.
 pub struct Authenticator {
     pub(crate) cluster: Arc<Cluster>,
     /// The digest of each pod's last reviewed token.

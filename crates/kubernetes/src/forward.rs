@@ -19,9 +19,6 @@ const KNATIVE_NAMESPACE: &str = "knative-serving";
 
 /// The namespace and name of each autoscaler pod that decides: Zeroscale's leader, or the holders
 /// of Knative's buckets. Without a `namespace`, the installation is looked up.
-///
-/// # Errors
-/// What failed, with the API server's message.
 pub async fn replicas(namespace: Option<&str>) -> Result<BTreeSet<(String, String)>, String> {
     let leases = installation(&client().await?, namespace).await?;
     let now = Timestamp::now();
@@ -31,17 +28,11 @@ pub async fn replicas(namespace: Option<&str>) -> Result<BTreeSet<(String, Strin
 }
 
 /// Connects to one of the [`replicas`].
-///
-/// # Errors
-/// What failed, with the API server's message.
 pub async fn connect(namespace: &str, pod: &str) -> Result<impl AsyncRead + AsyncWrite + Unpin + Send + use<>, String> {
     connect_to(namespace, pod, names::DIAGNOSTICS_PORT).await
 }
 
 /// The names of the running activator pods, Zeroscale's or Knative's.
-///
-/// # Errors
-/// What failed, with the API server's message.
 pub async fn activators(namespace: &str) -> Result<Vec<String>, String> {
     let running = ListParams::default().fields("status.phase=Running");
     let pods = Api::<Decoded<Pod>>::namespaced(client().await?, namespace).list(&running).await.map_err(|error| {
@@ -57,9 +48,6 @@ pub async fn activators(namespace: &str) -> Result<Vec<String>, String> {
 }
 
 /// Connects to a port of any pod.
-///
-/// # Errors
-/// What failed, with the API server's message.
 pub async fn connect_to(
     namespace: &str,
     pod: &str,

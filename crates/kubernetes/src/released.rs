@@ -32,7 +32,6 @@ pub fn start_ingress(
     internal::publish_routes(cluster, bridge::import(world), ingress, tasks)
 }
 
-/// Publishes snapshots of the cluster.
 pub mod snapshots {
     pub use crate::publish::Reader;
 
@@ -40,7 +39,6 @@ pub mod snapshots {
     use policy::internal::{Converter, frontends};
     use policy::world::Frontends;
 
-    /// The published state.
     pub struct Snapshots {
         /// Version 0 until the first lists are complete.
         pub world: Receiver<Arc<Snapshot>>,
@@ -67,7 +65,6 @@ pub(crate) mod knative_activator {
 
     /// What the platform gives its activator.
     pub struct Platform {
-        /// The revisions.
         pub world: Receiver<Arc<Snapshot>>,
         /// The KIngresses.
         pub routes: Receiver<Arc<RouteConfig>>,
@@ -89,7 +86,6 @@ pub(crate) mod knative_autoscaler {
     use super::*;
     use crate::knative::autoscaler::{Buckets, Config};
 
-    /// The running platform.
     pub struct Platform {
         /// The revisions of this replica's buckets.
         pub world: Receiver<Arc<Snapshot>>,

@@ -5,9 +5,7 @@ use crate::metrics::Scope;
 /// The program that produces the telemetry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Component {
-    /// The queue-proxy sidecar.
     Sidecar,
-    /// The activator.
     Activator,
 }
 

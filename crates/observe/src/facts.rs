@@ -25,7 +25,6 @@ pub struct RequestFacts<'a> {
     pub peer: SocketAddr,
     /// The peer is trusted, so its user agent can mark a probe.
     pub by_agent: bool,
-    /// True over TLS.
     pub tls: bool,
     /// Length of the body if it is known; 0 without one.
     pub body_length: Option<u64>,

@@ -9,17 +9,12 @@ use std::sync::Arc;
 /// varies per request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Identity {
-    /// `SERVING_NAMESPACE`.
     pub namespace: Arc<str>,
     /// `SERVING_SERVICE`; may be empty.
     pub service: Arc<str>,
-    /// `SERVING_CONFIGURATION`.
     pub configuration: Arc<str>,
-    /// `SERVING_REVISION`.
     pub revision: Arc<str>,
-    /// `SERVING_POD`.
     pub pod: Arc<str>,
-    /// `SERVING_POD_IP`.
     pub pod_ip: Arc<str>,
 }
 
@@ -39,7 +34,6 @@ impl Identity {
 /// What the process's environment adds to an [`Identity`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Resource {
-    /// `OTEL_SERVICE_NAME`.
     pub service_name: Option<String>,
     /// `POD_NAME`, else `HOSTNAME`.
     pub pod_name: Option<String>,

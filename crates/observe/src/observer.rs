@@ -25,7 +25,6 @@ pub(crate) const NO_REQUEST_LOG: &str = "Error setting up request logger. Reques
 
 /// Describes the component being observed.
 pub struct Setup {
-    /// Which component.
     pub component: Component,
     /// Names of the pod and of what it serves.
     pub who: Identity,
@@ -248,7 +247,6 @@ impl Observer {
         self.inner.as_ref()?.metrics.clone()
     }
 
-    /// Counters of dropped telemetry.
     pub fn dropped(&self) -> Option<Arc<Dropped>> {
         self.inner.as_ref().map(|inner| inner.dropped.clone())
     }

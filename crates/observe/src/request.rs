@@ -64,14 +64,11 @@ struct Destination {
     pod: Option<Box<str>>,
 }
 
-/// How a request ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum End {
     /// The response was sent completely, whether it was the app's or ours.
     Whole,
-    /// A timeout expired.
     TimedOut,
-    /// The client disconnected.
     ClientGone,
     /// The app's response body failed.
     Cut,
@@ -84,7 +81,6 @@ pub enum End {
 pub struct Outcome {
     /// The status that was sent (or would have been).
     pub status: u16,
-    /// How the request ended.
     pub end: End,
     /// Bytes of the response's body that were written.
     pub response_bytes: u64,
@@ -392,7 +388,6 @@ impl Live {
         Some(self.registry.as_deref().unwrap_or(&metrics.own))
     }
 
-    /// Sets the host label.
     fn set_host(&mut self, host: &[u8]) {
         if let (Some(registry), Some(labels)) = (self.registry(), self.labels) {
             self.labels = Some(labels.with_host(registry.host_by_bytes(host)));

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
-/// A running platform.
 #[derive(Debug)]
 pub struct Platform {
     pub world: watch::Receiver<Arc<Snapshot>>,
@@ -17,13 +16,11 @@ pub struct Platform {
     pub ended: JoinHandle<()>,
 }
 
-/// The file platform.
 pub mod file {
     pub use crate::file::follow::{Snapshots, follow};
     pub use crate::file::orders::write_orders;
 }
 
-/// The process platform.
 pub mod process {
     pub use crate::process::config::{App, Config, Links, SidecarRequest};
     pub use crate::process::control::Control;

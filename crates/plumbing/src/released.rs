@@ -1,7 +1,5 @@
 //! The public paths of release 0.1, kept so that its users compile. Our code does not use them.
 
-#![allow(missing_docs, reason = "each item is documented at its current path")]
-
 pub use crate::admission::{drain, limiter};
 pub use crate::body::{incoming, meter};
 pub use crate::client::idle;

@@ -13,7 +13,6 @@ pub enum Host {
     OneLabel(Arc<str>),
     /// One or more labels before this domain, as in the Gateway API.
     Subdomains(Arc<str>),
-    /// Every host.
     #[default]
     Any,
 }

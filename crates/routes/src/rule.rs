@@ -47,7 +47,6 @@ pub struct Rule {
 pub struct Match {
     /// On the path, without the query.
     pub path: PathMatch,
-    /// The request's method.
     pub method: Option<Method>,
     /// Exact values.
     pub headers: Vec<(HeaderName, HeaderValue)>,

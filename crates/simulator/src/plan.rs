@@ -18,7 +18,6 @@ const PROGRESS_EVERY: u64 = 60;
 /// What the command line says.
 #[derive(Clone, Debug, Default)]
 pub struct Input {
-    /// The scenario file.
     pub scenario: Option<PathBuf>,
     /// A CSV file or a recording that replaces the scenario's load.
     pub trace: Option<PathBuf>,

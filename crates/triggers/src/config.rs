@@ -15,15 +15,12 @@ const POLLING_INTERVAL: u32 = 30;
 /// What a service scales on besides requests.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Config {
-    /// `triggers`.
     pub triggers: Vec<Trigger>,
     /// `pollingInterval`, in seconds.
     pub polling_interval: Option<u32>,
     /// `cooldownPeriod`, in seconds.
     pub cooldown_period: Option<u32>,
-    /// `fallback`.
     pub fallback: Option<Fallback>,
-    /// `behavior`.
     pub behavior: Option<Behavior>,
 }
 

@@ -21,7 +21,6 @@ pub use poller::Poller;
 pub use trigger::{AuthenticationRef, Invalid, Trigger};
 
 /// The client and server of KEDA's `ExternalScaler` service.
-#[allow(missing_docs, reason = "generated")]
 pub mod grpc {
     include!("generated/externalscaler.rs");
 }

@@ -27,7 +27,6 @@ const RECONNECT_MAX: Duration = Duration::from_secs(60);
 pub struct Poller {
     /// The service's namespace, which is sent to external scalers.
     pub namespace: String,
-    /// The service's name.
     pub name: String,
     /// The triggers. Those of type `cpu` and `memory` are left to the platform.
     pub triggers: Vec<Trigger>,

@@ -48,7 +48,6 @@ pub struct AuthenticationRef {
 pub struct Invalid {
     /// The field's path, such as `triggers[1].metadata.listName`.
     pub field: String,
-    /// What is wrong with it.
     pub problem: String,
 }
 

@@ -14,12 +14,9 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use tokio::sync::watch;
 
-/// One instance.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Instance {
-    /// Version of the program.
     pub(crate) version: String,
-    /// Process ID.
     pub(crate) pid: u32,
     /// When it started, in seconds since the Unix epoch.
     pub(crate) started_unix_seconds: f64,
@@ -30,7 +27,6 @@ pub(crate) struct Instance {
     /// The routes and errors of `up`.
     #[serde(flatten)]
     pub(crate) overview: Overview,
-    /// Its revisions.
     pub(crate) revisions: Vec<Revision>,
 }
 
@@ -148,7 +144,6 @@ impl Source {
         &self.autoscaler
     }
 
-    /// The current status.
     pub(crate) fn instance(&self) -> Instance {
         self.status("")
     }

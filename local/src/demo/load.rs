@@ -23,9 +23,6 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const BODY_BYTES_MAX: usize = 1 << 20;
 
 /// Starts sending. The receiver resolves when the last request has finished.
-///
-/// # Errors
-/// When the thread or its runtime cannot be made.
 pub(crate) fn start(
     address: SocketAddr,
     schedule: Schedule,

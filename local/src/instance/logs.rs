@@ -27,7 +27,6 @@ struct Lines {
     dropped: u64,
 }
 
-/// One line.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Entry {
     #[serde(skip)]

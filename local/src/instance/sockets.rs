@@ -36,27 +36,18 @@ impl Sockets {
     }
 
     /// The first socket that was passed in, or else one bound to `--listen`.
-    ///
-    /// # Errors
-    /// If the address is not available.
     pub(crate) fn main(&mut self, address: SocketAddr) -> anyhow::Result<TcpListener> {
         let passed = self.passed.first().map(std::net::TcpListener::local_addr).transpose()?;
         self.on(passed.unwrap_or(address)).with_context(|| format!("cannot listen on {address} (--listen)"))
     }
 
     /// Opens [`Sockets::main`] for a later [`Sockets::on`], and returns its address.
-    ///
-    /// # Errors
-    /// If the address is not available.
     pub(crate) fn reserve(&mut self, address: SocketAddr) -> anyhow::Result<SocketAddr> {
         let socket = self.main(address)?;
         Ok(self.reserved.insert(socket).local_addr()?)
     }
 
     /// The socket that was passed in for this port, or else one bound to the address.
-    ///
-    /// # Errors
-    /// If the address is not available.
     pub(crate) fn on(&mut self, address: SocketAddr) -> io::Result<TcpListener> {
         if let Some(socket) = self.reserved.take_if(|socket| socket.local_addr().is_ok_and(|own| own == address)) {
             return Ok(socket);

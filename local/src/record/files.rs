@@ -114,9 +114,6 @@ impl Files {
 }
 
 /// The files of a recording, in their order.
-///
-/// # Errors
-/// When the folder cannot be read.
 pub(crate) fn of(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
     let entries = std::fs::read_dir(folder).with_context(|| format!("cannot read {}", folder.display()))?;
     let paths = entries.map(|entry| entry.map(|entry| entry.path())).collect::<std::io::Result<Vec<_>>>();

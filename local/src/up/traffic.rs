@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 /// As many as a rule of the ingress has backends.
 const TARGETS_MAX: usize = 64;
 
-/// One entry.
 pub(super) struct Target {
     /// `None` for the latest revision.
     pub(super) revision: Option<Name>,

@@ -27,10 +27,8 @@ use std::time::Duration;
 /// Where the controller mounts certificates.
 const CERT_DIR: &str = "/var/lib/knative/certs";
 
-/// All settings of the program.
 #[derive(Clone)]
 pub struct Settings {
-    /// Proxy settings.
     pub config: Config,
     /// The listen addresses.
     pub ports: Ports,
@@ -42,7 +40,6 @@ pub struct Settings {
     pub observe: observe::Config,
     /// The HTTP/1 implementation (`ZEROSCALE_HTTP1`).
     pub http1: Http1,
-    /// The process log's settings.
     pub log: Log,
 }
 

@@ -44,7 +44,6 @@ impl Ports {
         if self.bind.is_loopback() { self.bind } else { IpAddr::V4(Ipv4Addr::LOCALHOST) }
     }
 
-    /// The listen address for `port`.
     pub fn address(&self, port: u16) -> SocketAddr {
         SocketAddr::new(self.bind, port)
     }

@@ -5,13 +5,11 @@ use serde_json::{Map, Value};
 /// zap's log levels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
-    /// For developers.
     Debug,
     /// State changes.
     Info,
     /// Something is unexpected, but work continues.
     Warn,
-    /// Something failed.
     Error,
     /// An error that panics in zap's development mode.
     DPanic,

@@ -76,7 +76,6 @@ impl Subscriber for Events {
 
 const MESSAGE: &str = "message";
 
-/// The event's message.
 struct Message(String);
 
 impl Visit for Message {

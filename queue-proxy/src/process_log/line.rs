@@ -23,7 +23,6 @@ pub(super) struct Line<'a> {
     fields: String,
 }
 
-/// A source location.
 pub(super) struct Location<'a> {
     pub(super) file: &'a str,
     pub(super) line: u32,

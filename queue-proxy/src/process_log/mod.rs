@@ -24,7 +24,6 @@ use std::sync::{Arc, OnceLock};
 
 pub use config::Level;
 
-/// The logger's name.
 const LOGGER: &str = "queueproxy";
 /// The logger's name if the configuration is invalid.
 const FALLBACK: &str = "fallback-logger.queueproxy";

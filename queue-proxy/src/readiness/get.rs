@@ -1,4 +1,4 @@
-//! HTTP and HTTPS probes: one GET per connection, judged by its status.
+//! HTTP and HTTPS probes: one GET per connection, evaluated by its status.
 
 use super::attempt::{Terms, connect};
 use super::body::{self, Framing};
@@ -15,29 +15,29 @@ use std::sync::atomic::Ordering;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout_at;
 
-/// As Knative names itself; apps match on `kube-probe/`.
+/// Knative's value. Apps match on `kube-probe/`.
 pub(super) const USER_AGENT: &str = "kube-probe//";
-/// Redirects that are followed; Knative's.
+/// The most redirects that are followed, as in Knative.
 const REDIRECTS_MAX: usize = 10;
 /// Largest head of a response that is read.
 const HEAD_BYTES_MAX: usize = 64 << 10;
-/// Header fields of a response that are read.
+/// The most header fields in a response.
 const FIELDS_MAX: usize = 128;
 
-/// Asks once; passes on a response from 200 to 399.
+/// Probes once. A status from 200 to 399 passes.
 pub(super) async fn ask(probe: &HttpGet, terms: &Terms<'_>) -> Result<(), String> {
     if probe.https || !terms.detect_http2 {
         return http1(probe, terms, true).await;
     }
     let strict = terms.compat == Compat::Strict;
     if !strict && terms.http1_only.load(Ordering::Relaxed) {
-        // An app that has spoken HTTP/1 is not sent a preface that it would
-        // log as a bad request, unless it stops answering.
+        // An HTTP/1 app would log the HTTP/2 preface as a bad request, so
+        // detection is repeated only after a probe fails.
         let passed = http1(probe, terms, true).await;
         terms.http1_only.store(passed.is_ok(), Ordering::Relaxed);
         return passed;
     }
-    // Knative finds out with one request and asks with another.
+    // Knative detects HTTP/2 with one request and probes with another.
     if http2(probe, terms, !strict).await.and_then(passes).is_ok() {
         return if strict { http2(probe, terms, true).await.and_then(passes) } else { Ok(()) };
     }
@@ -53,7 +53,7 @@ fn passes(status: u16) -> Result<(), String> {
     Err(format!("HTTP probe did not respond Ready, got status code: {status}"))
 }
 
-/// Over HTTP/1.1, along redirects.
+/// Probes over HTTP/1.1 and follows redirects.
 async fn http1(probe: &HttpGet, terms: &Terms<'_>, configured: bool) -> Result<(), String> {
     let mut probe = probe.clone();
     if !configured {
@@ -146,7 +146,6 @@ fn answer(seen: &mut Vec<u8>) -> Result<Option<ResponseHead>, httparse::Error> {
     }
 }
 
-/// The request's head.
 fn head(probe: &HttpGet, compat: Compat) -> Vec<u8> {
     let mut head = format!("GET {} HTTP/1.1\r\n", probe.path).into_bytes();
     let mut fields = fields(probe, compat);
@@ -161,7 +160,7 @@ fn head(probe: &HttpGet, compat: Compat) -> Vec<u8> {
     head
 }
 
-/// All headers but those of the connection. A configured one replaces ours;
+/// The request's end-to-end headers. A configured one replaces ours;
 /// Knative ignores a configured `Host` and `User-Agent`.
 fn fields(probe: &HttpGet, compat: Compat) -> Vec<(HeaderName, HeaderValue)> {
     let ignored = |name: &HeaderName| {
@@ -190,8 +189,8 @@ fn title_case(name: &HeaderName) -> String {
     letters.collect()
 }
 
-/// Where a redirect leads. Configured headers go along within the same server
-/// only: they may hold what another one must not see.
+/// The probe for a redirect's target. Configured headers may hold credentials, so they
+/// are sent only to the same server.
 fn redirected(from: &HttpGet, location: &str) -> Result<HttpGet, String> {
     let location = location.split('#').next().unwrap_or_default();
     let fault = || format!("Get {}: redirected to `{location}`", url(from));
@@ -228,7 +227,7 @@ fn url(probe: &HttpGet) -> String {
     format!("\"{scheme}://{}{}\"", probe.target.authority(), probe.path)
 }
 
-/// Over HTTP/2 with prior knowledge; redirects count as answers.
+/// Probes over HTTP/2 with prior knowledge. Redirects are not followed.
 async fn http2(probe: &HttpGet, terms: &Terms<'_>, configured: bool) -> Result<u16, String> {
     let told = |error: h2::Error| format!("Get {}: {error}", url(probe));
     let stream = connect(&probe.target).await?;
@@ -281,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn the_request_is_the_reference_s() {
+    fn the_request_matches_knatives() {
         let expected = "GET /a/ready?x HTTP/1.1\r\nHost: 127.0.0.1:8080\r\nUser-Agent: kube-probe//\r\n\
                         Accept-Encoding: gzip\r\nX-A: 1\r\nConnection: close\r\n\r\n";
         let configured = probe(&[("x-a", "1")]);
@@ -290,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn configured_host_and_user_agent_count_but_in_strict_mode() {
+    fn configured_host_and_user_agent_apply_except_in_strict_mode() {
         let configured = probe(&[("host", "shop.example"), ("user-agent", "me/1"), ("content-length", "7")]);
         let better = text(&configured, Compat::Better);
         assert!(better.contains("Host: shop.example\r\n") && better.contains("User-Agent: me/1\r\n"), "{better}");
@@ -300,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_is_read_when_its_head_is_whole() {
+    fn a_response_is_parsed_once_its_head_is_complete() {
         let read = |text: &str| {
             answer(&mut text.as_bytes().to_vec()).map(|head| head.map(|head| (head.status, head.location)))
         };
@@ -312,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn redirects_are_resolved_and_other_servers_learn_nothing() {
+    fn redirects_are_resolved_and_other_servers_get_no_configured_headers() {
         let from = probe(&[("authorization", "secret")]);
         let to =
             |location: &str| redirected(&from, location).map(|to| (to.target.authority(), to.path, to.headers.len()));

@@ -43,7 +43,6 @@ struct Container {
     probe: Probe,
     streak: Mutex<Streak>,
     http1_only: AtomicBool,
-    /// The last probe's error.
     last_error: Mutex<Option<String>>,
     /// First and last of the consecutive failures that reached the app.
     unready: Mutex<Option<(Moment, Moment)>>,

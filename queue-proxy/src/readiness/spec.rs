@@ -50,7 +50,6 @@ pub enum Check {
 pub struct Target {
     /// Address or name.
     pub host: String,
-    /// The TCP port.
     pub port: u16,
 }
 
@@ -61,7 +60,6 @@ pub struct HttpGet {
     pub target: Target,
     /// Path and query, with its leading slash.
     pub path: String,
-    /// Whether to use TLS.
     pub https: bool,
     /// Configured headers.
     pub headers: Vec<(HeaderName, HeaderValue)>,
@@ -104,9 +102,6 @@ impl Readiness {
     }
 
     /// Parses one probe, or a list if `several`. Empty JSON means always ready. Loopback and omitted hosts mean `app`.
-    ///
-    /// # Errors
-    /// If the JSON or a field is invalid.
     pub fn parse(json: &str, several: bool, app: SocketAddr, compat: Compat) -> Result<Readiness, String> {
         if json.trim().is_empty() {
             return Ok(Readiness::none());

@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_batch_and_one_poke_a_revision_wait_in_order() {
+    fn the_newest_batch_and_one_poke_per_revision_are_queued_in_order() {
         let mut outbox = Outbox::default();
         for n in 1..1000 {
             assert_eq!(outbox.put(batch(n, false, "a")), n > 1);
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn only_so_many_are_on_their_way() {
+    fn batches_in_flight_are_bounded() {
         let mut outbox = Outbox::default();
         let mut sent = 0;
         for n in 0..100 {

@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_are_bounded_too_but_the_newest_report_is_always_there() {
+    fn entries_are_bounded_but_the_newest_report_is_kept() {
         let mut backlog = Backlog::default();
         for _ in 0..5 {
             backlog.push(batch(false, 0, ENTRIES_MAX / 2));

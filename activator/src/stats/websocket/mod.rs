@@ -34,13 +34,11 @@ const PATH: &str = "/";
 pub enum Reach {
     /// Never connected.
     NeverYet,
-    /// Connected.
     Up,
     /// Disconnected after an earlier connection.
     Lost,
 }
 
-/// Whom to connect to, and how.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
     /// `host:port` of the autoscaler.

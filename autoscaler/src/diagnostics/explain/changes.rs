@@ -49,7 +49,7 @@ impl Changes {
     /// Adds a `KEY=VALUE` override. Names and ranges are Knative's.
     ///
     /// # Errors
-    /// What is wrong with it, naming the key.
+    /// If the key is unknown or the value is invalid. The message names the key.
     pub fn set(&mut self, text: &str) -> Result<(), String> {
         let (key, value) = text.split_once('=').ok_or_else(|| format!("`{text}` is not KEY=VALUE"))?;
         if self.signals.set(key.trim(), value.trim()).map_err(|why| format!("{key}: {why}"))? {
@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_key_is_known_and_nonsense_is_told_by_its_key() {
+    fn every_key_is_accepted_and_errors_name_the_key() {
         for key in KEYS {
             let value = match key {
                 "metric" => "rps",

@@ -8,7 +8,6 @@ use http::header::{CONTENT_TYPE, HeaderValue};
 use http::{Response, StatusCode};
 use http_body_util::{Either, Full};
 
-/// The endpoint's path.
 pub const PATH: &str = "/record";
 
 /// An error message or a streamed recording.

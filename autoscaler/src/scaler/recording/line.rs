@@ -17,7 +17,6 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The format version.
 pub(crate) const FORMAT: u32 = 1;
 
 /// Times are nanoseconds since 1970.

@@ -16,7 +16,6 @@ pub(crate) mod tap;
 mod usage;
 pub(crate) mod view;
 
-/// What to record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ask {
     /// The services or revisions (`name` or `namespace/name`) to record; empty means all.
@@ -27,9 +26,7 @@ pub struct Ask {
 
 /// The default of [`Ask::file_bytes`].
 pub const FILE_BYTES: u64 = 64 << 20;
-/// The minimum of [`Ask::file_bytes`].
 pub const FILE_BYTES_MIN: u64 = 64 << 10;
-/// Maximum concurrent recordings.
 pub const RECORDINGS_MAX: usize = 4;
 
 impl Default for Ask {

@@ -75,7 +75,6 @@ impl Tap {
         self.is_on.store(false, Ordering::Relaxed);
     }
 
-    /// Whether a recording is active.
     pub(crate) fn is_on(&self) -> bool {
         self.is_on.load(Ordering::Relaxed)
     }

@@ -5,7 +5,6 @@ use policy::revision::RevisionId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The owner of a bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Owner {
     /// This replica.
@@ -36,7 +35,6 @@ impl Owners {
         self.buckets.get_key_value(bucket).map(|(bucket, _)| bucket)
     }
 
-    /// The bucket's owner, if it has one.
     pub fn of(&self, bucket: &str) -> Option<&Owner> {
         self.buckets.get(bucket)?.as_ref()
     }

@@ -32,7 +32,6 @@ use tower::ServiceBuilder;
 
 /// Calls at a time on one connection.
 const CALLS_MAX: u32 = 64;
-/// Largest head of a call, in bytes.
 const HEAD_BYTES_MAX: u32 = 16 << 10;
 /// Interval and timeout of HTTP/2 pings on an idle connection.
 const PING_INTERVAL: Duration = Duration::from_secs(10);

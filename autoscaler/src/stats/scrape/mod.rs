@@ -52,7 +52,6 @@ pub(crate) const FAULTS: &str = "zeroscale_autoscaler_scrape_faults_total";
 /// Requests in flight.
 pub(crate) const OPEN: &str = "zeroscale_autoscaler_scrape_questions";
 
-/// The scraper's settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Settings {
     /// The pods' stats port; 9090 by default.
@@ -89,7 +88,6 @@ struct RevisionState {
     seen: u64,
 }
 
-/// A running round.
 struct Round {
     number: u64,
     target: Target,

@@ -50,7 +50,6 @@ struct Connection<'a> {
     forwarded: bool,
 }
 
-/// How a connection ends.
 enum End {
     /// There is nothing left to send.
     Disconnected,

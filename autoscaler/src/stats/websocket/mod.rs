@@ -31,32 +31,28 @@ use tokio::sync::watch;
 
 /// The head of a request must be complete this long after it began, as in Knative.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(60);
-/// Largest head, in bytes.
 const HEAD_BYTES_MAX: usize = 16 << 10;
-/// Connections beyond the limit that may be probes, and how long each may take.
+/// Connections accepted beyond the limit for the kubelet's probes, and the timeout of each.
 const PROBES_MAX: usize = 16;
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Connections that are open, websockets or not yet.
+/// Open connections, upgraded or not.
 pub(crate) const CONNECTIONS: &str = "zeroscale_autoscaler_websockets";
 
-/// Bounds of what senders may do.
+/// Resource limits on the senders of stats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Connections; further ones are closed, unless they are the kubelet's probes.
+    /// Open connections. Further ones are closed, unless they are the kubelet's probes.
     pub connections: usize,
     /// Bytes of one message; a longer one ends its connection with code 1009.
-    /// An activator of Knative tells of all its revisions in one: this
-    /// is room for 150,000.
+    /// Knative's activator reports all its revisions in one message; the default fits 150,000.
     pub message_bytes: usize,
-    /// Bytes of messages that are not whole yet, of all connections together;
-    /// whoever goes beyond is closed with code 1013.
+    /// Bytes of incomplete messages across all connections. A connection that exceeds
+    /// the budget is closed with code 1013.
     pub bytes: usize,
-    /// Messages a second on one connection, and as many at once; beyond, it is
-    /// read more slowly.
+    /// Messages per second on one connection, and the burst size. A faster sender is throttled.
     pub rate: u32,
-    /// A connection on which nothing has come for so long is closed; senders
-    /// ping every 3 s.
+    /// The idle timeout of a connection. Senders ping every 3 s.
     pub silence: Duration,
 }
 
@@ -72,28 +68,24 @@ impl Default for Limits {
     }
 }
 
-/// What is served, and for whom.
 #[derive(Clone)]
 pub struct Settings {
-    /// The bounds.
     pub limits: Limits,
-    /// Strict: a stat from the future is recorded where it says.
+    /// Strict mode keeps a stat's timestamp even if it is in the future.
     pub compat: Compat,
-    /// Who owns which bucket: requests for the bucket of another replica are
-    /// not switched.
+    /// The owner of each bucket. A request for another replica's bucket is not upgraded.
     pub owners: watch::Receiver<Arc<Owners>>,
 }
 
 /// Where stats go.
 #[derive(Clone)]
 pub struct Sinks {
-    /// Of activators, and of other replicas that are not ours.
+    /// Stats from activators and from Knative's autoscaler replicas.
     pub direct: StatSink,
-    /// Of replicas of ours; the same where there are none.
+    /// Stats forwarded by our other replicas; the same sink as `direct` if there are none.
     pub forwarded: StatSink,
 }
 
-/// What all connections share.
 struct Shared {
     settings: Settings,
     sinks: Sinks,
@@ -125,8 +117,8 @@ impl Drop for Slot {
     }
 }
 
-/// Serves until `shutdown` drains, then closes the listener, and tells every
-/// client to come back. Connections are tracked by `shutdown`.
+/// Serves until `shutdown` drains, then closes the listener and sends every client
+/// a restart close frame. Connections are tracked by `shutdown`.
 pub async fn serve(listener: TcpListener, sinks: Sinks, settings: Settings, shutdown: Shutdown) {
     let messages = counter!(crate::stats::grpc::MESSAGES, "call" => "websocket");
     let shared = Arc::new(Shared {

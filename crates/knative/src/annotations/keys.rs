@@ -34,9 +34,7 @@ macro_rules! keys {
 }
 
 keys! {
-    /// The autoscaler class.
     CLASS = "class";
-    /// The metric to scale on.
     METRIC = "metric";
     /// How a window's seconds are weighted.
     ALGORITHM = "metric-aggregation-algorithm", "metricAggregationAlgorithm";
@@ -54,7 +52,6 @@ keys! {
     TARGET_UTILIZATION = "target-utilization-percentage", "targetUtilizationPercentage";
     /// Spare load before the activator leaves the path.
     TARGET_BURST_CAPACITY = "target-burst-capacity", "targetBurstCapacity";
-    /// Length of the stable window.
     WINDOW = "window";
     /// The panic window, as a percentage of the stable window.
     PANIC_WINDOW = "panic-window-percentage", "panicWindowPercentage";

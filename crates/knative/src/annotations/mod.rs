@@ -11,10 +11,8 @@ pub use resolve::{Reachability, Resolved, Wish, resolve};
 
 use std::collections::BTreeMap;
 
-/// Annotations of an object.
 pub type Annotations = BTreeMap<String, String>;
 
-/// Autoscaler classes.
 pub mod class {
     /// Knative Pod Autoscaler: scaled by us.
     pub const KPA: &str = "kpa.autoscaling.knative.dev";
@@ -24,7 +22,6 @@ pub mod class {
     pub(super) const OURS: &str = ".knative.dev";
 }
 
-/// Metric names.
 pub mod metric {
     /// Requests in progress.
     pub const CONCURRENCY: &str = "concurrency";

@@ -33,7 +33,6 @@ impl Reachability {
 /// A revision's requested scaling settings.
 #[derive(Clone, Copy, Debug)]
 pub struct Wish<'a> {
-    /// The revision's annotations.
     pub annotations: &'a Annotations,
     /// The concurrency limit per pod; 0 is unlimited.
     pub container_concurrency: u32,

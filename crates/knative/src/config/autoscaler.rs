@@ -24,12 +24,10 @@ pub const PANIC_WINDOW_PERCENTAGE: RangeInclusive<f64> = 1.0..=100.0;
 /// The fixed target utilization of metrics other than concurrency.
 pub const NOT_CONCURRENCY_UTILIZATION: f64 = 0.7;
 
-/// The validated contents of `config-autoscaler`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct AutoscalerConfig {
     /// `pod-autoscaler-class`: the class of a revision without a class annotation.
     pub pod_autoscaler_class: String,
-    /// `enable-scale-to-zero`.
     pub enable_scale_to_zero: bool,
     /// `allow-zero-initial-scale`, here and in annotations.
     pub allow_zero_initial_scale: bool,
@@ -55,17 +53,13 @@ pub struct AutoscalerConfig {
     pub target_burst_capacity: f64,
     /// `activator-capacity`: concurrent requests per activator.
     pub activator_capacity: f64,
-    /// `stable-window`.
     pub stable_window: Duration,
     /// `panic-window-percentage`, of the stable window.
     pub panic_window_percentage: f64,
     /// `panic-threshold-percentage`, of the ready pods' target.
     pub panic_threshold_percentage: f64,
-    /// `scale-to-zero-grace-period`.
     pub scale_to_zero_grace_period: Duration,
-    /// `scale-to-zero-pod-retention-period`.
     pub scale_to_zero_pod_retention_period: Duration,
-    /// `scale-down-delay`.
     pub scale_down_delay: Duration,
 }
 

@@ -5,7 +5,6 @@ use super::{ConfigFault, Data};
 use crate::text::int32;
 use std::time::Duration;
 
-/// The largest valid `buckets`.
 const BUCKETS_MOST: i32 = 10;
 
 /// The validated contents of `config-leader-election`.

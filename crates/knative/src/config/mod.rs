@@ -33,7 +33,6 @@ pub enum ConfigFault {
 }
 
 impl ConfigFault {
-    /// The error message.
     pub fn as_str(&self) -> &str {
         match self {
             ConfigFault::Parse(text) | ConfigFault::Validate(text) => text,

@@ -30,20 +30,17 @@ pub const SCALE_TARGET_INITIALIZED: &str = "ScaleTargetInitialized";
 /// The condition that the ServerlessService is ready.
 pub const SKS_READY: &str = "SKSReady";
 
-/// The spec of a PodAutoscaler.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PaSpec {
     /// The concurrency limit per pod; 0 is unlimited.
     pub container_concurrency: u32,
     /// Whether a route leads to the revision.
     pub reachability: Reachability,
-    /// `protocolType`.
     pub protocol: Protocol,
     /// `scaleTargetRef`.
     pub target: ObjectRef,
 }
 
-/// The status of a PodAutoscaler.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PaStatus {
     /// Desired pods; -1 if unknown, and `None` before the first reconciliation.
@@ -98,14 +95,11 @@ impl PaStatus {
     }
 }
 
-/// A PodAutoscaler object.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PodAutoscaler {
     /// Name, labels, annotations and generation.
     pub meta: Meta,
-    /// The desired state.
     pub spec: PaSpec,
-    /// The observed state.
     pub status: PaStatus,
 }
 

@@ -22,22 +22,17 @@ const ACTIVATORS_AT_FIRST: u32 = 2;
 /// Labels that identify the revision. Both are required.
 const LABELS: [&str; 2] = ["serving.knative.dev/configuration", "serving.knative.dev/revision"];
 
-/// The inputs of [`reconcile`].
 #[derive(Clone, Copy, Debug)]
 pub struct Seen<'a> {
-    /// The PodAutoscaler to reconcile.
     pub pa: &'a PodAutoscaler,
     /// `config-autoscaler`.
     pub config: &'a AutoscalerConfig,
     /// `progress-deadline` of `config-deployment`.
     pub progress_deadline: Duration,
-    /// Its ServerlessService.
     pub sks: Option<&'a Existing<ServerlessService>>,
-    /// Its Metric.
     pub metric: Option<&'a Existing<MetricSpec>>,
     /// The last decision; `None` until the autoscaler tracks the revision.
     pub decision: Option<Status>,
-    /// Its pods.
     pub pods: Counts,
     /// The scale target's current replica count.
     pub target: Target,
@@ -51,12 +46,7 @@ pub enum Fault {
     /// A required label is missing.
     NoLabel(&'static str),
     /// A child has another owner.
-    NotOwned {
-        /// The child's kind.
-        kind: &'static str,
-        /// The child's name.
-        name: String,
-    },
+    NotOwned { kind: &'static str, name: String },
     /// The named scale target does not exist.
     NoTarget(String),
 }
@@ -71,10 +61,8 @@ impl fmt::Display for Fault {
     }
 }
 
-/// The result of [`reconcile`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
-    /// The next status.
     pub status: PaStatus,
     /// The writes, in order. The status comes last, if it changed.
     pub writes: Vec<Write>,
@@ -86,7 +74,6 @@ pub struct Outcome {
     pub fault: Option<Fault>,
 }
 
-/// Reconciles one PodAutoscaler.
 pub fn reconcile(seen: &Seen<'_>, now: Moment, compat: Compat) -> Outcome {
     let before = &seen.pa.status;
     let generation = seen.pa.meta.generation;

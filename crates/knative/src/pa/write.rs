@@ -8,13 +8,9 @@ use serde_json::{Value, json};
 /// One API write. Children are named after the PodAutoscaler.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Write {
-    /// Create the ServerlessService.
     CreateSks(SksSpec),
-    /// Update the ServerlessService's spec.
     UpdateSks(SksSpec),
-    /// Create the Metric.
     CreateMetric(MetricSpec),
-    /// Update the Metric's spec.
     UpdateMetric(MetricSpec),
     /// Set the replicas in the target's `scale` subresource.
     Scale(u32),

@@ -24,7 +24,6 @@ pub enum Misread {
 }
 
 impl Misread {
-    /// The error message.
     pub fn as_str(&self) -> &str {
         match self {
             Misread::Syntax(text) | Misread::Range(text) => text,

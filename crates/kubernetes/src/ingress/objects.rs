@@ -96,7 +96,6 @@ impl ServiceInfo {
     }
 }
 
-/// One EndpointSlice.
 #[derive(Debug, PartialEq)]
 pub(super) struct EndpointsInfo {
     service: Name,

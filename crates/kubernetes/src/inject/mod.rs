@@ -32,19 +32,15 @@ const GRACE_SECONDS_MIN: i64 = 20;
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct Injector {
-    /// The sidecar's image.
     pub image: String,
-    /// Its pull policy.
     pub image_pull_policy: String,
     /// The namespace that Zeroscale is installed in.
     pub namespace: String,
-    /// The cluster's DNS domain.
     pub cluster_domain: String,
     /// Whether sidecars announce their readiness.
     pub announce: bool,
     /// The ranges of nodes and pods.
     pub trusted_ranges: Vec<String>,
-    /// The container's resources.
     pub resources: Value,
     /// Further variables. They override ours.
     pub env: BTreeMap<String, String>,

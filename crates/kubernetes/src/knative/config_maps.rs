@@ -27,7 +27,6 @@ impl Entry for Cached {
 
 type Follower = Box<dyn Fn(&Data) + Send>;
 
-/// The config maps as last seen.
 pub struct ConfigMaps {
     namespace: String,
     cache: Cache<Cached>,

@@ -27,7 +27,6 @@ pub trait Sink: Send + Sync {
     /// Sets or clears what a revision scales on. It is called before a snapshot has the revision.
     fn set_signals(&self, revision: &RevisionId, spec: Option<Arc<SignalSpec>>);
 
-    /// Takes a reading.
     fn observe(&self, revision: &RevisionId, reading: &Reading);
 }
 

@@ -5,7 +5,6 @@ use http::Uri;
 /// A collector's address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoint {
-    /// True for `https`.
     pub tls: bool,
     /// Name or address, without brackets.
     pub host: String,

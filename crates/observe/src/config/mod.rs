@@ -23,14 +23,10 @@ use variables::Variables;
 /// The default metrics export interval.
 const EXPORT_EVERY: Duration = Duration::from_secs(60);
 
-/// The telemetry settings.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Config {
-    /// The exporter of request metrics.
     pub metrics: Metrics,
-    /// The exporter of spans.
     pub tracing: Tracing,
-    /// The trace sampler.
     pub sampler: Sampler,
     /// Whether profiling is enabled in the settings.
     pub profiling: bool,
@@ -51,12 +47,7 @@ pub enum Metrics {
     /// To a Prometheus scrape endpoint.
     Prometheus(Listener),
     /// To a collector.
-    Otlp {
-        /// The collector.
-        export: Export,
-        /// The export interval.
-        every: Duration,
-    },
+    Otlp { export: Export, every: Duration },
 }
 
 /// Where spans go.
@@ -78,9 +69,7 @@ pub enum Tracing {
 pub struct Listener {
     /// Address to bind; empty means every interface.
     pub host: String,
-    /// Port to bind.
     pub port: u16,
-    /// TLS, if configured.
     pub tls: Option<ListenerTls>,
 }
 
@@ -102,9 +91,7 @@ impl Listener {
 /// TLS of the metrics' listener (`METRICS_PROMETHEUS_TLS_*`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListenerTls {
-    /// Path of the certificate.
     pub certificate: String,
-    /// Path of the private key.
     pub key: String,
     /// `none`, `optional` or `require`.
     pub client_auth: String,
@@ -114,12 +101,9 @@ pub struct ListenerTls {
     pub min_version: Option<String>,
 }
 
-/// An OTLP exporter's settings.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Export {
-    /// The transport.
     pub protocol: Protocol,
-    /// The collector's address.
     pub endpoint: Endpoint,
     /// Headers of each export (`OTEL_EXPORTER_OTLP_HEADERS`).
     pub headers: Vec<(String, String)>,
@@ -127,19 +111,15 @@ pub struct Export {
     pub timeout: Duration,
 }
 
-/// An OTLP transport.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {
     /// Protobuf by POST.
     Http,
-    /// gRPC.
     Grpc,
 }
 
-/// The request log's settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequestLog {
-    /// The template's text.
     pub template: String,
     /// True when probes are logged too.
     pub probes: bool,

@@ -17,7 +17,6 @@ impl Dropped {
         plumbing::telemetry::log_writer::dropped()
     }
 
-    /// Dropped spans.
     pub fn spans(&self) -> u64 {
         self.spans.load(Ordering::Relaxed)
     }

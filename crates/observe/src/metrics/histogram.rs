@@ -43,7 +43,6 @@ pub(super) struct Histogram<const N: usize> {
 
 /// In seconds; records nanoseconds.
 pub(super) type Seconds = Histogram<{ NANOS.len() + 1 }>;
-/// In bytes.
 pub(super) type Bytes = Histogram<{ WHOLE_BYTES.len() + 1 }>;
 
 impl Seconds {

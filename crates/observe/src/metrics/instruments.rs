@@ -1,11 +1,9 @@
 //! The instruments' names in Prometheus and OTLP.
 
-/// An OpenTelemetry instrumentation scope.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Scope {
     /// The queue of a sidecar.
     Queue,
-    /// The activator.
     Activator,
     /// The HTTP server and client.
     Http,
@@ -32,12 +30,10 @@ impl Scope {
     }
 }
 
-/// An instrument's unit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unit {
     /// Seconds.
     Seconds,
-    /// Bytes.
     Bytes,
     /// A count, with its annotation such as `{request}`.
     Of(&'static str),
@@ -53,18 +49,14 @@ impl Unit {
     }
 }
 
-/// One instrument.
 #[derive(Debug)]
 pub struct Instrument {
     /// The OTLP name, with dots.
     pub name: &'static str,
     /// The Prometheus name, with underscores and a unit suffix.
     pub text_name: &'static str,
-    /// The description.
     pub help: &'static str,
-    /// The unit of its values.
     pub unit: Unit,
-    /// The instrumentation scope.
     pub scope: Scope,
 }
 

@@ -22,7 +22,6 @@ impl Method {
     }
 }
 
-/// A method as a label's text.
 pub(crate) fn method_name(method: Method) -> &'static str {
     METHODS.get(usize::from(method.0)).copied().unwrap_or(OTHER_METHOD)
 }

@@ -80,7 +80,6 @@ pub struct Metrics {
     dropped: Arc<Dropped>,
 }
 
-/// The settings of [`Metrics`].
 pub(crate) struct Setup {
     pub(crate) compat: Compat,
     pub(crate) component: Component,

@@ -23,34 +23,25 @@ pub(crate) struct Reading {
     pub(crate) families: Vec<Family>,
 }
 
-/// An instrument's series.
 pub struct Family {
-    /// The instrument that recorded them.
     pub instrument: &'static Instrument,
     /// The series. A family without any is omitted.
     pub points: Vec<Point>,
 }
 
-/// One series.
 pub struct Point {
     /// Labels with dotted names, sorted by name.
     pub attributes: Vec<(&'static str, Attribute)>,
-    /// The current value.
     pub sample: Sample,
 }
 
-/// A label's value.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Attribute {
-    /// A string.
     Text(String),
-    /// An integer.
     Int(i64),
-    /// A boolean.
     Bool(bool),
 }
 
-/// A series' value.
 pub enum Sample {
     /// An integer gauge.
     Gauge(u64),
@@ -66,7 +57,6 @@ pub enum Sample {
         bounds: &'static [f64],
         /// The count per bucket, not cumulative.
         counts: Vec<u64>,
-        /// The sum of all values.
         sum: f64,
     },
 }

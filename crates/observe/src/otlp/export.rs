@@ -36,7 +36,6 @@ impl SendError {
     }
 }
 
-/// An OTLP signal type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Signal {
     Metrics,

@@ -27,7 +27,6 @@ struct Got {
     message: Bytes,
 }
 
-/// A mock collector.
 struct Collector {
     port: u16,
     got: UnboundedReceiver<Got>,

@@ -11,7 +11,6 @@ use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::fmt::Write;
 
-/// Calls a template function.
 pub(super) fn call<'a>(function: Function, args: &[Value<'a>], compat: Compat) -> Done<Value<'a>> {
     let text = |text: String| Ok(Value::Text(Cow::Owned(text)));
     match function {

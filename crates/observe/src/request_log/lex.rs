@@ -126,7 +126,6 @@ fn action_end(action: &str) -> Result<End<'_>, String> {
     Err("an action is not closed".to_owned())
 }
 
-/// Splits an action into tokens.
 fn tokens(action: &str) -> Result<Vec<Token>, String> {
     let mut tokens = Vec::new();
     let mut rest = action;

@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 
-/// A value.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Value<'a> {
     /// A missing entry of a map.
@@ -120,7 +119,6 @@ const URL_UNSUPPORTED: [&str; 16] = [
 
 const HEADER_UNSUPPORTED: [&str; 6] = ["Add", "Clone", "Del", "Set", "Write", "WriteSubset"];
 
-/// Looks up an object's member.
 pub(super) fn member(object: Object, name: &str) -> Member {
     let text = Member::Field(Type::Text);
     let whole = Member::Field(Type::Int);

@@ -37,7 +37,6 @@ impl SpanQueue {
         SpanQueue { waiting: Mutex::default(), begun: Notify::new(), full: Notify::new(), dropped }
     }
 
-    /// Queues one request's spans.
     pub(crate) fn push(&self, spans: Vec<Span>) {
         let mut waiting = self.waiting.lock();
         let before = waiting.len();

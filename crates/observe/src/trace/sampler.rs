@@ -2,10 +2,8 @@
 
 use plumbing::telemetry::trace_context::{Context, TraceId};
 
-/// A trace sampler.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub enum Sampler {
-    /// Samples nothing.
     #[default]
     Never,
     /// Samples everything, ignoring the parent.

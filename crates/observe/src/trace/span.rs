@@ -13,7 +13,6 @@ pub(crate) enum Kind {
     Client = 3,
 }
 
-/// A span that is ready for export.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Span {
     pub(crate) name: String,
@@ -31,6 +30,5 @@ pub(crate) struct Span {
     pub(crate) attributes: Vec<(&'static str, Attribute)>,
     /// The error description, possibly empty, if the span failed.
     pub(crate) failed: Option<Cow<'static, str>>,
-    /// The number of direct children.
     pub(crate) children: u32,
 }

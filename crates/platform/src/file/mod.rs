@@ -27,7 +27,6 @@ pub const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// Where snapshots come from.
 #[derive(Clone, Debug)]
 pub struct Source {
-    /// The snapshot file's path.
     pub path: PathBuf,
     /// The clock for the times in snapshots.
     pub now: fn() -> Moment,

@@ -17,7 +17,6 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-/// The capacity of the order queue.
 const ORDERS_MAX: usize = 1024;
 /// The most orders received in one batch.
 const BATCH: usize = 256;
@@ -31,13 +30,10 @@ const PAUSE_FACTOR: u32 = 4;
 /// One entry of the order file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ordered {
-    /// The revision to scale.
     pub revision: RevisionId,
     /// The desired pod count.
     pub wanted: u32,
-    /// The desired request path.
     pub path: Path,
-    /// A short reason for the order.
     pub reason: String,
 }
 

@@ -15,9 +15,9 @@ pub(super) const END: &str = "...";
 /// Why a file was not applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Fault {
-    /// It may be in the middle of being written.
+    /// The file may still be being written.
     Unfinished(String),
-    /// It is unreadable or invalid.
+    /// The file is unreadable or invalid.
     Bad(String),
 }
 

@@ -13,10 +13,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Faults that are told of one file.
+/// The most errors reported for one file.
 const FAULTS_MAX: usize = 5;
 
-/// What the file says: all but since when things are as they are.
+/// The validated contents of the file, without the times of state changes.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct World {
     pub(super) revisions: BTreeMap<RevisionId, View>,
@@ -46,9 +46,6 @@ pub(super) struct Pod {
 }
 
 /// Resolves a whole file.
-///
-/// # Errors
-/// What makes no sense in it.
 pub(super) fn world(file: schema::File) -> Result<World, String> {
     let mut faults = Faults::default();
     let mut world = World::default();
@@ -139,7 +136,7 @@ fn view(revision: schema::Revision, id: &RevisionId, faults: &mut Faults) -> Vie
 fn network(revision: &schema::Revision, faults: &mut Faults) -> Network {
     let mut activators = BTreeSet::new();
     for address in &revision.activators {
-        // Activators are told apart and put in order by the text.
+        // Activators are compared and sorted by their address as text.
         if !activators.insert(Arc::from(address.to_string())) {
             faults.add(format!("activators: {address} is listed twice"));
         }
@@ -188,7 +185,7 @@ fn yaml_scalar<'a>(setting: &Setting, text: &'a str) -> Cow<'a, str> {
     rewritten.map_or(text.into(), Cow::Owned)
 }
 
-/// What makes no sense, and where.
+/// Validation errors, each with its location.
 #[derive(Default)]
 struct Faults {
     revision: String,

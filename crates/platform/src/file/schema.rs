@@ -12,7 +12,7 @@ pub(super) struct File {
     /// `None` if the key is missing, which only a file with `ingress` may do.
     #[serde(default, deserialize_with = "present")]
     pub(super) revisions: Option<Vec<Revision>>,
-    /// Parsed apart, as an [`IngressFile`].
+    /// Parsed separately, as an [`IngressFile`].
     pub(super) ingress: Option<IgnoredAny>,
 }
 
@@ -102,7 +102,7 @@ pub(super) enum Phase {
     Terminating,
 }
 
-/// A key without a value, as a script's loop over no pods leaves it, has its default.
+/// A key without a value gets its default. A script that loops over no pods writes such a key.
 pub(super) fn or_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(value: D) -> Result<T, D::Error> {
     Option::deserialize(value).map(Option::unwrap_or_default)
 }

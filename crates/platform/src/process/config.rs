@@ -114,7 +114,6 @@ pub enum Readiness {
     Http(String),
 }
 
-/// The timing of readiness probes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Probing {
     /// The timeout of one probe (default 1 s).
@@ -135,7 +134,6 @@ impl Default for Probing {
 /// How the guard process is started: it must call [`super::guard::serve`].
 #[derive(Clone, Debug)]
 pub struct GuardCommand {
-    /// The executable's path.
     pub program: PathBuf,
     /// The arguments that make it run the guard.
     pub args: Vec<OsString>,
@@ -176,7 +174,6 @@ pub struct SidecarRequest {
 /// A handle to a running sidecar. Dropping it shuts the sidecar down.
 #[derive(Debug)]
 pub struct Seat {
-    /// The sidecar's listening address.
     pub address: SocketAddr,
     /// Cancel it to make the sidecar drain and close.
     pub shutdown: CancellationToken,

@@ -21,7 +21,6 @@ pub struct Control {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PodProcess {
-    /// The pod's name.
     pub pod: PodName,
     /// The command's process, which leads the pod's process group.
     pub pid: u32,
@@ -72,9 +71,6 @@ impl Control {
 
     /// Adds or replaces the revisions in `put`; running pods keep their old command. Those in
     /// `remove` drain, and then leave the snapshot.
-    ///
-    /// # Errors
-    /// If the platform has stopped.
     pub async fn update(&self, put: Vec<App>, remove: Vec<RevisionId>) -> Result<(), String> {
         self.send(|reply| Command::Update(put, remove, reply)).await
     }

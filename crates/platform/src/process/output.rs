@@ -22,22 +22,16 @@ pub type Sink = Arc<dyn Fn(Line<'_>) + Send + Sync>;
 /// Which stream of an app a line came from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stream {
-    /// Standard output.
     Stdout,
-    /// Standard error.
     Stderr,
     /// The platform's own notice about dropped lines.
     Note,
 }
 
-/// One line of an app.
 #[derive(Clone, Copy, Debug)]
 pub struct Line<'a> {
-    /// The pod that wrote the line.
     pub pod: &'a PodName,
-    /// The pod's revision.
     pub revision: &'a RevisionId,
-    /// The stream that carried the line.
     pub stream: Stream,
     /// The text without its line ending. Invalid UTF-8 is replaced.
     pub text: &'a str,

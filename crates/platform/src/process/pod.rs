@@ -51,7 +51,6 @@ pub(super) struct Failure {
     pub(super) text: String,
 }
 
-/// The task of one pod.
 pub(super) struct PodTask {
     pub(super) name: PodName,
     pub(super) app: Arc<App>,

@@ -16,13 +16,13 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
-/// What to ask, and where.
+/// A readiness probe and its target.
 #[derive(Clone, Copy)]
 pub(super) struct Probe<'a> {
     pub(super) app: SocketAddr,
     pub(super) readiness: &'a Readiness,
     pub(super) headers: &'a [(HeaderName, HeaderValue)],
-    /// Limit of one attempt.
+    /// The timeout of one attempt.
     pub(super) attempt: Duration,
 }
 
@@ -31,13 +31,13 @@ pub(super) struct Probe<'a> {
 pub(super) enum Miss {
     /// Nothing listens.
     Refused,
-    /// It accepted the connection and closed it at once.
+    /// The app accepted the connection and closed it at once.
     Closed,
-    /// It listens, and did not answer in time.
+    /// The app listens, but the attempt timed out.
     Silent,
-    /// It answered, or closed, without an HTTP status.
+    /// The app responded or closed the connection without an HTTP status line.
     NotHttp,
-    /// It answered with this status.
+    /// The app responded with this failing status.
     Status(u16),
 }
 
@@ -53,9 +53,8 @@ impl fmt::Display for Miss {
     }
 }
 
-/// The attempt that ended a start.
+/// The first successful probe of a starting app.
 pub(super) struct Passed {
-    /// Where the app listens.
     pub(super) app: SocketAddr,
     /// The connection of a TCP probe, closed for writing.
     connection: Option<TcpStream>,
@@ -70,7 +69,6 @@ impl Passed {
 }
 
 impl Probe<'_> {
-    /// One attempt.
     pub(super) async fn once(&self) -> Result<(), Miss> {
         self.ask("").await.map(drop)
     }
@@ -107,7 +105,7 @@ impl Probe<'_> {
         stream.write_all(request.as_bytes()).await.map_err(|_| Miss::NotHttp)?;
         let mut head = [0; STATUS_LINE];
         stream.read_exact(&mut head).await.map_err(|_| Miss::NotHttp)?;
-        // Read on beside: closing now would reset the app's answer.
+        // Drain the response in the background: closing now would reset the app's connection.
         let rest = async move {
             let mut rest = stream.take(REST_LIMIT);
             tokio::io::copy(&mut rest, &mut tokio::io::sink()).await
@@ -159,7 +157,7 @@ const FORWARDER_WAIT: Duration = Duration::from_millis(100);
 /// The same for an app whose threads keep running.
 const BUSY_WAIT: Duration = Duration::from_millis(20);
 
-/// Tells a server, which waits for a request, from a port forwarder with nothing
+/// Distinguishes a server, which waits for a request, from a port forwarder with nothing
 /// behind it, which closes the connection.
 ///
 /// A fixed wait would lengthen every cold start. Once all of the app's threads
@@ -183,11 +181,10 @@ fn peek(stream: &TcpStream) -> Result<usize, Errno> {
     net::recv(stream, &mut [0_u8; 1], RecvFlags::PEEK | RecvFlags::DONTWAIT).map(|(count, _)| count)
 }
 
-/// Connects to an app of this machine.
+/// Connects to a local app.
 ///
-/// Its refusal is there when the system's `connect` returns, so it is looked
-/// for before the runtime gets to know the socket, which would cost more than
-/// all the rest: at a step of a millisecond that is the price of a start.
+/// A local refusal is known as soon as `connect` returns, so it is checked before the socket is
+/// registered with the runtime. Registration would dominate the CPU cost of probing every millisecond.
 async fn connect(app: SocketAddr) -> io::Result<TcpStream> {
     let family = if app.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
     let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
@@ -207,7 +204,7 @@ async fn connect(app: SocketAddr) -> io::Result<TcpStream> {
 
 /// `HTTP/1.1 200`, in bytes.
 const STATUS_LINE: usize = 12;
-/// Of an answer's rest, read at most this many bytes.
+/// The most bytes of a response that are drained after its status.
 const REST_LIMIT: u64 = 64 << 10;
 
 fn status(line: &[u8; STATUS_LINE]) -> Option<u16> {
@@ -219,7 +216,7 @@ fn status(line: &[u8; STATUS_LINE]) -> Option<u16> {
 /// Time to the next attempt: a sixteenth of the time spent, from a quarter of a
 /// millisecond to a whole one in the first 2 s; 10 ms until 10 s, then a
 /// hundredth of the time spent, at most 1 s. An attempt costs about 25 µs of
-/// CPU, so a crowd of starting pods asks less often each.
+/// CPU, so the interval grows with the number of starting pods.
 fn step(elapsed: Duration, starting: u32) -> Duration {
     let alone = match elapsed.as_millis() {
         0..2_000 => (elapsed / 16).clamp(Duration::from_micros(250), Duration::from_millis(1)),
@@ -229,12 +226,12 @@ fn step(elapsed: Duration, starting: u32) -> Duration {
     (alone * starting.div_ceil(CROWD_UNIT).clamp(1, CROWD_CAP)).min(Duration::from_secs(1))
 }
 
-/// So many starting pods ask at full rate.
+/// Up to this many starting pods are probed at the full rate.
 const CROWD_UNIT: u32 = 8;
-/// A crowd slows each by this factor at most.
+/// The largest factor by which concurrent starts lengthen the interval.
 const CROWD_CAP: u32 = 50;
 
-/// Counts the pods that start at this moment.
+/// Counts the pods that are starting.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Crowd(Arc<AtomicU32>);
 
@@ -266,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn steps_grow_with_the_time_spent_and_with_the_crowd() {
+    fn the_interval_grows_with_elapsed_time_and_concurrent_starts() {
         let times = [0, 4, 8, 16, 1_999, 2_000, 9_999, 10_000, 30_000, 100_000, 900_000];
         let alone = times.map(|elapsed| micros(elapsed, 1));
         assert_eq!(alone, [250, 250, 500, 1_000, 1_000, 10_000, 10_000, 100_000, 300_000, 1_000_000, 1_000_000]);
@@ -279,7 +276,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_port_is_ready_refused_or_silent() {
+    async fn a_tcp_probe_passes_is_refused_or_times_out() {
         for host in ["127.0.0.1", "::1"] {
             let place = SocketAddr::new(host.parse().unwrap(), 0);
             let socket =

@@ -21,7 +21,6 @@ use tracing::{error, info, warn};
 /// The capacity of the report queue. Pods wait when it is full.
 const REPORTS_MAX: usize = 1024;
 
-/// The reconciler's state.
 pub(super) struct Reconciler {
     shared: Arc<Shared>,
     revisions: BTreeMap<RevisionId, Revision>,

@@ -12,7 +12,6 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-/// The snapshots of a file.
 #[derive(Debug)]
 pub struct Snapshots {
     /// Empty, with version 0, until the file is first valid. An invalid file leaves the last snapshot in place.

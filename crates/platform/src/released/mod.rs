@@ -9,7 +9,6 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
-/// A running platform.
 #[derive(Debug)]
 pub struct Platform {
     /// Its snapshots. A pod without a sidecar yet has the address 127.0.0.1:0 and is not ready.

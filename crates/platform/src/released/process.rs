@@ -18,7 +18,6 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
-/// The process platform's configuration.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// The services; each revision at most once.
@@ -32,7 +31,6 @@ pub struct Config {
     pub guard: GuardCommand,
     /// Waits between failed starts.
     pub backoff: Backoff,
-    /// The timing of readiness probes.
     pub probing: Probing,
     /// Where the apps' output goes, and how much of it.
     pub output: Output,
@@ -91,9 +89,7 @@ pub struct Extras {
 /// One revision, and how a process of it is started and stopped.
 #[derive(Clone, Debug)]
 pub struct Service {
-    /// The revision that the pods belong to.
     pub revision: RevisionId,
-    /// Its limits and scaling.
     pub spec: Arc<RevisionSpec>,
     /// Program and arguments; `{port}` is replaced in each.
     pub command: Vec<OsString>,
@@ -144,13 +140,10 @@ pub struct Links {
 /// Requests a sidecar in front of one process.
 #[derive(Debug)]
 pub struct SeatRequest {
-    /// The pod's name.
     pub pod: PodName,
-    /// Its revision.
     pub revision: RevisionId,
     /// Where the app listens, or will.
     pub app: SocketAddr,
-    /// Limits and scaling.
     pub spec: Arc<RevisionSpec>,
     /// Receives the sidecar. If the pod is gone by then, the [`Seat`] is dropped, which stops it.
     pub reply: oneshot::Sender<io::Result<Seat>>,
@@ -165,7 +158,6 @@ pub fn start(config: Config, links: Links, shutdown: CancellationToken) -> io::R
     start_with(config, Options::default(), links, shutdown)
 }
 
-/// Like [`start`], with options.
 pub fn start_with(config: Config, options: Options, links: Links, shutdown: CancellationToken) -> io::Result<Platform> {
     start_controlled(config, options, links, shutdown).map(|(platform, _)| platform)
 }

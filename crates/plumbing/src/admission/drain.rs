@@ -38,12 +38,10 @@ impl Drain {
         Drain { shared: Arc::new(Shared { state: Mutex::new(state), draining: AtomicBool::new(false), changed }) }
     }
 
-    /// The drain's timing.
     pub fn rules(&self) -> Rules {
         *self.shared.state.lock().rules()
     }
 
-    /// The current phase.
     pub fn phase(&self) -> Phase {
         self.shared.state.lock().phase()
     }

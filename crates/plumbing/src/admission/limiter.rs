@@ -71,13 +71,10 @@ impl Wakers {
     }
 }
 
-/// The result of [`Limiter::ask`].
 pub enum Asked {
     /// A slot is free.
     Go(Permit),
-    /// Wait for the permit.
     Wait(Waiting),
-    /// Reject the request.
     Refuse(Refused),
 }
 
@@ -107,7 +104,6 @@ impl Limiter {
         result
     }
 
-    /// Reads the state.
     pub fn read<R>(&self, look: impl FnOnce(&Admission) -> R) -> R {
         look(&self.shared.state.lock().admission)
     }

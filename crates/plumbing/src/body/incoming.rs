@@ -10,9 +10,7 @@ use std::task::{Context, Poll};
 
 /// A request body, with access to 1xx responses and upgrades.
 pub enum Incoming {
-    /// An HTTP/1 body.
     Http1(h1::Incoming),
-    /// An HTTP/2 body.
     Http2(http2::Incoming),
     /// An HTTP/1 body from the hyper fallback.
     #[cfg(feature = "hyper-http1")]

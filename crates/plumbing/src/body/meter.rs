@@ -8,7 +8,6 @@ use http_body::Frame;
 use std::task::Poll;
 use tokio::time::Instant;
 
-/// How a body ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ended {
     /// With its last byte.
@@ -21,7 +20,6 @@ pub enum Ended {
     Left,
 }
 
-/// Observes a body.
 pub trait Meter: Send {
     /// Called for each data frame.
     fn passed(&mut self, bytes: usize);
@@ -60,7 +58,6 @@ impl<A: Meter, B: Meter + ?Sized> Meter for (A, Option<Box<B>>) {
     }
 }
 
-/// A body's optional meter.
 #[derive(Default)]
 pub(crate) struct Metered(Option<Box<dyn Meter>>);
 

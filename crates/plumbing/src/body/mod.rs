@@ -31,7 +31,6 @@ use std::task::{Context, Poll, Wake, Waker};
 /// A value that is dropped when a body ends, such as a slot.
 pub type Guard = Box<dyn Any + Send>;
 
-/// Why a body failed.
 #[derive(Debug, thiserror::Error)]
 pub enum BodyError {
     /// The peer of an HTTP/1 connection failed.
@@ -79,7 +78,6 @@ impl Body {
         self
     }
 
-    /// Attaches a meter.
     pub fn metered(mut self, meter: Box<dyn Meter>) -> Body {
         self.meter = Metered::by(meter);
         self
@@ -125,7 +123,6 @@ impl Body {
         matches!(self.kind, Kind::Full(_))
     }
 
-    /// An empty body.
     pub fn empty() -> Body {
         Body::of(Kind::Empty)
     }
@@ -136,7 +133,6 @@ impl Body {
         self
     }
 
-    /// A body in memory.
     pub fn full(bytes: Bytes) -> Body {
         Body::of(Kind::Full(Some(bytes)))
     }
@@ -171,7 +167,6 @@ impl Body {
 /// Where a response comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
-    /// The app.
     App {
         /// A gRPC response, whose trailers can report a timeout.
         grpc: bool,

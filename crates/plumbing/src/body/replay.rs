@@ -32,7 +32,6 @@ static RETRY_BUDGET: LazyLock<PrefixBudget> = LazyLock::new(|| PrefixBudget::new
 pub struct PrefixBudget(pub(crate) Arc<Budget>);
 
 impl PrefixBudget {
-    /// A budget of `bytes_max` bytes.
     pub fn new(bytes_max: usize) -> PrefixBudget {
         PrefixBudget(Arc::new(Budget::new(bytes_max)))
     }

@@ -14,7 +14,6 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
-/// The connect timeout.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The backoff after a refused connection; doubles up to the cap.
 pub(super) const PAUSE: Duration = Duration::from_millis(5);

@@ -36,7 +36,6 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How to send a request.
 #[derive(Default)]
 pub struct SendOptions {
     /// The request is idempotent and has no body, so it can be retried.
@@ -76,22 +75,11 @@ impl SendOptions {
 /// Why a request got no response.
 pub enum SendError {
     /// Nothing was sent, so any request is safe to retry.
-    NotSent {
-        /// What failed.
-        error: String,
-    },
+    NotSent { error: String },
     /// It was sent, or may have been.
-    Broken {
-        /// What failed.
-        error: String,
-        /// The stage that failed.
-        at: Break,
-    },
+    Broken { error: String, at: Break },
     /// An HTTP/1 request without a body reached a server that speaks only HTTP/2.
-    OtherVersion {
-        /// The request's head, as it was.
-        head: Box<request::Parts>,
-    },
+    OtherVersion { head: Box<request::Parts> },
 }
 
 /// Begins the error for a head beyond the server's announced limit.

@@ -20,7 +20,6 @@ pub struct SimpleClient {
 }
 
 impl SimpleClient {
-    /// Connects to `HOST:PORT`.
     pub async fn connect(address: &str) -> io::Result<SimpleClient> {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;

@@ -43,7 +43,6 @@ impl Env {
         Env { values, errors: ConfigErrors::new() }
     }
 
-    /// Records an error.
     pub fn fault(&mut self, line: impl Into<String>) {
         self.errors.add(line);
     }
@@ -54,9 +53,6 @@ impl Env {
     }
 
     /// The value, unless an error was recorded.
-    ///
-    /// # Errors
-    /// All errors.
     pub fn finish<T>(self, value: T) -> Result<T, ConfigErrors> {
         self.errors.unless(value)
     }

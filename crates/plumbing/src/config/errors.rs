@@ -9,7 +9,6 @@ pub struct ConfigErrors {
 }
 
 impl ConfigErrors {
-    /// An empty list.
     pub fn new() -> ConfigErrors {
         ConfigErrors::default()
     }
@@ -24,15 +23,11 @@ impl ConfigErrors {
         self.lines.is_empty()
     }
 
-    /// The lines.
     pub fn lines(&self) -> &[String] {
         &self.lines
     }
 
     /// The value, unless there are errors.
-    ///
-    /// # Errors
-    /// The errors, if there are any.
     pub fn unless<T>(self, value: T) -> Result<T, ConfigErrors> {
         if self.is_empty() { Ok(value) } else { Err(self) }
     }

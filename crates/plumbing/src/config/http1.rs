@@ -2,7 +2,6 @@
 
 use crate::config::env::Env;
 
-/// The environment variable.
 pub const SETTING: &str = "ZEROSCALE_HTTP1";
 
 /// An HTTP/1 implementation. Admission and accounting are the same for both.

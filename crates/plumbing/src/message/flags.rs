@@ -8,7 +8,6 @@ use http::header::HeaderMap;
 pub struct HeaderFlags(u32);
 
 impl HeaderFlags {
-    /// No significant header.
     pub const NONE: HeaderFlags = HeaderFlags(0);
     /// Internal request headers.
     pub const INTERNAL: HeaderFlags = HeaderFlags(1);
@@ -20,17 +19,13 @@ impl HeaderFlags {
     pub const ORIGIN: HeaderFlags = HeaderFlags(1 << 3);
     /// Hop-by-hop headers other than `Connection` and `TE`.
     pub const HOP: HeaderFlags = HeaderFlags(1 << 4);
-    /// `Connection`.
     pub const CONNECTION: HeaderFlags = HeaderFlags(1 << 5);
     /// Probe headers, which mark a probe together with the user agent.
     pub const PROBE: HeaderFlags = HeaderFlags(1 << 6);
     /// The route tag headers.
     pub const ROUTE: HeaderFlags = HeaderFlags(1 << 7);
-    /// `User-Agent`.
     pub const AGENT: HeaderFlags = HeaderFlags(1 << 8);
-    /// `Expect`.
     pub const EXPECT: HeaderFlags = HeaderFlags(1 << 9);
-    /// `TE`.
     pub const TE: HeaderFlags = HeaderFlags(1 << 10);
     /// A forwarding header spelled with an underscore.
     pub(crate) const DISGUISED: HeaderFlags = HeaderFlags(1 << 11);

@@ -25,7 +25,6 @@ pub struct Head {
     pub idempotent: bool,
 }
 
-/// The kinds of probe.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Probe {
     /// Is the pod ready? (`K-Network-Probe: queue` from a prober's user agent)
@@ -38,10 +37,7 @@ pub enum Probe {
     /// Are you the activator? (`K-Network-Probe: activator`)
     Activator,
     /// A prober sent an unknown `K-Network-Probe` value.
-    Unexpected {
-        /// The header's value.
-        value: String,
-    },
+    Unexpected { value: String },
 }
 
 const KUBELET_AGENT: &[u8] = b"kube-probe/";

@@ -10,7 +10,6 @@ macro_rules! reasons {
         pub enum Reason { $($(#[$doc])* $name,)* }
 
         impl Reason {
-            /// All of them.
             pub const ALL: &'static [Reason] = &[$(Reason::$name),*];
 
             /// The code in headers, logs and metrics.
@@ -82,7 +81,6 @@ pub enum LocalReason {
 }
 
 impl LocalReason {
-    /// All of them.
     pub const ALL: &[LocalReason] = &[LocalReason::Redirect, LocalReason::StaticAnswer, LocalReason::WaitingPage];
 
     /// The code in headers, logs and metrics.

@@ -4,7 +4,6 @@
 use std::net::{IpAddr, Ipv6Addr};
 use std::str::FromStr;
 
-/// A list of address ranges.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ranges {
     ranges: Vec<(u128, u8)>,

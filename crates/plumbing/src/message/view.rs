@@ -12,13 +12,11 @@ use http::{HeaderMap, HeaderValue, Method, Uri};
 /// Editable headers. Callers pass valid names in lower case and valid values,
 /// and leave `Host` and the framing headers alone.
 pub trait Headers {
-    /// Adds a value.
     fn append_header(&mut self, name: &str, value: &[u8]);
 
     /// Removes the headers whose name, in any case, satisfies `is_removed`.
     fn remove_headers(&mut self, is_removed: impl Fn(&[u8]) -> bool);
 
-    /// Replaces all values.
     fn set_header(&mut self, name: &str, value: &[u8]) {
         self.remove_headers(|other| other.eq_ignore_ascii_case(name.as_bytes()));
         self.append_header(name, value);
@@ -27,7 +25,6 @@ pub trait Headers {
 
 /// A request head that has been sanitized for the next hop.
 pub trait RequestHead: Headers {
-    /// The method.
     fn method(&self) -> &Method;
 
     /// Path and query.
@@ -44,7 +41,6 @@ pub trait RequestHead: Headers {
     /// The namespace and name in the revision headers; empty where one is missing.
     fn revision(&self) -> (&str, &str);
 
-    /// The values of a header.
     fn header_values(&self, name: &str) -> impl Iterator<Item = &[u8]>;
 
     /// Replaces path and query with a valid target.

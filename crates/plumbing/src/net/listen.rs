@@ -27,9 +27,6 @@ pub fn parse_address(text: &str, default_ip: IpAddr) -> Result<SocketAddr, Strin
 }
 
 /// Binds a listener. The IPv6 wildcard also accepts IPv4, and falls back to the IPv4 wildcard without IPv6.
-///
-/// # Errors
-/// If the address cannot be bound.
 pub fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     let wildcard = address.ip() == IpAddr::V6(Ipv6Addr::UNSPECIFIED);
     match listen_exactly(address) {

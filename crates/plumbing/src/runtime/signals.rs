@@ -21,9 +21,6 @@ pub struct Signals {
 
 impl Signals {
     /// Installs the signal handlers.
-    ///
-    /// # Errors
-    /// When the system refuses.
     pub fn new() -> std::io::Result<Signals> {
         // With a handler, a log file at `ulimit -f` fails the write instead of killing the process.
         drop(signal(SignalKind::from_raw(rustix::process::Signal::XFSZ.as_raw()))?);

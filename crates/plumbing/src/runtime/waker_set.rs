@@ -5,7 +5,6 @@ use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Waker;
 
-/// The registered wakers.
 #[derive(Default)]
 pub(crate) struct WakerSet {
     fired: AtomicBool,

@@ -9,13 +9,11 @@ use std::time::Duration;
 
 /// A client connection, as request tasks see it.
 pub struct Downstream {
-    /// Address of the peer.
     pub peer: SocketAddr,
     /// The worker that serves the connection.
     pub worker: Worker,
     /// Descriptors are scarce: respond with `fd_limit` and close.
     pub fds_scarce: bool,
-    /// The connection is under TLS.
     pub tls: bool,
     local: Option<SocketAddr>,
     /// Requests in progress.

@@ -73,7 +73,6 @@ impl Refusal {
         matches!(self.reason, Reason::FirstByteTimeout | Reason::IdleTimeout | Reason::TotalTimeout)
     }
 
-    /// The response.
     pub fn response(&self) -> Response<Body> {
         let mut text = self.text.clone().into_owned();
         // Knative sends a timeout's text bare.

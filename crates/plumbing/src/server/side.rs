@@ -20,11 +20,10 @@ use tokio::net::TcpListener;
 const LIMITS: Limits = Limits { connections: 128, per_peer: 128, lifetime: Duration::MAX };
 /// The head of a request must be complete this long after it began.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(60);
-/// Largest head, in bytes.
 const HEAD_BYTES_MAX: usize = 32 << 10;
 
 /// Serves until `shutdown` drains, then closes the listener. Connections are
-/// tracked by `shutdown`, finish the response they are at, and are dropped at
+/// tracked by `shutdown`, finish their current response, and are dropped at
 /// its second stage. Each request carries its peer's `SocketAddr` as an extension.
 pub async fn serve<H, F, B>(listener: TcpListener, shutdown: Shutdown, handler: H)
 where
@@ -51,7 +50,7 @@ where
     .await;
 }
 
-/// The response to a path that is not there, as Knative words it.
+/// The 404 response, with Knative's body.
 pub fn not_found() -> Response<Body> {
     let mut response = Response::new(Body::full(Bytes::from_static(b"404 page not found\n")));
     *response.status_mut() = StatusCode::NOT_FOUND;
@@ -89,7 +88,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn requests_are_answered_on_one_connection_until_the_end() {
+    async fn a_connection_serves_requests_until_shutdown() {
         let (address, shutdown) = started().await;
         let mut stream = TcpStream::connect(address).await.unwrap();
         assert!(
@@ -104,7 +103,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn connections_beyond_the_bound_are_closed_and_half_open_ones_do_not_hold_the_end() {
+    async fn excess_connections_are_closed_and_half_open_ones_do_not_delay_shutdown() {
         let (address, shutdown) = started().await;
         let mut held = Vec::new();
         for _ in 0..LIMITS.connections {

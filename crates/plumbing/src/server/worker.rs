@@ -62,7 +62,6 @@ impl Worker {
         Worker { shared: Arc::new(shared) }
     }
 
-    /// The worker's timers.
     pub fn wheel(&self) -> &Wheel {
         &self.shared.wheel
     }
@@ -77,7 +76,6 @@ impl Worker {
         &self.shared.fds
     }
 
-    /// The HTTP/1 codec in use.
     pub fn http1(&self) -> Http1 {
         self.shared.http1
     }
@@ -117,7 +115,6 @@ impl Drop for ConnectionCount {
     }
 }
 
-/// All workers of a process.
 #[derive(Clone)]
 pub struct Workers {
     all: Arc<[Worker]>,

@@ -40,7 +40,6 @@ pub struct Histogram<'a> {
     pub bounds: &'a [f64],
     /// Observations per bucket, not cumulative. The last is the `+Inf` bucket.
     pub counts: &'a [u64],
-    /// Sum of all observations.
     pub sum: f64,
 }
 

@@ -16,7 +16,6 @@ pub struct StatSink {
     shared: Arc<Shared>,
 }
 
-/// The receiving half.
 pub struct StatSource {
     batches: mpsc::UnboundedReceiver<StatBatch>,
     shared: Arc<Shared>,

@@ -1,8 +1,6 @@
 //! The `traceparent` header (W3C trace context).
 
-/// A trace's ID.
 pub type TraceId = [u8; 16];
-/// A span's ID.
 pub type SpanId = [u8; 8];
 
 const SAMPLED: u8 = 1;
@@ -12,7 +10,6 @@ const KNOWN_FLAGS: u8 = 0x03;
 /// A span's position in a trace, as `traceparent` carries it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Context {
-    /// The trace.
     pub trace: TraceId,
     /// The span that is the receiver's parent.
     pub span: SpanId,
@@ -40,7 +37,6 @@ impl Context {
         Some(Context { trace, span, flags: flags & KNOWN_FLAGS })
     }
 
-    /// The header.
     pub fn header(&self) -> String {
         String::from_utf8_lossy(&self.header_bytes()).into_owned()
     }

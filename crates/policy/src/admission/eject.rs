@@ -10,7 +10,6 @@ use std::time::Duration;
 #[doc(hidden)]
 pub use FailureKind as Sign;
 
-/// How an attempt failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FailureKind {
     /// The connection failed, or the pod handed the request back unserved.
@@ -25,7 +24,6 @@ pub enum FailureKind {
 /// failure.
 const BACKOFF_REPEATED: Duration = Duration::from_millis(100);
 const BACKOFF_TIMEOUT: Duration = Duration::from_secs(1);
-/// Longest backoff.
 const BACKOFF_MAX: Duration = Duration::from_secs(10);
 /// Longest pause of a pod that cannot be ejected.
 const PAUSE_MAX: Duration = Duration::from_millis(100);

@@ -97,7 +97,6 @@ impl<T> Arena<T> {
         self.node_mut(key)?.value.as_mut()
     }
 
-    /// Entries in the table.
     pub fn len(&self) -> usize {
         self.len
     }
@@ -133,7 +132,6 @@ impl Default for List {
 }
 
 impl List {
-    /// Entries in the list.
     pub fn len(&self) -> usize {
         self.len
     }
@@ -143,12 +141,10 @@ impl List {
         self.len == 0
     }
 
-    /// The first entry.
     pub fn front<T>(&self, arena: &Arena<T>) -> Option<Key> {
         arena.key_at(self.head)
     }
 
-    /// The entry after `key`.
     pub fn after<T>(&self, arena: &Arena<T>, key: Key) -> Option<Key> {
         arena.nodes.get(key.index as usize).and_then(|node| arena.key_at(node.next))
     }

@@ -31,7 +31,6 @@ impl Default for Backends {
 }
 
 impl Backends {
-    /// The number of pods.
     pub fn count(&self) -> usize {
         match self {
             Backends::Pods(pods) => pods.len(),

@@ -24,7 +24,6 @@ pub struct Subset {
 pub struct Port {
     /// For a serving port, the revision's protocol: `http`, or `http2` for h2c.
     pub name: Arc<str>,
-    /// The TCP port number.
     pub number: u16,
 }
 
@@ -38,9 +37,7 @@ impl Subset {
 /// The pods of a revision, by their readiness in Kubernetes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Listed {
-    /// Pods marked ready.
     pub ready: BTreeSet<Destination>,
-    /// Pods marked not ready.
     pub not_ready: BTreeSet<Destination>,
 }
 

@@ -12,9 +12,7 @@ const FOUR_PODS: Policy = Policy { kind: PolicyKind::Pods, value: 4, period: DEF
 /// How fast the count may change, as the user wrote it. The default is `behavior: {}`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Behavior {
-    /// `scaleUp`.
     pub scale_up: Rules,
-    /// `scaleDown`.
     pub scale_down: Rules,
 }
 
@@ -23,7 +21,6 @@ pub struct Behavior {
 pub struct Rules {
     /// `stabilizationWindowSeconds`. Default: 0 up, and the controller's setting down.
     pub stabilization_window: Option<Duration>,
-    /// `selectPolicy`.
     pub select: Select,
     /// `policies`; empty for the direction's defaults.
     pub policies: Vec<Policy>,
@@ -57,7 +54,6 @@ pub struct Policy {
 /// The unit of a [`Policy`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PolicyKind {
-    /// Pods.
     Pods,
     /// Percent of the pods at the start of the period.
     Percent,
@@ -73,7 +69,6 @@ impl Select {
         }
     }
 
-    /// The inverse of [`Select::as_str`].
     pub fn parse(name: &str) -> Option<Select> {
         [Select::Max, Select::Min, Select::Disabled].into_iter().find(|select| select.as_str() == name)
     }
@@ -88,7 +83,6 @@ impl PolicyKind {
         }
     }
 
-    /// The inverse of [`PolicyKind::as_str`].
     pub fn parse(name: &str) -> Option<PolicyKind> {
         [PolicyKind::Pods, PolicyKind::Percent].into_iter().find(|kind| kind.as_str() == name)
     }
@@ -105,7 +99,6 @@ impl Behavior {
         if self.scale_down.policies.is_empty() { &[ALL_PODS] } else { &self.scale_down.policies }
     }
 
-    /// The scale-up stabilisation window.
     pub fn up_window(&self) -> Duration {
         self.scale_up.stabilization_window.unwrap_or_default()
     }

@@ -19,7 +19,6 @@ pub struct Spec<'a> {
     pub min: i32,
     /// `maxReplicas`.
     pub max: i32,
-    /// `metrics`.
     pub metrics: &'a [Metric<'a>],
     /// `behavior`. Without it, each sync may double the count and scale-down has no rate limit.
     pub behavior: Option<&'a Behavior>,
@@ -50,7 +49,6 @@ pub enum Selector {
     Valid,
     /// There is none.
     Missing,
-    /// It cannot be parsed.
     Malformed,
     /// Another autoscaler selects the same pods.
     Ambiguous,
@@ -61,7 +59,6 @@ pub enum Selector {
 pub enum ReadError {
     /// The reference to the workload is malformed.
     Reference(String),
-    /// Any other failure.
     Failed(String),
 }
 
@@ -70,14 +67,11 @@ pub enum ReadError {
 pub enum WriteError {
     /// Someone else changed the object; the write is retried.
     Conflict,
-    /// Any other failure.
     Failed(String),
 }
 
-/// The cause of a failed sync.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SyncError {
-    /// The specification is invalid.
     Spec,
     /// Any other failure.
     Internal,
@@ -98,7 +92,6 @@ pub struct Recommendation {
     pub limit: Reason,
 }
 
-/// The result of a sync.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Synced {
     /// The count that was written, if it changed.
@@ -113,7 +106,6 @@ pub struct Synced {
     pub error: Option<SyncError>,
 }
 
-/// The state of one autoscaler.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Controller {
     /// Recent proposals.

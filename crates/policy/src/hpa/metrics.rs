@@ -11,7 +11,6 @@ use crate::moment::Moment;
 pub enum Metric<'a> {
     /// `Resource`, or `ContainerResource` if a container is named.
     Resource {
-        /// Which resource.
         resource: Resource,
         /// The only container that counts.
         container: Option<&'a str>,
@@ -24,7 +23,6 @@ pub enum Metric<'a> {
     },
     /// `Pods`: a custom metric with one value per pod.
     Pods {
-        /// The metric's name.
         name: &'a str,
         /// The target average.
         target: i64,
@@ -35,11 +33,8 @@ pub enum Metric<'a> {
     },
     /// `Object` or `External`: one value for the whole workload.
     Total {
-        /// Which of the two.
         kind: TotalKind,
-        /// The metric's name.
         name: &'a str,
-        /// The target.
         target: TotalTarget,
         /// The value; see [`super::total`] for several series.
         value: Result<i64, &'a str>,
@@ -50,19 +45,12 @@ pub enum Metric<'a> {
     Replicas {
         /// What demands them.
         name: &'a str,
-        /// How many.
         replicas: i32,
     },
     /// A metric whose specification cannot be used.
-    Invalid {
-        /// The reason to report.
-        reason: Reason,
-        /// What is wrong.
-        message: &'a str,
-    },
+    Invalid { reason: Reason, message: &'a str },
 }
 
-/// The target of a resource metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ResourceTarget {
     /// Percent of the pods' requests.

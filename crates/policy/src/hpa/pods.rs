@@ -25,7 +25,6 @@ impl Resource {
         }
     }
 
-    /// The inverse of [`Resource::as_str`].
     pub fn parse(name: &str) -> Option<Resource> {
         [Resource::Cpu, Resource::Memory].into_iter().find(|resource| resource.as_str() == name)
     }
@@ -41,7 +40,6 @@ pub struct Quantities {
 }
 
 impl Quantities {
-    /// The amount of one resource.
     pub fn get(&self, resource: Resource) -> Option<i64> {
         match resource {
             Resource::Cpu => self.cpu,
@@ -55,7 +53,6 @@ impl Quantities {
 pub struct Pod {
     /// `metadata.name`.
     pub name: PodName,
-    /// `status.phase`.
     pub phase: Phase,
     /// Whether it has a deletion timestamp.
     pub deleting: bool,
@@ -69,12 +66,10 @@ pub struct Pod {
     pub requests: Quantities,
 }
 
-/// A pod's phase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
     /// Not scheduled yet, or its containers are being created.
     Pending,
-    /// Running.
     Running,
     /// Succeeded or Failed.
     Ended,
@@ -82,7 +77,6 @@ pub enum Phase {
     Unknown,
 }
 
-/// A pod's `Ready` condition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Readiness {
     /// Its status; `None` for `Unknown`.
@@ -91,14 +85,12 @@ pub struct Readiness {
     pub since: Moment,
 }
 
-/// A container of a pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Container {
     /// The name, which is unique within the pod.
     pub name: Arc<str>,
     /// When it runs.
     pub kind: ContainerKind,
-    /// Its resource requests.
     pub requests: Quantities,
 }
 
@@ -116,22 +108,17 @@ pub enum ContainerKind {
 /// One pod's entry in the resource metrics API.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodMetrics {
-    /// The pod's name.
     pub name: PodName,
     /// The end of the measurement.
     pub at: Moment,
     /// The length of the measurement.
     pub window: Duration,
-    /// The usage of each container.
     pub containers: Vec<ContainerUsage>,
 }
 
-/// One container's usage.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ContainerUsage {
-    /// The container's name.
     pub name: Arc<str>,
-    /// What it used.
     pub usage: Quantities,
 }
 
@@ -146,7 +133,6 @@ pub struct Sample {
     pub window: Duration,
 }
 
-/// Samples by pod.
 pub type Samples = BTreeMap<PodName, Sample>;
 
 /// How a pod enters a calculation.

@@ -18,14 +18,10 @@ pub struct Status {
     pub conditions: Vec<Condition>,
 }
 
-/// One condition of a [`Status`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Condition {
-    /// The condition's type.
     pub kind: ConditionKind,
-    /// Whether it holds.
     pub status: bool,
-    /// The reason for the status.
     pub reason: Reason,
     /// Details that the reason does not give; often empty.
     pub message: String,
@@ -51,7 +47,6 @@ pub enum ConditionKind {
 pub struct Event {
     /// What happened. All but [`Reason::SuccessfulRescale`] are warnings.
     pub reason: Reason,
-    /// The details.
     pub message: String,
 }
 
@@ -80,17 +75,11 @@ pub enum Reason {
     InvalidSelector,
     /// Another autoscaler selects the same pods.
     AmbiguousSelector,
-    /// A resource metric failed.
     FailedGetResourceMetric,
-    /// A container's resource metric failed.
     FailedGetContainerResourceMetric,
-    /// A custom metric of the pods failed.
     FailedGetPodsMetric,
-    /// An object metric failed.
     FailedGetObjectMetric,
-    /// An external metric failed.
     FailedGetExternalMetric,
-    /// A metric has an unknown type.
     InvalidMetricSourceType,
     /// No limit changed the count.
     DesiredWithinRange,
@@ -136,7 +125,6 @@ impl Status {
         self.conditions.iter().find(|condition| condition.kind == kind)
     }
 
-    /// Sets a condition.
     pub fn set(&mut self, kind: ConditionKind, status: bool, reason: Reason, message: String, now: Moment) {
         let since = self.condition(kind).filter(|old| old.status == status).map_or(now, |old| old.since);
         let condition = Condition { kind, status, reason, message, since };

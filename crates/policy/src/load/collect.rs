@@ -50,7 +50,6 @@ pub enum Silence {
 pub enum Dropped {
     /// It contains an infinity or a NaN.
     NotFinite,
-    /// It contains a negative number.
     Negative,
     /// It contains a number beyond any real load.
     Absurd,
@@ -115,7 +114,6 @@ impl Collection {
         Collection { buffer, concurrency: Pair::new(spec), rps: Pair::new(spec), silence, compat }
     }
 
-    /// Exports the state.
     pub fn save(&self) -> SavedCollection {
         let mut settled = self.clone();
         settled.settle();
@@ -232,7 +230,6 @@ impl Collection {
         self.windows().for_each(|window| window.release(now));
     }
 
-    /// Bytes allocated on the heap.
     pub fn heap_bytes(&self) -> usize {
         let of = |pair: &Pair| pair.stable.heap_bytes() + pair.panic.heap_bytes();
         of(&self.concurrency) + of(&self.rps)
@@ -242,7 +239,6 @@ impl Collection {
         [&mut self.concurrency, &mut self.rps].into_iter().flat_map(|pair| [&mut pair.stable, &mut pair.panic])
     }
 
-    /// Changes what silence means.
     pub fn set_silence(&mut self, silence: Silence) {
         self.silence = silence;
     }

@@ -214,7 +214,6 @@ struct Announced {
 }
 
 impl Meter {
-    /// Creates the meter of an idle revision.
     pub fn new() -> Meter {
         Meter::default()
     }
@@ -242,7 +241,6 @@ impl Meter {
         self.tracked.is_some()
     }
 
-    /// Requests in progress.
     pub fn in_progress(&self) -> u32 {
         self.tracked.as_ref().map_or(0, |tracked| tracked.timeline.in_progress())
     }

@@ -64,7 +64,6 @@ impl Window {
         Window { buckets: Vec::new(), length, granularity, span, first: None, last: None, total: 0.0, aggregation }
     }
 
-    /// Exports the state.
     pub fn save(&self) -> SavedWindow {
         let last = self.last.unwrap_or_default();
         let buckets = (0..as_index(self.buckets.len())).rev().map(|back| self.bucket(last - back));
@@ -88,7 +87,6 @@ impl Window {
         window
     }
 
-    /// How the buckets are weighted.
     pub fn aggregation(&self) -> Aggregation {
         self.aggregation
     }
@@ -125,7 +123,6 @@ impl Window {
         }
     }
 
-    /// Bytes allocated on the heap.
     pub fn heap_bytes(&self) -> usize {
         self.buckets.capacity() * size_of::<f64>()
     }
@@ -356,7 +353,6 @@ impl DelayWindow {
         }
     }
 
-    /// Bytes allocated on the heap.
     pub fn heap_bytes(&self) -> usize {
         self.values.capacity() * size_of::<(i64, i32)>()
     }

@@ -15,7 +15,6 @@ pub struct Moment(i64);
 const NANOS_PER_SECOND: i64 = 1_000_000_000;
 
 impl Moment {
-    /// The earliest representable moment.
     pub const MIN: Moment = Moment(i64::MIN);
 
     /// From nanoseconds since the Unix epoch.

@@ -41,7 +41,6 @@ pub enum Path {
 /// A start failure: why a revision's pods cannot be started.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Trouble {
-    /// The class of failure.
     pub kind: TroubleKind,
     /// One sentence for users: what was tried and what happened.
     pub text: Arc<str>,
@@ -49,7 +48,6 @@ pub struct Trouble {
     pub since: Moment,
 }
 
-/// Kinds of failed starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TroubleKind {
     /// The command could not be run, or exited several times in a row.
@@ -86,7 +84,6 @@ impl Holding {
 /// An HTTP version in clear text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {
-    /// HTTP/1.1.
     Http1,
     /// HTTP/2 with prior knowledge.
     H2c,

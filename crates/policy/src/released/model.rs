@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-/// A revision's settings.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RevisionSpec {
     /// Name of the service that owns the revision.
@@ -31,7 +30,6 @@ pub struct RevisionSpec {
 pub struct Snapshot {
     /// Grows by one with each snapshot that a platform publishes.
     pub version: u64,
-    /// All revisions.
     pub revisions: BTreeMap<RevisionId, Arc<RevisionView>>,
     /// Which revision a request is for.
     pub routes: Routes,
@@ -70,7 +68,6 @@ pub struct Pod {
     pub name: PodName,
     /// The sidecar's address.
     pub address: SocketAddr,
-    /// The lifecycle phase.
     pub phase: PodPhase,
     /// When the pod entered `phase`.
     pub since: Moment,
@@ -78,7 +75,6 @@ pub struct Pod {
     pub start_took: Option<std::time::Duration>,
 }
 
-/// A pod's lifecycle phase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PodPhase {
     /// The readiness probe has not passed yet, or is failing.
@@ -93,11 +89,9 @@ pub enum PodPhase {
 /// effect.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Order {
-    /// The revision to scale.
     pub revision: RevisionId,
     /// The desired pod count.
     pub wanted: u32,
-    /// The desired request path.
     pub path: Path,
     /// A short reason for the platform's log.
     pub reason: &'static str,

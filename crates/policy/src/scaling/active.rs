@@ -16,7 +16,6 @@ pub enum Active {
     No(Idle),
 }
 
-/// Kinds of [`Active::Starting`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Starting {
     /// Newly created, with no decision yet (empty reason).
@@ -28,7 +27,6 @@ pub enum Starting {
 /// Kinds of [`Active::No`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Idle {
-    /// There are no requests (`NoTraffic`).
     NoTraffic,
     /// It did not start in time (`TimedOut`).
     TimedOut,
@@ -85,7 +83,6 @@ pub struct Activity {
 pub struct Standing {
     /// Pods wanted, after bounds; -1 = unknown, 0 = none.
     pub want: i32,
-    /// Ready pods.
     pub ready: u32,
     /// Lower bound (`min-scale`; 0 when no route leads to the revision).
     pub min_scale: i32,
@@ -104,7 +101,6 @@ impl Activity {
         Activity { active, since, initialized }
     }
 
-    /// The current state.
     pub fn active(&self) -> Active {
         self.active
     }

@@ -23,11 +23,8 @@ pub enum LimitKind {
     Override,
     /// `initial-scale`, until it has been reached once.
     InitialScale,
-    /// `min-scale`.
     MinScale,
-    /// `max-scale`.
     MaxScale,
-    /// `enable-scale-to-zero` is off.
     ScaleToZeroOff,
     /// A start is in progress; the number is left alone until it ends.
     Starting,
@@ -46,7 +43,6 @@ pub enum LimitKind {
 }
 
 impl LimitKind {
-    /// All of them.
     pub const ALL: [LimitKind; 20] = [
         LimitKind::RateUp,
         LimitKind::RateDown,
@@ -70,7 +66,6 @@ impl LimitKind {
         LimitKind::Grace,
     ];
 
-    /// The inverse of [`LimitKind::as_str`].
     pub fn parse(word: &str) -> Option<LimitKind> {
         LimitKind::ALL.into_iter().find(|kind| kind.as_str() == word)
     }
@@ -106,7 +101,6 @@ impl LimitKind {
 /// held back its execution (grace, retention).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Step {
-    /// The limit that applied.
     pub limit: LimitKind,
     /// Pods before it.
     pub from: i32,
@@ -126,7 +120,6 @@ impl Steps {
     /// The most that one decision or one verdict can produce.
     pub const CAPACITY: usize = 8;
 
-    /// An empty list.
     pub const fn new() -> Steps {
         let unused = Step { limit: LimitKind::Override, from: 0, to: 0 };
         Steps { list: [unused; Steps::CAPACITY], len: 0 }

@@ -48,7 +48,6 @@ pub struct Capacity {
     pub slots: f64,
     /// The total target load of the ready pods.
     pub carried: f64,
-    /// Pods that are starting.
     pub starting: u32,
     /// Load that one pod should carry.
     pub target: f64,
@@ -124,7 +123,6 @@ impl Overload {
         }
     }
 
-    /// Exports the state.
     pub fn save(&self) -> SavedOverload {
         let Overload { last, served, ended, jump, stuck, stable, panic, left_out, window: _ } = self;
         SavedOverload {
@@ -169,7 +167,6 @@ impl Overload {
         self.panic.release(now);
     }
 
-    /// Bytes allocated on the heap.
     pub fn heap_bytes(&self) -> usize {
         self.stable.heap_bytes() + self.panic.heap_bytes()
     }

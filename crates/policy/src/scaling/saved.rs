@@ -21,7 +21,6 @@ const LAST: usize = 5;
 /// If reports had stopped for more seconds than this, the downtime is not filled.
 const SILENT_MAX: u32 = 2;
 
-/// One revision's saved state.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Saved {
     /// When the state was saved.
@@ -58,7 +57,6 @@ pub enum Use {
     Nothing,
     /// Only the activity, because the load has been unknown for more than a stable window.
     Activity,
-    /// All of it.
     All,
 }
 

@@ -23,7 +23,6 @@ const IDLE_RECHECK: Duration = Duration::from_secs(3);
 pub enum Probe {
     /// The probe was not needed.
     Unused,
-    /// The probe passed.
     Passed,
     /// The probe failed; the caller should probe again and re-evaluate.
     Failed,
@@ -44,7 +43,6 @@ pub struct Verdict {
     pub steps: Steps,
 }
 
-/// The result of [`ZeroState::step`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ZeroVerdict {
     /// Desired pods, or -1 if unknown. It can be 0 while the last pods are retained.
@@ -65,14 +63,12 @@ pub struct ZeroVerdict {
     pub steps: Steps,
 }
 
-/// Input of one step.
 #[derive(Clone, Copy, Debug)]
 pub struct ZeroInput<'a> {
     /// Desired pods before bounds, or -1 before the first decision.
     pub desired: i32,
     /// Spare load of the decision ([`crate::scale::Decision::excess_burst_capacity`]).
     pub excess_burst_capacity: i32,
-    /// Ready pods.
     pub ready: u32,
     /// Scale bounds and scale-to-zero settings.
     pub bounds: &'a Bounds,
@@ -192,7 +188,6 @@ pub enum Target {
     Missing,
     /// The field is absent, which means 1.
     Unset,
-    /// The count.
     Pods(i32),
 }
 

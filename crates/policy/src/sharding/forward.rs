@@ -100,7 +100,6 @@ impl<T> Outbox<T> {
         self.waiting.len()
     }
 
-    /// Whether the queue is empty.
     pub fn is_empty(&self) -> bool {
         self.waiting.is_empty()
     }

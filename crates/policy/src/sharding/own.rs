@@ -35,9 +35,7 @@ pub fn bucket_in_host(host: &str) -> Option<&str> {
 /// The replica that holds a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Holder<'a> {
-    /// Name of the pod.
     pub pod: &'a str,
-    /// IP address of the pod.
     pub ip: &'a str,
 }
 
@@ -61,7 +59,6 @@ pub struct StatefulSet<'a> {
     pub name: &'a str,
     /// Name of its service.
     pub service: &'a str,
-    /// Its namespace.
     pub namespace: &'a str,
     /// Domain of the cluster, such as `cluster.local`.
     pub domain: &'a str,

@@ -19,7 +19,6 @@ pub const QUIET_MAX: Duration = Duration::from_secs(30);
 /// How long the preStop hook may precede SIGTERM, as in Knative.
 pub const HOOK_WATCH: Duration = Duration::from_secs(1);
 
-/// The timing of a drain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rules {
     /// Time without a request after which everything is closed.
@@ -57,7 +56,6 @@ impl Rules {
     }
 }
 
-/// The progress of a drain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
     /// No drain.
@@ -104,12 +102,10 @@ impl Drain {
         Drain { rules, state: State::Serving, called_off: 0, held: None }
     }
 
-    /// The drain's timing.
     pub fn rules(&self) -> &Rules {
         &self.rules
     }
 
-    /// The current phase.
     pub fn phase(&self) -> Phase {
         match self.state {
             State::Serving => Phase::Serving,

@@ -43,7 +43,6 @@ impl Manner {
         Manner::Once { limit }
     }
 
-    /// The timeout of one attempt.
     pub fn attempt_max(self) -> Duration {
         match self {
             Manner::Eager { .. } => EAGER_ATTEMPT_MAX,
@@ -77,12 +76,10 @@ impl Eager {
         Eager { began: now, failed: 0 }
     }
 
-    /// Counts a failed attempt.
     pub fn failed(&mut self) {
         self.failed = self.failed.saturating_add(1);
     }
 
-    /// Attempts that failed.
     pub fn failures(&self) -> u32 {
         self.failed
     }

@@ -29,7 +29,6 @@ pub struct SignalDemand {
     pub name: Arc<str>,
     /// The trigger's type, or the resource.
     pub kind: Arc<str>,
-    /// Its state.
     pub state: State,
     /// The unit of `value` and `target`.
     pub unit: Unit,
@@ -45,7 +44,6 @@ pub struct SignalDemand {
     pub error: Option<Arc<str>>,
 }
 
-/// The state of a signal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
     /// A trigger that wakes the revision.
@@ -121,9 +119,7 @@ pub enum Rule {
     Signal,
     /// A stabilisation window of `behavior`.
     Stabilization,
-    /// The scale-up policies of `behavior`.
     ScaleUpPolicy,
-    /// The scale-down policies of `behavior`.
     ScaleDownPolicy,
     /// A signal without a current value prevents scaling down.
     UnknownSignal,
@@ -133,14 +129,12 @@ pub enum Rule {
     Cooldown,
     /// A worker without triggers keeps one pod, because nothing could wake it.
     NoWakeUp,
-    /// `activation-scale`.
     ActivationScale,
     /// A schedule's minimum.
     Schedule,
 }
 
 impl Rule {
-    /// All of them.
     pub const ALL: [Rule; 10] = [
         Rule::Signal,
         Rule::Stabilization,
@@ -170,7 +164,6 @@ impl Rule {
         }
     }
 
-    /// The inverse of [`Rule::as_str`].
     pub fn parse(name: &str) -> Option<Rule> {
         Rule::ALL.into_iter().find(|rule| rule.as_str() == name)
     }

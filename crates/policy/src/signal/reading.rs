@@ -31,7 +31,6 @@ pub struct Usage {
     pub metrics: Vec<PodMetrics>,
 }
 
-/// A trigger's value.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct TriggerValue {
     /// The value, such as a queue's length. One that is not finite counts as a failure.
@@ -63,7 +62,6 @@ impl MetricType {
         }
     }
 
-    /// The inverse of [`MetricType::as_str`].
     pub fn parse(name: &str) -> Option<MetricType> {
         [MetricType::AverageValue, MetricType::Value].into_iter().find(|kind| kind.as_str() == name)
     }

@@ -7,7 +7,6 @@ use std::time::Duration;
 /// Added to three polling intervals before a reading expires, to allow for a slow source.
 const SLACK: Duration = Duration::from_secs(10);
 
-/// A revision's signals.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SignalSpec {
     /// What requests do.
@@ -62,7 +61,6 @@ impl Requests {
         }
     }
 
-    /// The inverse of [`Requests::as_str`].
     pub fn parse(name: &str) -> Option<Requests> {
         [Requests::Scale, Requests::Wake, Requests::Never].into_iter().find(|kind| kind.as_str() == name)
     }
@@ -71,7 +69,6 @@ impl Requests {
 /// A target for CPU or memory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResourceSpec {
-    /// Which resource.
     pub resource: Resource,
     /// The only container that counts; `None` for the whole pod.
     pub container: Option<Arc<str>>,
@@ -123,7 +120,6 @@ pub enum FallbackBehavior {
     /// `replicas`.
     #[default]
     Static,
-    /// The current count.
     CurrentReplicas,
     /// The higher of the two.
     CurrentReplicasIfHigher,
@@ -132,7 +128,6 @@ pub enum FallbackBehavior {
 }
 
 impl FallbackBehavior {
-    /// All of them.
     pub const ALL: [FallbackBehavior; 4] = [
         FallbackBehavior::Static,
         FallbackBehavior::CurrentReplicas,
@@ -150,7 +145,6 @@ impl FallbackBehavior {
         }
     }
 
-    /// The inverse of [`FallbackBehavior::as_str`].
     pub fn parse(name: &str) -> Option<FallbackBehavior> {
         FallbackBehavior::ALL.into_iter().find(|behavior| behavior.as_str() == name)
     }

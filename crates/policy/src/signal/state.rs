@@ -26,7 +26,6 @@ pub struct Signals {
     pub controller: Controller,
 }
 
-/// A usage reading.
 #[derive(Clone, Debug, PartialEq)]
 pub struct UsageState {
     /// When it arrived.

@@ -19,7 +19,6 @@ pub(crate) const SECONDS_MAX: usize = 31 * 86_400;
 /// The highest load in any unit.
 pub(crate) const VALUE_MAX: f64 = 1e9;
 
-/// One second of a load.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Second {
     /// The concurrency that the load causes when no request waits.
@@ -28,7 +27,6 @@ pub struct Second {
     pub start: f64,
 }
 
-/// A load over time.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Load {
     /// The name shown in reports.

@@ -11,7 +11,6 @@ const EVENTS_MAX: usize = 100_000;
 pub struct Event {
     /// Time since the beginning.
     pub at: Duration,
-    /// What happened.
     pub kind: EventKind,
 }
 
@@ -37,13 +36,11 @@ pub enum EventKind {
         /// Those for which the nodes that were already booting have no room.
         uncovered: u32,
     },
-    /// The node has booted.
     NodeReady(u32),
     /// The node's pods would fit elsewhere.
     NodeUnneeded(u32),
     /// The node's pods are evicted.
     NodeDraining(u32),
-    /// The node is gone.
     NodeRemoved(u32),
     /// Later events were not kept.
     Truncated,

@@ -6,7 +6,6 @@ use super::queue::{EPSILON, Waits};
 use super::{STEP_SECONDS, STEPS};
 use serde::Serialize;
 
-/// The results of a run.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Outcome {
     /// The totals.
@@ -26,7 +25,6 @@ pub struct State {
     pub wanted: u32,
     /// Pods without a node.
     pub pending: u32,
-    /// Pods that are starting.
     pub starting: u32,
     /// Pods that take requests.
     pub ready: u32,
@@ -53,19 +51,15 @@ pub struct Summary {
     pub node_seconds: Option<f64>,
     /// Time of nodes that have booted.
     pub ready_node_seconds: Option<f64>,
-    /// The most pods ordered.
     pub peak_pods: u32,
-    /// The most nodes.
     pub peak_nodes: Option<u32>,
     /// Changes of the ordered count.
     pub scale_changes: u32,
-    /// Pods that were started.
     pub pod_starts: u32,
     /// Times that requests had to wait for a first ready pod.
     pub cold_starts: u32,
     /// Requests that arrived.
     pub requests: f64,
-    /// Requests that waited.
     pub waited_requests: f64,
     /// Requests beyond the wait limit or the queue's size.
     pub rejected_requests: f64,
@@ -75,7 +69,6 @@ pub struct Summary {
     pub wait_mean_seconds: f64,
     /// The wait that 99 % of them did not exceed.
     pub wait_p99_seconds: f64,
-    /// The longest wait.
     pub wait_max_seconds: f64,
 }
 

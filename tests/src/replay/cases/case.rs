@@ -120,7 +120,6 @@ pub struct Step {
 /// What a step does.
 #[derive(Debug, Deserialize)]
 #[serde(tag = "op", rename_all = "snake_case")]
-#[expect(missing_docs, reason = "the README of the vectors has a line for each")]
 pub enum Op {
     Send {
         conn: Option<String>,

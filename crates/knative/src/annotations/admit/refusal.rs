@@ -3,10 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-/// One validation error.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
-    /// The error message.
     pub message: String,
     /// The annotations that it applies to, sorted.
     pub paths: Vec<String>,

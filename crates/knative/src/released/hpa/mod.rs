@@ -14,14 +14,12 @@ use policy::compat::Compat;
 use policy::revision::Bounds;
 use serde_json::{Value, json};
 
-/// The spec of a HorizontalPodAutoscaler.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HpaSpec {
     /// `scaleTargetRef`.
     pub target: ObjectRef,
     /// `minReplicas`; `None` for Kubernetes' default of 1.
     pub min_replicas: Option<i32>,
-    /// `maxReplicas`.
     pub max_replicas: i32,
     /// The metric and its target; `None` for Kubernetes' default.
     pub goal: Option<Goal>,

@@ -12,38 +12,27 @@ use policy::world::Path;
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// A HorizontalPodAutoscaler's status.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Replicas {
-    /// `currentReplicas`.
     pub current: i32,
-    /// `desiredReplicas`.
     pub desired: i32,
 }
 
-/// The inputs of [`reconcile`].
 #[derive(Clone, Copy, Debug)]
 pub struct Seen<'a> {
-    /// The PodAutoscaler to reconcile.
     pub pa: &'a PodAutoscaler,
     /// `config-autoscaler`.
     pub config: &'a AutoscalerConfig,
-    /// Its HorizontalPodAutoscaler.
     pub hpa: Option<&'a Existing<(HpaSpec, Replicas)>>,
-    /// Its ServerlessService.
     pub sks: Option<&'a Existing<ServerlessService>>,
 }
 
 /// One API write. Children are named after the PodAutoscaler.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Write {
-    /// Create the HorizontalPodAutoscaler.
     CreateHpa(HpaSpec),
-    /// Update the HorizontalPodAutoscaler's spec.
     UpdateHpa(HpaSpec),
-    /// Create the ServerlessService.
     CreateSks(SksSpec),
-    /// Update the ServerlessService's spec.
     UpdateSks(SksSpec),
     /// Update the `status` subresource.
     Status(PaStatus),
@@ -62,10 +51,8 @@ impl Write {
     }
 }
 
-/// The result of [`reconcile`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
-    /// The next status.
     pub status: PaStatus,
     /// The writes, in order. The status comes last, if it changed.
     pub writes: Vec<Write>,
@@ -73,7 +60,6 @@ pub struct Outcome {
     pub fault: Option<pa::Fault>,
 }
 
-/// Reconciles one PodAutoscaler.
 pub fn reconcile(seen: &Seen<'_>, now: Moment, compat: Compat) -> Outcome {
     let before = &seen.pa.status;
     let generation = seen.pa.meta.generation;

@@ -15,10 +15,8 @@ use std::fmt;
 /// The service of all activators.
 const ACTIVATORS: &str = "activator-service";
 
-/// The inputs of [`reconcile`].
 #[derive(Clone, Copy, Debug)]
 pub struct Seen<'a> {
-    /// The ServerlessService to reconcile.
     pub sks: &'a ServerlessService,
     /// The workload's pod selector.
     pub selector: &'a BTreeMap<String, String>,
@@ -26,24 +24,17 @@ pub struct Seen<'a> {
     pub private_service: Option<&'a Existing<ServiceSpec>>,
     /// The Service that clients use.
     pub public_service: Option<&'a Existing<ServiceSpec>>,
-    /// Endpoints of the private service.
     pub private_endpoints: Option<&'a [Subset]>,
-    /// Endpoints of the public service.
     pub public_endpoints: Option<&'a Existing<Vec<Subset>>>,
-    /// Endpoints of the activators.
     pub activator_endpoints: Option<&'a [Subset]>,
 }
 
 /// One API write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Write {
-    /// Create the named Service.
     CreateService(String, ServiceSpec),
-    /// Update the named Service's spec.
     UpdateService(String, ServiceSpec),
-    /// Create the named Endpoints.
     CreateEndpoints(String, Vec<Subset>),
-    /// Update the named Endpoints.
     UpdateEndpoints(String, Vec<Subset>),
 }
 
@@ -51,19 +42,11 @@ pub enum Write {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fault {
     /// A child has another owner.
-    NotOwned {
-        /// Name of the ServerlessService.
-        sks: String,
-        /// The child's kind.
-        kind: &'static str,
-        /// The child's name.
-        name: String,
-    },
+    NotOwned { sks: String, kind: &'static str, name: String },
     /// A required Endpoints object is missing.
     NoEndpoints {
         /// The role of its Service, for the message.
         whose: &'static str,
-        /// The missing object's name.
         name: String,
     },
 }
@@ -79,7 +62,6 @@ impl fmt::Display for Fault {
     }
 }
 
-/// The result of [`reconcile`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
     /// The next status, which the caller writes if it changed.
@@ -90,7 +72,6 @@ pub struct Outcome {
     pub fault: Option<Fault>,
 }
 
-/// Reconciles one ServerlessService.
 pub fn reconcile(seen: &Seen<'_>, now: Moment) -> Outcome {
     let before = &seen.sks.status;
     let generation = seen.sks.meta.generation;

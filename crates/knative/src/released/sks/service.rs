@@ -6,7 +6,6 @@ use serde_json::{Value, json};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-/// A port of a service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServicePort {
     /// The name, from which meshes infer the protocol.
@@ -19,21 +18,17 @@ pub struct ServicePort {
     pub speaks: Option<Cow<'static, str>>,
 }
 
-/// A port of a pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TargetPort {
-    /// By number.
     Number(u16),
     /// By the name that the container gives it.
     Name(Cow<'static, str>),
 }
 
-/// The spec of a Service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServiceSpec {
     /// The pod selector; empty if the reconciler writes the endpoints itself.
     pub selector: BTreeMap<String, String>,
-    /// `ports`.
     pub ports: Vec<ServicePort>,
 }
 

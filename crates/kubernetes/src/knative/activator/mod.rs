@@ -38,7 +38,6 @@ pub struct Config {
     pub bind: IpAddr,
     /// The port on which every replica serves [`Replicas::respond`].
     pub replica_port: u16,
-    /// The cluster's DNS domain.
     pub domain: Arc<str>,
     /// Whether sidecars may announce their readiness, if `config-deployment` gives them a token.
     pub announcements: bool,

@@ -11,7 +11,6 @@ use tokio::task::JoinSet;
 
 /// What the platform gives its activator.
 pub struct Platform {
-    /// The revisions.
     pub world: watch::Receiver<Arc<Snapshot>>,
     /// The KIngresses.
     pub routes: watch::Receiver<Arc<RouteConfig>>,

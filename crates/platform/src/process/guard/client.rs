@@ -14,7 +14,6 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
-/// The capacity of the command queue.
 const COMMANDS_MAX: usize = 256;
 
 /// A handle to the guard, which exits once all clones and all processes are dropped.
@@ -40,7 +39,6 @@ pub(in crate::process) struct Process {
     status: watch::Receiver<Status>,
 }
 
-/// How a process ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::process) enum End {
     /// The process could not be started, with a message for users.
@@ -57,7 +55,6 @@ pub(super) struct Status {
     pub(super) swept: bool,
 }
 
-/// A command to the supervisor task.
 #[derive(Debug)]
 pub(super) enum Command {
     Spawn(ProcessId, Launch, watch::Sender<Status>),

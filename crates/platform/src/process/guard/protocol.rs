@@ -56,7 +56,6 @@ pub(super) enum Event {
     Swept(ProcessId, u32),
 }
 
-/// How a process ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::process) enum Exit {
     Code(i32),

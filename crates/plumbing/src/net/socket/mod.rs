@@ -16,14 +16,12 @@ use tokio_rustls::TlsStream;
 /// A TCP stream, or either end of a TLS connection.
 #[derive(Debug)]
 pub enum Socket {
-    /// Unencrypted.
     Plain(TcpStream),
     /// After a completed handshake.
     Tls(Box<TlsStream<TcpStream>>),
 }
 
 impl Socket {
-    /// The underlying socket.
     #[inline]
     pub fn tcp(&self) -> &TcpStream {
         match self {

@@ -20,7 +20,6 @@ pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
-/// How the server's certificate is verified.
 #[derive(Clone, Debug)]
 pub enum Verify {
     /// Against the system's roots, or those in `SSL_CERT_FILE` and `SSL_CERT_DIR`.

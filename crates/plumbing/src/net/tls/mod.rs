@@ -55,25 +55,19 @@ const ALPN: [&[u8]; 2] = [b"h2", b"http/1.1"];
 /// Session tickets per handshake. Knative sends one.
 const TICKETS: usize = 1;
 
-/// A version of TLS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Version {
-    /// 1.2
     Tls12,
-    /// 1.3
     Tls13,
 }
 
-/// Settings of an acceptor.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
     /// The certificate chain, its own first (PEM).
     pub certificate: PathBuf,
     /// Its key (PEM).
     pub key: PathBuf,
-    /// Lowest version.
     pub min: Version,
-    /// Highest version.
     pub max: Version,
     /// Cipher suites of TLS 1.2 by their IANA names; empty = all that are safe.
     pub cipher_suites: Vec<String>,

@@ -30,7 +30,6 @@ const SUITES_ELSEWHERE: [&str; 16] = [
 /// The TLS 1.3 suites, which are not configurable.
 const SUITES_13: [&str; 3] = ["TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256"];
 
-/// The supported curves.
 const CURVES: [(&str, NamedGroup); 5] = [
     ("X25519", NamedGroup::X25519),
     ("P-256", NamedGroup::secp256r1),

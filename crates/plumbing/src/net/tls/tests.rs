@@ -57,7 +57,6 @@ async fn pair() -> (TcpStream, TcpStream) {
     (client, listener.accept().await.unwrap().0)
 }
 
-/// The client's settings.
 struct Wants<'a> {
     shown: &'a CertificateDer<'static>,
     versions: &'a [&'static SupportedProtocolVersion],

@@ -16,18 +16,14 @@ use std::pin::{Pin, pin};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-/// A unary call.
 #[derive(Clone, Debug)]
 pub struct Call<'a> {
     /// The `:authority`, as `host:port`.
     pub authority: &'a str,
     /// `/package.Service/Method`.
     pub path: &'a str,
-    /// The `User-Agent` header.
     pub user_agent: &'a str,
-    /// Additional request headers.
     pub fields: &'a [(HeaderName, HeaderValue)],
-    /// The encoded message.
     pub message: &'a [u8],
     /// Sent as `grpc-timeout`. The caller enforces it by dropping the call.
     pub timeout: Duration,
@@ -35,7 +31,6 @@ pub struct Call<'a> {
     pub answer_max: usize,
 }
 
-/// Why a call failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CallError {
     /// The server returned a status other than OK.
@@ -64,9 +59,6 @@ const PREFIX_BYTES: usize = 5;
 const TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
 
 /// Makes one call and returns the response message.
-///
-/// # Errors
-/// See [`CallError`].
 pub async fn unary<S>(stream: S, call: &Call<'_>) -> Result<Bytes, CallError>
 where
     S: AsyncRead + AsyncWrite + Unpin,
@@ -85,9 +77,6 @@ pub struct Link<S> {
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Link<S> {
     /// Performs the HTTP/2 handshake on a new connection.
-    ///
-    /// # Errors
-    /// If the handshake fails.
     pub async fn open(stream: S) -> Result<Link<S>, CallError> {
         let opening = client::Builder::new().enable_push(false).handshake(stream);
         let (sender, connection) = opening.await.map_err(broken)?;
@@ -105,9 +94,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Link<S> {
     }
 
     /// Makes a call and returns the response message. Dropping the future cancels the call and keeps the link usable.
-    ///
-    /// # Errors
-    /// See [`CallError`].
     pub async fn call(&mut self, call: &Call<'_>) -> Result<Bytes, CallError> {
         self.status_details = None;
         let mut reply = pin!(exchange(self.sender.clone(), self.scheme, call, &mut self.status_details));

@@ -18,18 +18,15 @@ pub struct Opening<'a> {
     pub authority: &'a str,
     /// `/package.Service/Method`.
     pub path: &'a str,
-    /// The `User-Agent` header.
     pub user_agent: &'a str,
     /// The largest incoming message, in bytes.
     pub message_max: usize,
 }
 
-/// An event on the stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
     /// The server accepted the call.
     Accepted,
-    /// A message.
     Message(Bytes),
     /// A ping was acknowledged.
     Pong,
@@ -53,17 +50,11 @@ enum Answer {
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Stream<S> {
     /// Starts a call on a new connection. The first event shows whether the server accepts it.
-    ///
-    /// # Errors
-    /// When the connection is broken.
     pub async fn open(stream: S, opening: Opening<'_>) -> Result<Stream<S>, CallError> {
         Stream::open_with(stream, opening, Vec::new()).await
     }
 
     /// Like [`Stream::open`], with further request headers.
-    ///
-    /// # Errors
-    /// When the connection is broken.
     pub async fn open_with(
         stream: S,
         opening: Opening<'_>,
@@ -84,9 +75,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Stream<S> {
 
     /// Sends a message. It is buffered without limit until the server reads it, so the caller must bound unacknowledged
     /// messages.
-    ///
-    /// # Errors
-    /// When the call has ended.
     pub fn send(&mut self, message: &[u8]) -> Result<(), CallError> {
         self.sending.send_data(framed(message), false).map_err(broken)
     }

@@ -11,7 +11,6 @@ use http::header::{HeaderMap, HeaderName, HeaderValue};
 /// Knative's message for an invalid size.
 const BAD_SIZE: &str = "invalid byte in chunk length";
 
-/// The decoder's state.
 #[derive(Clone, Debug)]
 pub(super) enum Chunked {
     /// Before a chunk's size.

@@ -84,9 +84,6 @@ where
 
     /// Sends a request and waits for the response head. The response body owns the connection and
     /// keeps sending any remaining request body. Dropping the future closes the connection.
-    ///
-    /// # Errors
-    /// See [`SendError`].
     pub async fn send(
         mut self,
         request: impl Into<Outgoing<B>>,
@@ -133,9 +130,6 @@ where
     }
 
     /// Waits for the head of the response to a fast request that has been sent.
-    ///
-    /// # Errors
-    /// See [`SendError`].
     pub async fn answer(
         mut self,
         method: Method,

@@ -10,7 +10,6 @@ use http_body::SizeHint;
 pub(super) enum Decoder {
     /// This many bytes; 0 at the end.
     Length(u64),
-    /// Chunks.
     Chunked(Chunked),
     /// Delimited by the connection's close; responses only.
     UntilClose,

@@ -4,7 +4,6 @@ use super::outbox::Outbox;
 use bytes::Bytes;
 use http::header::{HeaderMap, HeaderName};
 
-/// How a body is framed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Encoder {
     /// The message has no body; any data is dropped.
@@ -103,7 +102,6 @@ pub(super) fn field(name: &str, value: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(b"\r\n");
 }
 
-/// Writes a number.
 pub(super) fn number(value: u64, out: &mut Vec<u8>) {
     let (mut digits, mut at, mut left) = ([0; 20], 20, value);
     loop {

@@ -11,7 +11,6 @@ pub enum BodyError {
     /// The framing is invalid.
     #[error("{0}")]
     Malformed(&'static str),
-    /// The connection failed.
     #[error("{0}")]
     Connection(String),
     /// The exchange that the body belongs to is over.

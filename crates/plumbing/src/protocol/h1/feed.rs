@@ -24,7 +24,6 @@ pub(super) struct Feed<B> {
 pub(super) enum Fed {
     /// The whole body is in the outbox.
     Whole,
-    /// The outbox is full.
     Full,
     /// More is to come.
     Waiting,

@@ -20,7 +20,6 @@ pub struct Read {
     pub head: Option<Head>,
     /// The decoded part of the body.
     pub body: Vec<u8>,
-    /// The trailers.
     pub trailers: HeaderMap,
     /// Why parsing stopped.
     pub end: End,
@@ -31,9 +30,7 @@ pub struct Read {
 pub enum End {
     /// The message is complete, with this many bytes left over.
     Whole(usize),
-    /// More input is needed.
     More,
-    /// The message is invalid.
     Refused(String),
 }
 
@@ -42,9 +39,7 @@ pub enum End {
 pub struct Head {
     /// The request's method, also in the head of its response.
     pub method: Method,
-    /// The target of a request.
     pub target: Uri,
-    /// The status of a response.
     pub status: StatusCode,
     /// 1.0 or 1.1.
     pub version: Version,

@@ -35,7 +35,6 @@ pub(super) struct State {
     pub(super) turn: u64,
     /// Waits for more of the body.
     pub(super) reader: Option<Waker>,
-    /// The body has been polled.
     pub(super) body_polled: bool,
     /// Interim responses that have not been written. Boxed: they are rare, and
     /// there are many connections.

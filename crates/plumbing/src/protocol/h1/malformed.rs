@@ -6,7 +6,6 @@ use crate::server::refuse::NO_MEMORY_FOR_HEAD;
 use http::StatusCode;
 use std::fmt;
 
-/// What is wrong with a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Malformed {
     /// 400, with Knative's detail text if it has one.
@@ -26,7 +25,6 @@ pub enum Malformed {
 }
 
 impl Malformed {
-    /// The status of the response.
     pub fn status(self) -> StatusCode {
         match self {
             Malformed::Request(_) => StatusCode::BAD_REQUEST,
@@ -39,7 +37,6 @@ impl Malformed {
         }
     }
 
-    /// The body of the response.
     pub fn text(self) -> String {
         match self {
             Malformed::Request("") => "400 Bad Request".to_owned(),
@@ -53,7 +50,6 @@ impl Malformed {
         }
     }
 
-    /// The encoded response.
     pub(super) fn encoded(self, head_only: bool) -> Vec<u8> {
         encode(self.status(), Reason::Malformed, &self.text(), head_only)
     }

@@ -58,7 +58,6 @@ impl Outbox {
         pieces.chain(std::iter::once(&self.tail[..])).flatten().copied().collect()
     }
 
-    /// Discards the queue.
     pub(super) fn clear(&mut self) {
         self.queue.clear();
         self.tail.clear();

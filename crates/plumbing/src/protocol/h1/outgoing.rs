@@ -57,14 +57,11 @@ pub enum SendError<B> {
     NotSent {
         /// The request, as it was.
         unsent: Box<Outgoing<B>>,
-        /// What failed.
         error: String,
     },
     /// It was sent, or may have been.
     Broken {
-        /// What failed.
         error: String,
-        /// The stage that failed.
         at: Break,
         /// The head, for retrying an idempotent request.
         head: Option<Box<request::Parts>>,
@@ -84,7 +81,6 @@ pub enum Break {
     Version,
 }
 
-/// Options for sending one request.
 #[derive(Default)]
 pub struct Options<'a> {
     /// Called with each interim response (1xx, but not 101), in order.
@@ -125,7 +121,6 @@ impl Hold {
     }
 }
 
-/// How the body of a request is framed.
 pub(super) fn framing<B: Body>(parts: &request::Parts, begun: Option<&Bytes>, body: &B) -> Encoder {
     let begun = begun.map_or(0, |bytes| bytes.len() as u64);
     let exact = if body.is_end_stream() { Some(0) } else { body.size_hint().exact() };
@@ -135,7 +130,6 @@ pub(super) fn framing<B: Body>(parts: &request::Parts, begun: Option<&Bytes>, bo
     }
 }
 
-/// Writes a request's head.
 pub(super) fn write_head(parts: &request::Parts, encoder: Encoder, out: &mut Vec<u8>) {
     out.extend_from_slice(parts.method.as_str().as_bytes());
     out.push(b' ');

@@ -30,11 +30,8 @@ pub(super) struct Raw {
 /// Why a head cannot be parsed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ParseError {
-    /// An invalid byte.
     Byte,
-    /// An invalid header name.
     FieldName,
-    /// An unknown HTTP version.
     Version,
     TooManyFields,
 }

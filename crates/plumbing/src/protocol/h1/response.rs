@@ -77,7 +77,6 @@ pub(super) fn with_scratch<R>(work: impl FnOnce(&mut Vec<u8>) -> R) -> R {
     done
 }
 
-/// Writes the head.
 pub(super) fn write(
     traits: &RequestTraits,
     plan: Plan,

@@ -26,7 +26,6 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Limits of connections.
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
     /// Time from a head's first byte, or from the connection's start, to its last. On expiry the
@@ -48,7 +47,6 @@ impl Default for Settings {
 
 /// What the server needs from the connection's owner.
 pub struct Conditions<'c, G> {
-    /// Its limits.
     pub settings: &'c Settings,
     /// Timers of the worker that it runs on.
     pub wheel: &'c Wheel,
@@ -59,7 +57,6 @@ pub struct Conditions<'c, G> {
     pub plain: Option<Rules>,
 }
 
-/// Handles the requests of a connection.
 pub trait Handler<B> {
     /// Handles a request on the general path.
     fn whole(&self, request: Request<Incoming>) -> impl Future<Output = Response<B>>;
@@ -93,9 +90,7 @@ where
     }
 }
 
-/// How a connection ended.
 pub enum End<B> {
-    /// It is closed.
     Closed,
     /// It went to an [`super::OnUpgrade`].
     Upgraded,

@@ -38,7 +38,6 @@ pub(crate) enum DriveError {
     /// A protocol error or a GOAWAY from either endpoint.
     #[error("{0}")]
     Protocol(#[from] Error),
-    /// The socket failed.
     #[error("{0}")]
     Socket(#[from] io::Error),
     /// The client stopped reading, or did not finish a head.
@@ -76,9 +75,6 @@ impl Driver {
     }
 
     /// Runs one turn. Ready when the connection has ended.
-    ///
-    /// # Errors
-    /// If the connection ends abnormally.
     pub(crate) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), DriveError>> {
         self.begin(cx);
         self.read(cx)?;
@@ -141,9 +137,6 @@ impl Driver {
     }
 
     /// Flushes output. Ready when the connection has ended.
-    ///
-    /// # Errors
-    /// If the connection ends abnormally.
     pub(super) fn write(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), DriveError>> {
         let polled = self.write_all(cx);
         self.wakes.drain(..).for_each(Waker::wake);

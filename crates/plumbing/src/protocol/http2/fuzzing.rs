@@ -19,7 +19,6 @@ pub struct Bare {
 pub struct Stream {
     key: Key,
     has_reader: bool,
-    /// The received body.
     pub body: Vec<u8>,
     /// The received headers and trailers, in order.
     pub fields: Vec<HeaderMap>,
@@ -28,7 +27,6 @@ pub struct Stream {
 }
 
 impl Bare {
-    /// A server.
     pub fn server() -> Bare {
         Bare::new(Side::Server)
     }

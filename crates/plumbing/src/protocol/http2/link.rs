@@ -10,7 +10,6 @@ use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-/// A shared handle to a connection.
 #[derive(Clone)]
 pub(crate) struct Link(Arc<Mutex<Connection>>);
 
@@ -92,14 +91,12 @@ impl Link {
     }
 }
 
-/// The receiving half of a stream.
 pub(crate) struct Receiving {
     link: Link,
     key: Key,
 }
 
 impl Receiving {
-    /// A response's head.
     pub(crate) fn poll_response(&mut self, cx: &Context<'_>) -> Poll<Result<Box<ResponseHead>, Error>> {
         self.link.0.lock().poll_response(self.key, cx)
     }
@@ -136,7 +133,6 @@ impl Drop for Receiving {
     }
 }
 
-/// The sending half of a stream.
 pub(crate) struct Sending {
     link: Link,
     key: Key,

@@ -38,7 +38,6 @@ pub(super) struct Message {
     bytes_max: usize,
 }
 
-/// The head of a request.
 pub(super) struct RequestHead {
     pub(super) method: Method,
     pub(super) uri: Uri,
@@ -51,7 +50,6 @@ pub(super) struct RequestHead {
     pub(super) charge: Option<HeadCharge>,
 }
 
-/// The head of a response.
 pub(crate) struct ResponseHead {
     pub(crate) status: StatusCode,
     pub(crate) fields: HeaderMap,
@@ -59,7 +57,6 @@ pub(crate) struct ResponseHead {
     pub(crate) length: Option<u64>,
 }
 
-/// Why a head is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum InvalidHead {
     Malformed,

@@ -25,7 +25,6 @@ pub(crate) enum Stopped {
     /// The peer reset the stream or disconnected.
     #[error("{0}")]
     Peer(#[from] Error),
-    /// The body failed.
     #[error("{0}")]
     Body(#[from] BodyError),
     /// The client did not take it in time.

@@ -75,7 +75,6 @@ pub enum Error {
     /// The peer caused a connection error.
     #[error("the connection was given up: {0}")]
     Broken(Reason),
-    /// The connection ended.
     #[error("the connection was closed")]
     Closed,
 }

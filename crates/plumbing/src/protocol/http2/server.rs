@@ -16,11 +16,8 @@ use std::pin::pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-/// Limits of a connection.
 pub(crate) struct Limits {
-    /// Most concurrent streams.
     pub(crate) streams_max: u32,
-    /// Largest head, in bytes.
     pub(crate) head_bytes_max: usize,
     /// Time from a head's first frame to its last.
     pub(crate) head_timeout: Duration,

@@ -24,7 +24,6 @@ const MESSAGE_BYTES_MAX: usize = 1 << 20;
 /// Bound on unsent bytes, including pongs for a server that pings but does not read.
 const WRITE_BUFFER_BYTES_MAX: usize = 64 << 20;
 
-/// What [`Client::event`] reports.
 pub enum Event {
     /// Everything queued has been written to the socket.
     Flushed,
@@ -45,9 +44,6 @@ pub struct Client {
 
 impl Client {
     /// Connects to `host:port`. The caller applies the timeout.
-    ///
-    /// # Errors
-    /// If the connection or the handshake fails.
     pub async fn connect(address: &str, path: &str) -> Result<Client, String> {
         let stream = TcpStream::connect(address).await.map_err(|error| error.to_string())?;
         let _ = stream.set_nodelay(true);
@@ -75,7 +71,6 @@ impl Client {
         self.push(Message::binary(message));
     }
 
-    /// Queues a ping.
     pub fn ping(&mut self, payload: &[u8]) {
         self.push(Message::Ping(Bytes::copy_from_slice(payload)));
     }
@@ -86,17 +81,11 @@ impl Client {
     }
 
     /// Writes everything queued.
-    ///
-    /// # Errors
-    /// If the connection is lost.
     pub async fn flush(&mut self) -> Result<(), String> {
         poll_fn(|cx| self.poll_flush(cx)).await.map_err(|error| error.to_string())
     }
 
     /// Writes and reads until the next event. Cancel-safe.
-    ///
-    /// # Errors
-    /// If the connection is lost.
     pub async fn event(&mut self) -> Result<Event, String> {
         poll_fn(|cx| self.poll_event(cx)).await
     }

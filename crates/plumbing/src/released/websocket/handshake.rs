@@ -7,14 +7,12 @@ use ring::rand::{SecureRandom, SystemRandom};
 use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-/// The largest response head.
 const HEAD_BYTES_MAX: usize = 16 << 10;
 const FIELDS_MAX: usize = 64;
 
 /// Why the handshake failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Refused {
-    /// The connection failed.
     #[error("{0}")]
     Io(#[from] io::Error),
     /// The server responded with a status other than 101.

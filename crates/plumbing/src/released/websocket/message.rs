@@ -7,7 +7,6 @@ use ring::rand::{SecureRandom, SystemRandom};
 pub enum Kind {
     /// A complete binary message.
     Binary = 0x2,
-    /// A close frame.
     Close = 0x8,
     /// A ping, whose payload the pong echoes.
     Ping = 0x9,
@@ -25,11 +24,9 @@ const LENGTH_IN_8: u8 = 127;
 
 /// Reason codes of a close.
 pub mod code {
-    /// Normal closure.
     pub const NORMAL: u16 = 1000;
     /// The process is exiting.
     pub const GOING_AWAY: u16 = 1001;
-    /// The peer violated the protocol.
     pub const PROTOCOL_ERROR: u16 = 1002;
     /// A message exceeds the size limit.
     pub const TOO_LONG: u16 = 1009;
@@ -90,11 +87,9 @@ pub enum Said {
     Ping(Vec<u8>),
     /// A pong, with its payload.
     Pong(Vec<u8>),
-    /// A close frame.
     Close {
         /// The status code, if any.
         code: Option<u16>,
-        /// The reason text.
         text: String,
     },
     /// A data frame, whose payload is skipped.

@@ -41,9 +41,7 @@ pub fn put_close(out: &mut Vec<u8>, code: u16, text: &str) {
 /// A message or control frame from the client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Heard {
-    /// A complete binary message.
     Binary(Bytes),
-    /// A complete text message.
     Text(Bytes),
     /// A ping, with the payload to echo.
     Ping(Bytes),
@@ -56,7 +54,6 @@ pub enum Heard {
 /// Why nothing more can be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Broken {
-    /// The client broke the protocol.
     #[error("{0}")]
     Protocol(&'static str),
     /// A message exceeds the size limit.
@@ -94,7 +91,6 @@ impl Reader {
         Reader { came: BytesMut::new(), begun: None, most }
     }
 
-    /// The buffer to read into.
     pub fn buffer(&mut self) -> &mut BytesMut {
         &mut self.came
     }

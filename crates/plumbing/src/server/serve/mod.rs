@@ -125,7 +125,6 @@ pub trait Service: Clone + Send + Sync + 'static {
         false
     }
 
-    /// The timeouts for stalled clients.
     #[doc(hidden)]
     fn client_timeouts(&self) -> ClientTimeouts {
         ClientTimeouts::OFF

@@ -34,7 +34,6 @@ pub struct PodKey(Key);
 /// A permit for one request at a pod. It must be released exactly once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Slot {
-    /// The pod that the slot belongs to.
     pub pod: PodKey,
     /// Arrival order and time, which restore the queue position after a handback.
     seq: u64,
@@ -55,13 +54,11 @@ impl Ticket {
 /// Why a request was refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refused {
-    /// The queue is at its limit.
     QueueFull,
     /// Pods of the revision cannot be started.
     StartFailed,
     /// Pods of the revision do not become ready in time.
     StartTimeout,
-    /// The revision was deleted.
     RevisionRemoved,
     /// The process is shutting down and no longer queues requests.
     Draining,
@@ -74,14 +71,12 @@ pub enum Verdict {
     Go(Slot),
     /// Wait until the ticket is woken, then [`Admission::claim`].
     Wait(Ticket),
-    /// Reject the request.
     Refuse(Refused),
 }
 
 /// The state of a ticket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Claim {
-    /// Still waiting.
     Pending,
     /// A slot was granted; the ticket is consumed.
     Go(Slot),

@@ -58,12 +58,10 @@ impl Default for Settings {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ProbeId(u64);
 
-/// A probe to send.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Probe {
     /// Passed to [`Watch::answered`] with the result.
     pub id: ProbeId,
-    /// The address to probe.
     pub to: Destination,
     /// Whether the address is a pod or the cluster IP.
     pub subject: Subject,
@@ -74,7 +72,6 @@ pub struct Probe {
 /// The kind of target that a probe has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Subject {
-    /// A pod.
     Pod,
     /// All pods, behind the cluster IP of their private service.
     ClusterIp,

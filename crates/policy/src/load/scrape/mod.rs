@@ -87,7 +87,6 @@ impl ScrapeError {
     }
 }
 
-/// The result of a round.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Outcome {
     /// The total load of all pods; `None` if there is no pod to scrape.

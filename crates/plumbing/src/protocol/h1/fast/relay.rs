@@ -43,7 +43,6 @@ impl Source {
         self.head.at
     }
 
-    /// The response's status.
     pub fn status(&self) -> http::StatusCode {
         self.head.status
     }

@@ -100,7 +100,6 @@ impl FastRequest {
         Deadlines::with(self.timer.take(), wheel, timeouts, began)
     }
 
-    /// The request's method.
     pub fn method(&self) -> &Method {
         &self.rewritten.method
     }
@@ -170,7 +169,6 @@ impl FastRequest {
             && (self.method().is_idempotent() || self.rewritten.head.split(|byte| *byte == b'\n').any(is_key))
     }
 
-    /// The length of its body, in bytes.
     pub fn body_bytes(&self) -> usize {
         self.rewritten.body.iter().map(BytesMut::len).sum()
     }

@@ -17,7 +17,6 @@ pub(super) enum Parsed {
     Other,
 }
 
-/// The head of a fast response.
 pub(super) struct Head {
     pub(super) status: StatusCode,
     /// The original head's length.

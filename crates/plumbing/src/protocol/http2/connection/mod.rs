@@ -71,7 +71,6 @@ impl Side {
     }
 }
 
-/// Limits on the peer.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Limits {
     /// Concurrent streams. As a client we count our own.
@@ -119,9 +118,7 @@ pub(super) struct Connection {
     /// The ID of the next stream that we open.
     next_ours: u32,
     peer: Peer,
-    /// The connection's send window.
     send_window: i64,
-    /// The connection's receive window.
     window: i64,
     /// Bytes consumed since the last WINDOW_UPDATE.
     unannounced: u32,
@@ -154,7 +151,6 @@ pub(super) struct Connection {
     asleep: bool,
 }
 
-/// The peer's settings.
 struct Peer {
     window: i64,
     frame_bytes_max: usize,
@@ -334,7 +330,6 @@ impl Connection {
         }
     }
 
-    /// Handles a closed socket.
     pub(super) fn closed(&mut self) {
         if self.end.is_none() {
             self.finish(match self.gone_away {
@@ -345,7 +340,6 @@ impl Connection {
         self.outbox = Outbox::default();
     }
 
-    /// Raises a connection error.
     fn connection_error(&mut self, reason: Reason) {
         self.finish(Error::Broken(reason));
         frame::write_goaway(self.outbox.small(), self.last_theirs, reason);

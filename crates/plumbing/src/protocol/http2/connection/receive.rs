@@ -222,7 +222,6 @@ impl Connection {
         Ok(())
     }
 
-    /// Starts a DATA frame.
     fn begin_data(&mut self, head: Head, bytes: usize) -> Result<Data, Reason> {
         let counted = head.length as i64;
         if counted > self.window {

@@ -12,7 +12,6 @@ use bytes::Bytes;
 use http::{HeaderMap, Method, StatusCode, request};
 use std::task::{Context, Poll};
 
-/// The highest stream id.
 const STREAM_MAX: u32 = u32::MAX >> 1;
 
 impl Connection {
@@ -141,7 +140,6 @@ impl Connection {
         self.stream(key).is_read()
     }
 
-    /// Sends a response's head.
     pub(in super::super) fn send_response(
         &mut self,
         key: Key,

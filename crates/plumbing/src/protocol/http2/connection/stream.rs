@@ -24,13 +24,10 @@ pub(super) struct Stream {
     pub(super) got_end: bool,
     /// A response's head has come or, on a server, has been sent.
     pub(super) responded: bool,
-    /// The request is a HEAD.
     pub(super) head_only: bool,
     /// The receiver was dropped, so data is discarded.
     pub(super) discards: bool,
-    /// The send window.
     pub(super) send_window: i64,
-    /// The receive window.
     pub(super) window: i64,
     /// The receive window's full size.
     pub(super) whole_window: u32,

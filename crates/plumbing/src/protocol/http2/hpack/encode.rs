@@ -66,7 +66,6 @@ impl Encoder {
         integer(out, 0x80, 7, number);
     }
 
-    /// A field.
     pub(crate) fn field(&mut self, out: &mut Vec<u8>, name: &str, value: &HeaderValue) {
         if value.is_sensitive() {
             return literal(out, 0x10, 4, name, value.as_bytes());

@@ -22,7 +22,6 @@ pub(crate) enum Line {
     Wrong(Name),
 }
 
-/// A field's name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Name {
     Method,
