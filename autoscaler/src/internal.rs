@@ -6,11 +6,15 @@ pub use crate::stats::grpc::intake::Intake;
 
 use crate::Autoscaler;
 use crate::diagnostics::explain::changes::Changes;
+use crate::scaler::profiles::Profiles;
 use crate::stats::grpc::{Access, Limits};
 use plumbing::runtime::shutdown::Shutdown;
+use policy::internal::backlog::Profile;
 use policy::internal::{Order, ServiceSpec, Snapshot};
 use policy::moment::Moment;
+use policy::revision::RevisionId;
 use policy::stat::StatBatch;
+use std::io::{self, Read, Write};
 use tokio::net::TcpListener;
 
 /// Serves the gRPC stat port to the callers that `access` admits, until `shutdown` drains.
@@ -38,4 +42,24 @@ pub fn evaluate_due(autoscaler: &Autoscaler, now: Moment) -> Vec<Order> {
 /// The settings with which `explain` replays a service that was recorded with `recorded`.
 pub fn changed(changes: &Changes, recorded: &ServiceSpec) -> ServiceSpec {
     changes.spec(recorded)
+}
+
+/// What has been learned of a revision.
+pub fn profile(autoscaler: &Autoscaler, revision: &RevisionId) -> Profile {
+    autoscaler.deciders.lock().get(revision).map(|decider| decider.backlog.profile()).unwrap_or_default()
+}
+
+pub fn write_profiles(autoscaler: &Autoscaler, to: &mut impl Write) -> io::Result<()> {
+    let profiles = {
+        let (deciders, mut profiles) = (autoscaler.deciders.lock(), autoscaler.profiles.lock());
+        profiles.update(&deciders);
+        profiles.clone()
+    };
+    profiles.write(to)
+}
+
+/// Reads what [`write_profiles`] wrote. Call it before the first snapshot.
+pub fn read_profiles(autoscaler: &Autoscaler, from: impl Read) -> io::Result<()> {
+    *autoscaler.profiles.lock() = Profiles::read(from)?;
+    Ok(())
 }

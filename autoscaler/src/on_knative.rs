@@ -80,6 +80,8 @@ pub(crate) async fn start(
         kubernetes::internal::start_knative_autoscaler(config, async move { draining.draining().await }).await?;
 
     let autoscaler = Autoscaler::new(settings.config.clone()).with_reconciler(platform.reconciler);
+    let learner = autoscaler.clone();
+    let _ = platform.profiles.set(Box::new(move |revision| autoscaler::internal::profile(&learner, revision)));
     let owners = follow_owners(platform.buckets);
     let (sinks, stats) = on_files::to_decisions(false, &owners, shutdown);
     let (orders, unused) = mpsc::channel::<policy::internal::Order>(ORDERS_MAX);

@@ -14,14 +14,6 @@ use std::sync::Arc;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 
-/// The module paths of release 0.1.
-pub(crate) mod paths {
-    pub use crate::diagnostics::{explain, record, status, why};
-    pub use crate::scaler::{schedule, state};
-    pub use crate::stats::{forward, grpc as ingest, scrape as collect, websocket as stat_server};
-    pub use ::knative;
-}
-
 /// An autoscaler's input and output channels.
 pub struct Links {
     pub world: watch::Receiver<Arc<Snapshot>>,

@@ -130,7 +130,8 @@ fn the_same_values_give_the_same_settings_in_every_front_end() {
             // Knative's resolver writes "no activation scale" as 0.
             let differs = |it: &Setting| name == "up" && values.is_empty() && *it == settings::ACTIVATION_SCALE;
             for setting in ALL.iter().filter(|setting| !differs(setting)) {
-                assert_eq!(setting.of(&actual), setting.of(&expected), "{name}: {}", setting.name);
+                let (actual, expected) = (setting.of(&actual).0, setting.of(&expected).0);
+                assert!((actual - expected).abs() < 1e-9, "{name}: {} is {actual}, not {expected}", setting.name);
             }
         }
     }

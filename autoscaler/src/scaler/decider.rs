@@ -10,10 +10,10 @@ use plumbing::runtime::clock;
 use policy::collect::{Collection, Dropped, Silence};
 use policy::compat::Compat;
 use policy::decider::Status;
+use policy::internal::backlog::Backlog;
 use policy::internal::evaluate::{self, Evaluation, ScaleInputs, ScalerState};
 use policy::internal::{Order, Pod, ServiceView};
 use policy::moment::Moment;
-use policy::overload::Overload;
 use policy::reconciler::Takeover;
 use policy::reporters::{Heard, Reporters};
 use policy::revision::{Metric, RevisionId};
@@ -93,14 +93,12 @@ pub(crate) struct Decider {
     /// The pods and activators that push stats.
     pub(crate) reporters: Reporters,
     pub(crate) collection: Collection,
+    pub(crate) backlog: Backlog,
     pub(crate) view: Arc<ServiceView>,
     pub(crate) id: RevisionId,
     /// What an empty window means for a scraped revision.
     pub(super) silence: Silence,
     pub(crate) durations: Durations,
-    pub(crate) overload: Overload,
-    /// Total concurrency limit of the ready pods at the last evaluation.
-    pub(crate) slots: f64,
     pub(crate) schedules: Vec<Schedule>,
     pub(crate) memory: Memory,
     pub(crate) zero: ZeroState,
@@ -124,7 +122,8 @@ pub(crate) struct Decider {
 impl Decider {
     pub(crate) fn new(id: RevisionId, view: Arc<ServiceView>, config: &Config, now: Moment) -> Decider {
         let spec = &view.spec;
-        let ready = ready(&view);
+        let (ready, mut backlog) = (ready(&view), Backlog::new(&spec.windows));
+        backlog.set_pods(&[], &view.pods);
         Decider {
             serial: 0,
             collection: Collection::new(&spec.windows, silence(&view, config.silence), config.compat),
@@ -132,8 +131,7 @@ impl Decider {
             reporters: Reporters::default(),
             last_scrape: None,
             durations: Durations::default(),
-            overload: Overload::new(spec.windows.stable, spec.windows.panic),
-            slots: 0.0,
+            backlog,
             schedules: match config.compat {
                 Compat::Strict => Vec::new(),
                 Compat::Better => config.schedules.iter().filter(|of| of.revision == id).cloned().collect(),
@@ -233,10 +231,11 @@ impl Decider {
     fn follow(&mut self, view: &Arc<ServiceView>, now: Moment) {
         if view.spec.windows != self.view.spec.windows {
             self.collection.resize(&view.spec.windows, now);
-            self.overload.resize(view.spec.windows.stable, view.spec.windows.panic);
+            self.backlog.resize(&view.spec.windows);
         }
         if view.pods != self.view.pods {
             policy::internal::set_pods(&mut self.reporters, &self.view.pods, &view.pods, now);
+            self.backlog.set_pods(&self.view.pods, &view.pods);
         }
         self.collection.set_silence(silence(view, self.silence));
         self.view = view.clone();
@@ -306,6 +305,10 @@ impl Decider {
         };
         if urgent && recorded.is_ok() {
             self.early.add(at, stat, self.view.spec.scale.metric);
+            self.backlog.burst_reported = Some(at.unix_seconds());
+        } else if recorded.is_ok() && self.compat == Compat::Better && policy::internal::is_pod(&self.reporters, &heard)
+        {
+            self.backlog.pod_reported(stat, &self.view.spec, 1);
         }
         self.note(recorded);
     }
@@ -356,6 +359,9 @@ impl Decider {
         if let Ok(Some(stat)) = &outcome.stat {
             self.last_scrape = Some(now.truncated_to_second());
             let recorded = self.collection.record(now, stat);
+            if recorded.is_ok() && self.compat == Compat::Better {
+                self.backlog.pod_reported(stat, &self.view.spec, ready(&self.view));
+            }
             self.note(recorded);
         }
         if !matches!(outcome.stat, Ok(None)) {
@@ -396,8 +402,7 @@ impl Decider {
         };
         let state = ScalerState {
             collection: &mut self.collection,
-            overload: &mut self.overload,
-            slots: &mut self.slots,
+            backlog: &mut self.backlog,
             memory: &mut self.memory,
             status: &mut self.status,
             zero: &mut self.zero,
@@ -427,7 +432,14 @@ impl Decider {
         }
         let order = self.ordered.map(|wanted| {
             let go_first = self.go_first(&view, wanted, now);
-            Order { revision: self.id.clone(), wanted, path: self.path, reason, go_first }
+            Order {
+                revision: self.id.clone(),
+                wanted,
+                path: self.path,
+                reason,
+                go_first,
+                profile: self.backlog.profile(),
+            }
         });
         if let Some(evaluations) = &self.evaluations {
             evaluations.send_replace(());
@@ -450,7 +462,7 @@ impl Decider {
         size_of::<Decider>()
             + self.collection.heap_bytes()
             + self.reporters.heap_bytes()
-            + self.overload.heap_bytes()
+            + self.backlog.heap_bytes()
             + self.memory.heap_bytes()
             + self.early.heap_bytes()
             + self.signals.as_ref().map_or(0, |signals| size_of::<Signals>() + signals.heap_bytes())

@@ -11,6 +11,7 @@ pub(crate) mod durations;
 pub(crate) mod early;
 pub(crate) mod history;
 mod pace;
+pub(crate) mod profiles;
 pub(crate) mod recording;
 pub(crate) mod run;
 pub mod schedule;
@@ -63,6 +64,8 @@ pub struct Autoscaler {
     reconciler: Option<Arc<dyn Reconciler>>,
     /// Restored state of revisions that no snapshot has listed yet.
     saved: Arc<Mutex<BTreeMap<RevisionId, Saved>>>,
+    /// Locked after `deciders`.
+    pub(crate) profiles: Arc<Mutex<profiles::Profiles>>,
     pub(crate) tap: Arc<Tap>,
     /// Serializes `why` queries.
     pub(crate) why_lock: Arc<Mutex<()>>,
@@ -81,6 +84,7 @@ impl Autoscaler {
             owners: None,
             reconciler: None,
             saved: Arc::default(),
+            profiles: Arc::default(),
             tap: Arc::default(),
             why_lock: Arc::default(),
             work_due: Arc::default(),
@@ -211,6 +215,11 @@ impl Autoscaler {
         let owners = self.owners.as_ref().map(|owners| owners.borrow().clone());
         let is_here = |id: &RevisionId| owners.as_ref().is_none_or(|owners| owners.are_here(id));
         let mut deciders = self.deciders.lock();
+        let mut profiles = self.profiles.lock();
+        let listed = || snapshot.revisions.keys().filter(|id| is_here(id));
+        if listed().count() != deciders.iter().count() || listed().any(|id| deciders.get(id).is_none()) {
+            profiles.update(&deciders);
+        }
         deciders.retain(|id| {
             let stays = snapshot.revisions.contains_key(id) && is_here(id);
             if !stays {
@@ -227,12 +236,14 @@ impl Autoscaler {
             }
             let mut decider = Decider::new(id.clone(), view.clone(), &self.config, now);
             decider.signals = deciders.unclaimed.remove(id);
+            let profile = profiles.get(&decider).or(view.profile);
+            decider.backlog.assume(profile);
             let takeover = self.reconciler.as_ref().and_then(|reconciler| reconciler.takeover(id));
             match (takeover, self.saved.lock().remove(id)) {
                 (Some(takeover), _) => decider.take_over(&takeover, now),
                 (None, Some(saved)) => decider.restore(&saved, now),
-                // A recording gets the signals with the checkpoint before the first input.
-                (None, None) if decider.signals.is_some() => {}
+                // A recording gets these with the checkpoint before the first input.
+                (None, None) if decider.signals.is_some() || profile != Default::default() => {}
                 (None, None) => self.tap.begun(&decider, now),
             }
             if let Some(earlier) = deciders.earlier.remove(id) {
@@ -255,6 +266,7 @@ impl Autoscaler {
         let activity = Activity::restore(Active::No(Idle::NoTraffic), now - bounds.retention.max(bounds.grace), true);
         new.take_over(&Takeover { activity, path: Path::Activator, replicas: 0 }, now);
         (new.serial, new.decisions, new.history) = (old.serial, old.decisions, std::mem::take(&mut old.history));
+        new.backlog.assume(old.backlog.profile());
         (new.signals, new.evaluations) = (old.release_signals(), old.evaluations.take());
         *old = new;
         deciders.again(revision);

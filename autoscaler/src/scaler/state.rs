@@ -5,6 +5,7 @@
 //! limit writing it to 5% of the time.
 
 use super::Autoscaler;
+use crate::internal::{read_profiles, write_profiles};
 use plumbing::runtime::clock;
 use plumbing::runtime::shutdown::Shutdown;
 use policy::active::{Active, Activity};
@@ -32,6 +33,8 @@ const SECONDS_MAX: usize = 3600;
 const DELAY_MAX: usize = 1800;
 
 const VERSION: u32 = 1;
+/// The end of the name of the file that holds the services' profiles.
+const PROFILES: &str = ".profiles";
 
 #[derive(Serialize, Deserialize)]
 struct Whole {
@@ -162,6 +165,7 @@ pub async fn keep(autoscaler: Autoscaler, path: PathBuf, shutdown: Shutdown) {
             let began = Instant::now();
             if with_history {
                 write(&history_of(&target), |to| autoscaler.write_history(to))?;
+                write(&with_end(&target, PROFILES), |to| write_profiles(&autoscaler, to))?;
             }
             Ok::<_, io::Error>(began.elapsed())
         });
@@ -191,6 +195,11 @@ pub fn restore(autoscaler: &Autoscaler, path: &Path) {
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         Err(error) => tracing::warn!(file = %path.display(), %error, "invalid state file; starting without it"),
+    }
+    let profiles = with_end(path, PROFILES);
+    let read = File::open(&profiles).and_then(|file| read_profiles(autoscaler, file));
+    if let Some(error) = read.err().filter(|error| error.kind() != io::ErrorKind::NotFound) {
+        tracing::warn!(file = %profiles.display(), %error, "invalid profiles file; starting without it");
     }
     let path = history_of(path);
     let read = File::open(&path).and_then(|file| autoscaler.read_history(BufReader::new(file), clock::now()));

@@ -33,6 +33,8 @@ pub const ADOPTED_LABEL: &str = "zeroscale.dev/adopted";
 pub const SELECTOR_ANNOTATION: &str = "zeroscale.dev/selector";
 /// Annotation of an injected pod: the settings that its sidecar was given.
 pub const SIDECAR_ANNOTATION: &str = "zeroscale.dev/sidecar";
+/// Annotation of a ScaledService, and of a Knative Metric's status: the learned request duration and start time.
+pub(crate) const PROFILE_ANNOTATION: &str = "zeroscale.dev/profile";
 /// Annotation of a Gateway's Service: the Gateway's namespace and name.
 pub const GATEWAY_ANNOTATION: &str = "zeroscale.dev/gateway";
 

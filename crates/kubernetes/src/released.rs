@@ -101,7 +101,7 @@ pub(crate) mod knative_autoscaler {
 
     /// Starts the platform, which runs until `stop`. Fails outside a pod, or if a config map is invalid.
     pub async fn start(config: Config, stop: impl Future<Output = ()> + Send + 'static) -> Result<Platform, String> {
-        let internal::KnativeAutoscaler { world, reconciler, buckets, mesh, ended } =
+        let internal::KnativeAutoscaler { world, reconciler, buckets, mesh, ended, .. } =
             internal::start_knative_autoscaler(config, stop).await?;
         Ok(Platform { world: bridge::export(world), reconciler, buckets, mesh, ended })
     }

@@ -78,6 +78,7 @@ impl Inputs<'_> {
             path_since: previous.filter(|previous| previous.path == path).map_or(now, |previous| previous.path_since),
             trouble,
             over_limit: 0,
+            profile: self.scaled.profile,
             network: Network { activators, ..Network::default() },
             port: Some(OwnPort { uid: self.scaled.uid.clone(), number: route.map_or(0, |route| route.activator_port) }),
         }

@@ -24,5 +24,5 @@ pub mod file {
 pub mod process {
     pub use crate::process::config::{App, Config, Links, SidecarRequest};
     pub use crate::process::control::Control;
-    pub use crate::process::start::start;
+    pub use crate::process::setup::start;
 }

@@ -3,10 +3,10 @@
 pub use crate::model::service::{Order, OwnPort, Pod, PodState, ServiceSpec, ServiceView, Snapshot};
 pub use crate::model::settings;
 pub use crate::released::convert::{Converter, frontends};
-pub use crate::scaling::{evaluate, forecast};
+pub use crate::scaling::{backlog, evaluate, forecast};
 
 use crate::moment::Moment;
-use crate::reporters::Reporters;
+use crate::reporters::{Heard, Reporters};
 use crate::world::PodName;
 
 /// Makes `reporters` forget the pods of `before` that are not in `after`.
@@ -17,4 +17,9 @@ pub fn set_pods(reporters: &mut Reporters, before: &[Pod], after: &[Pod], now: M
 /// Chooses `excess` pods to remove, by the load that they last reported.
 pub fn surplus(reporters: &Reporters, pods: &[Pod], excess: usize, now: Moment) -> Vec<PodName> {
     reporters.surplus(pods, excess, now)
+}
+
+/// Whether a reporter is a pod, and not an activator.
+pub fn is_pod(reporters: &Reporters, heard: &Heard) -> bool {
+    reporters.is_pod(heard)
 }

@@ -25,7 +25,7 @@ pub use load::{collect, reporters, scrape, timeline, window};
 pub use model::{compat, duration, moment, percent, revision, stat, world};
 #[doc(hidden)]
 pub use released::judge;
-pub use released::{evaluate, forecast};
-pub use scaling::{active, decider, limit, overload, reconciler, saved, scale, steady, zero};
+pub use released::{evaluate, forecast, overload};
+pub use scaling::{active, decider, limit, reconciler, saved, scale, steady, zero};
 pub use sharding::{assign, forward, own, subset};
 pub use sidecar::{drain, probe};

@@ -37,7 +37,7 @@ impl Scenario {
     /// # Errors
     /// A message that names the line and the key.
     pub fn parse(yaml: &str) -> Result<Scenario, String> {
-        let Setup { load, demand, requests, policy, service, pods, hpa, nodes } = Setup::parse(yaml)?;
+        let Setup { load, demand, requests, policy, service, pods, hpa, nodes, .. } = Setup::parse(yaml)?;
         Ok(Scenario { load, demand, requests, policy, revision: (&*service).into(), pods, hpa, nodes })
     }
 }
@@ -47,7 +47,7 @@ impl<'a> Simulation<'a> {
     pub fn new(scenario: &'a Scenario) -> Simulation<'a> {
         let Scenario { load, demand, requests, policy, revision, pods, hpa, nodes } = scenario.clone();
         let service = Arc::new((&revision).into());
-        Simulation::of(Arc::new(Setup { load, demand, requests, policy, service, pods, hpa, nodes }))
+        Simulation::of(Arc::new(Setup { load, demand, requests, policy, service, pods, hpa, nodes, start_cpu: 0 }))
     }
 }
 

@@ -4,6 +4,7 @@
 use super::flags::InstanceFlags;
 use crate::settings::Settings;
 use autoscaler::Autoscaler;
+use autoscaler::internal::{read_profiles, write_profiles};
 use parking_lot::Mutex;
 use plumbing::runtime::clock;
 use std::convert::Infallible;
@@ -16,6 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const HISTORY: &str = "history.jsonl";
+const PROFILES: &str = "profiles.json";
 /// A crash loses at most this much of the history.
 const SAVE_EVERY: Duration = Duration::from_secs(30);
 
@@ -90,16 +92,23 @@ impl State {
 
     /// Call it before the autoscaler sees its first snapshot.
     pub(super) fn restore_history(&self, autoscaler: &Autoscaler) {
-        let Some(path) = self.0.as_ref().map(|folder| folder.path.join(HISTORY)) else { return };
-        let read = File::open(&path).and_then(|file| autoscaler.read_history(BufReader::new(file), clock::now()));
-        if let Some(error) = read.err().filter(|error| error.kind() != io::ErrorKind::NotFound) {
+        self.read(HISTORY, |file| autoscaler.read_history(BufReader::new(file), clock::now()).map(drop));
+        self.read(PROFILES, |file| read_profiles(autoscaler, file));
+    }
+
+    fn read(&self, name: &str, take: impl FnOnce(File) -> io::Result<()>) {
+        let Some(path) = self.0.as_ref().map(|folder| folder.path.join(name)) else { return };
+        if let Some(error) =
+            File::open(&path).and_then(take).err().filter(|error| error.kind() != io::ErrorKind::NotFound)
+        {
             tracing::warn!(file = %path.display(), %error, "invalid history file; starting without it");
         }
     }
 
     pub(super) async fn save_history(&self, autoscaler: &Autoscaler) {
-        let autoscaler = autoscaler.clone();
-        self.write(HISTORY, move |to| autoscaler.write_history(to)).await;
+        let (first, second) = (autoscaler.clone(), autoscaler.clone());
+        self.write(HISTORY, move |to| first.write_history(to)).await;
+        self.write(PROFILES, move |to| write_profiles(&second, to)).await;
     }
 
     pub(super) async fn keep_history(&self, autoscaler: &Autoscaler) -> Infallible {

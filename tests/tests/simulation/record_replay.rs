@@ -446,8 +446,8 @@ fn short_recording(seed: u64) -> Vec<u8> {
 
 #[test]
 fn other_settings_are_seen_to_differ_and_the_first_difference_is_named() {
-    // One that falls to an eighth.
-    let fall = &loads::shapes()[3];
+    // A step up, after which the pods that drained its queue go.
+    let fall = &loads::shapes()[1];
     let lines = loads::record(&fall.load, &fall.setting, Compat::Better);
     let with = |set: &str, compat| {
         let mut changes = Changes::default();
@@ -575,7 +575,7 @@ fn an_invalid_line_names_its_field() {
     assert!(fault(of("{\"head\""), "\"mode\":\"default\"", "\"mode\":\"odd\"").contains("`odd`"));
     assert!(fault(of("{\"revision\""), "\"target\":", "\"goal\":").contains("`goal`"));
     assert!(fault(of("{\"revision\""), "\"spec\":{", "\"spec\":{\"x\":1,").contains("`x`"));
-    assert!(fault(of("\"state\""), "\"stuck\":0", "\"stuck\":-1").contains("-1"));
+    assert!(fault(of("\"state\""), "\"ready\":[", "\"ready\":[-1,").contains("-1"));
     assert!(fault(of("\"due\""), "\"now\":1", "\"now\":-1").contains("`now`"));
     assert!(fault(of("\"due\""), "\"n\":", "\"n\":77").contains("`n`: unknown revision 77"));
     assert!(fault(of("\"due\""), "\"got\":", "\"gets\":").contains("`gets`"));

@@ -14,10 +14,10 @@ use policy::collect::Collection;
 use policy::compat::Compat;
 use policy::decider::Status;
 use policy::internal::ServiceView;
+use policy::internal::backlog::Backlog;
 use policy::internal::forecast::{self, Beat, Course, Edge, When, forecast};
 use policy::limit::LimitKind;
 use policy::moment::Moment;
-use policy::overload::Overload;
 use policy::revision::RevisionId;
 use policy::scale::Memory;
 use policy::signal::{Rule, SignalSpec};
@@ -38,8 +38,7 @@ pub(crate) struct Inquiry {
     pub(crate) view: Arc<ServiceView>,
     pub(crate) compat: Compat,
     pub(crate) collection: Collection,
-    pub(crate) overload: Overload,
-    pub(crate) slots: f64,
+    pub(crate) backlog: Backlog,
     pub(crate) memory: Memory,
     pub(crate) status: Status,
     pub(crate) zero: ZeroState,
@@ -60,8 +59,7 @@ impl Inquiry {
             view: decider.view.clone(),
             compat: decider.compat,
             collection,
-            overload: decider.overload.clone(),
-            slots: decider.slots,
+            backlog: decider.backlog.clone(),
             memory: decider.memory.clone(),
             status: decider.status,
             zero: decider.zero,
@@ -100,7 +98,9 @@ impl Inquiry {
     fn with_decisions(&self, why: Why, records: [Option<&Record>; 3]) -> Explanation {
         let [before, decision, after] = records.map(|record| record.map(|record| self.decision(record)));
         let [signals_before, signals, signals_after] = records.map(|record| record?.signals().cloned());
-        Explanation { why: Why { decision, before, after, ..why }, signals, signals_before, signals_after }
+        // Only the present profile is known.
+        let profile = Some(self.backlog.profile().to_string()).filter(|text| !text.is_empty() && why.inputs.is_some());
+        Explanation { why: Why { decision, before, after, ..why }, signals, signals_before, signals_after, profile }
     }
 
     fn head(&self, at: Moment, now: Moment) -> Why {
@@ -165,8 +165,7 @@ impl Inquiry {
             spec: &view.spec,
             compat: self.compat,
             collection: self.collection.clone(),
-            overload: self.overload.clone(),
-            slots: self.slots,
+            backlog: self.backlog.clone(),
             memory: self.memory.clone(),
             status: self.status,
             zero: self.zero,

@@ -47,11 +47,14 @@ pub struct Explanation {
     /// For [`Why::after`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signals_after: Option<Arc<SignalsReport>>,
+    /// The learned request duration and start time, as `request=100ms,start=2s`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) profile: Option<String>,
 }
 
 impl From<Why> for Explanation {
     fn from(why: Why) -> Explanation {
-        Explanation { why, signals: None, signals_before: None, signals_after: None }
+        Explanation { why, signals: None, signals_before: None, signals_after: None, profile: None }
     }
 }
 

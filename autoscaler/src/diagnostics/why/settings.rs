@@ -14,7 +14,7 @@ pub(super) fn what(limit: LimitKind) -> &'static str {
         LimitKind::RateUp => "limits how fast pods are added",
         LimitKind::RateDown => "limits how fast pods are removed",
         LimitKind::ActivationScale => "the minimum while there is any load",
-        LimitKind::StartingPods => "ignores the backlog caused by starting pods",
+        LimitKind::StartingPods => "waiting requests count as the pods that serve the arrivals and drain the queue",
         LimitKind::PanicFloor => "panic mode never scales down",
         LimitKind::AfterPanic => "the panic window still needs these pods",
         LimitKind::Steady => "the load is too close to the threshold to scale down",

@@ -171,8 +171,13 @@ fn the_forecast_names_the_limit_at_either_bound() {
     let acted = top.decision.unwrap().limits;
     let setting = acted.last().unwrap().setting.clone().unwrap();
     assert_eq!((acted.last().unwrap().to, setting.name.as_str(), setting.value.as_str()), (5, "max-scale", "5"));
-    let places =
-        ["annotation autoscaling.knative.dev/max-scale", "config-autoscaler max-scale", "--max-scale", "scale.max"];
+    let places = [
+        "annotation autoscaling.knative.dev/max-scale",
+        "config-autoscaler max-scale",
+        "--max-scale",
+        "scale.max",
+        "ScaledService spec.scaling.maxScale",
+    ];
     assert_eq!(setting.places, places);
 
     let mut zero = Rig::fed(&spec, &[2.0; 70]);

@@ -5,6 +5,7 @@ use super::{Change, Changes, Decision, Explanation, Inputs, Limit, Load, Setting
 use crate::diagnostics::signals::SignalsReport;
 use crate::diagnostics::text::{self, Calculation, Rows, pods};
 use jiff::tz::TimeZone;
+use policy::internal::backlog::Profile;
 use std::fmt::Write;
 
 /// Seconds that the sparkline shows, one per column.
@@ -79,6 +80,11 @@ impl Block<'_> {
         }
         if let Some(error) = inputs.and_then(|inputs| inputs.trouble.as_ref()) {
             self.rows.add("error", error);
+        }
+        if let Some(Profile { request, start }) = self.whole.profile.as_deref().map(Profile::parse) {
+            let times = [("a request takes", request), ("a pod starts in", start)];
+            let known = times.into_iter().filter_map(|(what, time)| Some(format!("{what} {:?}", time?)));
+            self.rows.add("learned", &Vec::from_iter(known).join(", "));
         }
         let limits: String = decision.limits.iter().map(limit).collect();
         self.rows.add("limits", if limits.is_empty() { "none applied" } else { &limits });

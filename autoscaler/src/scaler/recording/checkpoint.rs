@@ -9,8 +9,8 @@ use policy::active::{Active, Activity};
 use policy::collect::{Collection, SavedCollection};
 use policy::compat::Compat;
 use policy::decider::Status;
+use policy::internal::backlog::{Backlog, Current, Estimate, Work};
 use policy::moment::Moment;
-use policy::overload::{self, Jump, Overload, SavedOverload};
 use policy::reporters::{Reporters, SavedReporter, SavedReporters};
 use policy::revision::Aggregation;
 use policy::scale::{Memory, SavedMemory};
@@ -43,8 +43,12 @@ pub(crate) struct Checkpoint {
     gone: Vec<(Arc<str>, Option<i64>, i64)>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     asked_for: Option<i64>,
-    overload: Queue,
-    slots: Number,
+    backlog: Option<Queue>,
+    /// Only earlier releases wrote these two.
+    #[serde(default, skip_serializing)]
+    overload: Option<Overload>,
+    #[serde(default, skip_serializing)]
+    slots: Option<Number>,
     memory: RecordedMemory,
     desired: i32,
     excess_burst_capacity: i32,
@@ -84,15 +88,27 @@ struct Reporter {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Queue {
-    /// Unix second, requests in flight, requests arrived.
-    last: [Option<(i64, Number, Number)>; 2],
+    /// Past request-seconds and requests, new ones, and the requests in flight.
+    estimate: [Number; 5],
+    /// The same of the backlog, and its request duration.
+    during: Option<[Number; 3]>,
+    pods_report: bool,
+    start: Option<Number>,
+    starting_since: Option<i64>,
+    ready: (u32, i64),
+    evaluated: Option<i64>,
+    current: Option<(i64, Number, bool)>,
+    burst_reported: Option<i64>,
+    last: Option<i64>,
+    needed: Vec<(i64, i32)>,
+    recent: Vec<(i64, i32)>,
+}
+
+/// What is still of use of the state that earlier releases recorded in place of [`Queue`].
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+struct Overload {
     served: Number,
     ended: Number,
-    jump: Option<(Number, Number)>,
-    stuck: u32,
-    left_out: Option<i64>,
-    stable: Vec<(i64, i32)>,
-    panic: Vec<(i64, i32)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -114,8 +130,7 @@ impl Decider {
             collection,
             reporters,
             last_scrape,
-            overload,
-            slots,
+            backlog,
             memory,
             status,
             zero,
@@ -148,8 +163,9 @@ impl Decider {
             reporters: list.into_iter().map(Reporter::of).collect(),
             gone: gone.into_iter().map(|(name, pushed, since)| (name, nanos(pushed), since.unix_nanos())).collect(),
             asked_for: last_scrape.map(Moment::unix_nanos),
-            overload: Queue::of(overload.save()),
-            slots: Number(*slots),
+            backlog: Some(Queue::of(backlog)),
+            overload: None,
+            slots: None,
             memory: RecordedMemory::of(memory),
             desired: status.desired,
             excess_burst_capacity: status.excess_burst_capacity,
@@ -178,8 +194,12 @@ impl Decider {
         let gone = checkpoint.gone.into_iter().map(|(name, pushed, since)| (name, pushed.map(moment), moment(since)));
         self.reporters = Reporters::restore(SavedReporters { list: list?, gone: gone.collect() });
         self.last_scrape = checkpoint.asked_for.map(Moment::from_unix_nanos);
-        self.overload = Overload::restore(spec.windows.stable, spec.windows.panic, &checkpoint.overload.saved()?);
-        self.slots = checkpoint.slots.0;
+        if let Some(Overload { served, ended }) = checkpoint.overload {
+            self.backlog.estimate.past = Work { seconds: served.0, requests: ended.0 };
+        }
+        if let Some(queue) = checkpoint.backlog {
+            self.backlog = queue.backlog(Backlog::new(&spec.windows))?;
+        }
         self.memory = checkpoint.memory.memory(self.compat)?;
         self.status = Status { desired: checkpoint.desired, excess_burst_capacity: checkpoint.excess_burst_capacity };
         let active = Active::parse(&checkpoint.active.0, &checkpoint.active.1)
@@ -262,38 +282,56 @@ impl Reporter {
 }
 
 impl Queue {
-    fn of(saved: SavedOverload) -> Queue {
-        let SavedOverload { last, served, ended, jump, stuck, left_out, stable, panic } = saved;
-        let seen = |of: Option<overload::Second>| of.map(|of| (of.index, Number(of.inside), Number(of.arrived)));
+    fn of(backlog: &Backlog) -> Queue {
+        let Backlog {
+            estimate: Estimate { past, new, in_flight, backlog: during },
+            pods_report,
+            start,
+            starting_since,
+            ready,
+            evaluated,
+            current,
+            burst_reported,
+            last,
+            needed,
+            recent,
+        } = backlog;
         Queue {
-            last: last.map(seen),
-            served: Number(served),
-            ended: Number(ended),
-            jump: jump.map(|Jump { first, most }| (Number(first), Number(most))),
-            stuck,
-            left_out,
-            stable,
-            panic,
+            estimate: [past.seconds, past.requests, new.seconds, new.requests, *in_flight].map(Number),
+            during: during.map(|(work, duration)| [work.seconds, work.requests, duration].map(Number)),
+            pods_report: *pods_report,
+            start: start.map(Number),
+            starting_since: starting_since.map(Moment::unix_nanos),
+            ready: *ready,
+            evaluated: *evaluated,
+            current: current.map(|Current { first, peak, has_paused }| (first, Number(peak), has_paused)),
+            burst_reported: *burst_reported,
+            last: *last,
+            needed: needed.values(),
+            recent: recent.values(),
         }
     }
 
-    fn saved(self) -> Result<SavedOverload, String> {
-        let seen = |of: Option<(i64, Number, Number)>| {
-            of.map(|(index, inside, arrived)| {
-                second("last", index).map(|index| overload::Second { index, inside: inside.0, arrived: arrived.0 })
-            })
-            .transpose()
-        };
-        let [before, last] = self.last;
-        Ok(SavedOverload {
-            last: [seen(before)?, seen(last)?],
-            served: self.served.0,
-            ended: self.ended.0,
-            jump: self.jump.map(|(first, most)| Jump { first: first.0, most: most.0 }),
-            stuck: self.stuck.min(u32::MAX / 2),
-            left_out: self.left_out.map(|at| second("left_out", at)).transpose()?,
-            stable: candidates("stable", self.stable)?,
-            panic: candidates("panic", self.panic)?,
+    fn backlog(self, empty: Backlog) -> Result<Backlog, String> {
+        let seconds =
+            [Some(self.ready.1), self.evaluated, self.current.map(|current| current.0), self.burst_reported, self.last];
+        seconds.into_iter().flatten().try_for_each(|at| second("backlog", at).map(drop))?;
+        let backlog = self
+            .during
+            .map(|[seconds, requests, duration]| (Work { seconds: seconds.0, requests: requests.0 }, duration.0));
+        let work = |at: usize| Work { seconds: self.estimate[at].0, requests: self.estimate[at + 1].0 };
+        Ok(Backlog {
+            estimate: Estimate { past: work(0), new: work(2), in_flight: self.estimate[4].0, backlog },
+            pods_report: self.pods_report,
+            start: self.start.map(|start| start.0),
+            starting_since: self.starting_since.map(Moment::from_unix_nanos),
+            ready: self.ready,
+            evaluated: self.evaluated,
+            current: self.current.map(|(first, peak, has_paused)| Current { first, peak: peak.0, has_paused }),
+            burst_reported: self.burst_reported,
+            last: self.last,
+            needed: empty.needed.with_values(&candidates("needed", self.needed)?),
+            recent: empty.recent.with_values(&candidates("recent", self.recent)?),
         })
     }
 }

@@ -1,5 +1,4 @@
 //! An entry of `scaling.metrics`, in the form of a HorizontalPodAutoscaler's.
-#![allow(missing_docs, reason = "a description on a variant would make the schema a oneOf")]
 
 use policy::hpa::{Resource, ResourceTarget};
 use policy::signal::ResourceSpec;

@@ -1,5 +1,4 @@
 //! What the user writes.
-#![allow(missing_docs, reason = "the CustomResource derive generates undocumented fields")]
 #![allow(clippy::duplicated_attributes, reason = "printer columns share types")]
 
 use super::{MetricSpec, ScaledServiceStatus};

@@ -4,7 +4,9 @@ use super::cache::{Entry, Key};
 use super::pod::PodInfo;
 use super::{Name, selector};
 use crate::api::{Binding, RequestPath, Route, ScaledServiceSpec, Settings, Stored, TargetRef};
+use crate::names::PROFILE_ANNOTATION;
 use kube::core::{Expression, SelectorExt};
+use policy::internal::backlog::Profile;
 use std::sync::Arc;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -16,6 +18,7 @@ pub(crate) struct Scaled {
     pub(crate) settings: Settings,
     pub(crate) binding: Option<Binding>,
     pub(crate) path: Option<RequestPath>,
+    pub(crate) profile: Profile,
     selector: Vec<Expression>,
 }
 
@@ -24,7 +27,9 @@ impl Entry for Scaled {
 
     fn new(name: Name, object: Stored, _: Option<&Scaled>) -> Scaled {
         let status = object.status.unwrap_or_default();
+        let profile = object.metadata.annotations.as_ref().and_then(|all| all.get(PROFILE_ANNOTATION));
         Scaled {
+            profile: profile.map(|text| Profile::parse(text)).unwrap_or_default(),
             name,
             uid: object.metadata.uid.unwrap_or_default().into(),
             deleting: object.metadata.deletion_timestamp.is_some(),

@@ -144,3 +144,12 @@ pub(super) fn scale(inputs: &Inputs<'_>) -> Plan {
     plan.writes.push(Write::Replicas(wanted));
     plan
 }
+
+/// The patch that stores what the autoscaler has learned. It waits while pods start, which need the API server more.
+pub(super) fn profile(inputs: &Inputs<'_>) -> Option<serde_json::Value> {
+    let learned = inputs.progress.order.as_ref()?.profile;
+    let is_due =
+        learned.supersedes(inputs.scaled.profile) && inputs.pods.iter().all(|pod| pod.ready || pod.terminating);
+    let text = || learned.or(inputs.scaled.profile).to_string();
+    is_due.then(|| serde_json::json!({"metadata": {"annotations": {crate::names::PROFILE_ANNOTATION: text()}}}))
+}

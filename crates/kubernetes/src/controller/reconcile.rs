@@ -60,7 +60,14 @@ pub(super) async fn reconcile(object: &Stored, context: &Context) -> kube::Resul
         Ok(()) => run(context, inputs, plan::scale).await,
         Err(error) => Err(error),
     };
-    execute(context, inputs, status::plan(inputs, routing, scaling)?).await
+    let plan = execute(context, inputs, status::plan(inputs, routing, scaling)?).await?;
+    // A profile is only a first guess, so a failure must not hold up anything.
+    if let Some(patch) = plan::profile(inputs)
+        && let Err(error) = context.patch::<Stored>(&scaled.name, patch).await
+    {
+        tracing::warn!(service = %scaled.name, error = message(&error), "cannot store the profile");
+    }
+    Ok(plan)
 }
 
 /// Reads the bound workload's replicas, unless resolving the spec already has.

@@ -104,8 +104,14 @@ impl Model {
     }
 
     fn order(self, wanted: u32, path: Path) -> Model {
-        let order =
-            Order { revision: Name::new("shop", "web"), wanted, path, reason: "test", go_first: vec!["web-0".into()] };
+        let order = Order {
+            revision: Name::new("shop", "web"),
+            wanted,
+            path,
+            reason: "test",
+            go_first: vec!["web-0".into()],
+            profile: Default::default(),
+        };
         self.with(|model| model.progress.order = Some(order))
     }
 

@@ -1,7 +1,7 @@
 //! Offline injection into a stream of YAML or JSON manifests.
 
 use super::Injector;
-use crate::api::{self, PortRef, ScaledPort, Settings, StoredSpec};
+use crate::api::{self, PortRef, ScaledPort, ScaledServiceSpec, Settings};
 use input::internal::Dialect;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -47,8 +47,9 @@ pub fn parse(bytes: &[u8]) -> Result<Vec<Value>, String> {
 }
 
 fn inject_target(objects: &mut [Value], scaled: &Value, name: &str, injector: &Injector) -> Result<(), String> {
-    let stored: StoredSpec = spec_of(scaled)?;
-    let (settings, spec) = (Settings::new(&stored), stored.fields);
+    // Decoded by itself first, because only that names the field of an error.
+    let spec: ScaledServiceSpec = spec_of(scaled)?;
+    let settings = Settings::new(&spec_of(scaled)?);
     if let Some(invalid) = &settings.invalid {
         return Err(invalid.to_string());
     }

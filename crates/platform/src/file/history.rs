@@ -60,5 +60,6 @@ fn view(parsed: resolve::View, before: Option<&Arc<ServiceView>>, now: Moment) -
         over_limit: parsed.without_room,
         network: parsed.network,
         port: None,
+        profile: Default::default(),
     }
 }

@@ -2,7 +2,6 @@
 //! supervisor of the user's writes the first and reads the second; docs/reference/file-platform.md
 //! describes both.
 
-#[doc(hidden)]
 pub(crate) mod follow;
 mod history;
 mod ingress;

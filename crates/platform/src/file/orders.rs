@@ -157,7 +157,7 @@ impl OrderWriter {
     }
 
     fn record(&mut self, order: Order) {
-        let Order { revision, wanted, path, reason, go_first: _ } = order;
+        let Order { revision, wanted, path, reason, .. } = order;
         match self.known.get_mut(&revision) {
             Some(known) if (known.0, known.1, &*known.2) == (wanted, path, reason) => return,
             Some(known) => *known = (wanted, path, reason.into()),
@@ -310,7 +310,14 @@ mod tests {
             let path = folder.path().join("orders.yaml");
             let mut writer = OrderWriter::new(path.clone());
             let revision = RevisionId::new("default", "a");
-            writer.record(Order { revision, wanted: 1, path: Path::Direct, reason: "", go_first: Vec::new() });
+            writer.record(Order {
+                revision,
+                wanted: 1,
+                path: Path::Direct,
+                reason: "",
+                go_first: Vec::new(),
+                profile: Default::default(),
+            });
             let written = writer.write().unwrap().await.unwrap();
             if order_first {
                 std::fs::remove_file(&path).unwrap();

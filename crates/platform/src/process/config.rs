@@ -17,7 +17,6 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
 #[derive(Clone, Debug)]
-#[doc(hidden)]
 pub struct Config {
     /// Each revision at most once.
     pub apps: Vec<App>,
@@ -39,7 +38,6 @@ pub struct Config {
     pub wait_for_forwarders: bool,
 }
 
-#[doc(hidden)]
 impl Config {
     pub fn new(apps: Vec<App>, routes: Routes, guard: GuardCommand) -> Config {
         Config {
@@ -58,7 +56,6 @@ impl Config {
 
 /// One revision, and how its processes are started and probed.
 #[derive(Clone, Debug)]
-#[doc(hidden)]
 pub struct App {
     pub revision: RevisionId,
     pub spec: Arc<ServiceSpec>,
@@ -84,7 +81,6 @@ pub struct App {
     pub initial: u32,
 }
 
-#[doc(hidden)]
 impl App {
     pub fn new(revision: RevisionId, spec: ServiceSpec, command: Vec<OsString>) -> App {
         App {
@@ -150,7 +146,6 @@ impl GuardCommand {
 }
 
 #[derive(Clone, Debug)]
-#[doc(hidden)]
 pub struct Links {
     /// Gets a request at each start of a process, so that sidecar and app start together.
     pub sidecars: mpsc::Sender<SidecarRequest>,
@@ -161,7 +156,6 @@ pub struct Links {
 
 /// Requests a sidecar in front of one process.
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct SidecarRequest {
     pub pod: PodName,
     pub app: Arc<App>,

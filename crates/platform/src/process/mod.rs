@@ -22,7 +22,7 @@ mod port;
 mod readiness;
 mod reconcile;
 mod revision;
-pub(crate) mod start;
+pub(crate) mod setup;
 
 pub use crate::released::process::{
     Config, Control, Extras, Links, Options, SeatRequest, Service, start, start_controlled, start_with,

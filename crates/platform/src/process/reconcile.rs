@@ -118,7 +118,7 @@ impl Reconciler {
     /// Returns whether the order changes anything.
     fn apply_order(&mut self, order: Order) -> bool {
         let now = self.now();
-        let Order { revision: id, wanted, path, reason, go_first } = order;
+        let Order { revision: id, wanted, path, reason, go_first, .. } = order;
         let Some(revision) = self.revisions.get_mut(&id) else {
             warn!(revision = %id, "order for an unknown revision");
             return false;

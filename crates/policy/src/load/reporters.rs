@@ -358,6 +358,10 @@ impl Reporters {
         self.list.is_empty()
     }
 
+    pub(crate) fn is_pod(&self, heard: &Heard) -> bool {
+        heard.place.and_then(|index| self.list.get(index)).is_some_and(|one| one.pushed != NO_POD)
+    }
+
     fn index_of(&self, name: &str) -> Option<usize> {
         match &self.by_name {
             Some(by_name) => by_name.get(name).copied(),

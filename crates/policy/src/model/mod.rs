@@ -5,9 +5,7 @@ pub mod duration;
 pub mod moment;
 pub mod percent;
 pub mod revision;
-#[doc(hidden)]
 pub(crate) mod service;
-#[doc(hidden)]
 pub mod settings;
 pub mod stat;
 pub mod world;

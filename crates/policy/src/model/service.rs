@@ -6,6 +6,7 @@
 
 use crate::moment::Moment;
 use crate::revision::{Aggregation, Bounds, RevisionId, ScaleSpec, Timeouts, WindowSpec};
+use crate::scaling::backlog::Profile;
 use crate::world::{Network, Path, PodName, Protocol, Routes, Trouble};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -85,13 +86,25 @@ pub struct ServiceView {
     pub network: Network,
     /// Set on Kubernetes, where requests are routed by port.
     pub port: Option<OwnPort>,
+    /// What the platform has stored of earlier orders, as the first guess of a new autoscaler.
+    pub profile: Profile,
 }
 
 impl ServiceView {
     /// A view without pods, whose requests pass through the activator since `now`.
     pub fn new(spec: Arc<ServiceSpec>, now: Moment) -> ServiceView {
         let (pods, path, network) = (Vec::new(), Path::Activator, Network::default());
-        ServiceView { spec, pods, path, path_since: now, trouble: None, over_limit: 0, network, port: None }
+        ServiceView {
+            spec,
+            pods,
+            path,
+            path_since: now,
+            trouble: None,
+            over_limit: 0,
+            network,
+            port: None,
+            profile: Profile::default(),
+        }
     }
 
     /// Counts the pods for which `question` holds.
@@ -189,4 +202,6 @@ pub struct Order {
     pub reason: &'static str,
     /// Pods to remove first when there are too many; unknown names are ignored.
     pub go_first: Vec<PodName>,
+    /// What the autoscaler has learned, for a platform that stores it.
+    pub profile: Profile,
 }

@@ -50,22 +50,27 @@ impl From<&current::Pod> for Pod {
 
 impl From<Order> for current::Order {
     fn from(Order { revision, wanted, path, reason, go_first }: Order) -> current::Order {
-        current::Order { revision, wanted, path, reason, go_first }
+        current::Order { revision, wanted, path, reason, go_first, profile: Default::default() }
     }
 }
 
 impl From<current::Order> for Order {
-    fn from(current::Order { revision, wanted, path, reason, go_first }: current::Order) -> Order {
+    fn from(current::Order { revision, wanted, path, reason, go_first, .. }: current::Order) -> Order {
         Order { revision, wanted, path, reason, go_first }
     }
 }
 
-fn import(view: &RevisionView, frontend: Option<&Arc<Frontend>>) -> ServiceView {
+/// Readers compare specs by their `Arc`.
+fn shared<T: PartialEq>(new: T, old: Option<&Arc<T>>) -> Arc<T> {
+    old.filter(|old| ***old == new).cloned().unwrap_or_else(|| Arc::new(new))
+}
+
+fn import(view: &RevisionView, frontend: Option<&Arc<Frontend>>, old: Option<&ServiceView>) -> ServiceView {
     let (wait_limit, protocol) = (frontend.map(|it| it.wait_limit), frontend.and_then(|it| it.protocol));
     let has_sidecar = |pod: &Pod| frontend.map(|it| !it.without_sidecar.contains(&pod.name));
     let RevisionView { spec, pods, path, path_since, trouble, without_room, network } = view.clone();
     ServiceView {
-        spec: Arc::new(ServiceSpec { wait_limit, protocol, ..ServiceSpec::from(&*spec) }),
+        spec: shared(ServiceSpec { wait_limit, protocol, ..ServiceSpec::from(&*spec) }, old.map(|old| &old.spec)),
         pods: pods.iter().map(|pod| current::Pod { has_sidecar: has_sidecar(pod), ..pod.into() }).collect(),
         path,
         path_since,
@@ -73,12 +78,14 @@ fn import(view: &RevisionView, frontend: Option<&Arc<Frontend>>) -> ServiceView 
         over_limit: without_room,
         network,
         port: frontend.map(|it| OwnPort { uid: it.uid.clone(), number: it.port }),
+        profile: Default::default(),
     }
 }
 
-fn export(view: &ServiceView) -> RevisionView {
+fn export(view: &ServiceView, old: Option<&RevisionView>) -> RevisionView {
     let ServiceView { spec, pods, path, path_since, trouble, over_limit, network, .. } = view.clone();
-    let (spec, pods) = (Arc::new(RevisionSpec::from(&*spec)), pods.iter().map(Pod::from).collect());
+    let (spec, pods) =
+        (shared(RevisionSpec::from(&*spec), old.map(|old| &old.spec)), pods.iter().map(Pod::from).collect());
     RevisionView { spec, pods, path, path_since, trouble, without_room: over_limit, network }
 }
 
@@ -104,13 +111,15 @@ type Views<T> = BTreeMap<RevisionId, Arc<T>>;
 
 impl Converter {
     pub fn import(&mut self, snapshot: &Snapshot, frontends: &Frontends) -> current::Snapshot {
-        let convert = |id: &RevisionId, view: &RevisionView| import(view, frontends.get(id));
+        let convert =
+            |id: &RevisionId, view: &RevisionView, old: Option<&ServiceView>| import(view, frontends.get(id), old);
         let revisions = convert_changed(&snapshot.revisions, &mut self.released, &mut self.current, convert);
         current::Snapshot { version: snapshot.version, revisions, routes: snapshot.routes.clone() }
     }
 
     pub fn export(&mut self, snapshot: &current::Snapshot) -> Snapshot {
-        let revisions = convert_changed(&snapshot.revisions, &mut self.current, &mut self.released, |_, it| export(it));
+        let revisions =
+            convert_changed(&snapshot.revisions, &mut self.current, &mut self.released, |_, it, old| export(it, old));
         Snapshot { version: snapshot.version, revisions, routes: snapshot.routes.clone() }
     }
 }
@@ -119,11 +128,11 @@ fn convert_changed<A, B>(
     input: &Views<A>,
     last_input: &mut Views<A>,
     last_output: &mut Views<B>,
-    convert: impl Fn(&RevisionId, &A) -> B,
+    convert: impl Fn(&RevisionId, &A, Option<&B>) -> B,
 ) -> Views<B> {
     let output = input.iter().map(|(id, view)| match last_input.get(id).zip(last_output.get(id)) {
         Some((before, converted)) if Arc::ptr_eq(before, view) => (id.clone(), converted.clone()),
-        _ => (id.clone(), Arc::new(convert(id, view))),
+        last => (id.clone(), Arc::new(convert(id, view, last.map(|(_, converted)| &**converted)))),
     });
     (*last_input, *last_output) = (input.clone(), output.collect());
     last_output.clone()

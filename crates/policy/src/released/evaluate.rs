@@ -1,12 +1,44 @@
 //! One evaluation of a revision: its load, the desired pods, then bounds and scale-to-zero.
 
-pub use crate::scaling::evaluate::{Evaluation, ScaleInputs, ScalerState};
+pub use crate::scaling::evaluate::{Evaluation, ScaleInputs};
 
 use super::model::RevisionSpec;
+use super::overload::Overload;
+use crate::collect::Collection;
 use crate::compat::Compat;
+use crate::decider::Status;
 use crate::moment::Moment;
+use crate::scale::Memory;
+use crate::scaling::backlog::Backlog;
 use crate::scaling::evaluate as current;
 use crate::signal::{Demand, Signals};
+use crate::zero::ZeroState;
+
+/// The state that a revision keeps between evaluations.
+#[derive(Debug)]
+pub struct ScalerState<'a> {
+    /// The load windows.
+    pub collection: &'a mut Collection,
+    /// The overload detector.
+    pub overload: &'a mut Overload,
+    /// Total concurrency limit of the ready pods at the last evaluation.
+    pub slots: &'a mut f64,
+    /// Panic, scale-down delay and hysteresis state.
+    pub memory: &'a mut Memory,
+    /// The last decision.
+    pub status: &'a mut Status,
+    /// The scale-to-zero state machine.
+    pub zero: &'a mut ZeroState,
+}
+
+impl<'a> ScalerState<'a> {
+    fn current(self, spec: &RevisionSpec) -> current::ScalerState<'a> {
+        let ScalerState { collection, overload, memory, status, zero, .. } = self;
+        let backlog = overload.backlog.get_or_insert_with(|| Backlog::new(&spec.windows).into());
+        backlog.resize(&spec.windows);
+        current::ScalerState { collection, backlog, memory, status, zero }
+    }
+}
 
 /// Evaluates a revision. The caller fills in missing reports first ([`crate::reporters`]).
 pub fn evaluate(
@@ -16,7 +48,7 @@ pub fn evaluate(
     compat: Compat,
     now: Moment,
 ) -> Evaluation {
-    current::evaluate(&spec.into(), inputs, state, compat, now)
+    current::evaluate(&spec.into(), inputs, state.current(spec), compat, now)
 }
 
 /// Like [`evaluate`], for a revision with signals. `ordered` is the last order's pod count.
@@ -28,5 +60,5 @@ pub fn evaluate_with_signals(
     ordered: Option<u32>,
     now: Moment,
 ) -> (Evaluation, Demand) {
-    current::evaluate_with_signals(&spec.into(), inputs, state, signals, ordered, now)
+    current::evaluate_with_signals(&spec.into(), inputs, state.current(spec), signals, ordered, now)
 }

@@ -9,6 +9,7 @@ use crate::decider::Status;
 use crate::moment::Moment;
 use crate::overload::Overload;
 use crate::scale::Memory;
+use crate::scaling::backlog::Backlog;
 use crate::scaling::forecast as current;
 use crate::zero::ZeroState;
 
@@ -52,11 +53,10 @@ where
         spec: &course.spec.into(),
         compat: course.compat,
         collection: course.collection.clone(),
-        overload: course.overload.clone(),
-        slots: course.slots,
+        backlog: course.overload.backlog.clone().map_or_else(|| Backlog::new(&course.spec.windows), |own| *own),
         memory: course.memory.clone(),
         status: course.status,
-        zero: course.zero.clone(),
+        zero: course.zero,
         ordered: course.ordered,
         ready: course.ready,
         starting: course.starting,

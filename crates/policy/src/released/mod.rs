@@ -1,10 +1,10 @@
 //! What releases made public and the product no longer uses. It converts to the current model.
 
-#[doc(hidden)]
 pub(crate) mod convert;
 pub mod evaluate;
 pub mod forecast;
 pub(crate) mod model;
+pub mod overload;
 
 use crate::moment::Moment;
 use crate::reporters::Reporters;

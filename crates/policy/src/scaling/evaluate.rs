@@ -7,18 +7,16 @@ use crate::decider::Status;
 use crate::limit::Overrides;
 use crate::model::service::ServiceSpec;
 use crate::moment::Moment;
-use crate::overload::{Capacity, Overload, Second, WishBounds};
-use crate::revision::{Bounds, Metric, ScaleSpec};
+use crate::overload::WishBounds;
+use crate::revision::{Bounds, ScaleSpec};
 use crate::scale::{self, Decision, Memory, Observed, Ready, Undecided};
+use crate::scaling::backlog::Backlog;
 use crate::signal::{Demand, Requests, Signals, Situation};
 use crate::zero::{ZeroInput, ZeroState, ZeroVerdict};
 use std::time::Duration;
 
 /// State transitions per evaluation; going idle and scaling to zero are separate ones.
 const STEPS_MAX: usize = 4;
-
-/// How many seconds the overload detector catches up after a gap between evaluations.
-const SECONDS_BACK_MAX: i64 = 10;
 
 /// The inputs of an evaluation other than load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,10 +38,8 @@ pub struct ScaleInputs {
 pub struct ScalerState<'a> {
     /// The load windows.
     pub collection: &'a mut Collection,
-    /// The overload detector.
-    pub overload: &'a mut Overload,
-    /// Total concurrency limit of the ready pods at the last evaluation.
-    pub slots: &'a mut f64,
+    /// The backlog, and what is learned of the service.
+    pub backlog: &'a mut Backlog,
     /// Panic, scale-down delay and hysteresis state.
     pub memory: &'a mut Memory,
     /// The last decision.
@@ -69,9 +65,9 @@ pub fn evaluate(
     compat: Compat,
     now: Moment,
 ) -> Evaluation {
-    let observed = observe(spec, inputs, &mut state, compat, now);
+    let (observed, least) = observe(spec, inputs, &mut state, compat, now);
     let overrides = Overrides { floor: inputs.floor, ceiling: None };
-    let decision = scale::decide(&spec.scale, &observed, &overrides, state.memory, now);
+    let decision = scale::decide_at_least(least, &spec.scale, &observed, &overrides, state.memory, now);
     conclude(decision, &spec.scale, &spec.bounds, inputs, state, now)
 }
 
@@ -88,7 +84,7 @@ pub fn evaluate_with_signals(
 ) -> (Evaluation, Demand) {
     const NO_LOAD: Load = Load::Average { stable: 0.0, panic: 0.0 };
     let requests = signals.spec.requests;
-    let mut observed = observe(spec, inputs, &mut state, Compat::Better, now);
+    let (mut observed, least) = observe(spec, inputs, &mut state, Compat::Better, now);
     let reported = matches!(observed.load, Load::Average { stable, panic } if stable.is_finite() && panic.is_finite());
     if !reported {
         observed.load = NO_LOAD;
@@ -99,7 +95,7 @@ pub fn evaluate_with_signals(
     if requests != Requests::Scale {
         scale.panic_threshold = f64::INFINITY;
     }
-    let mut decision = scale::decide(&scale, &observed, &Overrides::NONE, state.memory, now);
+    let mut decision = scale::decide_at_least(least, &scale, &observed, &Overrides::NONE, state.memory, now);
     let max_pods = match requests {
         Requests::Scale => i32::MAX,
         Requests::Wake => 1,
@@ -131,26 +127,27 @@ pub fn evaluate_with_signals(
     (conclude(decision, &scale, &bounds, inputs, state, now), demand)
 }
 
+/// Also returns the least pods for a panic.
 fn observe(
     spec: &ServiceSpec,
     inputs: &ScaleInputs,
     state: &mut ScalerState<'_>,
     compat: Compat,
     now: Moment,
-) -> Observed {
-    let ScalerState { collection, overload, slots, .. } = state;
-    let (starting, bounds) = match compat {
+) -> (Observed, i32) {
+    let ScalerState { collection, backlog, .. } = state;
+    let (starting, size) = match compat {
         Compat::Strict => (0, None),
-        Compat::Better => (inputs.starting, overload_cap(spec, inputs, collection, overload, slots, now)),
+        Compat::Better => (inputs.starting, backlog.size(spec, inputs, collection, now)),
     };
     collection.release(now);
-    overload.release(now);
     let load = match collection.load(spec.scale.metric, now) {
         // Without pods nothing reports, but a scheduled minimum must still apply.
         Load::NoData if inputs.floor.is_some() && !inputs.pods => Load::Average { stable: 0.0, panic: 0.0 },
         load => load,
     };
-    Observed { load, ready: Ready::Pods(inputs.ready), starting, bounds }
+    let bounds = size.map(|size| WishBounds { stable: size.most, panic: size.most });
+    (Observed { load, ready: Ready::Pods(inputs.ready), starting, bounds }, size.map_or(0, |size| size.least))
 }
 
 /// Applies the bounds and scale-to-zero to a decision.
@@ -181,37 +178,4 @@ fn conclude(
         verdict = zero.step(&input, now);
     }
     Evaluation { decision, verdict }
-}
-
-/// Feeds completed seconds to the overload detector, and returns its cap on the desired pods.
-fn overload_cap(
-    spec: &ServiceSpec,
-    inputs: &ScaleInputs,
-    collection: &mut Collection,
-    overload: &mut Overload,
-    before: &mut f64,
-    now: Moment,
-) -> Option<WishBounds> {
-    let limit = spec.container_concurrency;
-    if spec.scale.metric != Metric::Concurrency || limit == 0 {
-        return None;
-    }
-    let ready = f64::from(inputs.ready);
-    let slots = ready * f64::from(limit);
-    let mut capacity = Capacity {
-        slots: slots.min(std::mem::replace(before, slots)),
-        carried: ready * spec.scale.target,
-        starting: inputs.starting,
-        target: spec.scale.target,
-    };
-    let index = now.unix_seconds();
-    let first = overload.next().unwrap_or(index - 1).max(index - SECONDS_BACK_MAX);
-    for index in first..index {
-        if let Some((inside, arrived)) = collection.second(index) {
-            overload.see(Second { index, inside, arrived }, &capacity);
-        }
-    }
-    capacity.slots = slots;
-    let (inside, _) = collection.second(index).unwrap_or_default();
-    overload.bounds(index, inside, &capacity)
 }

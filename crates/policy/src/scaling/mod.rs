@@ -1,11 +1,11 @@
 //! Turns load into a pod count and a request path, and explains the result. Start with [`evaluate`].
 
 pub mod active;
+pub mod backlog;
 pub mod decider;
 pub mod evaluate;
 pub mod forecast;
 pub mod limit;
-pub mod overload;
 pub mod reconciler;
 pub mod saved;
 pub mod scale;

@@ -248,6 +248,18 @@ pub fn decide(
     memory: &mut Memory,
     now: Moment,
 ) -> Result<Decision, Undecided> {
+    decide_at_least(0, spec, seen, overrides, memory, now)
+}
+
+/// Like [`decide`], but a panic orders at least the pods that a backlog needs.
+pub(crate) fn decide_at_least(
+    least: i32,
+    spec: &ScaleSpec,
+    seen: &Observed,
+    overrides: &Overrides,
+    memory: &mut Memory,
+    now: Moment,
+) -> Result<Decision, Undecided> {
     let (stable, panic, ready) = usable(seen, memory.compat)?;
     memory.follow_delay(spec.scale_down_delay);
 
@@ -256,14 +268,14 @@ pub fn decide(
     let bounds = seen.bounds.filter(|_| better);
     let wish_stable = (stable / spec.target).ceil();
     let wish_panic = (panic / spec.target).ceil();
-    // Requests queued for starting pods must not trigger a panic either.
-    let ratio = bounds.map_or(wish_panic, |bounds| lower(wish_panic, f64::from(bounds.panic))) / pods;
+    let ratio = wish_panic / pods;
     panic_mode(spec, ratio, memory, now);
 
     let rates = Rates::new(spec, pods, if better { ready.saturating_add(seen.starting) } else { ready });
-    let by_stable = rates.limit(wish_stable, bounds.map(|bounds| bounds.stable), spec, memory.compat);
-    let by_panic = rates.limit(wish_panic, bounds.map(|bounds| bounds.panic), spec, memory.compat);
     let in_panic = memory.panic_since.is_some();
+    let least = if in_panic { least } else { 0 };
+    let by_stable = rates.limit(wish_stable, bounds.map(|bounds| (0, bounds.stable)), spec, memory.compat);
+    let by_panic = rates.limit(wish_panic, bounds.map(|bounds| (least, bounds.panic)), spec, memory.compat);
     let held = memory.after_panic.filter(|_| !in_panic).and_then(|held| after_panic(held, &by_stable, &by_panic));
     memory.after_panic = held;
     let by_panic_window = in_panic && by_panic.pods > by_stable.pods;
@@ -271,7 +283,9 @@ pub fn decide(
 
     let mut desired = pods;
     if in_panic {
-        memory.max_panic_pods = memory.max_panic_pods.max(desired);
+        // Pods that were ordered to drain a backlog are not kept for the panic.
+        let kept = bounds.map_or(i32::MAX, |bounds| bounds.panic);
+        memory.max_panic_pods = memory.max_panic_pods.min(kept).max(desired);
         desired = steps.change(LimitKind::PanicFloor, desired, memory.max_panic_pods);
     } else if let Some(held) = held {
         desired = steps.change(LimitKind::AfterPanic, desired, held);
@@ -376,14 +390,14 @@ impl Rates {
         Rates { up, down: if spec.reachable { lower(down, up) } else { 0.0 } }
     }
 
-    fn limit(&self, desired: f64, most: Option<i32>, spec: &ScaleSpec, compat: Compat) -> Limited {
+    fn limit(&self, desired: f64, size: Option<(i32, i32)>, spec: &ScaleSpec, compat: Compat) -> Limited {
         let mut steps = Steps::new();
-        let desired = match most {
-            Some(most) if desired > f64::from(most) => {
-                steps.change(LimitKind::StartingPods, whole(desired, Compat::Better), most);
-                f64::from(most)
+        let desired = match size {
+            Some((least, most)) => {
+                let wish = whole(desired, Compat::Better);
+                steps.change(LimitKind::StartingPods, wish, wish.max(least).min(most)).into()
             }
-            _ => desired,
+            None => desired,
         };
         let mut pods = whole(lower(higher(desired, self.down), self.up), compat);
         if desired < self.down {

@@ -6,7 +6,7 @@ use super::{BEGINS, STEPS, State, elapsed, steps};
 use crate::scenario::{self, NodeGroup, PODS_MAX};
 use policy::moment::Moment;
 use policy::world::PodName;
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 /// The age of the initial pods, which is beyond any initialisation period.
@@ -32,6 +32,8 @@ pub(super) struct Pod {
     node: Option<u32>,
     /// The step at which it stops starting or terminating.
     until: u64,
+    /// The part of a step by which contention has delayed its start beyond `until`.
+    delay: f64,
 }
 
 /// The pods in each phase.
@@ -107,6 +109,7 @@ impl Cluster {
                 started: (now, now),
                 node: None,
                 until: 0,
+                delay: 0.0,
             });
         }
         let named: HashSet<&PodName> = go_first.iter().collect();
@@ -120,6 +123,24 @@ impl Cluster {
             (pod.phase, pod.since) = (Phase::Terminating, now);
         }
         self.update();
+    }
+
+    /// Delays the pods that start on a node by as much as they want more CPU than it has. Both are millicores.
+    pub(super) fn share_cpu(&mut self, per_start: i64, per_node: i64) {
+        if per_start == 0 || self.counts.starting == 0 {
+            return;
+        }
+        let mut starting: HashMap<Option<u32>, f64> = HashMap::new();
+        self.pods
+            .iter()
+            .filter(|pod| pod.phase == Phase::Starting)
+            .for_each(|pod| *starting.entry(pod.node).or_default() += 1.0);
+        for pod in self.pods.iter_mut().filter(|pod| pod.phase == Phase::Starting) {
+            pod.delay += 1.0 - (per_node as f64 / (starting[&pod.node] * per_start as f64)).min(1.0);
+            if pod.delay >= 1.0 {
+                (pod.delay, pod.until, pod.started.1) = (pod.delay - 1.0, pod.until + 1, pod.started.1 + elapsed(1));
+            }
+        }
     }
 
     /// Makes started pods ready and removes terminated ones.

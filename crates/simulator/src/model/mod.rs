@@ -12,6 +12,8 @@ mod queue;
 #[cfg(test)]
 mod tests;
 mod traffic;
+#[cfg(test)]
+mod wake_tests;
 mod zeroscale;
 
 pub use crate::released::due;
@@ -101,6 +103,7 @@ impl<'a> Simulation<'a> {
             }
             cluster.boot_nodes();
         }
+        cluster.share_cpu(scenario.start_cpu, scenario.nodes.map_or(0, |group| group.cpu));
         cluster.advance_pods();
         match scaler {
             Scaler::Zeroscale(zeroscale) => zeroscale.decide(meter, cluster),

@@ -20,6 +20,8 @@ pub(super) struct Sums {
     /// Request-seconds at pods.
     pub(super) served: f64,
     pub(super) arrived: f64,
+    /// Requests that reached a pod.
+    pub(super) started: f64,
 }
 
 #[derive(Debug)]
@@ -104,12 +106,14 @@ impl Traffic {
         self.sums.inside += (inside_before + self.inside()) / 2.0 * STEP_SECONDS;
         self.sums.served += (served_before + self.served) / 2.0 * STEP_SECONDS;
         self.sums.arrived += arrived;
+        self.sums.started += started;
         arrived
     }
 
     /// A fluid follows a change of the slots at once.
     fn spread(&mut self, step: u64, slots: f64) {
         let served = self.inside().min(slots);
+        self.sums.started += served - self.served;
         if served >= self.served {
             self.queue.pop(step, served - self.served);
         } else {

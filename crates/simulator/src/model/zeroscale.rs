@@ -7,7 +7,7 @@ use super::hpa::Meter;
 use super::traffic::{Sums, Traffic};
 use crate::scenario::Setup;
 use autoscaler::diagnostics::record::{Ask, Recording};
-use autoscaler::internal::{apply, evaluate_due, record_stats};
+use autoscaler::internal::{apply, evaluate_due, read_profiles, record_stats, write_profiles};
 use autoscaler::{Autoscaler, Config};
 use policy::hpa::Resource;
 use policy::internal::{Order, Pod, PodState, ServiceSpec, ServiceView, Snapshot};
@@ -36,6 +36,7 @@ pub(super) struct Zeroscale {
     /// `None` before the first step and during a restart.
     autoscaler: Option<Autoscaler>,
     saved: BTreeMap<RevisionId, Saved>,
+    profiles: Vec<u8>,
     path: Path,
     path_since: Moment,
     /// The cluster's version in the last snapshot.
@@ -69,6 +70,7 @@ impl Zeroscale {
             id: RevisionId::new("default", "load"),
             autoscaler: None,
             saved: BTreeMap::new(),
+            profiles: Vec::new(),
             path: Path::Activator,
             path_since: super::BEGINS,
             published: 0,
@@ -101,6 +103,8 @@ impl Zeroscale {
             self.start(cluster);
         }
         if restarts.contains(&second) {
+            self.profiles.clear();
+            self.autoscaler.iter().for_each(|old| _ = write_profiles(old, &mut self.profiles));
             self.saved = self.autoscaler.take().map(|old| old.save(cluster.now())).unwrap_or_default();
         }
         if self.autoscaler.is_none() && restarts.iter().any(|at| at + DOWNTIME == second) {
@@ -114,6 +118,7 @@ impl Zeroscale {
     fn start(&mut self, cluster: &mut Cluster) {
         let autoscaler = Autoscaler::new(self.config.clone());
         autoscaler.restore(std::mem::take(&mut self.saved));
+        let _ = read_profiles(&autoscaler, &*self.profiles);
         if self.recorded.is_some() {
             self.recording = autoscaler.record_from(Ask::default(), cluster.now()).ok();
         }
@@ -144,7 +149,9 @@ impl Zeroscale {
             activator.burst.0 = activator.burst.0.min(inside.round());
         }
         let share = 1.0 / f64::from(cluster.counts.ready.max(1));
-        let (load, arrived) = (if proxied { ended.served } else { ended.inside } * share, ended.arrived * share);
+        let (load, arrived) =
+            if proxied { (ended.served, ended.started.max(0.0)) } else { (ended.inside, ended.arrived) };
+        let (load, arrived) = (load * share, arrived * share);
         let ready = cluster.pods.iter().filter(|pod| pod.phase == Phase::Ready);
         stats.extend(ready.map(|pod| (self.id.clone(), stat(&pod.name, load, arrived, proxied))));
         self.send(stats, false, cluster);

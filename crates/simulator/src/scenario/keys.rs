@@ -20,6 +20,7 @@ const OWN: &[&str] = &[
     // The app.
     "initial-pods",
     "pod-start",
+    "pod-start-cpu",
     "pod-stop",
     "cpu-request",
     "request-duration",

@@ -41,6 +41,8 @@ pub(crate) struct Setup {
     pub(crate) hpa: Hpa,
     /// The nodes; without them there is room for every pod.
     pub(crate) nodes: Option<NodeGroup>,
+    /// Millicores that a pod uses while it starts; 0 = starts do not compete.
+    pub(crate) start_cpu: i64,
 }
 
 /// What decides the number of pods.

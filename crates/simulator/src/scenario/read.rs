@@ -51,7 +51,11 @@ impl Setup {
             restarts: Vec::new(),
         };
         let nodes = document.has("nodes").then(|| nodes(document, &pods)).transpose()?;
-        Ok(Setup { load, demand, requests, policy, service: revision.into(), pods, hpa, nodes })
+        let start_cpu = document.or("pod-start-cpu", 0, cpu(0, CPU_MAX))?;
+        if start_cpu > 0 && nodes.is_none() {
+            return Err(document.error("pod-start-cpu", "needs nodes.cpu, which the starting pods share"));
+        }
+        Ok(Setup { load, demand, requests, policy, service: revision.into(), pods, hpa, nodes, start_cpu })
     }
 }
 

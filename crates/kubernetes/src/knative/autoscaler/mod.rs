@@ -60,6 +60,7 @@ struct Context {
     /// One for each PodAutoscaler that this replica handles.
     inboxes: Mutex<HashMap<Name, Arc<Inbox>>>,
     limits: Limits,
+    profiles: start::Profiles,
 }
 
 impl Context {

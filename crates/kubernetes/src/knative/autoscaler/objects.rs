@@ -15,6 +15,7 @@ use kube::Api;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind, NotUsed, Object};
 use plumbing::runtime::clock;
 use policy::active::Activity;
+use policy::internal::backlog::Profile;
 use policy::reconciler::Takeover;
 use policy::world::Path;
 use policy::zero::Target;
@@ -98,6 +99,11 @@ pub(super) fn revision_key(namespace: &str, revision: &str) -> Key {
     Key::label(namespace, Some((REVISION_LABEL, revision)))
 }
 
+/// Indexes Metrics by their configuration label.
+pub(super) fn configuration_key(namespace: &str, configuration: &str) -> Key {
+    Key::label(namespace, Some((CONFIGURATION_LABEL, configuration)))
+}
+
 /// Indexes PodAutoscalers by their scale target.
 pub(super) fn target_key(namespace: &str, deployment: &str) -> Key {
     Key::workload(namespace, "Deployment", deployment)
@@ -142,6 +148,15 @@ impl Objects {
     pub(super) async fn synced(&self) {
         let Objects { autoscalers, services, metrics, workloads, pods } = self;
         tokio::join!(autoscalers.synced(), services.synced(), metrics.synced(), workloads.synced(), pods.synced());
+    }
+
+    /// The profile in a revision's Metric, else in that of another revision of its Configuration.
+    pub(super) fn profile(&self, family: &Family) -> Profile {
+        let meta = &family.pa().meta;
+        let key = meta.labels.get(CONFIGURATION_LABEL).map(|name| configuration_key(&meta.namespace, name));
+        let others = key.map(|key| self.metrics.find(key)).unwrap_or_default();
+        let stored = family.metric.iter().chain(&others).filter_map(|metric| metric.parsed.as_ref().ok());
+        stored.fold(Profile::default(), |known, metric| known.or(metric.profile))
     }
 
     /// `None` unless `name` is a valid PodAutoscaler of the KPA class that is not being deleted.

@@ -1,8 +1,9 @@
 //! From the JSON of Knative's resources to the types of the `knative` crate.
 
-use super::objects::{REVISION_LABEL, revision_key, target_key};
+use super::objects::{CONFIGURATION_LABEL, REVISION_LABEL, configuration_key, revision_key, target_key};
 use crate::cluster::cache::Key;
 use crate::cluster::errors::without_values;
+use crate::names::PROFILE_ANNOTATION;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use knative::annotations::{Reachability, keys};
 use knative::conditions::{Condition, Conditions, Truth};
@@ -10,10 +11,13 @@ use knative::metric::{MetricSpec, MetricStatus};
 use knative::object::{Kind, METRIC, Meta, ObjectRef, POD_AUTOSCALER, SERVERLESS_SERVICE};
 use knative::pa::{self, PaSpec, PaStatus, PodAutoscaler};
 use knative::sks::{self, Protocol, ServerlessService, SksSpec, SksStatus};
+use kube::ResourceExt;
 use kube::api::DynamicObject;
+use policy::internal::backlog::Profile;
 use policy::moment::Moment;
 use policy::world::Path;
 use serde::Deserialize;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// A resource of Knative's.
@@ -34,6 +38,9 @@ pub(super) struct Metric {
     pub(super) generation: i64,
     pub(super) spec: MetricSpec,
     pub(super) status: MetricStatus,
+    pub(super) profile: Profile,
+    /// Shared by the revisions of a Configuration.
+    configuration: Option<Key>,
 }
 
 /// The fields of all three resources. Those with the same name have the same type.
@@ -77,6 +84,7 @@ struct Status {
     service_name: String,
     metrics_service_name: String,
     private_service_name: String,
+    annotations: BTreeMap<String, String>,
 }
 
 #[derive(Default, Deserialize)]
@@ -151,9 +159,16 @@ impl Resource for ServerlessService {
 impl Resource for Metric {
     const KIND: Kind = METRIC;
 
+    fn keys(&self) -> Vec<Key> {
+        Vec::from_iter(self.configuration)
+    }
+
     fn parse(object: &DynamicObject) -> Result<Metric, String> {
         let Fields { spec, status } = fields(object)?;
+        let configuration = object.labels().get(CONFIGURATION_LABEL);
         Ok(Metric {
+            profile: status.annotations.get(PROFILE_ANNOTATION).map(|text| Profile::parse(text)).unwrap_or_default(),
+            configuration: configuration.map(|name| configuration_key(&object.namespace().unwrap_or_default(), name)),
             generation: object.metadata.generation.unwrap_or_default(),
             spec: MetricSpec {
                 stable_window: Duration::from_nanos(spec.stable_window),

@@ -8,6 +8,7 @@ use knative::object::Existing;
 use knative::pa::{self, Fault, Seen, Write};
 use knative::pods::Counts;
 use policy::compat::Compat;
+use policy::internal::backlog::Profile;
 use policy::moment::Moment;
 use policy::zero::{Probe, Target};
 use std::time::Duration;
@@ -20,13 +21,15 @@ pub(super) struct Inputs<'a> {
     pub(super) target: Target,
     /// A probe has just reached an activator.
     pub(super) probe_passed: bool,
+    /// What the autoscaler has learned, and what this worker has last stored.
+    pub(super) profiles: (Profile, Profile),
 }
 
 pub(super) struct Plan {
     pub(super) scale: Option<u32>,
     /// The other writes, in order.
     pub(super) writes: Vec<Write>,
-    pub(super) metric_status: Option<MetricStatus>,
+    pub(super) metric_status: Option<(MetricStatus, Profile)>,
     /// The last pods stay until a probe reaches an activator.
     pub(super) needs_probe: bool,
     pub(super) recheck_after: Option<Duration>,
@@ -38,7 +41,7 @@ pub(super) struct Plan {
 /// # Errors
 /// When the ServerlessService or the Metric is invalid.
 pub(super) fn plan(inputs: &Inputs<'_>, now: Moment, compat: Compat) -> Result<Plan, String> {
-    let Inputs { family, settings, reported, target, probe_passed } = *inputs;
+    let Inputs { family, settings, reported, target, probe_passed, profiles: (learned, written) } = *inputs;
     let (pa, ready) = (family.pa(), family.ready());
     let sks = family.existing(family.sks.as_deref())?;
     let metric = family.existing(family.metric.as_deref())?;
@@ -68,7 +71,10 @@ pub(super) fn plan(inputs: &Inputs<'_>, now: Moment, compat: Compat) -> Result<P
             let is_scraped = ready > 0 && !metric.spec.scrape_target.is_empty();
             let status =
                 metric.status.after(metric.generation, &reported.scrape_error.filter(|_| is_scraped).into(), now);
-            (status != metric.status).then_some(status)
+            // A schema may prune the annotation, and pods that start need the API server more.
+            let is_due = learned.supersedes(metric.profile.or(written)) && ready as usize == family.pods.len();
+            let profile = if is_due { learned.or(metric.profile) } else { metric.profile };
+            (status != metric.status || is_due).then_some((status, profile))
         });
     Ok(Plan {
         scale,

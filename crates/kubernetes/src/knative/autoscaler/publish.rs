@@ -93,6 +93,9 @@ impl Publisher {
         }
         let previous = self.world.revisions.get(&name).map(Arc::as_ref);
         let view = view(&family, &context.settings.resolve(family.pa(), context.compat), previous, clock::now());
+        // Only a new decider reads it, so it is looked up once.
+        let profile = previous.map_or_else(|| context.objects.profile(&family), |previous| previous.profile);
+        let view = ServiceView { profile, ..view };
         if previous != Some(&view) {
             Arc::make_mut(&mut self.world).revisions.insert(name, Arc::new(view));
         }

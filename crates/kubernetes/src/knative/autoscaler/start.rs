@@ -2,15 +2,19 @@
 
 use super::election::Election;
 use super::{Buckets, Config, Context, Limits, Objects, Settings, publish};
-use crate::cluster::Changes;
+use crate::cluster::{Changes, Name};
 use crate::knative::Installation;
 use knative::config::MeshConfig;
 use parking_lot::Mutex;
 use policy::internal::Snapshot;
+use policy::internal::backlog::Profile;
 use policy::reconciler::Reconciler;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
+
+/// Returns what the autoscaler has learned of a revision.
+pub(super) type Profiles = Arc<OnceLock<Box<dyn Fn(&Name) -> Profile + Send + Sync>>>;
 
 /// The running platform.
 pub struct Platform {
@@ -18,6 +22,8 @@ pub struct Platform {
     pub world: watch::Receiver<Arc<Snapshot>>,
     /// Takes the scaler's decisions.
     pub reconciler: Arc<dyn Reconciler>,
+    /// To be set once the autoscaler exists.
+    pub profiles: Profiles,
     /// Who holds each bucket.
     pub buckets: watch::Receiver<Buckets>,
     /// How pods can be scraped, from `config-network` at startup.
@@ -43,6 +49,7 @@ pub async fn start(config: Config, stop: impl Future<Output = ()> + Send + 'stat
         changes: Changes::default(),
         inboxes: Mutex::default(),
         limits: Limits::new(),
+        profiles: Profiles::default(),
     });
     let watching = context.clone();
     tasks.spawn(async move { watching.objects.watch(&watching.clients, &watching.changes).await });
@@ -60,5 +67,5 @@ pub async fn start(config: Config, stop: impl Future<Output = ()> + Send + 'stat
         tasks.shutdown().await;
         election.resign().await;
     });
-    Ok(Platform { world, reconciler: context, buckets, mesh, ended })
+    Ok(Platform { world, profiles: context.profiles.clone(), reconciler: context, buckets, mesh, ended })
 }

@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use plumbing::runtime::clock;
 use policy::compat::Compat;
 use policy::decider::Status;
+use policy::internal::backlog::Profile;
 use policy::scrape::ScrapeError;
 use policy::zero::Target;
 use std::pin::pin;
@@ -86,6 +87,7 @@ struct Worker {
     woken: Option<Instant>,
     awaited: Option<Awaited>,
     probe_failures: u32,
+    stored_profile: Profile,
     /// Logged once, until it changes.
     problem: Option<String>,
 }
@@ -104,8 +106,17 @@ type Recheck = Option<Duration>;
 
 /// Reconciles until the task is aborted.
 pub(super) async fn run(context: Arc<Context>, name: Name, inbox: Arc<Inbox>) {
-    let mut worker =
-        Worker { context, name, inbox, scaled: None, woken: None, awaited: None, probe_failures: 0, problem: None };
+    let mut worker = Worker {
+        context,
+        name,
+        inbox,
+        scaled: None,
+        woken: None,
+        awaited: None,
+        probe_failures: 0,
+        stored_profile: Profile::default(),
+        problem: None,
+    };
     let mut retry = RETRY.0;
     loop {
         // Boxed, so that an idle worker does not keep the memory of its requests.
@@ -172,7 +183,10 @@ impl Worker {
         reported.decision?;
         let family = self.context.objects.of(&self.name)?;
         let settings = &self.context.settings;
-        let inputs = Inputs { family: &family, settings, reported, target: self.target(&family), probe_passed };
+        let learned = self.context.profiles.get().map(|learned| learned(&self.name)).unwrap_or_default();
+        let profiles = (learned, self.stored_profile);
+        let inputs =
+            Inputs { family: &family, settings, reported, target: self.target(&family), probe_passed, profiles };
         match plan(&inputs, clock::to_wall(clock::now()), self.context.compat) {
             Ok(plan) => Some((family, plan)),
             Err(error) => {
@@ -228,8 +242,9 @@ impl Worker {
                 Write::Status(_) | Write::Scale(_) => awaited.pa = true,
             }
         }
-        if let Some(status) = &plan.metric_status {
-            writer.metric_status(status).await?;
+        if let Some((status, profile)) = &plan.metric_status {
+            writer.metric_status(status, *profile).await?;
+            self.stored_profile = profile.or(self.stored_profile);
             Awaited::extend(&mut self.awaited, family).metric = true;
         }
         Ok(())

@@ -11,6 +11,7 @@ use knative::object::{Kind, METRIC, SERVERLESS_SERVICE};
 use knative::pa::Write;
 use kube::api::{DynamicObject, Patch, PatchParams};
 use kube::{Api, Client};
+use policy::internal::backlog::Profile;
 use serde_json::{Value, json};
 
 pub(super) struct Writer<'a> {
@@ -48,8 +49,12 @@ impl Writer<'_> {
         }
     }
 
-    pub(super) async fn metric_status(&self, status: &MetricStatus) -> kube::Result<()> {
-        self.update(self.family.metric.as_deref(), "status", status.json()).await
+    pub(super) async fn metric_status(&self, status: &MetricStatus, profile: Profile) -> kube::Result<()> {
+        let mut json = status.json();
+        if profile != Profile::default() {
+            json["annotations"] = json!({names::PROFILE_ANNOTATION: profile.to_string()});
+        }
+        self.update(self.family.metric.as_deref(), "status", json).await
     }
 
     async fn create(&self, kind: Kind, object: Value) -> kube::Result<()> {

@@ -159,6 +159,9 @@ impl Setting {
         let (least, most) = (*self.range.start(), *self.range.end());
         match self.kind {
             Kind::Choice(words) => words.join(" or "),
+            Kind::Duration if most < table::UNBOUNDED && most % 3600.0 == 0.0 => {
+                format!("between {} and {}h", self.text(Value(least)), most / 3600.0)
+            }
             _ if most < table::UNBOUNDED => {
                 format!("between {} and {}", self.text(Value(least)), self.text(Value(most)))
             }

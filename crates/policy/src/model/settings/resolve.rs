@@ -61,9 +61,12 @@ impl Given {
         let value = self.entry(setting)?.clone().map_err(|message| report(message, false)).ok()?;
         let text = || setting.text(value);
         if !setting.range.contains(&value.0) {
-            let is_huge = value.0 > *setting.range.end() && *setting.range.end() >= UNBOUNDED;
-            let range = if is_huge { format!("at most {}", setting.range.end()) } else { setting.range_text() };
-            report(format!("must be {range}, not {}", text()), *setting == START_TIMEOUT);
+            let message = match *setting.range.end() {
+                most if most < UNBOUNDED => format!("`{}` is not {}", text(), setting.range_text()),
+                most if value.0 > most => format!("must be at most {most}, not {}", text()),
+                _ => format!("must be {}, not {}", setting.range_text(), text()),
+            };
+            report(message, *setting == START_TIMEOUT);
             return None;
         }
         // `1.1h` is not exact in floating point.

@@ -28,7 +28,7 @@ fn every_default_is_valid_and_reads_back() {
 #[test]
 fn a_bad_value_is_reported_and_replaced() {
     for (values, message, is_tolerated, used) in [
-        ("window=5s", "must be between 6s and 3600s, not 5s", false, "60s"),
+        ("window=5s", "`5s` is not between 6s and 1h", false, "60s"),
         ("window=6.5s", "6.5s is not a whole number of seconds", true, "6s"),
         ("timeout=0", "must be more than 0s, not 0s", false, "300s"),
         ("start-timeout=0", "must be more than 0s, not 0s", true, "60s"),

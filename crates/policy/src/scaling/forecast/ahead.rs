@@ -63,8 +63,7 @@ impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Ahead<'a, F> {
         };
         let state = ScalerState {
             collection: &mut course.collection,
-            overload: &mut course.overload,
-            slots: &mut course.slots,
+            backlog: &mut course.backlog,
             memory: &mut course.memory,
             status: &mut course.status,
             zero: &mut course.zero,

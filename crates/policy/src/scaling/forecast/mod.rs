@@ -20,9 +20,9 @@ use crate::decider::Status;
 use crate::limit::LimitKind;
 use crate::model::service::ServiceSpec;
 use crate::moment::Moment;
-use crate::overload::Overload;
 use crate::revision::Metric;
 use crate::scale::Memory;
+use crate::scaling::backlog::Backlog;
 use crate::zero::ZeroState;
 use search::{Direction, Search};
 use std::time::Duration;
@@ -36,10 +36,8 @@ pub struct Course<'a> {
     pub compat: Compat,
     /// The load windows.
     pub collection: Collection,
-    /// The overload detector.
-    pub overload: Overload,
-    /// Total concurrency limit of the ready pods at the last evaluation.
-    pub slots: f64,
+    /// The backlog, and what is learned of the service.
+    pub backlog: Backlog,
     /// Panic, scale-down delay and hysteresis state.
     pub memory: Memory,
     /// The last decision.

@@ -98,8 +98,7 @@ impl World<'_> {
         };
         let state = ScalerState {
             collection: &mut course.collection,
-            overload: &mut course.overload,
-            slots: &mut course.slots,
+            backlog: &mut course.backlog,
             memory: &mut course.memory,
             status: &mut course.status,
             zero: &mut course.zero,
@@ -146,8 +145,7 @@ fn world<'a>(spec: &'a ServiceSpec, rng: &mut Rng) -> World<'a> {
         spec,
         compat,
         collection: Collection::new(&spec.windows, rng.of(&[Silence::Idle, Silence::Unknown]), compat),
-        overload: Overload::new(spec.windows.stable, spec.windows.panic),
-        slots: 0.0,
+        backlog: Backlog::new(&spec.windows),
         memory: Memory::new(&spec.scale, 0, began, compat),
         status: Status::initial(&spec.scale, compat),
         zero: ZeroState::new(began, compat),

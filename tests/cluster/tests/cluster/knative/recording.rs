@@ -82,6 +82,8 @@ fn written(mut object: Value) -> Value {
             item.as_object_mut().unwrap().remove(field);
         }
     }
+    // Knative stores no profile.
+    object.get_mut("status").and_then(Value::as_object_mut).map(|status| status.remove("annotations"));
     let (meta, spec, status) = (&object["metadata"], &object["spec"], &object["status"]);
     let meta = json!([meta["labels"], meta["annotations"], meta["ownerReferences"]]);
     match object["kind"].as_str() {

@@ -33,6 +33,10 @@ fn a_running_deployment_goes_to_zero_and_back_under_wrk() {
     let served: Vec<u64> = (0..count(2, 10)).map(|_| cycle(&ns, || wrk(&ns))).collect();
     println!("figure: HTTP/1.1 requests per cycle, none lost: {served:?}");
     assert_eq!(ns.status("web")["lastDecision"]["desiredReplicas"], 0);
+    assert_contains(
+        text(&ns.get("scaledservices/web")["metadata"]["annotations"]["zeroscale.dev/profile"]),
+        "request=",
+    );
     assert_contains(&ns.kubectl("events --for scaledservice/web"), "Desired replicas: 3");
     assert_contains(&ns.kubectl("get zs"), "activator");
 }

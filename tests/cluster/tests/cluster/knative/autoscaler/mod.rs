@@ -61,6 +61,7 @@ fn plain(ns: &Namespace) {
     Recording::load("plain.3-woken").until_at_rest(ns);
     with_connections(ns, "plain", 60, || Recording::load("plain.4-load").until_at_rest(ns));
     Recording::load("plain.2-zero").until_at_rest(ns);
+    assert_contains(text(&ns.get("metrics/plain-00001")["status"]["annotations"]["zeroscale.dev/profile"]), "start=");
 }
 
 fn serve(knative: &Installation, ns: &Namespace, controller: &Controller) {

@@ -1,13 +1,8 @@
-//! Caps scale-up while requests queue for pods that are already starting.
-//!
-//! Queued requests count as concurrency, so a slow start inflates the desired pod count far beyond
-//! what the traffic needs. After a step in the arrival rate, the count is capped at arrival rate
-//! times service time (Little's law), plus a margin that drains the queue.
-//!
-//! The cap applies only with a concurrency limit, while requests are queued, and once arrivals have
-//! stopped rising. It never raises the count.
+//! The cap of earlier releases on scale-up after a step in the arrival rate: that rate times the
+//! service time, plus a margin. An evaluation now sizes for the backlog instead, and keeps that state here.
 
 use crate::moment::Moment;
+use crate::scaling::backlog::Backlog;
 use crate::window::DelayWindow;
 use std::time::Duration;
 
@@ -104,6 +99,7 @@ pub struct Overload {
     panic: DelayWindow,
     left_out: Option<i64>,
     window: Duration,
+    pub(super) backlog: Option<Box<Backlog>>,
 }
 
 impl Overload {
@@ -120,11 +116,12 @@ impl Overload {
             panic: of(panic),
             left_out: None,
             window: stable,
+            backlog: None,
         }
     }
 
     pub fn save(&self) -> SavedOverload {
-        let Overload { last, served, ended, jump, stuck, stable, panic, left_out, window: _ } = self;
+        let Overload { last, served, ended, jump, stuck, stable, panic, left_out, .. } = self;
         SavedOverload {
             last: *last,
             served: *served,
@@ -151,6 +148,7 @@ impl Overload {
             stable: by_stable.with_values(stable),
             panic: by_panic.with_values(panic),
             window,
+            backlog: None,
         }
     }
 

@@ -1,0 +1,65 @@
+//! The simulator's wake-up tests check the rule as a whole.
+
+use super::*;
+use crate::model::service::PodState;
+
+fn at(second: i64) -> Moment {
+    Moment::from_unix_millis(second * 1000)
+}
+
+#[test]
+fn a_profile_survives_as_text_and_nonsense_is_ignored() {
+    let profile = Profile { request: Some(Duration::from_micros(1500)), start: Some(Duration::from_secs(95)) };
+    assert_eq!(
+        (profile.to_string(), Profile::parse(&profile.to_string())),
+        ("request=1.5ms,start=1m35s".into(), profile)
+    );
+    let supersedes = |text| Profile::parse(text).supersedes(Profile::parse("request=100ms"));
+    assert_eq!(
+        ["", "request=140ms", "request=160ms", "request=60ms", "start=1s"].map(supersedes),
+        [false, false, true, true, true]
+    );
+    for text in ["", "request", "request=0s,start=-1s", "request=25h", "=,=", "colour=1s"] {
+        assert_eq!(Profile::parse(text), Profile::default(), "{text}");
+    }
+}
+
+#[test]
+fn the_start_time_is_learned_from_pods_that_become_ready() {
+    let pod = |state, since| [Pod::new("a".into(), ([127, 0, 0, 1], 1).into(), state, at(since))];
+    let mut backlog = Backlog::new(&ServiceSpec::named("").windows);
+    backlog.set_pods(&pod(PodState::Starting, 10), &pod(PodState::Terminating, 11));
+    assert_eq!(backlog.profile().start, None);
+    backlog.set_pods(&pod(PodState::Starting, 10), &pod(PodState::Ready, 25));
+    assert_eq!(backlog.profile().start, Some(Duration::from_secs(15)));
+}
+
+#[test]
+fn young_requests_do_not_shorten_the_duration_during_a_backlog_and_old_ones_lengthen_it() {
+    let mut estimate = Estimate { past: Work { seconds: 3.0, requests: 1.0 }, ..Estimate::default() };
+    estimate.set_backlog(true);
+    let durations = [100.0, 0.0, 0.0, 0.0].map(|began| {
+        estimate.note(100.0, began);
+        estimate.update(1.0);
+        estimate.duration().unwrap()
+    });
+    assert_eq!(durations, [3.0, 3.0, 3.0, 8.0]);
+}
+
+#[test]
+fn absurd_loads_and_clock_steps_do_not_panic() {
+    let (spec, odd) = (ServiceSpec::named(""), [f64::NAN, f64::INFINITY, -1.0, 0.0, 1e308]);
+    for (in_flight, arrived) in odd.into_iter().flat_map(|first| odd.map(|second| (first, second))) {
+        let mut backlog = Backlog::new(&spec.windows);
+        let mut load = Collection::new(&spec.windows, crate::collect::Silence::Idle, Default::default());
+        for (ready, second) in [0, 1, u32::MAX].into_iter().cycle().zip([0, 1, 2, 3, 9_000_000_000, -9_000_000_000, 4])
+        {
+            load.add(at(second), in_flight, arrived);
+            backlog.estimate.note(in_flight, arrived);
+            let inputs = ScaleInputs { ready, starting: ready, pods: true, floor: None, in_path_for: None };
+            let size = backlog.size(&spec, &inputs, &mut load, at(second));
+            assert!(size.is_none_or(|size| (0..=size.most).contains(&size.least)));
+            let _ = backlog.profile();
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! Wake-ups and backlogs, against Knative's algorithm on the same load.
+
+use super::{Outcome, Simulation};
+use crate::scenario::Setup;
+
+/// A trickle, so that the first wake-up, which has no history, does not set the peak.
+const HISTORY: &str = "0s: 0.5, 70s: 0";
+
+fn run(settings: &str, steps: &str, policy: &str) -> Outcome {
+    let unit = if settings.contains("closed") { "concurrency" } else { "rps" };
+    let yaml = format!(
+        "{{policy: {policy}, duration: 330s, max-scale: 0, {settings}, load: {{unit: {unit}, steps: {{{steps}}}}}}}"
+    );
+    Simulation::of(Setup::parse(&yaml).unwrap().into()).finish()
+}
+
+fn app(limit: u32, request: &str, start: &str) -> String {
+    format!("container-concurrency: {limit}, request-duration: {request}, pod-start: {start}")
+}
+
+#[test]
+fn a_backlog_gets_the_pods_that_its_work_needs() {
+    let (known, closed) = (|rest| format!("{HISTORY}, {rest}"), |settings| format!("{settings}, clients: closed"));
+    // The most pods, the pods at the end, and the most waiting relative to Knative's.
+    for (kind, settings, steps, most, last, waiting) in [
+        ("slow start", app(10, "100ms", "15s"), known("240s: 200"), 10, 3, 1.3),
+        ("no history", app(10, "100ms", "2s"), "0s: 0, 240s: 200".into(), 10, 3, 1.3),
+        ("slow start without history", app(10, "100ms", "15s"), "0s: 0, 241s: 200".into(), 10, 3, 1.3),
+        ("no limit", app(0, "50ms", "15s"), known("240s: 500"), 2, 1, 1.3),
+        ("rps", app(10, "20ms", "15s") + ", metric: rps", known("240s: 500"), 4, 4, 1.3),
+        ("step while awake", app(10, "100ms", "15s"), "0s: 1, 240s: 400".into(), 18, 6, 1.3),
+        ("burst that the ready pod clears", app(10, "100ms", "15s"), "0s: 1, 240s: 300, 242s: 1".into(), 1, 1, 1.3),
+        ("long jobs", app(1, "60s", "5s"), "0s: 1, 1s: 0, 280s: 20, 282s: 0".into(), 58, 58, 1.3),
+        ("long jobs without history", app(1, "100s", "5s"), "0s: 0, 240s: 20, 242s: 0".into(), 58, 58, 1.6),
+        ("closed loop", closed(app(10, "100ms", "15s")), "0s: 1, 70s: 0, 240s: 100".into(), 15, 15, 1.3),
+        ("closed loop at limit 1", closed(app(1, "100ms", "5s")), "0s: 0, 240s: 50".into(), 72, 72, 1.6),
+        ("closed loop while awake", closed(app(10, "10ms", "5s")), "0s: 2, 240s: 100".into(), 15, 15, 1.3),
+    ] {
+        let [ours, knative] = ["zeroscale", "knative"].map(|policy| run(&settings, &steps, policy));
+        let (peak, end) = (ours.summary.peak_pods, ours.timeline.last().unwrap().ready);
+        let ratio = ours.summary.wait_seconds / knative.summary.wait_seconds;
+        assert!(
+            peak <= most && end == last && ratio <= waiting,
+            "{kind}: {peak} pods, {end} at the end, {ratio:.2} of the waiting"
+        );
+        assert_eq!(ours.summary.rejected_requests, 0.0, "{kind}");
+    }
+}
+
+#[test]
+fn a_wake_up_with_history_stays_within_four_times_the_need() {
+    let mut random = fastrand::Rng::with_seed(1);
+    for _ in 0..100 {
+        let mut between = |least: f64, most: f64| least * (most / least).powf(random.f64());
+        let (rate, request, start) = (between(1.0, 300.0), between(0.01, 1.0), between(0.5, 25.0));
+        let limit = [0, 1, 2, 4, 10, 50][random.usize(..6)];
+        let need = (rate * request / (0.7 * f64::from(if limit == 0 { 100 } else { limit }))).ceil();
+        let (settings, steps) =
+            (app(limit, &request.to_string(), &start.to_string()), format!("{HISTORY}, 270s: {rate}"));
+        let summary = run(&settings, &steps, "zeroscale").summary;
+        let peak = f64::from(summary.peak_pods);
+        assert!(peak <= (4.0 * need).max(need + 3.0), "{settings}, {rate} a second: {peak} pods for a need of {need}");
+        assert_eq!(summary.rejected_requests, 0.0, "{settings}, {rate} a second");
+    }
+}
+
+#[test]
+fn pods_for_a_backlog_go_when_it_has_drained_or_its_arrivals_have_stopped() {
+    let wanted = |start, steps: &str| {
+        let outcome = run(&app(10, "100ms", start), &format!("{HISTORY}, {steps}"), "zeroscale");
+        Vec::from_iter(outcome.timeline.iter().map(|state| (state.wanted, state.ready)))
+    };
+    let drained = wanted("15s", "240s: 200");
+    assert_eq!((drained[250].0, drained[272].0), (9, 4));
+    let spike = wanted("30s", "150s: 1, 240s: 400, 246s: 1");
+    assert!(spike[245].0 > 10 && spike[240..].iter().all(|(_, ready)| *ready <= 3), "{:?}", &spike[240..]);
+}
+
+#[test]
+fn pods_that_start_together_on_a_node_slow_each_other_down() {
+    let first_ready = |pods: u32| {
+        let settings = format!(
+            "replicas: {pods}, initial-pods: 0, pod-start: 2s, pod-start-cpu: 1, cpu-request: 10m, nodes: {{cpu: 2}}"
+        );
+        run(&settings, "0s: 0", "fixed").timeline.iter().position(|state| state.ready > 0).unwrap()
+    };
+    for (pods, seconds) in [(1, 2), (2, 2), (10, 10), (100, 100)] {
+        // The first step of a start is never delayed.
+        assert!((seconds - seconds / 10..=seconds).contains(&first_ready(pods)), "{pods} pods");
+    }
+}
