@@ -1,5 +1,6 @@
 //! Loopback TCP servers and background threads, on which apps are built.
 
+use super::{TIMEOUT, poll};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::thread::JoinHandle;
 use tokio::net::{TcpListener, TcpStream};
@@ -22,7 +23,7 @@ pub fn closed_address() -> SocketAddr {
 /// Waits until `address` refuses connections. A process that another test is starting holds a copy of a dropped
 /// listener until its `exec`.
 pub async fn until_closed(address: SocketAddr) {
-    super::until("the port closes", || std::net::TcpStream::connect(address).is_err()).await;
+    poll(TIMEOUT, async || TcpStream::connect(address).await.is_ok(), |open| !*open).await.expect("the port closes");
 }
 
 /// A listener with a task per connection. It runs until it is stopped or its runtime ends.

@@ -1,6 +1,7 @@
 //! The activator's traces, metrics and request log.
 
 use std::net::SocketAddr;
+use std::process::Command;
 use std::time::{Duration, Instant};
 use tests::support::otlp::{Got, Span, collector};
 use tests::support::*;
@@ -400,7 +401,7 @@ async fn in_strict_mode_series_are_per_pod_and_wakes_have_no_span() {
 }
 
 #[tokio::test]
-async fn a_hanging_collector_does_not_delay_shutdown_and_invalid_settings_prevent_the_start() {
+async fn a_hanging_collector_does_not_delay_shutdown_and_a_failed_start_names_invalid_settings() {
     let hanging = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let stage = Stage::start(&[("OBSERVABILITY_CONFIG", &tracing(hanging.local_addr().unwrap(), 1.0))]).await;
     let leaver = send(stage.http, &request("/", "")).await;
@@ -412,7 +413,7 @@ async fn a_hanging_collector_does_not_delay_shutdown_and_invalid_settings_preven
     assert!(began.elapsed() < Duration::from_secs(10), "{:?}", began.elapsed());
     let config = r#"{"metrics":{"protocol":"pigeon"},"tracing":{"protocol":"smoke"},"requestLogTemplate":7}"#;
     let process =
-        Process::spawn(&mut ActivatorProcess::command(&PlatformFiles::default(), &[("OBSERVABILITY_CONFIG", config)]));
+        Process::spawn(Command::new(binaries::activator().unwrap()).env_clear().env("OBSERVABILITY_CONFIG", config));
     let (code, text) = (process.exit_code().await, process.lines().join("\n"));
     assert_eq!(code, 1, "{text}");
     for name in ["metrics.protocol", "tracing.protocol", "requestLogTemplate"] {

@@ -3,7 +3,7 @@
 use super::h1::Conn;
 use crate::support::*;
 use bytes::Bytes;
-use http::{HeaderMap, Response, StatusCode, Version};
+use http::{HeaderMap, Response, Version};
 use std::future::Future;
 use std::net::SocketAddr;
 use tokio::net::TcpStream;
@@ -40,12 +40,6 @@ impl Reply {
     /// 200 with a body.
     pub fn ok(body: impl Into<Bytes>) -> Reply {
         Reply { head: Response::new(()), body: body.into(), trailers: HeaderMap::new() }
-    }
-
-    /// With another status.
-    pub fn with_status(mut self, status: StatusCode) -> Reply {
-        *self.head.status_mut() = status;
-        self
     }
 
     /// With a field.
