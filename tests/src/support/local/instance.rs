@@ -97,6 +97,11 @@ impl Instance {
         self.folder.path().join(name)
     }
 
+    /// Its standard output and standard error so far.
+    pub fn output(&self) -> String {
+        format!("{}\n{}", self.process.stdout().join("\n"), stderr_of(self.folder.path()))
+    }
+
     /// What it says of itself.
     ///
     /// # Errors

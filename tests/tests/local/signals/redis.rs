@@ -69,7 +69,7 @@ async fn a_list_scales_from_zero_and_back_and_the_run_replays_without_its_passwo
     let files = std::fs::read_dir(instance.file("recording")).unwrap().map(|entry| entry.unwrap().path());
     let recording: String = files.map(|file| std::fs::read_to_string(file).unwrap()).collect();
     assert_has(&recording, "Connection refused");
-    let logs = ["stdout", "stderr"].map(|name| std::fs::read_to_string(instance.file(name)).unwrap()).concat();
+    let logs = instance.output();
     assert_has(&logs, "cannot read the trigger");
     for text in [shown, recording, logs] {
         assert!(!text.contains("hunter2"), "{text}");
