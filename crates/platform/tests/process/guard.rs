@@ -121,6 +121,30 @@ fn pods_restart_after_a_killed_guard_in_a_pid_namespace() {
 }
 
 #[tokio::test]
+async fn a_guard_that_was_frozen_past_its_deadlines_still_kills() {
+    // On SIGTERM the app freezes the guard for longer than the stop timeout and the sweep limit together.
+    let app = apps::python(
+        r#"
+def freeze(*_):
+    os.kill(os.getppid(), signal.SIGSTOP)
+    time.sleep(6.2)
+    os.kill(os.getppid(), signal.SIGCONT)
+on_term(freeze)
+note_pid("pid")
+serve(listen())
+"#,
+    );
+    let harness = Harness::with(app, |config| config.services[0].stop_timeout = Duration::from_secs(1));
+    harness.hold(&[]);
+    harness.want(1).await;
+    harness.until_ready(1).await;
+    let pid = harness.pid_in("pid").await;
+    harness.want(0).await;
+    apps::until_gone(&[pid]).await;
+    harness.end().await;
+}
+
+#[tokio::test]
 async fn the_guard_ignores_terminal_signals() {
     let app = apps::python(r#"note_pid("pid"); serve(listen())"#);
     let harness = Harness::start(app);

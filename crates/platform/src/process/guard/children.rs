@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 #[derive(Default)]
 pub(super) struct Children {
     by_id: BTreeMap<ProcessId, Child>,
-    /// Events to send to `zeroscale`, in order; at most four per process.
+    /// Events to send to `zeroscale`, in order; at most three per process.
     events: Vec<Event>,
 }
 
@@ -115,19 +115,20 @@ impl Children {
         let Some(child) = self.by_id.get_mut(&id) else { return };
         let (main, group) = (child.main, child.group);
         let Some(stop) = &mut child.stop else { return };
+        // Signals come before giving up, since a guard that was stalled may not have sent any yet.
+        for entry in &members {
+            if now >= stop.deadline {
+                let _ = kill_process(entry.pid, Signal::KILL);
+            } else if entry.group != Some(group) && stop.signalled.insert(entry.pid) {
+                let _ = kill_process(entry.pid, Signal::TERM);
+            }
+        }
         let overdue = now.saturating_duration_since(stop.deadline);
         if members.is_empty() && main.is_none() || overdue > SWEEP_LIMIT {
             let left = u32::try_from(members.len()).unwrap_or(u32::MAX);
             self.by_id.remove(&id);
             self.events.push(Event::Swept(id, left));
             return;
-        }
-        for entry in members {
-            if now >= stop.deadline {
-                let _ = kill_process(entry.pid, Signal::KILL);
-            } else if entry.group != Some(group) && stop.signalled.insert(entry.pid) {
-                let _ = kill_process(entry.pid, Signal::TERM);
-            }
         }
         stop.next_scan = now + stop.pause;
         stop.pause = (stop.pause * 2).min(PAUSE_CAP);
