@@ -5,6 +5,7 @@ use cronexpr::Crontab;
 use policy::moment::Moment;
 use policy::revision::RevisionId;
 use serde::{Deserialize, Serialize};
+use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -92,7 +93,10 @@ impl Schedule {
 /// # Errors
 /// If the file cannot be read or a schedule is invalid.
 pub fn read(path: &Path) -> Result<Vec<Schedule>, String> {
-    let text = std::fs::read_to_string(path).map_err(|error| format!("{}: {error}", path.display()))?;
+    let mut text = String::new();
+    std::fs::File::open(path)
+        .and_then(|file| file.take(BYTES_MAX as u64 + 1).read_to_string(&mut text))
+        .map_err(|error| format!("{}: {error}", path.display()))?;
     parse(&text).map_err(|why| format!("{}: {why}", path.display()))
 }
 
