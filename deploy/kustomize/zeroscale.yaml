@@ -497,7 +497,7 @@ spec:
                     type: string
                   scaleDownDelay:
                     default: 0s
-                    description: How long a lower load must last before pods are removed, up to 1h.
+                    description: How long a lower load must last before pods are removed.
                     maxLength: 32
                     pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
                     type: string

@@ -21,7 +21,7 @@ pub const WINDOW_LONGEST: Duration = Duration::from_secs(3600);
 /// Length of the panic window, in percent of the stable one.
 pub const PANIC_WINDOW_PERCENTAGE: RangeInclusive<f64> = 1.0..=100.0;
 
-/// The fixed target utilization of metrics other than concurrency.
+/// The default target utilization of the `rps` metric. Only an annotation can change it.
 pub const NOT_CONCURRENCY_UTILIZATION: f64 = 0.7;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -31,7 +31,7 @@ pub struct AutoscalerConfig {
     pub enable_scale_to_zero: bool,
     /// `allow-zero-initial-scale`, here and in annotations.
     pub allow_zero_initial_scale: bool,
-    /// `initial-scale`: pods to reach once.
+    /// `initial-scale`: the pods that a new revision must reach before it counts as started.
     pub initial_scale: i32,
     /// `min-scale`: lower bound.
     pub min_scale: i32,
@@ -191,9 +191,10 @@ mod tests {
         let (_, parsed) = include_str!("autoscaler.rs").split_once("pub fn parse").unwrap();
         let (parsed, _) = parsed.split_once("let whole").unwrap();
         let keys: Vec<&str> = parsed.split('"').skip(1).step_by(2).collect();
-        let text = include_str!("../../../../docs/autoscaling.md");
+        let pages =
+            [include_str!("../../../../docs/autoscaling.md"), include_str!("../../../../docs/reference/settings.md")];
         for key in &keys {
-            assert!(text.contains(&format!("| `{key}` | ")), "{key} is not in docs/autoscaling.md");
+            assert!(pages.iter().any(|page| page.contains(&format!("| `{key}` |"))), "{key} is in neither table");
         }
         assert_eq!(keys.len(), 20);
     }
