@@ -38,8 +38,8 @@ const PING_INTERVAL: Duration = Duration::from_secs(10);
 const PING_TIMEOUT: Duration = Duration::from_secs(5);
 /// Streams that a connection may have reset for protocol errors; hyper's default.
 const RESETS_MAX: usize = 1024;
-/// Connections of one reporter that the platform knows. They are outside
-/// [`Limits::connections`], so that no reporter can lock out another.
+/// The most connections of one reporter that the platform knows. They count towards
+/// [`Limits::connections`] but are never rejected by it, so other peers cannot lock a reporter out.
 const CONNECTIONS_PER_POD: usize = 4;
 
 /// Accepted messages, by call.
@@ -54,8 +54,8 @@ pub(crate) const STREAMS: &str = "zeroscale_autoscaler_stat_streams";
 /// Bounds of what reporters may do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Connections, plus one for each known pod. Beyond them as many again as
-    /// `streams` are kept for `Report` alone; further ones are closed at once.
+    /// Open connections, plus one per known pod, beyond which unknown peers are restricted. The next
+    /// `streams` connections may only call `Report`, so that activators still get in; further ones are closed.
     pub connections: usize,
     /// `Report` streams of all connections; further ones are refused.
     pub streams: usize,

@@ -1,4 +1,5 @@
-//! The keys of `config-network` that affect scraping. They are read once, at startup.
+//! The keys of `config-network` that decide how scrapes and probes reach pods in a mesh. They are
+//! read once, at startup.
 
 use super::ConfigFault;
 use super::Data;
@@ -6,7 +7,7 @@ use super::map::read;
 use crate::text::boolean;
 use policy::mesh::MeshMode;
 
-/// The mesh settings that determine how pods are scraped.
+/// The mesh settings that determine how pods are scraped and probed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MeshConfig {
     /// `mesh-compatibility-mode`, case-insensitive.

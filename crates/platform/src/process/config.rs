@@ -75,9 +75,10 @@ pub struct App {
     pub probing: Probing,
     /// Sent with each [`Readiness::Http`] probe.
     pub probe_headers: Vec<(HeaderName, HeaderValue)>,
-    /// A pod that takes longer to start, or stays unready for as long, is replaced.
+    /// A pod that takes longer to start, or stays unready for as long, is replaced. One whose port
+    /// has closed is replaced sooner.
     pub start_timeout: Duration,
-    /// Pods to start before the first order.
+    /// Pods to start before the autoscaler first sets a pod count.
     pub initial: u32,
 }
 
@@ -116,8 +117,8 @@ pub struct Probing {
     pub attempt: Duration,
     /// The interval between probes of a ready pod (default 2 s).
     pub period: Duration,
-    /// Failed checks in a row after which a ready pod is not ready (default 3).
-    /// Fewer suffice if they took as many periods.
+    /// A failed probe makes a ready pod unready once none has passed for this many periods
+    /// (default 3). A closed port does so at once.
     pub failures: u32,
 }
 

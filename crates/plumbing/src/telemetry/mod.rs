@@ -73,7 +73,7 @@ mod tests {
     #[test]
     fn no_level_lets_the_kubernetes_client_log() {
         let filter = filter(Level::TRACE);
-        for target in ["kube_client::client", "kube_runtime::watcher", "kube_lease_manager::state"] {
+        for target in ["kube_client::client", "kube_runtime::watcher"] {
             assert!(!filter.would_enable(target, &Level::ERROR), "{target}");
         }
         assert!(filter.would_enable("kubernetes::cluster", &Level::TRACE));

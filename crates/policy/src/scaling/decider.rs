@@ -10,7 +10,8 @@ use crate::scale::{Decision, whole};
 pub struct Status {
     /// Desired pods; -1 until the first valid decision.
     pub desired: i32,
-    /// Spare load beyond `target-burst-capacity`.
+    /// The ready pods' spare capacity minus `target-burst-capacity`. While it is negative, requests
+    /// go through the activator.
     pub excess_burst_capacity: i32,
 }
 

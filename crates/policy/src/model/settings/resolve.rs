@@ -17,7 +17,7 @@ pub struct Problem {
     /// The setting that it must not exceed, with that one's value.
     pub above: Option<(&'static Setting, Value)>,
     message: String,
-    /// A release accepted the value in a stored file, which therefore must still load.
+    /// Whether an earlier release accepted the value, so that existing files and resources must still load.
     pub is_tolerated: bool,
 }
 
@@ -87,7 +87,7 @@ impl Given {
     }
 
     /// The settings of a service, and all problems. An unusable value is replaced by the default, so
-    /// that a bad edit need not take a running service down.
+    /// that a bad edit need not take a running service down. A scale above the maximum is reported but kept.
     pub fn resolve(&self, name: &str, platform: Platform) -> (ServiceSpec, Vec<Problem>) {
         let (mut spec, mut problems) = (ServiceSpec::blank(name), Vec::new());
         for setting in ALL {
@@ -116,7 +116,7 @@ pub fn change(old: &ServiceSpec, given: &Given) -> ServiceSpec {
         let before = setting.of(old);
         let follows = **setting != INITIAL_SCALE && setting.derived(old) == Some(before);
         let kept = setting.derived(&new).filter(|_| follows).unwrap_or(before);
-        // Setting a share again could round the value that it was computed from.
+        // A percentage is stored as the value computed from it, so setting it again could add a rounding error.
         let is_share = [&UTILIZATION, &PANIC_WINDOW, &PANIC_THRESHOLD].contains(setting);
         let kept = Some(kept).filter(|kept| !is_share || setting.of(&new) != *kept);
         if let Some(value) = given.checked(setting, &mut Vec::new()).or(kept) {
