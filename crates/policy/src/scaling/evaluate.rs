@@ -135,10 +135,10 @@ fn observe(
     compat: Compat,
     now: Moment,
 ) -> (Observed, i32) {
-    let ScalerState { collection, backlog, .. } = state;
+    let ScalerState { collection, backlog, status, .. } = state;
     let (starting, size) = match compat {
         Compat::Strict => (0, None),
-        Compat::Better => (inputs.starting, backlog.size(spec, inputs, collection, now)),
+        Compat::Better => (inputs.starting, backlog.size(spec, inputs, status.desired, collection, now)),
     };
     collection.release(now);
     let load = match collection.load(spec.scale.metric, now) {

@@ -273,7 +273,8 @@ pub(crate) fn decide_at_least(
 
     let rates = Rates::new(spec, pods, if better { ready.saturating_add(seen.starting) } else { ready });
     let in_panic = memory.panic_since.is_some();
-    let least = if in_panic { least } else { 0 };
+    // Up to the panic's own floor, that floor is the reason for the count.
+    let least = if in_panic && least > memory.max_panic_pods { least } else { 0 };
     let by_stable = rates.limit(wish_stable, bounds.map(|bounds| (0, bounds.stable)), spec, memory.compat);
     let by_panic = rates.limit(wish_panic, bounds.map(|bounds| (least, bounds.panic)), spec, memory.compat);
     let held = memory.after_panic.filter(|_| !in_panic).and_then(|held| after_panic(held, &by_stable, &by_panic));

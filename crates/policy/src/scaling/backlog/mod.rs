@@ -24,6 +24,8 @@ use std::time::Duration;
 
 /// A backlog is drained in this share of the time that it takes to build up, which adds as much to the waiting.
 const DRAIN: f64 = 0.3;
+/// The least seconds for that. Pods that start together slow each other, which costs a quick start more than they save.
+const DRAIN_MIN: f64 = 1.5;
 /// Arrivals that cause a backlog may still be rising.
 const HEADROOM: f64 = 1.1;
 /// The pods for a backlog whose need cannot be computed.
@@ -150,11 +152,12 @@ impl Backlog {
     }
 
     /// Takes in the seconds up to `now`, and returns the pods that the work needs. It is `None` if
-    /// the windows hold no backlog.
+    /// the windows hold no backlog. `desired` is the last decision.
     pub(crate) fn size(
         &mut self,
         spec: &ServiceSpec,
         inputs: &ScaleInputs,
+        desired: i32,
         load: &mut Collection,
         now: Moment,
     ) -> Option<Size> {
@@ -175,7 +178,7 @@ impl Backlog {
         self.estimate.set_backlog(has_backlog);
         let all = seconds.pods(seconds.in_flight(index), seconds.arrived(index));
         let pods = if has_backlog {
-            self.with_backlog(&seconds, inputs, now)?
+            self.with_backlog(&seconds, inputs, desired, now)?
         } else {
             self.last.filter(|last| index.abs_diff(*last) <= spec.windows.stable.as_secs())?;
             all
@@ -240,13 +243,19 @@ impl Backlog {
     }
 
     /// The pods for a second with a backlog; `None` leaves the count to the windows.
-    fn with_backlog(&mut self, seconds: &Seconds<'_>, inputs: &ScaleInputs, now: Moment) -> Option<f64> {
+    fn with_backlog(&mut self, seconds: &Seconds<'_>, inputs: &ScaleInputs, desired: i32, now: Moment) -> Option<f64> {
         let (index, ready) = (now.unix_seconds(), f64::from(inputs.ready));
-        let (existing, (rate, error)) = (ready + f64::from(inputs.starting), self.rate(seconds, index));
+        // A platform takes a moment to create the pods of the last decision.
+        let existing = (ready + f64::from(inputs.starting)).max(desired.into());
+        let (rate, error) = self.rate(seconds, index);
         let (in_flight, slots) = (seconds.in_flight(index), seconds.slots(inputs.ready));
         let (age, peak) = self.current.map(|current| ((index - current.first) as f64, current.peak))?;
         if let Some(most) = self.stalled(seconds, inputs, index) {
             self.recent.record(now, whole(most.min(in_flight / slots_per_pod(seconds.spec))));
+        }
+        if self.pods_report && inputs.ready > 0 && peak == 0.0 && self.estimate.past.requests == 0.0 {
+            // Streams that are older than the autoscaler have no arrivals to size for.
+            return None;
         }
         let Some(duration) = self.estimate.duration() else {
             let guess = |rate: f64| seconds.pods(rate * GUESS.0, rate).ceil();
@@ -265,7 +274,7 @@ impl Backlog {
         let ahead = (start - self.starting_since.map_or(0.0, |since| now.since(since).as_secs_f64())).max(0.0);
         let waiting = (in_flight - slots + (rate - error - slots / duration) * ahead).max(0.0);
         // A request that outlasts the time to drain needs a slot of its own, and so does each that runs.
-        let share = (duration / (DRAIN * start.max(age + ahead).max(1.0))).min(1.0);
+        let share = (duration / (DRAIN * start.max(age + ahead)).max(DRAIN_MIN)).min(1.0);
         let draining = if waiting > 0.0 { (waiting + slots) * share } else { 0.0 };
         let pods = (seconds.pods(rate * duration, rate) * HEADROOM)
             .max((rate * duration + draining) / slots_per_pod(seconds.spec));
@@ -310,9 +319,10 @@ impl Backlog {
             return Some(f64::INFINITY);
         }
         // Random arrivals leave no backlog this constant. Without the pods' reports it may also grow unnoticed.
-        let is_flat =
-            [1, 2].iter().all(|back| (seconds.reported(second - back) - in_flight).abs() <= in_flight * NOISE / 4.0);
-        (is_settled && (is_flat || !self.pods_report)).then(|| MODEST.max(GROWTH * f64::from(inputs.ready)))
+        // While pods still become ready, any backlog levels off at its peak, so it must be flatter.
+        let margin = in_flight * if is_settled { NOISE / 4.0 } else { NOISE / 20.0 };
+        let is_flat = [1, 2].iter().all(|back| (seconds.reported(second - back) - in_flight).abs() <= margin);
+        (is_flat || is_settled && !self.pods_report).then(|| MODEST.max(GROWTH * f64::from(inputs.ready)))
     }
 }
 

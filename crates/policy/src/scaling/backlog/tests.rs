@@ -47,6 +47,24 @@ fn young_requests_do_not_shorten_the_duration_during_a_backlog_and_old_ones_leng
 }
 
 #[test]
+fn pods_that_are_ordered_but_not_yet_created_are_not_cancelled() {
+    let spec = ServiceSpec { container_concurrency: 10, ..ServiceSpec::named("") };
+    let most = |starting, desired| {
+        let mut backlog = Backlog::new(&spec.windows);
+        backlog.assume(Profile::parse("request=100ms,start=15s"));
+        let mut load = Collection::new(&spec.windows, crate::collect::Silence::Idle, Default::default());
+        let inputs = ScaleInputs { ready: 0, starting, pods: true, floor: None, in_path_for: None };
+        let sizes = (1..=5_u8).map(|second| {
+            load.add(at(second.into()), 200.0 * f64::from(second), 200.0);
+            backlog.size(&spec, &inputs, desired, &mut load, at(second.into())).unwrap().most
+        });
+        sizes.fold(0, |_, last| last)
+    };
+    let needed = most(1, 1);
+    assert_eq!(most(1, needed + 1), needed + 1);
+}
+
+#[test]
 fn absurd_loads_and_clock_steps_do_not_panic() {
     let (spec, odd) = (ServiceSpec::named(""), [f64::NAN, f64::INFINITY, -1.0, 0.0, 1e308]);
     for (in_flight, arrived) in odd.into_iter().flat_map(|first| odd.map(|second| (first, second))) {
@@ -57,7 +75,7 @@ fn absurd_loads_and_clock_steps_do_not_panic() {
             load.add(at(second), in_flight, arrived);
             backlog.estimate.note(in_flight, arrived);
             let inputs = ScaleInputs { ready, starting: ready, pods: true, floor: None, in_path_for: None };
-            let size = backlog.size(&spec, &inputs, &mut load, at(second));
+            let size = backlog.size(&spec, &inputs, -1, &mut load, at(second));
             assert!(size.is_none_or(|size| (0..=size.most).contains(&size.least)));
             let _ = backlog.profile();
         }
