@@ -13,10 +13,10 @@ pub(crate) mod history;
 mod pace;
 pub(crate) mod profiles;
 pub(crate) mod recording;
-pub(crate) mod run;
 pub mod schedule;
 mod signals;
 pub mod state;
+pub(crate) mod task;
 #[cfg(test)]
 mod tests;
 
