@@ -165,7 +165,8 @@ impl Backlog {
         let (index, seconds) = (now.unix_seconds(), Seconds { load, spec });
         let from = self.evaluated.unwrap_or(index).clamp(index - BACK_MAX, index);
         // Pods that became ready since the last evaluation did not serve the seconds before.
-        let slots = seconds.slots(self.ready.0.min(inputs.ready));
+        // Those that a restarted autoscaler finds did.
+        let slots = seconds.slots(self.evaluated.map_or(inputs.ready, |_| self.ready.0.min(inputs.ready)));
         (from..index).for_each(|second| self.end_second(&seconds, second, slots));
         if index > from {
             self.estimate.update((index - from) as f64);

@@ -65,6 +65,17 @@ fn pods_that_are_ordered_but_not_yet_created_are_not_cancelled() {
 }
 
 #[test]
+fn a_restarted_autoscaler_sees_a_backlog_only_beyond_the_ready_pods() {
+    let spec = ServiceSpec { container_concurrency: 10, ..ServiceSpec::named("") };
+    for (in_flight, has_backlog) in [(20.0, false), (21.0, true)] {
+        let mut load = Collection::new(&spec.windows, crate::collect::Silence::Idle, Default::default());
+        load.add(at(1), in_flight, 10.0);
+        let inputs = ScaleInputs { ready: 2, starting: 0, pods: true, floor: None, in_path_for: None };
+        assert_eq!(Backlog::new(&spec.windows).size(&spec, &inputs, 3, &mut load, at(1)).is_some(), has_backlog);
+    }
+}
+
+#[test]
 fn absurd_loads_and_clock_steps_do_not_panic() {
     let (spec, odd) = (ServiceSpec::named(""), [f64::NAN, f64::INFINITY, -1.0, 0.0, 1e308]);
     for (in_flight, arrived) in odd.into_iter().flat_map(|first| odd.map(|second| (first, second))) {
