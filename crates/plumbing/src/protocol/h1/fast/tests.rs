@@ -22,6 +22,7 @@ const PEER: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 9));
 const APP: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 8080);
 
 /// Request and response headers, both ordinary and significant.
+const APP_DATE: &str = "Date: Sun, 06 Nov 1994 08:49:37 GMT";
 const FIELDS: [&str; 54] = [
     "Accept: */*",
     "accept-encoding: gzip, br",
@@ -55,7 +56,7 @@ const FIELDS: [&str; 54] = [
     "TE: trailers",
     "Trailer: x-sum",
     "Expect: 100-continue",
-    "Date: Sun, 06 Nov 1994 08:49:37 GMT",
+    APP_DATE,
     "Host: other.example",
     "Forwarded: for=1.2.3.4",
     "X-Forwarded-For: 1.2.3.4",
@@ -172,9 +173,14 @@ fn whole_to_pod(
     Some((named, seen.host, out))
 }
 
-/// Sorts the lines, because only a header map groups headers of the same name.
+/// Sorts the lines, because only a header map groups headers of the same name. A generated `Date`
+/// keeps only its length, because each path reads the clock.
 fn sorted(head: &[u8]) -> Vec<String> {
-    let mut lines: Vec<_> = head.split(|byte| *byte == b'\n').map(|line| line.escape_ascii().to_string()).collect();
+    let text = |line: &[u8]| match line.starts_with(b"Date: ") && !line.starts_with(APP_DATE.as_bytes()) {
+        true => format!("Date: {} bytes", line.len()),
+        false => line.escape_ascii().to_string(),
+    };
+    let mut lines: Vec<_> = head.split(|byte| *byte == b'\n').map(text).collect();
     lines[1..].sort();
     lines
 }
