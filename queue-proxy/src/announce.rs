@@ -88,7 +88,7 @@ pub(crate) async fn run(sidecar: Arc<Sidecar>, worker: Worker, activators: Activ
     let ready = watch::Sender::new(false);
     let probing = async {
         let began = Instant::now();
-        while !sidecar.prober.probe(&worker, &sidecar.closing).await {
+        while !sidecar.probe(&worker).await {
             sleep((began.elapsed() / 100).clamp(PROBE_PAUSE.0, PROBE_PAUSE.1)).await;
         }
         ready.send_replace(true);

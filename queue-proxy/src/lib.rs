@@ -4,6 +4,7 @@
 //! probes, and drains. The request path starts in `proxy/mod.rs`.
 
 mod announce;
+mod app_address;
 mod config;
 mod drain;
 pub mod env;
@@ -105,6 +106,10 @@ pub async fn run_with(mut config: Config, options: Options, sockets: Sockets, li
     });
     let announcing = announce::Activators::of(&options, sidecar.config.compat)
         .map(|activators| tokio::spawn(announce::run(sidecar.clone(), links.worker.clone(), activators)));
+    let following = tokio::spawn({
+        let sidecar = sidecar.clone();
+        async move { sidecar.app.follow().await }
+    });
     let reporting = critical::spawn("report", report::run(sidecar.clone(), latest.clone(), links.stats));
     // In the order in which they are closed.
     let mut side_ports = Vec::new();
@@ -140,6 +145,7 @@ pub async fn run_with(mut config: Config, options: Options, sockets: Sockets, li
         stage.stop();
     }
     reporting.abort();
+    following.abort();
     pushing.iter().chain(&announcing).for_each(|task| task.abort());
 }
 

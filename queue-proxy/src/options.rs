@@ -5,6 +5,7 @@ use crate::readiness::Target;
 use plumbing::client::AppProtocol;
 use plumbing::config::env::Env;
 use plumbing::internal::ClientTimeouts;
+use std::net::IpAddr;
 use std::path::PathBuf;
 
 /// The defaults are those of [`crate::run`].
@@ -30,6 +31,9 @@ pub struct Options {
     /// Its clients' requests come through an activator in the same process, which is no hop for `X-Forwarded-For`.
     #[doc(hidden)]
     pub embedded: bool,
+    /// Where the app may listen if not at its own address (`ZEROSCALE_APP_FALLBACK_ADDRS`).
+    #[doc(hidden)]
+    pub app_fallbacks: Vec<IpAddr>,
 }
 
 impl Options {
@@ -47,6 +51,12 @@ impl Options {
             knative_namespace: Some(env.text("SYSTEM_NAMESPACE")).filter(|namespace| !namespace.is_empty()),
             client_timeouts: ClientTimeouts::read(env),
             embedded: false,
+            app_fallbacks: env.own("ZEROSCALE_APP_FALLBACK_ADDRS", addresses).unwrap_or_default(),
         }
     }
+}
+
+fn addresses(text: &str) -> Result<Vec<IpAddr>, String> {
+    let items = text.split(',').map(str::trim).filter(|item| !item.is_empty());
+    items.map(|item| item.parse().map_err(|_| format!("`{item}` is not an IP address"))).collect()
 }

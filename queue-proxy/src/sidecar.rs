@@ -1,5 +1,6 @@
 //! The state of one sidecar.
 
+use crate::app_address::AppAddress;
 use crate::config::Config;
 use crate::options::Options;
 use crate::proxy::{AppVersion, ProxySettings};
@@ -11,6 +12,7 @@ use plumbing::admission::limiter::Limiter;
 use plumbing::client::AppProtocol;
 use plumbing::runtime::clock;
 use plumbing::runtime::shutdown::Shutdown;
+use plumbing::server::worker::Worker;
 use policy::admit::Bounds;
 use policy::compat::Compat;
 use policy::moment::Moment;
@@ -27,7 +29,8 @@ pub(crate) struct Sidecar {
     /// `None` = no limit.
     pub(crate) limiter: Option<Limiter>,
     pub(crate) drain: Drain,
-    pub(crate) prober: Prober,
+    pub(crate) app: AppAddress,
+    prober: Prober,
     pub(crate) app_version: AppVersion,
     /// Metrics, traces and the request log.
     pub(crate) observer: Observer,
@@ -60,6 +63,7 @@ impl Sidecar {
         let drain = Drain::new(config.drain);
         Sidecar {
             settings: ProxySettings::new(config.compat, &options, &observer),
+            app: AppAddress::new(config.app, &options.app_fallbacks),
             config,
             options,
             limiter,
@@ -73,6 +77,11 @@ impl Sidecar {
             timeline,
             invalid_lease_logged: OnceLock::new(),
         }
+    }
+
+    /// Whether the app listens and passes its probes.
+    pub(crate) async fn probe(&self, worker: &Worker) -> bool {
+        self.app.find().await && self.prober.probe(worker, &self.closing).await
     }
 
     /// Counts a request until the guard is dropped.

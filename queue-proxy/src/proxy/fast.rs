@@ -33,7 +33,7 @@ pub(super) fn proxy(
             ctx.telemetry.at_app_fast(&mut request, ctx.moment);
             let retryable = request.is_retryable();
             let unsent = {
-                let call = pin!(downstream.worker.pool().call(sidecar.config.app, request, retryable, ctx.now));
+                let call = pin!(downstream.worker.pool().call(sidecar.app.get(), request, retryable, ctx.now));
                 let result = ctx.within_deadlines(call).await;
                 match result {
                     Ok(Answer::Plain(response, home)) => {

@@ -66,8 +66,8 @@ async fn free_slot(sidecar: &Sidecar, downstream: &Downstream, timeout: Duration
 
 async fn readiness(sidecar: &Sidecar, downstream: &Downstream) -> Response<Body> {
     let mut response = Response::new(Body::empty());
-    let probing = sidecar.prober.probe(&downstream.worker, &sidecar.closing);
-    if Box::pin(downstream.worker.pool().unblocking(sidecar.config.app, probing, |_| false)).await {
+    let probing = sidecar.probe(&downstream.worker);
+    if Box::pin(downstream.worker.pool().unblocking(sidecar.app.get(), probing, |_| false)).await {
         *response.body_mut() = Body::full(Bytes::from_static(b"queue"));
         let plain = HeaderValue::from_static("text/plain; charset=utf-8");
         response.headers_mut().insert(CONTENT_TYPE, plain);

@@ -80,7 +80,7 @@ pub(crate) async fn send(
     let is_guess = may_switch && known.http1.is_none();
     let sent = match is_guess {
         true => Box::pin(try_http1(sidecar, pool, parts, body, options)).await,
-        false => pool.send_to_app(sidecar.config.app, Request::from_parts(parts, body), options).await,
+        false => pool.send_to_app(sidecar.app.get(), Request::from_parts(parts, body), options).await,
     };
     let sent = match sent {
         // An HTTP/2 app has replaced one that spoke HTTP/1.
@@ -88,7 +88,7 @@ pub(crate) async fn send(
             *evidence.lock() = Evidence::http2_only();
             target::in_version(&mut head, Version::HTTP_2);
             Box::pin(pool.send_to_app(
-                sidecar.config.app,
+                sidecar.app.get(),
                 Request::from_parts(*head, Body::empty()),
                 SendOptions::default(),
             ))
@@ -121,7 +121,7 @@ async fn probe_http2(sidecar: &Sidecar, pool: &Pool) -> Option<bool> {
     if known.http2.is_some() || known.next_probe.is_some_and(|due| Instant::now() < due) {
         return known.http2;
     }
-    let greeting = pool.probe_protocol(sidecar.config.app, Version::HTTP_2).await;
+    let greeting = pool.probe_protocol(sidecar.app.get(), Version::HTTP_2).await;
     let mut known = evidence.lock();
     match greeting {
         Greeting::Http2 => known.http2 = Some(true),
@@ -142,7 +142,7 @@ async fn try_http1(
     body: Body,
     options: SendOptions,
 ) -> Result<Response<Received>, SendError> {
-    let (app, evidence) = (sidecar.config.app, &sidecar.app_version.evidence);
+    let (app, evidence) = (sidecar.app.get(), &sidecar.app_version.evidence);
     let body = ReplayBody::for_retry(body, UNPROVEN_BYTES_MAX);
     let retry = SendOptions {
         repeatable: options.repeatable,
@@ -172,7 +172,7 @@ async fn try_http1(
 /// it sends them unprompted, it speaks nothing else and has not processed the
 /// request. `took` is how long the close took.
 async fn rejects_http1(sidecar: &Sidecar, pool: &Pool, took: Duration) -> bool {
-    let listen = pool.probe_protocol(sidecar.config.app, Version::HTTP_11);
+    let listen = pool.probe_protocol(sidecar.app.get(), Version::HTTP_11);
     sidecar.settings.probe_version_after_close
         && timeout(took + REJECTION_MARGIN, listen).await == Ok(Greeting::Http2)
         && sidecar.app_version.evidence.lock().http1 != Some(true)
