@@ -30,6 +30,16 @@ pub fn set_client_timeouts(activator: &Activator, timeouts: ClientTimeouts) {
     let _ = activator.shared.client_timeouts.set(timeouts);
 }
 
+/// A line `NAMESPACE/NAME` for each ready pod that this activator cannot reach.
+pub fn unreachable_pods(activator: &Activator) -> String {
+    let mut lines = String::new();
+    for revision in activator.shared.table.all().iter() {
+        let pods = revision.readiness.iter().flat_map(|readiness| readiness.unreachable());
+        lines.extend(pods.map(|pod| format!("{}/{pod}\n", revision.id.namespace)));
+    }
+    lines
+}
+
 /// Serves until `shutdown` drains and the last request has ended, or until it stops.
 pub async fn run(activator: Activator, sockets: Sockets, links: Links, shutdown: Shutdown) {
     let routes = activator.routes();

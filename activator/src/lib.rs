@@ -74,6 +74,8 @@ enum Listener {
     Shared,
     /// All requests go to this revision, regardless of their headers.
     Revision(Arc<revision::Revision>),
+    /// The same, but to the port of its pods that this additional port leads to.
+    Additional(Arc<revision::Revision>, u16),
     /// By the rules of this ingress port.
     Ingress { port: u16, tls: bool },
 }

@@ -360,7 +360,10 @@ fn exposition(method: &Method, path: &str, recorder: &PrometheusHandle, activato
     let status = match path {
         "/metrics" if method == Method::GET => None,
         "/status" if method == Method::GET => return traffic(activator),
-        "/metrics" | "/status" => Some(StatusCode::METHOD_NOT_ALLOWED),
+        "/unreachable" if method == Method::GET => {
+            return Response::new(Body::full(activator::internal::unreachable_pods(activator).into()));
+        }
+        "/metrics" | "/status" | "/unreachable" => Some(StatusCode::METHOD_NOT_ALLOWED),
         "/readyz" if !activator.is_synced() => Some(StatusCode::SERVICE_UNAVAILABLE),
         "/readyz" | "/livez" => Some(StatusCode::OK),
         _ => return side::not_found(),

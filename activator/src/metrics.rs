@@ -16,6 +16,8 @@ pub(crate) const WAKES: &str = "zeroscale_activator_wakes_total";
 pub(crate) const COLD_START: &str = "zeroscale_activator_cold_start_seconds";
 /// Error responses that we generated, by reason.
 pub(crate) const REFUSALS: &str = "zeroscale_activator_refusals_total";
+/// The reason code of a service that is paused at zero.
+pub(crate) const PAUSED: &str = "paused";
 
 /// Redirects, static responses and waiting pages, by reason.
 const LOCAL_RESPONSES: &str = "zeroscale_activator_local_responses_total";
@@ -34,6 +36,7 @@ pub(crate) struct Metrics {
     phases: [Histogram; PHASES.len()],
     refusals: Vec<Counter>,
     pub(crate) body_timeouts: Counter,
+    pub(crate) paused: Counter,
     local_responses: Vec<Counter>,
     pub(crate) full: Counter,
     pub(crate) not_sent: Counter,
@@ -55,6 +58,7 @@ impl Metrics {
                 .map(|reason| counter!(LOCAL_RESPONSES, "reason" => reason.code()))
                 .collect(),
             body_timeouts: counter!(REFUSALS, "reason" => plumbing::internal::BODY_TIMEOUT),
+            paused: counter!(REFUSALS, "reason" => PAUSED),
             refusals: Reason::ALL.iter().map(|reason| counter!(REFUSALS, "reason" => reason.code())).collect(),
         }
     }

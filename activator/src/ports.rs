@@ -1,5 +1,4 @@
-//! The listeners that come and go with the platform's objects: one for each
-//! revision that has a port of its own, and the ingress ports.
+//! The listeners that come and go with the platform's objects: the revisions' own ports, and the ingress ports.
 
 use crate::proxy::service::Proxy;
 use crate::revision::Revision;
@@ -8,6 +7,7 @@ use plumbing::net::tls::Acceptor;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::server::serve::{self, Port};
 use plumbing::server::worker::Workers;
+use policy::internal::Snapshot;
 use routes::RouteConfig;
 use std::collections::BTreeMap;
 use std::io;
@@ -34,11 +34,14 @@ pub(crate) struct Ports {
     public: Shutdown,
     /// Closes an ingress port; by number and whether it speaks TLS.
     ingress: BTreeMap<(u16, bool), CancellationToken>,
+    /// The revision of each additional port, and what closes it.
+    additional: BTreeMap<u16, (Arc<Revision>, CancellationToken)>,
 }
 
 impl Ports {
     pub(crate) fn new(activator: Activator, workers: Workers, process: Shutdown) -> Ports {
-        Ports { activator, workers, process, public: Shutdown::new(), ingress: BTreeMap::new() }
+        let (ingress, additional) = Default::default();
+        Ports { activator, workers, process, public: Shutdown::new(), ingress, additional }
     }
 
     /// Serves the revision's port, if it has one, and retires the revision after its removal.
@@ -67,6 +70,27 @@ impl Ports {
                 () = finish(&connections, &process) => {}
             }
         });
+    }
+
+    /// Opens and closes additional ports to match `snapshot`, which the table must reflect already.
+    pub(crate) fn set_additional(&mut self, snapshot: &Snapshot) {
+        let Some(&bind) = self.activator.shared.own_ports.get() else { return };
+        let (mut old, table) = (std::mem::take(&mut self.additional), self.activator.shared.table.load());
+        for (id, view) in snapshot.revisions.iter().filter(|(_, view)| !view.additional_ports.is_empty()) {
+            let Some(revision) = table.revisions.get(id) else { continue };
+            for number in view.additional_ports.iter().map(|port| port.number) {
+                let open = old.extract_if(number..=number, |_, (owner, _)| Arc::ptr_eq(owner, revision)).next();
+                let removed = open.map(|(_, (_, removed))| removed).unwrap_or_else(|| {
+                    let (removed, process) = (CancellationToken::new(), self.process.clone());
+                    let listener = Listener::Additional(revision.clone(), number);
+                    let serving = self.serve((bind, number).into(), listener, removed.clone(), None);
+                    self.process.spawn(async move { finish(&serving.await, &process).await });
+                    removed
+                });
+                self.additional.insert(number, (revision.clone(), removed));
+            }
+        }
+        old.values().for_each(|(_, removed)| removed.cancel());
     }
 
     /// Opens and closes ingress ports to match `config`.

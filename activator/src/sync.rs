@@ -35,6 +35,7 @@ pub(crate) async fn run(
         let config = routes.borrow_and_update().clone();
         let snapshot = world.borrow_and_update().clone();
         writer.apply(&snapshot, &config).iter().for_each(|added| ports.open_revision(added));
+        ports.set_additional(&snapshot);
         ports.set_ingress(&config);
         shared.routes_applied.send_replace(config.version);
         shared.synced.store(snapshot.version > 0 && config.version > 0, Ordering::Relaxed);

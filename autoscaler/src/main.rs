@@ -50,6 +50,11 @@ fn main() -> ExitCode {
             let _ = write!(std::io::stdout(), "{text}");
             return ExitCode::SUCCESS;
         }
+        #[cfg(feature = "kube")]
+        Ok(Action::AwaitRelease) => {
+            let result = on_kubernetes::await_release().inspect_err(|error| _ = writeln!(std::io::stderr(), "{error}"));
+            return result.map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
+        }
         Err(errors) => {
             let _ = write!(std::io::stderr(), "{errors}");
             return ExitCode::FAILURE;

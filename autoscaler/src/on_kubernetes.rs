@@ -32,6 +32,7 @@ use tokio_util::sync::CancellationToken;
 pub(crate) struct Options {
     pod: String,
     injector: Injector,
+    pull_secrets: Vec<String>,
     ingress: bool,
 }
 
@@ -39,12 +40,25 @@ impl Options {
     pub(crate) fn read(env: &mut Env) -> Options {
         let injector =
             env.own("ZEROSCALE_INJECTOR", |json| serde_json::from_str(json).map_err(|error| error.to_string()));
+        let pull_secrets = env.text("ZEROSCALE_SIDECAR_PULL_SECRETS");
         Options {
+            pull_secrets: pull_secrets
+                .split(',')
+                .map(str::trim)
+                .filter(|it| !it.is_empty())
+                .map(str::to_owned)
+                .collect(),
             pod: env.required("POD_NAME"),
             injector: injector.unwrap_or_default(),
             ingress: env.flag(INGRESS_VARIABLE),
         }
     }
+}
+
+/// Runs `--await-release`.
+pub(crate) fn await_release() -> Result<(), String> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.map_err(|error| error.to_string())?.block_on(kubernetes::internal::await_release())
 }
 
 struct Signals(Autoscaler);
@@ -87,7 +101,8 @@ pub(crate) fn start(
         webhook,
         ready: ready.clone(),
     };
-    let platform = kubernetes::internal::start_controller(cluster, config, tasks, platform_stop);
+    let platform =
+        kubernetes::internal::start_controller(cluster, config, options.pull_secrets.clone(), tasks, platform_stop);
 
     let source = admin::Source {
         autoscaler: autoscaler.clone(),

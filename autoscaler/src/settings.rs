@@ -86,6 +86,9 @@ const FLAGS: &[(&str, &str, &str, &str)] = &[
 pub(crate) enum Action {
     Run(Box<Settings>),
     Help(String),
+    /// The chart's pre-delete hook.
+    #[cfg(feature = "kube")]
+    AwaitRelease,
 }
 
 #[derive(Debug)]
@@ -128,6 +131,10 @@ pub(crate) fn read(
         }
         if argument == "--version" || argument == "-V" {
             return Ok(Action::Help(format!("autoscaler {}\n", env!("CARGO_PKG_VERSION"))));
+        }
+        #[cfg(feature = "kube")]
+        if argument == "--await-release" {
+            return Ok(Action::AwaitRelease);
         }
         let (name, value) = match argument.split_once('=') {
             Some((name, value)) => (name.to_owned(), Some(value.to_owned())),
@@ -294,7 +301,7 @@ fn with_flags(errors: ConfigErrors) -> ConfigErrors {
 fn help() -> String {
     let mut text = String::from(
         "autoscaler: decides how many pods each revision should have\n\n\
-         Usage: autoscaler [OPTIONS]\n       autoscaler [--help | --version]\n\n\
+         Usage: autoscaler [OPTIONS]\n       autoscaler [--help | --version | --await-release]\n\n\
          Options override the environment variables beside them:\n\n",
     );
     for (flag, value, variable, description) in FLAGS {

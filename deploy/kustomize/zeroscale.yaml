@@ -16,6 +16,11 @@ spec:
       from: [{namespaceSelector: {}}]
     - ports: [{port: 9090}]
       from: [{"namespaceSelector":{"matchLabels":{"kubernetes.io/metadata.name":"monitoring"}}}]
+    # The autoscalers ask which pods are unreachable.
+    - ports: [{port: 9090}]
+      from:
+        - podSelector:
+            matchLabels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
     - ports: [{port: 20000, endPort: 32767}]
 ---
 # Source: zeroscale/templates/components.yaml
@@ -138,6 +143,26 @@ spec:
           spec:
             description: The workload, its Service, and how to scale it.
             properties:
+              additionalPorts:
+                description: >-
+                  Further HTTP ports, of the same Service or of others, whose requests wake the
+                  workload and are counted.
+                items:
+                  description: A port of a Service in the same namespace.
+                  properties:
+                    port:
+                      description: Number or name of its port. Needed only if there are several.
+                      nullable: true
+                      x-kubernetes-int-or-string: true
+                    service:
+                      description: "Name of the Service. Default: service.name."
+                      maxLength: 63
+                      nullable: true
+                      pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                      type: string
+                  type: object
+                maxItems: 16
+                type: array
               affinity:
                 description: >-
                   Sends requests with the same header or cookie to the same pod while it has a
@@ -153,6 +178,16 @@ spec:
                     nullable: true
                     type: string
                 type: object
+              appAddress:
+                description: |-
+                  Where the sidecar connects to the app. With loopback, the app sees every request come from 127.0.0.1.
+                  Default: status.appAddress.
+                enum:
+                - pod
+                - loopback
+                - null
+                nullable: true
+                type: string
               containerConcurrency:
                 default: 0
                 description: Most requests that one pod gets at a time. 0 means no limit.
@@ -190,6 +225,16 @@ spec:
                 - failureThreshold
                 - replicas
                 type: object
+              paused:
+                description: Leaves the replicas as they are, whatever the load.
+                nullable: true
+                type: boolean
+              pausedReplicas:
+                description: Holds the replicas at this number, whatever the load. At 0, requests get 503.
+                maximum: 100000.0
+                minimum: 0.0
+                nullable: true
+                type: integer
               pollingInterval:
                 description: "Seconds between two polls of a trigger. Default: 30."
                 maximum: 86400.0
@@ -565,6 +610,10 @@ spec:
                   Whether to inject the sidecar. Without it every request passes through an
                   activator.
                 type: boolean
+              sidecarResources:
+                description: "The sidecar's requests and limits. Default: the chart's, fitted to the namespace's LimitRanges and quotas."
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               staticResponses:
                 description: Responses to GET and HEAD that neither wake the service nor keep it awake.
                 items:
@@ -722,6 +771,51 @@ spec:
             description: The observed state.
             nullable: true
             properties:
+              additionalRoutes:
+                description: What spec.additionalPorts resolved to.
+                items:
+                  description: The Service that leads to a workload.
+                  properties:
+                    activatorPort:
+                      description: The port on which the activators take this service's requests.
+                      format: int32
+                      maximum: 65535.0
+                      minimum: 1.0
+                      type: integer
+                    port:
+                      description: The Service port that is scaled by.
+                      properties:
+                        appProtocol:
+                          description: The app's protocol.
+                          nullable: true
+                          type: string
+                        name:
+                          description: Its name, which may be empty.
+                          type: string
+                        targetPort:
+                          description: The app's port.
+                          x-kubernetes-int-or-string: true
+                      required:
+                      - name
+                      - targetPort
+                      type: object
+                    service:
+                      description: Name of the Service.
+                      type: string
+                  required:
+                  - activatorPort
+                  - port
+                  - service
+                  type: object
+                type: array
+              appAddress:
+                description: "The default of spec.appAddress: pod, or loopback if a release without that field has managed the object."
+                enum:
+                - pod
+                - loopback
+                - null
+                nullable: true
+                type: string
               binding:
                 description: >-
                   What the last valid spec resolved to. Activators serve from it, and deletion
@@ -796,7 +890,7 @@ spec:
                 type: object
               conditions:
                 default: []
-                description: Ready, Active, SidecarInjected and SignalsHealthy.
+                description: Ready, Active, SidecarInjected, SignalsHealthy, Compatible and Paused.
                 items:
                   description: One aspect of the state.
                   properties:
@@ -864,6 +958,45 @@ spec:
                 description: Pods that take requests.
                 format: int64
                 type: integer
+              serviceSelector:
+                additionalProperties:
+                  type: string
+                description: The Service's selector, if it picks only some of the workload's pods.
+                type: object
+              sidecarFallback:
+                description: Set while new pods get no sidecar, because pods with one did not start.
+                nullable: true
+                properties:
+                  cause:
+                    description: What went wrong.
+                    type: string
+                  hash:
+                    description: >-
+                      Identifies the spec, pod template and chart values that it went wrong with. A
+                      change of any ends the fallback.
+                    type: string
+                  until:
+                    description: When the sidecar is tried again.
+                    type: string
+                required:
+                - cause
+                - hash
+                - until
+                type: object
+              template:
+                description: The last pod template that was tried.
+                nullable: true
+                properties:
+                  failure:
+                    description: Why its pod did not start.
+                    nullable: true
+                    type: string
+                  hash:
+                    description: Identifies the template.
+                    type: string
+                required:
+                - hash
+                type: object
             type: object
         required:
         - spec
@@ -911,11 +1044,16 @@ rules:
   - {apiGroups: [zeroscale.dev], resources: [scaledservices], verbs: [patch]}
   - {apiGroups: [zeroscale.dev], resources: [scaledservices/status], verbs: [update]}
   - {apiGroups: [events.k8s.io], resources: [events], verbs: [create, patch]}
-  # The deletion cost of idle pods.
-  - {apiGroups: [""], resources: [pods], verbs: [patch]}
+  # The deletion cost of idle pods, and the replacement of pods whose sidecar does not start.
+  - {apiGroups: [""], resources: [pods], verbs: [patch, delete]}
+  # Fitting the sidecar's resources.
+  - {apiGroups: [""], resources: [limitranges, resourcequotas], verbs: [list, watch]}
+  # Changed templates, and why pods cannot be created.
+  - {apiGroups: [apps], resources: [deployments, statefulsets], verbs: [list, watch]}
+  - {apiGroups: [""], resources: [events], verbs: [list]}
   # Adopting a Service and routing it.
   - {apiGroups: [""], resources: [services], verbs: [list, watch, patch]}
-  - {apiGroups: [""], resources: [endpoints], verbs: [delete]}
+  - {apiGroups: [""], resources: [endpoints], verbs: [list, watch, create, update, delete]}
   - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch, create, patch, delete]}
   - {apiGroups: [autoscaling], resources: [horizontalpodautoscalers], verbs: [list, watch]}
   - {apiGroups: [metrics.k8s.io], resources: [pods], verbs: [list]}
@@ -1067,17 +1205,17 @@ spec:
         prometheus.io/port: "9090"
     spec:
       serviceAccountName: zeroscale-activator
-      # Service links would set ZEROSCALE_* variables.
-      enableServiceLinks: false
-      securityContext:
-        runAsNonRoot: true
-        seccompProfile: {type: RuntimeDefault}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: activator}
+      # Service links would set ZEROSCALE_* variables.
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        seccompProfile: {type: RuntimeDefault}
       # Covers the default wait and request timeouts.
       terminationGracePeriodSeconds: 620
       containers:
@@ -1154,17 +1292,17 @@ spec:
         prometheus.io/port: "9090"
     spec:
       serviceAccountName: zeroscale-autoscaler
-      # Service links would set ZEROSCALE_* variables.
-      enableServiceLinks: false
-      securityContext:
-        runAsNonRoot: true
-        seccompProfile: {type: RuntimeDefault}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
+      # Service links would set ZEROSCALE_* variables.
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        seccompProfile: {type: RuntimeDefault}
       containers:
         - name: autoscaler
           image: "localhost/zeroscale/autoscaler:0.1.0"

@@ -4,6 +4,7 @@
 //! bytes and go through [`fast`], which runs the same phases for one attempt.
 
 mod access_log;
+mod additional;
 mod admit;
 mod client;
 mod context;
@@ -25,6 +26,7 @@ mod upstream;
 pub(crate) mod wake_limit;
 mod wake_rules;
 
+use crate::Listener;
 use crate::revision::Revision;
 use context::{InboundRequest, RequestContext, Session};
 use http::Response;
@@ -62,7 +64,12 @@ async fn forward(mut ctx: Box<RequestContext>, mut request: Box<InboundRequest>)
         // Boxed, so that a queued request does not carry the state of an attempt.
         let attempt = match permit {
             Ok(permit) => Box::pin(async {
-                let outcome = upstream::send(&mut ctx, &request, &permit).await;
+                let outcome = match ctx.session.activator.shared.listener {
+                    Listener::Additional(_, port) => {
+                        Box::pin(additional::send(&mut ctx, &request, &permit, port)).await
+                    }
+                    _ => upstream::send(&mut ctx, &request, &permit, None).await,
+                };
                 conclude(&mut ctx, permit, outcome, request.is_retryable(), &mut request.upgrade).await
             }),
             Err(refusal) => return queue::give_up(&mut ctx, refusal),

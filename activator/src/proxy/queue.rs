@@ -71,6 +71,10 @@ pub(super) fn poll_acquire(
 
 /// The response to a request that got no slot.
 pub(super) fn give_up(ctx: &mut RequestContext, refusal: Refusal) -> Response<Body> {
+    if ctx.revision.is_paused() {
+        let response = wake_rules::paused(&mut ctx.session, &ctx.revision);
+        return respond::finish(&mut ctx.session, response);
+    }
     let still_starting = matches!(refusal.reason, Reason::WaitTimeout | Reason::NoRoom);
     let Some(path) = ctx.session.waiting_page.take().filter(|_| still_starting) else {
         return reject::reject(ctx, refusal);

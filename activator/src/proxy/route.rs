@@ -38,8 +38,10 @@ fn destination(session: &mut Session, head: &mut impl RequestHead) -> Result<Des
     let shared = &session.activator.shared;
     match &shared.listener {
         Listener::Shared => routing::by_name_or_host(shared, head).map(Destination::Revision),
-        Listener::Revision(revision) if revision.is_retired() => Err(Box::new(Refusal::new(Reason::RevisionRemoved))),
-        Listener::Revision(revision) => Ok(Destination::Revision(revision.clone())),
+        Listener::Revision(revision) | Listener::Additional(revision, _) => match revision.is_retired() {
+            true => Err(Box::new(Refusal::new(Reason::RevisionRemoved))),
+            false => Ok(Destination::Revision(revision.clone())),
+        },
         Listener::Ingress { port, tls } => {
             let table = shared.table.load();
             // A connection may outlive its port's entry.

@@ -3,8 +3,8 @@
 use super::context::{InboundRequest, Session};
 use super::route_probe::RouteProbe;
 use super::{admit_routed, begin, fast, forward, receive, route, small_body};
-use crate::Activator;
 use crate::revision::Revision;
+use crate::{Activator, Listener};
 use http::{Request, Response};
 use observe::Observer;
 use plumbing::body::Body;
@@ -49,7 +49,9 @@ impl Service for Proxy {
 
     fn rules(&self, downstream: &Downstream) -> Option<Rules> {
         let shared = &self.0.shared;
-        let fast_path = shared.behavior.fast_path && shared.observed(Observer::supports_fast_path);
+        let fast_path = shared.behavior.fast_path
+            && shared.observed(Observer::supports_fast_path)
+            && !matches!(shared.listener, Listener::Additional(..));
         fast_path.then(|| Rules::to_pods(downstream.ip(), shared.trust()))
     }
 

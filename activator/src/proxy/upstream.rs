@@ -1,5 +1,6 @@
 //! Phase 5: one attempt at one pod, up to the response head.
 
+use super::additional::{self, Target};
 use super::context::{InboundRequest, RequestContext};
 use super::offer::{self, Handback};
 use crate::revision::passthrough;
@@ -151,10 +152,18 @@ pub(super) fn timeouts(ctx: &RequestContext) -> Timeouts {
     }
 }
 
-/// Sends the request to the pod that `permit` belongs to.
-pub(super) async fn send(ctx: &mut RequestContext, request: &InboundRequest, permit: &Permit) -> AttemptOutcome {
-    let Some(attempt) = Attempt::new(ctx, permit) else { return AttemptOutcome::NotServed(Back::Gone) };
-    let (outgoing, options) = outgoing(ctx, request, &attempt);
+/// Sends the request to the pod that `permit` belongs to, at its main port unless `target` names another.
+pub(super) async fn send(
+    ctx: &mut RequestContext,
+    request: &InboundRequest,
+    permit: &Permit,
+    target: Option<&Target>,
+) -> AttemptOutcome {
+    let Some(mut attempt) = Attempt::new(ctx, permit) else { return AttemptOutcome::NotServed(Back::Gone) };
+    if let Some(target) = target {
+        (attempt.pod, attempt.nonce) = (target.pod.clone(), None);
+    }
+    let (outgoing, options) = outgoing(ctx, request, &attempt, target);
     let (worker, pod) = (&ctx.session.downstream.worker, &attempt.pod);
     let mut deadlines = Deadlines::since(worker.wheel(), &attempt.timeouts, attempt.since);
     if let Some(upload) =
@@ -173,7 +182,12 @@ pub(super) async fn send(ctx: &mut RequestContext, request: &InboundRequest, per
     attempt.outcome(ctx, result, deadlines, request.body.as_ref().is_none_or(ReplayBody::can_be_sent_again))
 }
 
-fn outgoing(ctx: &mut RequestContext, request: &InboundRequest, attempt: &Attempt) -> (Request<Body>, SendOptions) {
+fn outgoing(
+    ctx: &mut RequestContext,
+    request: &InboundRequest,
+    attempt: &Attempt,
+    additional: Option<&Target>,
+) -> (Request<Body>, SendOptions) {
     let (mut parts, pod) = (request.parts.clone(), &attempt.pod);
     target::to_pod(&mut parts, pod.address);
     if let Some(nonce) = &attempt.nonce {
@@ -191,7 +205,8 @@ fn outgoing(ctx: &mut RequestContext, request: &InboundRequest, attempt: &Attemp
         // A client that chose HTTP/2 by ALPN did so without knowing the app.
         let default = (ctx.session.matched.is_some() && ctx.session.downstream.tls && !ctx.session.is_grpc)
             .then_some(Protocol::Http1);
-        address_to_app(&mut parts, pod, ctx.revision.protocol().or(default));
+        let declared = additional.map_or_else(|| ctx.revision.protocol(), |target| target.protocol);
+        address_to_app(&mut parts, pod, declared.or(default));
     } else if let Some(protocol) = ctx.session.matched.as_ref().and_then(Matched::protocol) {
         translate(&mut parts, Some(protocol));
     }
@@ -199,8 +214,8 @@ fn outgoing(ctx: &mut RequestContext, request: &InboundRequest, attempt: &Attemp
     let options = SendOptions {
         repeatable: request.is_retryable(),
         trusting: ctx.session.activator.shared.behavior.reuse_idle_connections,
-        // A refused connection is not retried: another pod, or our queue, is the better place.
-        patience: Duration::ZERO,
+        // A refused connection to the main port is not retried: another pod, or our queue, is the better place.
+        patience: additional.map_or(Duration::ZERO, |_| additional::CONNECT_RETRY),
         interim: request.interim.clone(),
         hold,
         connected: ctx.cold_start.as_mut().map(|cold_start| cold_start.connecting()),

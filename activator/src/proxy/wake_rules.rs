@@ -1,14 +1,17 @@
-//! A service's wake rules: static responses, and the waiting page for browsers.
+//! A service's wake rules: static responses, the waiting page for browsers, and the response while it is paused.
 
 use super::context::Session;
 use super::probes::escape_html;
 use super::respond;
+use crate::metrics::PAUSED;
 use crate::revision::Revision;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, RETRY_AFTER};
 use http::{HeaderValue, Method, Response, StatusCode};
 use plumbing::body::Body;
-use plumbing::message::reason::LocalReason;
+use plumbing::message::headers::REASON;
+use plumbing::message::reason::{LocalReason, Reason};
 use plumbing::message::view::RequestHead;
+use plumbing::server::refuse::Refusal;
 use routes::StaticResponse;
 use std::time::Duration;
 
@@ -17,25 +20,40 @@ use std::time::Duration;
 pub(super) const PAGE_AFTER: Duration = Duration::from_secs(1);
 /// How many characters of the path the page shows.
 const PATH_SHOWN_MAX: usize = 200;
+/// The `Retry-After` of a paused service, whose end is unknown.
+const PAUSED_RETRY: Duration = Duration::from_secs(30);
 
-/// Returns a static response as `Err`, or notes that the request may get the waiting page.
+/// Returns a static response or that of a paused service as `Err`, or notes that the request may get the waiting page.
 pub(super) fn apply(
     session: &mut Session,
     revision: &Revision,
     head: &impl RequestHead,
 ) -> Result<(), Box<Response<Body>>> {
     let rules = revision.rules.load();
-    let Some(rules) = rules.as_ref().filter(|_| matches!(*head.method(), Method::GET | Method::HEAD)) else {
-        return Ok(());
-    };
-    let (path, _) = head.path_and_query();
-    if let Some(response) = rules.static_responses.iter().find(|response| response.path == path) {
-        return Err(Box::new(static_response(session, response)));
+    if let Some(rules) = rules.as_ref().filter(|_| matches!(*head.method(), Method::GET | Method::HEAD)) {
+        let (path, _) = head.path_and_query();
+        if let Some(response) = rules.static_responses.iter().find(|response| response.path == path) {
+            return Err(Box::new(static_response(session, response)));
+        }
+        if rules.waiting_page.is_some() && (revision.is_at_zero() || revision.is_paused()) && is_navigation(head) {
+            session.waiting_page = Some(path.chars().take(PATH_SHOWN_MAX).collect());
+        }
     }
-    if rules.waiting_page.is_some() && revision.is_at_zero() && is_navigation(head) {
-        session.waiting_page = Some(path.chars().take(PATH_SHOWN_MAX).collect());
+    if revision.is_paused() { Err(Box::new(paused(session, revision))) } else { Ok(()) }
+}
+
+#[cold]
+pub(super) fn paused(session: &mut Session, revision: &Revision) -> Response<Body> {
+    if let Some(path) = session.waiting_page.take() {
+        return waiting_page(session, revision, &path);
     }
-    Ok(())
+    session.activator.shared.metrics.paused.increment(1);
+    revision.events.lock().rejected(PAUSED);
+    let refusal = Refusal::because(Reason::StartFailed, "the service is paused");
+    let mut response = Refusal { retry_after: Some(PAUSED_RETRY), ..refusal }.response();
+    // `Reason` is released as an exhaustive enum, so it cannot get this code.
+    response.headers_mut().insert(REASON, HeaderValue::from_static(PAUSED));
+    response
 }
 
 /// A script's request must not get the page. Browsers send `Sec-Fetch-Mode` only to HTTPS and localhost.

@@ -35,12 +35,12 @@ use plumbing::net::tls::upstream::UpstreamTls;
 use plumbing::runtime::clock;
 use plumbing::server::refuse::Refusal;
 use policy::admit::{Admission, Bounds, PodKey, Refused};
-use policy::internal::{OwnPort, ServiceSpec, ServiceView};
+use policy::internal::{AdditionalPort, OwnPort, ServiceSpec, ServiceView};
 use policy::pick::Rule;
 use policy::revision::{RevisionId, Timeouts};
 use policy::timeline::{Meter, MeterReport};
 use policy::wake::{WakeHistory, retry_while_busy};
-use policy::world::{Path, Protocol};
+use policy::world::{Path, PodName, Protocol};
 use routes::ServiceRules;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -55,6 +55,7 @@ pub(crate) struct Revision {
     pub(crate) series: Series,
     /// See [`passthrough`].
     passed_through: bool,
+    paused: AtomicBool,
     /// The protocol of a [`plain`] upstream; `None` for a revision that we scale.
     pub(crate) plain: Option<Protocol>,
     pub(crate) rules: ArcSwapOption<ServiceRules>,
@@ -101,6 +102,7 @@ struct State {
     spec: Arc<ServiceSpec>,
     /// Derived from `spec`.
     identity: Arc<Identity>,
+    additional_ports: Vec<AdditionalPort>,
 }
 
 /// The result of counting a request.
@@ -140,6 +142,7 @@ impl Revision {
             capacity: Capacity::new(0, 0, &spec),
             spec,
             identity,
+            additional_ports: Vec::new(),
         };
         Revision {
             id,
@@ -147,6 +150,7 @@ impl Revision {
             pods: Pods::new(limiter.clone(), number, retirement.clone()),
             limiter,
             passed_through: readiness.as_ref().is_some_and(|readiness| readiness.settings.passthrough),
+            paused: AtomicBool::new(false),
             metrics,
             readiness,
             plain: None,
@@ -180,6 +184,11 @@ impl Revision {
             let (made, ready) = (view.count(|pod| !pod.is_leaving()), view.count(|pod| pod.takes_requests()));
             state.capacity = Capacity::new(made, ready, &view.spec);
             state.some_ready = ready > 0;
+            state.additional_ports.clone_from(&view.additional_ports);
+        }
+        if !self.paused.swap(view.paused, Ordering::Relaxed) && view.paused {
+            // Each of these requests then finds the revision paused.
+            self.limiter.update(|admission, woken| admission.refuse_all(Refused::StartFailed, woken));
         }
         if let Some(readiness) = &self.readiness {
             return readiness.listed(view, self.selector());
@@ -218,6 +227,17 @@ impl Revision {
     /// The protocol that the app is declared to speak.
     pub(crate) fn protocol(&self) -> Option<Protocol> {
         self.plain.or_else(|| self.state.read().spec.protocol)
+    }
+
+    /// The app's port and protocol that the additional port `number` leads to in one pod.
+    pub(crate) fn additional_target(&self, number: u16, pod: &PodName) -> Option<(u16, Option<Protocol>)> {
+        let state = self.state.read();
+        let port = state.additional_ports.iter().find(|port| port.number == number)?;
+        Some((*port.targets.get(pod)?, port.protocol))
+    }
+
+    pub(crate) fn is_paused(&self) -> bool {
+        self.paused.load(Ordering::Relaxed)
     }
 
     /// Advances the current wake-up, and returns it if it has ended.

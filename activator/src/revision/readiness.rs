@@ -28,6 +28,8 @@ use tokio::sync::Notify;
 
 /// Failed probes in a row after which a ready pod is reported.
 const WARN_AFTER_FAILURES: u32 = 10;
+/// Failed probes in a row after which a ready pod counts as unreachable. A probe that is dropped takes its whole timeout.
+const UNREACHABLE_AFTER_FAILURES: u32 = 2;
 
 /// Receives the pods to send requests to, whenever they change. It is called
 /// under the lock, so that changes apply in order.
@@ -118,6 +120,13 @@ impl Readiness {
 
     pub(crate) fn pod_at(&self, address: &Destination) -> Option<Arc<Pod>> {
         self.state.lock().known.get(address).cloned()
+    }
+
+    /// The pods that the platform lists as ready, but that keep failing their probes.
+    pub(crate) fn unreachable(&self) -> Vec<PodName> {
+        let state = self.state.lock();
+        let failing = state.failed_probes.iter().filter(|(_, failures)| **failures >= UNREACHABLE_AFTER_FAILURES);
+        failing.filter_map(|(address, _)| Some(state.known.get(address)?.name.clone())).collect()
     }
 
     /// Applies the platform's latest view.

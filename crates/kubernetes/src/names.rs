@@ -8,6 +8,8 @@ pub const DEFAULT_NAMESPACE: &str = "zeroscale-system";
 pub const ACTIVATOR: &str = "zeroscale-activator";
 /// The autoscalers' service account, headless Service and Lease.
 pub const AUTOSCALER: &str = "zeroscale-autoscaler";
+/// The service account of the chart's pre-delete hook.
+pub(crate) const UNINSTALL: &str = "zeroscale-uninstall";
 /// The webhook's Service, Secret and MutatingWebhookConfiguration.
 pub const WEBHOOK: &str = "zeroscale-webhook";
 /// The Service that all Ingresses share.
@@ -33,12 +35,16 @@ pub const ADOPTED_LABEL: &str = "zeroscale.dev/adopted";
 pub const SELECTOR_ANNOTATION: &str = "zeroscale.dev/selector";
 /// Annotation of an injected pod: the settings that its sidecar was given.
 pub const SIDECAR_ANNOTATION: &str = "zeroscale.dev/sidecar";
+/// Annotation of a pod that the webhook has seen: `true`, or why it got no sidecar.
+pub(crate) const INJECTED_ANNOTATION: &str = "zeroscale.dev/injected";
+/// The name of the sidecar's port for requests.
+pub(crate) const SIDECAR_PORT_NAME: &str = "zeroscale";
 /// Annotation of a ScaledService, and of a Knative Metric's status: the learned request duration and start time.
 pub(crate) const PROFILE_ANNOTATION: &str = "zeroscale.dev/profile";
 /// Annotation of a Gateway's Service: the Gateway's namespace and name.
 pub const GATEWAY_ANNOTATION: &str = "zeroscale.dev/gateway";
 
-/// Where a sidecar takes requests.
+/// Where a sidecar takes requests, unless the app needs that port.
 pub const SIDECAR_PORT: u16 = 8012;
 /// Where an activator takes announcements.
 pub const ANNOUNCE_PORT: u16 = 8082;

@@ -4,11 +4,10 @@
 use crate::announce::Announcements;
 use crate::cluster::{Cluster, Name};
 use crate::signals::Sources;
-use crate::view::{self, Inputs, Stall};
+use crate::view::{self, Inputs};
 use k8s_openapi::jiff::Timestamp;
 use plumbing::runtime::clock;
 use policy::internal::{ServiceView, Snapshot};
-use policy::world::TroubleKind;
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -98,6 +97,12 @@ impl Publisher {
             self.starting.insert(name.clone());
         }
         let stall = view::stall(&pods, scaled.settings.revision.bounds.progress_deadline, Timestamp::now());
+        let paused = scaled.is_paused_at_zero(&pods);
+        let trouble = match self.reader {
+            Reader::Activator(_) => view::rejection(scaled, &pods, stall),
+            Reader::Autoscaler(_) => view::diagnosis(scaled, &pods, stall),
+        };
+        pods.retain(|pod| matches!(self.reader, Reader::Autoscaler(_)) || scaled.routes_to(pod));
         let inputs = Inputs {
             scaled,
             pods: &pods,
@@ -106,12 +111,8 @@ impl Publisher {
                 Reader::Activator(announcements) => announcements.address_of(&pod.uid),
                 Reader::Autoscaler(_) => None,
             },
-            trouble: match (stall, &self.reader) {
-                (Some(Stall::Failed(kind, text)), _) => Some((kind, text)),
-                // An autoscaler only shows trouble in `why`; an activator would reject requests.
-                (Some(Stall::Unschedulable(text)), Reader::Autoscaler(_)) => Some((TroubleKind::StartTimeout, text)),
-                _ => None,
-            },
+            trouble,
+            paused,
         };
         let is_same_object = |old: &&ServiceView| old.port.as_ref().is_some_and(|port| port.uid == scaled.uid);
         let old = self.world.revisions.get(&name).map(Arc::as_ref).filter(is_same_object);

@@ -1,11 +1,11 @@
 //! From a ScaledService and its pods to a revision's view. No I/O.
 
-use crate::api::{self, RequestPath};
+use crate::api::{self, RequestPath, Route};
 use crate::cluster::pod::PodInfo;
 use crate::cluster::scaled::Scaled;
 use k8s_openapi::jiff::Timestamp;
 use policy::duration;
-use policy::internal::{OwnPort, Pod, PodState, ServiceView};
+use policy::internal::{AdditionalPort, OwnPort, Pod, PodState, ServiceView};
 use policy::moment::Moment;
 use policy::world::{Network, Path, Trouble, TroubleKind};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -30,9 +30,11 @@ pub(crate) fn stall(pods: &[Arc<PodInfo>], start_timeout: Duration, now: Timesta
         // Adding the timeout to the start time would panic for one near the end of the range.
         let age = pod.started.and_then(|started| Duration::try_from(now.duration_since(started)).ok());
         let overdue = age > Some(start_timeout);
+        // Such a pod is about to be replaced by one without a sidecar.
+        let is_suspect = pod.sidecar.as_ref().is_some_and(|sidecar| sidecar.is_suspect());
         if let Some(message) = &pod.unschedulable {
             Some(Stall::Unschedulable(format!("pod {} is unschedulable, requests wait: {message}", pod.name.name)))
-        } else if let Some(failure) = pod.failure.as_ref().filter(|_| !pod.ready) {
+        } else if let Some(failure) = pod.failure.as_ref().filter(|_| !pod.ready && !is_suspect) {
             Some(Stall::Failed(TroubleKind::StartFailed, failure.clone()))
         } else {
             let text = || format!("no pod became ready within {}", duration::text(start_timeout));
@@ -41,6 +43,26 @@ pub(crate) fn stall(pods: &[Arc<PodInfo>], start_timeout: Duration, now: Timesta
     };
     let stalls: Vec<Stall> = pods.iter().filter(|pod| !pod.terminating).map(of_pod).collect::<Option<_>>()?;
     stalls.into_iter().min_by_key(|stall| matches!(stall, Stall::Unschedulable(_)))
+}
+
+/// What `why` and the dashboard show of a service that does not serve.
+pub(crate) fn diagnosis(scaled: &Scaled, pods: &[Arc<PodInfo>], stall: Option<Stall>) -> Option<(TroubleKind, String)> {
+    match stall {
+        _ if scaled.is_paused_at_zero(pods) => Some((TroubleKind::StartFailed, "the service is paused".to_owned())),
+        Some(Stall::Failed(kind, text)) => Some((kind, text)),
+        Some(Stall::Unschedulable(text)) => Some((TroubleKind::StartTimeout, text)),
+        None => scaled.failure.as_ref().map(|failure| (TroubleKind::StartFailed, failure.message.clone())),
+    }
+}
+
+/// Why an activator rejects held requests. Callers read the text, so it leaves out the API server's messages.
+pub(crate) fn rejection(scaled: &Scaled, pods: &[Arc<PodInfo>], stall: Option<Stall>) -> Option<(TroubleKind, String)> {
+    if let Some(Stall::Failed(kind, text)) = stall {
+        return Some((kind, text));
+    }
+    let is_final = scaled.failure.as_ref().is_some_and(|it| it.reason == "ReplicaFailure" && it.status == "False");
+    (is_final && pods.iter().all(|pod| pod.terminating))
+        .then(|| (TroubleKind::StartFailed, "no pod can be created; the ScaledService's status says why".to_owned()))
 }
 
 /// What a view is made from.
@@ -52,6 +74,7 @@ pub(crate) struct Inputs<'a> {
     /// The address from which a pod has announced its readiness.
     pub(crate) announced: &'a dyn Fn(&PodInfo) -> Option<IpAddr>,
     pub(crate) trouble: Option<(TroubleKind, String)>,
+    pub(crate) paused: bool,
 }
 
 impl Inputs<'_> {
@@ -81,7 +104,21 @@ impl Inputs<'_> {
             profile: self.scaled.profile,
             network: Network { activators, ..Network::default() },
             port: Some(OwnPort { uid: self.scaled.uid.clone(), number: route.map_or(0, |route| route.activator_port) }),
+            additional_ports: self.additional_ports(),
+            paused: self.paused,
         }
+    }
+
+    fn additional_ports(&self) -> Vec<AdditionalPort> {
+        let port = |Route { port, activator_port, .. }: &Route| {
+            let target = |pod: &Arc<PodInfo>| Some((pod.name.name.clone(), pod.app_port(&port.target_port)?));
+            let targets = self.pods.iter().filter_map(target).collect();
+            AdditionalPort { number: *activator_port, protocol: api::protocol(port), targets }
+        };
+        let mut ports: Vec<_> = self.scaled.other_ports().map(port).collect();
+        ports.sort_by_key(|port| port.number);
+        ports.dedup_by_key(|port| port.number);
+        ports
     }
 
     fn pod(&self, pod: &PodInfo, previous: Option<&ServiceView>, now: Moment) -> Pod {
@@ -89,7 +126,9 @@ impl Inputs<'_> {
         let announced = (self.announced)(pod).filter(|ip| early && (pod.ips.is_empty() || pod.ips.contains(ip)));
         let ip = pod.ips.first().copied().or(announced);
         let route = self.scaled.route();
-        let address = ip.zip(route.and_then(|route| pod.serving_port(&route.port.target_port))).map(SocketAddr::from);
+        let sidecar = pod.sidecar.as_ref().filter(|_| !self.scaled.bypasses_sidecar());
+        let port = route.and_then(|route| sidecar.map(|it| it.port).or_else(|| pod.app_port(&route.port.target_port)));
+        let address = ip.zip(port).map(SocketAddr::from);
         let (state, address) = match address {
             _ if pod.terminating => (PodState::Terminating, address.unwrap_or(NO_ADDRESS)),
             _ if route.is_none() && pod.ready => (PodState::Ready, NO_ADDRESS),
@@ -101,7 +140,7 @@ impl Inputs<'_> {
         let name = pod.name.name.clone();
         let same = previous.and_then(|view| view.pods.iter().find(|known| known.name == name && known.state == state));
         let since = same.map_or(now, |known| known.since);
-        Pod { has_sidecar: Some(pod.sidecar.is_some()), ..Pod::new(name, address, state, since) }
+        Pod { has_sidecar: Some(sidecar.is_some()), ..Pod::new(name, address, state, since) }
     }
 }
 

@@ -77,12 +77,43 @@ fn liveness_and_startup_probes_keep_the_pods_original_grace_period() {
 }
 
 #[test]
+fn the_sidecar_moves_off_ports_that_the_app_declares_or_mentions() {
+    let text = SAMPLE.replace("containerPort: 3000", "containerPort: 8012").replace("1e3", "--admin=:8022,:18022");
+    let injected = pod(&text);
+    let ports =
+        ["QUEUE_SERVING_PORT", "ZEROSCALE_ADMIN_PORT", "ZEROSCALE_METRICS_PORT"].map(|it| variable(&injected, it));
+    assert_eq!(ports, ["18012", "28022", "8023"]);
+    assert_eq!(injected["containers"][0]["startupProbe"]["httpGet"]["port"], 18012);
+    assert_eq!(injected["containers"][1]["lifecycle"]["preStop"]["httpGet"]["port"], 28022);
+    assert_eq!(pod(&inject(text.as_bytes()).unwrap()), injected);
+}
+
+#[test]
+fn the_sidecar_has_a_user_of_its_own_only_in_a_pod_that_runs_as_root() {
+    for (of_pod, expected) in [("null", json!(null)), ("1000680000", json!(null)), ("0", json!(65_532))] {
+        let context = format!("      securityContext: {{runAsUser: {of_pod}}}\n      volumes:");
+        assert_eq!(
+            pod(&SAMPLE.replace("      volumes:", &context))["containers"][0]["securityContext"]["runAsUser"],
+            expected
+        );
+    }
+}
+
+#[test]
+fn the_sidecar_connects_to_the_pods_address_unless_loopback_is_chosen() {
+    let address = |text: &str| variable(&pod(text), "ZEROSCALE_APP_ADDR");
+    assert_eq!(address(SAMPLE), "$(SERVING_POD_IP)");
+    assert_eq!(address(&SAMPLE.replace("containerConcurrency: 4", "appAddress: loopback")), Value::Null);
+}
+
+#[test]
 fn errors_name_the_field() {
     for (from, to, expected) in [
         ("containerConcurrency: 4", "containerConcurrency: four", "spec.containerConcurrency"),
         ("containerConcurrency: 4", "containerConcurrency: -4", "spec.containerConcurrency"),
         ("total: 90s", "total: soon", "spec.timeouts.total"),
-        ("containerPort: 3000", "containerPort: 8012", "the sidecar needs port 8012"),
+        ("containerConcurrency: 4", "sidecarResources: {limits: {cpu: many}}", "spec.sidecarResources.limits.cpu"),
+        ("      volumes:", "      initContainers: [{name: istio-proxy}]\n      volumes:", "mesh proxy istio-proxy"),
         ("containerPort: 3000", "containerPort: x", "spec.template.spec.containers[0].ports[0].containerPort"),
         ("targetPort: http", "targetPort: grpc", "no port is named grpc"),
         ("      volumes:", "      hostNetwork: true\n      volumes:", "spec.hostNetwork"),

@@ -5,7 +5,7 @@ image:
   # Default: the chart's appVersion.
   tag: ""
   pullPolicy: IfNotPresent
-  # Names of Secrets. Workloads need their own to pull the sidecar.
+  # Names of Secrets in the release's namespace.
   pullSecrets: []
 
 clusterDomain: cluster.local
@@ -85,6 +85,9 @@ autoscaler:
   tolerations: []
 
 sidecar:
+  # Names of Secrets that injected pods get, from their own namespace. Default: image.pullSecrets.
+  imagePullSecrets: []
+  # They are fitted to each namespace's LimitRanges and quotas.
   resources:
     requests: {cpu: 10m, memory: 16Mi}
     limits: {memory: 256Mi}

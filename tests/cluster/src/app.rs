@@ -1,5 +1,5 @@
 //! An app that describes itself and the request. `/MILLIS` takes that long.
-//! `STATUS` sets its status, by which load generators can tell two apps apart.
+//! `STATUS` sets its status, by which load generators can tell two apps apart. `BIND` sets its address.
 //! It exits at once on TERM, so only Zeroscale's drain saves its requests.
 
 use bytes::Bytes;
@@ -26,11 +26,11 @@ pub(crate) async fn serve() -> anyhow::Result<()> {
 }
 
 async fn listen(port: u16) -> anyhow::Result<()> {
-    let listener = TcpListener::bind(("0.0.0.0", port)).await?;
+    let listener = TcpListener::bind((std::env::var("BIND").unwrap_or("0.0.0.0".to_owned()), port)).await?;
     let (listening, in_flight) = (crate::unix_seconds(), Arc::new(()));
     let status = std::env::var("STATUS").map_or(Ok(StatusCode::OK), |status| status.parse())?;
     loop {
-        let (stream, _) = listener.accept().await?;
+        let (stream, peer) = listener.accept().await?;
         let in_flight = Arc::downgrade(&in_flight);
         let service = service_fn(move |request: Request<Incoming>| {
             let guard = in_flight.upgrade();
@@ -38,6 +38,7 @@ async fn listen(port: u16) -> anyhow::Result<()> {
             let description = json!({
                 "pod": std::env::var("HOSTNAME").ok(),
                 "port": port,
+                "peer": peer.ip(),
                 "listening": listening,
                 "concurrency": in_flight.strong_count() - 1,
                 "host": header("host"),

@@ -1,6 +1,7 @@
 //! The `ScaledService` resource. Doc comments of its fields are also the text
 //! of `kubectl explain`.
 
+mod added;
 mod metric;
 mod port;
 mod settings;
@@ -9,13 +10,14 @@ mod spec;
 mod status;
 mod stored;
 
+pub(crate) use added::{AddedSpec, AddedStatus, AppAddress, Labels, Pause, SidecarFallback, TriedTemplate};
 pub use metric::*;
-pub(crate) use port::{is_encrypted, protocol, protocol_named, scaled_port};
+pub(crate) use port::{is_encrypted, other_protocol, protocol, protocol_named, scaled_port};
 pub(crate) use settings::Settings;
 pub(crate) use signals::Signals;
 pub use spec::*;
 pub use status::*;
-pub(crate) use stored::{Stored, StoredSpec};
+pub(crate) use stored::{Stored, StoredSpec, StoredStatus};
 
 /// Why a ScaledService cannot be applied. It becomes the `Ready` condition.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -5,6 +5,45 @@ use k8s_openapi::api::core::v1::{ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use policy::world::Protocol;
 
+/// Words in port names and `appProtocol` that stand for HTTP.
+const HTTP: &str = "http http1 http2 h2c grpc ws websocket web ui api rest metrics prometheus exporter";
+/// Words in port names that stand for TLS, whatever else the name says.
+const TLS: &str = "https tls ssl mtls grpcs wss websecure";
+/// Words in port names that stand for another protocol.
+const OTHER: &str = "tcp redis valkey sentinel mysql mariadb postgres postgresql pg mongo mongodb memcache memcached \
+    amqp amqps mqtt mqtts kafka nats cql cassandra zookeeper ldap ldaps smtp smtps imap imaps ssh sftp ftp dns thrift";
+/// Registered ports of TLS and of such protocols.
+const OTHER_NUMBERS: [i32; 21] = [
+    21, 22, 25, 53, 389, 443, 587, 636, 1433, 1883, 2181, 3306, 4222, 5432, 5672, 6379, 8443, 9042, 11211, 26379, 27017,
+];
+
+/// Why the port seems not to speak clear-text HTTP. `appProtocol` decides, else its name, else its numbers.
+pub(crate) fn other_protocol(port: &ServicePort) -> Option<String> {
+    let has = |text: &str, list: &str| {
+        let mut words = text.split(|char: char| !char.is_ascii_alphanumeric());
+        words.any(|word| list.split_whitespace().any(|known| known.eq_ignore_ascii_case(word)))
+    };
+    if let Some(declared) = port.app_protocol.as_deref().filter(|declared| !declared.is_empty()) {
+        let name = declared.rsplit('/').next().unwrap_or_default();
+        return (has(name, TLS) || !has(name, HTTP)).then(|| format!("declares appProtocol {declared}"));
+    }
+    let (target_name, target_number) = match &port.target_port {
+        Some(IntOrString::String(name)) => (Some(name), None),
+        Some(IntOrString::Int(number)) => (None, Some(*number)),
+        None => (None, None),
+    };
+    // The target's name is the app's own: a load balancer may end TLS in front of a port named https.
+    for name in target_name.into_iter().chain(&port.name) {
+        if has(name, TLS) || (has(name, OTHER) && !has(name, HTTP)) {
+            return Some(format!("is named {name}"));
+        } else if has(name, HTTP) {
+            return None;
+        }
+    }
+    let number = target_number.into_iter().chain([port.port]).find(|number| OTHER_NUMBERS.contains(number))?;
+    Some(format!("uses {number}, the usual port of TLS or another protocol"))
+}
+
 /// The port that `wanted` means, unless the Service cannot be proxied.
 pub(crate) fn scaled_port(wanted: &ServiceRef, service: &ServiceSpec) -> Result<ScaledPort, Invalid> {
     let name = &wanted.name;
@@ -70,5 +109,33 @@ pub(crate) fn protocol_named(name: &str) -> Option<Protocol> {
         "kubernetes.io/h2c" | "h2c" | "http2" | "grpc" => Some(Protocol::H2c),
         "kubernetes.io/ws" | "http" => Some(Protocol::Http1),
         _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{from_value, json};
+
+    #[test]
+    fn the_declaration_decides_then_the_names_then_the_numbers() {
+        for (port, is_http) in [
+            (json!({"port": 80}), true),
+            (json!({"port": 6379, "name": "redis", "appProtocol": "HTTP"}), true),
+            (json!({"port": 80, "appProtocol": "kubernetes.io/h2c"}), true),
+            (json!({"port": 80, "appProtocol": "grpc-web"}), true),
+            (json!({"port": 9121, "name": "redis-metrics"}), true),
+            (json!({"port": 443, "name": "https", "targetPort": "http"}), true),
+            (json!({"port": 443, "name": "http", "targetPort": 8080}), true),
+            (json!({"port": 80, "name": "http", "appProtocol": "tcp"}), false),
+            (json!({"port": 80, "appProtocol": "api.example.com/custom"}), false),
+            (json!({"port": 80, "name": "https-metrics"}), false),
+            (json!({"port": 80, "name": "tcp-postgresql"}), false),
+            (json!({"port": 80, "name": "http", "targetPort": "https"}), false),
+            (json!({"port": 80, "name": "main", "targetPort": 5432}), false),
+            (json!({"port": 443}), false),
+        ] {
+            assert_eq!(other_protocol(&from_value(port.clone()).unwrap()).is_none(), is_http, "{port}");
+        }
     }
 }

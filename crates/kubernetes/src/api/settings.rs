@@ -1,9 +1,11 @@
 //! From a spec to the values that the components work with.
 
-use super::{Invalid, Signals, StoredSpec};
+use super::{AppAddress, Invalid, Signals, StoredSpec};
+use crate::inject::resources;
 use policy::internal::ServiceSpec;
 use policy::internal::settings::Platform;
 use routes::ServiceRules;
+use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,12 +17,16 @@ pub(crate) struct Settings {
     pub(crate) rules: Option<Arc<ServiceRules>>,
     /// `None` for a service that scales on requests alone.
     pub(crate) signals: Result<Option<Arc<Signals>>, Invalid>,
+    pub(crate) app_address: AppAddress,
+    /// `None` for the installation's, or if they are invalid.
+    pub(crate) sidecar_resources: Option<Value>,
     /// The first value out of range. Its default applies, so that a bad edit does not take a running service down.
     pub(crate) invalid: Option<Invalid>,
 }
 
 impl Settings {
-    pub(crate) fn new(StoredSpec { fields: spec, given }: &StoredSpec) -> Settings {
+    /// `app_address` is the default of that field.
+    pub(crate) fn new(StoredSpec { fields: spec, added, given }: &StoredSpec, app_address: AppAddress) -> Settings {
         let workload = spec.scale_target_ref.name.as_str();
         let (mut revision, problems) = given.resolve(spec.service_name().unwrap_or(workload), Platform::Kubernetes);
         revision.configuration = workload.into();
@@ -37,6 +43,14 @@ impl Settings {
             invalid.get_or_insert(Invalid::new("InvalidSpec", "spec", problem));
             rules = ServiceRules::default();
         }
+        let mut sidecar_resources = added.sidecar_resources.clone();
+        if let Some(Err((field, problem))) = sidecar_resources.as_ref().map(resources::validate) {
+            invalid.get_or_insert(Invalid::new("InvalidSpec", format!("spec.sidecarResources.{field}"), problem));
+            sidecar_resources = None;
+        }
+        if spec.service.is_none() && !added.additional_ports.is_empty() {
+            invalid.get_or_insert(Invalid::new("InvalidSpec", "spec.additionalPorts", "needs spec.service"));
+        }
         // Only an activator applies these, so requests must not bypass it.
         if !rules.static_responses.is_empty() || rules.affinity.is_some() {
             revision.scale.target_burst_capacity = -1.0;
@@ -51,6 +65,7 @@ impl Settings {
         let rules = (rules != ServiceRules::default()).then(|| Arc::new(rules));
         let signals = Signals::new(spec).map(|signals| signals.map(Arc::new));
         let invalid = invalid.or_else(|| signals.as_ref().err().cloned());
-        Settings { revision, rules, signals, invalid }
+        let app_address = added.app_address.unwrap_or(app_address);
+        Settings { revision, rules, signals, app_address, sidecar_resources, invalid }
     }
 }

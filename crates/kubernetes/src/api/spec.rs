@@ -12,7 +12,7 @@ use std::fmt;
 use triggers::{Behavior, Fallback, Trigger};
 
 /// Names end up in API paths, so they must not contain a slash or be `..`.
-const NAME: &str = "^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$";
+pub(super) const NAME: &str = "^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$";
 pub(super) const DURATION: &str = r"^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$";
 
 /// The workload, its Service, and how to scale it.
@@ -38,6 +38,7 @@ pub(super) const DURATION: &str = r"^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$";
              || self.scaling.target <= double(self.containerConcurrency)",
     "message": "scaling.target must not exceed containerConcurrency"
 }]))]
+#[schemars(transform = super::added::add_fields::<super::AddedSpec>)]
 #[schemars(transform = super::stored::add_settings, transform = RecursiveTransform(structural))]
 #[serde(rename_all = "camelCase")]
 pub struct ScaledServiceSpec {

@@ -7,10 +7,11 @@ use serde::{Deserialize, Serialize};
 /// The observed state.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
+#[schemars(transform = super::added::add_fields::<super::AddedStatus>)]
 pub struct ScaledServiceStatus {
     /// The generation that this status describes.
     pub observed_generation: i64,
-    /// Ready, Active, SidecarInjected and SignalsHealthy.
+    /// Ready, Active, SidecarInjected, SignalsHealthy, Compatible and Paused.
     pub conditions: Vec<Condition>,
     /// Pods that take requests.
     pub ready_replicas: i64,

@@ -1,7 +1,7 @@
 //! A ScaledService as the API server stores it. Its settings are read by their paths in the table of
 //! settings, so a new one needs no field in the released [`ScaledServiceSpec`].
 
-use super::{ScaledService, ScaledServiceSpec, ScaledServiceStatus};
+use super::{AddedSpec, AddedStatus, ScaledService, ScaledServiceSpec, ScaledServiceStatus};
 use kube::api::{ObjectMeta, TypeMeta};
 use policy::internal::settings::{self, Given, Kind, Platform};
 use schemars::Schema;
@@ -16,7 +16,15 @@ pub(crate) struct Stored {
     pub(crate) metadata: ObjectMeta,
     pub(crate) spec: StoredSpec,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) status: Option<ScaledServiceStatus>,
+    pub(crate) status: Option<StoredStatus>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct StoredStatus {
+    #[serde(flatten)]
+    pub(crate) fields: ScaledServiceStatus,
+    #[serde(flatten)]
+    pub(crate) added: AddedStatus,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -24,6 +32,8 @@ pub(crate) struct Stored {
 pub(crate) struct StoredSpec {
     #[serde(flatten)]
     pub(crate) fields: ScaledServiceSpec,
+    #[serde(flatten)]
+    pub(crate) added: AddedSpec,
     #[serde(skip)]
     pub(super) given: Given,
 }
@@ -43,7 +53,7 @@ impl TryFrom<Value> for StoredSpec {
                 number => given.read(setting, &number.to_string()),
             }
         }
-        Ok(StoredSpec { fields, given })
+        Ok(StoredSpec { fields, added: AddedSpec::deserialize(&spec)?, given })
     }
 }
 

@@ -6,7 +6,8 @@ pub(crate) mod decode;
 pub(crate) mod errors;
 pub(crate) mod pod;
 pub(crate) mod scaled;
-mod selector;
+pub(crate) mod selector;
+pub(crate) mod sidecar;
 #[cfg(test)]
 mod tests;
 pub(crate) mod transport;
@@ -22,10 +23,14 @@ use std::collections::{BTreeSet, HashSet};
 use std::hash::Hash;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 
 const WATCH_ERRORS: &str = "zeroscale_kubernetes_watch_errors_total";
+/// How long Helm may take from the end of its hook to the removal of the autoscalers. If they still
+/// run after that, the uninstall has stopped, and they take the services over again.
+const UNINSTALL_TIME: Duration = Duration::from_secs(60);
 
 /// Namespace and name of an object. A ScaledService's is also its revision's.
 pub(crate) type Name = policy::revision::RevisionId;
@@ -45,6 +50,8 @@ pub struct Cluster {
     pub(crate) pods: Cache<PodInfo>,
     subscribers: Mutex<Vec<Arc<Changes>>>,
     autoscalers: watch::Sender<BTreeSet<IpAddr>>,
+    /// When the pod of the pre-delete hook last changed.
+    hook_seen: Mutex<Option<Instant>>,
 }
 
 impl Cluster {
@@ -63,6 +70,7 @@ impl Cluster {
             pods: Cache::default(),
             subscribers: Mutex::default(),
             autoscalers: watch::Sender::default(),
+            hook_seen: Mutex::default(),
         });
         tasks.spawn(cluster.clone().watch());
         Ok(cluster)
@@ -107,7 +115,11 @@ impl Cluster {
         // Workloads are not watched, so a pod is the first sign that a missing one has been created.
         let targeting = pod.workload_key().into_iter().flat_map(|key| self.scaled.find(key));
         self.services_of(pod).chain(targeting).for_each(|scaled| self.notify(&scaled.name));
-        if self.runs_as(pod, names::ACTIVATOR) {
+        let is_hook = self.runs_as(pod, names::UNINSTALL);
+        if is_hook {
+            *self.hook_seen.lock() = Some(Instant::now());
+        }
+        if is_hook || self.runs_as(pod, names::ACTIVATOR) {
             self.scaled.names().iter().for_each(|name| self.notify(name));
         } else if self.runs_as(pod, names::AUTOSCALER) {
             let replicas = self.replicas(names::AUTOSCALER);
@@ -120,10 +132,16 @@ impl Cluster {
         *pod.name.namespace == self.namespace && pod.service_account == account && !pod.finished
     }
 
-    fn replicas(&self, account: &str) -> Vec<Arc<PodInfo>> {
+    pub(crate) fn replicas(&self, account: &str) -> Vec<Arc<PodInfo>> {
         let mut pods = self.pods.find(Key::label(&self.namespace, Some(("app.kubernetes.io/name", "zeroscale"))));
         pods.retain(|pod| self.runs_as(pod, account) && !pod.ips.is_empty());
         pods
+    }
+
+    /// Whether `helm uninstall` is under way: its hook runs, or has just ended.
+    pub(crate) fn is_uninstalling(&self) -> bool {
+        let is_recent = self.hook_seen.lock().is_some_and(|seen| seen.elapsed() < UNINSTALL_TIME);
+        is_recent || !self.pods.find(Key::new((&self.namespace, names::UNINSTALL))).is_empty()
     }
 
     /// The activators of a service. There are never more than its concurrency

@@ -2,9 +2,10 @@
 
 use super::Name;
 use super::cache::{Entry, Key};
+use super::sidecar::SidecarInfo;
 use crate::api::PortRef;
+use crate::names;
 use crate::signals::usage::Resources;
-use crate::{inject, names};
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use k8s_openapi::jiff::Timestamp;
 use kube::api::ObjectMeta;
@@ -22,10 +23,11 @@ pub(crate) struct PodInfo {
     pub(crate) node: Option<String>,
     pub(crate) ips: Vec<IpAddr>,
     named_ports: Vec<(String, i32)>,
-    /// The settings that its sidecar was given; `None` without a sidecar.
-    pub(crate) sidecar: Option<String>,
-    /// The sidecar runs every check that the kubelet's readiness depends on.
-    sidecar_knows_readiness: bool,
+    pub(crate) sidecar: Option<Box<SidecarInfo>>,
+    /// Why the webhook gave it no sidecar.
+    pub(crate) not_injected: Option<String>,
+    /// It is meant to end, as the pod of a Job or a test is.
+    pub(crate) runs_once: bool,
     pub(crate) ready: bool,
     pub(crate) was_ready: bool,
     pub(crate) terminating: bool,
@@ -53,8 +55,7 @@ impl Entry for PodInfo {
         let annotation = |key| meta.annotations.as_ref()?.get(key).cloned();
         let uid = meta.uid.clone().unwrap_or_default();
         let ready = condition("Ready").is_some_and(|ready| ready.status == "True");
-        let injected = spec.containers.iter().any(|container| container.name == names::SIDECAR);
-        let sidecar = annotation(names::SIDECAR_ANNOTATION).filter(|_| injected);
+        let sidecar = SidecarInfo::new(&meta, &spec, &status).map(Box::new);
         let containers = spec.containers.iter().chain(spec.init_containers.iter().flatten());
         let ports = containers.flat_map(|container| container.ports.iter().flatten());
         PodInfo {
@@ -63,7 +64,8 @@ impl Entry for PodInfo {
             workload: workload(&meta),
             ips: status.pod_ips.iter().flatten().filter_map(|address| address.ip.parse().ok()).collect(),
             named_ports: ports.filter_map(|port| Some((port.name.clone()?, port.container_port))).collect(),
-            sidecar_knows_readiness: sidecar.is_some() && inject::probes::app_probes(&spec).is_some(),
+            not_injected: annotation(names::INJECTED_ANNOTATION).filter(|_| sidecar.is_none()),
+            runs_once: spec.restart_policy.as_ref().is_some_and(|policy| policy != "Always"),
             sidecar,
             ready,
             was_ready: ready || previous.is_some_and(|previous| previous.uid == uid && previous.was_ready),
@@ -90,12 +92,14 @@ impl Entry for PodInfo {
 
     fn keys(&self) -> Vec<Key> {
         let calls_us = !self.finished && (self.sidecar.is_some() || self.service_account == names::ACTIVATOR);
-        self.label_keys().chain(self.ips.iter().filter(|_| calls_us).map(Key::new)).collect()
+        let is_hook = !self.finished && self.service_account == names::UNINSTALL;
+        let hook = is_hook.then(|| Key::new((&self.name.namespace, names::UNINSTALL)));
+        self.label_keys().chain(self.ips.iter().filter(|_| calls_us).map(Key::new)).chain(hook).collect()
     }
 }
 
 impl PodInfo {
-    pub(super) fn label_keys(&self) -> impl Iterator<Item = Key> {
+    pub(crate) fn label_keys(&self) -> impl Iterator<Item = Key> {
         let labels = self.labels.iter().map(|(key, value)| Some((key.as_str(), value.as_str())));
         labels.chain([None]).map(|label| Key::label(&self.name.namespace, label))
     }
@@ -111,7 +115,8 @@ impl PodInfo {
     /// Whether it may get requests on its sidecar's word. That ends when the API
     /// first reports it as ready, failing or terminating.
     pub(crate) fn may_serve_early(&self) -> bool {
-        self.sidecar_knows_readiness && !self.was_ready && !self.terminating && self.failure.is_none()
+        let is_known = self.sidecar.as_ref().is_some_and(|sidecar| sidecar.knows_readiness);
+        is_known && !self.was_ready && !self.terminating && self.failure.is_none()
     }
 
     pub(crate) fn app_port(&self, port: &PortRef) -> Option<u16> {
@@ -123,7 +128,7 @@ impl PodInfo {
 
     /// Where requests for the scaled port go.
     pub(crate) fn serving_port(&self, port: &PortRef) -> Option<u16> {
-        if self.sidecar.is_some() { Some(names::SIDECAR_PORT) } else { self.app_port(port) }
+        self.sidecar.as_ref().map(|sidecar| sidecar.port).or_else(|| self.app_port(port))
     }
 }
 
@@ -140,7 +145,7 @@ fn workload(meta: &ObjectMeta) -> Option<(String, String)> {
 /// The cause reaches callers, so it leaves out the kubelet's message, which can
 /// name registries and Secrets. The kubelet alternates between an error and its
 /// back-off; both give the same text.
-fn failure(container: &ContainerStatus) -> Option<String> {
+pub(super) fn failure(container: &ContainerStatus) -> Option<String> {
     let state = container.state.as_ref()?;
     let exit = [state].into_iter().chain(&container.last_state).find_map(|state| state.terminated.as_ref());
     let crash_loop = || match exit {

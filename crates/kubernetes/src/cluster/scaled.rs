@@ -3,8 +3,12 @@
 use super::cache::{Entry, Key};
 use super::pod::PodInfo;
 use super::{Name, selector};
-use crate::api::{Binding, RequestPath, Route, ScaledServiceSpec, Settings, Stored, TargetRef};
+use crate::api::{
+    AddedStatus, AppAddress, Binding, Condition, Labels, Pause, RequestPath, Route, ScaledServiceSpec, ServiceRef,
+    Settings, Stored, StoredStatus, TargetRef,
+};
 use crate::names::PROFILE_ANNOTATION;
+use kube::ResourceExt;
 use kube::core::{Expression, SelectorExt};
 use policy::internal::backlog::Profile;
 use std::sync::Arc;
@@ -15,9 +19,16 @@ pub(crate) struct Scaled {
     pub(crate) uid: Arc<str>,
     pub(crate) deleting: bool,
     pub(crate) spec: ScaledServiceSpec,
+    /// `spec.service`, and then `spec.additionalPorts`.
+    pub(crate) wanted_ports: Vec<ServiceRef>,
     pub(crate) settings: Settings,
+    pub(crate) pause: Option<Pause>,
+    pub(crate) generation: i64,
     pub(crate) binding: Option<Binding>,
     pub(crate) path: Option<RequestPath>,
+    pub(crate) status: AddedStatus,
+    /// The `Active` condition, if it names a failure that the pods themselves do not show.
+    pub(crate) failure: Option<Condition>,
     pub(crate) profile: Profile,
     selector: Vec<Expression>,
 }
@@ -26,25 +37,51 @@ impl Entry for Scaled {
     type Object = Stored;
 
     fn new(name: Name, object: Stored, _: Option<&Scaled>) -> Scaled {
-        let status = object.status.unwrap_or_default();
-        let profile = object.metadata.annotations.as_ref().and_then(|all| all.get(PROFILE_ANNOTATION));
-        Scaled {
-            profile: profile.map(|text| Profile::parse(text)).unwrap_or_default(),
+        let deleting = object.metadata.deletion_timestamp.is_some();
+        let profile = object.annotations().get(PROFILE_ANNOTATION).map(|text| Profile::parse(text));
+        let pause = object.spec.added.pause(object.annotations());
+        let StoredStatus { fields: status, mut added } = object.status.unwrap_or_default();
+        // Releases that knew only loopback have left a binding without this field.
+        let default_address = if status.binding.is_some() { AppAddress::Loopback } else { AppAddress::Pod };
+        let mut settings = Settings::new(&object.spec, *added.app_address.get_or_insert(default_address));
+        settings.invalid = settings.invalid.or(pause.clone().err());
+        let main = object.spec.fields.service.iter();
+        let further = main.clone().flat_map(|main| object.spec.added.additional_ports.iter().map(|port| port.of(main)));
+        let is_failure = |condition: &Condition| match condition.reason.as_str() {
+            "ReplicaFailure" | "ProbeFailing" | "Unreachable" => true,
+            "StartFailed" => added.template.as_ref().is_some_and(|template| template.failure.is_some()),
+            _ => false,
+        };
+        let mut scaled = Scaled {
+            profile: profile.unwrap_or_default(),
             name,
             uid: object.metadata.uid.unwrap_or_default().into(),
-            deleting: object.metadata.deletion_timestamp.is_some(),
-            settings: Settings::new(&object.spec),
+            deleting,
+            generation: object.metadata.generation.unwrap_or_default(),
+            // Whoever mistyped an annotation still meant to pause.
+            pause: pause.unwrap_or(Some(Pause::Current)).filter(|_| !deleting),
+            settings,
+            wanted_ports: main.cloned().chain(further).collect(),
             spec: object.spec.fields,
             selector: status.binding.as_ref().map(|binding| selector::parse(&binding.selector)).unwrap_or_default(),
+            failure: status.conditions.into_iter().find(is_failure),
             binding: status.binding,
             path: status.path,
+            status: added,
+        };
+        if scaled.other_ports().next().is_some() {
+            // Only the activators see the requests of all ports.
+            scaled.settings.revision.scale.target_burst_capacity = -1.0;
         }
+        if let Some(Pause::At(replicas @ 1..)) = scaled.pause {
+            let bounds = &mut scaled.settings.revision.bounds;
+            (bounds.min_scale, bounds.max_scale) = (replicas as _, replicas as _);
+        }
+        scaled
     }
 
     fn keys(&self) -> Vec<Key> {
-        let service = self.spec.service_name().map(|name| self.service_key(name));
-        service
-            .into_iter()
+        (self.wanted_ports.iter().map(|wanted| self.service_key(&wanted.name)))
             .chain([self.target_key(&self.spec.scale_target_ref)])
             .chain(self.held_keys())
             .chain(self.pod_key())
@@ -61,10 +98,10 @@ impl Scaled {
         Key::workload(&self.name.namespace, &target.kind, &target.name)
     }
 
-    /// The Service, workload and activator port that it has taken over.
+    /// The Services, workload and activator ports that it has taken over.
     pub(crate) fn held_keys(&self) -> impl Iterator<Item = Key> {
-        let routed = self.route().map(|route| [self.service_key(&route.service), Key::new(route.activator_port)]);
-        self.binding.iter().map(|binding| self.target_key(&binding.target)).chain(routed.into_iter().flatten())
+        let routed = self.routes().flat_map(|route| [self.service_key(&route.service), Key::new(route.activator_port)]);
+        self.binding.iter().map(|binding| self.target_key(&binding.target)).chain(routed)
     }
 
     /// `None` for a worker, and before the first binding.
@@ -72,20 +109,52 @@ impl Scaled {
         self.binding.as_ref()?.route.as_ref()
     }
 
-    /// A key that all its pods have. A label whose value is part of the
-    /// workload's name is the likeliest to match few other pods.
-    pub(super) fn pod_key(&self) -> Option<Key> {
-        let target = &self.binding.as_ref()?.target;
-        let labels = self.selector.iter().filter_map(|expression| match expression {
-            Expression::Equal(key, value) => Some((key.as_str(), value.as_str())),
+    /// The main route, and then the additional ones.
+    pub(crate) fn routes(&self) -> impl Iterator<Item = &Route> {
+        self.route().into_iter().flat_map(|main| [main].into_iter().chain(&self.status.additional_routes))
+    }
+
+    /// The routes that lead to another port of the app than the main one.
+    pub(crate) fn other_ports(&self) -> impl Iterator<Item = &Route> {
+        self.routes().filter(|route| self.route().is_some_and(|main| main.activator_port != route.activator_port))
+    }
+
+    /// A sidecar serves one port, so the activators must enforce a limit that covers several.
+    pub(crate) fn bypasses_sidecar(&self) -> bool {
+        self.settings.revision.container_concurrency > 0 && self.other_ports().next().is_some()
+    }
+
+    /// Whether requests are refused because no pod will be started.
+    pub(crate) fn is_paused_at_zero(&self, pods: &[Arc<PodInfo>]) -> bool {
+        match self.pause {
+            Some(Pause::At(replicas)) if !self.spec.is_scaled_by_keda() => replicas == 0,
+            Some(_) => pods.iter().all(|pod| pod.terminating),
+            None => false,
+        }
+    }
+
+    /// Whether the Service's selector picks this pod of the workload.
+    pub(crate) fn routes_to(&self, pod: &PodInfo) -> bool {
+        self.status.service_selector.as_ref().is_none_or(|selector| selector::selects(selector, &pod.labels))
+    }
+
+    /// The labels that the workload's selector fixes.
+    pub(crate) fn match_labels(&self) -> Labels {
+        let pairs = self.selector.iter().filter_map(|expression| match expression {
+            Expression::Equal(key, value) => Some((key.clone(), value.clone())),
             _ => None,
         });
-        let label = labels.max_by_key(|(_, value)| (target.name.contains(value), value.len()));
-        Some(Key::label(&self.name.namespace, label))
+        pairs.collect()
+    }
+
+    /// A key that all its pods have.
+    pub(super) fn pod_key(&self) -> Option<Key> {
+        let target = &self.binding.as_ref()?.target;
+        Some(Key::label(&self.name.namespace, selector::rarest(&self.match_labels(), &target.name)))
     }
 
     /// Whether the pod is one of the target's. Selectors overlap in practice:
-    /// canaries and migration Jobs often carry the labels of the main workload.
+    /// canaries, Jobs and test pods often carry the labels of the main workload.
     pub(crate) fn owns(&self, pod: &PodInfo) -> bool {
         let Some(Binding { target, .. }) = &self.binding else { return false };
         let is_foreign = pod.workload.as_ref().is_some_and(|(kind, name)| {
@@ -93,6 +162,7 @@ impl Scaled {
         });
         pod.name.namespace == self.name.namespace
             && !pod.finished
+            && !pod.runs_once
             && !is_foreign
             && self.selector.iter().all(|expression| expression.matches(&pod.labels))
     }

@@ -1,7 +1,19 @@
 //! Label selectors in the text form of the scale subresource, which kube can
 //! write but not read.
 
+use crate::api::Labels;
 use kube::core::Expression;
+
+/// Whether a Service's selector picks a pod with these labels.
+pub(crate) fn selects(selector: &Labels, labels: &Labels) -> bool {
+    selector.iter().all(|(key, value)| labels.get(key) == Some(value))
+}
+
+/// The label that is likeliest to match few other pods: one whose value is part of the object's name.
+pub(crate) fn rarest<'a>(labels: &'a Labels, name: &str) -> Option<(&'a str, &'a str)> {
+    let pairs = labels.iter().map(|(key, value)| (key.as_str(), value.as_str()));
+    pairs.max_by_key(|(_, value)| (name.contains(value), value.len()))
+}
 
 /// Reads `a=b,c in (d,e),!f`.
 pub(super) fn parse(text: &str) -> Vec<Expression> {

@@ -161,6 +161,7 @@ async fn a_refused_service_is_looked_at_when_its_target_gets_a_pod_or_its_rival_
         pods: Cache::default(),
         subscribers: Default::default(),
         autoscalers: Default::default(),
+        hook_seen: Default::default(),
     };
     let [refused, rival] = ["refused", "rival"].map(|name| Name::new("shop", name));
     let target = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db"});

@@ -2,6 +2,7 @@
 
 use super::objects::{Manager, ServiceInfo, SliceInfo};
 use super::plan::Write;
+use crate::api::Labels;
 use crate::names::{ADOPTED_LABEL, SELECTOR_ANNOTATION};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -9,7 +10,7 @@ use std::sync::Arc;
 /// The merge patch that moves the selector into an annotation, if there is one.
 /// A removed field has no owner, so the user's server-side apply meets no conflict.
 pub(crate) fn patch(service: &ServiceInfo) -> Option<Value> {
-    let saved = json!(service.selector()?).to_string();
+    let saved = json!(service.selector().and(service.meant_selector.as_ref())?).to_string();
     Some(json!({
         "metadata": {
             "resourceVersion": service.version,
@@ -32,15 +33,15 @@ pub(super) fn take_over(service: &ServiceInfo, slices: &[Arc<SliceInfo>]) -> Vec
     endpoints.into_iter().chain(stale().map(|slice| Write::DeleteSlice(slice.name.clone()))).collect()
 }
 
-/// Puts the selector back, unless the user has set a new one.
-pub(super) fn restore(service: &ServiceInfo) -> Write {
+/// Removes our marks, and gives the Service this selector.
+pub(super) fn restore(service: &ServiceInfo, selector: &Labels) -> Write {
     let patch = json!({
         "metadata": {
             "resourceVersion": service.version,
             "labels": {ADOPTED_LABEL: null},
             "annotations": {SELECTOR_ANNOTATION: null},
         },
-        "spec": {"selector": service.selector().or(service.saved_selector.as_ref())},
+        "spec": {"selector": selector},
     });
     Write::Service(service.name.clone(), patch)
 }

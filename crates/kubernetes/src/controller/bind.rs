@@ -1,7 +1,11 @@
 //! Resolves a spec to the objects that it takes over, or says why it cannot.
 
+use super::checks::{self, MISMATCH, Selection};
+use super::objects::ServiceInfo;
+use super::plan::Resolved;
+use super::uninstall::UNINSTALLING;
 use super::{Context, code, found, scale};
-use crate::api::{self, Binding, Invalid, Route, TargetRef};
+use crate::api::{self, Binding, Invalid, Route, ScaledPort, ServiceRef, TargetRef};
 use crate::cluster::Name;
 use crate::cluster::cache::Key;
 use crate::cluster::scaled::Scaled;
@@ -29,48 +33,103 @@ pub(super) enum Error {
     Api(#[from] kube::Error),
 }
 
-/// The binding that the spec asks for, and the workload's current replicas.
-pub(super) async fn resolve(context: &Context, scaled: &Scaled) -> Result<(Binding, i64), Error> {
+/// What the caches can tell. Returns the name and port of each Service that the spec asks for, the main one first.
+pub(crate) fn check(context: &Context, scaled: &Scaled) -> Result<Vec<(String, ScaledPort)>, Invalid> {
+    if context.cluster.is_uninstalling() {
+        return Err(Invalid::new(
+            UNINSTALLING,
+            "spec",
+            "Zeroscale is being uninstalled, and has restored the workload",
+        ));
+    }
     if let Some(invalid) = &scaled.settings.invalid {
-        return Err(invalid.clone().into());
+        return Err(invalid.clone());
     }
     if context.compat == Compat::Strict && scaled.settings.signals != Ok(None) {
         let problem = "triggers, CPU and memory need an autoscaler without ZEROSCALE_COMPAT=strict";
-        return Err(Invalid::new("InvalidSpec", "spec", problem).into());
+        return Err(Invalid::new("InvalidSpec", "spec", problem));
     }
     let target = &scaled.spec.scale_target_ref;
-    let service = scaled.spec.service.as_ref().map(|wanted| {
-        let missing = || Invalid::new("ServiceNotFound", SERVICE, format!("Service {} does not exist", wanted.name));
-        let port = api::scaled_port(wanted, &context.service(&scaled.name, &wanted.name).ok_or_else(missing)?.spec)?;
-        Ok::<_, Invalid>((wanted.name.clone(), port))
-    });
-    let service = service.transpose()?;
+    let mut ports = Vec::new();
+    for (index, wanted) in scaled.wanted_ports.iter().enumerate() {
+        let port = check_port(context, scaled, wanted, index).map_err(|invalid| match index.checked_sub(1) {
+            Some(index) => Invalid { field: format!("spec.additionalPorts[{index}]"), ..invalid },
+            None => invalid,
+        })?;
+        if !ports.contains(&(wanted.name.clone(), port.clone())) {
+            ports.push((wanted.name.clone(), port));
+        }
+    }
     if let Some(hpa) = context.hpas.find(scaled.target_key(target)).first().filter(|_| !scaled.spec.is_scaled_by_keda())
     {
         let hint =
             if hpa.name.name.starts_with("keda-hpa-") { "; to leave it to KEDA, set spec.scaledBy: keda" } else { "" };
         let problem =
             format!("{target} is already scaled by the HorizontalPodAutoscaler (HPA) {}{hint}", hpa.name.name);
-        return Err(Invalid::new("TargetHasHPA", TARGET, problem).into());
+        return Err(Invalid::new("TargetHasHPA", TARGET, problem));
     }
+    Ok(ports)
+}
+
+fn check_port(context: &Context, scaled: &Scaled, wanted: &ServiceRef, index: usize) -> Result<ScaledPort, Invalid> {
+    let missing = || Invalid::new("ServiceNotFound", SERVICE, format!("Service {} does not exist", wanted.name));
+    let service = context.service(&scaled.name, &wanted.name).ok_or_else(missing)?;
+    let port = api::scaled_port(wanted, &service.spec)?;
+    let is_bound = scaled.routes().any(|route| route.service == wanted.name && route.port.name == port.name);
+    if let Some(obstacle) = checks::obstacle(&service, &port, "spec.service").filter(|_| !is_bound) {
+        return Err(obstacle);
+    }
+    let is_main = scaled.spec.service_name() == Some(&wanted.name);
+    if index == 0 || !is_main {
+        check_selector(context, scaled, &service, (is_main, is_bound))?;
+    }
+    Ok(port)
+}
+
+/// Refuses a Service that leads to other pods than those that the activators would choose.
+fn check_selector(
+    context: &Context,
+    scaled: &Scaled,
+    service: &ServiceInfo,
+    (is_main, is_bound): (bool, bool),
+) -> Result<(), Invalid> {
+    let (target, name) = (&scaled.spec.scale_target_ref, &service.name.name);
+    let Some((selector, workload)) = service.meant_selector.as_ref().zip(context.workload(&scaled.name, target)) else {
+        return Ok(());
+    };
+    let (own, others): (Vec<_>, Vec<_>) =
+        context.pods_behind(service).into_iter().partition(|pod| pod.workload_key() == Some(scaled.target_key(target)));
+    let leads_elsewhere = own.is_empty() && others.iter().any(|pod| pod.is_serving());
+    match Selection::of(selector, &workload.labels, &own) {
+        Selection::All => Ok(()),
+        _ if !is_main => {
+            Err(Invalid::new("InvalidSpec", SERVICE, format!("Service {name} must select all pods of {target}")))
+        }
+        selection if leads_elsewhere || (selection == Selection::None && !is_bound) => {
+            Err(Invalid::new(MISMATCH, SERVICE, format!("Service {name} does not select the pods of {target}")))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// What the spec asks for, and the workload's current replicas.
+pub(super) async fn resolve(context: &Context, scaled: &Scaled) -> Result<(Resolved, i64), Error> {
+    let (ports, target) = (check(context, scaled)?, &scaled.spec.scale_target_ref);
     let previous = scaled.binding.as_ref().filter(|binding| binding.target == *target);
     let resource = match previous {
         Some(binding) => binding.resource.clone(),
         None => discover(context, target).await?,
     };
     let (replicas, selector) = read_target(context, scaled, &resource).await?;
+    let mut routes = claim(context, scaled, ports)?.into_iter();
     let binding = Binding {
         target: target.clone(),
         resource,
         selector,
         original_replicas: previous.map_or(replicas, |binding| binding.original_replicas),
-        route: claim(context, scaled)?.zip(service).map(|(activator_port, (service, port))| Route {
-            service,
-            port,
-            activator_port,
-        }),
+        route: routes.next(),
     };
-    Ok((binding, replicas))
+    Ok((Resolved { binding, additional_routes: routes.collect() }, replicas))
 }
 
 /// The name of the target's kind in API paths.
@@ -113,8 +172,8 @@ fn unavailable(target: &TargetRef) -> Invalid {
     Invalid::new(UNAVAILABLE, "spec.scaleTargetRef.apiVersion", problem)
 }
 
-/// Reserves the Service, the workload and an activator port, which it returns. A worker needs no port.
-fn claim(context: &Context, scaled: &Scaled) -> Result<Option<u16>, Invalid> {
+/// Reserves the Services, the workload, and an activator port for each port of the app.
+fn claim(context: &Context, scaled: &Scaled, wanted: Vec<(String, ScaledPort)>) -> Result<Vec<Route>, Invalid> {
     let mut claims = context.claims.lock();
     let holds = |who: &Scaled, key| who.held_keys().any(|held| held == key);
     let rival = |key: Key| {
@@ -126,25 +185,33 @@ fn claim(context: &Context, scaled: &Scaled) -> Result<Option<u16>, Invalid> {
         // Two can hold one key after a restore from a backup: the first by name keeps it.
         holders.find(|other| if holds(scaled, key) { *other < scaled.name } else { *other != scaled.name })
     };
-    let service = scaled.spec.service_name().map(|name| scaled.service_key(name));
-    let target = scaled.target_key(&scaled.spec.scale_target_ref);
-    for (key, field) in [(service, SERVICE), (Some(target), TARGET)] {
-        if let Some(other) = key.and_then(rival) {
-            return Err(Invalid::new("Conflict", field, format!("already used by ScaledService {}", other.name)));
-        }
+    let target = (scaled.target_key(&scaled.spec.scale_target_ref), TARGET);
+    let field = |name: &str| if scaled.spec.service_name() == Some(name) { SERVICE } else { "spec.additionalPorts" };
+    let keys: Vec<_> = wanted.iter().map(|(name, _)| (scaled.service_key(name), field(name))).chain([target]).collect();
+    if let Some((other, field)) = keys.iter().find_map(|(key, field)| rival(*key).zip(Some(*field))) {
+        return Err(Invalid::new("Conflict", field, format!("already used by ScaledService {}", other.name)));
     }
     // A random start makes it unlikely that a port is reused while a stale
     // proxy still sends another service's requests to it.
     let start = RandomState::new().hash_one(&scaled.uid) as usize % SERVICE_PORTS.len();
-    let current = scaled.route().into_iter().map(|route| route.activator_port);
-    let mut ports = current.chain(SERVICE_PORTS.skip(start)).chain(SERVICE_PORTS);
-    let full =
-        || Invalid::new("TooManyServices", SERVICE, format!("all {} activator ports are in use", SERVICE_PORTS.len()));
-    let port = service.map(|_| ports.find(|port| rival(Key::new(port)).is_none()).ok_or_else(full)).transpose()?;
-    let now = Instant::now();
-    for key in [service, Some(target), port.map(Key::new)].into_iter().flatten().filter(|key| !holds(scaled, *key)) {
+    let mut routes = Vec::<Route>::new();
+    for (service, port) in wanted {
+        let leads_there = |route: &&Route| route.port.target_port == port.target_port;
+        // The main route keeps its port whatever it leads to.
+        let kept = if routes.is_empty() { scaled.route() } else { scaled.other_ports().find(leads_there) };
+        let unheld = SERVICE_PORTS.skip(start).chain(SERVICE_PORTS).filter(|number| !holds(scaled, Key::new(number)));
+        let is_free =
+            |number: &u16| rival(Key::new(number)).is_none() && routes.iter().all(|it| it.activator_port != *number);
+        let new = || kept.map(|route| route.activator_port).into_iter().chain(unheld).find(is_free);
+        let full = || format!("all {} activator ports are in use", SERVICE_PORTS.len());
+        let number = routes.iter().find(leads_there).map(|route| route.activator_port).or_else(new);
+        let activator_port = number.ok_or_else(|| Invalid::new("TooManyServices", SERVICE, full()))?;
+        routes.push(Route { service, port, activator_port });
+    }
+    let (now, ports) = (Instant::now(), routes.iter().map(|route| Key::new(route.activator_port)));
+    for key in keys.into_iter().map(|(key, _)| key).chain(ports).filter(|key| !holds(scaled, *key)) {
         claims.retain(|_, (_, at)| now - *at < CLAIM_LIFETIME);
         claims.insert(key, (scaled.name.clone(), now));
     }
-    Ok(port)
+    Ok(routes)
 }

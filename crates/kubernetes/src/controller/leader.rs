@@ -45,6 +45,10 @@ fn set_leading(context: &Context, leading: bool) {
     }
     tracing::info!(leading, "leadership changed");
     // Another leader may have moved the Services meanwhile.
-    context.progress.lock().values_mut().for_each(|progress| progress.proxied_since = None);
+    context
+        .progress
+        .lock()
+        .values_mut()
+        .for_each(|progress| (progress.proxied_since, progress.settled_at) = (None, None));
     context.cluster.scaled.names().iter().for_each(|name| context.changes.add(name));
 }

@@ -5,30 +5,44 @@
 //! full windows when it takes over. Only the holder of the Lease writes.
 
 pub(crate) mod adopt;
-mod bind;
+pub(crate) mod bind;
+mod checks;
+mod conditions;
+mod endpoints;
+mod fallback;
 mod handover;
 mod ingress;
 pub(crate) mod leader;
 pub(crate) mod objects;
 mod plan;
+mod probes;
 mod reconcile;
+mod replicas;
 mod scale;
 mod slices;
 pub(crate) mod start;
 mod status;
 #[cfg(test)]
 mod tests;
+pub(crate) mod uninstall;
 mod workers;
+mod workload;
 
 pub use crate::released::start_controller as start;
 
-use crate::api::Stored;
+use crate::api::{Labels, Stored, TargetRef};
 use crate::cluster::cache::{Cache, Key};
+use crate::cluster::pod::PodInfo;
+use crate::cluster::scaled::Scaled;
 use crate::cluster::{Changes, Cluster, Name, name_of};
 use crate::inject::Injector;
+use crate::inject::resources::{LimitRangeInfo, QuotaInfo};
 use crate::names;
 use crate::signals::{self, Sink};
-use kube::api::{Patch, PatchParams, PostParams};
+use endpoints::EndpointsInfo;
+use futures::future::join_all;
+use k8s_openapi::jiff::Timestamp;
+use kube::api::{ApiResource, Patch, PatchParams, PostParams};
 use kube::core::NamespaceResourceScope;
 use kube::runtime::events::Recorder;
 use kube::{Api, Resource};
@@ -37,13 +51,14 @@ use parking_lot::Mutex;
 use policy::compat::Compat;
 use policy::internal::Order;
 use serde::de::DeserializeOwned;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::fmt::Debug;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
+use workload::WorkloadInfo;
 
 pub(crate) const ERRORS: &str = "zeroscale_kubernetes_reconcile_errors_total";
 /// Orders on their way from the autoscaler, which waits when they are not taken.
@@ -54,6 +69,8 @@ const CONCURRENCY: usize = 8;
 pub(crate) const PASS_DEADLINE: Duration = Duration::from_secs(30);
 /// The least and the most time until an object that was refused is checked again.
 const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
+/// How long the start waits for the lists that only checks need. Without them, services still wake.
+const OPTIONAL_SYNC: Duration = Duration::from_secs(20);
 
 /// What the controller is started with.
 pub struct Config {
@@ -80,6 +97,14 @@ pub(crate) struct Context {
     pub(crate) services: Cache<ServiceInfo>,
     slices: Cache<SliceInfo>,
     pub(crate) hpas: Cache<HpaInfo>,
+    workloads: [(ApiResource, Cache<WorkloadInfo>); 2],
+    endpoints: Cache<EndpointsInfo>,
+    pub(crate) limit_ranges: Cache<LimitRangeInfo>,
+    pub(crate) quotas: Cache<QuotaInfo>,
+    /// Ready pods that an activator cannot reach.
+    unreachable: Mutex<HashSet<Name>>,
+    /// Identifies the installation's settings for sidecars.
+    injector: String,
     compat: Compat,
     signals: Arc<signals::Sources>,
     changes: Arc<Changes>,
@@ -100,6 +125,12 @@ struct Progress {
     releasing_since: Option<Instant>,
     /// Since when the Service has led to the restored pods alone.
     released_since: Option<Instant>,
+    /// The replicas that the workload last had as we wanted them.
+    settled_at: Option<i64>,
+    /// Since when it has had fewer pods than replicas.
+    lacking_since: Option<Timestamp>,
+    /// Since when an app has served beside a sidecar that is not ready.
+    stuck_since: Option<Instant>,
 }
 
 /// The pause for an object that has been failing `since` then. It doubles with each retry, and
@@ -112,9 +143,27 @@ impl Context {
     async fn watch(self: Arc<Self>) {
         let client = || self.cluster.watch_client.clone();
         let changed = |key: Key| self.cluster.scaled.find(key).iter().for_each(|scaled| self.changes.add(&scaled.name));
+        let workloads = self.workloads.iter().map(|(resource, cache)| {
+            let changed = |name: &Name, _: &_| changed(Key::workload(&name.namespace, &resource.kind, &name.name));
+            cache.follow(Api::all_with(client(), resource), &resource.kind, changed)
+        });
+        let service_changed = |service: &ServiceInfo| {
+            changed(service.key());
+            // The status of a workload names each Service that selects its pods.
+            for (resource, cache) in &self.workloads {
+                let selected = service.pod_key().into_iter().flat_map(|key| cache.find(key));
+                for workload in selected.filter(|workload| service.selects(&workload.labels)) {
+                    changed(Key::workload(&workload.name.namespace, &resource.kind, &workload.name.name));
+                }
+            }
+        };
         tokio::select! {
+            _ = join_all(workloads) => {}
+            () = self.endpoints.watch(client(), |it| changed(Key::service(&it.name.namespace, &it.name.name))) => {}
+            () = self.limit_ranges.watch(client(), |_| {}) => {}
+            () = self.quotas.watch(client(), |_| {}) => {}
             () = self.objects.watch(client(), |object| self.changes.add(&name_of(object))) => {}
-            () = self.services.watch(client(), |service| changed(service.key())) => {}
+            () = self.services.watch(client(), service_changed) => {}
             () = self.slices.watch(client(), |slice| changed(slice.service)) => {}
             () = self.hpas.watch(client(), |hpa| changed(hpa.target)) => {}
         }
@@ -123,6 +172,11 @@ impl Context {
     pub(crate) async fn synced(&self) {
         let Context { cluster, objects, services, slices, hpas, .. } = self;
         tokio::join!(cluster.synced(), objects.synced(), services.synced(), slices.synced(), hpas.synced());
+        let workloads = join_all(self.workloads.iter().map(|(_, cache)| cache.synced()));
+        let optional = async {
+            tokio::join!(workloads, self.endpoints.synced(), self.limit_ranges.synced(), self.quotas.synced())
+        };
+        let _ = tokio::time::timeout(OPTIONAL_SYNC, optional).await;
     }
 
     fn is_leading(&self) -> bool {
@@ -136,6 +190,33 @@ impl Context {
     /// The Service of that name in the namespace of a ScaledService.
     pub(crate) fn service(&self, beside: &Name, name: &str) -> Option<Arc<ServiceInfo>> {
         self.services.get(&Name::new(beside.namespace.clone(), name))
+    }
+
+    /// The Services that select a pod with these labels, by name.
+    pub(crate) fn services_selecting(&self, beside: &Name, labels: &Labels) -> Vec<Arc<ServiceInfo>> {
+        let keys = labels.iter().map(|(key, value)| Key::label(&beside.namespace, Some((key, value))));
+        let mut services: Vec<_> =
+            keys.flat_map(|key| self.services.find(key)).filter(|it| it.selects(labels)).collect();
+        services.sort_by(|one, other| one.name.cmp(&other.name));
+        services
+    }
+
+    /// The pods that Kubernetes would list for the Service.
+    fn pods_behind(&self, service: &ServiceInfo) -> Vec<Arc<PodInfo>> {
+        let pods = service.pod_key().into_iter().flat_map(|key| self.cluster.pods.find(key));
+        pods.filter(|pod| service.selects(&pod.labels) && !(pod.finished || pod.runs_once || pod.terminating)).collect()
+    }
+
+    fn workload(&self, beside: &Name, target: &TargetRef) -> Option<Arc<WorkloadInfo>> {
+        let is_kind = |it: &ApiResource| (&it.api_version, &it.kind) == (&target.api_version, &target.kind);
+        let (_, cache) = self.workloads.iter().find(|(resource, _)| is_kind(resource))?;
+        cache.get(&Name::new(beside.namespace.clone(), target.name.as_str()))
+    }
+
+    /// Changes with whatever may make injection succeed where it has failed.
+    pub(crate) fn injection_hash(&self, scaled: &Scaled) -> String {
+        let workload = self.workload(&scaled.name, &scaled.spec.scale_target_ref);
+        workload::hash(&(&self.injector, scaled.generation, workload.as_ref().map(|workload| &workload.template)))
     }
 
     fn api<K: Namespaced>(&self, beside: &Name) -> Api<K> {

@@ -1,19 +1,29 @@
 //! What is kept of ScaledServices, Services, EndpointSlices and HorizontalPodAutoscalers.
 
-use crate::api::Stored;
+use crate::api::{Labels, Stored};
 use crate::cluster::Name;
 use crate::cluster::cache::{Entry, Key};
+use crate::cluster::selector;
 use crate::names;
 use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
-use k8s_openapi::api::core::v1::{Service, ServiceSpec};
+use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::ResourceExt;
-use std::collections::BTreeMap;
+use serde_json::{Value, json};
 
 pub(crate) const SERVICE_LABEL: &str = "kubernetes.io/service-name";
 pub(crate) const MANAGER_LABEL: &str = "endpointslice.kubernetes.io/managed-by";
-
-pub(super) type Labels = BTreeMap<String, String>;
+const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
+/// Annotations, each with a part of its value, that make a cloud load balancer send to the endpoints themselves.
+const POD_TARGETS: [(&str, &str); 6] = [
+    ("alb.ingress.kubernetes.io/target-type", "ip"),
+    ("service.beta.kubernetes.io/aws-load-balancer-nlb-target-type", "ip"),
+    ("service.beta.kubernetes.io/aws-load-balancer-type", "nlb-ip"),
+    ("cloud.google.com/neg", "true"),
+    ("cloud.google.com/neg", "exposed_ports"),
+    ("cloud.google.com/neg-status", ""),
+];
 
 impl Entry for Stored {
     type Object = Stored;
@@ -32,27 +42,74 @@ pub(crate) struct ServiceInfo {
     pub(crate) spec: ServiceSpec,
     /// The selector that it had before it was adopted.
     pub(super) saved_selector: Option<Labels>,
+    /// The selector that its user means, wherever it is kept.
+    pub(super) meant_selector: Option<Labels>,
+    pub(super) is_of_argo_rollouts: bool,
+    /// What shows that a cloud load balancer sends to its endpoints.
+    pub(super) pod_targets: Option<&'static str>,
 }
 
 impl Entry for ServiceInfo {
     type Object = Service;
 
     fn new(name: Name, service: Service, _: Option<&ServiceInfo>) -> ServiceInfo {
-        let saved = service.annotations().get(names::SELECTOR_ANNOTATION);
+        let (annotations, spec) = (service.annotations(), service.spec.clone().unwrap_or_default());
+        let saved =
+            annotations.get(names::SELECTOR_ANNOTATION).and_then(|json| serde_json::from_str::<Labels>(json).ok());
+        let is_applied = |selector: &Labels| {
+            let applied = annotations.get(LAST_APPLIED).and_then(|json| serde_json::from_str::<Value>(json).ok());
+            applied.is_some_and(|applied| applied["spec"]["selector"] == json!(selector))
+        };
+        let meant = match (saved.clone(), spec.selector.clone().filter(|selector| !selector.is_empty())) {
+            // A patch of one key, such as a blue-green switch, finds no selector to merge into.
+            (Some(saved), Some(one)) if one.len() == 1 && !is_applied(&one) => {
+                Some(saved.into_iter().chain(one).collect())
+            }
+            (saved, live) => live.or(saved),
+        };
+        let has = |key: &str, part: &str| annotations.get(key).is_some_and(|value| value.contains(part));
+        let is_aws = spec.load_balancer_class.as_deref().is_some_and(|class| class.ends_with("/nlb"));
+        let by_default = (is_aws && !has(POD_TARGETS[1].0, "instance")).then_some("loadBalancerClass");
         ServiceInfo {
             name,
-            saved_selector: saved.and_then(|json| serde_json::from_str(json).ok()),
+            saved_selector: saved,
+            is_of_argo_rollouts: has("argo-rollouts.argoproj.io/managed-by-rollouts", "")
+                || meant.as_ref().is_some_and(|selector| selector.contains_key("rollouts-pod-template-hash")),
+            meant_selector: meant,
+            pod_targets: POD_TARGETS.iter().find(|(key, part)| has(key, part)).map(|(key, _)| *key).or(by_default),
             uid: service.metadata.uid.unwrap_or_default(),
             version: service.metadata.resource_version,
             labels: service.metadata.labels.unwrap_or_default(),
-            spec: service.spec.unwrap_or_default(),
+            spec,
         }
+    }
+
+    fn keys(&self) -> Vec<Key> {
+        self.pod_key().into_iter().collect()
     }
 }
 
 impl ServiceInfo {
     pub(crate) fn key(&self) -> Key {
         Key::service(&self.name.namespace, &self.name.name)
+    }
+
+    /// A key that all the pods have that it is meant to select.
+    pub(super) fn pod_key(&self) -> Option<Key> {
+        Some(Key::label(&self.name.namespace, selector::rarest(self.meant_selector.as_ref()?, &self.name.name)))
+    }
+
+    pub(super) fn selects(&self, labels: &Labels) -> bool {
+        self.meant_selector.as_ref().is_some_and(|meant| selector::selects(meant, labels))
+    }
+
+    pub(crate) fn ports(&self) -> impl Iterator<Item = &ServicePort> {
+        self.spec.ports.iter().flatten()
+    }
+
+    pub(super) fn as_owner(&self) -> OwnerReference {
+        let (name, uid) = (self.name.name.to_string(), self.uid.clone());
+        OwnerReference { api_version: "v1".to_owned(), kind: "Service".to_owned(), name, uid, ..Default::default() }
     }
 
     pub(super) fn selector(&self) -> Option<&Labels> {

@@ -1,15 +1,21 @@
 //! The writes that one ScaledService needs now. No I/O.
 //!
-//! A pass is either a `handover`, or [`route`], [`scale`] and the status. Each is planned after the one
-//! before has been written or has failed, so that [`scale`] sees the latest order and the real path.
+//! A pass is either a `handover`, or [`route`], the `replicas`, the sidecar's `fallback` and the status. Each is planned
+//! after the one before has been written or has failed, so that the replicas follow the latest order and the real path.
 
+use super::checks::Selection;
+use super::endpoints::EndpointsInfo;
 use super::objects::{ServiceInfo, SliceInfo};
+use super::workload::WorkloadInfo;
 use super::{Progress, adopt, slices};
-use crate::api::{Binding, Invalid, RequestPath, ScaledServiceStatus, Stored};
+use crate::api::{Binding, Invalid, Labels, Pause, RequestPath, Route, Stored, StoredStatus};
 use crate::cluster::Name;
 use crate::cluster::pod::PodInfo;
 use crate::cluster::scaled::Scaled;
+use crate::cluster::selector::selects;
 use crate::signals::Health;
+use crate::view::{self, Stall};
+use k8s_openapi::api::core::v1::Endpoints;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::jiff::Timestamp;
 use kube::runtime::events::Event;
@@ -24,21 +30,33 @@ pub(super) const SLOW_POLL: Duration = Duration::from_secs(3);
 pub(super) const FAST_POLL: Duration = Duration::from_secs(1);
 /// Until a change of EndpointSlices is in force: kube-proxy applies them once a second.
 pub(super) const PROXY_DELAY: Duration = Duration::from_secs(2);
-/// Marks the pods to remove first. Any other value is the user's and stays.
-const IDLE_COST: &str = "-1001";
 
-/// The Service, its slices, the HPA and the replicas are those of the stored binding.
+/// The Services, the workload, its HPA and its replicas are those of the stored binding.
 pub(super) struct Inputs<'a> {
     pub(super) object: &'a Stored,
     pub(super) scaled: &'a Scaled,
     /// What the spec resolves to, unless it is invalid or being deleted.
-    pub(super) resolved: Option<Binding>,
+    pub(super) resolved: Option<Resolved>,
     pub(super) invalid: Option<Invalid>,
     pub(super) health: Option<(Health, bool)>,
     pub(super) pods: Vec<Arc<PodInfo>>,
     pub(super) activators: Vec<Arc<PodInfo>>,
-    pub(super) service: Option<Arc<ServiceInfo>>,
-    pub(super) slices: Vec<Arc<SliceInfo>>,
+    /// Those that exist, each once.
+    pub(super) services: Vec<Routed>,
+    /// Services that select the pods too.
+    pub(super) other_services: Vec<Arc<ServiceInfo>>,
+    /// The main Service also selects serving pods of another workload.
+    pub(super) shares_service: bool,
+    /// `None` for a kind that is not watched.
+    pub(super) workload: Option<Arc<WorkloadInfo>>,
+    /// Why the workload's missing pods cannot be created.
+    pub(super) replica_failure: Option<String>,
+    /// Ready pods that an activator cannot reach.
+    pub(super) unreachable: Vec<Name>,
+    /// A pod whose app accepts connections although its sidecar is not ready.
+    pub(super) listening: Option<Name>,
+    /// Changes with whatever may make injection succeed.
+    pub(super) injection_hash: String,
     pub(super) has_hpa: bool,
     /// `None` if the workload does not exist.
     pub(super) replicas: Option<i64>,
@@ -47,6 +65,71 @@ pub(super) struct Inputs<'a> {
     pub(super) progress: Progress,
     pub(super) now: Instant,
     pub(super) time: Timestamp,
+}
+
+/// What a spec takes over.
+#[derive(Clone, PartialEq)]
+pub(super) struct Resolved {
+    pub(super) binding: Binding,
+    pub(super) additional_routes: Vec<Route>,
+}
+
+/// A Service of the binding, and the objects that route it.
+pub(super) struct Routed {
+    pub(super) info: Arc<ServiceInfo>,
+    pub(super) slices: Vec<Arc<SliceInfo>>,
+    pub(super) endpoints: Option<Arc<EndpointsInfo>>,
+}
+
+impl Inputs<'_> {
+    pub(super) fn live_pods(&self) -> impl Iterator<Item = &Arc<PodInfo>> {
+        self.pods.iter().filter(|pod| !pod.terminating)
+    }
+
+    pub(super) fn main_service(&self) -> Option<&ServiceInfo> {
+        let name = &self.scaled.route()?.service;
+        self.services.iter().map(|service| &*service.info).find(|service| *service.name.name == *name)
+    }
+
+    pub(super) fn selection(&self) -> Selection {
+        let Some(service) = self.main_service() else { return Selection::All };
+        let Some(selector) = &service.meant_selector else { return Selection::All };
+        match &self.workload {
+            Some(workload) => Selection::of(selector, &workload.labels, &self.pods),
+            // Without the template, the pods show which labels it has.
+            None if self.live_pods().all(|pod| service.selects(&pod.labels)) => Selection::All,
+            None => Selection::of(selector, &self.scaled.match_labels(), &self.pods),
+        }
+    }
+
+    /// The main Service's selector, if it leaves out some of the pods.
+    pub(super) fn narrow_selector(&self) -> Option<&Labels> {
+        let is_narrow = matches!(self.selection(), Selection::Ordinal(_) | Selection::Labelled);
+        self.main_service()?.meant_selector.as_ref().filter(|_| is_narrow)
+    }
+
+    /// The pods that requests may go to.
+    pub(super) fn routed_pods(&self) -> Vec<Arc<PodInfo>> {
+        let narrow = self.narrow_selector();
+        let is_picked = |pod: &&Arc<PodInfo>| narrow.is_none_or(|it| selects(it, &pod.labels));
+        self.pods.iter().filter(is_picked).cloned().collect()
+    }
+
+    pub(super) fn stall(&self) -> Option<Stall> {
+        view::stall(&self.pods, self.scaled.settings.revision.bounds.progress_deadline, self.time)
+    }
+
+    /// Whether the workload has fewer pods than replicas, for another cause than one that is still starting or stopping.
+    pub(super) fn lacks_pods(&self) -> bool {
+        let is_stateful = self.scaled.binding.as_ref().is_some_and(|binding| binding.target.kind == "StatefulSet");
+        self.replicas.is_some_and(|replicas| replicas > self.live_pods().count() as i64)
+            && !(is_stateful && self.pods.iter().any(|pod| !pod.is_serving()))
+    }
+
+    /// Zero for `None`, and for a time that another clock has set in our future.
+    pub(super) fn age(&self, since: Option<Timestamp>) -> Duration {
+        since.and_then(|since| self.time.duration_since(since).try_into().ok()).unwrap_or_default()
+    }
 }
 
 #[derive(Default)]
@@ -66,13 +149,16 @@ pub(super) struct Plan {
 /// A `Value` is a merge patch.
 pub(super) enum Write {
     Finalizers(Value),
-    Status(Box<ScaledServiceStatus>),
+    Status(Box<StoredStatus>),
     Event(Event),
     Service(Name, Value),
+    Endpoints(Box<Endpoints>),
     DeleteEndpoints(Name),
     Slice(Box<EndpointSlice>),
     DeleteSlice(Name),
     DeletionCost(Name, Option<&'static str>),
+    /// With its UID, since a StatefulSet reuses the name.
+    DeletePod(Name, String),
     Replicas(i64),
     /// A write of its own, so that a timer starts only when the writes before it have succeeded.
     Progress(Box<Update>),
@@ -86,23 +172,31 @@ impl Plan {
     }
 }
 
-/// Points the Service at the activators or the pods.
+/// Points the Services at the activators or the pods.
 pub(super) fn route(inputs: &Inputs<'_>) -> Plan {
-    let (Inputs { scaled, pods, activators, progress, .. }, mut plan) = (inputs, Plan::default());
-    let Some(route) = scaled.route() else { return plan };
+    let (Inputs { scaled, activators, progress, .. }, mut plan) = (inputs, Plan::default());
+    if scaled.route().is_none() {
+        return plan;
+    }
     // The grace period starts over unless all of this plan succeeds.
     plan.remember(|progress, _| progress.proxied_since = None);
     let since = progress.proxied_since;
-    let Some(service) = inputs.service.as_ref().filter(|service| service.has_cluster_ip()) else { return plan };
+    if !inputs.main_service().is_some_and(ServiceInfo::has_cluster_ip) {
+        return plan;
+    }
     if scaled.path.is_none() && since.is_none() && !inputs.probe_passed {
         return Plan { needs_probe: true, ..plan };
     }
     let unchanged = if scaled.path == Some(RequestPath::Direct) { Path::Direct } else { Path::Activator };
     let ordered = progress.order.as_ref().map_or(unchanged, |order| order.path);
-    // Not left to the next order: KEDA may already be removing the pods.
-    let path = slices::path(if scaled.spec.is_scaled_by_keda() { Path::Activator } else { ordered }, pods, activators);
-    plan.writes.extend(slices::writes(&inputs.slices, slices::desired(service, route, path, pods, activators)));
-    let takeover = adopt::take_over(service, &inputs.slices);
+    // Not left to the next order: KEDA, a pause or a user who scales by hand may already be removing the pods.
+    let is_pinned = scaled.spec.is_scaled_by_keda() || matches!(scaled.pause, Some(Pause::Current | Pause::At(0)));
+    let (pods, mut takeover) = (inputs.routed_pods(), Vec::new());
+    let path = slices::path(if is_pinned { Path::Activator } else { ordered }, &pods, activators);
+    for Routed { info, slices, .. } in inputs.services.iter().filter(|service| service.info.has_cluster_ip()) {
+        plan.writes.extend(slices::writes(slices, slices::desired(info, scaled, path, &pods, activators)));
+        takeover.extend(adopt::take_over(info, slices));
+    }
     if takeover.is_empty() && path == RequestPath::Activator {
         plan.remember(move |progress, now| progress.proxied_since = since.or(Some(now)));
     }
@@ -110,38 +204,6 @@ pub(super) fn route(inputs: &Inputs<'_>) -> Plan {
     let is_in_force = path == RequestPath::Direct || since.is_some_and(|since| inputs.now - since >= PROXY_DELAY);
     plan.path = (scaled.path.is_some() || (takeover.is_empty() && is_in_force)).then_some(path);
     plan.writes.extend(takeover);
-    plan
-}
-
-/// Writes the ordered replicas. The autoscaler decides that a service is idle, but the step
-/// to zero is taken here, where it is known whether requests really reach an activator.
-pub(super) fn scale(inputs: &Inputs<'_>) -> Plan {
-    let (Inputs { scaled, progress, .. }, mut plan) = (inputs, Plan::default());
-    let Some((current, order)) = inputs.replicas.zip(progress.order.as_ref()) else { return plan };
-    // An HPA that came later owns the replicas, but it never scales from zero.
-    let wanted = if inputs.has_hpa { current.max(1) } else { order.wanted.into() };
-    if wanted == current || scaled.spec.is_scaled_by_keda() {
-        return plan;
-    }
-    if scaled.route().is_some() && wanted == 0 {
-        let grace = scaled.settings.revision.bounds.grace.max(PROXY_DELAY);
-        let left = progress.proxied_since.map_or(SLOW_POLL, |since| grace.saturating_sub(inputs.now - since));
-        if !left.is_zero() {
-            return Plan { recheck_after: Some(left), ..plan };
-        } else if !inputs.probe_passed {
-            return Plan { recheck_after: Some(SLOW_POLL), needs_probe: true, ..plan };
-        }
-    } else if scaled.route().is_some() && wanted < current {
-        // A ReplicaSet removes the pods with the lowest cost first.
-        for pod in inputs.pods.iter().filter(|pod| !pod.terminating) {
-            match (pod.deletion_cost.as_deref(), order.go_first.contains(&pod.name.name)) {
-                (None, true) => plan.writes.push(Write::DeletionCost(pod.name.clone(), Some(IDLE_COST))),
-                (Some(IDLE_COST), false) => plan.writes.push(Write::DeletionCost(pod.name.clone(), None)),
-                _ => {}
-            }
-        }
-    }
-    plan.writes.push(Write::Replicas(wanted));
     plan
 }
 

@@ -2,24 +2,23 @@
 //!
 //! A plan writes only what differs, and every write triggers the next pass.
 
-use super::plan::{self, Inputs, Plan, Write};
-use super::{Context, Progress, bind, handover, patch_params, post_params, scale, status};
-use crate::api::Stored;
+use super::plan::{self, Inputs, Plan, Routed, SLOW_POLL, Write};
+use super::{Context, Progress, bind, code, endpoints, fallback, found, handover, probes, replicas, scale, status};
+use super::{patch_params, post_params};
+use crate::api::{Invalid, Stored};
 use crate::cluster::cache::Entry;
 use crate::cluster::errors::message;
 use crate::cluster::name_of;
 use crate::cluster::pod::DELETION_COST;
 use crate::cluster::scaled::Scaled;
-use k8s_openapi::api::core::v1::{Endpoints, Pod, Service};
+use k8s_openapi::api::core::v1::{Endpoints, Event, Pod, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::jiff::Timestamp;
-use kube::api::Patch;
+use kube::api::{DeleteParams, ListParams, Patch, Preconditions};
 use kube::{Resource, ResourceExt};
 use serde_json::json;
-use std::time::{Duration, Instant};
-use tokio::net::TcpStream;
-
-const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+use std::collections::BTreeSet;
+use std::time::Instant;
 
 /// Returns the last plan that it has carried out.
 pub(super) async fn reconcile(object: &Stored, context: &Context) -> kube::Result<Plan> {
@@ -30,44 +29,114 @@ pub(super) async fn reconcile(object: &Stored, context: &Context) -> kube::Resul
         Some(Err(bind::Error::Invalid(invalid))) => (None, Some(invalid)),
         resolved => (resolved.and_then(Result::ok), None),
     };
+    let inputs = &mut read_caches(context, object, scaled, invalid);
     let target = scaled.binding.as_ref().map(|binding| &binding.target);
-    let service = scaled.route().and_then(|route| context.service(&scaled.name, &route.service));
-    let inputs = &mut Inputs {
-        object,
-        scaled,
-        replicas: resolved.as_ref().filter(|(new, _)| Some(&new.target) == target).map(|(_, replicas)| *replicas),
-        resolved: resolved.map(|(binding, _)| binding),
-        invalid,
-        health: context.signals.health(&scaled.name),
-        pods: context.cluster.pods_of(scaled),
-        activators: context.cluster.activators_of(scaled),
-        slices: service.iter().flat_map(|service| context.slices.find(service.key())).collect(),
-        service,
-        has_hpa: target.is_some_and(|target| !context.hpas.find(scaled.target_key(target)).is_empty()),
-        probe_passed: false,
-        progress: Progress::default(),
-        now: Instant::now(),
-        time: Timestamp::now(),
-    };
+    inputs.replicas = resolved.as_ref().filter(|(new, _)| Some(&new.binding.target) == target).map(|(_, count)| *count);
+    inputs.resolved = resolved.map(|(resolved, _)| resolved);
     if handover::is_due(inputs) {
-        read_replicas(context, inputs, handover::has_finalizer(object)).await?;
-        return run(context, inputs, handover::plan).await;
+        return hand_over(context, inputs).await;
     }
     // After a bad edit the last valid binding keeps the service running.
     let routing = run(context, inputs, plan::route).await;
     // A failure to route must not keep held requests from getting their pods.
     let scaling = match read_replicas(context, inputs, !scaled.spec.is_scaled_by_keda()).await {
-        Ok(()) => run(context, inputs, plan::scale).await,
+        Ok(()) => run(context, inputs, replicas::plan).await,
         Err(error) => Err(error),
     };
-    let plan = execute(context, inputs, status::plan(inputs, routing, scaling)?).await?;
-    // A profile is only a first guess, so a failure must not hold up anything.
+    inputs.replica_failure = replica_failure(context, inputs).await;
+    inputs.listening = probes::listening(inputs).await;
+    let replacing = run(context, inputs, fallback::plan).await;
+    let plan = execute(context, inputs, status::plan(inputs, routing, replacing.and(scaling))?).await?;
+    // Neither serves requests, so a failure must not hold up anything.
+    try_each(context, inputs, endpoints::writes(inputs)).await;
     if let Some(patch) = plan::profile(inputs)
         && let Err(error) = context.patch::<Stored>(&scaled.name, patch).await
     {
         tracing::warn!(service = %scaled.name, error = message(&error), "cannot store the profile");
     }
     Ok(plan)
+}
+
+fn read_caches<'a>(context: &Context, object: &'a Stored, scaled: &'a Scaled, invalid: Option<Invalid>) -> Inputs<'a> {
+    let target = scaled.binding.as_ref().map(|binding| &binding.target);
+    let (pods, workload) = (context.cluster.pods_of(scaled), target.and_then(|it| context.workload(&scaled.name, it)));
+    let names: BTreeSet<&str> = scaled.routes().map(|route| route.service.as_str()).collect();
+    let services = names.iter().filter_map(|name| context.service(&scaled.name, name)).map(|info| Routed {
+        slices: context.slices.find(info.key()),
+        endpoints: context.endpoints.get(&info.name),
+        info,
+    });
+    let labels = workload.as_ref().map(|workload| &workload.labels).or(pods.first().map(|pod| &pod.labels));
+    let mut other_services = context.services_selecting(&scaled.name, labels.unwrap_or(&scaled.match_labels()));
+    other_services.retain(|service| !names.is_empty() && !names.contains(&*service.name.name));
+    let main = scaled.route().and_then(|route| context.service(&scaled.name, &route.service));
+    let behind = main.map(|service| context.pods_behind(&service)).unwrap_or_default();
+    Inputs {
+        object,
+        scaled,
+        resolved: None,
+        invalid,
+        health: context.signals.health(&scaled.name),
+        activators: context.cluster.activators_of(scaled),
+        services: services.collect(),
+        other_services,
+        shares_service: behind.iter().any(|pod| pod.is_serving() && !scaled.owns(pod)),
+        workload,
+        replica_failure: None,
+        unreachable: pods
+            .iter()
+            .map(|pod| pod.name.clone())
+            .filter(|pod| context.unreachable.lock().contains(pod))
+            .collect(),
+        pods,
+        listening: None,
+        injection_hash: context.injection_hash(scaled),
+        has_hpa: target.is_some_and(|target| !context.hpas.find(scaled.target_key(target)).is_empty()),
+        replicas: None,
+        probe_passed: false,
+        progress: Progress::default(),
+        now: Instant::now(),
+        time: Timestamp::now(),
+    }
+}
+
+async fn hand_over(context: &Context, inputs: &mut Inputs<'_>) -> kube::Result<Plan> {
+    let result = match read_replicas(context, inputs, handover::has_finalizer(inputs.object)).await {
+        Ok(()) => run(context, inputs, handover::plan).await,
+        Err(error) => Err(error),
+    };
+    // A conflict, an overloaded API server and a lost connection pass by themselves.
+    if let Err(error) = &result
+        && code(error).is_some_and(|code| !matches!(code, 404 | 409 | 429))
+    {
+        try_each(context, inputs, handover::after_failure(inputs, &message(error))).await;
+    }
+    result
+}
+
+/// Only a Deployment has a condition for it. Other controllers publish an Event.
+async fn replica_failure(context: &Context, inputs: &Inputs<'_>) -> Option<String> {
+    let (name, target) = (&inputs.scaled.name, &inputs.scaled.binding.as_ref()?.target);
+    let of_deployment = inputs.workload.as_ref().and_then(|workload| workload.replica_failure.clone());
+    let of_deployment = of_deployment.filter(|_| inputs.replicas != Some(0));
+    let since = context.progress(name, |progress| {
+        let is_lacking = inputs.lacks_pods() || of_deployment.is_some();
+        progress.lacking_since = progress.lacking_since.or(Some(inputs.time)).filter(|_| is_lacking);
+        progress.lacking_since
+    });
+    if target.kind == "Deployment" || inputs.age(since) < SLOW_POLL {
+        return of_deployment;
+    }
+    let events = context.api::<Event>(name).list(&ListParams::default().fields("reason=FailedCreate")).await.ok()?;
+    let is_ours = |event: &Event| {
+        let rest = event.involved_object.name.as_deref().and_then(|name| name.strip_prefix(&target.name));
+        // A Rollout's pods belong to ReplicaSets whose names begin with its own.
+        let is_replica_set = event.involved_object.kind.as_deref() == Some("ReplicaSet");
+        rest.is_some_and(|rest| rest.is_empty() || (is_replica_set && rest.rfind('-') == Some(0)))
+    };
+    let last = events.into_iter().filter(is_ours).max_by_key(|event| event.last_timestamp.clone())?;
+    let is_recent = inputs.age(last.last_timestamp.map(|time| time.0)) <= inputs.age(since) + SLOW_POLL * 2;
+    last.message.filter(|_| is_recent)
 }
 
 /// Reads the bound workload's replicas, unless resolving the spec already has.
@@ -87,19 +156,21 @@ async fn run(context: &Context, inputs: &mut Inputs<'_>, planner: fn(&Inputs<'_>
         planner(inputs)
     };
     let mut plan = replan(inputs, false);
-    if plan.needs_probe && probe(inputs).await {
+    if plan.needs_probe && probes::activators_listen(inputs).await {
         plan = replan(inputs, true);
     }
     execute(context, inputs, plan).await
 }
 
-/// Whether each of the service's activators has opened its port.
-async fn probe(inputs: &Inputs<'_>) -> bool {
-    let Some(route) = inputs.scaled.route() else { return false };
-    let addresses = inputs.activators.iter().filter_map(|pod| pod.ips.first());
-    let probes: Vec<_> = addresses.map(|ip| TcpStream::connect((*ip, route.activator_port))).collect();
-    let connected = tokio::time::timeout(PROBE_TIMEOUT, futures::future::try_join_all(probes)).await;
-    matches!(connected, Ok(Ok(all)) if !all.is_empty())
+/// Carries out each write whatever became of the one before.
+async fn try_each(context: &Context, inputs: &Inputs<'_>, writes: Vec<Write>) {
+    for write in writes {
+        if let Err(error) = execute(context, inputs, Plan { writes: vec![write], ..Plan::default() }).await
+            && code(&error) != Some(409)
+        {
+            tracing::warn!(service = %inputs.scaled.name, error = message(&error), "a write failed and is skipped");
+        }
+    }
 }
 
 /// Stops at the first failure, except that of an Event or a deletion cost.
@@ -116,6 +187,10 @@ async fn execute(context: &Context, inputs: &Inputs<'_>, mut plan: Plan) -> kube
             }
             Write::Event(event) => status::record(context, &object.object_ref(&()), &event).await,
             Write::Service(service, patch) => context.patch::<Service>(&service, patch).await?,
+            Write::Endpoints(endpoints) => {
+                // For this resource a PUT also creates.
+                context.api::<Endpoints>(name).replace(&endpoints.name_any(), &post_params(), &endpoints).await?;
+            }
             Write::DeleteEndpoints(service) => context.delete::<Endpoints>(&service).await?,
             Write::Slice(slice) => {
                 let api = context.api::<EndpointSlice>(name);
@@ -128,6 +203,11 @@ async fn execute(context: &Context, inputs: &Inputs<'_>, mut plan: Plan) -> kube
                 if let Err(error) = context.patch::<Pod>(&pod, patch).await {
                     tracing::warn!(%pod, error = message(&error), "cannot set the deletion cost");
                 }
+            }
+            Write::DeletePod(pod, uid) => {
+                let only =
+                    DeleteParams::default().preconditions(Preconditions { uid: Some(uid), resource_version: None });
+                found(context.api::<Pod>(&pod).delete(&pod.name, &only).await)?;
             }
             Write::Replicas(replicas) => scale::write(context, scaled, replicas).await?,
             Write::Progress(update) => context.progress(name, |progress| update(progress, Instant::now())),

@@ -29,6 +29,8 @@ pub(super) async fn take_orders(context: Arc<Context>, mut orders: mpsc::Receive
         let is_wake = wanted > 0
             && previous.is_none_or(|previous| previous.wanted == 0)
             && !scaled.deleting
+            && scaled.pause.is_none()
+            && !context.cluster.is_uninstalling()
             && !scaled.spec.is_scaled_by_keda()
             && context.is_leading()
             && context.cluster.pods_of(&scaled).iter().all(|pod| pod.terminating);

@@ -2,12 +2,12 @@
 
 use super::objects::{MANAGER_LABEL, Manager, SERVICE_LABEL, ServiceInfo, SliceInfo, fingerprint};
 use super::plan::Write;
-use crate::api::{RequestPath, Route, ScaledPort};
+use crate::api::{RequestPath, ScaledPort};
 use crate::cluster::pod::PodInfo;
+use crate::cluster::scaled::Scaled;
 use crate::names;
 use k8s_openapi::api::core::v1::{ObjectReference, ServicePort};
 use k8s_openapi::api::discovery::v1::{Endpoint, EndpointConditions, EndpointPort, EndpointSlice};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::ResourceExt;
 use kube::api::ObjectMeta;
 use policy::world::Path;
@@ -31,19 +31,24 @@ pub(super) fn path(ordered: Path, pods: &[Arc<PodInfo>], activators: &[Arc<PodIn
 /// a name does not depend on the path, so a path switch is one atomic write.
 pub(super) fn desired(
     service: &ServiceInfo,
-    route: &Route,
+    scaled: &Scaled,
     path: RequestPath,
     pods: &[Arc<PodInfo>],
     activators: &[Arc<PodInfo>],
 ) -> Vec<EndpointSlice> {
     let mut slices = Vec::new();
-    for port in service.spec.ports.iter().flatten() {
+    for port in service.ports() {
         let ScaledPort { name, target_port, .. } = port.into();
         let serving = pods.iter().filter(|pod| pod.is_serving());
-        let backends: Vec<(Option<u16>, &Arc<PodInfo>)> = match (name == route.port.name, path) {
-            (true, RequestPath::Activator) => activators.iter().map(|pod| (Some(route.activator_port), pod)).collect(),
-            (true, RequestPath::Direct) => serving.map(|pod| (pod.serving_port(&target_port), pod)).collect(),
-            (false, _) => serving.map(|pod| (pod.app_port(&target_port), pod)).collect(),
+        let route = scaled.routes().find(|route| *route.service == *service.name.name && route.port.name == name);
+        let backends: Vec<(Option<u16>, &Arc<PodInfo>)> = match (route, path) {
+            (Some(route), RequestPath::Activator) => {
+                activators.iter().map(|pod| (Some(route.activator_port), pod)).collect()
+            }
+            (Some(route), RequestPath::Direct) if scaled.other_ports().all(|other| other != route) => {
+                serving.map(|pod| (pod.serving_port(&target_port), pod)).collect()
+            }
+            _ => serving.map(|pod| (pod.app_port(&target_port), pod)).collect(),
         };
         for family in service.spec.ip_families.iter().flatten() {
             // A named port can have different numbers during a rollout.
@@ -80,13 +85,7 @@ fn metadata(service: &ServiceInfo, port: &ServicePort, family: &str, index: usiz
         name: Some(format!("{name}-zeroscale-{protocol}{}-{family}-{index}", port.port).to_ascii_lowercase()),
         labels: Some(labels),
         // Not the ScaledService: its foreground deletion would remove the slices while they are needed.
-        owner_references: Some(vec![OwnerReference {
-            api_version: "v1".to_owned(),
-            kind: "Service".to_owned(),
-            name,
-            uid: service.uid.clone(),
-            ..OwnerReference::default()
-        }]),
+        owner_references: Some(vec![service.as_owner()]),
         ..ObjectMeta::default()
     }
 }
@@ -97,15 +96,19 @@ fn endpoint(pod: &PodInfo, family: &str) -> Option<Endpoint> {
         addresses: vec![address.to_string()],
         conditions: Some(EndpointConditions { ready: Some(true), serving: Some(true), terminating: Some(false) }),
         node_name: pod.node.clone(),
-        target_ref: Some(ObjectReference {
-            kind: Some("Pod".to_owned()),
-            namespace: Some(pod.name.namespace.to_string()),
-            name: Some(pod.name.name.to_string()),
-            uid: Some(pod.uid.clone()),
-            ..ObjectReference::default()
-        }),
+        target_ref: Some(reference(pod)),
         ..Endpoint::default()
     })
+}
+
+pub(super) fn reference(pod: &PodInfo) -> ObjectReference {
+    ObjectReference {
+        kind: Some("Pod".to_owned()),
+        namespace: Some(pod.name.namespace.to_string()),
+        name: Some(pod.name.name.to_string()),
+        uid: Some(pod.uid.clone()),
+        ..ObjectReference::default()
+    }
 }
 
 /// Writes the slices that differ, then deletes the rest of ours.

@@ -1,11 +1,12 @@
 //! Starts the controller's tasks.
 
-use super::{Config, Context, ERRORS, ORDERS_MAX, bind, ingress, leader, scale, workers};
+use super::{Config, Context, ERRORS, ORDERS_MAX, bind, ingress, leader, probes, scale, workers, workload};
 use crate::cluster::Cluster;
 use crate::cluster::cache::Cache;
 use crate::ingress::sources::Sources;
+use crate::inject::webhook::{self, Webhook};
 use crate::publish::{self, Reader};
-use crate::{inject, names, signals};
+use crate::{names, signals};
 use kube::runtime::events::{Recorder, Reporter};
 use parking_lot::Mutex;
 use platform::internal::Platform;
@@ -16,8 +17,14 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 /// Starts the platform. It ends, and gives up the Lease, when `stop` is
-/// cancelled or one of `tasks` ends.
-pub fn start(cluster: Arc<Cluster>, config: Config, mut tasks: JoinSet<()>, stop: CancellationToken) -> Platform {
+/// cancelled or one of `tasks` ends. `pull_secrets` are added to injected pods.
+pub fn start(
+    cluster: Arc<Cluster>,
+    config: Config,
+    pull_secrets: Vec<String>,
+    mut tasks: JoinSet<()>,
+    stop: CancellationToken,
+) -> Platform {
     metrics::describe_counter!(ERRORS, "Reconciles that failed and will be retried.");
     metrics::counter!(ERRORS).increment(0);
     let signals = Arc::new(signals::Sources::new(cluster.clone(), config.sink));
@@ -28,6 +35,12 @@ pub fn start(cluster: Arc<Cluster>, config: Config, mut tasks: JoinSet<()>, stop
         services: Cache::default(),
         slices: Cache::default(),
         hpas: Cache::default(),
+        workloads: workload::kinds().map(|resource| (resource, Cache::default())),
+        endpoints: Cache::default(),
+        limit_ranges: Cache::default(),
+        quotas: Cache::default(),
+        unreachable: Mutex::default(),
+        injector: workload::hash(&(format!("{:?}", config.injector), &pull_secrets)),
         compat: config.compat,
         signals,
         changes: cluster.subscribe(),
@@ -45,7 +58,9 @@ pub fn start(cluster: Arc<Cluster>, config: Config, mut tasks: JoinSet<()>, stop
         let sources = Sources::watch(&context.cluster, &mut tasks);
         tasks.spawn(ingress::run(context.clone(), sources));
     }
-    tasks.spawn(inject::webhook::serve(config.webhook, context.clone(), config.injector, config.ready));
+    tasks.spawn(probes::follow_unreachable(context.clone()));
+    let webhook = Webhook { context: context.clone(), injector: config.injector, pull_secrets };
+    tasks.spawn(webhook::serve(config.webhook, webhook, config.ready));
     let ended = tokio::spawn(async move {
         tokio::select! {
             () = leader::campaign(&context, &config.pod) => {}

@@ -1,8 +1,9 @@
 //! Offline injection into a stream of YAML or JSON manifests.
 
-use super::Injector;
-use crate::api::{self, PortRef, ScaledPort, ScaledServiceSpec, Settings};
+use super::{Injection, Injector};
+use crate::api::{self, AppAddress, PortRef, ScaledPort, ScaledServiceSpec, Settings};
 use input::internal::Dialect;
+use k8s_openapi::api::core::v1::ServiceSpec;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -49,7 +50,9 @@ pub fn parse(bytes: &[u8]) -> Result<Vec<Value>, String> {
 fn inject_target(objects: &mut [Value], scaled: &Value, name: &str, injector: &Injector) -> Result<(), String> {
     // Decoded by itself first, because only that names the field of an error.
     let spec: ScaledServiceSpec = spec_of(scaled)?;
-    let settings = Settings::new(&spec_of(scaled)?);
+    // As for a live object: a status without this field is from a release that knew only loopback.
+    let is_loopback = scaled["status"]["binding"].is_object() && scaled["status"]["appAddress"] != "pod";
+    let settings = Settings::new(&spec_of(scaled)?, if is_loopback { AppAddress::Loopback } else { AppAddress::Pod });
     if let Some(invalid) = &settings.invalid {
         return Err(invalid.to_string());
     }
@@ -70,15 +73,19 @@ fn inject_target(objects: &mut [Value], scaled: &Value, name: &str, injector: &I
     let (index, workload) =
         find(&target.kind, &target.name).ok_or_else(|| format!("spec.scaleTargetRef: {target} is not in the input"))?;
     let template = &workload["spec"]["template"];
+    let mut targets = Vec::new();
     let port = match find("Service", &wanted.name) {
         Some((_, service)) => {
-            let service = spec_of(service).map_err(|error| format!("Service {}: {error}", wanted.name))?;
+            let service: ServiceSpec = spec_of(service).map_err(|error| format!("Service {}: {error}", wanted.name))?;
+            targets.extend(service.ports.iter().flatten().map(|port| ScaledPort::from(port).target_port));
             api::scaled_port(wanted, &service).map_err(|invalid| invalid.to_string())?
         }
         None => only_port(template)
             .ok_or_else(|| format!("spec.service.name: Service {} is not in the input", wanted.name))?,
     };
-    let injected = injector.inject(template, name, &settings, &port);
+    let resources = settings.sidecar_resources.as_ref().unwrap_or(&injector.resources);
+    let injected =
+        injector.inject(template, &Injection { service: name, settings: &settings, port: &port, targets, resources });
     objects[index]["spec"]["template"] = injected.map_err(|error| format!("{target}: spec.template.{error}"))?;
     Ok(())
 }

@@ -4,22 +4,27 @@
 
 mod certificate;
 pub mod manifests;
+mod ports;
 pub(crate) mod probes;
+pub(crate) mod resources;
 pub(crate) mod webhook;
 
-use crate::api::{self, ScaledPort, Settings};
+use crate::api::{self, AppAddress, PortRef, ScaledPort, Settings};
 use crate::names;
 use k8s_openapi::api::core::v1::PodSpec;
 use policy::duration;
 use policy::world::Protocol;
+use ports::Ports;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-const DRAIN_PORT: u16 = 8022;
-/// Not the sidecar's usual 9090, which many apps use for their own metrics.
-const STAT_PORT: u16 = 8023;
+/// Containers that redirect the pod's traffic, which breaks the sidecar's probe and hook.
+const MESH_PROXIES: [&str; 5] = ["istio-proxy", "linkerd-proxy", "consul-dataplane", "envoy-sidecar", "kuma-sidecar"];
+/// The images' user.
+const USER: u32 = 65_532;
+const DRAIN_PATH: &str = "/wait-for-drain";
 const TOKEN_VOLUME: &str = "zeroscale-token";
 const TOKEN_FOLDER: &str = "/var/run/secrets/zeroscale.dev";
 const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
@@ -67,7 +72,18 @@ impl Default for Injector {
 /// so a pod with another summary is outdated.
 pub(crate) fn summary(service: &str, settings: &Settings, port: &ScaledPort) -> String {
     let values = service_env(service, settings, port).map(|(_, value)| value);
-    format!("{},{}", values.join(","), port.target_port)
+    let address = if settings.app_address == AppAddress::Pod { ",pod" } else { "" };
+    format!("{},{}{address}", values.join(","), port.target_port)
+}
+
+/// One service's part of an injection.
+pub(crate) struct Injection<'a> {
+    pub(crate) service: &'a str,
+    pub(crate) settings: &'a Settings,
+    pub(crate) port: &'a ScaledPort,
+    /// The ports that Services lead to, which the app need not declare.
+    pub(crate) targets: Vec<PortRef>,
+    pub(crate) resources: &'a Value,
 }
 
 fn service_env(service: &str, settings: &Settings, port: &ScaledPort) -> [(&'static str, String); 7] {
@@ -95,29 +111,36 @@ pub(crate) fn is_injected(pod: &Value) -> bool {
 
 impl Injector {
     /// Returns the pod or pod template with a sidecar, which replaces an earlier one.
-    pub(crate) fn inject(
-        &self,
-        pod: &Value,
-        service: &str,
-        settings: &Settings,
-        port: &ScaledPort,
-    ) -> Result<Value, String> {
+    pub(crate) fn inject(&self, pod: &Value, injection: &Injection<'_>) -> Result<Value, String> {
+        let Injection { service, settings, port, .. } = *injection;
         let list = |key: &str, ours: &str| -> Vec<Value> {
             let items = pod["spec"][key].as_array().into_iter().flatten();
             items.filter(|item| !(is_injected(pod) && item["name"] == ours)).cloned().collect()
         };
         let (mut containers, mut volumes) = (list("containers", names::SIDECAR), list("volumes", TOKEN_VOLUME));
+        for container in containers.iter_mut().filter(|_| is_injected(pod)) {
+            if container["lifecycle"]["preStop"]["httpGet"]["path"] == DRAIN_PATH {
+                json_patch::merge(container, &json!({"lifecycle": {"preStop": null}}));
+            }
+        }
         let spec = typed(&pod["spec"], &containers)?;
         let app_port = app_port(&spec, port)?;
+        let targets = injection.targets.iter().filter_map(|port| port.to_string().parse().ok());
+        let all = containers.iter().chain(pod["spec"]["initContainers"].as_array().into_iter().flatten());
+        let ports = Ports::avoiding(all, &targets.chain([app_port]).collect::<Vec<_>>())?;
         // The kubelet sends TERM once the hook returns, which is after the last request.
-        let hook = json!({"lifecycle": {"preStop": {"httpGet": {"path": "/wait-for-drain", "port": DRAIN_PORT}}}});
+        let hook = json!({"lifecycle": {"preStop": {"httpGet": {"path": DRAIN_PATH, "port": ports.drain}}}});
         for container in containers.iter_mut().filter(|container| container["lifecycle"]["preStop"].is_null()) {
             json_patch::merge(container, &hook);
         }
         let chosen = pod["metadata"]["annotations"].get(DEFAULT_CONTAINER);
         let default_container = chosen.unwrap_or(&containers[0]["name"]).clone();
         // Containers start in order: the sidecar must be up when the app listens.
-        containers.insert(0, self.container(self.env(&spec, app_port, service, settings, port)));
+        containers.insert(0, self.container(self.env(&spec, app_port, ports, injection), ports, injection.resources));
+        // Any other user is left to the image or the pod, since OpenShift assigns each namespace a range.
+        if pod["spec"]["securityContext"]["runAsUser"] == 0 {
+            containers[0]["securityContext"]["runAsUser"] = USER.into();
+        }
         let token = json!({"audience": names::AUDIENCE, "expirationSeconds": 86_400, "path": "token"});
         volumes.push(json!({"name": TOKEN_VOLUME, "projected": {"sources": [{"serviceAccountToken": token}]}}));
         let extended = (settings.revision.timeouts.total + settings.revision.stop_timeout).as_secs().cast_signed();
@@ -143,13 +166,18 @@ impl Injector {
         Ok(pod)
     }
 
-    fn env(&self, spec: &PodSpec, app_port: i64, service: &str, settings: &Settings, port: &ScaledPort) -> Vec<Value> {
+    fn env(&self, spec: &PodSpec, app_port: i64, ports: Ports, injection: &Injection<'_>) -> Vec<Value> {
+        let Injection { service, settings, port, .. } = *injection;
         // The final dot spares the resolver its search list.
         let address = |name, port| format!("{name}.{}.svc.{}.:{port}", self.namespace, self.cluster_domain);
         let trusted = [&self.trusted_ranges[..], &["$(HOST_IP)".to_owned()]].concat().join(",");
         let app_probes = probes::app_probes(spec);
         let announce = self.announce && app_probes.is_some();
-        let probes = probes::with_port_check(app_probes.unwrap_or_default(), app_port);
+        let probes = match settings.app_address {
+            // The sidecar checks the port while it looks for the app's address.
+            AppAddress::Pod => app_probes.unwrap_or_default().into(),
+            AppAddress::Loopback => probes::with_port_check(app_probes.unwrap_or_default(), app_port),
+        };
         let mut values = BTreeMap::from([
             ("SERVING_SERVICE", settings.revision.service.to_string()),
             ("SERVING_CONFIGURATION", settings.revision.configuration.to_string()),
@@ -159,9 +187,10 @@ impl Injector {
             ("SERVING_READINESS_PROBE", probes.to_string().replace('$', "$$")),
             ("ENABLE_MULTI_CONTAINER_PROBES", true.to_string()),
             ("USER_PORT", app_port.to_string()),
-            ("QUEUE_SERVING_PORT", names::SIDECAR_PORT.to_string()),
+            ("QUEUE_SERVING_PORT", ports.serving.to_string()),
             ("QUEUE_SERVING_TLS_PORT", 0.to_string()),
-            ("ZEROSCALE_METRICS_PORT", STAT_PORT.to_string()),
+            ("ZEROSCALE_METRICS_PORT", ports.stats.to_string()),
+            ("ZEROSCALE_ADMIN_PORT", ports.drain.to_string()),
             // On the direct path nobody retries, so the sidecar buffers a burst
             // and waits out a restart of the app.
             ("ZEROSCALE_QUEUE_DEPTH", 10_000.to_string()),
@@ -173,38 +202,41 @@ impl Injector {
             ("ZEROSCALE_STATS_ADDR", address(names::AUTOSCALER, names::STATS_PORT)),
         ]);
         values.extend(announce.then(|| ("ZEROSCALE_ANNOUNCE_ADDR", address(names::ACTIVATOR, names::ANNOUNCE_PORT))));
+        if settings.app_address == AppAddress::Pod {
+            values.insert("ZEROSCALE_APP_ADDR", "$(SERVING_POD_IP)".to_owned());
+            values.insert("ZEROSCALE_APP_FALLBACK_ADDRS", "$(POD_IPS),127.0.0.1,::1".to_owned());
+        }
         values.extend(service_env(service, settings, port));
         values.extend(self.env.iter().map(|(name, value)| (name.as_str(), value.clone())));
         let fields = [
             ("SERVING_NAMESPACE", "metadata.namespace"),
             ("SERVING_POD", "metadata.name"),
             ("SERVING_POD_IP", "status.podIP"),
+            ("POD_IPS", "status.podIPs"),
             ("HOST_IP", "status.hostIP"),
         ];
         let fields = fields.map(|(name, path)| json!({"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}}));
         fields.into_iter().chain(values.iter().map(|(name, value)| json!({"name": name, "value": value}))).collect()
     }
 
-    fn container(&self, env: Vec<Value>) -> Value {
+    fn container(&self, env: Vec<Value>, ports: Ports, resources: &Value) -> Value {
         json!({
             "name": names::SIDECAR,
             "image": self.image,
             "imagePullPolicy": self.image_pull_policy,
             "env": env,
-            "ports": [{"name": "zeroscale", "containerPort": names::SIDECAR_PORT}],
-            "resources": self.resources,
+            "ports": [{"name": names::SIDECAR_PORT_NAME, "containerPort": ports.serving}],
+            "resources": resources,
             // Keeps the pod unready until the app listens. Unlike a readiness
             // probe it costs nothing afterwards, when the app's own probes decide.
             "startupProbe": {
-                "httpGet": {"port": names::SIDECAR_PORT, "httpHeaders": [{"name": "K-Network-Probe", "value": "queue"}]},
+                "httpGet": {"port": ports.serving, "httpHeaders": [{"name": "K-Network-Probe", "value": "queue"}]},
                 "periodSeconds": 1,
                 "timeoutSeconds": 60,
                 "failureThreshold": 86_400,
             },
             "securityContext": {
                 "runAsNonRoot": true,
-                // The pod's own setting may be root.
-                "runAsUser": 65_532,
                 "readOnlyRootFilesystem": true,
                 "allowPrivilegeEscalation": false,
                 "capabilities": {"drop": ["ALL"]},
@@ -256,12 +288,9 @@ fn app_port(spec: &PodSpec, port: &ScaledPort) -> Result<i64, String> {
     if probes::containers(spec).any(|container| container.name == names::SIDECAR) {
         return Err(format!("spec.containers: the name {} is taken", names::SIDECAR));
     }
-    let number = probes::containers(spec).find_map(|container| probes::port_number(container, &port.target_port));
-    let number = number.ok_or_else(|| format!("spec.containers: no port is named {}", port.target_port))?;
-    let declared = probes::containers(spec).flat_map(|container| container.ports.iter().flatten());
-    let ours = [names::SIDECAR_PORT, DRAIN_PORT, STAT_PORT].map(i64::from);
-    match declared.map(|port| port.container_port.into()).chain([number]).find(|port| ours.contains(port)) {
-        Some(taken) => Err(format!("spec.containers: the sidecar needs port {taken}")),
-        None => Ok(number),
+    if let Some(proxy) = probes::containers(spec).find(|container| MESH_PROXIES.contains(&container.name.as_str())) {
+        return Err(format!("spec.containers: the sidecar does not work beside the mesh proxy {}", proxy.name));
     }
+    let number = probes::containers(spec).find_map(|container| probes::port_number(container, &port.target_port));
+    number.ok_or_else(|| format!("spec.containers: no port is named {}", port.target_port))
 }

@@ -2,15 +2,17 @@
 //! off an adopted Service, which would send requests past the sidecar for a
 //! moment. It never denies a request.
 
-use super::{Injector, certificate};
-use crate::api;
+use super::{Injection, Injector, certificate, resources};
+use crate::api::{Labels, ScaledPort};
 use crate::cluster::Name;
-use crate::cluster::cache::Entry;
+use crate::cluster::cache::{Entry, Key};
 use crate::cluster::decode::without_managed_fields;
 use crate::cluster::errors::without_values;
 use crate::cluster::pod::PodInfo;
+use crate::cluster::scaled::Scaled;
 use crate::controller::objects::ServiceInfo;
-use crate::controller::{Context, adopt};
+use crate::controller::{Context, adopt, bind};
+use crate::names::{INJECTED_ANNOTATION, SELECTOR_ANNOTATION};
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{Request, Response, StatusCode};
@@ -24,7 +26,7 @@ use kube::core::admission::{AdmissionRequest, AdmissionResponse, AdmissionReview
 use plumbing::internal::accept::{self, Limits};
 use plumbing::runtime::shutdown::Shutdown;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -38,15 +40,20 @@ const BODY_BYTES_MAX: usize = 3 << 20;
 /// Reviews are short, so a fixed lifetime covers every way to stall.
 const LIMITS: Limits = Limits { connections: 1024, per_peer: 64, lifetime: Duration::from_secs(30) };
 
-struct Webhook {
-    context: Arc<Context>,
-    injector: Injector,
+pub(crate) struct Webhook {
+    pub(crate) context: Arc<Context>,
+    pub(crate) injector: Injector,
+    /// Names of Secrets that pull the sidecar's image.
+    pub(crate) pull_secrets: Vec<String>,
 }
 
-pub(crate) async fn serve(listener: TcpListener, context: Arc<Context>, injector: Injector, ready: CancellationToken) {
+/// The changed object, and a warning for whoever sent it.
+type Mutation = Option<(Value, Option<String>)>;
+
+pub(crate) async fn serve(listener: TcpListener, webhook: Webhook, ready: CancellationToken) {
+    let (context, webhook) = (webhook.context.clone(), Arc::new(webhook));
     context.synced().await;
     let tls = watch::Sender::<Option<TlsAcceptor>>::new(None);
-    let webhook = Arc::new(Webhook { context: context.clone(), injector });
     let rotating = certificate::maintain(&context.cluster, |acceptor| {
         tls.send_replace(Some(acceptor));
         ready.cancel();
@@ -90,7 +97,10 @@ impl Webhook {
         };
         let mut response = AdmissionResponse::from(&request);
         match mutated {
-            Ok(Some(mutated)) => response = response.with_patch(json_patch::diff(&object, &mutated))?,
+            Ok(Some((mutated, warning))) => {
+                response = response.with_patch(json_patch::diff(&object, &mutated))?;
+                response.warnings = warning.map(|warning| vec![warning]);
+            }
             Ok(None) => {}
             Err(error) => {
                 tracing::warn!(namespace = request.namespace, %error, "admitted an object unchanged");
@@ -100,37 +110,75 @@ impl Webhook {
         Ok(serde_json::to_vec(&response.into_review())?)
     }
 
-    fn pod(&self, name: Name, object: &Value) -> Result<Option<Value>, BoxError> {
+    fn pod(&self, name: Name, object: &Value) -> Result<Mutation, BoxError> {
         let (context, pod) = (&self.context, PodInfo::new(name, decode(object)?, None));
         let bound = context.cluster.services_of(&pod).find_map(|scaled| Some((scaled.route()?.port.clone(), scaled)));
         // A workload that is applied with its ScaledService creates pods before the two are bound.
         let unbound = || {
-            let key = pod.workload_key()?;
-            let scaled = context.cluster.scaled.find(key).pop();
-            let scaled =
-                scaled.filter(|scaled| scaled.spec.is_scaled_by_keda() || context.hpas.find(key).is_empty())?;
-            let wanted = scaled.spec.service.as_ref()?;
-            let service = context.service(&scaled.name, &wanted.name)?;
-            Some((api::scaled_port(wanted, &service.spec).ok()?, scaled))
+            let scaled = context.cluster.scaled.find(pod.workload_key()?).pop()?;
+            Some((bind::check(context, &scaled).ok()?.into_iter().next()?.1, scaled))
         };
-        match bound.or_else(unbound) {
-            Some((port, scaled)) if scaled.spec.sidecar && !scaled.deleting && pod.sidecar.is_none() => {
-                Ok(Some(self.injector.inject(object, &scaled.name.name, &scaled.settings, &port)?))
-            }
-            _ => Ok(None),
+        let wants_sidecar = |scaled: &Scaled| {
+            let fallback = scaled.status.sidecar_fallback.as_ref();
+            scaled.spec.sidecar
+                && !(scaled.deleting || scaled.bypasses_sidecar() || context.cluster.is_uninstalling())
+                && fallback.is_none_or(|fallback| fallback.hash != context.injection_hash(scaled))
+        };
+        let Some((port, scaled)) = bound.or_else(unbound).filter(|(_, scaled)| wants_sidecar(scaled)) else {
+            return Ok(None);
+        };
+        if pod.sidecar.is_some() || pod.runs_once {
+            return Ok(None);
         }
+        let (mut object, obstacle) = match self.inject(object, &scaled, &port) {
+            Ok(injected) => (injected, None),
+            Err(obstacle) => (object.clone(), Some(obstacle)),
+        };
+        object["metadata"]["annotations"][INJECTED_ANNOTATION] = obstacle.as_deref().unwrap_or("true").into();
+        Ok(Some((object, obstacle.map(|obstacle| format!("Zeroscale added no sidecar: {obstacle}")))))
     }
 
-    fn service(&self, name: Name, object: &Value) -> Result<Option<Value>, BoxError> {
+    fn inject(&self, pod: &Value, scaled: &Scaled, port: &ScaledPort) -> Result<Value, String> {
+        let (context, namespace) = (&self.context, Key::label(&scaled.name.namespace, None));
+        let list = |key: &str| pod["spec"][key].as_array().cloned().unwrap_or_default();
+        let fitted = || {
+            let helpers = list("initContainers").into_iter().filter(|container| container["restartPolicy"] == "Always");
+            let running: Vec<_> = list("containers").into_iter().chain(helpers).collect();
+            let (ranges, quotas) = (context.limit_ranges.find(namespace), context.quotas.find(namespace));
+            resources::fit(&self.injector.resources, &running, &ranges, &quotas)
+        };
+        let resources = &scaled.settings.sidecar_resources.clone().map_or_else(fitted, Ok)?;
+        let labels: Labels = serde_json::from_value(pod["metadata"]["labels"].clone()).unwrap_or_default();
+        let listed = scaled.wanted_ports.iter().filter_map(|wanted| context.service(&scaled.name, &wanted.name));
+        let services: Vec<_> = listed.chain(context.services_selecting(&scaled.name, &labels)).collect();
+        let ports = services.iter().flat_map(|service| service.ports());
+        let targets = ports.map(|port| ScaledPort::from(port).target_port).collect();
+        let injection = Injection { service: &scaled.name.name, settings: &scaled.settings, port, targets, resources };
+        let mut injected = self.injector.inject(pod, &injection)?;
+        let mut secrets = list("imagePullSecrets");
+        let missing = self.pull_secrets.iter().map(|name| json!({"name": name})).filter(|it| !secrets.contains(it));
+        secrets.extend(missing.collect::<Vec<_>>());
+        if !secrets.is_empty() {
+            injected["spec"]["imagePullSecrets"] = secrets.into();
+        }
+        Ok(injected)
+    }
+
+    fn service(&self, name: Name, object: &Value) -> Result<Mutation, BoxError> {
         let service = ServiceInfo::new(name, decode(object)?, None);
         let users = self.context.cluster.scaled.find(service.key());
         let is_managed =
             users.iter().any(|scaled| !scaled.deleting && scaled.held_keys().any(|key| key == service.key()));
-        Ok(adopt::patch(&service).filter(|_| is_managed).map(|patch| {
-            let mut object = object.clone();
-            json_patch::merge(&mut object, &patch);
-            object
-        }))
+        let Some(patch) = adopt::patch(&service).filter(|_| is_managed) else { return Ok(None) };
+        let (mut mutated, saved) =
+            (object.clone(), |it: &Value| it["metadata"]["annotations"][SELECTOR_ANNOTATION].clone());
+        json_patch::merge(&mut mutated, &patch);
+        let selector = saved(&mutated);
+        let warning = (saved(object).is_string() && saved(object) != selector).then(|| {
+            let selector = selector.as_str().unwrap_or_default();
+            format!("Zeroscale keeps the selector in the annotation {SELECTOR_ANNOTATION}, which is now {selector}")
+        });
+        Ok(Some((mutated, warning)))
     }
 }
 

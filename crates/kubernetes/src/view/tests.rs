@@ -61,6 +61,7 @@ fn an_announcement_counts_until_the_api_says_otherwise() {
             activators: &[],
             announced: &|_| "10.0.0.1".parse().ok(),
             trouble: None,
+            paused: false,
         };
         let view = inputs.view(None, Moment::default());
         assert_eq!((view.pods[0].state, view.pods[0].address), (phase, address.parse().unwrap()), "{changes:?}");
@@ -93,5 +94,6 @@ fn pods_of_other_workloads_with_the_same_labels_are_not_owned() {
         let owner = json!({"metadata": {"ownerReferences": [{"kind": kind, "name": name, "controller": true}]}});
         assert_eq!(scaled().owns(&pod(&[owner])), owned, "{kind} {name}");
     }
+    assert!(!scaled().owns(&pod(&[json!({"spec": {"restartPolicy": "Never"}})])));
     assert!(!scaled().owns(&pod(&[json!({"status": {"phase": "Failed"}})])));
 }

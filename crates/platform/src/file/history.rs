@@ -60,6 +60,8 @@ fn view(parsed: resolve::View, before: Option<&Arc<ServiceView>>, now: Moment) -
         over_limit: parsed.without_room,
         network: parsed.network,
         port: None,
+        additional_ports: Vec::new(),
+        paused: false,
         profile: Default::default(),
     }
 }

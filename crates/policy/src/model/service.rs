@@ -86,6 +86,10 @@ pub struct ServiceView {
     pub network: Network,
     /// Set on Kubernetes, where requests are routed by port.
     pub port: Option<OwnPort>,
+    /// Activator ports that lead to further ports of its pods.
+    pub additional_ports: Vec<AdditionalPort>,
+    /// It is held at zero for maintenance, so requests must not wait for a pod.
+    pub paused: bool,
     /// What the platform has stored of earlier orders, as the first guess of a new autoscaler.
     pub profile: Profile,
 }
@@ -103,6 +107,8 @@ impl ServiceView {
             over_limit: 0,
             network,
             port: None,
+            additional_ports: Vec::new(),
+            paused: false,
             profile: Profile::default(),
         }
     }
@@ -124,6 +130,16 @@ pub struct OwnPort {
     pub uid: Arc<str>,
     /// 0 for a worker, which activators never see.
     pub number: u16,
+}
+
+/// An activator port whose requests go to another port of the pods, past their sidecars.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AdditionalPort {
+    pub number: u16,
+    /// What the app is declared to speak there; `None` = the client's version.
+    pub protocol: Option<Protocol>,
+    /// The app's port in each pod. A named port can have different numbers during a rollout.
+    pub targets: BTreeMap<PodName, u16>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -78,6 +78,8 @@ fn import(view: &RevisionView, frontend: Option<&Arc<Frontend>>, old: Option<&Se
         over_limit: without_room,
         network,
         port: frontend.map(|it| OwnPort { uid: it.uid.clone(), number: it.port }),
+        additional_ports: Vec::new(),
+        paused: false,
         profile: Default::default(),
     }
 }

@@ -46,17 +46,23 @@ spec:
         {{- end }}
     spec:
       serviceAccountName: zeroscale-{{ last . }}
-      # Service links would set ZEROSCALE_* variables.
-      enableServiceLinks: false
-      securityContext:
-        runAsNonRoot: true
-        seccompProfile: {type: RuntimeDefault}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: {{ $labels }}
+      {{- include "zeroscale.pod" . }}
+{{- end }}
+
+{{/* The fields of a pod's spec that the uninstall hook has too. */}}
+{{- define "zeroscale.pod" }}
+      {{- $values := index (first .).Values (last .) }}
+      # Service links would set ZEROSCALE_* variables.
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        seccompProfile: {type: RuntimeDefault}
       {{- range $key := list "priorityClassName" "nodeSelector" "tolerations" }}
       {{- with index $values $key }}
       {{ $key }}: {{ toJson . }}

@@ -13,6 +13,9 @@
   "resources" .Values.sidecar.resources
   "env" $sidecarEnv -}}
 {{- $env := dict "ZEROSCALE_INJECTOR" (toJson $injector) "ZEROSCALE_LOG_FORMAT" "json" -}}
+{{- with .Values.sidecar.imagePullSecrets | default .Values.image.pullSecrets -}}
+{{- $_ := set $env "ZEROSCALE_SIDECAR_PULL_SECRETS" (join "," .) -}}
+{{- end -}}
 {{- if .Values.ingress.enabled -}}
 {{- $_ := set $env "ZEROSCALE_KUBERNETES_INGRESS" "true" -}}
 {{- end -}}

@@ -51,6 +51,11 @@ spec:
       from: {{ toJson . }}
     {{- end }}
     {{- else }}
+    # The autoscalers ask which pods are unreachable.
+    - ports: [{port: 9090}]
+      from:
+        - podSelector:
+            matchLabels: {{ include "zeroscale.labels" "autoscaler" }}
     {{- if $.Values.ingress.enabled }}
     - ports: [{port: 8080}, {port: 8443}, {port: 10000, endPort: 19999}]
       {{- with $.Values.networkPolicy.ingressClients }}

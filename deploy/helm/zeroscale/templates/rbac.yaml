@@ -28,11 +28,16 @@ rules:
   - {apiGroups: [zeroscale.dev], resources: [scaledservices], verbs: [patch]}
   - {apiGroups: [zeroscale.dev], resources: [scaledservices/status], verbs: [update]}
   - {apiGroups: [events.k8s.io], resources: [events], verbs: [create, patch]}
-  # The deletion cost of idle pods.
-  - {apiGroups: [""], resources: [pods], verbs: [patch]}
+  # The deletion cost of idle pods, and the replacement of pods whose sidecar does not start.
+  - {apiGroups: [""], resources: [pods], verbs: [patch, delete]}
+  # Fitting the sidecar's resources.
+  - {apiGroups: [""], resources: [limitranges, resourcequotas], verbs: [list, watch]}
+  # Changed templates, and why pods cannot be created.
+  - {apiGroups: [apps], resources: [deployments, statefulsets], verbs: [list, watch]}
+  - {apiGroups: [""], resources: [events], verbs: [list]}
   # Adopting a Service and routing it.
   - {apiGroups: [""], resources: [services], verbs: [list, watch, patch]}
-  - {apiGroups: [""], resources: [endpoints], verbs: [delete]}
+  - {apiGroups: [""], resources: [endpoints], verbs: [list, watch, create, update, delete]}
   - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch, create, patch, delete]}
   - {apiGroups: [autoscaling], resources: [horizontalpodautoscalers], verbs: [list, watch]}
   - {apiGroups: [metrics.k8s.io], resources: [pods], verbs: [list]}

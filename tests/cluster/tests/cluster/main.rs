@@ -6,9 +6,13 @@
 
 mod knative;
 mod services {
+    mod adoption;
     mod chart;
+    mod fallback;
     mod injection;
     mod lifecycle;
+    mod pause;
+    mod ports;
     mod routing;
     mod scaling;
     mod signals;

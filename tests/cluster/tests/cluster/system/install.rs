@@ -59,10 +59,7 @@ fn the_documented_uninstall_leaves_every_workload_running() {
     let manual = sh("cat docs/kubernetes.md");
     let section = manual.split_once("## Uninstall").unwrap().1;
     let commands = section.split("```").nth(1).unwrap().strip_prefix("sh").unwrap();
-    let report = ns.under_load(|| {
-        ns.patch("services/gitops", json!({"spec": {"selector": {"app": "gitops"}}}));
-        sh(&format!("set -e{commands}"));
-    });
+    let report = ns.under_load(|| _ = sh(&format!("set -e{commands}")));
     let responses = ["asleep", "gitops", "web"].map(|app| ns.try_exec(&format!("curl -sSf {app}"), b""));
     sh("kubectl apply -f deploy/kustomize/namespace.yaml");
     helm_upgrade("");

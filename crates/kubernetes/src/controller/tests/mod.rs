@@ -1,8 +1,12 @@
 //! The plans against a model of the cluster, with one pass a second.
 
+mod safety;
+
+use super::endpoints::EndpointsInfo;
 use super::objects::{MANAGER_LABEL, SERVICE_LABEL, ServiceInfo, SliceInfo};
-use super::plan::{self, Inputs, Plan, Write};
-use super::{Progress, handover, status};
+use super::plan::{self, Inputs, Plan, Resolved, Routed, Write};
+use super::workload::WorkloadInfo;
+use super::{Progress, endpoints, fallback, handover, replicas, status};
 use crate::api::{Binding, Invalid, Stored};
 use crate::cluster::Name;
 use crate::cluster::cache::Entry;
@@ -30,6 +34,14 @@ struct Model {
     pods: [i64; 2],
     /// `None` for an invalid spec.
     resolved: Option<Binding>,
+    /// The reason why it is invalid.
+    refusal: &'static str,
+    deployment: Value,
+    endpoints: Option<Value>,
+    /// A merge patch for each pod, by number; the last is also for all further ones.
+    pod_changes: Vec<Value>,
+    unreachable: Vec<Name>,
+    events: Vec<String>,
     has_hpa: bool,
     activators_listen: bool,
     progress: Progress,
@@ -40,7 +52,7 @@ struct Model {
     /// Successful writes with their second, without Events and status reports.
     log: Vec<(u64, String)>,
     calls: usize,
-    /// The numbers of the calls that fail, and their status code.
+    /// The numbers of the calls that fail, and their status code. 403 for none denies every scale write.
     failing: (std::ops::Range<usize>, u16),
 }
 
@@ -48,10 +60,13 @@ fn entry<T: Entry>(name: &str, object: Value) -> Arc<T> {
     Arc::new(T::new(Name::new("shop", name), from_value(object).unwrap(), None))
 }
 
-fn pod(name: &str, ip: &str) -> Arc<PodInfo> {
+fn pod(name: &str, ip: &str, change: &Value) -> Arc<PodInfo> {
     let status = json!({"podIPs": [{"ip": ip}], "conditions": [{"type": "Ready", "status": "True"}]});
-    let metadata = json!({"annotations": {"zeroscale.dev/sidecar": ""}});
-    entry(name, json!({"metadata": metadata, "spec": {"containers": [{"name": "queue-proxy"}]}, "status": status}))
+    let annotations = json!({"zeroscale.dev/sidecar": "", "zeroscale.dev/injected": "true"});
+    let metadata = json!({"labels": {"app": "web"}, "annotations": annotations});
+    let mut pod = json!({"metadata": metadata, "spec": {"containers": [{"name": "queue-proxy"}]}, "status": status});
+    json_patch::merge(&mut pod, change);
+    entry(name, pod)
 }
 
 /// A merge patch, which must have the object's resource version.
@@ -81,6 +96,12 @@ impl Model {
             replicas: 2,
             pods: [2; 2],
             resolved: from_value(binding).unwrap(),
+            refusal: "InvalidSpec",
+            deployment: json!({"metadata": {}, "spec": {"template": {"metadata": {"labels": {"app": "web"}}}}}),
+            endpoints: None,
+            pod_changes: vec![json!({})],
+            unreachable: Vec::new(),
+            events: Vec::new(),
             has_hpa: false,
             activators_listen: true,
             progress: Progress::default(),
@@ -95,7 +116,11 @@ impl Model {
 
     /// Adopted, and at rest on that order.
     fn at(wanted: u32, path: Path) -> Model {
-        Model::new().run(20).order(wanted, path).run(20).with(|model| (model.log, model.calls) = (Vec::new(), 0))
+        Model::new()
+            .run(20)
+            .order(wanted, path)
+            .run(20)
+            .with(|model| (model.log, model.events, model.calls) = Default::default())
     }
 
     fn with(mut self, change: impl FnOnce(&mut Model)) -> Model {
@@ -116,7 +141,7 @@ impl Model {
     }
 
     fn deleted(self) -> Model {
-        self.with(|model| model.object["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z"))
+        self.with(|model| model.object["metadata"]["deletionTimestamp"] = json!(model.time()))
     }
 
     fn keda(self) -> Model {
@@ -141,17 +166,31 @@ impl Model {
     fn pass(&mut self) -> kube::Result<()> {
         let object: &Stored = &from_value(self.object.clone()).unwrap();
         let scaled = &*entry::<Scaled>("web", self.object.clone());
+        let workload = entry::<WorkloadInfo>("web", self.deployment.clone());
+        let change = |n: i64| &self.pod_changes[(n as usize).min(self.pod_changes.len() - 1)];
+        let service = scaled.route().map(|_| Routed {
+            info: entry::<ServiceInfo>("web", self.service.clone()),
+            slices: self.slices.iter().map(|(name, slice)| entry::<SliceInfo>(name, slice.clone())).collect(),
+            endpoints: self.endpoints.clone().map(|endpoints| entry::<EndpointsInfo>("web", endpoints)),
+        });
+        let resolved = self.resolved.clone().map(|binding| Resolved { binding, additional_routes: Vec::new() });
         let inputs = &mut Inputs {
             object,
             scaled,
-            resolved: self.resolved.clone().filter(|_| !scaled.deleting),
-            invalid: self.resolved.is_none().then(|| Invalid::new("InvalidSpec", "spec", "is invalid")),
+            resolved: resolved.filter(|_| !scaled.deleting),
+            invalid: self.resolved.is_none().then(|| Invalid::new(self.refusal, "spec", "is invalid")),
             health: None,
-            time: Timestamp::UNIX_EPOCH,
-            pods: (0..self.pods[0]).map(|n| pod(&format!("web-{n}"), &format!("10.0.0.{n}"))).collect(),
-            activators: vec![pod("activator", "10.0.1.1")],
-            service: scaled.route().map(|_| entry::<ServiceInfo>("web", self.service.clone())),
-            slices: self.slices.iter().map(|(name, slice)| entry::<SliceInfo>(name, slice.clone())).collect(),
+            time: self.time(),
+            pods: (0..self.pods[0]).map(|n| pod(&format!("web-{n}"), &format!("10.0.0.{n}"), change(n))).collect(),
+            activators: vec![pod("activator", "10.0.1.1", &json!({}))],
+            services: service.into_iter().collect(),
+            other_services: Vec::new(),
+            shares_service: false,
+            replica_failure: workload.replica_failure.clone(),
+            injection_hash: workload.template.clone(),
+            workload: Some(workload),
+            unreachable: self.unreachable.clone(),
+            listening: None,
             has_hpa: self.has_hpa,
             replicas: scaled.binding.as_ref().map(|_| self.replicas),
             probe_passed: false,
@@ -159,11 +198,21 @@ impl Model {
             now: self.began + Duration::from_secs(self.second),
         };
         if handover::is_due(inputs) {
-            return self.carry_out(inputs, handover::plan).map(drop);
+            if self.carry_out(inputs, handover::plan).is_err() && self.failing.1 == 403 {
+                handover::after_failure(inputs, "denied")
+                    .into_iter()
+                    .for_each(|write| _ = self.write(write, inputs.now));
+            }
+            return Ok(());
         }
-        let (routing, scaling) = (self.carry_out(inputs, plan::route), self.carry_out(inputs, plan::scale));
-        let writes = status::plan(inputs, routing, scaling)?.writes;
-        writes.into_iter().try_for_each(|write| self.write(write, inputs.now))
+        let (routing, scaling) = (self.carry_out(inputs, plan::route), self.carry_out(inputs, replicas::plan));
+        let replacing = self.carry_out(inputs, fallback::plan);
+        let writes = status::plan(inputs, routing, replacing.and(scaling))?.writes;
+        writes.into_iter().chain(endpoints::writes(inputs)).try_for_each(|write| self.write(write, inputs.now))
+    }
+
+    fn time(&self) -> Timestamp {
+        Timestamp::from_second(self.second as i64).unwrap()
     }
 
     fn carry_out(&mut self, inputs: &mut Inputs<'_>, planner: fn(&Inputs<'_>) -> Plan) -> kube::Result<Plan> {
@@ -178,7 +227,8 @@ impl Model {
     fn write(&mut self, write: Write, now: Instant) -> kube::Result<()> {
         if !matches!(write, Write::Progress(_) | Write::Event(_) | Write::DeletionCost(..)) {
             self.calls += 1;
-            if self.failing.0.contains(&self.calls) {
+            let is_forbidden = self.failing.0 == (0..0) && self.failing.1 == 403 && matches!(write, Write::Replicas(_));
+            if self.failing.0.contains(&self.calls) || is_forbidden {
                 return Err(kube::Error::Api(
                     from_value(json!({"status": "Failure", "code": self.failing.1, "reason": "", "message": ""}))
                         .unwrap(),
@@ -199,16 +249,30 @@ impl Model {
             }
             Write::Status(status) => {
                 let old = std::mem::replace(&mut self.object["status"], json!(status));
-                (old["binding"] != json!(status.binding)).then(|| "binding".into())
+                (old["binding"] != json!(status.fields.binding)).then(|| "binding".into())
             }
-            Write::Event(event) => Some(event.reason).filter(|reason| reason == "NoSelector"),
+            Write::Event(event) => Some(event.reason)
+                .inspect(|reason| self.events.push(reason.clone()))
+                .filter(|reason| reason == "NoSelector"),
             Write::Service(_, patch) => {
                 merge(&mut self.service, &patch);
                 let selector = &self.service["spec"]["selector"];
-                assert!(*selector == json!({"app": "web"}) || (selector.is_null() && self.slices.contains_key(OURS)));
+                assert!(selector["app"].is_string() || (selector.is_null() && self.slices.contains_key(OURS)));
                 Some(if selector.is_null() { "-selector" } else { "+selector" }.into())
             }
-            Write::DeleteEndpoints(_) => Some("-endpoints".into()),
+            Write::Endpoints(endpoints) => {
+                self.endpoints = Some(json!(endpoints));
+                None
+            }
+            Write::DeleteEndpoints(_) => {
+                self.endpoints = None;
+                Some("-endpoints".into())
+            }
+            Write::DeletePod(pod, _) => {
+                assert!(self.object["status"]["sidecarFallback"].is_object(), "the replacement would get a sidecar");
+                self.pod_changes = vec![json!({"spec": {"containers": []}})];
+                Some(format!("-pod {}", pod.name))
+            }
             Write::Slice(slice) => {
                 self.slices.insert(slice.name_any(), json!(slice));
                 Some(format!(
@@ -222,7 +286,8 @@ impl Model {
             }
             Write::DeletionCost(pod, cost) => Some(format!("cost {} {}", pod.name, cost.unwrap())),
             Write::Replicas(replicas) => {
-                let is_proxied = self.proxied.is_some_and(|since| self.second - since >= GRACE);
+                let grace = if self.object["spec"]["pausedReplicas"] == 0 { 2 } else { GRACE };
+                let is_proxied = self.proxied.is_some_and(|since| self.second - since >= grace);
                 assert!(replicas > 0 || (is_proxied && self.activators_listen), "an early step to zero");
                 self.replicas = replicas;
                 Some(format!("replicas {replicas}"))
@@ -292,7 +357,11 @@ fn release_restores_the_replicas_then_the_selector_and_removes_our_slices_last()
         ("running", Model::at(2, Direct).deleted(), "0: +selector, 1: -ours, 3: -finalizer"),
         ("an HPA", has_hpa.deleted(), "0: +selector, 1: -ours, 3: -finalizer"),
         ("KEDA at zero", zero().keda().deleted(), "0: +selector, 1: -ours, 1: -finalizer"),
-        ("no selector", no_selector.deleted(), "0: NoSelector, 0: -ours, 1: NoSelector, 2: NoSelector, 2: -finalizer"),
+        (
+            "no selector",
+            no_selector.deleted(),
+            "0: NoSelector, 0: -endpoints, 0: -ours, 1: NoSelector, 2: NoSelector, 2: -finalizer",
+        ),
         ("never bound", Model::new().deleted(), ""),
         ("now a worker", rebound(|new| new.route = None), "0: replicas 2, 2: +selector, 3: -ours, 5: binding"),
         ("another target", rebound(|new| new.target.name = "b".into()), "0: replicas 2, 0: binding, 1: replicas 0"),

@@ -1,0 +1,42 @@
+//! Phase 5 on an additional port, whose requests go to the app directly.
+
+use super::context::{InboundRequest, RequestContext};
+use super::upstream::{self, AttemptOutcome};
+use crate::probing::ejection;
+use crate::revision::condition::Condition;
+use crate::revision::pods::Pod;
+use plumbing::admission::limiter::{Back, Permit};
+use plumbing::message::reason::Reason;
+use plumbing::server::refuse::Refusal;
+use policy::world::Protocol;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long a refused connection is retried. Readiness covers only the main port, and an app opens its ports in turn.
+pub(super) const CONNECT_RETRY: Duration = Duration::from_secs(2);
+
+/// The app's end of an additional port, in one pod.
+pub(super) struct Target {
+    pub(super) pod: Arc<Pod>,
+    pub(super) protocol: Option<Protocol>,
+}
+
+pub(super) async fn send(
+    ctx: &mut RequestContext,
+    request: &InboundRequest,
+    permit: &Permit,
+    port: u16,
+) -> AttemptOutcome {
+    let closed = || AttemptOutcome::Error(Refusal::because(Reason::ConnectFailed, "the app's port is closed"), None);
+    let Some(pod) = ctx.revision.pods.get(permit.pod()) else { return AttemptOutcome::NotServed(Back::Gone) };
+    let Some((number, protocol)) = ctx.revision.additional_target(port, &pod.name) else { return closed() };
+    let pod = Pod::new(pod.name.clone(), (pod.address.ip(), number).into(), Condition::with_sidecar(false));
+    let outcome = upstream::send(ctx, request, permit, Some(&Target { pod, protocol })).await;
+    if !matches!(outcome, AttemptOutcome::NotServed(Back::Doubted))
+        || !ejection::passes_probe(&ctx.revision, permit.pod(), &ctx.session.downstream.worker).await
+    {
+        return outcome;
+    }
+    // The pod serves its main port, so it must not be ejected. It may have started just before the probe.
+    if std::mem::replace(&mut ctx.retried, true) { closed() } else { AttemptOutcome::NotServed(Back::Gone) }
+}

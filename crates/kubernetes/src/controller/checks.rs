@@ -1,0 +1,124 @@
+//! What adoption would break: causes to refuse a Service, and causes for a warning. No I/O.
+
+use super::objects::ServiceInfo;
+use super::plan::Inputs;
+use crate::api::{self, Invalid, Labels, Route, ScaledPort};
+use crate::cluster::pod::PodInfo;
+use crate::cluster::selector::selects;
+use std::sync::Arc;
+
+/// The reason of a Service that leads to other pods. It is handed back if it was taken over.
+pub(super) const MISMATCH: &str = "SelectorMismatch";
+/// Labels that a StatefulSet gives to each pod, which end in its ordinal.
+const ORDINAL_LABELS: [&str; 2] = ["statefulset.kubernetes.io/pod-name", "apps.kubernetes.io/pod-index"];
+
+/// A reason and a message.
+pub(super) type Warning = (&'static str, String);
+
+/// Which of a workload's pods a Service's selector picks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Selection {
+    All,
+    /// One pod of a StatefulSet, which needs this many replicas.
+    Ordinal(i64),
+    /// Those with a label that the template lacks, so that new pods may never get it.
+    Labelled,
+    /// It contradicts the template, and picks none of the pods.
+    None,
+}
+
+impl Selection {
+    /// `labels` are those that every new pod has.
+    pub(super) fn of(selector: &Labels, labels: &Labels, pods: &[Arc<PodInfo>]) -> Selection {
+        let further: Vec<_> = selector.iter().filter(|(key, value)| labels.get(*key) != Some(value)).collect();
+        let ordinal = |value: &str| value.rsplit('-').next()?.parse::<u32>().ok();
+        match further[..] {
+            [] => Selection::All,
+            [(key, value)] if ORDINAL_LABELS.contains(&key.as_str()) => {
+                ordinal(value).map_or(Selection::None, |ordinal| Selection::Ordinal(i64::from(ordinal) + 1))
+            }
+            _ if pods.iter().any(|pod| !pod.terminating && selects(selector, &pod.labels)) => Selection::Labelled,
+            _ if further.iter().any(|(key, _)| labels.contains_key(*key)) => Selection::None,
+            _ => Selection::Labelled,
+        }
+    }
+}
+
+/// Why this port of the Service should not be taken over. `field` is where the spec names it.
+pub(super) fn obstacle(service: &ServiceInfo, port: &ScaledPort, field: &str) -> Option<Invalid> {
+    let name = &service.name.name;
+    if service.is_of_argo_rollouts {
+        let problem = format!("Argo Rollouts manages the selector of Service {name}");
+        return Some(Invalid::new("ManagedService", field, problem));
+    }
+    let port = service.ports().find(|own| own.name.as_deref().unwrap_or_default() == port.name)?;
+    let problem = format!(
+        "port {} of Service {name} {}; only clear-text HTTP can be counted, so set `appProtocol: http` if it is that",
+        port.port,
+        api::other_protocol(port)?
+    );
+    Some(Invalid::new("InvalidPort", format!("{field}.port"), problem))
+}
+
+/// What does not work as it did without Zeroscale.
+pub(super) fn warnings(inputs: &Inputs<'_>) -> Vec<Warning> {
+    let mut warnings = Vec::new();
+    for service in inputs.services.iter().map(|service| &*service.info) {
+        let routes: Vec<_> = inputs.scaled.routes().filter(|route| *route.service == *service.name.name).collect();
+        // A binding that is older than these checks, or than the cause, stays.
+        let obstacles = routes.iter().filter_map(|route| obstacle(service, &route.port, "spec.service"));
+        warnings.extend(obstacles.map(|invalid| (invalid.reason, invalid.problem)));
+        warnings.extend(of_service(service, &routes, inputs.scaled.settings.revision.bounds.min_scale == 0));
+    }
+    let name = inputs.scaled.route().map_or("", |route| &route.service);
+    match inputs.selection() {
+        Selection::All | Selection::Ordinal(_) => {}
+        Selection::Labelled => warnings.push((
+            "NarrowSelector",
+            format!("Service {name} selects by a label that new pods lack, so the workload is not scaled in"),
+        )),
+        Selection::None => warnings.push((
+            MISMATCH,
+            format!("the selector of Service {name} picks no pod and is ignored; requests go to the workload"),
+        )),
+    }
+    if inputs.shares_service {
+        warnings.push(("SharedService", format!("Service {name} also selects other pods, which get no requests")));
+    }
+    warnings.extend(inputs.other_services.iter().map(|other| {
+        let problem = "also selects the pods, but wakes nothing and is not counted; list it in spec.additionalPorts";
+        ("OtherService", format!("Service {} {problem}", other.name.name))
+    }));
+    warnings.dedup();
+    warnings
+}
+
+fn of_service(service: &ServiceInfo, routes: &[&Route], may_sleep: bool) -> Vec<Warning> {
+    let (name, spec, mut warnings) = (&service.name.name, &service.spec, Vec::new());
+    let policies = [
+        ("externalTrafficPolicy", &spec.external_traffic_policy),
+        ("internalTrafficPolicy", &spec.internal_traffic_policy),
+    ];
+    for (field, _) in policies.iter().filter(|(_, policy)| policy.as_deref() == Some("Local")) {
+        let problem = "so only nodes with an activator respond while the activators are in the path";
+        warnings.push(("LocalTrafficPolicy", format!("Service {name} has {field}: Local, {problem}")));
+    }
+    if let Some(cause) = service.pod_targets {
+        let problem = "which loses all its targets at each path switch; set scaling.targetBurstCapacity to -1";
+        warnings
+            .push(("PodTargets", format!("Service {name} has a load balancer with pod targets ({cause}), {problem}")));
+    }
+    if spec.session_affinity.as_deref() == Some("ClientIP") {
+        let problem = "which does not hold while the activators are in the path; see spec.affinity";
+        warnings.push(("SessionAffinity", format!("Service {name} has sessionAffinity: ClientIP, {problem}")));
+    }
+    let is_routed = |name: &str| routes.iter().any(|route| route.port.name == name);
+    let others = service.ports().filter(|port| may_sleep && !is_routed(port.name.as_deref().unwrap_or_default()));
+    let numbers: Vec<_> = others.map(|port| port.port.to_string()).collect();
+    if !numbers.is_empty() {
+        let problem = "list those that speak HTTP in spec.additionalPorts, or set scaling.minScale";
+        let ports = numbers.join(", ");
+        warnings.push(("OtherPort", format!("Service {name} has ports that wake nothing ({ports}); {problem}")));
+    }
+    warnings
+}

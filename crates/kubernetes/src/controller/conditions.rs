@@ -1,0 +1,181 @@
+//! The status, reason and message of each condition. No I/O.
+
+use super::plan::Inputs;
+use super::{checks, replicas};
+use crate::api::{AddedStatus, Invalid, Pause, RequestPath, Route};
+use crate::cluster::pod::PodInfo;
+use crate::inject;
+use crate::signals::Health;
+use crate::view::Stall;
+use policy::world::TroubleKind;
+use std::time::Duration;
+
+/// How long requests wait for a pod that cannot be created. That covers the retry without a sidecar.
+const CREATE_WAIT: Duration = Duration::from_secs(20);
+/// Until then a failing probe is just an app that starts.
+const PROBE_WAIT: Duration = Duration::from_secs(15);
+/// Warnings in one message.
+const WARNINGS_MAX: usize = 10;
+
+pub(super) type State = (&'static str, &'static str, String);
+
+/// All but `Ready`, by type. `added` is the status that is about to be written.
+pub(super) fn others(inputs: &Inputs<'_>, added: &AddedStatus) -> Vec<(&'static str, State)> {
+    let scaled = inputs.scaled;
+    let states = [
+        ("Active", scaled.binding.as_ref().map(|_| active(inputs, added))),
+        ("SidecarInjected", scaled.route().map(|route| sidecar(inputs, route, added))),
+        ("SignalsHealthy", inputs.health.clone().map(signals)),
+        ("Compatible", scaled.route().map(|_| compatible(inputs))),
+        ("Paused", scaled.pause.filter(|_| scaled.binding.is_some()).map(|pause| paused(inputs, pause))),
+    ];
+    states.into_iter().filter_map(|(kind, state)| Some((kind, state?))).collect()
+}
+
+pub(super) fn ready(inputs: &Inputs<'_>, invalid: Option<&Invalid>, path: Option<RequestPath>) -> State {
+    match (invalid, path) {
+        (Some(invalid), _) => ("False", invalid.reason, invalid.to_string()),
+        (None, _) if inputs.scaled.route().is_none() => ("True", "Managed", "Signals scale the workload".to_owned()),
+        (None, None) => ("Unknown", "Pending", "Waiting for the activators to take over the Service".to_owned()),
+        (None, Some(_)) if inputs.scaled.spec.is_scaled_by_keda() => {
+            ("True", "Managed", "Requests are held and counted; KEDA scales the workload".to_owned())
+        }
+        (None, Some(_)) => ("True", "Managed", "Requests to the Service scale the workload".to_owned()),
+    }
+}
+
+fn active(inputs: &Inputs<'_>, added: &AddedStatus) -> State {
+    let is_worker = inputs.scaled.route().is_none();
+    let ordered = inputs.progress.order.as_ref().map(|order| order.wanted.into());
+    let wanted = replicas::wanted(inputs).map(|(wanted, _)| wanted).filter(|_| !inputs.scaled.spec.is_scaled_by_keda());
+    let is_idle = wanted.or(ordered).map_or(inputs.pods.is_empty(), |wanted| wanted == 0);
+    let is_stateful = inputs.scaled.binding.as_ref().is_some_and(|binding| binding.target.kind == "StatefulSet");
+    let old_pod = inputs.pods.iter().find(|pod| pod.terminating).filter(|_| is_stateful && !is_idle);
+    let is_current = |hash: &String| inputs.workload.as_ref().is_some_and(|workload| workload.template == *hash);
+    let tried = added.template.as_ref().filter(|template| is_idle && is_current(&template.hash));
+    match inputs.stall() {
+        Some(Stall::Failed(TroubleKind::StartFailed, text)) => ("False", "StartFailed", text),
+        Some(Stall::Failed(TroubleKind::StartTimeout, text)) => ("False", "StartTimeout", text),
+        Some(Stall::Unschedulable(text)) => ("Unknown", "Unschedulable", text),
+        None if let Some(state) = serving(inputs) => state,
+        None if inputs.scaled.is_paused_at_zero(&inputs.pods) => ("False", "Paused", "Paused at zero".to_owned()),
+        None if let Some(failure) = &inputs.replica_failure => {
+            let status = if inputs.age(inputs.progress.lacking_since) < CREATE_WAIT { "Unknown" } else { "False" };
+            (status, "ReplicaFailure", failure.clone())
+        }
+        None if let Some(text) = inputs.live_pods().find_map(|pod| failing_probe(inputs, pod)) => {
+            ("Unknown", "ProbeFailing", text)
+        }
+        None if let Some(failure) = tried.and_then(|template| template.failure.as_ref()) => {
+            ("False", "StartFailed", format!("the changed template was tried: {failure}"))
+        }
+        None if let Some(pod) = old_pod => {
+            ("Unknown", "Starting", format!("The StatefulSet waits until its old pod {} has stopped", pod.name.name))
+        }
+        None if is_idle && is_worker => ("False", "Idle", "Scaled to zero until a trigger is active".to_owned()),
+        None if is_worker => ("Unknown", "Starting", "No pod is ready yet".to_owned()),
+        None if is_idle => ("False", "Idle", "Scaled to zero until the next request".to_owned()),
+        None if inputs.pods.iter().any(|pod| pod.is_serving()) => {
+            ("Unknown", "Starting", "Requests wait for a ready pod that the Service selects".to_owned())
+        }
+        None => ("Unknown", "Starting", "Requests wait for the first ready pod".to_owned()),
+    }
+}
+
+/// `None` without a ready pod.
+fn serving(inputs: &Inputs<'_>) -> Option<State> {
+    let pods = inputs.routed_pods();
+    let (lost, reached): (Vec<_>, Vec<_>) =
+        pods.iter().filter(|pod| pod.is_serving()).partition(|pod| inputs.unreachable.contains(&pod.name));
+    let lost = lost.first().map(|pod| {
+        let port =
+            inputs.scaled.route().and_then(|route| pod.serving_port(&route.port.target_port)).unwrap_or_default();
+        let advice = "check that the app listens, and that NetworkPolicies admit the activators";
+        format!("the activators cannot reach pod {} on port {port}; {advice}", pod.name.name)
+    });
+    if reached.is_empty() {
+        return lost.map(|text| ("False", "Unreachable", text));
+    }
+    let problem = lost.as_ref().or(inputs.replica_failure.as_ref());
+    Some((
+        "True",
+        "Serving",
+        problem.map_or("Pods are ready".to_owned(), |it| format!("Some pods are ready, but {it}")),
+    ))
+}
+
+fn failing_probe(inputs: &Inputs<'_>, pod: &PodInfo) -> Option<String> {
+    let app = pod.sidecar.as_ref()?.starting.as_ref().filter(|app| inputs.age(app.running_since) >= PROBE_WAIT)?;
+    let cause = match app.app_is_ready {
+        true => format!("it cannot reach the app on port {}", inputs.scaled.route()?.port.target_port),
+        false => "the app's own probe does not pass".to_owned(),
+    };
+    Some(format!("the sidecar's probe fails in pod {}: {cause}", pod.name.name))
+}
+
+fn signals((health, is_complete): (Health, bool)) -> State {
+    let failures = health.iter().filter_map(|(signal, error)| Some(format!("{signal}: {}", error.as_ref()?)));
+    match failures.collect::<Vec<_>>().join("; ") {
+        failures if !failures.is_empty() => ("False", "SignalFailed", failures),
+        _ if is_complete => ("True", "Read", "The last reading of every signal succeeded".to_owned()),
+        _ => ("Unknown", "NotReadYet", "Some signals have not been read yet".to_owned()),
+    }
+}
+
+fn sidecar(inputs: &Inputs<'_>, route: &Route, added: &AddedStatus) -> State {
+    let expected = inject::summary(&inputs.scaled.name.name, &inputs.scaled.settings, &route.port);
+    let sidecars = || inputs.live_pods().map(|pod| pod.sidecar.as_ref().map(|sidecar| &sidecar.summary));
+    let (status, reason, message) = if !inputs.scaled.spec.sidecar {
+        ("False", "Disabled", "spec.sidecar is false, so the activators stay in the path")
+    } else if inputs.scaled.bypasses_sidecar() {
+        ("False", "Disabled", "The activators enforce containerConcurrency, because it covers several ports")
+    } else if let Some(fallback) = &added.sidecar_fallback {
+        return (
+            "False",
+            "FellBack",
+            format!("New pods get no sidecar, and the activators serve them: {}", fallback.cause),
+        );
+    } else if sidecars().next().is_none() {
+        ("Unknown", "NoPods", "There are no pods")
+    } else if let Some(obstacle) = inputs.live_pods().find_map(|pod| pod.not_injected.as_ref()) {
+        return (
+            "False",
+            "Missing",
+            format!("Some pods have no sidecar, and the activators serve them: {obstacle:.300}"),
+        );
+    } else if sidecars().any(|sidecar| sidecar.is_none()) {
+        (
+            "False",
+            "Missing",
+            "Some pods have no sidecar; new pods get one if the namespace has the label zeroscale.dev/inject=enabled \
+             and the API server can reach the autoscalers on port 8443",
+        )
+    } else if sidecars().any(|sidecar| sidecar != Some(&expected)) {
+        (
+            "False",
+            "Outdated",
+            "Some sidecars have an earlier limit, timeout, port or address; restart the workload to update them",
+        )
+    } else {
+        ("True", "Injected", "Every pod has a current sidecar")
+    };
+    (status, reason, message.to_owned())
+}
+
+fn compatible(inputs: &Inputs<'_>) -> State {
+    let warnings = checks::warnings(inputs);
+    let Some((reason, _)) = warnings.first() else { return ("True", "NoWarnings", "No conflict is known".to_owned()) };
+    let mut texts: Vec<_> = warnings.iter().take(WARNINGS_MAX).map(|(_, text)| text.clone()).collect();
+    texts.extend((warnings.len() > WARNINGS_MAX).then(|| format!("{} more", warnings.len() - WARNINGS_MAX)));
+    ("False", reason, texts.join(". "))
+}
+
+fn paused(inputs: &Inputs<'_>, pause: Pause) -> State {
+    match pause {
+        _ if inputs.scaled.spec.is_scaled_by_keda() || (inputs.has_hpa && inputs.replicas != Some(0)) => {
+            ("False", "ScaledElsewhere", "KEDA or an HPA writes the replicas, so pause that as well".to_owned())
+        }
+        Pause::At(replicas) => ("True", "Paused", format!("The replicas are held at {replicas}")),
+        Pause::Current => ("True", "Paused", "The replicas are left as they are".to_owned()),
+    }
+}

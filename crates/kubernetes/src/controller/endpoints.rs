@@ -1,0 +1,75 @@
+//! A Service's Endpoints object, for Prometheus and the API server's proxy. No I/O.
+//!
+//! It lists the app's own ports, so that a scrape neither wakes the service nor keeps it awake.
+
+use super::objects::ServiceInfo;
+use super::plan::{Inputs, Write};
+use super::{adopt, slices, workload};
+use crate::api::ScaledPort;
+use crate::cluster::Name;
+use crate::cluster::cache::Entry;
+use k8s_openapi::api::core::v1::{EndpointAddress, EndpointPort, EndpointSubset, Endpoints};
+use kube::ResourceExt;
+use kube::api::ObjectMeta;
+use std::collections::BTreeMap;
+
+/// Marks an Endpoints object as ours, with the hash of its contents.
+const HASH_LABEL: &str = "zeroscale.dev/endpoints";
+/// Without it Kubernetes would copy the object into slices that lead past the activators.
+const SKIP_MIRROR_LABEL: &str = "endpointslice.kubernetes.io/skip-mirror";
+/// Kubernetes truncates its own objects here.
+const ADDRESSES_MAX: usize = 1000;
+
+#[derive(Debug, PartialEq)]
+pub(super) struct EndpointsInfo {
+    pub(super) name: Name,
+    hash: Option<String>,
+}
+
+impl Entry for EndpointsInfo {
+    type Object = Endpoints;
+    const OPTIONAL: bool = true;
+    const LABELS: Option<&'static str> = Some(HASH_LABEL);
+
+    fn new(name: Name, endpoints: Endpoints, _: Option<&EndpointsInfo>) -> EndpointsInfo {
+        EndpointsInfo { name, hash: endpoints.labels().get(HASH_LABEL).cloned() }
+    }
+}
+
+/// Writes those that differ, once Kubernetes has let go of them.
+pub(super) fn writes(inputs: &Inputs<'_>) -> Vec<Write> {
+    let is_taken_over =
+        |it: &&super::plan::Routed| inputs.scaled.path.is_some() && adopt::take_over(&it.info, &it.slices).is_empty();
+    let differing = inputs.services.iter().filter(is_taken_over).filter_map(|service| {
+        let desired = desired(inputs, &service.info);
+        let stored = service.endpoints.as_ref().and_then(|endpoints| endpoints.hash.as_ref());
+        (stored != desired.labels().get(HASH_LABEL)).then(|| Write::Endpoints(desired.into()))
+    });
+    differing.collect()
+}
+
+fn desired(inputs: &Inputs<'_>, service: &ServiceInfo) -> Endpoints {
+    let is_ipv6 = service.spec.ip_families.iter().flatten().next().is_some_and(|family| family == "IPv6");
+    // A named port can have different numbers during a rollout.
+    let mut by_numbers = BTreeMap::<Vec<Option<u16>>, Vec<EndpointAddress>>::new();
+    for pod in inputs.routed_pods().iter().filter(|pod| pod.is_serving()).take(ADDRESSES_MAX) {
+        let Some(ip) = pod.ips.iter().find(|ip| ip.is_ipv6() == is_ipv6) else { continue };
+        let numbers = service.ports().map(|port| pod.app_port(&ScaledPort::from(port).target_port)).collect();
+        let (node_name, target_ref) = (pod.node.clone(), Some(slices::reference(pod)));
+        let address = EndpointAddress { ip: ip.to_string(), node_name, target_ref, hostname: None };
+        by_numbers.entry(numbers).or_default().push(address);
+    }
+    let subsets = by_numbers.into_iter().map(|(numbers, addresses)| {
+        let ports = service.ports().zip(numbers).filter_map(|(port, number)| {
+            let (name, protocol, app_protocol) = (port.name.clone(), port.protocol.clone(), port.app_protocol.clone());
+            Some(EndpointPort { name, port: number?.into(), protocol, app_protocol })
+        });
+        EndpointSubset { addresses: Some(addresses), ports: Some(ports.collect()), not_ready_addresses: None }
+    });
+    let (subsets, mut labels): (Vec<_>, _) = (subsets.collect(), service.labels.clone());
+    labels.insert(HASH_LABEL.to_owned(), workload::hash(&(&subsets, &service.labels, &service.uid)));
+    labels.insert(SKIP_MIRROR_LABEL.to_owned(), "true".to_owned());
+    let (name, owner_references) = (Some(service.name.name.to_string()), Some(vec![service.as_owner()]));
+    let metadata = ObjectMeta { name, labels: Some(labels), owner_references, ..ObjectMeta::default() };
+    Endpoints { metadata, subsets: Some(subsets) }
+}

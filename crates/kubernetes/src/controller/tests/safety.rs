@@ -1,0 +1,240 @@
+//! A service that worked keeps working, or its status says why not.
+
+use super::*;
+
+impl Model {
+    fn condition(&self, kind: &str) -> (&str, &str) {
+        let mut all = self.object["status"]["conditions"].as_array().unwrap().iter();
+        let condition = all.find(|condition| condition["type"] == kind).unwrap();
+        (condition["reason"].as_str().unwrap(), condition["message"].as_str().unwrap())
+    }
+
+    fn spec(self, change: Value) -> Model {
+        self.with(|model| json_patch::merge(&mut model.object["spec"], &change))
+    }
+
+    fn pods(self, changes: &[Value]) -> Model {
+        self.with(|model| model.pod_changes = changes.to_vec())
+    }
+
+    /// A new template, whose rollout has this many pods, updated pods and ready pods.
+    fn template(self, image: &str, [all, updated, ready]: [i64; 3]) -> Model {
+        let status = json!({"replicas": all, "updatedReplicas": updated, "readyReplicas": ready});
+        let change = json!({"spec": {"template": {"spec": image}}, "status": status});
+        self.with(|model| json_patch::merge(&mut model.deployment, &change))
+    }
+
+    fn selector(self, selector: Value) -> Model {
+        self.with(|model| {
+            model.service["metadata"]["annotations"]["zeroscale.dev/selector"] = selector.to_string().into()
+        })
+    }
+}
+
+/// A pod that is not ready, with these states of the sidecar and the app.
+fn unready(sidecar: Value, app: Value) -> Value {
+    let status = |name, mut status: Value| {
+        json_patch::merge(&mut status, &json!({"name": name}));
+        status
+    };
+    json!({"status": {"conditions": [], "containerStatuses": [status("queue-proxy", sidecar), status("app", app)]}})
+}
+
+fn running() -> Value {
+    json!({"ready": true, "state": {"running": {"startedAt": "1970-01-01T00:00:40Z"}}})
+}
+
+fn waiting(reason: &str) -> Value {
+    json!({"restartCount": i32::from(reason == "CrashLoopBackOff"), "state": {"waiting": {"reason": reason}}})
+}
+
+#[test]
+fn a_pause_holds_the_replicas_whatever_is_ordered() {
+    let at = |replicas: u32| json!({"pausedReplicas": replicas});
+    check([
+        ("at zero under load", Model::at(2, Direct).spec(at(0)), "0: slice 10.0.1.1, 2: replicas 0"),
+        ("above zero", Model::at(0, Activator).spec(at(3)), "0: replicas 3"),
+        ("as it is", Model::at(1, Activator).spec(json!({"paused": true})).order(0, Activator), ""),
+        ("no wake-up", Model::at(0, Activator).spec(json!({"paused": true})).order(1, Activator), ""),
+        (
+            "deleted",
+            Model::at(0, Activator).spec(at(0)).deleted(),
+            "0: replicas 2, 2: +selector, 3: -ours, 5: -finalizer",
+        ),
+    ]);
+    assert_eq!(Model::at(2, Direct).spec(at(0)).run(9).condition("Active").0, "Paused");
+}
+
+#[test]
+fn only_a_change_by_hand_that_is_undone_leaves_an_event() {
+    let is_noted = |model: Model| model.run(20).events.contains(&"ScaleUndone".to_owned());
+    let by_hand = |replicas| Model::at(1, Activator).with(|model| model.replicas = replicas);
+    assert!(is_noted(by_hand(0)) && is_noted(by_hand(3)));
+    assert!(!is_noted(by_hand(3).spec(json!({"paused": true}))));
+    assert!(!is_noted(Model::at(1, Activator).order(3, Activator).run(1).order(0, Activator)));
+    assert!(!is_noted(Model::new().order(0, Activator)));
+}
+
+#[test]
+fn a_template_that_changes_at_zero_is_tried_with_one_pod() {
+    let tried = || Model::at(0, Activator).template("new", [0; 3]).run(5);
+    assert_eq!(tried().replicas, 1);
+    let good = tried().template("new", [1; 3]).run(5);
+    assert_eq!((good.replicas, good.condition("Active").0), (0, "Idle"));
+
+    let failing = unready(running(), waiting("ErrImagePull"));
+    let bad = tried().pods(std::slice::from_ref(&failing)).template("new", [1, 1, 0]).run(9);
+    assert_eq!((bad.replicas, bad.condition("Active").0), (0, "StartFailed"));
+    assert_eq!(bad.template("fixed", [0; 3]).pods(&[json!({})]).run(1).replicas, 1);
+
+    // At zero, only the new template would come back.
+    let stuck = Model::at(2, Activator).pods(&[json!({}), failing]).template("new", [2, 1, 1]);
+    assert_eq!(stuck.order(0, Activator).run(30).replicas, 1);
+    let paused = Model::at(0, Activator).with(|model| model.deployment["spec"]["paused"] = true.into());
+    assert_eq!(paused.template("new", [0; 3]).timeline(), "");
+}
+
+#[test]
+fn pods_that_may_fail_because_of_their_sidecar_are_replaced_without_one() {
+    let with_probe = |mut pod: Value| {
+        pod["spec"] = json!({"containers": [{"name": "queue-proxy"}, {"name": "app", "readinessProbe": {}}]});
+        pod
+    };
+    let offline = |mut pod: Value| {
+        pod["metadata"] = json!({"annotations": {"zeroscale.dev/injected": null}});
+        pod
+    };
+    let (unpulled, crashing) =
+        (unready(waiting("ErrImagePull"), running()), unready(running(), waiting("CrashLoopBackOff")));
+    let one = |pod: &Value| Model::at(1, Activator).pods(std::slice::from_ref(pod));
+    check([
+        ("its image", one(&unpulled), "1: -pod web-0"),
+        ("its port", one(&crashing), "1: -pod web-0"),
+        ("its probe", one(&with_probe(unready(running(), running()))), "16: -pod web-0"),
+        ("a slow app", one(&unready(running(), running())), ""),
+        ("the app's image", one(&unready(running(), waiting("ErrImagePull"))), ""),
+        ("a template with the sidecar", one(&offline(unpulled.clone())), ""),
+        ("another pod works", Model::at(2, Activator).pods(&[json!({}), crashing]), ""),
+    ]);
+    let fell_back = one(&unpulled).run(3);
+    assert_eq!((fell_back.condition("SidecarInjected").0, fell_back.condition("Active").0), ("FellBack", "Serving"));
+    assert!(!fell_back.events.contains(&"StartFailed".to_owned()), "held requests were rejected");
+    for over in [fell_back.clone().template("new", [1; 3]), fell_back.with(|model| model.second += 3600)] {
+        assert_eq!(over.run(1).condition("SidecarInjected").0, "Missing");
+    }
+}
+
+#[test]
+fn active_names_what_the_pods_do_not_show() {
+    let failure = json!([{"type": "ReplicaFailure", "reason": "FailedCreate", "message": "exceeded quota"}]);
+    let denied = Model::at(0, Activator)
+        .order(1, Activator)
+        .with(|model| model.deployment["status"]["conditions"] = failure)
+        .run(1);
+    assert_eq!(denied.condition("Active"), ("ReplicaFailure", "exceeded quota"));
+    assert_eq!(denied.condition("SidecarInjected").0, "FellBack");
+
+    let slow = |seconds| Model::at(1, Activator).pods(&[unready(running(), running())]).run(seconds);
+    assert_eq!((slow(10).condition("Active").0, slow(20).condition("Active").0), ("Starting", "ProbeFailing"));
+
+    let blocked =
+        |pods| Model::at(pods, Activator).with(|model| model.unreachable = vec![Name::new("shop", "web-0")]).run(1);
+    assert_eq!((blocked(1).condition("Active").0, blocked(2).condition("Active").0), ("Unreachable", "Serving"));
+    assert!(blocked(2).condition("Active").1.contains("web-0 on port 8012"));
+}
+
+#[test]
+fn a_narrow_selector_is_honoured_and_its_pods_are_kept() {
+    let labelled = |key: &str, value: &str| [json!({}), json!({"metadata": {"labels": {key: value}}})];
+    let narrow =
+        |model: Model, key, value| model.pods(&labelled(key, value)).selector(json!({"app": "web", key: value}));
+    let (primary, ordinal) = (narrow(Model::at(2, Direct), "role", "primary"), "statefulset.kubernetes.io/pod-name");
+    check([
+        ("by a label", primary.clone(), "0: slice 10.0.0.1"),
+        ("idle", primary.clone().order(0, Activator), "0: slice 10.0.1.1"),
+        ("by ordinal", narrow(Model::at(0, Activator), ordinal, "web-1").order(1, Activator), "0: replicas 2"),
+        ("a contradiction", Model::at(2, Direct).selector(json!({"app": "typo"})), ""),
+    ]);
+    let primary = primary.run(2);
+    assert_eq!(primary.object["status"]["serviceSelector"]["role"], "primary");
+    assert_eq!(primary.condition("Compatible").0, "NarrowSelector");
+}
+
+#[test]
+fn a_bound_service_gets_one_warning_for_each_cause_and_keeps_running() {
+    let annotated = |key: &str, value: &str| json!({"metadata": {"annotations": {key: value}}});
+    for (change, reason) in [
+        (json!({"spec": {"ports": [{"port": 80, "protocol": "TCP", "appProtocol": "redis"}]}}), "InvalidPort"),
+        (annotated("argo-rollouts.argoproj.io/managed-by-rollouts", "web"), "ManagedService"),
+        (annotated("cloud.google.com/neg", r#"{"ingress": true}"#), "PodTargets"),
+        (json!({"spec": {"loadBalancerClass": "service.k8s.aws/nlb"}}), "PodTargets"),
+        (json!({"spec": {"internalTrafficPolicy": "Local"}}), "LocalTrafficPolicy"),
+        (json!({"spec": {"sessionAffinity": "ClientIP"}}), "SessionAffinity"),
+        (json!({"spec": {"ports": [{"port": 80, "protocol": "TCP"}, {"name": "b", "port": 81}]}}), "OtherPort"),
+    ] {
+        let model = Model::at(1, Activator).with(|model| json_patch::merge(&mut model.service, &change)).run(9);
+        assert_eq!((model.condition("Compatible").0, model.condition("Ready").0), (reason, "Managed"));
+        assert_eq!(model.events, [reason]);
+    }
+}
+
+#[test]
+fn a_selector_that_reappears_is_merged_only_if_it_is_a_patch_of_one_key() {
+    let saved = json!({"app": "web", "color": "blue"});
+    for (given, applied, expected) in [
+        (json!({"color": "green"}), &saved, json!({"app": "web", "color": "green"})),
+        (json!({"app": "web", "tier": "front"}), &saved, json!({"app": "web", "tier": "front"})),
+        (json!({"name": "web"}), &json!({"name": "web"}), json!({"name": "web"})),
+    ] {
+        let annotations = json!({
+            "zeroscale.dev/selector": saved.to_string(),
+            "kubectl.kubernetes.io/last-applied-configuration": json!({"spec": {"selector": applied}}).to_string(),
+        });
+        let service =
+            entry::<ServiceInfo>("web", json!({"metadata": {"annotations": annotations}, "spec": {"selector": given}}));
+        assert_eq!(json!(service.meant_selector), expected);
+    }
+}
+
+#[test]
+fn the_endpoints_object_lists_the_apps_own_port_and_is_not_mirrored() {
+    let endpoints = Model::at(2, Activator).endpoints.unwrap();
+    assert_eq!(endpoints["metadata"]["labels"]["endpointslice.kubernetes.io/skip-mirror"], "true");
+    assert_eq!(endpoints["subsets"][0]["ports"][0]["port"], 80);
+    assert_eq!(endpoints["subsets"][0]["addresses"][1]["targetRef"]["name"], "web-1");
+    assert_eq!(Model::at(0, Activator).endpoints.unwrap()["subsets"], json!([]));
+    assert_eq!(Model::at(2, Direct).run(9).calls, 0, "writes at rest");
+}
+
+#[test]
+fn uninstalling_restores_the_workload_and_keeps_the_object() {
+    let refused = |model: Model, reason| model.with(|model| (model.resolved, model.refusal) = (None, reason));
+    let no_selector = Model::at(2, Direct).with(|model| model.service["metadata"]["annotations"] = json!({}));
+    let restored = "0: replicas 2, 2: +selector, 3: -ours, 5: binding, 6: -finalizer";
+    let at_once = "0: +selector, 1: -ours, 3: binding, 4: -finalizer";
+    check([
+        ("at zero", refused(Model::at(0, Activator), "Uninstalling"), restored),
+        ("no selector", refused(no_selector, "Uninstalling"), at_once),
+        (
+            "a switch to other pods",
+            refused(Model::at(2, Direct).selector(json!({"app": "green"})), "SelectorMismatch"),
+            at_once,
+        ),
+    ]);
+    assert_eq!(refused(Model::at(0, Activator), "Uninstalling").run(9).ready(), "Uninstalling");
+}
+
+#[test]
+fn a_deletion_that_is_denied_a_write_says_so_and_ends_after_a_minute() {
+    let denied = Model::at(0, Activator).with(|model| model.failing.1 = 403).deleted();
+    assert_eq!(denied.clone().run(2).condition("Ready"), ("WriteDenied", "denied"));
+    assert_eq!(denied.clone().timeline(), "60: +selector, 60: -ours, 60: -finalizer");
+    assert_eq!(denied.run(70).events.last().unwrap(), "RestoreFailed");
+}
+
+#[test]
+fn only_a_binding_of_an_earlier_release_defaults_to_loopback() {
+    assert_eq!(Model::at(1, Direct).object["status"]["appAddress"], "pod");
+    let released = Model::at(1, Direct).with(|model| model.object["status"]["appAddress"] = Value::Null);
+    assert_eq!(released.run(1).object["status"]["appAddress"], "loopback");
+}

@@ -1,0 +1,83 @@
+//! What is kept of Deployments and StatefulSets. Of other kinds only the scale is known.
+
+use crate::api::Labels;
+use crate::cluster::Name;
+use crate::cluster::cache::{Entry, Key};
+use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
+use kube::api::{ApiResource, DynamicObject};
+use serde::Serialize;
+
+pub(super) fn kinds() -> [ApiResource; 2] {
+    [ApiResource::erase::<Deployment>(&()), ApiResource::erase::<StatefulSet>(&())]
+}
+
+/// It leaves out the replicas, whose every change would cause another pass.
+#[derive(Debug, PartialEq)]
+pub(super) struct WorkloadInfo {
+    pub(super) name: Name,
+    /// The [`hash`] of its pod template.
+    pub(super) template: String,
+    /// The template's labels.
+    pub(super) labels: Labels,
+    pub(super) rollout: Rollout,
+    /// The message of a Deployment's ReplicaFailure condition.
+    pub(super) replica_failure: Option<String>,
+}
+
+/// How far the template has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Rollout {
+    /// Running pods are not replaced: the rollout is paused, partitioned or left to the user.
+    Manual,
+    Pending,
+    /// There are pods, and all have the template.
+    Started,
+    /// One of them has been ready.
+    Proven,
+}
+
+impl Entry for WorkloadInfo {
+    type Object = DynamicObject;
+    const OPTIONAL: bool = true;
+
+    fn new(name: Name, object: DynamicObject, previous: Option<&WorkloadInfo>) -> WorkloadInfo {
+        let (spec, status) = (&object.data["spec"], &object.data["status"]);
+        let (template, strategy) = (hash(&spec["template"]), &spec["updateStrategy"]);
+        let count = |key: &str| status[key].as_i64().unwrap_or(0);
+        let is_manual = spec["paused"] == true
+            || strategy["type"] == "OnDelete"
+            || strategy["rollingUpdate"]["partition"].as_i64() > Some(0);
+        let is_started = Some(count("observedGeneration")) >= object.metadata.generation
+            && count("replicas") > 0
+            && count("updatedReplicas") == count("replicas");
+        let was_proven = previous.is_some_and(|old| old.template == template && old.rollout == Rollout::Proven);
+        let mut conditions = status["conditions"].as_array().into_iter().flatten();
+        let failure = conditions.find(|it| it["type"] == "ReplicaFailure" && it["reason"] == "FailedCreate");
+        WorkloadInfo {
+            name,
+            template,
+            labels: serde_json::from_value(spec["template"]["metadata"]["labels"].clone()).unwrap_or_default(),
+            rollout: match is_started {
+                _ if was_proven || (is_started && count("readyReplicas") > 0) => Rollout::Proven,
+                _ if is_manual => Rollout::Manual,
+                true => Rollout::Started,
+                false => Rollout::Pending,
+            },
+            replica_failure: failure.and_then(|failure| failure["message"].as_str()).map(str::to_owned),
+        }
+    }
+
+    fn keys(&self) -> Vec<Key> {
+        self.labels.iter().map(|(key, value)| Key::label(&self.name.namespace, Some((key, value)))).collect()
+    }
+}
+
+/// A short digest that is the same in every process, so that it can be stored.
+pub(super) fn hash(value: &impl Serialize) -> String {
+    let digest = ring::digest::digest(&ring::digest::SHA256, &serde_json::to_vec(value).unwrap_or_default());
+    digest.as_ref()[..8]
+        .iter()
+        .flat_map(|byte| [byte >> 4, byte & 15])
+        .filter_map(|it| char::from_digit(it.into(), 16))
+        .collect()
+}

@@ -1,0 +1,75 @@
+//! A Service that worked keeps working, or is refused before anything changes.
+
+use crate::support::*;
+
+#[test]
+fn what_would_break_is_refused_untouched_and_the_rest_gets_a_warning() {
+    let ns = Namespace::new("checks");
+    let port = |port: Value| json!({"ports": [merged(json!({"port": 80, "targetPort": 8080}), port)]});
+    let mut argo = App::new("argo");
+    argo.service["metadata"]["annotations"] = json!({"argo-rollouts.argoproj.io/managed-by-rollouts": "argo"});
+    let refused = [
+        (App::new("redis").service(port(json!({"appProtocol": "redis"}))), "InvalidPort"),
+        (App::new("tls").service(port(json!({"name": "https"}))), "InvalidPort"),
+        (App::new("typo").service(json!({"selector": {"app": "other"}})), "SelectorMismatch"),
+        (argo, "ManagedService"),
+    ];
+    for (app, _) in &refused {
+        ns.apply(&format!("{}\n{}\n{}", app.workload, app.service, app.scaled));
+    }
+    for (app, reason) in &refused {
+        ns.until_reason(name(&app.scaled), "Ready", reason);
+        let [scaled, service] =
+            ["scaledservices", "services"].map(|kind| ns.get(&format!("{kind}/{}", name(&app.scaled))));
+        assert_eq!((&scaled["metadata"]["finalizers"], &scaled["status"]["binding"]), (&Value::Null, &Value::Null));
+        assert_eq!(service["spec"]["selector"], app.service["spec"]["selector"]);
+    }
+
+    ns.deploy(&App::new("web"));
+    ns.until_reason("web", "Compatible", "NoWarnings");
+    ns.apply(&App::new("public").service(json!({"selector": {"app": "web"}})).service.to_string());
+    assert_contains(&ns.until_event("web", "OtherService"), "Service public");
+    ns.patch("services/web", json!({"spec": port(json!({"name": "", "appProtocol": "redis"}))}));
+    ns.until_reason("web", "Compatible", "InvalidPort");
+    assert_eq!(ns.curl("web")["port"], 8080);
+}
+
+#[test]
+fn the_app_takes_callers_for_localhost_only_if_that_is_chosen_or_all_it_accepts() {
+    let ns = Namespace::new("address");
+    let bound = |name, address| App::new(name).container(json!({"env": [merged(json!({"name": "BIND"}), address)]}));
+    let apps = [
+        (App::new("any"), false),
+        (bound("pod", json!({"valueFrom": {"fieldRef": {"fieldPath": "status.podIP"}}})), false),
+        (bound("local", json!({"value": "127.0.0.1"})), true),
+        (App::new("chosen").scaled(json!({"appAddress": "loopback"})), true),
+    ];
+    ns.apply(&apps.iter().map(|(app, _)| app.yaml()).collect::<String>());
+    for (app, is_loopback) in &apps {
+        let app = name(&app.scaled);
+        ns.until_routed(app);
+        assert_eq!(ns.curl(app)["peer"] == "127.0.0.1", *is_loopback, "{app}");
+        assert!(ns.pods(app).iter().all(has_sidecar), "{app}");
+    }
+}
+
+#[test]
+fn a_selector_is_followed_to_one_pod_and_to_another_workload() {
+    let ns = Namespace::new("selector");
+    let one = json!({"selector": {"statefulset.kubernetes.io/pod-name": "db-1"}});
+    let mut db = App::new("db").service(one).scaled(json!({"scaleTargetRef": {"kind": "StatefulSet"}}));
+    db = db.workload(json!({"podManagementPolicy": "Parallel"}));
+    db.workload["kind"] = "StatefulSet".into();
+    ns.deploy(&db);
+    ns.deploy(&App::new("web"));
+    ns.deploy_plain(&App::new("green"));
+    for _ in 0..5 {
+        assert_eq!(ns.curl("db")["pod"], "db-1");
+    }
+    ns.patch("services/web", json!({"spec": {"selector": {"app": "green"}}}));
+    ns.until_reason("web", "Ready", "SelectorMismatch");
+    assert_eq!(ns.curl("web")["pod"], name(&ns.pods("green")[0]));
+    ns.patch("services/web", json!({"spec": {"selector": {"app": "web"}}}));
+    ns.until_routed("web");
+    assert_contains(text(&ns.curl("web")["pod"]), "web-");
+}
