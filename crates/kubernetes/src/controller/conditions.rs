@@ -13,7 +13,7 @@ use std::time::Duration;
 /// How long requests wait for a pod that cannot be created. That covers the retry without a sidecar.
 const CREATE_WAIT: Duration = Duration::from_secs(20);
 /// Until then a failing probe is just an app that starts.
-const PROBE_WAIT: Duration = Duration::from_secs(15);
+const PROBE_WAIT: Duration = Duration::from_secs(30);
 /// Warnings in one message.
 const WARNINGS_MAX: usize = 10;
 

@@ -75,9 +75,12 @@ pub(super) fn plan(inputs: &Inputs<'_>) -> Plan {
 /// Follows a plan that failed with `error`. The status names it, and after [`WAIT_MAX`] a deletion
 /// goes on without that write. None of these writes depends on the one before.
 pub(super) fn after_failure(inputs: &Inputs<'_>, error: &str) -> Vec<Write> {
-    let deleted = inputs.object.metadata.deletion_timestamp.as_ref().map(|time| time.0);
-    if inputs.age(deleted) < WAIT_MAX {
-        return status::handover_failed(inputs, error);
+    if !inputs.scaled.deleting || inputs.progress.releasing_since.is_none_or(|since| inputs.now - since < WAIT_MAX) {
+        let mut plan = Plan { writes: status::handover_failed(inputs, error), ..Plan::default() };
+        if inputs.scaled.deleting {
+            plan.remember(|progress, now| _ = progress.releasing_since.get_or_insert(now));
+        }
+        return plan.writes;
     }
     let note = format!("Not everything could be restored, so check the replicas and the Service's selector: {error}");
     let mut writes = vec![status::publish(EventType::Warning, "RestoreFailed", &note)];

@@ -8,7 +8,7 @@ use super::endpoints::EndpointsInfo;
 use super::objects::{ServiceInfo, SliceInfo};
 use super::workload::WorkloadInfo;
 use super::{Progress, adopt, slices};
-use crate::api::{Binding, Invalid, Labels, Pause, RequestPath, Route, Stored, StoredStatus};
+use crate::api::{AppAddress, Binding, Invalid, Labels, Pause, RequestPath, Route, Stored, StoredStatus};
 use crate::cluster::Name;
 use crate::cluster::pod::PodInfo;
 use crate::cluster::scaled::Scaled;
@@ -93,12 +93,23 @@ impl Inputs<'_> {
 
     pub(super) fn selection(&self) -> Selection {
         let Some(service) = self.main_service() else { return Selection::All };
-        let Some(selector) = &service.meant_selector else { return Selection::All };
-        match &self.workload {
+        // Argo Rollouts cannot keep the selector of an adopted Service current.
+        let Some(selector) = service.meant_selector.as_ref().filter(|_| !service.is_of_argo_rollouts) else {
+            return Selection::All;
+        };
+        let is_picked = |pod: &Arc<PodInfo>| service.selects(&pod.labels);
+        let selection = match &self.workload {
             Some(workload) => Selection::of(selector, &workload.labels, &self.pods),
             // Without the template, the pods show which labels it has.
-            None if self.live_pods().all(|pod| service.selects(&pod.labels)) => Selection::All,
+            None if self.live_pods().all(is_picked) => Selection::All,
             None => Selection::of(selector, &self.scaled.match_labels(), &self.pods),
+        };
+        // Earlier releases ignored the selector, so their services may work with one that has never picked a pod.
+        let status = &self.scaled.status;
+        let was_ignored = status.app_address == Some(AppAddress::Loopback) && status.service_selector.is_none();
+        match selection {
+            Selection::Labelled if was_ignored && !self.live_pods().any(is_picked) => Selection::None,
+            selection => selection,
         }
     }
 

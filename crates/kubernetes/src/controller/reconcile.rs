@@ -20,6 +20,9 @@ use serde_json::json;
 use std::collections::BTreeSet;
 use std::time::Instant;
 
+/// Kubernetes' default. Injection has extended the pod's own for requests, and this pod never had any.
+const UNUSED_POD_GRACE_SECONDS: u32 = 30;
+
 /// Returns the last plan that it has carried out.
 pub(super) async fn reconcile(object: &Stored, context: &Context) -> kube::Result<Plan> {
     let scaled = &Scaled::new(name_of(object), object.clone(), None);
@@ -107,9 +110,12 @@ async fn hand_over(context: &Context, inputs: &mut Inputs<'_>) -> kube::Result<P
     };
     // A conflict, an overloaded API server and a lost connection pass by themselves.
     if let Err(error) = &result
-        && code(error).is_some_and(|code| !matches!(code, 404 | 409 | 429))
+        && let Some(code) = code(error).filter(|code| !matches!(code, 404 | 409 | 429))
     {
-        try_each(context, inputs, handover::after_failure(inputs, &message(error))).await;
+        // The text of a server error can differ each time, and each new status causes another pass.
+        let text = if code < 500 { message(error) } else { format!("the API server responds with status {code}") };
+        inputs.progress = context.progress(&inputs.scaled.name, |progress| progress.clone());
+        try_each(context, inputs, handover::after_failure(inputs, &text)).await;
     }
     result
 }
@@ -207,7 +213,7 @@ async fn execute(context: &Context, inputs: &Inputs<'_>, mut plan: Plan) -> kube
             Write::DeletePod(pod, uid) => {
                 let only =
                     DeleteParams::default().preconditions(Preconditions { uid: Some(uid), resource_version: None });
-                found(context.api::<Pod>(&pod).delete(&pod.name, &only).await)?;
+                found(context.api::<Pod>(&pod).delete(&pod.name, &only.grace_period(UNUSED_POD_GRACE_SECONDS)).await)?;
             }
             Write::Replicas(replicas) => scale::write(context, scaled, replicas).await?,
             Write::Progress(update) => context.progress(name, |progress| update(progress, Instant::now())),

@@ -88,10 +88,11 @@ pub(crate) fn validate(resources: &Value) -> Result<(), (String, &'static str)> 
     Ok(())
 }
 
-/// Changes `wanted` as little as the namespace allows, for a pod with `containers`.
+/// Changes `wanted` as little as the namespace allows, for a pod with `containers`. A quota
+/// keeps room for `missing` such pods, this one included, and for one more in a rollout if it has that.
 pub(super) fn fit(
     wanted: &Value,
-    containers: &[Value],
+    (containers, missing): (&[Value], i64),
     ranges: &[Arc<LimitRangeInfo>],
     quotas: &[Arc<QuotaInfo>],
 ) -> Result<Value, String> {
@@ -111,9 +112,13 @@ pub(super) fn fit(
             let apps = containers.iter().filter_map(|container| given(&container["resources"][kind][name]));
             let apps = apps.fold(0, i64::saturating_add);
             let left = || quotas.iter().filter_map(|quota| quota.1.get(&format!("{kind}.{name}")));
-            let shared = of("Pod").filter_map(|item| amount(&item.max, name)).chain(left().flatten().copied());
+            let of_pod = of("Pod").filter_map(|item| amount(&item.max, name)).map(|max| max.saturating_sub(apps));
+            let of_quotas = left().flatten().map(|left| {
+                let spare = left.saturating_sub(apps.saturating_mul(missing));
+                (if spare >= apps { spare - apps } else { spare }) / missing.max(1)
+            });
             let own = of("Container").filter_map(|item| amount(&item.max, name));
-            let room = shared.map(|all| all.saturating_sub(apps)).chain(own).min().unwrap_or(i64::MAX);
+            let room = of_pod.chain(of_quotas).chain(own).min().unwrap_or(i64::MAX);
             (left().next().is_some(), room)
         });
         let [(quota_on_requests, request_room), (quota_on_limits, limit_room)] = bounds;
@@ -153,12 +158,17 @@ mod tests {
 
     /// The requests and limits of CPU and memory, beside an app with 500m and 512Mi of each.
     fn fitted(range: Value, quota: Value) -> Result<String, String> {
+        fitted_among(1, range, quota)
+    }
+
+    fn fitted_among(pods: i64, range: Value, quota: Value) -> Result<String, String> {
         let name = || Name::new("shop", "rules");
         let range = LimitRangeInfo::new(name(), from_value(json!({"spec": {"limits": range}})).unwrap(), None);
         let quota = QuotaInfo::new(name(), from_value(quota).unwrap(), None);
         let app = json!({"cpu": 0.5, "memory": "512Mi"});
         let app = json!({"resources": {"requests": app, "limits": app}});
-        let fitted = fit(&crate::inject::Injector::default().resources, &[app], &[range.into()], &[quota.into()])?;
+        let fitted =
+            fit(&crate::inject::Injector::default().resources, (&[app], pods), &[range.into()], &[quota.into()])?;
         let values = KINDS.map(|kind| ["cpu", "memory"].map(|name| fitted[kind][name].as_str().unwrap_or("-")));
         Ok(values.concat().join(" "))
     }
@@ -187,6 +197,10 @@ mod tests {
         let memory = |used| quota(json!({"limits.memory": "1Gi"}), json!({"limits.memory": used}));
         assert_eq!(memory("448Mi").unwrap(), "10m 16Mi - 64Mi");
         assert!(memory("500Mi").unwrap_err().ends_with("limits.memory"));
+        let shared = |pods, hard| fitted_among(pods, json!([]), json!({"spec": {"hard": {"limits.memory": hard}}}));
+        assert_eq!(shared(3, "1728Mi").unwrap(), "10m 16Mi - 64Mi");
+        assert_eq!(shared(2, "1728Mi").unwrap(), "10m 16Mi - 96Mi", "one more pod fits in a rollout");
+        assert!(shared(2, "1Gi").is_err());
         let scoped = json!({"spec": {"hard": {"limits.cpu": "0"}, "scopes": ["Terminating"]}});
         assert_eq!(fitted(json!([]), scoped).unwrap(), "10m 16Mi 200m 256Mi");
     }

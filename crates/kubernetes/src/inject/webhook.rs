@@ -145,7 +145,10 @@ impl Webhook {
             let helpers = list("initContainers").into_iter().filter(|container| container["restartPolicy"] == "Always");
             let running: Vec<_> = list("containers").into_iter().chain(helpers).collect();
             let (ranges, quotas) = (context.limit_ranges.find(namespace), context.quotas.find(namespace));
-            resources::fit(&self.injector.resources, &running, &ranges, &quotas)
+            let original = scaled.binding.as_ref().map_or(1, |binding| binding.original_replicas);
+            let usual = original.max(scaled.settings.revision.bounds.min_scale.into());
+            let live = context.cluster.pods_of(scaled).iter().filter(|pod| !pod.terminating).count() as i64;
+            resources::fit(&self.injector.resources, (&running, (usual - live).max(1)), &ranges, &quotas)
         };
         let resources = &scaled.settings.sidecar_resources.clone().map_or_else(fitted, Ok)?;
         let labels: Labels = serde_json::from_value(pod["metadata"]["labels"].clone()).unwrap_or_default();

@@ -135,7 +135,7 @@ fn active_names_what_the_pods_do_not_show() {
     assert_eq!(denied.condition("SidecarInjected").0, "FellBack");
 
     let slow = |seconds| Model::at(1, Activator).pods(&[unready(running(), running())]).run(seconds);
-    assert_eq!((slow(10).condition("Active").0, slow(20).condition("Active").0), ("Starting", "ProbeFailing"));
+    assert_eq!((slow(25).condition("Active").0, slow(35).condition("Active").0), ("Starting", "ProbeFailing"));
 
     let blocked =
         |pods| Model::at(pods, Activator).with(|model| model.unreachable = vec![Name::new("shop", "web-0")]).run(1);
@@ -155,6 +155,9 @@ fn a_narrow_selector_is_honoured_and_its_pods_are_kept() {
         ("by ordinal", narrow(Model::at(0, Activator), ordinal, "web-1").order(1, Activator), "0: replicas 2"),
         ("a contradiction", Model::at(2, Direct).selector(json!({"app": "typo"})), ""),
     ]);
+    let unmatched = Model::at(2, Direct).selector(json!({"app": "web", "role": "gone"}));
+    let released = unmatched.clone().with(|model| model.object["status"]["appAddress"] = Value::Null);
+    check([("no pod has it", unmatched, "0: slice 10.0.1.1"), ("an earlier release ignored it", released, "")]);
     let primary = primary.run(2);
     assert_eq!(primary.object["status"]["serviceSelector"]["role"], "primary");
     assert_eq!(primary.condition("Compatible").0, "NarrowSelector");
