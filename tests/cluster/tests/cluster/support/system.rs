@@ -1,4 +1,4 @@
-//! Zeroscale's own pods, and the node.
+//! Zeroscale's own pods, and the nodes.
 
 use super::*;
 
@@ -39,6 +39,11 @@ pub(crate) fn helm_upgrade(arguments: &str) {
 }
 
 pub(crate) fn metrics(pod: &Value) -> String {
+    // The NetworkPolicies admit a pod's own node, but not the API server on another.
+    if let Ok(folder) = std::env::var("ZEROSCALE_TEST_NODE") {
+        let (node, ip) = (node_of(pod), text(&pod["status"]["podIP"]));
+        return sh(&format!("tests/cluster/node {folder} exec {node} curl -sSf -m 30 {ip}:9090/metrics"));
+    }
     request("GET", &path(SYSTEM, &format!("pods/{}:9090/proxy/metrics", name(pod))), "").unwrap()
 }
 
@@ -46,7 +51,11 @@ pub(crate) fn metric(pod: &Value, series: &str) -> f64 {
     metrics(pod).lines().find_map(|line| line.strip_prefix(series)?.trim().parse().ok()).expect(series)
 }
 
-/// The state folder of the node that the runner has started.
+pub(crate) fn node_of(pod: &Value) -> &str {
+    text(&pod["spec"]["nodeName"])
+}
+
+/// The state folder of the nodes that the runner has started.
 pub(crate) fn own_node() -> String {
     std::env::var("ZEROSCALE_TEST_NODE").expect("this test needs the runner's own node")
 }
@@ -69,10 +78,11 @@ pub(crate) fn container_status<'a>(pod: &'a Value, container: &str) -> &'a Value
     items(&pod["status"]["containerStatuses"]).iter().find(|status| status["name"] == container).unwrap()
 }
 
-/// Runs `ctr tasks` on the own node, with the container's id in place of `{}`.
+/// Runs `ctr tasks` on the pod's node, with the container's id in place of `{}`.
 fn task(pod: &Value, container: &str, command: &str) -> String {
     let id = text(&container_status(pod, container)["containerID"]).trim_start_matches("containerd://");
-    sh(&format!("ctr -a {}/run/containerd.sock -n k8s.io tasks {}", own_node(), command.replace("{}", id)))
+    let socket = format!("{}/{}/run/containerd.sock", own_node(), node_of(pod));
+    sh(&format!("ctr -a {socket} -n k8s.io tasks {}", command.replace("{}", id)))
 }
 
 pub(crate) fn kill(pod: &Value, container: &str) {

@@ -2,6 +2,26 @@
 
 use crate::support::*;
 use std::ops::Range;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
+
+/// Reports the node as ready until the result is dropped, or Kubernetes would evict its pods.
+fn add_node(ns: &Namespace) -> mpsc::Sender<()> {
+    ns.apply(&object("v1", "Node", &ns.0, json!({"unschedulable": true})).to_string());
+    let (status, (running, dropped)) = (format!("/api/v1/nodes/{}/status", ns.0), mpsc::channel());
+    let report = move || {
+        let ready = json!({"type": "Ready", "status": "True", "lastHeartbeatTime": sh("date -u +%FT%TZ").trim()});
+        // A failed report is repeated in time.
+        let _ = request("PATCH", &status, &json!({"status": {"conditions": [ready]}}).to_string());
+    };
+    report();
+    std::thread::spawn(move || {
+        while dropped.recv_timeout(Duration::from_secs(10)) == Err(RecvTimeoutError::Timeout) {
+            report();
+        }
+    });
+    running
+}
 
 fn add_services(ns: &Namespace, indexes: Range<usize>) {
     let app = |index| {
@@ -53,10 +73,11 @@ fn measure(services: usize) -> [(f64, f64); 2] {
 }
 
 #[test]
+#[ignore = "slow: runs with --full, or by name"]
 fn cost_grows_at_most_linearly_and_nothing_is_written_at_rest_on_own_node() {
     until_settled();
     let ns = Namespace::with("size", json!({}));
-    ns.apply(&object("v1", "Node", &ns.0, json!({"unschedulable": true})).to_string());
+    let _node = add_node(&ns);
     until_quiet();
     let sizes: &[usize] = if is_full() { &[0, 10, 200, 2000] } else { &[0, 10, 100] };
     let grow = |step: &[usize]| {
