@@ -11,6 +11,7 @@ mod services {
     mod fallback;
     mod injection;
     mod lifecycle;
+    mod network;
     mod pause;
     mod ports;
     mod routing;
