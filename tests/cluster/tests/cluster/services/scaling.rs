@@ -30,7 +30,7 @@ fn a_running_deployment_goes_to_zero_and_back_under_wrk() {
     ns.until_pods("web", 1);
     ns.deploy(&app);
     ns.until_pods("web", 0);
-    let served: Vec<u64> = (0..count(2, 10)).map(|_| cycle(&ns, || wrk(&ns))).collect();
+    let served: Vec<u64> = (0..count(1, 10)).map(|_| cycle(&ns, || wrk(&ns))).collect();
     println!("figure: HTTP/1.1 requests per cycle, none lost: {served:?}");
     assert_eq!(ns.status("web")["lastDecision"]["desiredReplicas"], 0);
     assert_contains(

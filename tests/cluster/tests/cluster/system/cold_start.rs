@@ -31,7 +31,7 @@ fn announcements_shorten_a_cold_start_on_own_node() {
     for _ in 0..count(1, 6) {
         let ns = Namespace::new("cold");
         let app = |name: String| App::new(&name).scaled(json!({"scaling": {"window": "10m"}}));
-        for round in 0..count(3, 5) {
+        for round in 0..count(2, 5) {
             ns.apply(
                 &try_sh("zeroscale inject --no-announce -", app(format!("off{round}")).yaml().as_bytes()).unwrap(),
             );
@@ -39,7 +39,7 @@ fn announcements_shorten_a_cold_start_on_own_node() {
             ns.until_routed(&format!("off{round}"));
         }
         until_quiet();
-        for round in 0..count(3, 5) {
+        for round in 0..count(2, 5) {
             on.push(wake(&ns, &format!("on{round}")));
             let so_far = announced();
             off.push(wake(&ns, &format!("off{round}")));

@@ -28,7 +28,7 @@ fn changes_to_the_workload_lose_nothing() {
     let report =
         ns.under_load(|| ["direct", "activator"].iter().cycle().take(switches).for_each(|path| switch(&ns, path)));
     assert_none_lost(&format!("{switches} path switches"), &report);
-    for path in ["activator", "direct"] {
+    for path in ["direct", "activator"].into_iter().take(count(1, 2)) {
         switch(&ns, path);
         let report = ns.under_load(|| {
             ns.kubectl("rollout restart deploy/web");
@@ -60,6 +60,7 @@ fn an_upgrade_loses_nothing() {
 }
 
 #[test]
+#[ignore = "slow: runs with --full, or by name"]
 fn a_service_wakes_after_all_activators_were_replaced() {
     until_settled();
     let ns = Namespace::new("replaced");
@@ -95,6 +96,7 @@ fn a_crash_fails_only_its_own_requests_on_own_node() {
 }
 
 #[test]
+#[ignore = "slow: runs with --full, or by name"]
 fn control_plane_outages_lose_nothing_on_own_node() {
     until_settled();
     let (ns, _) = two_pods("outage");
