@@ -13,7 +13,6 @@ spec:
   ingress:
     # Every call on this port needs a pod's token.
     - ports: [{port: 8082}]
-      from: [{namespaceSelector: {}}]
     - ports: [{port: 9090}]
       from: [{"namespaceSelector":{"matchLabels":{"kubernetes.io/metadata.name":"monitoring"}}}]
     # The autoscalers ask which pods are unreachable.

@@ -38,7 +38,10 @@ spec:
   ingress:
     # Every call on this port needs a pod's token.
     - ports: [{port: {{ $port }}}]
+      {{- /* A sidecar announces before the API lists its address, when no selector matches it yet. */}}
+      {{- if eq $component "autoscaler" }}
       from: [{namespaceSelector: {}}]
+      {{- end }}
     {{- with $.Values.networkPolicy.monitoring }}
     - ports: [{port: 9090}]
       from: {{ toJson . }}
