@@ -28,7 +28,7 @@ fn what_would_break_is_refused_untouched_and_the_rest_gets_a_warning() {
     ns.deploy(&App::new("web"));
     ns.until_reason("web", "Compatible", "NoWarnings");
     ns.apply(&App::new("public").service(json!({"selector": {"app": "web"}})).service.to_string());
-    assert_contains(&ns.until_event("web", "OtherService"), "Service public");
+    ns.until_event("web", "OtherService", "Service public");
     ns.patch("services/web", json!({"spec": port(json!({"name": "", "appProtocol": "redis"}))}));
     ns.until_reason("web", "Compatible", "InvalidPort");
     assert_eq!(ns.curl("web")["port"], 8080);
@@ -62,14 +62,17 @@ fn a_selector_is_followed_to_one_pod_and_to_another_workload() {
     db.workload["kind"] = "StatefulSet".into();
     ns.deploy(&db);
     ns.deploy(&App::new("web"));
-    ns.deploy_plain(&App::new("green"));
+    ns.apply(&App::new("green").workload(json!({"replicas": 1})).workload.to_string());
+    ns.until_pods("green", 1);
     for _ in 0..5 {
         assert_eq!(ns.curl("db")["pod"], "db-1");
     }
     ns.patch("services/web", json!({"spec": {"selector": {"app": "green"}}}));
     ns.until_reason("web", "Ready", "SelectorMismatch");
-    assert_eq!(ns.curl("web")["pod"], name(&ns.pods("green")[0]));
+    let reaches =
+        |app: &str| ns.try_exec("curl -sf -m 5 web", b"").is_ok_and(|it| text(&parse(&it)["pod"]).starts_with(app));
+    until("the other workload", || reaches("green-"));
     ns.patch("services/web", json!({"spec": {"selector": {"app": "web"}}}));
     ns.until_routed("web");
-    assert_contains(text(&ns.curl("web")["pod"]), "web-");
+    until("the workload again", || reaches("web-"));
 }

@@ -36,7 +36,7 @@ fn it_fits_a_quota_and_is_left_out_where_it_cannot() {
         assert_contains(&response.join().unwrap(), "no pod can be created");
     });
     assert_contains(&ns.until_reason("greedy", "SidecarInjected", "FellBack"), "exceeded quota");
-    assert_contains(&ns.until_event("set", "FellBack"), "exceeded quota");
+    ns.until_event("set", "FellBack", "exceeded quota");
 }
 
 #[test]

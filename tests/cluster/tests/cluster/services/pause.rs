@@ -13,7 +13,7 @@ fn a_pause_holds_the_replicas_and_rejects_requests_at_zero() {
     assert_contains(&ns.exec("curl -si -m 20 -d x web"), "eason: paused");
     assert_contains(&ns.exec("curl -si -m 20 -H Accept:text/html web"), "eason: waiting_page");
     ns.kubectl("scale deployment web --replicas 2");
-    assert_contains(&ns.until_event("web", "ScaleUndone"), "changed to 2");
+    ns.until_event("web", "ScaleUndone", "changed to 2");
 
     ns.patch("scaledservices/web", merged(json!({"spec": {"pausedReplicas": 1}}), annotate(json!("0"))));
     ns.until_pods("web", 1);

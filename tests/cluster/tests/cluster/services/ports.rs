@@ -25,10 +25,8 @@ fn listed_ports_and_services_wake_the_workload_and_share_its_limit() {
     let limited = json!({"additionalPorts": [{"port": "api"}], "containerConcurrency": 2, "scaling": {"minScale": 1, "maxScale": 1}});
     ns.patch("scaledservices/web", json!({"spec": limited}));
     until("the dropped Service's release", || items(&ns.status("web")["additionalRoutes"]).len() == 1);
-    assert_eq!(
-        (ns.get("services/public")["spec"]["selector"].take(), ns.curl("public")["via"].take()),
-        (json!({"app": "web"}), Value::Null)
-    );
+    assert_eq!(ns.get("services/public")["spec"]["selector"], json!({"app": "web"}));
+    until("kube-proxy", || ns.curl("public")["via"].is_null());
     let report = parse(&ns.exec("fixture burst http://web:9090/100 20"));
     assert_none_lost("a burst on a further port", &report);
     assert_eq!(report["concurrency"], 2);

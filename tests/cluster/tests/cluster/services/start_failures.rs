@@ -34,3 +34,21 @@ fn an_unschedulable_pod_keeps_callers_waiting_and_why_says_so() {
         assert_eq!(caller.join().unwrap()["port"], 8080);
     });
 }
+
+#[test]
+fn a_pod_that_the_activators_cannot_reach_is_named_on_several_nodes() {
+    let ns = Namespace::new("blocked");
+    ns.deploy(&App::new("web").scaled(json!({"scaling": {"minScale": 1, "maxScale": 1}, "timeouts": {"wait": "2s"}})));
+    let pod = ns.until_pods("web", 1).remove(0);
+    let deny = json!({"podSelector": {"matchLabels": {"app": "web"}}, "policyTypes": ["Ingress"]});
+    ns.apply(&object("networking.k8s.io/v1", "NetworkPolicy", "deny", deny).to_string());
+    // Connections that are open already outlast a policy, so the pod is replaced.
+    ns.kubectl(&format!("delete pod {}", name(&pod)));
+    until("requests to fail and the status to say why", || {
+        ns.try_exec("curl -sf -m 20 web", b"").is_err()
+            && condition(&ns.get("scaledservices/web"), "Active")["reason"] == "Unreachable"
+    });
+    until("why", || sh(&format!("zeroscale why web --kube -n {}", ns.0)).contains("cannot reach pod"));
+    ns.kubectl("delete networkpolicy deny");
+    ns.until_reason("web", "Active", "Serving");
+}

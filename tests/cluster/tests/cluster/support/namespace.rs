@@ -119,19 +119,12 @@ impl Namespace {
         self.until_routed(name(&app.scaled));
     }
 
-    /// Applies the app without its ScaledService, and waits until its one pod serves.
-    pub(crate) fn deploy_plain(&self, app: &App) {
-        self.apply(&format!("{}\n{}", app.clone().workload(json!({"replicas": 1})).workload, app.service));
-        until("the app", || self.try_exec(&format!("curl -sf -m 1 {}", name(&app.service)), b"").is_ok());
-    }
-
-    /// Returns the note of an Event about the ScaledService.
     #[track_caller]
-    pub(crate) fn until_event(&self, app: &str, reason: &str) -> String {
-        let query =
-            format!("events?fieldSelector=involvedObject.kind=ScaledService,involvedObject.name={app},reason={reason}");
-        until(&format!("{app}: the Event {reason}"), || !items(&self.get(&query)["items"]).is_empty());
-        text(&self.get(&query)["items"][0]["message"]).to_owned()
+    pub(crate) fn until_event(&self, object: &str, reason: &str, part: &str) {
+        until(&format!("{object}: an Event {reason} with `{part}`"), || {
+            let events = self.get(&format!("events?fieldSelector=involvedObject.name={object},reason={reason}"));
+            items(&events["items"]).iter().any(|event| text(&event["message"]).contains(part))
+        });
     }
 
     /// A connection without a request wakes nothing.

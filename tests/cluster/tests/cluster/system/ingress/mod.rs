@@ -87,14 +87,6 @@ impl Namespace {
         self.until_prints(arguments, &format!("< HTTP/1.1 {status}"));
     }
 
-    #[track_caller]
-    fn until_event(&self, object: &str, reason: &str, part: &str) {
-        until(&format!("{object}: an Event {reason} with `{part}`"), || {
-            let events = self.get(&format!("events?fieldSelector=involvedObject.name={object},reason={reason}"));
-            items(&events["items"]).iter().any(|event| text(&event["message"]).contains(part))
-        });
-    }
-
     /// Waits for a condition of the route's last parent.
     #[track_caller]
     fn until_route(&self, route: &str, kind: &str, reason: &str) {
