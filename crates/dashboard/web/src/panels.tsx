@@ -118,7 +118,7 @@ export function Revisions({ revisions }: { revisions: Revision[] }) {
           {revisions.map(({ revision, ready, wanted, request_rate, trouble }) => (
             <tr key={revision}>
               <td>
-                {shortName(revision)} {trouble !== null && <span class="error">cannot start</span>}
+                {shortName(revision)} {trouble !== null && <span class="error">cannot serve</span>}
               </td>
               <td class="numeric">
                 <Pods ready={ready} wanted={wanted} />

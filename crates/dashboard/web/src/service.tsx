@@ -47,7 +47,7 @@ function Details({ service }: { service: Service }) {
     <>
       {service.trouble !== null && (
         <p class="notice bad">
-          <strong>Its pods cannot start.</strong>
+          <strong>No pod can serve it.</strong>
           <samp>{service.trouble}</samp>
         </p>
       )}
