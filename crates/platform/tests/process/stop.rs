@@ -96,8 +96,9 @@ def leave(*_):
 if os.fork() == 0:
     on_term(leave)
     note_pid("child")
+    # Python runs the handler of a signal that comes just before a sleep only after that sleep.
     while True:
-        time.sleep(1000)
+        time.sleep(0.05)
 server = listen()
 while not os.path.exists("child"):
     time.sleep(0.002)
