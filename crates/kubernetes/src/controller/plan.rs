@@ -191,8 +191,14 @@ pub(super) fn route(inputs: &Inputs<'_>) -> Plan {
     }
     // The grace period starts over unless all of this plan succeeds.
     plan.remember(|progress, _| progress.proxied_since = None);
+    // A release that was called off must not shorten the waits of the next.
+    plan.remember(|progress, _| (progress.releasing_since, progress.released_since) = (None, None));
     let since = progress.proxied_since;
     if !inputs.main_service().is_some_and(ServiceInfo::has_cluster_ip) {
+        return plan;
+    }
+    // The activators learn from the status which pods they may use.
+    if scaled.path.is_none() && inputs.narrow_selector() != scaled.status.service_selector.as_ref() {
         return plan;
     }
     if scaled.path.is_none() && since.is_none() && !inputs.probe_passed {

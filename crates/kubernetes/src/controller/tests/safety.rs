@@ -158,6 +158,9 @@ fn a_narrow_selector_is_honoured_and_its_pods_are_kept() {
     let unmatched = Model::at(2, Direct).selector(json!({"app": "web", "role": "gone"}));
     let released = unmatched.clone().with(|model| model.object["status"]["appAddress"] = Value::Null);
     check([("no pod has it", unmatched, "0: slice 10.0.1.1"), ("an earlier release ignored it", released, "")]);
+    let new = Model::new().pods(&labelled("role", "primary"));
+    let new = new.with(|model| model.service["spec"]["selector"]["role"] = "primary".into()).run(3);
+    assert!(new.object["status"]["serviceSelector"].is_object() && !new.slices.contains_key(OURS));
     let primary = primary.run(2);
     assert_eq!(primary.object["status"]["serviceSelector"]["role"], "primary");
     assert_eq!(primary.condition("Compatible").0, "NarrowSelector");
