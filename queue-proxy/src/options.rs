@@ -32,8 +32,7 @@ pub struct Options {
     #[doc(hidden)]
     pub embedded: bool,
     /// Where the app may listen if not at its own address (`ZEROSCALE_APP_FALLBACK_ADDRS`).
-    #[doc(hidden)]
-    pub app_fallbacks: Vec<IpAddr>,
+    pub(crate) app_fallbacks: Vec<IpAddr>,
 }
 
 impl Options {
