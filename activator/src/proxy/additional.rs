@@ -1,25 +1,13 @@
 //! Phase 5 on an additional port, whose requests go to the app directly.
 
 use super::context::{InboundRequest, RequestContext};
-use super::upstream::{self, AttemptOutcome};
+use super::upstream::{self, AttemptOutcome, Target};
 use crate::probing::ejection;
 use crate::revision::condition::Condition;
 use crate::revision::pods::Pod;
 use plumbing::admission::limiter::{Back, Permit};
 use plumbing::message::reason::Reason;
 use plumbing::server::refuse::Refusal;
-use policy::world::Protocol;
-use std::sync::Arc;
-use std::time::Duration;
-
-/// How long a refused connection is retried. Readiness covers only the main port, and an app opens its ports in turn.
-pub(super) const CONNECT_RETRY: Duration = Duration::from_secs(2);
-
-/// The app's end of an additional port, in one pod.
-pub(super) struct Target {
-    pub(super) pod: Arc<Pod>,
-    pub(super) protocol: Option<Protocol>,
-}
 
 pub(super) async fn send(
     ctx: &mut RequestContext,

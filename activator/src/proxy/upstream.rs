@@ -1,6 +1,5 @@
 //! Phase 5: one attempt at one pod, up to the response head.
 
-use super::additional::{self, Target};
 use super::context::{InboundRequest, RequestContext};
 use super::offer::{self, Handback};
 use crate::revision::passthrough;
@@ -33,6 +32,14 @@ const SIDECAR_FIRST: Duration = Duration::from_secs(1);
 const HTTP2_CONTINUE_TIMEOUT: Duration = Duration::from_millis(250);
 /// Wait for the `100` to a client's forwarded `Expect`, as Go's transport does.
 const EXPECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a closed additional port is retried. Readiness covers only the main port, and an app opens its ports in turn.
+const ADDITIONAL_CONNECT_RETRY: Duration = Duration::from_secs(2);
+
+/// The app's end of an additional port, in one pod.
+pub(super) struct Target {
+    pub(super) pod: Arc<Pod>,
+    pub(super) protocol: Option<Protocol>,
+}
 
 /// How an attempt ended. A [`FailureKind`] means that the pod is at fault.
 pub(super) enum AttemptOutcome {
@@ -215,7 +222,7 @@ fn outgoing(
         repeatable: request.is_retryable(),
         trusting: ctx.session.activator.shared.behavior.reuse_idle_connections,
         // A refused connection to the main port is not retried: another pod, or our queue, is the better place.
-        patience: additional.map_or(Duration::ZERO, |_| additional::CONNECT_RETRY),
+        patience: additional.map_or(Duration::ZERO, |_| ADDITIONAL_CONNECT_RETRY),
         interim: request.interim.clone(),
         hold,
         connected: ctx.cold_start.as_mut().map(|cold_start| cold_start.connecting()),
