@@ -80,7 +80,13 @@ fn check_port(context: &Context, scaled: &Scaled, wanted: &ServiceRef, index: us
         return Err(obstacle);
     }
     let is_main = scaled.spec.service_name() == Some(&wanted.name);
-    if index == 0 || !is_main {
+    // A conflict with another ScaledService is the more exact reason.
+    let is_taken = |key: Key| {
+        let mut others = context.cluster.scaled.find(key).into_iter().filter(|other| other.name != scaled.name);
+        others.any(|other| other.held_keys().any(|held| held == key))
+    };
+    let conflicts = is_taken(service.key()) || is_taken(scaled.target_key(&scaled.spec.scale_target_ref));
+    if (index == 0 || !is_main) && !conflicts {
         check_selector(context, scaled, &service, (is_main, is_bound))?;
     }
     Ok(port)

@@ -39,7 +39,7 @@ fn the_app_takes_callers_for_localhost_only_if_that_is_chosen_or_all_it_accepts(
     let ns = Namespace::new("address");
     let bound = |name, address| App::new(name).container(json!({"env": [merged(json!({"name": "BIND"}), address)]}));
     let apps = [
-        (App::new("any"), false),
+        (App::new("all"), false),
         (bound("pod", json!({"valueFrom": {"fieldRef": {"fieldPath": "status.podIP"}}})), false),
         (bound("local", json!({"value": "127.0.0.1"})), true),
         (App::new("chosen").scaled(json!({"appAddress": "loopback"})), true),

@@ -22,23 +22,6 @@ fn deletion_at_zero_restores_the_service_and_the_replicas() {
 }
 
 #[test]
-fn adoption_and_deletion_under_load_lose_nothing() {
-    let ns = Namespace::new("adopt");
-    let app = App::new("web").workload(json!({"replicas": 1})).scaled(json!({"scaling": {"maxScale": 1}}));
-    ns.apply(&format!("{}\n{}", app.workload, app.service));
-    until("the app", || ns.try_exec("curl -sf -m 1 web", b"").is_ok());
-    let report = ns.under_load(|| {
-        ns.deploy(&app);
-        until("the activators", || ns.curl("web")["via"] == "activator");
-        let port = ns.status("web")["binding"]["activatorPort"].take();
-        ns.kubectl("delete scaledservice web --timeout 100s");
-        let connect = format!("busybox nc -w 1 {} {port}", text(&replicas("activator")[0]["status"]["podIP"]));
-        until("the activator's port to close", || ns.try_exec(&connect, b"").is_err());
-    });
-    assert_none_lost("adoption and deletion", &report);
-}
-
-#[test]
 fn a_deleted_pod_finishes_a_request_that_outlasts_its_quiet_time() {
     let ns = Namespace::new("long");
     ns.deploy(&App::new("web").scaled(json!({"scaling": {"minScale": 1, "maxScale": 1}})));

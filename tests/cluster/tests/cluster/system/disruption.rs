@@ -130,3 +130,22 @@ fn control_plane_outages_lose_nothing_on_own_node() {
     });
     assert_none_lost(&format!("{seconds} s without the API server"), &report);
 }
+
+/// It runs alone: a client that is starved of CPU can reuse an idle connection without having seen its close.
+#[test]
+fn adoption_and_deletion_under_load_lose_nothing() {
+    until_quiet();
+    let ns = Namespace::new("adopt");
+    let app = App::new("web").workload(json!({"replicas": 1})).scaled(json!({"scaling": {"maxScale": 1}}));
+    ns.apply(&format!("{}\n{}", app.workload, app.service));
+    until("the app", || ns.try_exec("curl -sf -m 1 web", b"").is_ok());
+    let report = ns.under_load(|| {
+        ns.deploy(&app);
+        until("the activators", || ns.curl("web")["via"] == "activator");
+        let port = ns.status("web")["binding"]["activatorPort"].take();
+        ns.kubectl("delete scaledservice web --timeout 100s");
+        let connect = format!("busybox nc -w 1 {} {port}", text(&replicas("activator")[0]["status"]["podIP"]));
+        until("the activator's port to close", || ns.try_exec(&connect, b"").is_err());
+    });
+    assert_none_lost("adoption and deletion", &report);
+}
