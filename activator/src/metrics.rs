@@ -18,6 +18,8 @@ pub(crate) const COLD_START: &str = "zeroscale_activator_cold_start_seconds";
 pub(crate) const REFUSALS: &str = "zeroscale_activator_refusals_total";
 /// The reason code of a service that is paused at zero.
 pub(crate) const PAUSED: &str = "paused";
+/// The reason code of a request that keeps coming back to the ingress.
+pub(crate) const LOOP_DETECTED: &str = "loop_detected";
 
 /// Redirects, static responses and waiting pages, by reason.
 const LOCAL_RESPONSES: &str = "zeroscale_activator_local_responses_total";
@@ -37,6 +39,7 @@ pub(crate) struct Metrics {
     refusals: Vec<Counter>,
     pub(crate) body_timeouts: Counter,
     pub(crate) paused: Counter,
+    pub(crate) loops: Counter,
     local_responses: Vec<Counter>,
     pub(crate) full: Counter,
     pub(crate) not_sent: Counter,
@@ -59,6 +62,7 @@ impl Metrics {
                 .collect(),
             body_timeouts: counter!(REFUSALS, "reason" => plumbing::internal::BODY_TIMEOUT),
             paused: counter!(REFUSALS, "reason" => PAUSED),
+            loops: counter!(REFUSALS, "reason" => LOOP_DETECTED),
             refusals: Reason::ALL.iter().map(|reason| counter!(REFUSALS, "reason" => reason.code())).collect(),
         }
     }

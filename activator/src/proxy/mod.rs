@@ -10,6 +10,7 @@ mod client;
 mod context;
 mod edge;
 mod fast;
+mod loops;
 mod offer;
 mod parked;
 mod probes;

@@ -1,7 +1,7 @@
 //! Phase 2: choose the revision. It is chosen once, so that retries keep it.
 
 use super::context::Session;
-use super::{edge, reject, respond, wake_rules};
+use super::{edge, loops, reject, respond, wake_rules};
 use crate::Listener;
 use crate::revision::Revision;
 use crate::routing::{self, Destination};
@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 /// The request's revision, or the response to a request that needs none.
 pub(super) fn route(session: &mut Session, head: &mut impl RequestHead) -> Result<Arc<Revision>, Box<Response<Body>>> {
+    let passes = if session.activator.shared.is_ingress() { loops::passes(head) } else { 0 };
     let destination = destination(session, head);
     if let Ok(Destination::Revision(revision)) = &destination {
         session.log.iter_mut().for_each(|log| log.backend(revision));
@@ -26,6 +27,9 @@ pub(super) fn route(session: &mut Session, head: &mut impl RequestHead) -> Resul
         session.telemetry.asks_for(head.host_bytes());
     }
     match destination {
+        Ok(Destination::Revision(upstream)) if upstream.plain.is_some() => {
+            loops::count(session, head, passes).map(|()| upstream)
+        }
         Ok(Destination::Revision(revision)) => wake_rules::apply(session, &revision, head).map(|()| revision),
         Ok(Destination::Redirect(status, location)) => {
             Err(Box::new(respond::local(session, LocalReason::Redirect, status, [(LOCATION, location)], String::new())))

@@ -44,6 +44,10 @@ impl Matched {
         Ok(())
     }
 
+    pub(crate) fn changes_request_headers(&self) -> bool {
+        self.filters().any(|it| !(it.request_headers.remove.is_empty() && it.request_headers.set.is_empty()))
+    }
+
     /// The HTTP version that the backend's sidecar must get, if the route sets one.
     pub(crate) fn protocol(&self) -> Option<Protocol> {
         self.backend()?.filters.protocol

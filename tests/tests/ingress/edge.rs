@@ -42,6 +42,25 @@ async fn a_trusted_proxy_may_name_the_client_but_not_speak_internally() {
 }
 
 #[tokio::test]
+async fn a_loop_ends_with_508_whatever_the_route_does_to_the_headers() {
+    let ingress = Ingress::start(&File::with(&[ALL_TO_A]).await, &[]).await;
+    assert_eq!(ingress.send("GET a/", &[]).await.seen("cdn-loop"), "");
+    for response in ingress.send_each_way("GET a/", &[("x-forwarded-for", "192.0.2.1"), ("cdn-loop", "other")]).await {
+        assert_eq!(response.seen("cdn-loop"), "other|zeroscale");
+    }
+    let all = "x-forwarded-for, x-forwarded-host, x-forwarded-proto, x-forwarded-port, cdn-loop";
+    for changes in ["{}".to_owned(), format!("{{remove: [{all}]}}"), "{set: {cdn-loop: other}}".to_owned()] {
+        let route = format!("{{name: back, rules: [{{requestHeaders: {changes}, backends: [{{upstream: back}}]}}]}}");
+        let file = File { upstreams: vec![upstream("back", &[ingress.http])], ..File::with(&[&route]).await };
+        ingress.apply(&file).await;
+        for response in ingress.send_each_way("GET a/", &[("cdn-loop", "zeroscale")]).await {
+            assert_eq!(response.status, 508, "{changes}: {response:?}");
+            assert_eq!(response.header("x-zeroscale-reason"), "loop_detected");
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_browsers_split_cookies_reach_an_http1_app_as_one_header() {
     let ingress = Ingress::start(&File::with(&[ALL_TO_A, TO_REVISION]).await, &[]).await;
     for request in ["GET a/", "GET r/"] {

@@ -1,0 +1,48 @@
+//! Ends a request that a route leads back to an ingress, by counting its passes in `CDN-Loop` (RFC 8586).
+//!
+//! A request without forwarding headers has passed no proxy yet, so it is left as it is. If it
+//! comes back it has `X-Forwarded-For`, unless the route changes headers.
+
+use super::context::Session;
+use crate::metrics::LOOP_DETECTED;
+use crate::routing::filters::Matched;
+use http::{HeaderValue, Response, StatusCode};
+use plumbing::body::Body;
+use plumbing::message::headers::REASON;
+use plumbing::message::reason::Reason;
+use plumbing::message::view::RequestHead;
+use plumbing::server::refuse::Refusal;
+
+const HEADER: &str = "cdn-loop";
+const OURS: &[u8] = b"zeroscale";
+/// Far more than any chain of ingresses.
+const PASSES_MAX: usize = 10;
+
+/// The passes so far. Call it before a route's filters can change the header.
+pub(super) fn passes(head: &impl RequestHead) -> usize {
+    let entries = head.header_values(HEADER).flat_map(|line| line.split(|byte| *byte == b','));
+    entries.filter(|entry| entry.trim_ascii() == OURS).count()
+}
+
+/// Counts this pass of a request for a plain upstream, or refuses it.
+#[inline]
+pub(super) fn count(session: &Session, head: &mut impl RequestHead, before: usize) -> Result<(), Box<Response<Body>>> {
+    if !(session.forwarded || session.matched.as_ref().is_some_and(Matched::changes_request_headers)) {
+        return Ok(());
+    }
+    if before >= PASSES_MAX {
+        return Err(refuse(session));
+    }
+    (passes(head)..=before).for_each(|_| head.append_header(HEADER, OURS));
+    Ok(())
+}
+
+#[cold]
+fn refuse(session: &Session) -> Box<Response<Body>> {
+    session.activator.shared.metrics.loops.increment(1);
+    let refusal = Refusal::because(Reason::NoRoute, "the route leads back to this ingress");
+    let mut response = refusal.with_status(StatusCode::LOOP_DETECTED).response();
+    // `Reason` is released as an exhaustive enum, so it cannot get this code.
+    response.headers_mut().insert(REASON, HeaderValue::from_static(LOOP_DETECTED));
+    Box::new(response)
+}
