@@ -4,7 +4,7 @@
 use crate::readiness::Target;
 use plumbing::client::AppProtocol;
 use plumbing::config::env::Env;
-use plumbing::internal::ClientTimeouts;
+use plumbing::internal::{ClientTimeouts, Secret};
 use std::net::IpAddr;
 use std::path::PathBuf;
 
@@ -33,6 +33,10 @@ pub struct Options {
     pub embedded: bool,
     /// Where the app may listen if not at its own address (`ZEROSCALE_APP_FALLBACK_ADDRS`).
     pub(crate) app_fallbacks: Vec<IpAddr>,
+    /// What a caller of the drain hook must send (`ZEROSCALE_DRAIN_SECRET`).
+    pub(crate) drain_secret: Option<Secret>,
+    /// What a trusted peer must send with internal headers (`ZEROSCALE_PEER_SECRET`).
+    pub(crate) peer_secret: Option<Secret>,
 }
 
 impl Options {
@@ -51,6 +55,8 @@ impl Options {
             client_timeouts: ClientTimeouts::read(env),
             embedded: false,
             app_fallbacks: env.own("ZEROSCALE_APP_FALLBACK_ADDRS", addresses).unwrap_or_default(),
+            drain_secret: env.own("ZEROSCALE_DRAIN_SECRET", str::parse),
+            peer_secret: env.own("ZEROSCALE_PEER_SECRET", str::parse),
         }
     }
 }

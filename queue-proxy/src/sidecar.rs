@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use plumbing::admission::drain::Drain;
 use plumbing::admission::limiter::Limiter;
 use plumbing::client::AppProtocol;
+use plumbing::message::trust::{Ranges, Trust};
 use plumbing::runtime::clock;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::server::worker::Worker;
@@ -26,6 +27,8 @@ pub(crate) struct Sidecar {
     pub(crate) config: Config,
     pub(crate) options: Options,
     pub(crate) settings: ProxySettings,
+    /// Applies to requests without the peer secret.
+    pub(crate) trust_without_secret: Trust,
     /// `None` = no limit.
     pub(crate) limiter: Option<Limiter>,
     pub(crate) drain: Drain,
@@ -63,6 +66,7 @@ impl Sidecar {
         let drain = Drain::new(config.drain);
         Sidecar {
             settings: ProxySettings::new(config.compat, &options, &observer),
+            trust_without_secret: Trust { peers: Ranges::nobody(), ..config.trust.clone() },
             app: AppAddress::new(config.app, &options.app_fallbacks),
             config,
             options,

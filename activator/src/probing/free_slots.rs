@@ -57,7 +57,7 @@ async fn watch(revision: Arc<Revision>, key: PodKey, pod: Arc<Pod>, worker: Work
 
 /// The number of free slots that the sidecar reports.
 async fn free_slots(revision: &Revision, pod: &Pod, worker: &Worker) -> Option<u64> {
-    let mut request = probe::request(revision, pod.address);
+    let mut request = probe::request(revision, pod);
     request.headers_mut().insert(headers::AWAIT_SLOT, HeaderValue::from(LONG_POLL.as_millis() as u64));
     let options = SendOptions { repeatable: true, ..SendOptions::default() };
     let response = tokio::select! {

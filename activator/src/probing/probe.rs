@@ -24,7 +24,13 @@ const BODY_MAX: usize = 1024;
 /// The timeout of probes outside the readiness schedule.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(1);
 
-pub(crate) fn request(revision: &Revision, address: SocketAddr) -> Request<Body> {
+pub(crate) fn request(revision: &Revision, pod: &Pod) -> Request<Body> {
+    let mut request = to_address(revision, pod.address);
+    pod.authorize(request.headers_mut());
+    request
+}
+
+fn to_address(revision: &Revision, address: SocketAddr) -> Request<Body> {
     let mut request = Request::new(Body::empty());
     *request.uri_mut() = http::Uri::from_static("/healthz");
     revision.secure(request.extensions_mut(), address);
@@ -46,7 +52,7 @@ pub(crate) fn request(revision: &Revision, address: SocketAddr) -> Request<Body>
 /// it only has to accept a connection.
 pub(crate) async fn probe(revision: &Revision, pod: &Pod, timeout: Duration, worker: &Worker) -> ProbeResult {
     if pod.condition.has_sidecar() {
-        return over_http(revision, pod.address, timeout, worker).await;
+        return send(pod.address, request(revision, pod), timeout, worker).await;
     }
     match tokio::time::timeout(timeout, tokio::net::TcpStream::connect(pod.address)).await {
         Ok(Ok(_)) => ProbeResult { outcome: Answer::Passed, ..ProbeResult::failed() },
@@ -61,9 +67,13 @@ pub(crate) async fn over_http(
     timeout: Duration,
     worker: &Worker,
 ) -> ProbeResult {
+    send(address, to_address(revision, address), timeout, worker).await
+}
+
+async fn send(address: SocketAddr, request: Request<Body>, timeout: Duration, worker: &Worker) -> ProbeResult {
     let exchange = async {
         let options = SendOptions { repeatable: true, ..SendOptions::default() };
-        let sent = worker.pool().send(address, request(revision, address), options).await;
+        let sent = worker.pool().send(address, request, options).await;
         let (parts, body) = sent.ok()?.into_parts();
         let body = read(body).await?;
         let outcome = Answer::new(parts.status.as_u16(), &body, parts.headers.contains_key(headers::PROXY));

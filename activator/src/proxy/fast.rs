@@ -9,6 +9,7 @@ use crate::routing::filters::Matched;
 use plumbing::admission::limiter::{Asked, Permit};
 use plumbing::body::Body;
 use plumbing::client::Answer;
+use plumbing::internal::to_sidecar;
 use plumbing::message::view::RequestHead;
 use plumbing::protocol::h1::{Answered, Answering, FastRequest};
 use plumbing::runtime::clock;
@@ -54,7 +55,10 @@ async fn attempt(mut ctx: Box<RequestContext>, mut request: FastRequest, permit:
     ctx.session.telemetry.at_pod_fast(&mut request, &attempt.pod.name, attempt.pod.address, clock::at(ctx.granted));
     let counted = ctx.admission.in_flight.is_some();
     match attempt.pod.condition.has_sidecar() {
-        true => request.to_pod(&attempt.pod.host, attempt.nonce.as_ref(), counted),
+        true => {
+            let pod = (&*attempt.pod.host, attempt.pod.secret.as_ref());
+            to_sidecar(&mut request, pod, attempt.nonce.as_ref(), counted);
+        }
         false => request.to_app(counted),
     }
     let (worker, retryable) = (&ctx.session.downstream.worker, request.is_retryable());

@@ -200,6 +200,7 @@ fn outgoing(
     if let Some(nonce) = &attempt.nonce {
         parts.headers.insert(headers::OFFER, nonce.clone());
     }
+    pod.authorize(&mut parts.headers);
     if ctx.admission.in_flight.is_none() {
         parts.headers.remove(headers::PROXY_REQUEST);
     }

@@ -2,9 +2,11 @@
 
 use crate::revision::condition::Condition;
 use crate::revision::retirement::Retirement;
+use http::HeaderMap;
 use parking_lot::RwLock;
 use pingora_ketama::{Bucket, Continuum};
 use plumbing::admission::limiter::Limiter;
+use plumbing::internal::{SECRET, Secret};
 use policy::admit::PodKey;
 use policy::eject::{self, FailureKind};
 use policy::world::PodName;
@@ -20,12 +22,36 @@ pub(crate) struct Pod {
     /// The address as a `Host` value.
     pub(crate) host: Box<str>,
     pub(crate) condition: Condition,
+    /// What its sidecar demands with internal headers.
+    pub(crate) secret: Option<Secret>,
 }
+
+type Identity = (PodName, SocketAddr, Option<Secret>);
 
 impl Pod {
     pub(crate) fn new(name: PodName, address: SocketAddr, condition: Condition) -> Arc<Pod> {
-        let host = address.to_string().into();
-        Arc::new(Pod { name, address, host, condition })
+        Pod::with_secret(name, address, condition, None)
+    }
+
+    pub(crate) fn with_secret(
+        name: PodName,
+        address: SocketAddr,
+        condition: Condition,
+        secret: Option<Secret>,
+    ) -> Arc<Pod> {
+        Arc::new(Pod { name, address, host: address.to_string().into(), condition, secret })
+    }
+
+    /// A StatefulSet's new pod may have the name and the address of the old one.
+    fn identity(&self) -> Identity {
+        (self.name.clone(), self.address, self.secret.clone())
+    }
+
+    /// Adds the secret to a request for its sidecar.
+    pub(crate) fn authorize(&self, fields: &mut HeaderMap) {
+        if let Some(secret) = &self.secret {
+            fields.insert(SECRET, secret.value().clone());
+        }
     }
 }
 
@@ -99,11 +125,8 @@ impl State {
     }
 }
 
-/// A pod is the same only at the same address.
-type Identity = (PodName, SocketAddr);
-
 fn keys<'a>(pods: impl Iterator<Item = (PodKey, &'a Arc<Pod>)>) -> HashMap<Identity, PodKey> {
-    pods.map(|(key, pod)| ((pod.name.clone(), pod.address), key)).collect()
+    pods.map(|(key, pod)| (pod.identity(), key)).collect()
 }
 
 impl Pods {
@@ -125,7 +148,7 @@ impl Pods {
             let departed = keys(state.departed.iter().map(|(key, pod)| (*key, pod)));
             let mut new = Vec::new();
             for pod in wanted {
-                let identity = (pod.name.clone(), pod.address);
+                let identity = pod.identity();
                 let key = chosen.remove(&identity).unwrap_or_else(|| {
                     let key = self.add(&mut state, pod, departed.get(&identity).copied());
                     new.push(key);

@@ -292,14 +292,10 @@ fn read(view: &ServiceView, before: &KnownPods) -> (Listed, KnownPods) {
     let asked = view.pods.iter().filter(|pod| !pod.is_leaving() && pod.address.port() != 0);
     for pod in asked {
         let destination = Destination::from(pod.address.to_string());
-        let same = before.get(&destination).filter(|before| before.name == pod.name);
-        let new = || {
-            Pod::new(
-                pod.name.clone(),
-                pod.address,
-                pod.has_sidecar.map_or(Condition::new(false), Condition::with_sidecar),
-            )
-        };
+        let secret = pod.secret.as_ref().and_then(|secret| secret.parse().ok());
+        let same = before.get(&destination).filter(|before| before.name == pod.name && before.secret == secret);
+        let condition = pod.has_sidecar.map_or(Condition::new(false), Condition::with_sidecar);
+        let new = || Pod::with_secret(pod.name.clone(), pod.address, condition, secret);
         known.insert(destination.clone(), same.cloned().unwrap_or_else(new));
         if pod.takes_requests() {
             listed.not_ready.remove(&destination);

@@ -6,6 +6,7 @@ pub use crate::body::held::HeldMemory;
 pub use crate::body::upload::Upload;
 pub use crate::client::simple::{SimpleClient, read_body};
 pub use crate::config::head_limit::{head_limit, read_head_limit};
+pub use crate::message::secret::{SECRET, Secret};
 pub use crate::message::spelling::{describes_client, is_same_name};
 pub use crate::message::upgrade::{decline_http2, upgrade_offers};
 pub use crate::server::blocked_write::{BlockedWrite, Progress};
@@ -45,6 +46,23 @@ pub fn to_app_without_peer(fields: &mut http::HeaderMap, flags: HeaderFlags, com
 pub fn without_peer(mut rules: Rules) -> Rules {
     rules.peer = None;
     rules
+}
+
+/// Makes the fast path believe internal headers only beside this secret.
+pub fn with_secret(mut rules: Rules, secret: &Secret) -> Rules {
+    rules.secret = Some(secret.clone());
+    rules
+}
+
+/// [`FastRequest::to_pod`] for a sidecar that may demand a secret.
+#[inline]
+pub fn to_sidecar(
+    request: &mut FastRequest,
+    (host, secret): (&str, Option<&Secret>),
+    offer: Option<&http::HeaderValue>,
+    held: bool,
+) {
+    request.address_sidecar(host, secret, offer, held);
 }
 
 /// True if the request came with forwarding headers, which may have been removed since.

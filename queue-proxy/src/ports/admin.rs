@@ -1,7 +1,6 @@
 //! The admin port (8022): the app's stop hook.
 
 use crate::sidecar::Sidecar;
-use bytes::Bytes;
 use http::{Request, Response, StatusCode};
 use hyper::body::Incoming;
 use plumbing::body::Body;
@@ -9,7 +8,7 @@ use plumbing::message::trust::UNKNOWN_PEER;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::server::side;
 use policy::drain::Phase;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use tokio::net::TcpListener;
 
@@ -28,10 +27,10 @@ async fn answer(sidecar: Arc<Sidecar>, request: Request<Incoming>) -> Response<B
     }
     let peer = request.extensions().get::<SocketAddr>().map_or(UNKNOWN_PEER, |peer| peer.ip().to_canonical());
     if !sidecar.config.trust.peers.contains(peer) {
-        tracing::warn!(%peer, "rejected a drain hook call from outside ZEROSCALE_TRUSTED_PEERS");
-        let mut response = Response::new(Body::full(Bytes::from_static(b"caller is not in ZEROSCALE_TRUSTED_PEERS\n")));
-        *response.status_mut() = StatusCode::FORBIDDEN;
-        return response;
+        return forbidden(peer, "caller is not in ZEROSCALE_TRUSTED_PEERS");
+    }
+    if sidecar.options.drain_secret.as_ref().is_some_and(|secret| !secret.is_in(request.headers())) {
+        return forbidden(peer, "X-Zeroscale-Secret does not match ZEROSCALE_DRAIN_SECRET");
     }
     tracing::info!(method = %request.method(), %peer, "Attached drain handler from user-container");
     sidecar.drain.hook().await;
@@ -41,4 +40,11 @@ async fn answer(sidecar: Arc<Sidecar>, request: Request<Incoming>) -> Response<B
         sidecar.finished.wait().await;
     }
     Response::new(Body::empty())
+}
+
+fn forbidden(peer: IpAddr, cause: &str) -> Response<Body> {
+    tracing::warn!(%peer, cause, "rejected a drain hook call");
+    let mut response = Response::new(Body::full(format!("{cause}\n").into()));
+    *response.status_mut() = StatusCode::FORBIDDEN;
+    response
 }

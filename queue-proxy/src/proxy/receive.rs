@@ -44,7 +44,11 @@ pub(super) fn receive<'a>(
     let (config, now) = (&sidecar.config, Instant::now());
     let moment = clock::at(now);
     let (mut parts, body) = request.into_parts();
-    let flags = headers::receive(&mut parts.headers, downstream.ip(), &config.trust);
+    let trust = match &sidecar.options.peer_secret {
+        Some(secret) if !secret.is_in(&parts.headers) => &sidecar.trust_without_secret,
+        _ => &config.trust,
+    };
+    let flags = headers::receive(&mut parts.headers, downstream.ip(), trust);
     if flags.have(HeaderFlags::HOP) && !sidecar.settings.forward_h2c_upgrade {
         internal::decline_http2(&mut parts.headers);
     }
@@ -52,7 +56,7 @@ pub(super) fn receive<'a>(
     let upgrade = protocol.and_then(|protocol| Some(Box::new((body.on_upgrade()?, protocol))));
     let expected = Expected { upgrade, head_only: parts.method == Method::HEAD };
     // An untrusted client cannot pose as a prober by its user agent.
-    let by_agent = config.in_pod && config.trust.peers.contains(downstream.ip());
+    let by_agent = config.in_pod && trust.peers.contains(downstream.ip());
     let facts = RequestFacts {
         by_agent,
         parts: &parts,

@@ -63,6 +63,34 @@ async fn a_peer_that_is_not_trusted_cannot_pose_as_a_prober() {
 }
 
 #[tokio::test]
+async fn internal_headers_and_the_drain_hook_need_their_own_secrets() {
+    let seen = App::start().await;
+    let secrets = [("ZEROSCALE_PEER_SECRET", "peer"), ("ZEROSCALE_DRAIN_SECRET", "drain")];
+    let program = SidecarProcess::start(seen.address, &secrets);
+    for secret in ["", "pee", "peer2", "drain", "peer"] {
+        let line = if secret.is_empty() { String::new() } else { format!("x-zeroscale-secret: {secret}\r\n") };
+        // `te` takes the general path.
+        for other in ["", "", "te: trailers\r\n"] {
+            let internal = "k-proxy-request: activator\r\nk-original-host: original\r\n";
+            let request = format!("GET / HTTP/1.1\r\nhost: a\r\n{internal}{line}{other}\r\n");
+            assert!(response(program.main, &request).await.starts_with("HTTP/1.1 200"));
+            let head = seen.take_heads().remove(0).to_lowercase();
+            let believed = ["k-proxy-request", "host: original"].map(|part| head.contains(part));
+            assert!(believed == [secret == "peer"; 2] && !head.contains("secret"), "{secret}: {head}");
+        }
+        if secret != "drain" {
+            let hook = format!("GET /wait-for-drain HTTP/1.1\r\nhost: a\r\n{line}\r\n");
+            assert!(response(program.admin, &hook).await.starts_with("HTTP/1.1 403"), "{secret}");
+        }
+    }
+    let probe = PROBE.replacen("\r\n", "\r\nx-zeroscale-secret: peer\r\n", 1);
+    assert!(response(program.main, &probe).await.contains("200 OK"), "no drain has begun");
+    let _hook =
+        send(program.admin, "GET /wait-for-drain HTTP/1.1\r\nhost: a\r\nx-zeroscale-secret: drain\r\n\r\n").await;
+    poll(TIMEOUT, async || response(program.main, &probe).await, |it| it.starts_with("HTTP/1.1 503")).await.unwrap();
+}
+
+#[tokio::test]
 async fn http_probes_follow_redirects_and_configured_headers_count() {
     let seen = App::start().await;
     let app = seen.address;

@@ -89,6 +89,7 @@ pub(crate) fn mark(name: &[u8]) -> HeaderFlags {
             (b"x-zeroscale-reason", ANSWER),
             (b"x-zeroscale-handback", INTERNAL | OURS | ANSWER),
             (b"x-zeroscale-await-slot", INTERNAL | OURS),
+            (b"x-zeroscale-secret", INTERNAL | OURS),
         ],
         2 => &[(b"te", HeaderFlags::TE.0)],
         6 => &[(b"expect", HeaderFlags::EXPECT.0)],

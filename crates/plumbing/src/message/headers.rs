@@ -1,6 +1,7 @@
 //! Header names, and how headers change at each hop. [`receive`] enforces header trust.
 
 use crate::message::flags::HeaderFlags;
+use crate::message::secret::SECRET;
 use crate::message::trust::Trust;
 use crate::message::view::Headers;
 use crate::message::{forwarded, spelling};
@@ -55,7 +56,8 @@ const KEEP_ALIVE: HeaderName = HeaderName::from_static("keep-alive");
 const PROXY_CONNECTION: HeaderName = HeaderName::from_static("proxy-connection");
 
 /// Internal headers, which only trusted peers may set.
-const INTERNAL: [HeaderName; 13] = [
+const INTERNAL: [HeaderName; 14] = [
+    SECRET,
     OFFER,
     HANDBACK,
     AWAIT_SLOT,
@@ -236,6 +238,7 @@ pub(crate) fn to_app_without_peer(fields: &mut HeaderMap, marks: HeaderFlags, co
     if marks.have(HeaderFlags::OURS) {
         fields.remove(OFFER);
         fields.remove(AWAIT_SLOT);
+        fields.remove(SECRET);
         if compat == Compat::Better {
             // An app that echoes headers would otherwise let a client take a lease.
             fields.remove(LEASE);
@@ -266,6 +269,7 @@ pub fn before_routing(fields: &mut HeaderMap, peer: IpAddr, host: Option<HeaderV
         // Only the activator sets these, even if the peer is trusted.
         fields.remove(OFFER);
         fields.remove(HANDBACK);
+        fields.remove(SECRET);
     }
     // First, so that `Connection` cannot name a header that we add.
     strip(fields, marks);

@@ -6,6 +6,7 @@ pub mod head;
 pub mod headers;
 pub(crate) mod host;
 pub mod reason;
+pub(crate) mod secret;
 pub(crate) mod spelling;
 pub mod target;
 pub(crate) mod trailers;

@@ -154,6 +154,8 @@ pub struct Pod {
     pub start_took: Option<Duration>,
     /// Whether `address` is a sidecar's rather than the app's; `None` if the platform does not know.
     pub has_sidecar: Option<bool>,
+    /// What its sidecar demands before it believes an activator's headers.
+    pub secret: Option<Arc<str>>,
 }
 
 /// Only platforms and file formats name a state. All other code asks a [`Pod`]'s questions, whose
@@ -180,7 +182,7 @@ impl PodState {
 
 impl Pod {
     pub fn new(name: PodName, address: SocketAddr, state: PodState, since: Moment) -> Pod {
-        Pod { name, address, state, since, start_took: None, has_sidecar: None }
+        Pod { name, address, state, since, start_took: None, has_sidecar: None, secret: None }
     }
 
     pub fn takes_requests(&self) -> bool {

@@ -23,6 +23,7 @@ pub(super) enum Field {
     ProxyRequest,
     OriginalHost,
     Offer,
+    Secret,
     /// Set by an ingress, and hidden from apps.
     Revision,
     Namespace,
@@ -45,6 +46,7 @@ pub(super) fn field(name: &[u8]) -> Field {
         15 if is(b"k-original-host") => Field::OriginalHost,
         17 if is(b"transfer-encoding") => Field::TransferEncoding,
         17 if is(b"x-zeroscale-offer") => Field::Offer,
+        18 if is(b"x-zeroscale-secret") => Field::Secret,
         24 if is(b"knative-serving-revision") => Field::Revision,
         25 if is(b"knative-serving-namespace") => Field::Namespace,
         _ => match mark(name) {

@@ -17,6 +17,7 @@ use crate::body::deadline::Deadlines;
 use crate::body::replay::PREFIX_BYTES_MAX;
 use crate::message::headers;
 use crate::message::host::{self, table};
+use crate::message::secret::Secret;
 use crate::message::trust::Trust;
 use crate::runtime::wheel::{Sleep, Wheel};
 use bytes::{Buf, Bytes, BytesMut};
@@ -42,6 +43,8 @@ pub struct Rules {
     /// Whether the peer is trusted with internal and with forwarding headers.
     trusted_peer: bool,
     trusted_proxy: bool,
+    /// What a trusted peer must also send with internal headers.
+    pub(crate) secret: Option<Secret>,
     to: To,
 }
 
@@ -71,6 +74,7 @@ impl Rules {
             peer: headers::peer_line(peer),
             trusted_peer: trust.peers.contains(peer),
             trusted_proxy: trust.proxies.contains(peer),
+            secret: None,
         }
     }
 }
@@ -141,8 +145,22 @@ impl FastRequest {
 
     /// Addresses the request to a pod's sidecar. `held` means that the activator has counted it.
     pub fn to_pod(&mut self, host: &str, offer: Option<&HeaderValue>, held: bool) {
+        self.address_sidecar(host, None, offer, held);
+    }
+
+    /// [`FastRequest::to_pod`] for a sidecar that may demand a secret.
+    pub(crate) fn address_sidecar(
+        &mut self,
+        host: &str,
+        secret: Option<&Secret>,
+        offer: Option<&HeaderValue>,
+        held: bool,
+    ) {
         self.rewritten.address(|head| {
             write_known(b"Host: ", host.as_bytes(), head);
+            if let Some(secret) = secret {
+                write_known(b"X-Zeroscale-Secret: ", secret.value().as_bytes(), head);
+            }
             if let Some(offer) = offer {
                 write_known(b"X-Zeroscale-Offer: ", offer.as_bytes(), head);
             }
@@ -356,6 +374,10 @@ fn read(input: &[u8], rules: &Rules) -> Option<(Box<Rewritten>, usize, usize)> {
             count += 1;
         }
     };
+    // The general path removes the internal headers.
+    if rules.secret.is_some() && head.lacks_secret() {
+        return None;
+    }
     let body_bytes = head.length.unwrap_or(0);
     let to_pod = rules.to == To::Pod;
     if body_bytes > if to_pod { BODY_BYTES_MAX_TO_POD } else { BODY_BYTES_MAX } {
@@ -430,6 +452,7 @@ struct Head<'i> {
     revision: Option<&'i [u8]>,
     proxied: Option<bool>,
     offer: Option<Box<HeaderValue>>,
+    has_secret: bool,
 }
 
 const _: () = assert!(HEAD_BYTES_MAX <= u16::MAX as usize);
@@ -465,6 +488,10 @@ impl<'i> Head<'i> {
             {
                 false
             }
+            Field::Secret => {
+                self.has_secret = rules.secret.as_ref().is_some_and(|secret| secret.is(value));
+                false
+            }
             // The first value wins.
             Field::Revision => {
                 self.revision.get_or_insert(value);
@@ -490,6 +517,11 @@ impl<'i> Head<'i> {
             }
             _ => return None,
         })
+    }
+
+    /// Whether it has internal headers without the secret that they need.
+    fn lacks_secret(&self) -> bool {
+        !self.has_secret && (self.proxied.is_some() || self.original_host.is_some() || self.offer.is_some())
     }
 
     fn named(&self) -> Option<Box<Named>> {

@@ -1,0 +1,42 @@
+//! A pod's secret, by which its sidecar recognises the kubelet and the activators.
+
+use http::{HeaderMap, HeaderName, HeaderValue};
+use std::str::FromStr;
+use std::sync::Arc;
+
+/// The request header that carries a [`Secret`]. It never reaches an app.
+pub const SECRET: HeaderName = HeaderName::from_static("x-zeroscale-secret");
+
+/// The value that a caller must send. `Debug` does not show it.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Secret(Arc<HeaderValue>);
+
+impl Secret {
+    /// As the value of [`SECRET`].
+    pub fn value(&self) -> &HeaderValue {
+        &self.0
+    }
+
+    /// Whether the request carries it.
+    pub fn is_in(&self, fields: &HeaderMap) -> bool {
+        fields.get(SECRET).is_some_and(|given| self.is(given.as_bytes()))
+    }
+
+    /// Takes the same time wherever the first difference is.
+    pub(crate) fn is(&self, given: &[u8]) -> bool {
+        let own = self.0.as_bytes();
+        own.len() == given.len() && own.iter().zip(given).fold(0, |differ, (own, given)| differ | (own ^ given)) == 0
+    }
+}
+
+impl FromStr for Secret {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Secret, String> {
+        let is_valid = (1..=256).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic());
+        let value = HeaderValue::from_str(text).ok().filter(|_| is_valid);
+        let mut value = value.ok_or("must be 1 to 256 ASCII characters without spaces")?;
+        value.set_sensitive(true);
+        Ok(Secret(Arc::new(value)))
+    }
+}
