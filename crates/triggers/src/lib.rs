@@ -24,3 +24,10 @@ pub use trigger::{AuthenticationRef, Invalid, Trigger};
 pub mod grpc {
     include!("generated/externalscaler.rs");
 }
+
+/// What the workspace's other crates need of this one beyond its public API. It may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::network::Forbidden;
+    pub use crate::poller::run_except;
+}

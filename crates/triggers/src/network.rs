@@ -13,25 +13,38 @@ use std::sync::Arc;
 use tokio::net::{TcpStream, lookup_host};
 use tokio_rustls::TlsConnector;
 
+/// Tells why the platform forbids connections to an address, if it does.
+pub type Forbidden = Arc<dyn Fn(IpAddr) -> Option<&'static str> + Send + Sync>;
+
 /// Which addresses triggers may connect to.
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub(crate) struct Network {
     pub(crate) local_addresses: bool,
+    pub(crate) forbidden: Forbidden,
 }
 
 impl Network {
     /// The allowed addresses of `host`. Callers connect to exactly these, so DNS cannot change in between.
-    pub(crate) async fn resolve(self, host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
-        let found = lookup_host((unbracketed(host), port)).await?;
-        let allowed: Vec<_> = found.filter(|address| self.local_addresses || !is_local(address.ip())).collect();
-        if allowed.is_empty() {
-            return Err(io::Error::other("loopback and link-local addresses are not allowed in a cluster"));
+    pub(crate) async fn resolve(&self, host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+        let (mut allowed, mut obstacle) = (Vec::new(), "the name has no address");
+        for address in lookup_host((unbracketed(host), port)).await? {
+            match self.obstacle(address.ip()) {
+                Some(cause) => obstacle = cause,
+                None => allowed.push(address),
+            }
         }
-        Ok(allowed)
+        if allowed.is_empty() { Err(io::Error::other(obstacle)) } else { Ok(allowed) }
+    }
+
+    fn obstacle(&self, address: IpAddr) -> Option<&'static str> {
+        if !self.local_addresses && is_local(address) {
+            return Some("loopback and link-local addresses are not allowed in a cluster");
+        }
+        (self.forbidden)(address.to_canonical())
     }
 
     pub(crate) async fn connect(
-        self,
+        &self,
         host: &str,
         port: u16,
         tls: Option<Arc<ClientConfig>>,
@@ -46,9 +59,9 @@ impl Network {
 
 impl reqwest::dns::Resolve for Network {
     fn resolve(&self, name: reqwest::dns::Name) -> reqwest::dns::Resolving {
-        let network = *self;
+        let network = self.clone();
         Box::pin(async move {
-            let addresses = Network::resolve(network, name.as_str(), 0).await?;
+            let addresses = Network::resolve(&network, name.as_str(), 0).await?;
             Ok(Box::new(addresses.into_iter()) as reqwest::dns::Addrs)
         })
     }

@@ -3,7 +3,7 @@
 use crate::credentials::{self, Credentials};
 use crate::failure::Failure;
 use crate::fields::Fields;
-use crate::network::Network;
+use crate::network::{Forbidden, Network};
 use crate::plan::{self, Plan, Poll};
 use crate::sources::{Query, Sample, Settings, Source, external};
 use crate::trigger::{Invalid, Trigger};
@@ -44,6 +44,7 @@ struct Task {
     poller: Arc<Poller>,
     report: Arc<dyn Fn(Reading) + Send + Sync>,
     poll: Poll,
+    network: Network,
     /// Signals that the scaler has pushed `true`.
     pushed: Notify,
 }
@@ -71,19 +72,7 @@ impl Poller {
 
     /// Polls each trigger at once and then at every interval, until the future is dropped.
     pub async fn run(self, report: impl Fn(Reading) + Send + Sync + 'static) -> Infallible {
-        let plans = plan::plans(&self.triggers).unwrap_or_else(|invalid| {
-            tracing::error!(service = self.name, %invalid, "invalid triggers are not polled");
-            Vec::new()
-        });
-        let (poller, report) = (Arc::new(self), Arc::new(report));
-        let mut tasks = JoinSet::new();
-        for plan in plans {
-            let Plan::Poll(poll) = plan else { continue };
-            let task = Task { poller: poller.clone(), report: report.clone(), poll: *poll, pushed: Notify::new() };
-            tasks.spawn(async move { tokio::join!(task.keep_polling(), task.keep_listening()) });
-        }
-        // A task only ends by panicking. Its readings then expire, which counts as failure.
-        std::future::pending().await
+        run_except(self, Arc::new(|_| None), report).await
     }
 
     async fn settings(&self, poll: &Poll) -> Result<Settings, Invalid> {
@@ -92,6 +81,29 @@ impl Poller {
             lookup.map_err(|_| Invalid::new("authenticationRef", "looking up the credentials timed out"))??;
         poll.query.settings(Fields { metadata: &poll.trigger.metadata, resolved: &resolved })
     }
+}
+
+/// [`Poller::run`] without connections to the `forbidden` addresses.
+pub async fn run_except(
+    poller: Poller,
+    forbidden: Forbidden,
+    report: impl Fn(Reading) + Send + Sync + 'static,
+) -> Infallible {
+    let plans = plan::plans(&poller.triggers).unwrap_or_else(|invalid| {
+        tracing::error!(service = poller.name, %invalid, "invalid triggers are not polled");
+        Vec::new()
+    });
+    let network = Network { local_addresses: poller.local_addresses, forbidden };
+    let (poller, report) = (Arc::new(poller), Arc::new(report));
+    let mut tasks = JoinSet::new();
+    for plan in plans {
+        let Plan::Poll(poll) = plan else { continue };
+        let (poller, report, network) = (poller.clone(), report.clone(), network.clone());
+        let task = Task { poller, report, poll: *poll, network, pushed: Notify::new() };
+        tasks.spawn(async move { tokio::join!(task.keep_polling(), task.keep_listening()) });
+    }
+    // A task only ends by panicking. Its readings then expire, which counts as failure.
+    std::future::pending().await
 }
 
 impl Task {
@@ -147,10 +159,10 @@ impl Task {
     }
 
     async fn open(&self) -> Result<Opened, String> {
-        let Poller { namespace, name, local_addresses, .. } = &*self.poller;
+        let Poller { namespace, name, .. } = &*self.poller;
         let settings = self.poller.settings(&self.poll).await.map_err(|invalid| invalid.to_string())?;
         let secrets = settings.secrets();
-        let source = settings.open(Network { local_addresses: *local_addresses }, namespace, name).await;
+        let source = settings.open(self.network.clone(), namespace, name).await;
         Ok(Opened { source: source.map_err(|failure| failure.text(&secrets))?, secrets, at: Instant::now() })
     }
 

@@ -46,6 +46,7 @@ pub(crate) struct Request {
 pub(crate) struct Endpoint {
     url: Url,
     client: Client,
+    network: Network,
 }
 
 impl Request {
@@ -127,11 +128,6 @@ impl Request {
     }
 
     pub(super) async fn open(mut self, network: Network) -> Result<Endpoint, Failure> {
-        // reqwest does not pass an IP address to the resolver.
-        let host = network::unbracketed(self.url.host_str().unwrap_or_default());
-        if host.parse::<IpAddr>().is_ok() {
-            network.resolve(host, 0).await.map_err(|error| Failure::caused_by("cannot connect", &error))?;
-        }
         if self.url.scheme() == "http" {
             // The client needs a TLS configuration even so. This one needs no system roots.
             self.tls.skip_verification = true;
@@ -144,14 +140,14 @@ impl Request {
         });
         let client = Client::builder()
             .tls_backend_preconfigured(network::tls_config(self.tls).await?)
-            .dns_resolver(network)
+            .dns_resolver(network.clone())
             .no_proxy()
             .redirect(redirects)
             .referer(false)
             .user_agent(concat!("zeroscale/", env!("CARGO_PKG_VERSION")))
             .default_headers(self.headers)
             .build();
-        Ok(Endpoint { url: self.url, client: client.map_err(failed)? })
+        Ok(Endpoint { url: self.url, client: client.map_err(failed)?, network })
     }
 }
 
@@ -171,6 +167,11 @@ fn modes<'a>(fields: Fields<'a>) -> Result<Vec<&'a str>, Invalid> {
 
 impl Endpoint {
     pub(super) async fn get(&self) -> Result<(StatusCode, Vec<u8>), Failure> {
+        // reqwest does not pass an IP address to the resolver.
+        let host = network::unbracketed(self.url.host_str().unwrap_or_default());
+        if host.parse::<IpAddr>().is_ok() {
+            self.network.resolve(host, 0).await.map_err(|error| Failure::caused_by("cannot connect", &error))?;
+        }
         let mut response = self.client.get(self.url.clone()).send().await.map_err(failed)?;
         let status = response.status();
         if status.is_redirection() {
