@@ -1,5 +1,6 @@
 //! The activator as a program: environment, listeners, signals, exit code.
 
+mod metrics_port;
 #[cfg(feature = "kube")]
 mod on_knative;
 #[cfg(feature = "kube")]
@@ -10,14 +11,10 @@ use activator::internal::Links;
 use activator::stats::grpc;
 use activator::stats::websocket::{self, Reach};
 use activator::{Activator, IngressSettings, Sockets};
-use bytes::Bytes;
-use http::header::{CONTENT_TYPE, HeaderValue};
-use http::{Method, Response, StatusCode};
-use metrics_exporter_prometheus::PrometheusHandle;
+use futures::future::BoxFuture;
 use observe::config::Metrics;
 use observe::{Component, Sending, Setup};
 use platform::file;
-use plumbing::body::Body;
 use plumbing::config::env::{Env, help_or_version};
 use plumbing::config::errors::ConfigErrors;
 use plumbing::internal::ClientTimeouts;
@@ -31,7 +28,7 @@ use plumbing::runtime::{clock, critical};
 use plumbing::server::serve::Port;
 use plumbing::server::side;
 use plumbing::server::worker::Workers;
-use plumbing::telemetry::log_writer::{self, FlushGuard};
+use plumbing::telemetry::log_writer::FlushGuard;
 use plumbing::telemetry::metrics;
 use plumbing::telemetry::stats::{self, StatSource};
 use plumbing::{duration, telemetry};
@@ -53,6 +50,8 @@ const LAST_REPORT: Duration = Duration::from_secs(1);
 const SIDE_PORT_MAX: Duration = Duration::from_millis(200);
 /// How long connections wait in the backlog for the first snapshot, without which they would get 404.
 const FIRST_SNAPSHOT_WAIT: Duration = Duration::from_secs(1);
+/// The least time that the nodes get to follow the rewritten EndpointSlices.
+const PROXY_DELAY: Duration = Duration::from_secs(5);
 
 fn main() -> ExitCode {
     if let Some(text) = help_or_version(std::env::args_os().skip(1), "activator", include_str!("help.txt")) {
@@ -156,7 +155,7 @@ async fn serve(mut settings: Settings, listeners: Listeners, mode: Mode) -> Exit
         // No request has been accepted yet.
         _ = signals.next() => return ExitCode::SUCCESS,
     };
-    let (running, telemetry) = match running {
+    let (mut running, telemetry) = match running {
         Ok(running) => running,
         Err(error) => return failed_to_start(&error),
     };
@@ -172,7 +171,11 @@ async fn serve(mut settings: Settings, listeners: Listeners, mode: Mode) -> Exit
     // The last export reads its counters, so it must live until then.
     let counted = running.activator.clone();
     let ended = async {
-        sleep(settings.settle).await;
+        let was_listed = match running.member.take() {
+            Some(member) => member.unlisted.await,
+            None => false,
+        };
+        sleep(if was_listed { settings.settle.max(PROXY_DELAY) } else { settings.settle }).await;
         running.end().await;
         telemetry.end().await;
         drop(counted);
@@ -187,6 +190,7 @@ struct Running {
     activator: Activator,
     serving: tokio::task::JoinHandle<()>,
     linked: tokio::task::JoinHandle<()>,
+    member: Option<Member>,
     /// The stages of the shutdown, in order.
     requests: Shutdown,
     link: Shutdown,
@@ -247,17 +251,19 @@ async fn start(settings: &mut Settings, listeners: Listeners, mode: Mode) -> Res
     let joined = match mode {
         Mode::Files => join_files(settings, &activator, stats, &link, &side_ports, &workers),
     };
-    let Joined { world, serving, linked } = joined?;
+    let Joined { world, serving, linked, member } = joined?;
     tokio::spawn(metrics::upkeep(recorder.clone(), workers.clone()));
     let page = page_address(settings)
         .and_then(|address| address.map(|address| open("metrics", "METRICS_PROMETHEUS_PORT", address)).transpose());
     let page = page.inspect_err(|error| tracing::error!(error, "the metrics port stays closed")).unwrap_or_default();
     if let Some(listener) = page {
-        let activator = activator.clone();
+        let (activator, contact) = (activator.clone(), member.as_ref().map(|member| member.contact.clone()));
         critical::spawn(
             "metrics port",
             side::serve(listener, side_ports.clone(), move |request| {
-                let response = exposition(request.method(), request.uri().path(), &recorder, &activator);
+                let contact = contact.as_ref().map(|contact| *contact.borrow());
+                let response =
+                    metrics_port::respond(request.method(), request.uri().path(), &recorder, &activator, contact);
                 async move { response }
             }),
         );
@@ -268,7 +274,7 @@ async fn start(settings: &mut Settings, listeners: Listeners, mode: Mode) -> Res
         let _ = timeout(FIRST_SNAPSHOT_WAIT, snapshots.wait_for(|snapshot| snapshot.version > 0)).await;
         run.await;
     });
-    Ok((Running { activator, serving, linked, requests, link, side_ports, workers }, telemetry))
+    Ok((Running { activator, serving, linked, member, requests, link, side_ports, workers }, telemetry))
 }
 
 /// What a platform contributes.
@@ -278,6 +284,15 @@ struct Joined {
     serving: Vec<Port>,
     /// The task that sends stats.
     linked: tokio::task::JoinHandle<()>,
+    member: Option<Member>,
+}
+
+/// An activator that the leading autoscaler lists in EndpointSlices.
+struct Member {
+    /// Whether the API server responds.
+    contact: watch::Receiver<bool>,
+    /// After TERM, resolves once it is listed nowhere; to false if it never was.
+    unlisted: BoxFuture<'static, bool>,
 }
 
 fn join_files(
@@ -304,7 +319,7 @@ fn join_files(
         });
     critical::spawn("snapshot file", snapshots.ended);
     activator.serve_routes(routes, ports.bind);
-    Ok(Joined { world: snapshots.world, serving, linked })
+    Ok(Joined { world: snapshots.world, serving, linked, member: None })
 }
 
 fn clear_text_ports(ports: &Ports) -> Result<Vec<Port>, String> {
@@ -354,37 +369,6 @@ async fn stream(autoscaler: String, source: StatSource, reach: watch::Sender<Rea
             }
         }
     }
-}
-
-fn exposition(method: &Method, path: &str, recorder: &PrometheusHandle, activator: &Activator) -> Response<Body> {
-    let status = match path {
-        "/metrics" if method == Method::GET => None,
-        "/status" if method == Method::GET => return traffic(activator),
-        "/unreachable" if method == Method::GET => {
-            return Response::new(Body::full(activator::internal::unreachable_pods(activator).into()));
-        }
-        "/metrics" | "/status" | "/unreachable" => Some(StatusCode::METHOD_NOT_ALLOWED),
-        "/readyz" if !activator.is_synced() => Some(StatusCode::SERVICE_UNAVAILABLE),
-        "/readyz" | "/livez" => Some(StatusCode::OK),
-        _ => return side::not_found(),
-    };
-    if let Some(status) = status {
-        let mut response = Response::new(Body::empty());
-        *response.status_mut() = status;
-        return response;
-    }
-    let text = recorder.render() + &log_writer::exposition() + &activator.exposition();
-    let mut response = Response::new(Body::full(Bytes::from(text)));
-    let plain = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
-    response.headers_mut().insert(CONTENT_TYPE, plain);
-    response
-}
-
-fn traffic(activator: &Activator) -> Response<Body> {
-    let status = serde_json::json!({"version": env!("CARGO_PKG_VERSION"), "traffic": activator.traffic()});
-    let mut response = Response::new(Body::full(Bytes::from(format!("{status}\n"))));
-    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    response
 }
 
 fn open(name: &str, variable: &str, address: SocketAddr) -> Result<TcpListener, String> {

@@ -116,7 +116,7 @@ pub(crate) async fn join(
     let profiling = crate::open("profiling", "PROFILING_PORT", ports.address(ports.profiling))?;
     let respond = move |request: http::Request<_>| std::future::ready(replicas.respond(request.uri().path()));
     critical::spawn("replica port", side::serve(profiling, side_ports.clone(), respond));
-    Ok(Joined { world, serving, linked: crate::report(settings, stats, link) })
+    Ok(Joined { world, serving, linked: crate::report(settings, stats, link), member: None })
 }
 
 /// Applies changes to the request log, and warns of those that need a restart, as they do in Knative.

@@ -1,6 +1,6 @@
 //! The program's wiring for `ZEROSCALE_PLATFORM=kubernetes`.
 
-use crate::Joined;
+use crate::{Joined, Member};
 use activator::Activator;
 use activator::env::Settings;
 use activator::stats::grpc;
@@ -8,12 +8,13 @@ use activator::stats::websocket::Reach;
 use kubernetes::announce::{self, Announcements};
 use kubernetes::auth::Authenticator;
 use kubernetes::cluster::Cluster;
-use kubernetes::internal::{Reader, publish_routes, publish_snapshots};
+use kubernetes::internal::{Reader, await_unlisted, contact, publish_routes, publish_snapshots};
 use kubernetes::names::{ANNOUNCE_PORT, INGRESS_VARIABLE, STATS_PORT};
 use plumbing::config::env::Env;
-use plumbing::runtime::critical;
 use plumbing::runtime::shutdown::Shutdown;
+use plumbing::runtime::{clock, critical};
 use plumbing::telemetry::stats::{self, StatSink, StatSource};
+use policy::stat::StatBatch;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -22,7 +23,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-/// How often the state of the links is published.
+/// How often the state of the links is published, and an idle activator shows that it is alive.
 const REACH_EVERY: Duration = Duration::from_secs(1);
 
 /// The settings that only this platform has.
@@ -58,7 +59,9 @@ pub(crate) fn join(
     activator::internal::listen_on_own_ports(activator, settings.ports.bind);
     activator.serve_routes(routes, settings.ports.bind);
     let reporting = report(cluster.autoscalers(), source, token_file, reach, link.clone());
-    Ok(Joined { world, serving: Vec::new(), linked: critical::spawn("stats link", reporting) })
+    let (contact, pod) = (contact(&cluster), settings.config.pod_name.to_string());
+    let member = Some(Member { contact, unlisted: Box::pin(await_unlisted(cluster, pod)) });
+    Ok(Joined { world, serving: Vec::new(), linked: critical::spawn("stats link", reporting), member })
 }
 
 /// Sends every batch to every autoscaler replica, until `link` drains.
@@ -71,6 +74,7 @@ async fn report(
 ) {
     let mut uplinks = BTreeMap::<IpAddr, (StatSink, watch::Receiver<bool>)>::new();
     let mut ticks = tokio::time::interval(REACH_EVERY);
+    let mut is_idle = false;
     replicas.mark_changed();
     loop {
         tokio::select! {
@@ -83,11 +87,18 @@ async fn report(
                     uplinks.entry(*ip).or_insert_with(|| connect(*ip, &token_file, &link));
                 }
             }
-            Some(batch) = source.next() => uplinks.values().for_each(|(sink, _)| _ = sink.send(batch.clone())),
+            Some(batch) = source.next() => {
+                is_idle = false;
+                uplinks.values().for_each(|(sink, _)| _ = sink.send(batch.clone()));
+            }
             () = link.draining() => break,
             _ = ticks.tick() => {
                 let any = uplinks.values().any(|(_, connected)| *connected.borrow());
                 reach.send_replace(if any { Reach::Up } else { Reach::Lost });
+                if std::mem::replace(&mut is_idle, true) {
+                    let up = uplinks.values().filter(|(_, connected)| *connected.borrow());
+                    up.for_each(|(sink, _)| _ = sink.send(StatBatch { at: clock::now(), stats: Vec::new(), poke: false }));
+                }
             }
         }
     }

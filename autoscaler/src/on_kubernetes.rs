@@ -13,6 +13,7 @@ use kubernetes::auth::Authenticator;
 use kubernetes::cluster::Cluster;
 use kubernetes::controller;
 use kubernetes::inject::Injector;
+use kubernetes::internal::ControllerOptions;
 use kubernetes::names::{DIAGNOSTICS_PORT, INGRESS_VARIABLE, WEBHOOK_PORT};
 use kubernetes::signals::Sink;
 use metrics_exporter_prometheus::PrometheusHandle;
@@ -32,7 +33,7 @@ use tokio_util::sync::CancellationToken;
 pub(crate) struct Options {
     pod: String,
     injector: Injector,
-    pull_secrets: Vec<String>,
+    controller: ControllerOptions,
     ingress: bool,
 }
 
@@ -40,14 +41,8 @@ impl Options {
     pub(crate) fn read(env: &mut Env) -> Options {
         let injector =
             env.own("ZEROSCALE_INJECTOR", |json| serde_json::from_str(json).map_err(|error| error.to_string()));
-        let pull_secrets = env.text("ZEROSCALE_SIDECAR_PULL_SECRETS");
         Options {
-            pull_secrets: pull_secrets
-                .split(',')
-                .map(str::trim)
-                .filter(|it| !it.is_empty())
-                .map(str::to_owned)
-                .collect(),
+            controller: ControllerOptions::read(env),
             pod: env.required("POD_NAME"),
             injector: injector.unwrap_or_default(),
             ingress: env.flag(INGRESS_VARIABLE),
@@ -102,7 +97,7 @@ pub(crate) fn start(
         ready: ready.clone(),
     };
     let platform =
-        kubernetes::internal::start_controller(cluster, config, options.pull_secrets.clone(), tasks, platform_stop);
+        kubernetes::internal::start_controller(cluster, config, options.controller.clone(), tasks, platform_stop);
 
     let source = admin::Source {
         autoscaler: autoscaler.clone(),

@@ -95,7 +95,7 @@ pub(crate) enum Action {
 pub(crate) enum Platform {
     Files(crate::on_files::Options),
     #[cfg(feature = "kube")]
-    Kubernetes(crate::on_kubernetes::Options),
+    Kubernetes(Box<crate::on_kubernetes::Options>),
     #[cfg(feature = "kube")]
     Knative(crate::on_knative::Options),
 }
@@ -237,7 +237,7 @@ fn platform(env: &mut Env) -> Platform {
             return Platform::Knative(crate::on_knative::Options::read(env));
         }
         #[cfg(feature = "kube")]
-        "kubernetes" => return Platform::Kubernetes(crate::on_kubernetes::Options::read(env)),
+        "kubernetes" => return Platform::Kubernetes(Box::new(crate::on_kubernetes::Options::read(env))),
         // The activator's `file:PATH` may be in the same environment.
         name if name.is_empty() || name.starts_with("file") => {}
         other => env.fault(format!("{PLATFORM}: `{other}` is not a platform of this build; see --help")),

@@ -1,11 +1,57 @@
 ---
 # Source: zeroscale/templates/components.yaml
+apiVersion: scheduling.k8s.io/v1
+kind: PriorityClass
+metadata:
+  name: zeroscale
+  labels:
+    app.kubernetes.io/component: priority
+    app.kubernetes.io/instance: zeroscale
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: zeroscale
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: zeroscale-0.1.0
+value: 1000000
+description: Every scaled service depends on these pods, so its own must not preempt them.
+
+---
+# Source: zeroscale/templates/components.yaml
+# First in this file and by name, so that an upgrade never leaves the old activators' ports closed.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: zeroscale-activation-ports
+  namespace: "zeroscale-system"
+  labels:
+    app.kubernetes.io/component: activation-ports
+    app.kubernetes.io/instance: zeroscale
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: zeroscale
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: zeroscale-0.1.0
+spec:
+  podSelector:
+    matchLabels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: activator}
+    # Only for activators from before networkPolicy.perService, until they are replaced.
+    # The others' ports are opened one by one, by the policies zeroscale-callers-NAMESPACE.
+    matchExpressions: [{key: zeroscale.dev/service-ports, operator: DoesNotExist}]
+  policyTypes: [Ingress]
+  ingress:
+    - ports: [{port: 20000, endPort: 32767}]
+---
+# Source: zeroscale/templates/components.yaml
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: zeroscale-activator
   namespace: "zeroscale-system"
-  labels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: activator}
+  labels:
+    app.kubernetes.io/component: activator
+    app.kubernetes.io/instance: zeroscale
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: zeroscale
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: zeroscale-0.1.0
 spec:
   podSelector:
     matchLabels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: activator}
@@ -15,12 +61,11 @@ spec:
     - ports: [{port: 8082}]
     - ports: [{port: 9090}]
       from: [{"namespaceSelector":{"matchLabels":{"kubernetes.io/metadata.name":"monitoring"}}}]
-    # The autoscalers ask which pods are unreachable.
+    # The autoscalers probe, and ask which pods are unreachable.
     - ports: [{port: 9090}]
       from:
         - podSelector:
             matchLabels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
-    - ports: [{port: 20000, endPort: 32767}]
 ---
 # Source: zeroscale/templates/components.yaml
 apiVersion: networking.k8s.io/v1
@@ -28,7 +73,13 @@ kind: NetworkPolicy
 metadata:
   name: zeroscale-autoscaler
   namespace: "zeroscale-system"
-  labels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
+  labels:
+    app.kubernetes.io/component: autoscaler
+    app.kubernetes.io/instance: zeroscale
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: zeroscale
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: zeroscale-0.1.0
 spec:
   podSelector:
     matchLabels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
@@ -41,7 +92,6 @@ spec:
       from: [{"namespaceSelector":{"matchLabels":{"kubernetes.io/metadata.name":"monitoring"}}}]
     # No selector can name the API server.
     - ports: [{port: 8443}]
-
 ---
 # Source: zeroscale/templates/components.yaml
 apiVersion: policy/v1
@@ -49,7 +99,13 @@ kind: PodDisruptionBudget
 metadata:
   name: zeroscale-activator
   namespace: "zeroscale-system"
-  labels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: activator}
+  labels:
+    app.kubernetes.io/component: activator
+    app.kubernetes.io/instance: zeroscale
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: zeroscale
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: zeroscale-0.1.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -62,7 +118,13 @@ kind: PodDisruptionBudget
 metadata:
   name: zeroscale-autoscaler
   namespace: "zeroscale-system"
-  labels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
+  labels:
+    app.kubernetes.io/component: autoscaler
+    app.kubernetes.io/instance: zeroscale
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: zeroscale
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: zeroscale-0.1.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -75,7 +137,13 @@ kind: ServiceAccount
 metadata:
   name: zeroscale-activator
   namespace: "zeroscale-system"
-  labels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: activator}
+  labels:
+    app.kubernetes.io/component: activator
+    app.kubernetes.io/instance: zeroscale
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: zeroscale
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: zeroscale-0.1.0
 ---
 # Source: zeroscale/templates/components.yaml
 apiVersion: v1
@@ -83,7 +151,13 @@ kind: ServiceAccount
 metadata:
   name: zeroscale-autoscaler
   namespace: "zeroscale-system"
-  labels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
+  labels:
+    app.kubernetes.io/component: autoscaler
+    app.kubernetes.io/instance: zeroscale
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: zeroscale
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: zeroscale-0.1.0
 ---
 # Source: zeroscale/templates/webhook.yaml
 # The autoscalers fill in this Secret and the caBundles below, and rotate them.
@@ -92,13 +166,28 @@ kind: Secret
 metadata:
   name: zeroscale-webhook
   namespace: "zeroscale-system"
-  labels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: webhook}
+  labels:
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/instance: zeroscale
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: zeroscale
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: zeroscale-0.1.0
 ---
 # Source: zeroscale/templates/crd.yaml
+# 
 # Generated from crates/kubernetes/src/api by: UPDATE_GENERATED=1 cargo test --test crd
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  # 
+  labels:
+    app.kubernetes.io/component: crd
+    app.kubernetes.io/instance: zeroscale
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: zeroscale
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: zeroscale-0.1.0
   annotations:
     helm.sh/resource-policy: keep
   name: scaledservices.zeroscale.dev
@@ -940,6 +1029,25 @@ spec:
                 - reason
                 - time
                 type: object
+              lastPod:
+                description: >-
+                  What NetworkPolicies saw of the last pod, by which they are applied at zero.
+                  Set if the namespace has any.
+                nullable: true
+                properties:
+                  labels:
+                    additionalProperties:
+                      type: string
+                    default: {}
+                    description: The pod's labels.
+                    type: object
+                  ports:
+                    additionalProperties:
+                      type: integer
+                    default: {}
+                    description: Its named ports.
+                    type: object
+                type: object
               observedGeneration:
                 default: 0
                 description: The generation that this status describes.
@@ -957,6 +1065,13 @@ spec:
                 description: Pods that take requests.
                 format: int64
                 type: integer
+              restrictedAddresses:
+                description: |-
+                  The Services' cluster IPs, if a NetworkPolicy restricts their callers. Other namespaces' routes and
+                  triggers cannot reach them or the pods.
+                items:
+                  type: string
+                type: array
               serviceSelector:
                 additionalProperties:
                   type: string
@@ -1005,6 +1120,7 @@ spec:
     storage: true
     subresources:
       status: {}
+# 
 
 ---
 # Source: zeroscale/templates/credentials.yaml
@@ -1013,6 +1129,13 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: zeroscale-credentials
+  labels:
+    app.kubernetes.io/component: credentials
+    app.kubernetes.io/instance: zeroscale
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: zeroscale
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: zeroscale-0.1.0
 rules:
   - {apiGroups: [""], resources: [secrets, configmaps], verbs: [get]}
   - {apiGroups: [keda.sh], resources: [triggerauthentications], verbs: [get]}
@@ -1025,6 +1148,13 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: zeroscale-activator
+  labels:
+    app.kubernetes.io/component: activator
+    app.kubernetes.io/instance: zeroscale
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: zeroscale
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: zeroscale-0.1.0
 rules:
   - {apiGroups: [zeroscale.dev], resources: [scaledservices], verbs: [list, watch]}
   - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
@@ -1035,6 +1165,13 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: zeroscale-autoscaler
+  labels:
+    app.kubernetes.io/component: autoscaler
+    app.kubernetes.io/instance: zeroscale
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: zeroscale
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: zeroscale-0.1.0
 rules:
   - {apiGroups: [zeroscale.dev], resources: [scaledservices], verbs: [list, watch]}
   - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
@@ -1043,8 +1180,13 @@ rules:
   - {apiGroups: [zeroscale.dev], resources: [scaledservices], verbs: [patch]}
   - {apiGroups: [zeroscale.dev], resources: [scaledservices/status], verbs: [update]}
   - {apiGroups: [events.k8s.io], resources: [events], verbs: [create, patch]}
-  # The deletion cost of idle pods, and the replacement of pods whose sidecar does not start.
-  - {apiGroups: [""], resources: [pods], verbs: [patch, delete]}
+  - {apiGroups: [""], resources: [pods], verbs: [patch]}
+  # Replacing pods whose sidecar does not start, or whose node is lost.
+  - {apiGroups: [""], resources: [pods], verbs: [delete]}
+  - {apiGroups: [""], resources: [nodes], verbs: [list, watch]}
+  # Who may call each workload.
+  - {apiGroups: [networking.k8s.io], resources: [networkpolicies], verbs: [list, watch]}
+  - {apiGroups: [""], resources: [namespaces], verbs: [list, watch]}
   # Fitting the sidecar's resources.
   - {apiGroups: [""], resources: [limitranges, resourcequotas], verbs: [list, watch]}
   # Changed templates, and why pods cannot be created.
@@ -1069,7 +1211,14 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: zeroscale-edit
-  labels: {rbac.authorization.k8s.io/aggregate-to-edit: "true"}
+  labels:
+    app.kubernetes.io/component: edit
+    app.kubernetes.io/instance: zeroscale
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: zeroscale
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: zeroscale-0.1.0
+    rbac.authorization.k8s.io/aggregate-to-edit: "true"
 rules:
   - {apiGroups: [zeroscale.dev], resources: [scaledservices], verbs: [create, update, patch, delete, deletecollection]}
 ---
@@ -1078,7 +1227,14 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: zeroscale-view
-  labels: {rbac.authorization.k8s.io/aggregate-to-view: "true"}
+  labels:
+    app.kubernetes.io/component: view
+    app.kubernetes.io/instance: zeroscale
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: zeroscale
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: zeroscale-0.1.0
+    rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - {apiGroups: [zeroscale.dev], resources: [scaledservices], verbs: [get, list, watch]}
 
@@ -1088,6 +1244,13 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: zeroscale-activator
+  labels:
+    app.kubernetes.io/component: activator
+    app.kubernetes.io/instance: zeroscale
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: zeroscale
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: zeroscale-0.1.0
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: zeroscale-activator}
 subjects:
   - {kind: ServiceAccount, name: zeroscale-activator, namespace: "zeroscale-system"}
@@ -1097,6 +1260,13 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: zeroscale-autoscaler
+  labels:
+    app.kubernetes.io/component: autoscaler
+    app.kubernetes.io/instance: zeroscale
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: zeroscale
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: zeroscale-0.1.0
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: zeroscale-autoscaler}
 subjects:
   - {kind: ServiceAccount, name: zeroscale-autoscaler, namespace: "zeroscale-system"}
@@ -1107,12 +1277,38 @@ kind: Role
 metadata:
   name: zeroscale-autoscaler
   namespace: "zeroscale-system"
-  labels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
+  labels:
+    app.kubernetes.io/component: autoscaler
+    app.kubernetes.io/instance: zeroscale
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: zeroscale
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: zeroscale-0.1.0
 rules:
   - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}
   # Replicas of earlier releases use patch, and still run during an upgrade.
   - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [zeroscale-autoscaler], verbs: [get, update, patch]}
   - {apiGroups: [""], resources: [secrets], resourceNames: [zeroscale-webhook], verbs: [get, update]}
+  # The conditions that take a replica out of service and let an activator drain.
+  - {apiGroups: [""], resources: [pods/status], verbs: [patch]}
+  - {apiGroups: [networking.k8s.io], resources: [networkpolicies], verbs: [create, patch, delete]}
+---
+# Source: zeroscale/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: zeroscale-activator
+  namespace: "zeroscale-system"
+  labels:
+    app.kubernetes.io/component: activator
+    app.kubernetes.io/instance: zeroscale
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: zeroscale
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: zeroscale-0.1.0
+rules:
+  # Our own addresses, which routes must not lead to.
+  - {apiGroups: [""], resources: [services], verbs: [list, watch]}
 ---
 # Source: zeroscale/templates/rbac.yaml
 # Bind it to those who may run `zeroscale status|why|record|ui --kube`.
@@ -1121,7 +1317,13 @@ kind: Role
 metadata:
   name: zeroscale-diagnostics
   namespace: "zeroscale-system"
-  labels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: diagnostics}
+  labels:
+    app.kubernetes.io/component: diagnostics
+    app.kubernetes.io/instance: zeroscale
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: zeroscale
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: zeroscale-0.1.0
 rules:
   - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [zeroscale-autoscaler], verbs: [get]}
   - {apiGroups: [""], resources: [pods/portforward], verbs: [get, create]}
@@ -1131,9 +1333,32 @@ rules:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
+  name: zeroscale-activator
+  namespace: "zeroscale-system"
+  labels:
+    app.kubernetes.io/component: activator
+    app.kubernetes.io/instance: zeroscale
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: zeroscale
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: zeroscale-0.1.0
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: zeroscale-activator}
+subjects:
+  - {kind: ServiceAccount, name: zeroscale-activator, namespace: "zeroscale-system"}
+---
+# Source: zeroscale/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
   name: zeroscale-autoscaler
   namespace: "zeroscale-system"
-  labels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
+  labels:
+    app.kubernetes.io/component: autoscaler
+    app.kubernetes.io/instance: zeroscale
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: zeroscale
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: zeroscale-0.1.0
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: zeroscale-autoscaler}
 subjects:
   - {kind: ServiceAccount, name: zeroscale-autoscaler, namespace: "zeroscale-system"}
@@ -1145,7 +1370,13 @@ kind: Service
 metadata:
   name: zeroscale-activator
   namespace: "zeroscale-system"
-  labels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: activator}
+  labels:
+    app.kubernetes.io/component: activator
+    app.kubernetes.io/instance: zeroscale
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: zeroscale
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: zeroscale-0.1.0
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -1161,7 +1392,13 @@ kind: Service
 metadata:
   name: zeroscale-autoscaler
   namespace: "zeroscale-system"
-  labels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
+  labels:
+    app.kubernetes.io/component: autoscaler
+    app.kubernetes.io/instance: zeroscale
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: zeroscale
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: zeroscale-0.1.0
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -1176,7 +1413,13 @@ kind: Service
 metadata:
   name: zeroscale-webhook
   namespace: "zeroscale-system"
-  labels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: webhook}
+  labels:
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/instance: zeroscale
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: zeroscale
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: zeroscale-0.1.0
 spec:
   selector: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
   ports:
@@ -1188,7 +1431,13 @@ kind: Deployment
 metadata:
   name: zeroscale-activator
   namespace: "zeroscale-system"
-  labels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: activator}
+  labels:
+    app.kubernetes.io/component: activator
+    app.kubernetes.io/instance: zeroscale
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: zeroscale
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: zeroscale-0.1.0
 spec:
   replicas: 2
   strategy:
@@ -1197,26 +1446,37 @@ spec:
     matchLabels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: activator}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: activator}
+      labels:
+        app.kubernetes.io/component: activator
+        app.kubernetes.io/instance: zeroscale
+        app.kubernetes.io/managed-by: Helm
+        app.kubernetes.io/name: zeroscale
+        app.kubernetes.io/version: 0.1.0
+        helm.sh/chart: zeroscale-0.1.0
+        zeroscale.dev/service-ports: closed
       annotations:
         kubectl.kubernetes.io/default-container: activator
-        prometheus.io/scrape: "true"
         prometheus.io/port: "9090"
+        prometheus.io/scrape: "true"
     spec:
       serviceAccountName: zeroscale-activator
+      affinity: {"podAntiAffinity":{"preferredDuringSchedulingIgnoredDuringExecution":[{"podAffinityTerm":{"labelSelector":{"matchLabels":{"app.kubernetes.io/component":"activator","app.kubernetes.io/name":"zeroscale"}},"matchLabelKeys":["pod-template-hash"],"topologyKey":"kubernetes.io/hostname"},"weight":100}]}}
       topologySpreadConstraints:
-        - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: activator}
+        - {"labelSelector":{"matchLabels":{"app.kubernetes.io/component":"activator","app.kubernetes.io/name":"zeroscale"}},"matchLabelKeys":["pod-template-hash"],"maxSkew":1,"topologyKey":"kubernetes.io/hostname","whenUnsatisfiable":"ScheduleAnyway"}
+        - {"labelSelector":{"matchLabels":{"app.kubernetes.io/component":"activator","app.kubernetes.io/name":"zeroscale"}},"matchLabelKeys":["pod-template-hash"],"maxSkew":1,"topologyKey":"topology.kubernetes.io/zone","whenUnsatisfiable":"ScheduleAnyway"}
       # Service links would set ZEROSCALE_* variables.
       enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
         seccompProfile: {type: RuntimeDefault}
-      # Covers the default wait and request timeouts.
-      terminationGracePeriodSeconds: 620
+      priorityClassName: "zeroscale"
+      tolerations:
+        # Kubernetes' default would leave one replica alone for five minutes.
+        - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 30}
+        - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 30}
+      terminationGracePeriodSeconds: 920
+      # The leading autoscaler sets it once the pod's ports are open, and withdraws it from a silent pod.
+      readinessGates: [{conditionType: zeroscale.dev/InService}]
       containers:
         # Holds the listening sockets, so that a crash refuses no connection.
         - name: socket-keeper
@@ -1259,7 +1519,7 @@ spec:
             httpGet: {path: /livez, port: metrics}
             timeoutSeconds: 5
             failureThreshold: 6
-          resources: {"limits":{"memory":"1Gi"},"requests":{"cpu":"50m","memory":"64Mi"}}
+          resources: {"limits":{"memory":"1Gi"},"requests":{"cpu":"50m","memory":"256Mi"}}
           volumeMounts:
             - {name: token, mountPath: /var/run/secrets/zeroscale.dev, readOnly: true}
       volumes:
@@ -1275,7 +1535,13 @@ kind: Deployment
 metadata:
   name: zeroscale-autoscaler
   namespace: "zeroscale-system"
-  labels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
+  labels:
+    app.kubernetes.io/component: autoscaler
+    app.kubernetes.io/instance: zeroscale
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: zeroscale
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: zeroscale-0.1.0
 spec:
   replicas: 2
   strategy:
@@ -1284,24 +1550,33 @@ spec:
     matchLabels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
+      labels:
+        app.kubernetes.io/component: autoscaler
+        app.kubernetes.io/instance: zeroscale
+        app.kubernetes.io/managed-by: Helm
+        app.kubernetes.io/name: zeroscale
+        app.kubernetes.io/version: 0.1.0
+        helm.sh/chart: zeroscale-0.1.0
       annotations:
         kubectl.kubernetes.io/default-container: autoscaler
-        prometheus.io/scrape: "true"
         prometheus.io/port: "9090"
+        prometheus.io/scrape: "true"
     spec:
       serviceAccountName: zeroscale-autoscaler
+      affinity: {"podAntiAffinity":{"preferredDuringSchedulingIgnoredDuringExecution":[{"podAffinityTerm":{"labelSelector":{"matchLabels":{"app.kubernetes.io/component":"autoscaler","app.kubernetes.io/name":"zeroscale"}},"matchLabelKeys":["pod-template-hash"],"topologyKey":"kubernetes.io/hostname"},"weight":100}]}}
       topologySpreadConstraints:
-        - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
+        - {"labelSelector":{"matchLabels":{"app.kubernetes.io/component":"autoscaler","app.kubernetes.io/name":"zeroscale"}},"matchLabelKeys":["pod-template-hash"],"maxSkew":1,"topologyKey":"kubernetes.io/hostname","whenUnsatisfiable":"ScheduleAnyway"}
+        - {"labelSelector":{"matchLabels":{"app.kubernetes.io/component":"autoscaler","app.kubernetes.io/name":"zeroscale"}},"matchLabelKeys":["pod-template-hash"],"maxSkew":1,"topologyKey":"topology.kubernetes.io/zone","whenUnsatisfiable":"ScheduleAnyway"}
       # Service links would set ZEROSCALE_* variables.
       enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
         seccompProfile: {type: RuntimeDefault}
+      priorityClassName: "zeroscale"
+      tolerations:
+        # Kubernetes' default would leave one replica alone for five minutes.
+        - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 30}
+        - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 30}
       containers:
         - name: autoscaler
           image: "localhost/zeroscale/autoscaler:0.1.0"
@@ -1315,6 +1590,7 @@ spec:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
             - {name: SYSTEM_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+            - {name: "ZEROSCALE_DEFAULT_CALLERS", value: "[]"}
             - {name: "ZEROSCALE_INJECTOR", value: "{\"announce\":true,\"clusterDomain\":\"cluster.local\",\"env\":{},\"image\":\"localhost/zeroscale/queue-proxy:0.1.0\",\"imagePullPolicy\":\"IfNotPresent\",\"namespace\":\"zeroscale-system\",\"resources\":{\"limits\":{\"memory\":\"256Mi\"},\"requests\":{\"cpu\":\"10m\",\"memory\":\"16Mi\"}},\"trustedRanges\":[\"10.0.0.0/8\",\"172.16.0.0/12\",\"192.168.0.0/16\",\"100.64.0.0/10\",\"fc00::/7\"]}"}
             - {name: "ZEROSCALE_LOG_FORMAT", value: "json"}
           ports:
@@ -1332,7 +1608,7 @@ spec:
           lifecycle:
             # Serves the webhook until kube-proxy has dropped this pod.
             preStop: {sleep: {seconds: 3}}
-          resources: {"limits":{"memory":"1Gi"},"requests":{"cpu":"25m","memory":"64Mi"}}
+          resources: {"limits":{"memory":"1Gi"},"requests":{"cpu":"25m","memory":"128Mi"}}
 
 ---
 # Source: zeroscale/templates/webhook.yaml
@@ -1340,6 +1616,13 @@ apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingWebhookConfiguration
 metadata:
   name: zeroscale-webhook
+  labels:
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/instance: zeroscale
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: zeroscale
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: zeroscale-0.1.0
 webhooks:
   - name: pods.zeroscale.dev
     admissionReviewVersions: [v1]
@@ -1368,3 +1651,115 @@ webhooks:
         expression: request.userInfo.username != "system:serviceaccount:zeroscale-system:zeroscale-autoscaler"
     rules:
       - {apiGroups: [""], apiVersions: [v1], resources: [services], operations: [UPDATE], scope: Namespaced}
+
+---
+# Source: zeroscale/templates/admission-policy.yaml
+# RBAC cannot limit fields, and a patch of any pod or of the webhook would amount to cluster-admin.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: zeroscale-autoscaler
+  labels:
+    app.kubernetes.io/component: autoscaler
+    app.kubernetes.io/instance: zeroscale
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: zeroscale
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: zeroscale-0.1.0
+spec:
+  failurePolicy: Fail
+  matchConditions:
+    - name: is-the-autoscaler
+      expression: request.userInfo.username == "system:serviceaccount:zeroscale-system:zeroscale-autoscaler"
+  matchConstraints:
+    resourceRules:
+      - {apiGroups: [""], apiVersions: ["*"], operations: [CREATE, UPDATE, DELETE], resources: [pods, pods/status, services, endpoints]}
+      - {apiGroups: ["admissionregistration.k8s.io"], apiVersions: ["*"], operations: [CREATE, UPDATE, DELETE], resources: [mutatingwebhookconfigurations]}
+      - {apiGroups: ["discovery.k8s.io"], apiVersions: ["*"], operations: [CREATE, UPDATE, DELETE], resources: [endpointslices]}
+      - {apiGroups: ["gateway.networking.k8s.io"], apiVersions: ["*"], operations: [CREATE, UPDATE, DELETE], resources: [gatewayclasses/status, gateways/status, httproutes/status, grpcroutes/status]}
+      - {apiGroups: ["networking.k8s.io"], apiVersions: ["*"], operations: [CREATE, UPDATE, DELETE], resources: [networkpolicies, ingresses/status]}
+      - {apiGroups: ["zeroscale.dev"], apiVersions: ["*"], operations: [CREATE, UPDATE, DELETE], resources: [scaledservices]}
+  variables:
+    - {name: resource, expression: request.resource.resource}
+    - {name: new, expression: dyn(object)}
+    - {name: old, expression: dyn(oldObject)}
+    - {name: both, expression: "[variables.old, variables.new].filter(it, it != null)"}
+    - name: isGateways
+      expression: >-
+        variables.resource == "services" && request.namespace == "zeroscale-system"
+        && variables.both.all(it, "zeroscale.dev/gateway" in it.metadata.?annotations.orValue({}))
+    # Any other object is somebody else's.
+    - name: isOurs
+      expression: variables.isGateways || variables.resource in ["endpoints", "endpointslices", "networkpolicies"]
+    - name: ourKeys
+      expression: >-
+        variables.resource == "services" ? ["zeroscale.dev/adopted", "zeroscale.dev/selector"]
+        : variables.resource == "pods" ? ["controller.kubernetes.io/pod-deletion-cost"]
+        : variables.resource == "scaledservices" ? ["zeroscale.dev/profile"] : []
+  validations:
+    - message: of another's object, only Zeroscale's own labels, annotations and finalizer may change
+      expression: >-
+        variables.isOurs || request.operation != "UPDATE" || (
+          ["labels", "annotations"].all(map, variables.both.all(one, variables.both.all(other,
+            one.metadata[?map].orValue({}).all(key,
+              key in variables.ourKeys || other.metadata[?map][?key] == one.metadata[?map][?key]))))
+          && variables.new.metadata.?ownerReferences == variables.old.metadata.?ownerReferences
+          && variables.both.all(one, variables.both.all(other, one.metadata.?finalizers.orValue([]).all(name,
+            name in other.metadata.?finalizers.orValue([])
+            || (name == "zeroscale.dev/restore" && variables.resource == "scaledservices")))))
+    - message: the spec and the addresses of a pod, and the spec of a ScaledService, must not change
+      expression: >-
+        !(variables.resource in ["pods", "scaledservices"]) || request.operation != "UPDATE"
+        || (variables.new.spec == variables.old.spec && variables.new.?status.?podIPs == variables.old.?status.?podIPs)
+    - message: only a pod that is not ready and has a controller may be deleted
+      expression: >-
+        variables.resource != "pods" || request.operation != "DELETE" || (
+          variables.old.metadata.?ownerReferences.orValue([]).exists(it, it.?controller.orValue(false))
+          && !variables.old.?status.?conditions.orValue([]).exists(it, it.type == "Ready" && it.status == "True"))
+    - message: of a Service only the selector may change, and a Gateway's must lead to the activators
+      expression: >-
+        variables.resource != "services" || (variables.isGateways
+          ? variables.new == null || (!has(variables.new.spec.externalIPs)
+            && variables.new.spec.?selector[?"app.kubernetes.io/component"].orValue("") == "activator")
+          : request.operation == "UPDATE" && variables.both.all(one, variables.both.all(other,
+            one.spec.all(key, key == "selector" || other.spec[?key] == one.spec[?key]))))
+    - message: only Zeroscale's EndpointSlices may be written, and beside them only Kubernetes' own deleted
+      expression: >-
+        variables.resource != "endpointslices" || variables.both.all(it,
+          it.metadata.?labels[?"endpointslice.kubernetes.io/managed-by"].orValue("") in (request.operation == "DELETE"
+            ? ["zeroscale.dev", "endpointslice-controller.k8s.io", "endpointslicemirroring-controller.k8s.io"]
+            : ["zeroscale.dev"]))
+    - message: an Endpoints object must be marked as Zeroscale's, and must not be mirrored
+      expression: >-
+        variables.resource != "endpoints" || variables.new == null
+        || ["zeroscale.dev/endpoints", "endpointslice.kubernetes.io/skip-mirror"].all(key,
+          key in variables.new.metadata.?labels.orValue({}))
+    - message: only the NetworkPolicies zeroscale-callers-* may be written, for the services' ports
+      expression: >-
+        variables.resource != "networkpolicies" || variables.both.all(it,
+          it.metadata.name.startsWith("zeroscale-callers-") && it.spec.policyTypes == ["Ingress"]
+          && it.spec.?ingress.orValue([]).all(rule, has(rule.ports) && rule.ports.all(port, port.port >= 20000)))
+    - message: of the webhook configuration only the caBundle may change
+      expression: >-
+        variables.resource != "mutatingwebhookconfigurations" || (
+          variables.new.webhooks.map(it, it.name) == variables.old.webhooks.map(it, it.name)
+          && variables.both.all(one, variables.both.all(other, one.webhooks.all(hook, other.webhooks.all(same,
+            hook.name != same.name || (
+              hook.all(key, key == "clientConfig" || same[?key] == hook[?key])
+              && hook.clientConfig.all(key, key == "caBundle" || same.clientConfig[?key] == hook.clientConfig[?key])))))))
+---
+# Source: zeroscale/templates/admission-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: zeroscale-autoscaler
+  labels:
+    app.kubernetes.io/component: autoscaler
+    app.kubernetes.io/instance: zeroscale
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: zeroscale
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: zeroscale-0.1.0
+spec:
+  policyName: zeroscale-autoscaler
+  validationActions: [Deny]

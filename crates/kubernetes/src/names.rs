@@ -44,6 +44,17 @@ pub(crate) const PROFILE_ANNOTATION: &str = "zeroscale.dev/profile";
 /// Annotation of a Gateway's Service: the Gateway's namespace and name.
 pub const GATEWAY_ANNOTATION: &str = "zeroscale.dev/gateway";
 
+/// Condition of our own pods, and the activators' readiness gate: the leader lets the pod have traffic.
+pub(crate) const IN_SERVICE: &str = "zeroscale.dev/InService";
+/// Condition of a terminating activator: no EndpointSlice sends it new connections any more.
+pub(crate) const UNLISTED: &str = "zeroscale.dev/Unlisted";
+/// The sidecar's variable with the secret that activators must send.
+pub(crate) const PEER_SECRET: &str = "ZEROSCALE_PEER_SECRET";
+/// The label that all our pods have.
+pub(crate) const NAME_LABEL: (&str, &str) = ("app.kubernetes.io/name", "zeroscale");
+/// The label that tells them apart.
+pub(crate) const COMPONENT_LABEL: &str = "app.kubernetes.io/component";
+
 /// Where a sidecar takes requests, unless the app needs that port.
 pub const SIDECAR_PORT: u16 = 8012;
 /// Where an activator takes announcements.

@@ -52,7 +52,7 @@ impl Publisher {
     async fn run(mut self, world: watch::Sender<Arc<Snapshot>>) {
         let began = Instant::now();
         self.cluster.synced().await;
-        let changes = self.cluster.subscribe();
+        let (changes, mut activators) = (self.cluster.subscribe(), self.cluster.activators.subscribe());
         let mut recheck = interval(RECHECK);
         recheck.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -70,6 +70,7 @@ impl Publisher {
             }
             tokio::select! {
                 () = changes.wait() => {}
+                Ok(()) = activators.changed() => self.world.revisions.keys().for_each(|name| changes.add(name)),
                 _ = recheck.tick(), if !self.starting.is_empty() => {
                     self.starting.drain().for_each(|name| changes.add(&name));
                 }
@@ -103,16 +104,18 @@ impl Publisher {
             Reader::Autoscaler(_) => view::diagnosis(scaled, &pods, stall),
         };
         pods.retain(|pod| matches!(self.reader, Reader::Autoscaler(_)) || scaled.routes_to(pod));
+        let activators = self.cluster.activators.borrow().of_service(scaled);
         let inputs = Inputs {
             scaled,
             pods: &pods,
-            activators: &self.cluster.activators_of(scaled),
+            activators: &activators,
             announced: &|pod| match &self.reader {
                 Reader::Activator(announcements) => announcements.address_of(&pod.uid),
                 Reader::Autoscaler(_) => None,
             },
             trouble,
             paused,
+            probes: matches!(self.reader, Reader::Activator(_)),
         };
         let is_same_object = |old: &&ServiceView| old.port.as_ref().is_some_and(|port| port.uid == scaled.uid);
         let old = self.world.revisions.get(&name).map(Arc::as_ref).filter(is_same_object);

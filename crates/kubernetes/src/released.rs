@@ -19,7 +19,7 @@ pub fn start_controller(
     tasks: JoinSet<()>,
     stop: CancellationToken,
 ) -> Platform {
-    internal::start_controller(cluster, config, Vec::new(), tasks, stop).into()
+    internal::start_controller(cluster, config, internal::ControllerOptions::default(), tasks, stop).into()
 }
 
 /// Starts publishing routes in `tasks`. Without `ingress`, they hold only the services' own rules.

@@ -75,6 +75,8 @@ pub(crate) struct Inputs<'a> {
     pub(crate) announced: &'a dyn Fn(&PodInfo) -> Option<IpAddr>,
     pub(crate) trouble: Option<(TroubleKind, String)>,
     pub(crate) paused: bool,
+    /// The reader probes pods, as an activator does.
+    pub(crate) probes: bool,
 }
 
 impl Inputs<'_> {
@@ -131,6 +133,9 @@ impl Inputs<'_> {
         let address = ip.zip(port).map(SocketAddr::from);
         let (state, address) = match address {
             _ if pod.terminating => (PodState::Terminating, address.unwrap_or(NO_ADDRESS)),
+            // The node may be cut off from the API server alone.
+            Some(address) if pod.node_is_down && self.probes => (PodState::Starting, address),
+            _ if pod.node_is_down => (PodState::Terminating, address.unwrap_or(NO_ADDRESS)),
             _ if route.is_none() && pod.ready => (PodState::Ready, NO_ADDRESS),
             Some(address) if pod.ready || announced.is_some() => (PodState::Ready, address),
             // Activators probe a starting pod that has an address.
@@ -140,7 +145,8 @@ impl Inputs<'_> {
         let name = pod.name.name.clone();
         let same = previous.and_then(|view| view.pods.iter().find(|known| known.name == name && known.state == state));
         let since = same.map_or(now, |known| known.since);
-        Pod { has_sidecar: Some(sidecar.is_some()), ..Pod::new(name, address, state, since) }
+        let secret = sidecar.and_then(|sidecar| sidecar.secret.clone());
+        Pod { has_sidecar: Some(sidecar.is_some()), secret, ..Pod::new(name, address, state, since) }
     }
 }
 

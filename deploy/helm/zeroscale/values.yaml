@@ -1,9 +1,21 @@
+# False renders nothing, as a parent chart's `condition` does. To remove an installation, use `helm uninstall`.
+enabled: true
+
+# Labels of every object and pod.
+commonLabels: {}
+
+crds:
+  # Without it, apply templates/crd.yaml yourself before each install and upgrade.
+  install: true
+
 image:
   # Images are REPOSITORY/activator, /autoscaler and /queue-proxy. The default
   # matches the archives of deploy/images.
   repository: localhost/zeroscale
   # Default: the chart's appVersion.
   tag: ""
+  # Pins each image, as in {activator: "sha256:...", autoscaler: ..., queue-proxy: ...}.
+  digest: {}
   pullPolicy: IfNotPresent
   # Names of Secrets in the release's namespace.
   pullSecrets: []
@@ -15,13 +27,35 @@ announcements:
   enabled: true
 
 # Must cover the pods and nodes. X-Forwarded-* is believed from these addresses,
-# and sidecars accept probes and the activators' headers from them.
+# and sidecars accept the kubelet and the activators only from them.
 trustedRanges: [10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16, 100.64.0.0/10, "fc00::/7"]
 
 # The resources whose scale subresource may be written.
 scaleTargets:
   - apiGroup: apps
     resources: [deployments, statefulsets, replicasets]
+
+# Marks the idlest pods before a scale-in. Without it the autoscalers cannot patch pods.
+deletionCost:
+  enabled: true
+
+# A ValidatingAdmissionPolicy that limits the autoscalers' writes to the fields that they own.
+admissionPolicy:
+  enabled: true
+
+# The PriorityClass zeroscale, which both programs have unless they name another.
+priorityClass:
+  create: true
+  value: 1000000
+
+# Both need the Prometheus Operator's resources. The labels are for its selectors.
+podMonitor:
+  enabled: false
+  labels: {}
+  interval: 30s
+prometheusRule:
+  enabled: false
+  labels: {}
 
 triggers:
   # Where the autoscalers may read triggers' credentials: get (not list) on Secrets,
@@ -64,25 +98,37 @@ ingress:
 activator:
   replicas: 2
   resources:
-    requests: {cpu: 50m, memory: 64Mi}
+    requests: {cpu: 50m, memory: 256Mi}
     limits: {memory: 1Gi}
   # Further variables, such as ZEROSCALE_HELD_MAX.
   env: {}
+  # Covers 300 s for the leader to rewrite the slices, ZEROSCALE_DRAIN_SETTLE (15 s),
+  # and the default wait and request timeouts.
+  terminationGracePeriodSeconds: 920
+  podLabels: {}
   podAnnotations: {}
   priorityClassName: ""
   nodeSelector: {}
+  # Beside these, a pod tolerates a lost node for 30 s.
   tolerations: []
+  # Default: replicas prefer different nodes.
+  affinity: {}
+  # Default: they prefer different nodes and zones. An entry without a labelSelector gets the pods' own.
+  topologySpreadConstraints: []
 
 autoscaler:
   replicas: 2
   resources:
-    requests: {cpu: 25m, memory: 64Mi}
+    requests: {cpu: 25m, memory: 128Mi}
     limits: {memory: 1Gi}
   env: {}
+  podLabels: {}
   podAnnotations: {}
   priorityClassName: ""
   nodeSelector: {}
   tolerations: []
+  affinity: {}
+  topologySpreadConstraints: []
 
 sidecar:
   # Names of Secrets that injected pods get, from their own namespace. Default: image.pullSecrets.
@@ -91,11 +137,15 @@ sidecar:
   resources:
     requests: {cpu: 10m, memory: 16Mi}
     limits: {memory: 256Mi}
+  # Merged into the sidecar's own, which meets the restricted Pod Security Standard.
+  securityContext: {}
   env: {}
 
 networkPolicy:
   enabled: true
-  # NetworkPolicy peers that may send requests through the activators. Empty: all.
+  # Copies each workload's NetworkPolicies onto its activator ports. Without it, `callers` applies to all services.
+  perService: true
+  # NetworkPolicy peers that may call a service whose own policies name no callers. Empty: all.
   callers: []
   # Peers that may reach Ingresses and Gateways. Empty: all.
   ingressClients: []

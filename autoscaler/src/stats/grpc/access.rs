@@ -3,6 +3,8 @@
 use super::codec::Stats;
 #[cfg(feature = "kube")]
 use kubernetes::auth::{Authenticator, Caller, Rejection};
+#[cfg(feature = "kube")]
+use kubernetes::internal::{note_report, verify_from};
 use std::net::IpAddr;
 #[cfg(feature = "kube")]
 use std::sync::Arc;
@@ -23,6 +25,8 @@ pub enum Access {
 pub(super) enum Scope {
     All,
     #[cfg(feature = "kube")]
+    Activator(Arc<Caller>),
+    #[cfg(feature = "kube")]
     Pod(Arc<Caller>),
 }
 
@@ -38,12 +42,17 @@ impl Access {
     }
 
     /// Streams are for activators alone, so that sidecars cannot use them up.
-    pub(super) async fn authorize(&self, headers: &http::HeaderMap, is_stream: bool) -> Result<Scope, Status> {
+    pub(super) async fn authorize(
+        &self,
+        headers: &http::HeaderMap,
+        peer: IpAddr,
+        is_stream: bool,
+    ) -> Result<Scope, Status> {
         match self {
             Access::Open => Ok(Scope::All),
             #[cfg(feature = "kube")]
-            Access::Tokens(authenticator) => match authenticator.verify(headers).await? {
-                caller if caller.is_activator() => Ok(Scope::All),
+            Access::Tokens(authenticator) => match verify_from(authenticator, headers, peer).await? {
+                caller if caller.is_activator() => Ok(Scope::Activator(Arc::new(caller))),
                 _ if is_stream => Err(Rejection::WrongService.count()),
                 caller => Ok(Scope::Pod(Arc::new(caller))),
             },
@@ -53,8 +62,14 @@ impl Access {
 
 impl Scope {
     pub(super) fn check(&self, stats: &Stats) -> Result<(), Status> {
+        #[cfg(feature = "kube")]
+        if let Scope::Activator(caller) | Scope::Pod(caller) = self {
+            note_report(caller);
+        }
         match (self, stats) {
             (Scope::All, _) => Ok(()),
+            #[cfg(feature = "kube")]
+            (Scope::Activator(_), _) => Ok(()),
             #[cfg(feature = "kube")]
             (Scope::Pod(pod), Stats::Each(all))
                 if all.iter().all(|(service, stat)| pod.belongs_to(service) && *stat.pod_name == *pod.name()) =>
@@ -68,6 +83,10 @@ impl Scope {
 
     /// The largest message. A pod sends a single stat.
     pub(super) fn message_bytes(&self, limit: usize) -> usize {
-        if matches!(self, Scope::All) { limit } else { limit.min(4096) }
+        match self {
+            #[cfg(feature = "kube")]
+            Scope::Pod(_) => limit.min(4096),
+            _ => limit,
+        }
     }
 }

@@ -44,7 +44,7 @@ pub(super) fn check_reserve(mut request: Request<Body>) -> Result<(Arc<Peer>, Re
 /// Verifies the caller's token before any message is read.
 pub(super) async fn authorize((peer, request): (Arc<Peer>, Request<Body>)) -> Result<(Caller, Request<Body>), Status> {
     let is_stream = request.uri().path() == REPORT;
-    let scope = peer.shared.access.authorize(request.headers(), is_stream).await?;
+    let scope = peer.shared.access.authorize(request.headers(), peer.address, is_stream).await?;
     peer.authorized.cancel();
     Ok((Caller { peer, scope }, request))
 }

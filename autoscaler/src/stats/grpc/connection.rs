@@ -25,6 +25,7 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Per-connection state, which tonic attaches to each request.
 pub(super) struct Peer {
     pub(super) shared: Arc<Shared>,
+    pub(super) address: IpAddr,
     pub(super) rate: Rate,
     /// Whether the connection comes from the reserve for activators.
     pub(super) streams_only: bool,
@@ -62,6 +63,7 @@ impl Connection {
         let _ = stream.set_nodelay(true);
         let peer = Arc::new(Peer {
             shared: shared.clone(),
+            address,
             rate: Rate::new(shared.limits.rate),
             streams_only: excess.is_some(),
             authorized: CancellationToken::new(),

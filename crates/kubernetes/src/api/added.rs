@@ -81,6 +81,25 @@ pub(crate) struct AddedStatus {
     /// Set while new pods get no sidecar, because pods with one did not start.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) sidecar_fallback: Option<SidecarFallback>,
+    /// What NetworkPolicies saw of the last pod, by which they are applied at zero. Set if the namespace has any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) last_pod: Option<PodTraits>,
+    /// The Services' cluster IPs, if a NetworkPolicy restricts their callers. Other namespaces' routes and
+    /// triggers cannot reach them or the pods.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) restricted_addresses: Vec<String>,
+}
+
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct PodTraits {
+    /// The pod's labels.
+    #[serde(default)]
+    #[schemars(schema_with = "labels")]
+    pub(crate) labels: Labels,
+    /// Its named ports.
+    #[serde(default)]
+    #[schemars(schema_with = "numbers")]
+    pub(crate) ports: BTreeMap<String, i64>,
 }
 
 #[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -144,6 +163,10 @@ fn any_object(_: &mut SchemaGenerator) -> Schema {
 
 fn labels(_: &mut SchemaGenerator) -> Schema {
     json_schema!({"type": "object", "additionalProperties": {"type": "string"}})
+}
+
+fn numbers(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({"type": "object", "additionalProperties": {"type": "integer"}})
 }
 
 #[cfg(test)]

@@ -39,6 +39,14 @@ impl Key {
         Key(HASHER.hash_one(value))
     }
 
+    pub(crate) fn namespace(name: &str) -> Key {
+        Key::new(("namespace", name))
+    }
+
+    pub(crate) fn node(name: &str) -> Key {
+        Key::new(("node", name))
+    }
+
     pub(crate) fn service(namespace: &str, name: &str) -> Key {
         Key::new(("service", namespace, name))
     }

@@ -1,10 +1,13 @@
 //! The connection to the API server, and the objects that both programs watch.
 
+pub(crate) mod activators;
 pub(crate) mod cache;
 pub(crate) mod clients;
+mod contact;
 pub(crate) mod decode;
 pub(crate) mod errors;
 pub(crate) mod pod;
+pub(crate) mod reserved;
 pub(crate) mod scaled;
 pub(crate) mod selector;
 pub(crate) mod sidecar;
@@ -13,11 +16,14 @@ mod tests;
 pub(crate) mod transport;
 
 use crate::names;
+use activators::Activators;
 use cache::{Cache, Key};
 use clients::Clients;
-use kube::{Client, ResourceExt};
+use dashmap::DashMap;
+use kube::{Api, Client, ResourceExt};
 use parking_lot::Mutex;
 use pod::PodInfo;
+use reserved::OwnService;
 use scaled::Scaled;
 use std::collections::{BTreeSet, HashSet};
 use std::hash::Hash;
@@ -48,7 +54,16 @@ pub struct Cluster {
     pub(crate) namespace: String,
     pub(crate) scaled: Cache<Scaled>,
     pub(crate) pods: Cache<PodInfo>,
+    own_services: Cache<OwnService>,
     subscribers: Mutex<Vec<Arc<Changes>>>,
+    /// Its changes concern every service, but subscribers are not told of them.
+    pub(crate) activators: watch::Sender<Activators>,
+    /// Signals any change of our own pods and Services.
+    pub(crate) own_objects: watch::Sender<()>,
+    /// Whether the API server responds.
+    pub(crate) contact: watch::Sender<bool>,
+    /// When each pod last reported.
+    pub(crate) heard: DashMap<Name, Instant>,
     autoscalers: watch::Sender<BTreeSet<IpAddr>>,
     /// When the pod of the pre-delete hook last changed.
     hook_seen: Mutex<Option<Instant>>,
@@ -61,23 +76,35 @@ impl Cluster {
     /// # Errors
     /// When the process does not run in a pod.
     pub fn connect(tasks: &mut JoinSet<()>) -> Result<Arc<Cluster>, String> {
-        let Clients { client, watch_client, namespace } = Clients::in_cluster("ZEROSCALE_PLATFORM: `kubernetes`")?;
-        let cluster = Arc::new(Cluster {
-            client,
-            watch_client,
-            namespace,
-            scaled: Cache::default(),
-            pods: Cache::default(),
-            subscribers: Mutex::default(),
-            autoscalers: watch::Sender::default(),
-            hook_seen: Mutex::default(),
-        });
+        let cluster = Arc::new(Cluster::new(Clients::in_cluster("ZEROSCALE_PLATFORM: `kubernetes`")?));
         tasks.spawn(cluster.clone().watch());
         Ok(cluster)
     }
 
+    fn new(Clients { client, watch_client, namespace }: Clients) -> Cluster {
+        let contact = watch::Sender::new(true);
+        Cluster {
+            client,
+            watch_client: contact::restarting(watch_client, contact.subscribe()),
+            namespace,
+            scaled: Cache::default(),
+            pods: Cache::default(),
+            own_services: Cache::default(),
+            subscribers: Mutex::default(),
+            activators: watch::Sender::default(),
+            own_objects: watch::Sender::default(),
+            contact,
+            heard: DashMap::new(),
+            autoscalers: watch::Sender::default(),
+            hook_seen: Mutex::default(),
+        }
+    }
+
     async fn watch(self: Arc<Self>) {
+        let own_services = Api::namespaced(self.watch_client.clone(), &self.namespace);
         tokio::select! {
+            () = contact::follow(&self.client, &self.contact) => {}
+            () = self.own_services.follow(own_services, "Service", |_, _| self.own_objects.send_replace(())) => {}
             () = self.scaled.watch(self.watch_client.clone(), |scaled| self.scaled_changed(scaled)) => {}
             () = self.pods.watch(self.watch_client.clone(), |pod| self.pod_changed(pod)) => {}
         }
@@ -115,12 +142,15 @@ impl Cluster {
         // Workloads are not watched, so a pod is the first sign that a missing one has been created.
         let targeting = pod.workload_key().into_iter().flat_map(|key| self.scaled.find(key));
         self.services_of(pod).chain(targeting).for_each(|scaled| self.notify(&scaled.name));
-        let is_hook = self.runs_as(pod, names::UNINSTALL);
-        if is_hook {
-            *self.hook_seen.lock() = Some(Instant::now());
+        if *pod.name.namespace == self.namespace {
+            self.own_objects.send_replace(());
         }
-        if is_hook || self.runs_as(pod, names::ACTIVATOR) {
+        if self.runs_as(pod, names::UNINSTALL) {
+            *self.hook_seen.lock() = Some(Instant::now());
             self.scaled.names().iter().for_each(|name| self.notify(name));
+        } else if self.runs_as(pod, names::ACTIVATOR) {
+            let new = Activators::of(&self.replicas(names::ACTIVATOR));
+            self.activators.send_if_modified(|old| std::mem::replace(old, new.clone()) != new);
         } else if self.runs_as(pod, names::AUTOSCALER) {
             let replicas = self.replicas(names::AUTOSCALER);
             self.autoscalers.send_replace(replicas.iter().filter_map(|pod| pod.ips.first().copied()).collect());
@@ -133,7 +163,7 @@ impl Cluster {
     }
 
     pub(crate) fn replicas(&self, account: &str) -> Vec<Arc<PodInfo>> {
-        let mut pods = self.pods.find(Key::label(&self.namespace, Some(("app.kubernetes.io/name", "zeroscale"))));
+        let mut pods = self.pods.find(Key::label(&self.namespace, Some(names::NAME_LABEL)));
         pods.retain(|pod| self.runs_as(pod, account) && !pod.ips.is_empty());
         pods
     }
@@ -144,17 +174,10 @@ impl Cluster {
         is_recent || !self.pods.find(Key::new((&self.namespace, names::UNINSTALL))).is_empty()
     }
 
-    /// The activators of a service. There are never more than its concurrency
-    /// limit, so that they can divide the limit of a pod without a sidecar.
-    /// With none ready, those that are restarting or terminating still hold
-    /// connections, which is better than an empty Service.
-    pub(crate) fn activators_of(&self, scaled: &Scaled) -> Vec<Arc<PodInfo>> {
-        let mut all = self.replicas(names::ACTIVATOR);
-        let some_serve = all.iter().any(|pod| pod.is_serving());
-        all.retain(|pod| if some_serve { pod.is_serving() } else { pod.was_ready });
-        let limit = scaled.settings.revision.container_concurrency as usize;
-        let chosen = policy::subset::choose(all.iter().map(|pod| &*pod.name.name), &scaled.uid, limit);
-        all.iter().filter(|pod| chosen.contains(&*pod.name.name)).cloned().collect()
+    /// The nodes of our pods that have fallen silent. They may be lost, although Kubernetes has not noticed yet.
+    pub(crate) fn suspect_nodes(&self) -> BTreeSet<String> {
+        let replicas = [names::ACTIVATOR, names::AUTOSCALER].into_iter().flat_map(|account| self.replicas(account));
+        replicas.filter(|pod| pod.is_silent()).filter_map(|pod| pod.node.clone()).collect()
     }
 
     pub(crate) fn pods_of(&self, scaled: &Scaled) -> Vec<Arc<PodInfo>> {

@@ -6,7 +6,7 @@ use super::sidecar::SidecarInfo;
 use crate::api::PortRef;
 use crate::names;
 use crate::signals::usage::Resources;
-use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
+use k8s_openapi::api::core::v1::{ContainerStatus, Pod, Toleration};
 use k8s_openapi::jiff::Timestamp;
 use kube::api::ObjectMeta;
 use std::collections::BTreeMap;
@@ -22,7 +22,7 @@ pub(crate) struct PodInfo {
     pub(crate) service_account: String,
     pub(crate) node: Option<String>,
     pub(crate) ips: Vec<IpAddr>,
-    named_ports: Vec<(String, i32)>,
+    pub(crate) named_ports: Vec<(String, i32)>,
     pub(crate) sidecar: Option<Box<SidecarInfo>>,
     /// Why the webhook gave it no sidecar.
     pub(crate) not_injected: Option<String>,
@@ -30,7 +30,19 @@ pub(crate) struct PodInfo {
     pub(crate) runs_once: bool,
     pub(crate) ready: bool,
     pub(crate) was_ready: bool,
+    /// It was ready by its kubelet's last word, which Kubernetes has overruled because the node is not.
+    pub(crate) node_is_down: bool,
+    /// Its tolerations ask that it is never evicted from an unreachable node.
+    pub(crate) stays_on_node: bool,
+    /// It has the readiness gate [`names::IN_SERVICE`], which activators of earlier releases lack.
+    pub(crate) has_gate: bool,
+    /// The status of that condition.
+    pub(crate) in_service: Option<bool>,
+    /// Whether it has the condition [`names::UNLISTED`].
+    pub(crate) unlisted: bool,
     pub(crate) terminating: bool,
+    /// It is terminating with a grace period of under a minute.
+    pub(crate) is_hurried: bool,
     /// It has succeeded or failed, and its address may be another pod's by now.
     pub(crate) finished: bool,
     pub(crate) created: Option<Timestamp>,
@@ -54,7 +66,9 @@ impl Entry for PodInfo {
         let condition = |kind| status.conditions.iter().flatten().find(|condition| condition.type_ == kind);
         let annotation = |key| meta.annotations.as_ref()?.get(key).cloned();
         let uid = meta.uid.clone().unwrap_or_default();
-        let ready = condition("Ready").is_some_and(|ready| ready.status == "True");
+        let is_true = |kind| condition(kind).map(|condition| condition.status == "True");
+        let ready = is_true("Ready") == Some(true);
+        let is_unexplained = condition("Ready").is_some_and(|ready| ready.reason.as_deref().is_none_or(str::is_empty));
         let sidecar = SidecarInfo::new(&meta, &spec, &status).map(Box::new);
         let containers = spec.containers.iter().chain(spec.init_containers.iter().flatten());
         let ports = containers.flat_map(|container| container.ports.iter().flatten());
@@ -69,7 +83,13 @@ impl Entry for PodInfo {
             sidecar,
             ready,
             was_ready: ready || previous.is_some_and(|previous| previous.uid == uid && previous.was_ready),
+            node_is_down: !ready && is_unexplained && is_true("ContainersReady") == Some(true),
+            stays_on_node: spec.tolerations.iter().flatten().any(tolerates_lost_node),
+            has_gate: spec.readiness_gates.iter().flatten().any(|gate| gate.condition_type == names::IN_SERVICE),
+            in_service: is_true(names::IN_SERVICE),
+            unlisted: is_true(names::UNLISTED) == Some(true),
             terminating: meta.deletion_timestamp.is_some(),
+            is_hurried: meta.deletion_grace_period_seconds.is_some_and(|seconds| seconds < 60),
             finished: matches!(status.phase.as_deref(), Some("Succeeded" | "Failed")),
             deletion_cost: annotation(DELETION_COST),
             failure: status
@@ -94,7 +114,8 @@ impl Entry for PodInfo {
         let calls_us = !self.finished && (self.sidecar.is_some() || self.service_account == names::ACTIVATOR);
         let is_hook = !self.finished && self.service_account == names::UNINSTALL;
         let hook = is_hook.then(|| Key::new((&self.name.namespace, names::UNINSTALL)));
-        self.label_keys().chain(self.ips.iter().filter(|_| calls_us).map(Key::new)).chain(hook).collect()
+        let addresses = self.ips.iter().filter(|_| calls_us).map(Key::new);
+        self.label_keys().chain(addresses).chain(hook).chain(self.node.as_deref().map(Key::node)).collect()
     }
 }
 
@@ -109,7 +130,12 @@ impl PodInfo {
     }
 
     pub(crate) fn is_serving(&self) -> bool {
-        self.ready && !self.terminating && !self.ips.is_empty()
+        self.ready && !self.terminating && !self.ips.is_empty() && !self.is_silent()
+    }
+
+    /// Whether the leader has taken this pod of ours out of service.
+    pub(crate) fn is_silent(&self) -> bool {
+        self.in_service == Some(false)
     }
 
     /// Whether it may get requests on its sidecar's word. That ends when the API
@@ -130,6 +156,14 @@ impl PodInfo {
     pub(crate) fn serving_port(&self, port: &PortRef) -> Option<u16> {
         self.sidecar.as_ref().map(|sidecar| sidecar.port).or_else(|| self.app_port(port))
     }
+}
+
+/// Every pod gets a toleration of 300 s unless it has one of its own.
+fn tolerates_lost_node(toleration: &Toleration) -> bool {
+    let is = |given: &Option<String>, wanted| given.as_deref().is_none_or(|it| it.is_empty() || it == wanted);
+    is(&toleration.key, "node.kubernetes.io/unreachable")
+        && is(&toleration.effect, "NoExecute")
+        && toleration.toleration_seconds.is_none_or(|seconds| seconds > 300)
 }
 
 /// A Deployment names its ReplicaSets `NAME-HASH`, so it is known without a watch of them.

@@ -2,7 +2,7 @@
 
 use super::cache::{Entry, Key};
 use super::pod::PodInfo;
-use super::{Name, selector};
+use super::{Name, reserved, selector};
 use crate::api::{
     AddedStatus, AppAddress, Binding, Condition, Labels, Pause, RequestPath, Route, ScaledServiceSpec, ServiceRef,
     Settings, Stored, StoredStatus, TargetRef,
@@ -48,7 +48,7 @@ impl Entry for Scaled {
         let main = object.spec.fields.service.iter();
         let further = main.clone().flat_map(|main| object.spec.added.additional_ports.iter().map(|port| port.of(main)));
         let is_failure = |condition: &Condition| match condition.reason.as_str() {
-            "ReplicaFailure" | "ProbeFailing" | "Unreachable" => true,
+            "ReplicaFailure" | "ProbeFailing" | "Unreachable" | "NodeUnreachable" => true,
             "StartFailed" => added.template.as_ref().is_some_and(|template| template.failure.is_some()),
             _ => false,
         };
@@ -85,6 +85,8 @@ impl Entry for Scaled {
             .chain([self.target_key(&self.spec.scale_target_ref)])
             .chain(self.held_keys())
             .chain(self.pod_key())
+            .chain([Key::namespace(&self.name.namespace)])
+            .chain((!self.status.restricted_addresses.is_empty()).then(reserved::restricted_key))
             .collect()
     }
 }

@@ -5,12 +5,15 @@ use crate::{inject, names};
 use k8s_openapi::api::core::v1::{ContainerStatus, PodSpec, PodStatus};
 use k8s_openapi::jiff::Timestamp;
 use kube::api::ObjectMeta;
+use std::sync::Arc;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct SidecarInfo {
     /// The settings that it was given.
     pub(crate) summary: String,
     pub(crate) port: u16,
+    /// What activators must send to it.
+    pub(crate) secret: Option<Arc<str>>,
     /// It runs every check that the kubelet's readiness depends on.
     pub(super) knows_readiness: bool,
     /// The webhook has added it, so the pod's replacement can do without.
@@ -48,7 +51,9 @@ impl SidecarInfo {
             app_is_ready: apps().all(|app| app.ready),
             app_has_probe: spec.containers.iter().any(|container| container.readiness_probe.is_some()),
         };
+        let secret = container.env.iter().flatten().rfind(|variable| variable.name == names::PEER_SECRET);
         Some(SidecarInfo {
+            secret: secret.and_then(|variable| variable.value.as_deref()).map(Arc::from),
             summary: annotation(names::SIDECAR_ANNOTATION)?.clone(),
             port: port.and_then(|port| port.container_port.try_into().ok()).unwrap_or(names::SIDECAR_PORT),
             knows_readiness: inject::probes::app_probes(spec).is_some(),

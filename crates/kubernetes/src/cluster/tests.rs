@@ -1,6 +1,7 @@
 //! The client and the cache against a scripted API server on loopback.
 
 use super::cache::{Cache, Entry, RETRY};
+use super::clients::Clients;
 use super::errors::message;
 use super::pod::PodInfo;
 use super::scaled::Scaled;
@@ -153,16 +154,8 @@ async fn the_deadline_covers_a_response_that_never_begins_or_never_ends() {
 #[tokio::test]
 async fn a_refused_service_is_looked_at_when_its_target_gets_a_pod_or_its_rival_goes() {
     let (_, client) = server(CALL_DEADLINE).await;
-    let cluster = Cluster {
-        watch_client: client.clone(),
-        client,
-        namespace: String::new(),
-        scaled: Cache::default(),
-        pods: Cache::default(),
-        subscribers: Default::default(),
-        autoscalers: Default::default(),
-        hook_seen: Default::default(),
-    };
+    let cluster =
+        Cluster::new(Clients { client: client.clone(), watch_client: client, namespace: "system".to_owned() });
     let [refused, rival] = ["refused", "rival"].map(|name| Name::new("shop", name));
     let target = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db"});
     let binding = json!({"target": target, "resource": "statefulsets", "selector": "app=db", "originalReplicas": 1});
@@ -179,4 +172,17 @@ async fn a_refused_service_is_looked_at_when_its_target_gets_a_pod_or_its_rival_
     let pod = from_value(json!({"metadata": {"ownerReferences": [owner]}})).unwrap();
     cluster.pod_changed(&PodInfo::new(Name::new("shop", "db-0"), pod, None));
     assert!(changes.take().contains(&refused));
+}
+
+#[tokio::test]
+async fn a_watch_that_began_before_an_outage_ends_when_contact_returns() {
+    let ((listener, client), contact) = (server(CALL_DEADLINE).await, tokio::sync::watch::Sender::new(true));
+    let client = super::contact::restarting(client, contact.subscribe());
+    let request = http::Request::get("/api/v1/pods?watch=true").body(kube::client::Body::empty()).unwrap();
+    let (response, _open) = tokio::join!(client.send(request), respond(&listener, 200, b"{}\n"));
+    let mut rest = Box::pin(response.unwrap().into_body().collect_bytes());
+    contact.send_replace(false);
+    assert!(futures::FutureExt::now_or_never(&mut rest).is_none());
+    contact.send_replace(true);
+    timeout(CALL_DEADLINE, rest).await.unwrap().unwrap();
 }

@@ -35,8 +35,12 @@ pub(crate) async fn within<T>(deadline: Duration, work: impl Future<Output = kub
     tokio::time::timeout(deadline, work).await.map_err(late)?
 }
 
+pub(super) fn is_watch(request: &Request<Body>) -> bool {
+    request.uri().query().is_some_and(|query| query.split('&').any(|pair| pair == "watch=true"))
+}
+
 async fn call(client: Client, request: Request<Body>) -> kube::Result<Response<UnsyncBoxBody<Bytes, kube::Error>>> {
-    let is_watch = request.uri().query().is_some_and(|query| query.split('&').any(|pair| pair == "watch=true"));
+    let is_watch = is_watch(&request);
     let (head, body) = client.send(request).await?.into_parts();
     let body = if head.status.is_client_error() || head.status.is_server_error() {
         Body::from(failure(head.status, &body.collect_bytes().await?).into_bytes()).boxed_unsync()

@@ -4,7 +4,7 @@ use super::checks::{self, MISMATCH, Selection};
 use super::objects::ServiceInfo;
 use super::plan::Resolved;
 use super::uninstall::UNINSTALLING;
-use super::{Context, code, found, scale};
+use super::{Context, code, found, network, scale};
 use crate::api::{self, Binding, Invalid, Route, ScaledPort, ServiceRef, TargetRef};
 use crate::cluster::Name;
 use crate::cluster::cache::Key;
@@ -67,6 +67,10 @@ pub(crate) fn check(context: &Context, scaled: &Scaled) -> Result<Vec<(String, S
         let problem =
             format!("{target} is already scaled by the HorizontalPodAutoscaler (HPA) {}{hint}", hpa.name.name);
         return Err(Invalid::new("TargetHasHPA", TARGET, problem));
+    }
+    let main = ports.first().and_then(|(name, _)| context.service(&scaled.name, name));
+    if let Some(service) = main.filter(|_| scaled.route().is_none()) {
+        network::check(context, scaled, &service, &ports.iter().map(|(_, it)| &it.target_port).collect::<Vec<_>>())?;
     }
     Ok(ports)
 }

@@ -1,5 +1,6 @@
 //! What adoption would break: causes to refuse a Service, and causes for a warning. No I/O.
 
+use super::network::BLOCKED;
 use super::objects::ServiceInfo;
 use super::plan::Inputs;
 use crate::api::{self, Invalid, Labels, Route, ScaledPort};
@@ -90,7 +91,24 @@ pub(super) fn warnings(inputs: &Inputs<'_>) -> Vec<Warning> {
         ("OtherService", format!("Service {} {problem}", other.name.name))
     }));
     warnings.dedup();
-    warnings
+    of_policies(inputs).chain(warnings).collect()
+}
+
+fn of_policies(inputs: &Inputs<'_>) -> impl Iterator<Item = Warning> {
+    let access = &inputs.access;
+    let bypassed = "a NetworkPolicy restricts the callers, but the activators admit all of theirs; \
+                    set the chart values networkPolicy.enabled and networkPolicy.perService";
+    let egress = access.blocked_egress.as_ref().zip(inputs.scaled.route()).map(|(policy, route)| {
+        let (name, port) = (&policy.name, route.activator_port);
+        format!("NetworkPolicy {name} lets its pods call this workload, but not the activators on port {port}")
+    });
+    let is_bypassed = access.is_restricted() && inputs.copies_policies == Ok(false);
+    let warnings = [
+        (BLOCKED, access.blocked.clone()),
+        ("PolicyBypassed", is_bypassed.then(|| bypassed.to_owned())),
+        ("PolicyBlocksCallers", egress),
+    ];
+    warnings.into_iter().filter_map(|(reason, text)| Some((reason, text?)))
 }
 
 fn of_service(service: &ServiceInfo, routes: &[&Route], may_sleep: bool) -> Vec<Warning> {

@@ -1,7 +1,7 @@
 //! The status, reason and message of each condition. No I/O.
 
 use super::plan::Inputs;
-use super::{checks, replicas};
+use super::{checks, nodes, replicas};
 use crate::api::{AddedStatus, Invalid, Pause, RequestPath, Route};
 use crate::cluster::pod::PodInfo;
 use crate::inject;
@@ -36,9 +36,17 @@ pub(super) fn ready(inputs: &Inputs<'_>, invalid: Option<&Invalid>, path: Option
     match (invalid, path) {
         (Some(invalid), _) => ("False", invalid.reason, invalid.to_string()),
         (None, _) if inputs.scaled.route().is_none() => ("True", "Managed", "Signals scale the workload".to_owned()),
-        (None, None) => ("Unknown", "Pending", "Waiting for the activators to take over the Service".to_owned()),
+        (None, None) => {
+            let port = inputs.scaled.route().map_or(0, |route| route.activator_port);
+            let first = format!("the autoscaler must first reach each of them on port {port}");
+            ("Unknown", "Pending", format!("Waiting for the activators to take over the Service; {first}"))
+        }
         (None, Some(_)) if inputs.scaled.spec.is_scaled_by_keda() => {
             ("True", "Managed", "Requests are held and counted; KEDA scales the workload".to_owned())
+        }
+        (None, Some(_)) if inputs.access.pins_path => {
+            let path = "a NetworkPolicy keeps the activators in the path";
+            ("True", "Managed", format!("Requests to the Service scale the workload; {path}"))
         }
         (None, Some(_)) => ("True", "Managed", "Requests to the Service scale the workload".to_owned()),
     }
@@ -54,6 +62,9 @@ fn active(inputs: &Inputs<'_>, added: &AddedStatus) -> State {
     let is_current = |hash: &String| inputs.workload.as_ref().is_some_and(|workload| workload.template == *hash);
     let tried = added.template.as_ref().filter(|template| is_idle && is_current(&template.hash));
     match inputs.stall() {
+        _ if let Some(text) = nodes::problem(inputs).filter(|_| !is_idle && serving(inputs).is_none()) => {
+            ("Unknown", "NodeUnreachable", text)
+        }
         Some(Stall::Failed(TroubleKind::StartFailed, text)) => ("False", "StartFailed", text),
         Some(Stall::Failed(TroubleKind::StartTimeout, text)) => ("False", "StartTimeout", text),
         Some(Stall::Unschedulable(text)) => ("Unknown", "Unschedulable", text),
@@ -96,7 +107,7 @@ fn serving(inputs: &Inputs<'_>) -> Option<State> {
     if reached.is_empty() {
         return lost.map(|text| ("False", "Unreachable", text));
     }
-    let problem = lost.as_ref().or(inputs.replica_failure.as_ref());
+    let problem = lost.or_else(|| nodes::problem(inputs)).or(inputs.replica_failure.clone());
     Some((
         "True",
         "Serving",

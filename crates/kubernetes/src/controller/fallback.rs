@@ -67,7 +67,9 @@ pub(super) fn plan(inputs: &Inputs<'_>) -> Plan {
     plan.remember(move |progress, now| {
         progress.stuck_since = progress.stuck_since.or(Some(now)).filter(|_| some_stuck)
     });
-    let blamed = inputs.live_pods().filter(|pod| stored(inputs).is_some() && blame(inputs, pod).is_some());
+    // Nothing would recreate a pod without an owner.
+    let owned = inputs.live_pods().filter(|pod| pod.workload.is_some());
+    let blamed = owned.filter(|pod| stored(inputs).is_some() && blame(inputs, pod).is_some());
     plan.writes.extend(blamed.map(|pod| Write::DeletePod(pod.name.clone(), pod.uid.clone())));
     plan
 }

@@ -13,6 +13,9 @@ mod fallback;
 mod handover;
 mod ingress;
 pub(crate) mod leader;
+mod liveness;
+mod network;
+mod nodes;
 pub(crate) mod objects;
 mod plan;
 mod probes;
@@ -22,30 +25,36 @@ mod scale;
 mod slices;
 pub(crate) mod start;
 mod status;
+mod sweep;
 #[cfg(test)]
 mod tests;
 pub(crate) mod uninstall;
+mod watches;
 mod workers;
-mod workload;
+pub(crate) mod workload;
 
 pub use crate::released::start_controller as start;
 
 use crate::api::{Labels, Stored, TargetRef};
+use crate::cluster::activators::Activators;
 use crate::cluster::cache::{Cache, Key};
 use crate::cluster::pod::PodInfo;
 use crate::cluster::scaled::Scaled;
-use crate::cluster::{Changes, Cluster, Name, name_of};
+use crate::cluster::{Changes, Cluster, Name};
+use crate::ingress::objects::NamespaceInfo;
 use crate::inject::Injector;
 use crate::inject::resources::{LimitRangeInfo, QuotaInfo};
 use crate::names;
 use crate::signals::{self, Sink};
 use endpoints::EndpointsInfo;
-use futures::future::join_all;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{ApiResource, Patch, PatchParams, PostParams};
 use kube::core::NamespaceResourceScope;
 use kube::runtime::events::Recorder;
 use kube::{Api, Resource};
+use network::PolicyInfo;
+use network::copies::CopyInfo;
+use nodes::NodeInfo;
 use objects::{HpaInfo, ServiceInfo, SliceInfo};
 use parking_lot::Mutex;
 use policy::compat::Compat;
@@ -57,7 +66,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
+use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
+use workers::Due;
 use workload::WorkloadInfo;
 
 pub(crate) const ERRORS: &str = "zeroscale_kubernetes_reconcile_errors_total";
@@ -69,8 +80,6 @@ const CONCURRENCY: usize = 8;
 pub(crate) const PASS_DEADLINE: Duration = Duration::from_secs(30);
 /// The least and the most time until an object that was refused is checked again.
 const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
-/// How long the start waits for the lists that only checks need. Without them, services still wake.
-const OPTIONAL_SYNC: Duration = Duration::from_secs(20);
 
 /// What the controller is started with.
 pub struct Config {
@@ -101,14 +110,27 @@ pub(crate) struct Context {
     endpoints: Cache<EndpointsInfo>,
     pub(crate) limit_ranges: Cache<LimitRangeInfo>,
     pub(crate) quotas: Cache<QuotaInfo>,
+    nodes: Cache<NodeInfo>,
+    namespaces: Cache<NamespaceInfo>,
+    policies: Cache<PolicyInfo>,
+    copies: Cache<CopyInfo>,
+    /// Why a namespace's NetworkPolicies cannot be copied.
+    denied_copies: Mutex<HashMap<Arc<str>, String>>,
+    listed: Mutex<Option<sweep::Listed>>,
     /// Ready pods that an activator cannot reach.
     unreachable: Mutex<HashSet<Name>>,
     /// Identifies the installation's settings for sidecars.
     injector: String,
+    pub(crate) options: start::Options,
     compat: Compat,
     signals: Arc<signals::Sources>,
+    /// The services that need a pass.
     changes: Arc<Changes>,
+    /// Those that need less, or need it later.
+    scheduled: Changes<(Name, Due)>,
     leading: AtomicBool,
+    /// Signals that another replica may be the better leader.
+    cut_off: Notify,
     progress: Mutex<HashMap<Name, Progress>>,
     claims: bind::Claims,
     events: Recorder,
@@ -121,6 +143,8 @@ struct Progress {
     order: Option<Order>,
     /// Since when the Service has led to the activators alone.
     proxied_since: Option<Instant>,
+    /// The activator ports that it was last routed with.
+    ports: Vec<u16>,
     /// Since when the workload is being restored.
     releasing_since: Option<Instant>,
     /// Since when the Service has led to the restored pods alone.
@@ -140,47 +164,18 @@ fn backoff(since: tokio::time::Instant) -> Duration {
 }
 
 impl Context {
-    async fn watch(self: Arc<Self>) {
-        let client = || self.cluster.watch_client.clone();
-        let changed = |key: Key| self.cluster.scaled.find(key).iter().for_each(|scaled| self.changes.add(&scaled.name));
-        let workloads = self.workloads.iter().map(|(resource, cache)| {
-            let changed = |name: &Name, _: &_| changed(Key::workload(&name.namespace, &resource.kind, &name.name));
-            cache.follow(Api::all_with(client(), resource), &resource.kind, changed)
-        });
-        let service_changed = |service: &ServiceInfo| {
-            changed(service.key());
-            // The status of a workload names each Service that selects its pods.
-            for (resource, cache) in &self.workloads {
-                let selected = service.pod_key().into_iter().flat_map(|key| cache.find(key));
-                for workload in selected.filter(|workload| service.selects(&workload.labels)) {
-                    changed(Key::workload(&workload.name.namespace, &resource.kind, &workload.name.name));
-                }
-            }
-        };
-        tokio::select! {
-            _ = join_all(workloads) => {}
-            () = self.endpoints.watch(client(), |it| changed(Key::service(&it.name.namespace, &it.name.name))) => {}
-            () = self.limit_ranges.watch(client(), |_| {}) => {}
-            () = self.quotas.watch(client(), |_| {}) => {}
-            () = self.objects.watch(client(), |object| self.changes.add(&name_of(object))) => {}
-            () = self.services.watch(client(), service_changed) => {}
-            () = self.slices.watch(client(), |slice| changed(slice.service)) => {}
-            () = self.hpas.watch(client(), |hpa| changed(hpa.target)) => {}
-        }
-    }
-
-    pub(crate) async fn synced(&self) {
-        let Context { cluster, objects, services, slices, hpas, .. } = self;
-        tokio::join!(cluster.synced(), objects.synced(), services.synced(), slices.synced(), hpas.synced());
-        let workloads = join_all(self.workloads.iter().map(|(_, cache)| cache.synced()));
-        let optional = async {
-            tokio::join!(workloads, self.endpoints.synced(), self.limit_ranges.synced(), self.quotas.synced())
-        };
-        let _ = tokio::time::timeout(OPTIONAL_SYNC, optional).await;
-    }
-
     fn is_leading(&self) -> bool {
         self.leading.load(Ordering::Relaxed)
+    }
+
+    /// The activators that slices are written with.
+    fn activators(&self) -> Activators {
+        let listed = self.listed.lock().as_ref().map(|listed| listed.activators.clone());
+        listed.unwrap_or_else(|| self.cluster.activators.borrow().clone())
+    }
+
+    fn schedule_all(&self, due: Due) {
+        self.cluster.scaled.names().into_iter().for_each(|name| self.scheduled.add(&(name, due)));
     }
 
     fn progress<T>(&self, service: &Name, with: impl FnOnce(&mut Progress) -> T) -> T {

@@ -11,6 +11,7 @@ use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::ResourceExt;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 
 pub(crate) const SERVICE_LABEL: &str = "kubernetes.io/service-name";
 pub(crate) const MANAGER_LABEL: &str = "endpointslice.kubernetes.io/managed-by";
@@ -140,6 +141,14 @@ pub(super) struct SliceInfo {
     pub(super) service: Key,
     pub(super) manager: Manager,
     pub(super) has_ready: bool,
+    /// Of our own slices: the port's number, and each pod by its [`listed_key`] with whether it is ready.
+    pub(super) port: Option<u16>,
+    pub(super) pods: BTreeMap<Key, bool>,
+}
+
+/// Finds the slices that send new connections to the activator with this UID.
+pub(super) fn listed_key(uid: &str) -> Key {
+    Key::new(("listed", uid))
 }
 
 impl Entry for SliceInfo {
@@ -148,7 +157,13 @@ impl Entry for SliceInfo {
     fn new(name: Name, slice: EndpointSlice, _: Option<&SliceInfo>) -> SliceInfo {
         let label = |key| slice.labels().get(key).map_or("", String::as_str);
         let mut conditions = slice.endpoints.iter().filter_map(|endpoint| endpoint.conditions.as_ref());
+        let is_ours = label(MANAGER_LABEL) == names::MANAGER;
+        let pods = slice.endpoints.iter().filter(|_| is_ours).filter_map(|endpoint| {
+            Some((listed_key(endpoint.target_ref.as_ref()?.uid.as_ref()?), endpoint.conditions.as_ref()?.ready?))
+        });
         SliceInfo {
+            port: slice.ports.iter().flatten().find_map(|port| port.port?.try_into().ok()),
+            pods: pods.collect(),
             service: Key::service(&name.namespace, label(SERVICE_LABEL)),
             name,
             manager: match label(MANAGER_LABEL) {
@@ -162,7 +177,9 @@ impl Entry for SliceInfo {
     }
 
     fn keys(&self) -> Vec<Key> {
-        vec![self.service]
+        let may_be_activators = self.port.is_some_and(|port| names::SERVICE_PORTS.contains(&port));
+        let ready = self.pods.iter().filter(|(_, is_ready)| may_be_activators && **is_ready);
+        ready.map(|(key, _)| *key).chain([self.service]).collect()
     }
 }
 

@@ -5,6 +5,8 @@
 
 use super::checks::Selection;
 use super::endpoints::EndpointsInfo;
+use super::network::Access;
+use super::nodes::Stranded;
 use super::objects::{ServiceInfo, SliceInfo};
 use super::workload::WorkloadInfo;
 use super::{Progress, adopt, slices};
@@ -40,7 +42,16 @@ pub(super) struct Inputs<'a> {
     pub(super) invalid: Option<Invalid>,
     pub(super) health: Option<(Health, bool)>,
     pub(super) pods: Vec<Arc<PodInfo>>,
+    /// Those of them that are on lost nodes.
+    pub(super) stranded: Vec<Stranded>,
+    /// The activators that get the service's new connections, and all that may have old ones.
     pub(super) activators: Vec<Arc<PodInfo>>,
+    pub(super) all_activators: Vec<Arc<PodInfo>>,
+    /// What the namespace's NetworkPolicies allow.
+    pub(super) access: Access,
+    /// Whether they are copied onto the activators, or why that is denied.
+    pub(super) copies_policies: Result<bool, String>,
+    pub(super) sets_deletion_cost: bool,
     /// Those that exist, each once.
     pub(super) services: Vec<Routed>,
     /// Services that select the pods too.
@@ -185,7 +196,7 @@ impl Plan {
 
 /// Points the Services at the activators or the pods.
 pub(super) fn route(inputs: &Inputs<'_>) -> Plan {
-    let (Inputs { scaled, activators, progress, .. }, mut plan) = (inputs, Plan::default());
+    let (Inputs { scaled, progress, .. }, mut plan) = (inputs, Plan::default());
     if scaled.route().is_none() {
         return plan;
     }
@@ -201,17 +212,22 @@ pub(super) fn route(inputs: &Inputs<'_>) -> Plan {
     if scaled.path.is_none() && inputs.narrow_selector() != scaled.status.service_selector.as_ref() {
         return plan;
     }
-    if scaled.path.is_none() && since.is_none() && !inputs.probe_passed {
+    // A new port is closed until the activators listen on it and its NetworkPolicy is in force.
+    let ports: Vec<_> = scaled.routes().map(|route| route.activator_port).collect();
+    let has_new_port = !progress.ports.is_empty() && ports.iter().any(|port| !progress.ports.contains(port));
+    if ((scaled.path.is_none() && since.is_none()) || has_new_port) && !inputs.probe_passed {
         return Plan { needs_probe: true, ..plan };
     }
+    plan.remember(|progress, _| progress.ports = ports);
     let unchanged = if scaled.path == Some(RequestPath::Direct) { Path::Direct } else { Path::Activator };
     let ordered = progress.order.as_ref().map_or(unchanged, |order| order.path);
     // Not left to the next order: KEDA, a pause or a user who scales by hand may already be removing the pods.
     let is_pinned = scaled.spec.is_scaled_by_keda() || matches!(scaled.pause, Some(Pause::Current | Pause::At(0)));
     let (pods, mut takeover) = (inputs.routed_pods(), Vec::new());
-    let path = slices::path(if is_pinned { Path::Activator } else { ordered }, &pods, activators);
-    for Routed { info, slices, .. } in inputs.services.iter().filter(|service| service.info.has_cluster_ip()) {
-        plan.writes.extend(slices::writes(slices, slices::desired(info, scaled, path, &pods, activators)));
+    let path = slices::path(if is_pinned { Path::Activator } else { ordered }, inputs, &pods);
+    for service @ Routed { info, slices, .. } in inputs.services.iter().filter(|service| service.info.has_cluster_ip())
+    {
+        plan.writes.extend(slices::writes(slices, slices::desired(inputs, service, path, &pods)));
         takeover.extend(adopt::take_over(info, slices));
     }
     if takeover.is_empty() && path == RequestPath::Activator {

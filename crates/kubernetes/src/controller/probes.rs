@@ -4,9 +4,9 @@ use super::plan::Inputs;
 use super::{Context, fallback};
 use crate::cluster::Name;
 use crate::cluster::pod::PodInfo;
-use crate::names::ACTIVATOR;
+use crate::names::{ACTIVATOR, WEBHOOK_PORT};
 use futures::future::{join_all, try_join_all};
-use http::Request;
+use http::{Request, StatusCode};
 use plumbing::internal::{SimpleClient, read_body};
 use std::collections::HashSet;
 use std::net::SocketAddr;
@@ -40,6 +40,21 @@ pub(super) async fn listening(inputs: &Inputs<'_>) -> Option<Name> {
     let pod = inputs.live_pods().find(is_late)?;
     let address = (*pod.ips.first()?, pod.app_port(&inputs.scaled.route()?.port.target_port)?);
     timeout(TIMEOUT, TcpStream::connect(address)).await.ok()?.ok().map(|_| pod.name.clone())
+}
+
+/// Whether another replica can follow the cluster, or `None` if it does not respond.
+/// An autoscaler only has to accept a connection.
+pub(super) async fn is_current(replica: &PodInfo, is_activator: bool) -> Option<bool> {
+    let ip = *replica.ips.first()?;
+    let exchange = async {
+        if !is_activator {
+            return TcpStream::connect((ip, WEBHOOK_PORT)).await.ok().map(|_| true);
+        }
+        let mut client = SimpleClient::connect(&SocketAddr::new(ip, ACTIVATOR_ADMIN_PORT).to_string()).await.ok()?;
+        // An activator of an earlier release responds with 404.
+        Some(client.send(Request::get("/api-server")).await.ok()?.status() != StatusCode::SERVICE_UNAVAILABLE)
+    };
+    timeout(TIMEOUT, exchange).await.ok()?
 }
 
 /// While this replica leads, asks the activators which ready pods they cannot reach.

@@ -4,7 +4,7 @@
 
 use super::plan::{self, Inputs, Plan, Routed, SLOW_POLL, Write};
 use super::{Context, Progress, bind, code, endpoints, fallback, found, handover, probes, replicas, scale, status};
-use super::{patch_params, post_params};
+use super::{network, nodes, patch_params, post_params};
 use crate::api::{Invalid, Stored};
 use crate::cluster::cache::Entry;
 use crate::cluster::errors::message;
@@ -20,7 +20,7 @@ use serde_json::json;
 use std::collections::BTreeSet;
 use std::time::Instant;
 
-/// Kubernetes' default. Injection has extended the pod's own for requests, and this pod never had any.
+/// Kubernetes' default. Injection has extended the pod's own for requests, and this pod gets none.
 const UNUSED_POD_GRACE_SECONDS: u32 = 30;
 
 /// Returns the last plan that it has carried out.
@@ -48,7 +48,7 @@ pub(super) async fn reconcile(object: &Stored, context: &Context) -> kube::Resul
     };
     inputs.replica_failure = replica_failure(context, inputs).await;
     inputs.listening = probes::listening(inputs).await;
-    let replacing = run(context, inputs, fallback::plan).await;
+    let replacing = run(context, inputs, fallback::plan).await.and(run(context, inputs, nodes::plan).await);
     let plan = execute(context, inputs, status::plan(inputs, routing, replacing.and(scaling))?).await?;
     // Neither serves requests, so a failure must not hold up anything.
     try_each(context, inputs, endpoints::writes(inputs)).await;
@@ -58,6 +58,17 @@ pub(super) async fn reconcile(object: &Stored, context: &Context) -> kube::Resul
         tracing::warn!(service = %scaled.name, error = message(&error), "cannot store the profile");
     }
     Ok(plan)
+}
+
+/// Rewrites only the slices, and reads nothing from the API server. Returns false if a pass is needed.
+pub(super) async fn sweep(object: &Stored, context: &Context) -> kube::Result<bool> {
+    let scaled = &Scaled::new(name_of(object), object.clone(), None);
+    let is_observed = object.status.as_ref().is_some_and(|it| it.fields.observed_generation == scaled.generation);
+    let inputs = &mut read_caches(context, object, scaled, bind::check(context, scaled).err());
+    if !is_observed || handover::is_due(inputs) || scaled.route().is_some() != scaled.path.is_some() {
+        return Ok(false);
+    }
+    Ok(run(context, inputs, plan::route).await?.path == scaled.path)
 }
 
 fn read_caches<'a>(context: &Context, object: &'a Stored, scaled: &'a Scaled, invalid: Option<Invalid>) -> Inputs<'a> {
@@ -74,13 +85,20 @@ fn read_caches<'a>(context: &Context, object: &'a Stored, scaled: &'a Scaled, in
     other_services.retain(|service| !names.is_empty() && !names.contains(&*service.name.name));
     let main = scaled.route().and_then(|route| context.service(&scaled.name, &route.service));
     let behind = main.map(|service| context.pods_behind(&service)).unwrap_or_default();
+    let (activators, denied) =
+        (context.activators(), context.denied_copies.lock().get(&scaled.name.namespace).cloned());
     Inputs {
         object,
         scaled,
         resolved: None,
         invalid,
         health: context.signals.health(&scaled.name),
-        activators: context.cluster.activators_of(scaled),
+        stranded: nodes::stranded(context, &pods),
+        activators: activators.of_service(scaled),
+        all_activators: activators.all().cloned().collect(),
+        access: network::access(context, scaled, &pods),
+        copies_policies: denied.map_or(Ok(context.options.callers.is_some()), Err),
+        sets_deletion_cost: !context.options.omits_deletion_cost,
         services: services.collect(),
         other_services,
         shares_service: behind.iter().any(|pod| pod.is_serving() && !scaled.owns(pod)),

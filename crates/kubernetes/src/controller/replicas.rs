@@ -26,6 +26,7 @@ pub(super) fn wanted(inputs: &Inputs<'_>) -> Option<(i64, &'static str)> {
         Selection::Labelled if ordered < current => (current, "selector"),
         Selection::Ordinal(needed) if ordered > 0 && ordered < needed => (needed, "selector"),
         _ if ordered == 0 && is_untried(inputs) => (1, "new template"),
+        _ if ordered == 0 && inputs.access.needs_pod => (1, "network policy"),
         _ => (ordered, reason),
     })
 }
@@ -73,7 +74,7 @@ pub(super) fn plan(inputs: &Inputs<'_>) -> Plan {
         } else if !inputs.probe_passed {
             return Plan { recheck_after: Some(SLOW_POLL), needs_probe: true, ..plan };
         }
-    } else if scaled.route().is_some() && wanted < current {
+    } else if scaled.route().is_some() && wanted < current && inputs.sets_deletion_cost {
         // A ReplicaSet removes the pods with the lowest cost first.
         for pod in inputs.live_pods() {
             let goes_first = progress.order.as_ref().is_some_and(|order| order.go_first.contains(&pod.name.name));

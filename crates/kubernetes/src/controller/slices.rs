@@ -1,10 +1,9 @@
 //! The EndpointSlices of a Service.
 
-use super::objects::{MANAGER_LABEL, Manager, SERVICE_LABEL, ServiceInfo, SliceInfo, fingerprint};
-use super::plan::Write;
+use super::objects::{MANAGER_LABEL, Manager, SERVICE_LABEL, ServiceInfo, SliceInfo, fingerprint, listed_key};
+use super::plan::{Inputs, Routed, Write};
 use crate::api::{RequestPath, ScaledPort};
 use crate::cluster::pod::PodInfo;
-use crate::cluster::scaled::Scaled;
 use crate::names;
 use k8s_openapi::api::core::v1::{ObjectReference, ServicePort};
 use k8s_openapi::api::discovery::v1::{Endpoint, EndpointConditions, EndpointPort, EndpointSlice};
@@ -18,83 +17,108 @@ use std::sync::Arc;
 const ENDPOINTS_MAX: usize = 1000;
 
 /// Where requests go, given the path that was ordered.
-pub(super) fn path(ordered: Path, pods: &[Arc<PodInfo>], activators: &[Arc<PodInfo>]) -> RequestPath {
+pub(super) fn path(ordered: Path, inputs: &Inputs<'_>, pods: &[Arc<PodInfo>]) -> RequestPath {
     let serving = || pods.iter().filter(|pod| pod.is_serving());
     // Only an activator can limit and count for a pod without a sidecar.
-    let may_bypass = ordered == Path::Direct && serving().all(|pod| pod.sidecar.is_some());
-    let must_bypass = activators.is_empty()
-        || (!activators.iter().any(|pod| pod.is_serving()) && serving().all(|pod| pod.sidecar.is_some()));
-    if serving().next().is_some() && (may_bypass || must_bypass) { RequestPath::Direct } else { RequestPath::Activator }
+    let may_bypass = !inputs.access.pins_path && serving().all(|pod| pod.sidecar.is_some());
+    let is_wanted = ordered == Path::Direct || !inputs.activators.iter().any(|pod| pod.is_serving());
+    let bypasses = inputs.activators.is_empty() || (may_bypass && is_wanted);
+    if serving().next().is_some() && bypasses { RequestPath::Direct } else { RequestPath::Activator }
 }
 
-/// The slices that the Service should have. Each of its ports has its own, and
-/// a name does not depend on the path, so a path switch is one atomic write.
+/// A pod at one of its ports, and whether it should get new connections there.
+type Backend<'a> = (Option<u16>, &'a Arc<PodInfo>, bool);
+
+/// The slices that the Service should have, those with ready endpoints first.
+///
+/// An endpoint that departs stays listed as terminating while its pod lives, as with Kubernetes' own
+/// slices. Network plugins such as Cilium reset the connections of one that is removed.
 pub(super) fn desired(
-    service: &ServiceInfo,
-    scaled: &Scaled,
+    inputs: &Inputs<'_>,
+    service: &Routed,
     path: RequestPath,
     pods: &[Arc<PodInfo>],
-    activators: &[Arc<PodInfo>],
 ) -> Vec<EndpointSlice> {
-    let mut slices = Vec::new();
-    for port in service.ports() {
+    let (Routed { info, .. }, scaled, mut slices) = (service, inputs.scaled, Vec::new());
+    let living = || pods.iter().filter(|pod| pod.is_serving() || (pod.terminating && !pod.node_is_down));
+    for port in info.ports() {
         let ScaledPort { name, target_port, .. } = port.into();
-        let serving = pods.iter().filter(|pod| pod.is_serving());
-        let route = scaled.routes().find(|route| *route.service == *service.name.name && route.port.name == name);
-        let backends: Vec<(Option<u16>, &Arc<PodInfo>)> = match (route, path) {
-            (Some(route), RequestPath::Activator) => {
-                activators.iter().map(|pod| (Some(route.activator_port), pod)).collect()
-            }
-            (Some(route), RequestPath::Direct) if scaled.other_ports().all(|other| other != route) => {
-                serving.map(|pod| (pod.serving_port(&target_port), pod)).collect()
-            }
-            _ => serving.map(|pod| (pod.app_port(&target_port), pod)).collect(),
-        };
-        for family in service.spec.ip_families.iter().flatten() {
-            // A named port can have different numbers during a rollout.
-            let mut by_number = BTreeMap::<u16, Vec<Endpoint>>::new();
-            for (number, endpoint) in backends.iter().filter_map(|(number, pod)| number.zip(endpoint(pod, family))) {
-                by_number.entry(number).or_default().push(endpoint);
-            }
-            let chunks =
-                by_number.iter().flat_map(|(number, all)| all.chunks(ENDPOINTS_MAX).map(|some| (*number, some)));
-            slices.extend(chunks.enumerate().map(|(index, (number, endpoints))| EndpointSlice {
-                metadata: metadata(service, port, family, index),
-                address_type: family.clone(),
-                endpoints: endpoints.to_vec(),
-                ports: Some(vec![EndpointPort {
-                    name: Some(name.clone()),
-                    port: Some(number.into()),
-                    protocol: port.protocol.clone(),
-                    app_protocol: port.app_protocol.clone(),
-                }]),
-            }));
+        let route = scaled.routes().find(|route| *route.service == *info.name.name && route.port.name == name);
+        let has_sidecars = route.is_some_and(|route| scaled.other_ports().all(|other| other != route));
+        let is_proxied = route.is_some() && path == RequestPath::Activator;
+        let own = living().map(|pod| {
+            let number = if has_sidecars { pod.serving_port(&target_port) } else { pod.app_port(&target_port) };
+            (number, pod, pod.is_serving() && !is_proxied)
+        });
+        let activators = inputs.all_activators.iter().map(|pod| {
+            let is_chosen = inputs.activators.iter().any(|chosen| chosen.uid == pod.uid);
+            (route.map(|route| route.activator_port), pod, is_chosen && is_proxied)
+        });
+        let backends: Vec<Backend<'_>> = own.chain(activators).collect();
+        for family in info.spec.ip_families.iter().flatten() {
+            slices.extend(of_family(service, port, family, &backends));
         }
     }
+    slices.sort_by_key(|slice| {
+        !slice.endpoints.iter().any(|it| it.conditions.as_ref().is_some_and(|it| it.ready == Some(true)))
+    });
     slices
 }
 
-fn metadata(service: &ServiceInfo, port: &ServicePort, family: &str, index: usize) -> ObjectMeta {
-    let name = service.name.name.to_string();
+/// A slice has one port number: activators and pods have different ones, and so may pods during a rollout.
+fn of_family(service: &Routed, port: &ServicePort, family: &str, backends: &[Backend<'_>]) -> Vec<EndpointSlice> {
     let protocol = port.protocol.as_deref().unwrap_or_default();
-    // Kubernetes' own slices carry the Service's labels too.
-    let mut labels = service.labels.clone();
-    labels.insert(SERVICE_LABEL.to_owned(), name.clone());
-    labels.insert(MANAGER_LABEL.to_owned(), names::MANAGER.to_owned());
-    ObjectMeta {
-        name: Some(format!("{name}-zeroscale-{protocol}{}-{family}-{index}", port.port).to_ascii_lowercase()),
-        labels: Some(labels),
-        // Not the ScaledService: its foreground deletion would remove the slices while they are needed.
-        owner_references: Some(vec![service.as_owner()]),
-        ..ObjectMeta::default()
+    let prefix = format!("{}-zeroscale-{protocol}{}-{family}-", service.info.name.name, port.port).to_ascii_lowercase();
+    let is_own = |slice: &&Arc<SliceInfo>| {
+        matches!(slice.manager, Manager::Zeroscale(_)) && slice.name.name.starts_with(&prefix)
+    };
+    let mut existing: Vec<_> = service.slices.iter().filter(is_own).collect();
+    let mut by_number = BTreeMap::<u16, Vec<Endpoint>>::new();
+    for (number, pod, is_ready) in backends {
+        let is_listed = || existing.iter().any(|it| it.port == *number && it.pods.contains_key(&listed_key(&pod.uid)));
+        if let Some((number, endpoint)) =
+            number.zip(endpoint(pod, family, *is_ready)).filter(|_| *is_ready || is_listed())
+        {
+            by_number.entry(number).or_default().push(endpoint);
+        }
     }
+    // Each number keeps its slice, so that no write removes endpoints before another has added them.
+    let chunks = by_number.iter().flat_map(|(number, all)| all.chunks(ENDPOINTS_MAX).map(|some| (*number, some)));
+    let named = |(number, some)| {
+        (existing.extract_if(.., |it| it.port == Some(number)).next().map(|it| it.name.name.to_string()), number, some)
+    };
+    let chunks: Vec<_> = chunks.map(named).collect();
+    let kept: Vec<_> = chunks.iter().filter_map(|(name, ..)| name.clone()).collect();
+    let mut free = (0_usize..).map(|index| format!("{prefix}{index}")).filter(|name| !kept.contains(name));
+    let slice = |(name, number, endpoints): (Option<String>, u16, &[Endpoint])| EndpointSlice {
+        metadata: metadata(&service.info, name.or_else(|| free.next())),
+        address_type: family.to_owned(),
+        endpoints: endpoints.to_vec(),
+        ports: Some(vec![EndpointPort {
+            name: Some(port.name.clone().unwrap_or_default()),
+            port: Some(number.into()),
+            protocol: port.protocol.clone(),
+            app_protocol: port.app_protocol.clone(),
+        }]),
+    };
+    chunks.into_iter().map(slice).collect()
 }
 
-fn endpoint(pod: &PodInfo, family: &str) -> Option<Endpoint> {
+fn metadata(service: &ServiceInfo, name: Option<String>) -> ObjectMeta {
+    // Kubernetes' own slices carry the Service's labels too.
+    let mut labels = service.labels.clone();
+    labels.insert(SERVICE_LABEL.to_owned(), service.name.name.to_string());
+    labels.insert(MANAGER_LABEL.to_owned(), names::MANAGER.to_owned());
+    // Not the ScaledService: its foreground deletion would remove the slices while they are needed.
+    ObjectMeta { name, labels: Some(labels), owner_references: Some(vec![service.as_owner()]), ..ObjectMeta::default() }
+}
+
+fn endpoint(pod: &PodInfo, family: &str, is_ready: bool) -> Option<Endpoint> {
     let address = pod.ips.iter().find(|ip| ip.is_ipv6() == (family == "IPv6"))?;
+    let (ready, serving, terminating) = (Some(is_ready), Some(is_ready || pod.ready), Some(!is_ready));
     Some(Endpoint {
         addresses: vec![address.to_string()],
-        conditions: Some(EndpointConditions { ready: Some(true), serving: Some(true), terminating: Some(false) }),
+        conditions: Some(EndpointConditions { ready, serving, terminating }),
         node_name: pod.node.clone(),
         target_ref: Some(reference(pod)),
         ..Endpoint::default()

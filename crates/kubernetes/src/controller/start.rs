@@ -1,27 +1,61 @@
 //! Starts the controller's tasks.
 
-use super::{Config, Context, ERRORS, ORDERS_MAX, bind, ingress, leader, probes, scale, workers, workload};
+use super::network::copies;
+use super::{
+    Config, Context, ERRORS, ORDERS_MAX, bind, ingress, leader, liveness, probes, scale, sweep, workers, workload,
+};
 use crate::cluster::Cluster;
 use crate::cluster::cache::Cache;
 use crate::ingress::sources::Sources;
 use crate::inject::webhook::{self, Webhook};
 use crate::publish::{self, Reader};
 use crate::{names, signals};
+use k8s_openapi::api::networking::v1::NetworkPolicyPeer;
 use kube::runtime::events::{Recorder, Reporter};
 use parking_lot::Mutex;
 use platform::internal::Platform;
+use plumbing::config::env::Env;
+use serde::de::DeserializeOwned;
+use serde_json::{Map, Value};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-/// Starts the platform. It ends, and gives up the Lease, when `stop` is
-/// cancelled or one of `tasks` ends. `pull_secrets` are added to injected pods.
+/// The chart's values that the released [`Config`] cannot hold.
+#[derive(Clone, Debug, Default)]
+pub struct Options {
+    /// Names of Secrets that pull the sidecar's image.
+    pub(crate) pull_secrets: Vec<String>,
+    /// A merge patch for the sidecar's `securityContext`.
+    pub(crate) security_context: Option<Value>,
+    /// Set if workloads' NetworkPolicies are copied: the callers of a service without one. Empty means everybody.
+    pub(crate) callers: Option<Vec<NetworkPolicyPeer>>,
+    pub(crate) omits_deletion_cost: bool,
+}
+
+impl Options {
+    /// From the environment; errors are collected in `env`.
+    pub fn read(env: &mut Env) -> Options {
+        fn json<T: DeserializeOwned>(text: &str) -> Result<T, String> {
+            serde_json::from_str(text).map_err(|error| error.to_string())
+        }
+        let secrets = env.text("ZEROSCALE_SIDECAR_PULL_SECRETS");
+        Options {
+            pull_secrets: secrets.split(',').map(str::trim).filter(|it| !it.is_empty()).map(str::to_owned).collect(),
+            security_context: env.own("ZEROSCALE_SIDECAR_SECURITY_CONTEXT", json::<Map<_, _>>).map(Value::Object),
+            callers: env.own("ZEROSCALE_DEFAULT_CALLERS", json),
+            omits_deletion_cost: env.own("ZEROSCALE_DELETION_COST", json) == Some(false),
+        }
+    }
+}
+
+/// Starts the platform. It ends, and gives up the Lease, when `stop` is cancelled or one of `tasks` ends.
 pub fn start(
     cluster: Arc<Cluster>,
     config: Config,
-    pull_secrets: Vec<String>,
+    options: Options,
     mut tasks: JoinSet<()>,
     stop: CancellationToken,
 ) -> Platform {
@@ -39,12 +73,21 @@ pub fn start(
         endpoints: Cache::default(),
         limit_ranges: Cache::default(),
         quotas: Cache::default(),
+        nodes: Cache::default(),
+        namespaces: Cache::default(),
+        policies: Cache::default(),
+        copies: Cache::default(),
+        denied_copies: Mutex::default(),
+        listed: Mutex::default(),
         unreachable: Mutex::default(),
-        injector: workload::hash(&(format!("{:?}", config.injector), &pull_secrets)),
+        injector: workload::hash(&(format!("{:?}", config.injector), &options.pull_secrets, &options.security_context)),
+        options,
         compat: config.compat,
         signals,
         changes: cluster.subscribe(),
+        scheduled: Default::default(),
         leading: AtomicBool::new(false),
+        cut_off: Default::default(),
         progress: Mutex::default(),
         claims: bind::Claims::default(),
         events: Recorder::new(cluster.client.clone(), reporter),
@@ -59,7 +102,11 @@ pub fn start(
         tasks.spawn(ingress::run(context.clone(), sources));
     }
     tasks.spawn(probes::follow_unreachable(context.clone()));
-    let webhook = Webhook { context: context.clone(), injector: config.injector, pull_secrets };
+    tasks.spawn(liveness::run(context.clone(), config.pod.clone()));
+    tasks.spawn(sweep::follow(context.clone()));
+    tasks.spawn(sweep::release(context.clone()));
+    tasks.spawn(copies::run(context.clone()));
+    let webhook = Webhook { context: context.clone(), injector: config.injector };
     tasks.spawn(webhook::serve(config.webhook, webhook, config.ready));
     let ended = tokio::spawn(async move {
         tokio::select! {

@@ -6,6 +6,7 @@ use super::plan::{FAST_POLL, Inputs, Plan, SLOW_POLL, Write};
 use super::{Context, bind, code, fallback, replicas};
 use crate::api::{AddedStatus, Condition, Decision, Invalid, RequestPath, ScaledServiceStatus, StoredStatus as Status};
 use crate::cluster::errors;
+use crate::cluster::pod::PodInfo;
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::runtime::events::{Event, EventType};
 
@@ -14,8 +15,9 @@ const ACTION_BYTES_MAX: usize = 128;
 const NOTE_BYTES_MAX: usize = 1024;
 
 /// Reasons outside `Ready` and `Compatible` that are Warning Events.
-const FAILURES: [&str; 8] = [
+const FAILURES: [&str; 9] = [
     "FellBack",
+    "NodeUnreachable",
     "ProbeFailing",
     "ReplicaFailure",
     "SignalFailed",
@@ -31,7 +33,8 @@ pub(super) fn plan(
     routing: kube::Result<Plan>,
     scaling: kube::Result<Plan>,
 ) -> kube::Result<Plan> {
-    let mut invalid = inputs.invalid.clone();
+    let denied = inputs.copies_policies.as_ref().err().filter(|_| inputs.scaled.route().is_some());
+    let mut invalid = inputs.invalid.clone().or(denied.map(|error| Invalid::new("WriteDenied", "spec", error)));
     let is_unavailable = invalid.as_ref().is_some_and(|invalid| invalid.reason == bind::UNAVAILABLE);
     let (path, mut next) = (routing.as_ref().map_or(inputs.scaled.path, |plan| plan.path), None);
     match routing.and(scaling) {
@@ -45,7 +48,14 @@ pub(super) fn plan(
     }
     // Neither the time that a pod takes, nor the pods of other workloads, are watched.
     let is_unwatched = inputs.lacks_pods() || inputs.selection() == Selection::None;
-    if is_unwatched || inputs.pods.iter().any(|pod| pod.started.is_some() && !pod.was_ready) {
+    let is_starting = |pod: &PodInfo| pod.started.is_some() && !pod.was_ready;
+    if inputs.live_pods().any(|pod| pod.node.is_some() && pod.started.is_none() && !pod.was_ready) {
+        // Its node may turn out to be lost.
+        next = Some(next.map_or(FAST_POLL, |next| next.min(FAST_POLL)));
+    } else if is_unwatched
+        || inputs.live_pods().any(|pod| is_starting(pod))
+        || inputs.stranded.iter().any(|it| !it.pod.terminating)
+    {
         next = Some(next.map_or(SLOW_POLL, |next| next.min(SLOW_POLL)));
     } else if invalid.is_none() && path.is_none() && inputs.scaled.route().is_some() {
         next = Some(FAST_POLL);
@@ -90,7 +100,7 @@ fn writes(old: &Status, new: Status) -> Vec<Write> {
 
 pub(super) fn publish(type_: EventType, reason: &str, note: &str) -> Write {
     // The recorder merges Events that differ only in their note.
-    let action = if matches!(reason, "Scaled" | "ScaleUndone") { note } else { "Reconcile" };
+    let action = if matches!(reason, "Scaled" | "ScaleUndone" | "PodReplaced") { note } else { "Reconcile" };
     Write::Event(event(type_, reason, action, note))
 }
 
@@ -118,12 +128,15 @@ fn build(inputs: &Inputs<'_>, ready: State, path: Option<RequestPath>, old: &Sta
     let time = format!("{:.0}", inputs.time);
     let observed_generation = inputs.object.metadata.generation.unwrap_or_default();
     let (old, scaled) = (&old.fields, inputs.scaled);
+    let restricted = inputs.services.iter().filter(|_| inputs.access.is_restricted());
     let added = match scaled.binding {
         None => scaled.status.clone(),
         Some(_) => AddedStatus {
             service_selector: inputs.narrow_selector().cloned(),
             template: replicas::tried_template(inputs),
             sidecar_fallback: fallback::next(inputs),
+            last_pod: inputs.access.last_pod.clone(),
+            restricted_addresses: restricted.flat_map(|it| it.info.spec.cluster_ips.clone()).flatten().collect(),
             ..scaled.status.clone()
         },
     };

@@ -7,13 +7,12 @@ use crate::cluster::Name;
 use crate::cluster::cache::RETRY;
 use crate::cluster::errors::message;
 use crate::cluster::transport::within;
-use futures::FutureExt;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::{Semaphore, SemaphorePermit, watch};
 use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, timeout, timeout_at};
 
 /// Catches what no watch reports, such as a workload that is deleted at zero.
 const RESYNC: Duration = Duration::from_secs(600);
@@ -21,19 +20,44 @@ const RESYNC: Duration = Duration::from_secs(600);
 const SLOT_TIME: Duration = Duration::from_secs(1);
 /// The first pause after an error. Most are conflicts, from a cache that was a moment behind.
 const RETRY_MIN: Duration = Duration::from_millis(200);
+/// Slices that an urgent sweep writes at a time. A planned one leaves the API server to wake-ups.
+const SWEEP_WIDTH: u32 = 16;
+const PLANNED_SWEEP_WIDTH: u32 = 2;
+/// Passes at a time after a change of leader.
+const RESYNC_WIDTH: usize = 1;
+
+/// What a service needs. A pass includes the others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) enum Due {
+    Pass,
+    /// Its slices, because an activator has failed.
+    UrgentSweep,
+    /// Its slices.
+    Sweep,
+    /// A pass that nothing waits for.
+    Resync,
+}
+
+type Dues = watch::Sender<BTreeSet<Due>>;
 
 /// Runs until a pass panics.
 pub(super) async fn run(context: Arc<Context>) {
     let (slots, mut tasks) = (Arc::new(Slots::new()), JoinSet::new());
-    let mut workers = HashMap::<Name, (Arc<Notify>, AbortHandle)>::new();
+    let mut workers = HashMap::<Name, (Dues, AbortHandle)>::new();
     loop {
         tokio::select! {
             () = context.changes.wait() => {}
+            () = context.scheduled.wait() => {}
             Some(ended) = tasks.join_next() => if ended.is_err_and(|error| error.is_panic()) {
                 return;
             },
         }
-        for name in context.changes.take() {
+        let passes = context.changes.take().into_iter().map(|name| (name, Due::Pass));
+        let mut all: Vec<_> = passes.chain(context.scheduled.take()).collect();
+        // Slots are granted in this order, so services with traffic leave a failed activator first.
+        let is_busy = |name: &Name| context.progress.lock().get(name)?.order.as_ref().map(|order| order.wanted > 0);
+        all.sort_by_cached_key(|(name, due)| (*due, is_busy(name) != Some(true)));
+        for (name, due) in all {
             if context.cluster.scaled.get(&name).is_none() {
                 context.progress.lock().remove(&name);
             }
@@ -41,37 +65,57 @@ pub(super) async fn run(context: Arc<Context>) {
                 workers.remove(&name).inspect(|(_, task)| task.abort());
                 continue;
             }
-            let (changed, _) = workers.entry(name.clone()).or_insert_with(|| {
-                let changed = Arc::<Notify>::default();
-                (changed.clone(), tasks.spawn(work(context.clone(), name, changed, slots.clone())))
+            let (dues, _) = workers.entry(name.clone()).or_insert_with(|| {
+                let dues = Dues::default();
+                (dues.clone(), tasks.spawn(work(context.clone(), name, dues, slots.clone())))
             });
-            changed.notify_one();
+            dues.send_if_modified(|dues| dues.insert(due));
         }
     }
 }
 
-async fn work(context: Arc<Context>, name: Name, changed: Arc<Notify>, slots: Arc<Slots>) {
-    let (mut failing, mut was_slow) = (Failing::default(), false);
+async fn work(context: Arc<Context>, name: Name, dues: Dues, slots: Arc<Slots>) {
+    let (mut failing, mut was_slow, mut changes) = (Failing::default(), false, dues.subscribe());
+    let mut next = Instant::now() + RESYNC;
+    let leading = || context.objects.get(&name).filter(|_| context.is_leading());
     loop {
+        let due = changes.borrow_and_update().clone();
         let is_bound = context.cluster.scaled.get(&name).is_some_and(|scaled| scaled.binding.is_some());
-        let pass = async {
-            // The pass sees every change that came while it waited for its slot.
-            changed.notified().now_or_never();
-            let object = context.objects.get(&name).filter(|_| context.is_leading())?;
-            // Boxed, so that an idle task does not keep the memory of its requests.
-            let result = Box::pin(within(PASS_DEADLINE, reconcile::reconcile(&object, &context))).await;
-            Some((object.metadata.generation, result))
+        let weight = if due.contains(&Due::UrgentSweep) { 1 } else { SWEEP_WIDTH / PLANNED_SWEEP_WIDTH };
+        // Whatever becomes due meanwhile ends the wait for a slower kind of slot.
+        let slot = if due.contains(&Due::Pass) || next <= Instant::now() {
+            slots.for_pass(is_bound && !was_slow).await
+        } else {
+            tokio::select! {
+                biased;
+                slot = slots.sweeps.acquire_many(weight), if due.iter().any(|due| *due != Due::Resync) => {
+                    dues.send_modify(|dues| dues.retain(|due| matches!(due, Due::Pass | Due::Resync)));
+                    let Some(object) = leading() else { continue };
+                    let sweeping = Box::pin(within(PASS_DEADLINE, reconcile::sweep(&object, &context)));
+                    if !holding(slot.ok(), sweeping).await.0.is_ok_and(|is_done| is_done) {
+                        next = Instant::now();
+                    }
+                    continue;
+                }
+                slot = slots.resyncs.acquire(), if due.contains(&Due::Resync) => slot.ok(),
+                _ = timeout_at(next, changes.changed()) => continue,
+            }
         };
-        let done;
-        (done, was_slow) = slots.run(is_bound && !was_slow, pass).await;
-        if let Some((_, Err(error))) = &done
+        // The pass sees every change that came while it waited for its slot.
+        dues.send_modify(BTreeSet::clear);
+        next = Instant::now() + RESYNC;
+        let Some(object) = leading() else { continue };
+        // Boxed, so that an idle task does not keep the memory of its requests.
+        let result;
+        (result, was_slow) =
+            holding(slot, Box::pin(within(PASS_DEADLINE, reconcile::reconcile(&object, &context)))).await;
+        if let Err(error) = &result
             && !matches!(code(error), Some(404 | 409))
         {
             metrics::counter!(ERRORS).increment(1);
             tracing::warn!(service = %name, error = message(error), "reconcile failed");
         }
-        let pause = done.map_or(Duration::MAX, |(generation, result)| failing.pause(generation, result.ok().as_ref()));
-        let _ = timeout(pause, changed.notified()).await;
+        next = Instant::now() + failing.pause(object.metadata.generation, result.ok().as_ref());
     }
 }
 
@@ -80,23 +124,30 @@ struct Slots {
     /// For services that are bound and whose last pass was not slow.
     proven: Semaphore,
     others: Semaphore,
+    sweeps: Semaphore,
+    resyncs: Semaphore,
 }
 
 impl Slots {
     fn new() -> Slots {
-        Slots { proven: Semaphore::new(CONCURRENCY), others: Semaphore::new(CONCURRENCY) }
+        let [proven, others, sweeps, resyncs] =
+            [CONCURRENCY, CONCURRENCY, SWEEP_WIDTH as usize, RESYNC_WIDTH].map(Semaphore::new);
+        Slots { proven, others, sweeps, resyncs }
     }
 
-    /// Also returns whether the pass was slow.
-    async fn run<T>(&self, is_proven: bool, pass: impl Future<Output = T>) -> (T, bool) {
-        let slot = if is_proven { &self.proven } else { &self.others }.acquire().await;
-        let mut pass = std::pin::pin!(pass);
-        let in_time = timeout(SLOT_TIME, &mut pass).await;
-        drop(slot);
-        match in_time {
-            Ok(output) => (output, false),
-            Err(_) => (pass.await, true),
-        }
+    async fn for_pass(&self, is_proven: bool) -> Option<SemaphorePermit<'_>> {
+        if is_proven { &self.proven } else { &self.others }.acquire().await.ok()
+    }
+}
+
+/// Also returns whether the work was slow, and so went on without its slot.
+async fn holding<T>(slot: Option<SemaphorePermit<'_>>, work: impl Future<Output = T>) -> (T, bool) {
+    let mut work = std::pin::pin!(work);
+    let in_time = timeout(SLOT_TIME, &mut work).await;
+    drop(slot);
+    match in_time {
+        Ok(output) => (output, false),
+        Err(_) => (work.await, true),
     }
 }
 
@@ -133,11 +184,11 @@ mod tests {
         let (slots, began) = (Arc::new(Slots::new()), Instant::now());
         let mut hanging = JoinSet::new();
         for slots in std::iter::repeat_n(slots.clone(), CONCURRENCY) {
-            hanging.spawn(async move { slots.run(false, sleep(PASS_DEADLINE)).await.1 });
+            hanging.spawn(async move { holding(slots.for_pass(false).await, sleep(PASS_DEADLINE)).await.1 });
         }
         tokio::task::yield_now().await;
-        assert_eq!(slots.run(true, async { began.elapsed() }).await, (Duration::ZERO, false));
-        assert_eq!(slots.run(false, async { began.elapsed() }).await, (SLOT_TIME, false));
+        assert_eq!(holding(slots.for_pass(true).await, async { began.elapsed() }).await, (Duration::ZERO, false));
+        assert_eq!(holding(slots.for_pass(false).await, async { began.elapsed() }).await, (SLOT_TIME, false));
         assert_eq!(hanging.join_all().await, [true; CONCURRENCY]);
     }
 

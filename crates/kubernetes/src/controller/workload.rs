@@ -6,6 +6,7 @@ use crate::cluster::cache::{Entry, Key};
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use kube::api::{ApiResource, DynamicObject};
 use serde::Serialize;
+use std::collections::BTreeMap;
 
 pub(super) fn kinds() -> [ApiResource; 2] {
     [ApiResource::erase::<Deployment>(&()), ApiResource::erase::<StatefulSet>(&())]
@@ -19,6 +20,8 @@ pub(super) struct WorkloadInfo {
     pub(super) template: String,
     /// The template's labels.
     pub(super) labels: Labels,
+    /// The template's named ports.
+    pub(super) ports: BTreeMap<String, i64>,
     pub(super) rollout: Rollout,
     /// The message of a Deployment's ReplicaFailure condition.
     pub(super) replica_failure: Option<String>,
@@ -53,8 +56,13 @@ impl Entry for WorkloadInfo {
         let was_proven = previous.is_some_and(|old| old.template == template && old.rollout == Rollout::Proven);
         let mut conditions = status["conditions"].as_array().into_iter().flatten();
         let failure = conditions.find(|it| it["type"] == "ReplicaFailure" && it["reason"] == "FailedCreate");
+        let containers = ["containers", "initContainers"].map(|list| spec["template"]["spec"][list].as_array());
+        let ports = containers.into_iter().flatten().flatten().filter_map(|it| it["ports"].as_array()).flatten();
         WorkloadInfo {
             name,
+            ports: ports
+                .filter_map(|it| Some((it["name"].as_str()?.to_owned(), it["containerPort"].as_i64()?)))
+                .collect(),
             template,
             labels: serde_json::from_value(spec["template"]["metadata"]["labels"].clone()).unwrap_or_default(),
             rollout: match is_started {
@@ -73,7 +81,7 @@ impl Entry for WorkloadInfo {
 }
 
 /// A short digest that is the same in every process, so that it can be stored.
-pub(super) fn hash(value: &impl Serialize) -> String {
+pub(crate) fn hash(value: &impl Serialize) -> String {
     let digest = ring::digest::digest(&ring::digest::SHA256, &serde_json::to_vec(value).unwrap_or_default());
     digest.as_ref()[..8]
         .iter()

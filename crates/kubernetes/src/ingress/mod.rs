@@ -14,6 +14,7 @@
 
 mod backend;
 mod dns;
+mod forbidden;
 pub(crate) mod gateway;
 pub(crate) mod knative;
 mod networking;

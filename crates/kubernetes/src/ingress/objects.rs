@@ -170,8 +170,8 @@ impl PartialEq for SecretInfo {
 }
 
 #[derive(PartialEq)]
-pub(super) struct NamespaceInfo {
-    pub(super) labels: BTreeMap<String, String>,
+pub(crate) struct NamespaceInfo {
+    pub(crate) labels: BTreeMap<String, String>,
 }
 
 impl Entry for NamespaceInfo {

@@ -2,15 +2,17 @@
 
 use super::backend::{BackendRef, Cover};
 use super::dns;
+use super::forbidden::Forbidden;
 use super::sources::{Kind, Local, Lookup, Sources, Tracked};
 use super::table::{Table, Update};
 use crate::cluster::cache::Key;
+use crate::cluster::reserved::Reserved;
 use crate::cluster::scaled::Scaled;
 use crate::cluster::{Cluster, Name};
 use policy::internal::Snapshot;
 use routes::RouteConfig;
 use std::collections::{HashMap, HashSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::watch;
@@ -42,6 +44,7 @@ pub(super) struct Publisher {
     /// The Service that each revision covers.
     covered: HashMap<Name, Name>,
     upstreams: HashMap<Arc<str>, Tracked<Arc<BackendRef>>>,
+    pub(super) forbidden: Forbidden,
     pub(super) lookups: dns::Lookups,
     /// A change copies it away from the published one.
     pub(super) config: Arc<RouteConfig>,
@@ -67,6 +70,7 @@ impl Publisher {
         }
         let _ = world.wait_for(|world| world.version > 0).await;
         let (changes, mut pending) = (cluster.subscribe(), HashSet::new());
+        let mut own_objects = cluster.own_objects.subscribe();
         let mut refresh = interval(dns::REFRESH);
         refresh.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -78,6 +82,9 @@ impl Publisher {
                 self.set_scaled(name, scaled.as_deref().filter(|_| !awaits_snapshot));
                 awaits_snapshot
             });
+            if self.ingress {
+                self.forbidden.set_reserved(Reserved::now(&cluster));
+            }
             self.update();
             let is_complete = self.config.version > 0 || self.lookups.is_idle();
             if is_complete && !Arc::ptr_eq(&self.config, &sender.borrow()) {
@@ -89,6 +96,7 @@ impl Publisher {
             tokio::select! {
                 () = self.sources.changes.wait() => {}
                 () = changes.wait() => {}
+                Ok(()) = own_objects.changed(), if self.ingress => {}
                 Ok(()) = world.changed(), if !pending.is_empty() => {}
                 Some((host, addresses)) = self.lookups.next() => self.set_addresses(host, addresses),
                 _ = refresh.tick(), if self.lookups.is_idle() && !self.local.addresses.is_empty() => self.refresh(),
@@ -97,6 +105,7 @@ impl Publisher {
     }
 
     pub(super) fn set_scaled(&mut self, name: &Name, scaled: Option<&Scaled>) {
+        self.forbidden.set_scaled(name, scaled);
         let rules = scaled.and_then(|scaled| scaled.settings.rules.as_ref());
         if self.config.services.get(name) != rules {
             let services = &mut Arc::make_mut(&mut self.config).services;
@@ -163,11 +172,20 @@ impl Publisher {
             }
             due.extend(new.into_values().cloned());
         }
-        due.extend(self.upstreams.values().filter(|old| old.is_stale(&update.keys)).map(|old| old.value.clone()));
+        let all = std::mem::take(&mut self.forbidden.has_changed);
+        due.extend(
+            self.upstreams.values().filter(|old| all || old.is_stale(&update.keys)).map(|old| old.value.clone()),
+        );
         for backend in due {
             let mut lookup = Lookup::new(&self.sources, Some(&self.local));
-            let new = backend.upstream(&mut lookup);
+            let mut new = backend.upstream(&mut lookup);
+            let refusal = |address: &SocketAddr| self.forbidden.refusal(&backend.service.namespace, *address);
+            let refused = new.endpoints.iter().find_map(|address| Some((*address, refusal(address)?)));
+            new.endpoints.retain(|address| refusal(address).is_none());
             if self.config.upstreams.get(&backend.id).is_none_or(|old| **old != new && lookup.awaited.is_empty()) {
+                if let Some((address, cause)) = refused {
+                    tracing::warn!(service = %backend.service, %address, cause, "an endpoint gets no requests");
+                }
                 Arc::make_mut(&mut self.config).upstreams.insert(backend.id.clone(), Arc::new(new));
             }
             self.upstreams.insert(backend.id.clone(), lookup.finish(backend));

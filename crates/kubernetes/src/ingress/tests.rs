@@ -180,3 +180,25 @@ fn a_default_backend_comes_after_the_rules_of_every_ingress() {
     let expected = [(Host::OneLabel("shop.test".into()), "Ingress shop/b"), (Host::Any, "Ingress shop/a")];
     assert_eq!(routes.collect::<Vec<_>>(), expected);
 }
+
+#[test]
+fn an_upstream_never_has_a_reserved_address_whichever_comes_first() {
+    use crate::cluster::reserved::{Owner, Reserved};
+    for (owner, is_served) in [
+        (Owner::Activator, false),
+        (Owner::Autoscaler, false),
+        (Owner::Tenant("bank".into()), false),
+        (Owner::Tenant("shop".into()), true),
+        (Owner::Ingress, true),
+    ] {
+        let mut shop = shop();
+        // Anybody can give a slice our label.
+        put(&mut shop, Kind::EndpointSlice, "shop/web", slice("zeroscale.dev", "10.0.0.1"));
+        assert_eq!(endpoints(&shop), "[10.0.0.1:8080]");
+        shop.forbidden.set_reserved(Reserved([("10.0.0.1".parse().unwrap(), owner.clone())].into()));
+        shop.update();
+        assert_eq!(endpoints(&shop) != "[]", is_served, "{owner:?}");
+        put(&mut shop, Kind::EndpointSlice, "shop/web", slice("other", "::ffff:10.0.0.1"));
+        assert_eq!(endpoints(&shop) != "[]", is_served, "{owner:?}");
+    }
+}

@@ -1,6 +1,6 @@
 //! Offline injection into a stream of YAML or JSON manifests.
 
-use super::{Injection, Injector};
+use super::{Injection, Injector, Secrets};
 use crate::api::{self, AppAddress, PortRef, ScaledPort, ScaledServiceSpec, Settings};
 use input::internal::Dialect;
 use k8s_openapi::api::core::v1::ServiceSpec;
@@ -84,8 +84,9 @@ fn inject_target(objects: &mut [Value], scaled: &Value, name: &str, injector: &I
             .ok_or_else(|| format!("spec.service.name: Service {} is not in the input", wanted.name))?,
     };
     let resources = settings.sidecar_resources.as_ref().unwrap_or(&injector.resources);
-    let injected =
-        injector.inject(template, &Injection { service: name, settings: &settings, port: &port, targets, resources });
+    let secrets = Secrets::of_template(template);
+    let injection = Injection { service: name, settings: &settings, port: &port, targets, resources, secrets };
+    let injected = injector.inject(template, &injection);
     objects[index]["spec"]["template"] = injected.map_err(|error| format!("{target}: spec.template.{error}"))?;
     Ok(())
 }

@@ -7,6 +7,7 @@ pub mod manifests;
 mod ports;
 pub(crate) mod probes;
 pub(crate) mod resources;
+mod secrets;
 pub(crate) mod webhook;
 
 use crate::api::{self, AppAddress, PortRef, ScaledPort, Settings};
@@ -15,6 +16,7 @@ use k8s_openapi::api::core::v1::PodSpec;
 use policy::duration;
 use policy::world::Protocol;
 use ports::Ports;
+use secrets::Secrets;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -84,6 +86,7 @@ pub(crate) struct Injection<'a> {
     /// The ports that Services lead to, which the app need not declare.
     pub(crate) targets: Vec<PortRef>,
     pub(crate) resources: &'a Value,
+    pub(crate) secrets: Secrets,
 }
 
 fn service_env(service: &str, settings: &Settings, port: &ScaledPort) -> [(&'static str, String); 7] {
@@ -129,14 +132,15 @@ impl Injector {
         let all = containers.iter().chain(pod["spec"]["initContainers"].as_array().into_iter().flatten());
         let ports = Ports::avoiding(all, &targets.chain([app_port]).collect::<Vec<_>>())?;
         // The kubelet sends TERM once the hook returns, which is after the last request.
-        let hook = json!({"lifecycle": {"preStop": {"httpGet": {"path": DRAIN_PATH, "port": ports.drain}}}});
+        let call = json!({"path": DRAIN_PATH, "port": ports.drain, "httpHeaders": injection.secrets.hook_headers()});
+        let hook = json!({"lifecycle": {"preStop": {"httpGet": call}}});
         for container in containers.iter_mut().filter(|container| container["lifecycle"]["preStop"].is_null()) {
             json_patch::merge(container, &hook);
         }
         let chosen = pod["metadata"]["annotations"].get(DEFAULT_CONTAINER);
         let default_container = chosen.unwrap_or(&containers[0]["name"]).clone();
         // Containers start in order: the sidecar must be up when the app listens.
-        containers.insert(0, self.container(self.env(&spec, app_port, ports, injection), ports, injection.resources));
+        containers.insert(0, self.container(self.env(&spec, app_port, ports, injection), ports, injection));
         // Any other user is left to the image or the pod, since OpenShift assigns each namespace a range.
         if pod["spec"]["securityContext"]["runAsUser"] == 0 {
             containers[0]["securityContext"]["runAsUser"] = USER.into();
@@ -207,6 +211,7 @@ impl Injector {
             values.insert("ZEROSCALE_APP_FALLBACK_ADDRS", "$(POD_IPS),127.0.0.1,::1".to_owned());
         }
         values.extend(service_env(service, settings, port));
+        values.extend(injection.secrets.variables());
         values.extend(self.env.iter().map(|(name, value)| (name.as_str(), value.clone())));
         let fields = [
             ("SERVING_NAMESPACE", "metadata.namespace"),
@@ -219,18 +224,18 @@ impl Injector {
         fields.into_iter().chain(values.iter().map(|(name, value)| json!({"name": name, "value": value}))).collect()
     }
 
-    fn container(&self, env: Vec<Value>, ports: Ports, resources: &Value) -> Value {
+    fn container(&self, env: Vec<Value>, ports: Ports, injection: &Injection<'_>) -> Value {
         json!({
             "name": names::SIDECAR,
             "image": self.image,
             "imagePullPolicy": self.image_pull_policy,
             "env": env,
             "ports": [{"name": names::SIDECAR_PORT_NAME, "containerPort": ports.serving}],
-            "resources": resources,
+            "resources": injection.resources,
             // Keeps the pod unready until the app listens. Unlike a readiness
             // probe it costs nothing afterwards, when the app's own probes decide.
             "startupProbe": {
-                "httpGet": {"port": ports.serving, "httpHeaders": [{"name": "K-Network-Probe", "value": "queue"}]},
+                "httpGet": {"port": ports.serving, "httpHeaders": injection.secrets.probe_headers()},
                 "periodSeconds": 1,
                 "timeoutSeconds": 60,
                 "failureThreshold": 86_400,

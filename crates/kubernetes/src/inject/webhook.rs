@@ -2,7 +2,7 @@
 //! off an adopted Service, which would send requests past the sidecar for a
 //! moment. It never denies a request.
 
-use super::{Injection, Injector, certificate, resources};
+use super::{Injection, Injector, Secrets, certificate, resources};
 use crate::api::{Labels, ScaledPort};
 use crate::cluster::Name;
 use crate::cluster::cache::{Entry, Key};
@@ -12,7 +12,7 @@ use crate::cluster::pod::PodInfo;
 use crate::cluster::scaled::Scaled;
 use crate::controller::objects::ServiceInfo;
 use crate::controller::{Context, adopt, bind};
-use crate::names::{INJECTED_ANNOTATION, SELECTOR_ANNOTATION};
+use crate::names::{ACTIVATOR, INJECTED_ANNOTATION, SELECTOR_ANNOTATION};
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{Request, Response, StatusCode};
@@ -27,6 +27,7 @@ use plumbing::internal::accept::{self, Limits};
 use plumbing::runtime::shutdown::Shutdown;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -43,8 +44,6 @@ const LIMITS: Limits = Limits { connections: 1024, per_peer: 64, lifetime: Durat
 pub(crate) struct Webhook {
     pub(crate) context: Arc<Context>,
     pub(crate) injector: Injector,
-    /// Names of Secrets that pull the sidecar's image.
-    pub(crate) pull_secrets: Vec<String>,
 }
 
 /// The changed object, and a warning for whoever sent it.
@@ -124,15 +123,14 @@ impl Webhook {
                 && !(scaled.deleting || scaled.bypasses_sidecar() || context.cluster.is_uninstalling())
                 && fallback.is_none_or(|fallback| fallback.hash != context.injection_hash(scaled))
         };
-        let Some((port, scaled)) = bound.or_else(unbound).filter(|(_, scaled)| wants_sidecar(scaled)) else {
-            return Ok(None);
-        };
-        if pod.sidecar.is_some() || pod.runs_once {
-            return Ok(None);
+        let Some((port, scaled)) = bound.or_else(unbound).filter(|_| !pod.runs_once) else { return Ok(None) };
+        let object = avoiding(object.clone(), context.cluster.suspect_nodes());
+        if pod.sidecar.is_some() || !wants_sidecar(&scaled) {
+            return Ok(Some((object, None)));
         }
-        let (mut object, obstacle) = match self.inject(object, &scaled, &port) {
+        let (mut object, obstacle) = match self.inject(&object, &scaled, &port) {
             Ok(injected) => (injected, None),
-            Err(obstacle) => (object.clone(), Some(obstacle)),
+            Err(obstacle) => (object, Some(obstacle)),
         };
         object["metadata"]["annotations"][INJECTED_ANNOTATION] = obstacle.as_deref().unwrap_or("true").into();
         Ok(Some((object, obstacle.map(|obstacle| format!("Zeroscale added no sidecar: {obstacle}")))))
@@ -156,10 +154,17 @@ impl Webhook {
         let services: Vec<_> = listed.chain(context.services_selecting(&scaled.name, &labels)).collect();
         let ports = services.iter().flat_map(|service| service.ports());
         let targets = ports.map(|port| ScaledPort::from(port).target_port).collect();
-        let injection = Injection { service: &scaled.name.name, settings: &scaled.settings, port, targets, resources };
-        let mut injected = self.injector.inject(pod, &injection)?;
+        let mut secrets = Secrets::random()?;
+        secrets.peer.take_if(|_| context.cluster.replicas(ACTIVATOR).iter().any(|activator| !activator.has_gate));
+        let (service, settings) = (&scaled.name.name, &scaled.settings);
+        let mut injected =
+            self.injector.inject(pod, &Injection { service, settings, port, targets, resources, secrets })?;
+        if let Some(changes) = &context.options.security_context {
+            json_patch::merge(&mut injected["spec"]["containers"][0]["securityContext"], changes);
+        }
         let mut secrets = list("imagePullSecrets");
-        let missing = self.pull_secrets.iter().map(|name| json!({"name": name})).filter(|it| !secrets.contains(it));
+        let missing = context.options.pull_secrets.iter().map(|name| json!({"name": name}));
+        let missing = missing.filter(|it| !secrets.contains(it));
         secrets.extend(missing.collect::<Vec<_>>());
         if !secrets.is_empty() {
             injected["spec"]["imagePullSecrets"] = secrets.into();
@@ -183,6 +188,18 @@ impl Webhook {
         });
         Ok(Some((mutated, warning)))
     }
+}
+
+/// Makes the scheduler prefer other nodes. It would use a lost one for up to a minute.
+fn avoiding(mut pod: Value, nodes: BTreeSet<String>) -> Value {
+    if !nodes.is_empty() {
+        // The API allows one value in a requirement for a field.
+        let other = |node| json!({"key": "metadata.name", "operator": "NotIn", "values": [node]});
+        let term = json!({"weight": 100, "preference": {"matchFields": nodes.iter().map(other).collect::<Value>()}});
+        let terms = &mut pod["spec"]["affinity"]["nodeAffinity"]["preferredDuringSchedulingIgnoredDuringExecution"];
+        *terms = terms.as_array().into_iter().flatten().cloned().chain([term]).collect();
+    }
+    pod
 }
 
 fn decode<K: DeserializeOwned>(object: &Value) -> Result<K, String> {

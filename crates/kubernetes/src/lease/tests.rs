@@ -80,13 +80,13 @@ impl Server {
 
 #[tokio::test(start_paused = true)]
 async fn a_leader_steps_down_at_the_renew_deadline_and_before_another_takes_over() {
-    // The last renewal before each outage begins at 2 s.
+    // The last renewal before each outage begins at 2 s, or at 3 s.
     for (outage, status, expected) in [
         (0..0, None, "a leads at 0"),
         (4..5, Some(429), "a leads at 0"),
-        (3..6, Some(500), "a leads at 0"),
-        (3..99, Some(429), "a leads at 0, a stops at 7, b leads at 9"),
-        (3..99, None, "a leads at 0, a stops at 7, b leads at 9"),
+        (3..5, Some(500), "a leads at 0"),
+        (3..99, Some(429), "a leads at 0, a stops at 6, b leads at 7"),
+        (3..99, None, "a leads at 0, a stops at 6, b leads at 7"),
     ] {
         let server = Server::new(Value::Null);
         let (a, b) = (server.candidate("a", outage.clone(), status), server.candidate("b", 0..1, Some(500)));

@@ -6,6 +6,7 @@ mod credentials;
 pub(crate) mod usage;
 
 use crate::api::{Binding, Signals};
+use crate::cluster::reserved::Reserved;
 use crate::cluster::scaled::Scaled;
 use crate::cluster::{Cluster, Name};
 use credentials::InNamespace;
@@ -130,7 +131,9 @@ impl Service {
             credentials: Arc::new(InNamespace { client, namespace, binding: self.binding.clone() }),
             local_addresses: false,
         };
-        poller.run(move |reading| self.report(&reading)).await;
+        let service = self.clone();
+        let forbidden = move |ip| Some(Reserved::now(&service.cluster).against(&service.name.namespace, ip)?.refusal());
+        triggers::internal::run_except(poller, Arc::new(forbidden), move |reading| self.report(&reading)).await;
     }
 
     async fn poll_usage(self: Arc<Self>) {

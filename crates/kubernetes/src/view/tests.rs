@@ -62,11 +62,25 @@ fn an_announcement_counts_until_the_api_says_otherwise() {
             announced: &|_| "10.0.0.1".parse().ok(),
             trouble: None,
             paused: false,
+            probes: true,
         };
         let view = inputs.view(None, Moment::default());
         assert_eq!((view.pods[0].state, view.pods[0].address), (phase, address.parse().unwrap()), "{changes:?}");
         assert_eq!(inputs.view(Some(&view), Moment::from_unix_millis(1000)), view);
     }
+}
+
+#[test]
+fn a_pod_on_a_node_that_is_down_is_not_starting_but_activators_still_probe_it() {
+    let conditions = json!([{"type": "Ready", "status": "False"}, {"type": "ContainersReady", "status": "True"}]);
+    let pods = &[pod(&[status("10.0.0.1", "True"), json!({"status": {"conditions": conditions}})])];
+    let seen = [false, true].map(|probes| {
+        let (scaled, announced) = (&scaled(), &|_: &PodInfo| None);
+        let inputs = Inputs { scaled, pods, activators: &[], announced, trouble: None, paused: false, probes };
+        inputs.view(None, Moment::default()).pods.remove(0)
+    });
+    assert!(seen[0].is_leaving() && seen[1].is_starting());
+    assert_eq!(seen[1].address.to_string(), "10.0.0.1:8012");
 }
 
 #[test]

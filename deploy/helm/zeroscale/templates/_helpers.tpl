@@ -8,23 +8,70 @@
 {{ kindIs "string" . | ternary . (toJson .) }}
 {{- end }}
 
-{{/* The rest take (list $ COMPONENT). */}}
+{{/* `helm upgrade --reuse-values` brings no defaults for newer values, so each is read with one. */}}
+{{- define "zeroscale.enabled" -}}
+{{ if dig "enabled" true .Values.AsMap }}true{{ end }}
+{{- end }}
+
+{{- define "zeroscale.copiesPolicies" -}}
+{{ if and .Values.networkPolicy.enabled (dig "perService" true .Values.networkPolicy) }}true{{ end }}
+{{- end }}
+
+{{/* Takes a list of maps, of which later ones win. */}}
+{{- define "zeroscale.strings" -}}
+{{- $all := dict -}}
+{{- range . }}{{ range $key, $value := . }}{{ $_ := set $all $key (include "zeroscale.string" $value) }}{{ end }}{{ end -}}
+{{ toYaml $all }}
+{{- end }}
+
+{{/* The rest take (list $ COMPONENT), and these two also maps of further labels. None can change a selector's. */}}
+{{- define "zeroscale.objectLabels" -}}
+{{- $root := first . -}}
+{{- $release := dict
+  "app.kubernetes.io/instance" $root.Release.Name
+  "app.kubernetes.io/version" $root.Chart.AppVersion
+  "app.kubernetes.io/managed-by" $root.Release.Service
+  "helm.sh/chart" (printf "%s-%s" $root.Chart.Name $root.Chart.Version | replace "+" "_" | trunc 63 | trimSuffix "-") -}}
+{{- $selected := include "zeroscale.labels" (index . 1) | fromYaml -}}
+labels:
+  {{- include "zeroscale.strings" (concat (list $release $root.Values.commonLabels) (slice . 2) (list $selected)) | nindent 2 }}
+{{- end }}
+
 {{- define "zeroscale.metadata" -}}
 metadata:
-  name: zeroscale-{{ last . }}
+  name: zeroscale-{{ index . 1 }}
   namespace: {{ (first .).Release.Namespace | quote }}
-  labels: {{ include "zeroscale.labels" (last .) }}
+  {{- include "zeroscale.objectLabels" . | nindent 2 }}
+{{- end }}
+
+{{/* Of an object without a namespace. */}}
+{{- define "zeroscale.clusterMetadata" -}}
+metadata:
+  name: zeroscale-{{ index . 1 }}
+  {{- include "zeroscale.objectLabels" . | nindent 2 }}
 {{- end }}
 
 {{- define "zeroscale.image" -}}
 {{- $root := first . -}}
 {{ $root.Values.image.repository }}/{{ last . }}:{{ include "zeroscale.string" ($root.Values.image.tag | default $root.Chart.AppVersion) }}
+{{- with dig "digest" (last .) "" $root.Values.image }}@{{ . }}{{ end }}
 {{- end }}
 
 {{/* A Deployment up to its containers. */}}
 {{- define "zeroscale.deployment" -}}
-{{- $values := index (first .).Values (last .) -}}
+{{- $root := first . -}}
+{{- $values := index $root.Values (last .) -}}
 {{- $labels := include "zeroscale.labels" (last .) -}}
+{{- $isClosed := and (eq (last .) "activator") (include "zeroscale.copiesPolicies" $root) -}}
+{{- $annotations := dict "kubectl.kubernetes.io/default-container" (last .) "prometheus.io/scrape" "true" "prometheus.io/port" "9090" -}}
+{{- /* Only pods of the same template count, or a rollout could leave all new ones on one node. */ -}}
+{{- $own := dict "labelSelector" (dict "matchLabels" (fromYaml $labels)) "matchLabelKeys" (list "pod-template-hash") -}}
+{{- $spread := list -}}
+{{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" -}}
+{{- $spread = append $spread (dict "maxSkew" 1 "topologyKey" . "whenUnsatisfiable" "ScheduleAnyway") -}}
+{{- end -}}
+{{- /* The scheduler skips all spread constraints on nodes without a zone. */ -}}
+{{- $apart := dict "weight" 100 "podAffinityTerm" (merge (dict "topologyKey" "kubernetes.io/hostname") $own) -}}
 apiVersion: apps/v1
 kind: Deployment
 {{ include "zeroscale.metadata" . }}
@@ -36,22 +83,16 @@ spec:
     matchLabels: {{ $labels }}
   template:
     metadata:
-      labels: {{ $labels }}
+      {{- include "zeroscale.objectLabels" (concat . (list $values.podLabels ($isClosed | empty | ternary dict (dict "zeroscale.dev/service-ports" "closed")))) | nindent 6 }}
       annotations:
-        kubectl.kubernetes.io/default-container: {{ last . }}
-        prometheus.io/scrape: "true"
-        prometheus.io/port: "9090"
-        {{- range $key, $value := $values.podAnnotations }}
-        {{ $key | quote }}: {{ include "zeroscale.string" $value | quote }}
-        {{- end }}
+        {{- include "zeroscale.strings" (list $annotations $values.podAnnotations) | nindent 8 }}
     spec:
       serviceAccountName: zeroscale-{{ last . }}
+      affinity: {{ $values.affinity | default (dict "podAntiAffinity" (dict "preferredDuringSchedulingIgnoredDuringExecution" (list $apart))) | toJson }}
       topologySpreadConstraints:
-        - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels: {{ $labels }}
+        {{- range $values.topologySpreadConstraints | default $spread }}
+        - {{ hasKey . "labelSelector" | ternary . (merge (deepCopy .) $own) | toJson }}
+        {{- end }}
       {{- include "zeroscale.pod" . }}
 {{- end }}
 
@@ -63,11 +104,20 @@ spec:
       securityContext:
         runAsNonRoot: true
         seccompProfile: {type: RuntimeDefault}
-      {{- range $key := list "priorityClassName" "nodeSelector" "tolerations" }}
-      {{- with index $values $key }}
-      {{ $key }}: {{ toJson . }}
+      {{- with $values.priorityClassName | default (dig "priorityClass" "create" true (first .).Values.AsMap | ternary "zeroscale" "") }}
+      priorityClassName: {{ quote . }}
       {{- end }}
+      {{- with $values.nodeSelector }}
+      nodeSelector: {{ toJson . }}
       {{- end }}
+      tolerations:
+        {{- range $values.tolerations }}
+        - {{ toJson . }}
+        {{- end }}
+        # Kubernetes' default would leave one replica alone for five minutes.
+        {{- range list "unreachable" "not-ready" }}
+        - {key: node.kubernetes.io/{{ . }}, operator: Exists, effect: NoExecute, tolerationSeconds: 30}
+        {{- end }}
       {{- with (first .).Values.image.pullSecrets }}
       imagePullSecrets:
         {{- range . }}
@@ -94,4 +144,15 @@ securityContext:
 {{- range $name, $value := mergeOverwrite (last .) (first .) }}
 - {name: {{ quote $name }}, value: {{ include "zeroscale.string" $value | quote }}}
 {{- end }}
+{{- end }}
+
+{{/* What the webhooks for pods and Services share. */}}
+{{- define "zeroscale.webhook" }}
+    admissionReviewVersions: [v1]
+    sideEffects: None
+    # Requests are served without the webhook, so it never blocks the cluster.
+    failurePolicy: Ignore
+    timeoutSeconds: 5
+    clientConfig:
+      service: {name: zeroscale-webhook, namespace: {{ quote .Release.Namespace }}}
 {{- end }}

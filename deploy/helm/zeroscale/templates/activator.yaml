@@ -1,3 +1,4 @@
+{{- if include "zeroscale.enabled" . -}}
 {{- $this := list . "activator" -}}
 {{- $env := dict
   "ZEROSCALE_TOKEN_FILE" "/var/run/secrets/zeroscale.dev/token"
@@ -17,8 +18,9 @@
   "ZEROSCALE_INGRESS_IDLE_TIMEOUT" .Values.ingress.idleTimeout) -}}
 {{- end -}}
 {{ include "zeroscale.deployment" $this }}
-      # Covers the default wait and request timeouts.
-      terminationGracePeriodSeconds: 620
+      terminationGracePeriodSeconds: {{ dig "terminationGracePeriodSeconds" 920 .Values.activator | int }}
+      # The leading autoscaler sets it once the pod's ports are open, and withdraws it from a silent pod.
+      readinessGates: [{conditionType: zeroscale.dev/InService}]
       containers:
         # Holds the listening sockets, so that a crash refuses no connection.
         - name: socket-keeper
@@ -50,3 +52,4 @@
           projected:
             sources:
               - serviceAccountToken: {audience: zeroscale.dev, expirationSeconds: 86400, path: token}
+{{- end }}

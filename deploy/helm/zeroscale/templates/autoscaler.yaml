@@ -1,3 +1,4 @@
+{{- if include "zeroscale.enabled" . -}}
 {{- $this := list . "autoscaler" -}}
 {{- $sidecarEnv := dict -}}
 {{- range $name, $value := .Values.sidecar.env -}}
@@ -16,6 +17,15 @@
 {{- with .Values.sidecar.imagePullSecrets | default .Values.image.pullSecrets -}}
 {{- $_ := set $env "ZEROSCALE_SIDECAR_PULL_SECRETS" (join "," .) -}}
 {{- end -}}
+{{- with .Values.sidecar.securityContext -}}
+{{- $_ := set $env "ZEROSCALE_SIDECAR_SECURITY_CONTEXT" (toJson .) -}}
+{{- end -}}
+{{- if include "zeroscale.copiesPolicies" . -}}
+{{- $_ := set $env "ZEROSCALE_DEFAULT_CALLERS" (.Values.networkPolicy.callers | default list | toJson) -}}
+{{- end -}}
+{{- if not (dig "deletionCost" "enabled" true .Values.AsMap) -}}
+{{- $_ := set $env "ZEROSCALE_DELETION_COST" "false" -}}
+{{- end -}}
 {{- if .Values.ingress.enabled -}}
 {{- $_ := set $env "ZEROSCALE_KUBERNETES_INGRESS" "true" -}}
 {{- end -}}
@@ -32,6 +42,9 @@
 {{- $_ := set $env "ZEROSCALE_KEDA_TLS_KEY" "/etc/keda-tls/tls.key" -}}
 {{- end -}}
 {{ include "zeroscale.deployment" $this }}
+      {{- if hasKey .Values.autoscaler "terminationGracePeriodSeconds" }}
+      terminationGracePeriodSeconds: {{ int .Values.autoscaler.terminationGracePeriodSeconds }}
+      {{- end }}
       {{- with $tlsSecret }}
       volumes:
         - {name: keda-tls, secret: {secretName: {{ quote . }}}}
@@ -64,3 +77,4 @@
             # Serves the webhook until kube-proxy has dropped this pod.
             preStop: {sleep: {seconds: 3}}
           resources: {{ toJson .Values.autoscaler.resources }}
+{{- end }}

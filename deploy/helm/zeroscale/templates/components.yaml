@@ -1,3 +1,28 @@
+{{- if include "zeroscale.enabled" . -}}
+{{- if .Values.networkPolicy.enabled }}
+---
+# First in this file and by name, so that an upgrade never leaves the old activators' ports closed.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+{{ include "zeroscale.metadata" (list . "activation-ports") }}
+spec:
+  podSelector:
+    matchLabels: {{ include "zeroscale.labels" "activator" }}
+    {{- if include "zeroscale.copiesPolicies" . }}
+    # Only for activators from before networkPolicy.perService, until they are replaced.
+    # The others' ports are opened one by one, by the policies zeroscale-callers-NAMESPACE.
+    matchExpressions: [{key: zeroscale.dev/service-ports, operator: DoesNotExist}]
+    {{- end }}
+  policyTypes: [Ingress]
+  ingress:
+    - ports: [{port: 20000, endPort: 32767}]
+      {{- with .Values.networkPolicy.callers }}
+      from:
+        - podSelector:
+            matchLabels: {{ include "zeroscale.labels" "autoscaler" }}
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+{{- end }}
 {{- range $component, $port := dict "activator" 8082 "autoscaler" 8081 }}
 {{- $metadata := include "zeroscale.metadata" (list $ $component) }}
 {{- $labels := include "zeroscale.labels" $component }}
@@ -54,7 +79,7 @@ spec:
       from: {{ toJson . }}
     {{- end }}
     {{- else }}
-    # The autoscalers ask which pods are unreachable.
+    # The autoscalers probe, and ask which pods are unreachable.
     - ports: [{port: 9090}]
       from:
         - podSelector:
@@ -65,13 +90,17 @@ spec:
       from: {{ toJson . }}
       {{- end }}
     {{- end }}
-    - ports: [{port: 20000, endPort: 32767}]
-      {{- with $.Values.networkPolicy.callers }}
-      from:
-        - podSelector:
-            matchLabels: {{ include "zeroscale.labels" "autoscaler" }}
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
     {{- end }}
+{{- end }}
+{{- end }}
+{{- if dig "priorityClass" "create" true .Values.AsMap }}
+---
+apiVersion: scheduling.k8s.io/v1
+kind: PriorityClass
+metadata:
+  name: zeroscale
+  {{- include "zeroscale.objectLabels" (list . "priority") | nindent 2 }}
+value: {{ dig "priorityClass" "value" 1000000 .Values.AsMap | int }}
+description: Every scaled service depends on these pods, so its own must not preempt them.
 {{- end }}
 {{- end }}

@@ -1,7 +1,9 @@
+# {{ if and (include "zeroscale.enabled" .) (dig "crds" "install" true .Values.AsMap) }}
 # Generated from crates/kubernetes/src/api by: UPDATE_GENERATED=1 cargo test --test crd
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  # {{ include "zeroscale.objectLabels" (list . "crd") | nindent 2 }}
   annotations:
     helm.sh/resource-policy: keep
   name: scaledservices.zeroscale.dev
@@ -843,6 +845,25 @@ spec:
                 - reason
                 - time
                 type: object
+              lastPod:
+                description: >-
+                  What NetworkPolicies saw of the last pod, by which they are applied at zero.
+                  Set if the namespace has any.
+                nullable: true
+                properties:
+                  labels:
+                    additionalProperties:
+                      type: string
+                    default: {}
+                    description: The pod's labels.
+                    type: object
+                  ports:
+                    additionalProperties:
+                      type: integer
+                    default: {}
+                    description: Its named ports.
+                    type: object
+                type: object
               observedGeneration:
                 default: 0
                 description: The generation that this status describes.
@@ -860,6 +881,13 @@ spec:
                 description: Pods that take requests.
                 format: int64
                 type: integer
+              restrictedAddresses:
+                description: |-
+                  The Services' cluster IPs, if a NetworkPolicy restricts their callers. Other namespaces' routes and
+                  triggers cannot reach them or the pods.
+                items:
+                  type: string
+                type: array
               serviceSelector:
                 additionalProperties:
                   type: string
@@ -908,3 +936,4 @@ spec:
     storage: true
     subresources:
       status: {}
+# {{ end }}

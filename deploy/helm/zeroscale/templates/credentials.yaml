@@ -1,8 +1,8 @@
+{{- if include "zeroscale.enabled" . -}}
 # Grants nothing until it is bound. Triggers read only from their ScaledService's namespace.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
-metadata:
-  name: zeroscale-credentials
+{{ include "zeroscale.clusterMetadata" (list . "credentials") }}
 rules:
   - {apiGroups: [""], resources: [secrets, configmaps], verbs: [get]}
   - {apiGroups: [keda.sh], resources: [triggerauthentications], verbs: [get]}
@@ -15,12 +15,12 @@ rules:
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: {{ if $namespace }}RoleBinding{{ else }}ClusterRoleBinding{{ end }}
-metadata:
-  name: zeroscale-credentials
+{{ include "zeroscale.clusterMetadata" (list $ "credentials") }}
   {{- with $namespace }}
   namespace: {{ quote . }}
   {{- end }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: zeroscale-credentials}
 subjects:
   - {kind: ServiceAccount, name: zeroscale-autoscaler, namespace: {{ quote $.Release.Namespace }}}
+{{- end }}
 {{- end }}

@@ -1,3 +1,4 @@
+{{- if include "zeroscale.enabled" . -}}
 {{- if .Values.ingress.enabled }}
 # Each Gateway gets a Service like this one.
 apiVersion: v1
@@ -20,6 +21,7 @@ apiVersion: networking.k8s.io/v1
 kind: IngressClass
 metadata:
   name: zeroscale
+  {{- include "zeroscale.objectLabels" (list . "ingress") | nindent 2 }}
   annotations:
     ingressclass.kubernetes.io/is-default-class: {{ quote .Values.ingress.defaultClass }}
 spec:
@@ -33,8 +35,10 @@ apiVersion: gateway.networking.k8s.io/v1
 kind: GatewayClass
 metadata:
   name: zeroscale
+  {{- include "zeroscale.objectLabels" (list . "ingress") | nindent 2 }}
 spec:
   controllerName: zeroscale.dev/gateway
+{{- end }}
 {{- end }}
 {{- end }}
 {{- end }}

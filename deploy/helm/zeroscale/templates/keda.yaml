@@ -1,3 +1,4 @@
+{{- if include "zeroscale.enabled" . -}}
 {{- if .Values.keda.enabled -}}
 # Every replica has all stats, so KEDA may call any that is ready.
 apiVersion: v1
@@ -7,4 +8,5 @@ spec:
   selector: {{ include "zeroscale.labels" "autoscaler" }}
   ports:
     - {name: grpc, port: 9092, targetPort: keda}
+{{- end }}
 {{- end }}

@@ -1,9 +1,9 @@
+{{- if include "zeroscale.enabled" . -}}
 {{- range $component := list "activator" "autoscaler" }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
-metadata:
-  name: zeroscale-{{ $component }}
+{{ include "zeroscale.clusterMetadata" (list $ $component) }}
 rules:
   - {apiGroups: [zeroscale.dev], resources: [scaledservices], verbs: [list, watch]}
   - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
@@ -28,8 +28,15 @@ rules:
   - {apiGroups: [zeroscale.dev], resources: [scaledservices], verbs: [patch]}
   - {apiGroups: [zeroscale.dev], resources: [scaledservices/status], verbs: [update]}
   - {apiGroups: [events.k8s.io], resources: [events], verbs: [create, patch]}
-  # The deletion cost of idle pods, and the replacement of pods whose sidecar does not start.
-  - {apiGroups: [""], resources: [pods], verbs: [patch, delete]}
+  {{- if dig "deletionCost" "enabled" true $.Values.AsMap }}
+  - {apiGroups: [""], resources: [pods], verbs: [patch]}
+  {{- end }}
+  # Replacing pods whose sidecar does not start, or whose node is lost.
+  - {apiGroups: [""], resources: [pods], verbs: [delete]}
+  - {apiGroups: [""], resources: [nodes], verbs: [list, watch]}
+  # Who may call each workload.
+  - {apiGroups: [networking.k8s.io], resources: [networkpolicies], verbs: [list, watch]}
+  - {apiGroups: [""], resources: [namespaces], verbs: [list, watch]}
   # Fitting the sidecar's resources.
   - {apiGroups: [""], resources: [limitranges, resourcequotas], verbs: [list, watch]}
   # Changed templates, and why pods cannot be created.
@@ -54,8 +61,7 @@ rules:
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
-metadata:
-  name: zeroscale-{{ $component }}
+{{ include "zeroscale.clusterMetadata" (list $ $component) }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: zeroscale-{{ $component }}}
 subjects:
   - {kind: ServiceAccount, name: zeroscale-{{ $component }}, namespace: {{ quote $.Release.Namespace }}}
@@ -69,17 +75,31 @@ rules:
   # Replicas of earlier releases use patch, and still run during an upgrade.
   - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [zeroscale-autoscaler], verbs: [get, update, patch]}
   - {apiGroups: [""], resources: [secrets], resourceNames: [zeroscale-webhook], verbs: [get, update]}
+  # The conditions that take a replica out of service and let an activator drain.
+  - {apiGroups: [""], resources: [pods/status], verbs: [patch]}
+  {{- if .Values.networkPolicy.enabled }}
+  - {apiGroups: [networking.k8s.io], resources: [networkpolicies], verbs: [create, patch, delete]}
+  {{- end }}
   {{- if .Values.ingress.enabled }}
   # One for each Gateway.
   - {apiGroups: [""], resources: [services], verbs: [create, delete]}
   {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+{{ include "zeroscale.metadata" (list . "activator") }}
+rules:
+  # Our own addresses, which routes must not lead to.
+  - {apiGroups: [""], resources: [services], verbs: [list, watch]}
+{{- range $component := list "activator" "autoscaler" }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
-{{ include "zeroscale.metadata" (list . "autoscaler") }}
-roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: zeroscale-autoscaler}
+{{ include "zeroscale.metadata" (list $ $component) }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: zeroscale-{{ $component }}}
 subjects:
-  - {kind: ServiceAccount, name: zeroscale-autoscaler, namespace: {{ quote .Release.Namespace }}}
+  - {kind: ServiceAccount, name: zeroscale-{{ $component }}, namespace: {{ quote $.Release.Namespace }}}
+{{- end }}
 ---
 # Bind it to those who may run `zeroscale status|why|record|ui --kube`.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -93,9 +113,8 @@ rules:
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
-metadata:
-  name: zeroscale-{{ $role }}
-  labels: {rbac.authorization.k8s.io/aggregate-to-{{ $role }}: "true"}
+{{ include "zeroscale.clusterMetadata" (list $ $role (dict (printf "rbac.authorization.k8s.io/aggregate-to-%s" $role) "true")) }}
 rules:
   - {apiGroups: [zeroscale.dev], resources: [scaledservices], verbs: [{{ $verbs }}]}
+{{- end }}
 {{- end }}

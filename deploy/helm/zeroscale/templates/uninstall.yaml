@@ -1,3 +1,4 @@
+{{- if include "zeroscale.enabled" . -}}
 {{- /* While this Job runs, the autoscalers restore every workload. It ends when they have. */ -}}
 {{- /* A lookup finds nothing in `helm template`, whose output would run the Job whenever it is applied. */ -}}
 {{- if lookup "v1" "Namespace" "" "kube-system" -}}
@@ -9,8 +10,7 @@ kind: ServiceAccount
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
-metadata:
-  name: zeroscale-uninstall
+{{ include "zeroscale.clusterMetadata" (list . "uninstall") }}
   annotations: {{ $hook }}}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: zeroscale-view}
 subjects:
@@ -26,7 +26,7 @@ spec:
   activeDeadlineSeconds: 290
   template:
     metadata:
-      labels: {{ include "zeroscale.labels" "uninstall" }}
+      {{- include "zeroscale.objectLabels" (list . "uninstall" .Values.autoscaler.podLabels) | nindent 6 }}
     spec:
       serviceAccountName: zeroscale-uninstall
       restartPolicy: Never
@@ -37,4 +37,5 @@ spec:
           args: [--await-release]
           terminationMessagePolicy: FallbackToLogsOnError
           resources: {{ toJson .Values.autoscaler.resources }}
+{{- end }}
 {{- end }}

@@ -1,3 +1,4 @@
+{{- if include "zeroscale.enabled" . -}}
 # The autoscalers fill in this Secret and the caBundles below, and rotate them.
 apiVersion: v1
 kind: Secret
@@ -11,19 +12,9 @@ spec:
   ports:
     - {name: https, port: 443, targetPort: 8443}
 ---
-{{- define "zeroscale.webhook" }}
-    admissionReviewVersions: [v1]
-    sideEffects: None
-    # Requests are served without the webhook, so it never blocks the cluster.
-    failurePolicy: Ignore
-    timeoutSeconds: 5
-    clientConfig:
-      service: {name: zeroscale-webhook, namespace: {{ quote .Release.Namespace }}}
-{{- end }}
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingWebhookConfiguration
-metadata:
-  name: zeroscale-webhook
+{{ include "zeroscale.clusterMetadata" (list . "webhook") }}
 webhooks:
   - name: pods.zeroscale.dev
     {{- include "zeroscale.webhook" . }}
@@ -40,3 +31,4 @@ webhooks:
         expression: request.userInfo.username != "system:serviceaccount:{{ .Release.Namespace }}:zeroscale-autoscaler"
     rules:
       - {apiGroups: [""], apiVersions: [v1], resources: [services], operations: [UPDATE], scope: Namespaced}
+{{- end }}

@@ -1,17 +1,22 @@
 //! The plans against a model of the cluster, with one pass a second.
 
+mod nodes;
 mod safety;
 
 use super::endpoints::EndpointsInfo;
+use super::network::Access;
+use super::nodes::{Cause, Stranded};
 use super::objects::{MANAGER_LABEL, SERVICE_LABEL, ServiceInfo, SliceInfo};
 use super::plan::{self, Inputs, Plan, Resolved, Routed, Write};
 use super::workload::WorkloadInfo;
 use super::{Progress, endpoints, fallback, handover, replicas, status};
 use crate::api::{Binding, Invalid, Stored};
 use crate::cluster::Name;
+use crate::cluster::activators::Activators;
 use crate::cluster::cache::Entry;
 use crate::cluster::pod::PodInfo;
 use crate::cluster::scaled::Scaled;
+use k8s_openapi::api::discovery::v1::Endpoint;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use policy::internal::Order;
@@ -41,6 +46,11 @@ struct Model {
     /// A merge patch for each pod, by number; the last is also for all further ones.
     pod_changes: Vec<Value>,
     unreachable: Vec<Name>,
+    /// What has happened to the node of each pod that is not ready.
+    lost_node: Option<Cause>,
+    /// The last byte of each activator's address, with a merge patch for its pod.
+    activators: Vec<(u8, Value)>,
+    access: Access,
     events: Vec<String>,
     has_hpa: bool,
     activators_listen: bool,
@@ -56,17 +66,25 @@ struct Model {
     failing: (std::ops::Range<usize>, u16),
 }
 
-fn entry<T: Entry>(name: &str, object: Value) -> Arc<T> {
+pub(super) fn entry<T: Entry>(name: &str, object: Value) -> Arc<T> {
     Arc::new(T::new(Name::new("shop", name), from_value(object).unwrap(), None))
 }
 
-fn pod(name: &str, ip: &str, change: &Value) -> Arc<PodInfo> {
+pub(super) fn pod(name: &str, ip: &str, change: &Value) -> Arc<PodInfo> {
     let status = json!({"podIPs": [{"ip": ip}], "conditions": [{"type": "Ready", "status": "True"}]});
     let annotations = json!({"zeroscale.dev/sidecar": "", "zeroscale.dev/injected": "true"});
-    let metadata = json!({"labels": {"app": "web"}, "annotations": annotations});
+    let metadata = json!({
+        "uid": name, "labels": {"app": "web"}, "annotations": annotations,
+        "ownerReferences": [{"kind": "Deployment", "name": "web", "controller": true}],
+    });
     let mut pod = json!({"metadata": metadata, "spec": {"containers": [{"name": "queue-proxy"}]}, "status": status});
     json_patch::merge(&mut pod, change);
     entry(name, pod)
+}
+
+fn activators(changes: &[(u8, Value)]) -> Activators {
+    let pod = |(n, change): &(u8, Value)| pod(&format!("activator-{n}"), &format!("10.0.1.{n}"), change);
+    Activators::of(&changes.iter().map(pod).collect::<Vec<_>>())
 }
 
 /// A merge patch, which must have the object's resource version.
@@ -101,6 +119,9 @@ impl Model {
             endpoints: None,
             pod_changes: vec![json!({})],
             unreachable: Vec::new(),
+            lost_node: None,
+            activators: vec![(1, json!({}))],
+            access: Access::default(),
             events: Vec::new(),
             has_hpa: false,
             activators_listen: true,
@@ -174,6 +195,10 @@ impl Model {
             endpoints: self.endpoints.clone().map(|endpoints| entry::<EndpointsInfo>("web", endpoints)),
         });
         let resolved = self.resolved.clone().map(|binding| Resolved { binding, additional_routes: Vec::new() });
+        let pods: Vec<_> =
+            (0..self.pods[0]).map(|n| pod(&format!("web-{n}"), &format!("10.0.0.{n}"), change(n))).collect();
+        let stranded = |pod: &Arc<PodInfo>| Some(Stranded { pod: pod.clone(), cause: self.lost_node? });
+        let activators = activators(&self.activators);
         let inputs = &mut Inputs {
             object,
             scaled,
@@ -181,8 +206,13 @@ impl Model {
             invalid: self.resolved.is_none().then(|| Invalid::new(self.refusal, "spec", "is invalid")),
             health: None,
             time: self.time(),
-            pods: (0..self.pods[0]).map(|n| pod(&format!("web-{n}"), &format!("10.0.0.{n}"), change(n))).collect(),
-            activators: vec![pod("activator", "10.0.1.1", &json!({}))],
+            stranded: pods.iter().filter(|pod| !pod.ready).filter_map(stranded).collect(),
+            pods,
+            activators: activators.of_service(scaled),
+            all_activators: activators.all().cloned().collect(),
+            access: self.access.clone(),
+            copies_policies: Ok(true),
+            sets_deletion_cost: true,
             services: service.into_iter().collect(),
             other_services: Vec::new(),
             shares_service: false,
@@ -206,7 +236,7 @@ impl Model {
             return Ok(());
         }
         let (routing, scaling) = (self.carry_out(inputs, plan::route), self.carry_out(inputs, replicas::plan));
-        let replacing = self.carry_out(inputs, fallback::plan);
+        let replacing = self.carry_out(inputs, fallback::plan).and(self.carry_out(inputs, super::nodes::plan));
         let writes = status::plan(inputs, routing, replacing.and(scaling))?.writes;
         writes.into_iter().chain(endpoints::writes(inputs)).try_for_each(|write| self.write(write, inputs.now))
     }
@@ -257,7 +287,9 @@ impl Model {
             Write::Service(_, patch) => {
                 merge(&mut self.service, &patch);
                 let selector = &self.service["spec"]["selector"];
-                assert!(selector["app"].is_string() || (selector.is_null() && self.slices.contains_key(OURS)));
+                assert!(
+                    selector["app"].is_string() || (selector.is_null() && self.slices.keys().any(|it| it != "theirs"))
+                );
                 Some(if selector.is_null() { "-selector" } else { "+selector" }.into())
             }
             Write::Endpoints(endpoints) => {
@@ -269,20 +301,23 @@ impl Model {
                 Some("-endpoints".into())
             }
             Write::DeletePod(pod, _) => {
-                assert!(self.object["status"]["sidecarFallback"].is_object(), "the replacement would get a sidecar");
+                let has_fallback = self.object["status"]["sidecarFallback"].is_object();
+                assert!(has_fallback || self.lost_node.is_some(), "the replacement would get a sidecar");
                 self.pod_changes = vec![json!({"spec": {"containers": []}})];
                 Some(format!("-pod {}", pod.name))
             }
             Write::Slice(slice) => {
                 self.slices.insert(slice.name_any(), json!(slice));
-                Some(format!(
-                    "slice {}",
-                    slice.endpoints.iter().map(|to| &*to.addresses[0]).collect::<Vec<_>>().join(" ")
-                ))
+                // A terminating endpoint is in brackets.
+                let text = |to: &Endpoint| match to.conditions.as_ref().unwrap().ready {
+                    Some(true) => to.addresses[0].clone(),
+                    _ => format!("({})", to.addresses[0]),
+                };
+                Some(format!("slice {}", slice.endpoints.iter().map(text).collect::<Vec<_>>().join(" ")))
             }
             Write::DeleteSlice(name) => {
                 self.slices.remove(&*name.name).unwrap();
-                Some(if *name.name == *OURS { "-ours" } else { "-theirs" }.into())
+                Some(if name.name.contains("zeroscale") { "-ours" } else { "-theirs" }.into())
             }
             Write::DeletionCost(pod, cost) => Some(format!("cost {} {}", pod.name, cost.unwrap())),
             Write::Replicas(replicas) => {
@@ -297,7 +332,10 @@ impl Model {
                 None
             }
         };
-        let is_proxied = self.slices.values().all(|slice| slice["ports"][0]["port"] == 20000);
+        let has_ready = |slice: &&Value| slice["endpoints"].to_string().contains(r#""ready":true"#);
+        let is_proxied = self.slices.values().filter(has_ready).all(|slice| slice["ports"][0]["port"] == 20000);
+        let is_ours = self.progress.releasing_since.is_none() && self.slices.keys().any(|name| name != "theirs");
+        assert!(!is_ours || self.slices.values().any(|it| has_ready(&it)), "no endpoint is ready");
         self.proxied = is_proxied.then(|| self.proxied.unwrap_or(self.second));
         self.log.extend(text.map(|text| (self.second, text)));
         Ok(())
@@ -354,13 +392,13 @@ fn release_restores_the_replicas_then_the_selector_and_removes_our_slices_last()
     let has_hpa = Model::at(1, Direct).with(|model| model.has_hpa = true);
     check([
         ("at zero", zero().deleted(), "0: replicas 2, 2: +selector, 3: -ours, 5: -finalizer"),
-        ("running", Model::at(2, Direct).deleted(), "0: +selector, 1: -ours, 3: -finalizer"),
-        ("an HPA", has_hpa.deleted(), "0: +selector, 1: -ours, 3: -finalizer"),
+        ("running", Model::at(2, Direct).deleted(), "0: +selector, 1: -ours, 1: -ours, 3: -finalizer"),
+        ("an HPA", has_hpa.deleted(), "0: +selector, 1: -ours, 1: -ours, 3: -finalizer"),
         ("KEDA at zero", zero().keda().deleted(), "0: +selector, 1: -ours, 1: -finalizer"),
         (
             "no selector",
             no_selector.deleted(),
-            "0: NoSelector, 0: -endpoints, 0: -ours, 1: NoSelector, 2: NoSelector, 2: -finalizer",
+            "0: NoSelector, 0: -endpoints, 0: -ours, 0: -ours, 1: NoSelector, 2: NoSelector, 2: -finalizer",
         ),
         ("never bound", Model::new().deleted(), ""),
         ("now a worker", rebound(|new| new.route = None), "0: replicas 2, 2: +selector, 3: -ours, 5: binding"),
@@ -372,12 +410,20 @@ fn release_restores_the_replicas_then_the_selector_and_removes_our_slices_last()
 }
 
 #[test]
-fn a_path_switch_is_one_write() {
+fn a_path_switch_adds_the_new_side_before_it_marks_the_old_one_as_terminating() {
     check([
-        ("to the pods", Model::at(2, Activator).order(2, Direct), "0: slice 10.0.0.0 10.0.0.1"),
-        ("to the activators", Model::at(2, Direct).order(2, Activator), "0: slice 10.0.1.1"),
-        ("no pod yet", Model::at(0, Activator).order(1, Direct), "0: replicas 1, 2: slice 10.0.0.0"),
-        ("KEDA", Model::at(2, Direct).keda(), "0: slice 10.0.1.1"),
+        ("to the pods", Model::at(2, Activator).order(2, Direct), "0: slice 10.0.0.0 10.0.0.1, 0: slice (10.0.1.1)"),
+        (
+            "to the activators",
+            Model::at(2, Direct).order(2, Activator),
+            "0: slice 10.0.1.1, 0: slice (10.0.0.0) (10.0.0.1)",
+        ),
+        (
+            "no pod yet",
+            Model::at(0, Activator).order(1, Direct),
+            "0: replicas 1, 2: slice 10.0.0.0, 2: slice (10.0.1.1)",
+        ),
+        ("KEDA", Model::at(2, Direct).keda(), "0: slice 10.0.1.1, 0: slice (10.0.0.0) (10.0.0.1)"),
         ("no order after a restart", Model::at(2, Direct).with(|model| model.progress = Progress::default()), ""),
     ]);
 }
@@ -386,7 +432,7 @@ fn a_path_switch_is_one_write() {
 fn the_last_pod_goes_only_after_the_activators_have_been_in_the_path_for_the_grace_period() {
     let idle = |path| Model::at(1, path).order(0, Activator);
     check([
-        ("from the pods", idle(Direct), "0: slice 10.0.1.1, 5: replicas 0"),
+        ("from the pods", idle(Direct), "0: slice 10.0.1.1, 0: slice (10.0.0.0), 5: replicas 0, 7: -ours"),
         ("from the activators", idle(Activator), "0: replicas 0"),
         ("a new leader", idle(Activator).with(|model| model.progress.proxied_since = None), "5: replicas 0"),
         ("an invalid edit", idle(Activator).with(|model| model.resolved = None), "0: replicas 0"),

@@ -3,17 +3,17 @@
 use super::*;
 
 impl Model {
-    fn condition(&self, kind: &str) -> (&str, &str) {
+    pub(super) fn condition(&self, kind: &str) -> (&str, &str) {
         let mut all = self.object["status"]["conditions"].as_array().unwrap().iter();
         let condition = all.find(|condition| condition["type"] == kind).unwrap();
         (condition["reason"].as_str().unwrap(), condition["message"].as_str().unwrap())
     }
 
-    fn spec(self, change: Value) -> Model {
+    pub(super) fn spec(self, change: Value) -> Model {
         self.with(|model| json_patch::merge(&mut model.object["spec"], &change))
     }
 
-    fn pods(self, changes: &[Value]) -> Model {
+    pub(super) fn pods(self, changes: &[Value]) -> Model {
         self.with(|model| model.pod_changes = changes.to_vec())
     }
 
@@ -52,7 +52,11 @@ fn waiting(reason: &str) -> Value {
 fn a_pause_holds_the_replicas_whatever_is_ordered() {
     let at = |replicas: u32| json!({"pausedReplicas": replicas});
     check([
-        ("at zero under load", Model::at(2, Direct).spec(at(0)), "0: slice 10.0.1.1, 2: replicas 0"),
+        (
+            "at zero under load",
+            Model::at(2, Direct).spec(at(0)),
+            "0: slice 10.0.1.1, 0: slice (10.0.0.0) (10.0.0.1), 2: replicas 0, 4: -ours",
+        ),
         ("above zero", Model::at(0, Activator).spec(at(3)), "0: replicas 3"),
         ("as it is", Model::at(1, Activator).spec(json!({"paused": true})).order(0, Activator), ""),
         ("no wake-up", Model::at(0, Activator).spec(json!({"paused": true})).order(1, Activator), ""),
@@ -151,13 +155,16 @@ fn a_narrow_selector_is_honoured_and_its_pods_are_kept() {
     let (primary, ordinal) = (narrow(Model::at(2, Direct), "role", "primary"), "statefulset.kubernetes.io/pod-name");
     check([
         ("by a label", primary.clone(), "0: slice 10.0.0.1"),
-        ("idle", primary.clone().order(0, Activator), "0: slice 10.0.1.1"),
+        ("idle", primary.clone().order(0, Activator), "0: slice 10.0.1.1, 0: slice (10.0.0.1)"),
         ("by ordinal", narrow(Model::at(0, Activator), ordinal, "web-1").order(1, Activator), "0: replicas 2"),
         ("a contradiction", Model::at(2, Direct).selector(json!({"app": "typo"})), ""),
     ]);
     let unmatched = Model::at(2, Direct).selector(json!({"app": "web", "role": "gone"}));
     let released = unmatched.clone().with(|model| model.object["status"]["appAddress"] = Value::Null);
-    check([("no pod has it", unmatched, "0: slice 10.0.1.1"), ("an earlier release ignored it", released, "")]);
+    check([
+        ("no pod has it", unmatched, "0: slice 10.0.1.1, 0: -ours"),
+        ("an earlier release ignored it", released, ""),
+    ]);
     let new = Model::new().pods(&labelled("role", "primary"));
     let new = new.with(|model| model.service["spec"]["selector"]["role"] = "primary".into()).run(3);
     assert!(new.object["status"]["serviceSelector"].is_object() && !new.slices.contains_key(OURS));
@@ -217,7 +224,7 @@ fn uninstalling_restores_the_workload_and_keeps_the_object() {
     let refused = |model: Model, reason| model.with(|model| (model.resolved, model.refusal) = (None, reason));
     let no_selector = Model::at(2, Direct).with(|model| model.service["metadata"]["annotations"] = json!({}));
     let restored = "0: replicas 2, 2: +selector, 3: -ours, 5: binding, 6: -finalizer";
-    let at_once = "0: +selector, 1: -ours, 3: binding, 4: -finalizer";
+    let at_once = "0: +selector, 1: -ours, 1: -ours, 3: binding, 4: -finalizer";
     check([
         ("at zero", refused(Model::at(0, Activator), "Uninstalling"), restored),
         ("no selector", refused(no_selector, "Uninstalling"), at_once),

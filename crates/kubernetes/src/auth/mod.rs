@@ -3,6 +3,8 @@
 //! The API server reviews each token once. The result is cached until the token
 //! expires, so known callers are still accepted while the server is down.
 
+mod reviews;
+
 use crate::cluster::cache::Key;
 use crate::cluster::pod::PodInfo;
 use crate::cluster::{Cluster, Name};
@@ -14,19 +16,18 @@ use k8s_openapi::api::authentication::v1::{TokenReview, TokenReviewSpec};
 use k8s_openapi::jiff::Timestamp;
 use kube::Api;
 use kube::api::PostParams;
+use plumbing::message::trust::UNKNOWN_PEER;
 use policy::revision::RevisionId;
+use reviews::Reviews;
 use ring::digest::{Digest, SHA256, digest};
 use serde::Deserialize;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tonic::Status;
 
 const REJECTIONS: &str = "zeroscale_auth_rejections_total";
-/// Token reviews at a time; further callers are told to retry.
-const REVIEWS_MAX: usize = 32;
 /// How often tokens of deleted pods are dropped.
 const SWEEP: Duration = Duration::from_secs(60);
 
@@ -71,7 +72,7 @@ impl Rejection {
 /// A pod that has proved who it is.
 pub struct Caller {
     pub(crate) pod: Arc<PodInfo>,
-    cluster: Arc<Cluster>,
+    pub(crate) cluster: Arc<Cluster>,
 }
 
 impl Caller {
@@ -94,7 +95,7 @@ pub struct Authenticator {
     pub(crate) cluster: Arc<Cluster>,
     /// The digest of each pod's last reviewed token.
     verified: DashMap<Name, Digest>,
-    reviews: Semaphore,
+    reviews: Reviews,
 }
 
 #[derive(Deserialize)]
@@ -123,12 +124,14 @@ impl Authenticator {
     /// Starts its upkeep in `tasks`.
     pub fn start(cluster: Arc<Cluster>, tasks: &mut JoinSet<()>) -> Arc<Authenticator> {
         Rejection::describe();
-        let new = Arc::new(Authenticator { cluster, verified: DashMap::new(), reviews: Semaphore::new(REVIEWS_MAX) });
+        let new = Arc::new(Authenticator { cluster, verified: DashMap::new(), reviews: Reviews::new() });
         let this = new.clone();
         tasks.spawn(async move {
             loop {
                 tokio::time::sleep(SWEEP).await;
                 this.verified.retain(|pod, _| this.cluster.pods.get(pod).is_some());
+                this.cluster.heard.retain(|_, at| at.elapsed() < SWEEP);
+                this.reviews.forget_idle();
             }
         });
         new
@@ -144,27 +147,28 @@ impl Authenticator {
     /// # Errors
     /// The status to respond with. The rejection has been counted.
     pub async fn verify(&self, headers: &http::HeaderMap) -> Result<Caller, Status> {
-        let pod = self.pod(headers).await.map_err(Rejection::count)?;
-        Ok(Caller { pod, cluster: self.cluster.clone() })
+        verify_from(self, headers, UNKNOWN_PEER).await
     }
 
     /// The claims are read before the review, so that a token that cannot pass
     /// costs the API server nothing.
-    async fn pod(&self, headers: &http::HeaderMap) -> Result<Arc<PodInfo>, Rejection> {
+    async fn pod(&self, headers: &http::HeaderMap, peer: IpAddr) -> Result<Arc<PodInfo>, Rejection> {
         let claimed = Claimed::read(headers, Timestamp::now())?;
         self.cluster.synced().await;
         let pod = self.cluster.pods.get(&claimed.pod).filter(|pod| pod.uid == claimed.uid).ok_or(Rejection::Invalid)?;
         let token = claimed.token;
         let digest = digest(&SHA256, token.as_bytes());
         if self.verified.get(&pod.name).is_none_or(|known| known.as_ref() != digest.as_ref()) {
+            let is_activator = pod.ips.contains(&peer) && self.cluster.runs_as(&pod, names::ACTIVATOR);
+            let turn = self.reviews.turn(peer, is_activator).await.ok_or(Rejection::Unavailable)?;
             self.review(token, &pod).await?;
+            turn.passed();
             self.verified.insert(pod.name.clone(), digest);
         }
         Ok(pod)
     }
 
     async fn review(&self, token: &str, pod: &PodInfo) -> Result<(), Rejection> {
-        let _permit = self.reviews.try_acquire().map_err(|_| Rejection::Unavailable)?;
         let spec = TokenReviewSpec { token: Some(token.to_owned()), audiences: Some(vec![names::AUDIENCE.to_owned()]) };
         let request = TokenReview { spec, ..TokenReview::default() };
         let review = Api::all(self.cluster.client.clone()).create(&PostParams::default(), &request).await;
@@ -175,6 +179,16 @@ impl Authenticator {
             && extra.get("authentication.kubernetes.io/pod-uid").is_some_and(|uids| uids.contains(&pod.uid));
         if passed { Ok(()) } else { Err(Rejection::Invalid) }
     }
+}
+
+/// Reviews are shared out by `peer`.
+pub(crate) async fn verify_from(
+    with: &Authenticator,
+    headers: &http::HeaderMap,
+    peer: IpAddr,
+) -> Result<Caller, Status> {
+    let pod = with.pod(headers, peer.to_canonical()).await.map_err(Rejection::count)?;
+    Ok(Caller { pod, cluster: with.cluster.clone() })
 }
 
 /// What a token says of itself. Its signature has not been checked.

@@ -1,0 +1,118 @@
+//! Policies as people write them, for a workload `app: web` with the port `http`, 8080.
+
+use super::access::{self, Access, Workload};
+use super::rules::{NAMESPACE_LABEL, PolicyInfo, Subject};
+use super::{copies, labels_of};
+use crate::api::PortRef;
+use crate::controller::tests::entry;
+use serde_json::{Value, from_value, json};
+
+fn subject(namespace: &str, labels: Value, ip: &str) -> Subject {
+    let namespace_labels = from_value(json!({NAMESPACE_LABEL: namespace, "team": "any"})).unwrap();
+    Subject {
+        namespace: namespace.into(),
+        namespace_labels,
+        labels: from_value(labels).unwrap(),
+        ips: vec![ip.parse().unwrap()],
+    }
+}
+
+fn ours(component: &str) -> Subject {
+    subject("system", json!(labels_of(component)), "10.0.9.9")
+}
+
+/// `is_running`: a pod without a sidecar runs. New ones get one.
+fn decide(specs: &[Value], is_running: bool) -> Access {
+    let policies: Vec<_> = specs.iter().map(|spec| entry::<PolicyInfo>("policy", json!({"spec": spec}))).collect();
+    let pods = vec![from_value(json!({"labels": {"app": "web"}, "ports": {"http": 8080}})).unwrap()];
+    let (tenant, targets) = (subject("shop", json!({}), "10.0.0.9"), &[&PortRef::Name("http".into())]);
+    let workload = Workload { tenant, pods, is_running, uses_sidecar: true, gets_sidecar: true, targets };
+    access::decide(&policies, &workload, &ours("activator"), &ours("autoscaler"))
+}
+
+fn ingress(rules: Value) -> Value {
+    json!({"podSelector": {"matchLabels": {"app": "web"}}, "policyTypes": ["Ingress"], "ingress": rules})
+}
+
+fn activators() -> Value {
+    json!({"namespaceSelector": {}, "podSelector": {"matchLabels": labels_of("activator")}})
+}
+
+/// Those whom the copy admits on the activator port.
+fn admitted(access: &Access) -> String {
+    let spec = copies::spec([(20_000, access.callers[0].clone())].iter(), &[]);
+    let copy = entry::<PolicyInfo>("copy", json!({"spec": spec}));
+    let callers = [
+        ("front", subject("shop", json!({"role": "front"}), "10.0.0.1")),
+        ("neighbour", subject("shop", json!({}), "10.0.0.2")),
+        ("lookalike", subject("other", json!({"role": "front"}), "10.0.1.1")),
+    ];
+    let [rule] = copy.ingress.as_deref().unwrap() else { panic!("{spec}") };
+    assert!(rule.covers(20_000, &Default::default()) && !rule.covers(20_001, &Default::default()));
+    assert!(rule.admits(&Subject { namespace_labels: callers[0].1.namespace_labels.clone(), ..ours("autoscaler") }));
+    callers.iter().filter(|(_, caller)| rule.admits(caller)).map(|(name, _)| *name).collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn the_copy_admits_the_callers_that_the_policy_does() {
+    let (front, all) = (json!({"podSelector": {"matchLabels": {"role": "front"}}}), "front neighbour lookalike");
+    let other = json!({"namespaceSelector": {"matchExpressions": [{"key": NAMESPACE_LABEL, "operator": "In", "values": ["other"]}]}});
+    let block = json!({"ipBlock": {"cidr": "10.0.0.0/24", "except": ["10.0.0.1/32"]}});
+    for (rule, expected, pins_path) in [
+        (json!({"from": [front]}), "front", false),
+        (json!({"from": [{"podSelector": {}}]}), "front neighbour", false),
+        (json!({"from": [other]}), "lookalike", false),
+        (json!({"from": [block]}), "neighbour", false),
+        (json!({"from": [front], "ports": [{"port": 8000, "endPort": 8100}]}), "front", false),
+        (json!({"from": [front], "ports": [{"port": "http"}, {"port": "zeroscale"}]}), "front", false),
+        (json!({"from": [front], "ports": [{"port": "http"}]}), "front", true),
+        (json!({"from": [front], "ports": [{"port": 8012}]}), "front", false),
+        (json!({"ports": [{"port": 8080}]}), all, true),
+        (json!({}), all, false),
+        // Only the activators are admitted on the service's ports.
+        (json!({"from": [front], "ports": [{"port": 9090}, {"port": 8080, "protocol": "UDP"}]}), all, true),
+    ] {
+        let access = decide(&[ingress(json!([rule])), ingress(json!([{"from": [activators()]}]))], true);
+        assert_eq!((&*admitted(&access), access.pins_path, &access.blocked), (expected, pins_path, &None), "{rule}");
+    }
+    let of_others = json!({"podSelector": {"matchLabels": {"app": "db"}}, "policyTypes": ["Ingress"]});
+    assert!(!decide(&[of_others], true).is_restricted());
+    assert_eq!(admitted(&decide(&[json!({"podSelector": {}, "policyTypes": ["Ingress"]})], false)), "");
+    // A group that includes the activators is no licence for everybody else.
+    let team = json!({"namespaceSelector": {"matchLabels": {"team": "any"}}, "podSelector": {"matchExpressions": [{"key": "role", "operator": "DoesNotExist"}]}});
+    assert_eq!(admitted(&decide(&[ingress(json!([{"from": [team]}]))], true)), "neighbour");
+}
+
+#[test]
+fn a_policy_that_keeps_the_activators_out_is_given_a_rule_that_lets_them_in() {
+    let from = |peer: Value, port: u16| json!([{"from": [peer], "ports": [{"port": port}]}]);
+    let in_own_namespace = json!({"podSelector": {"matchLabels": labels_of("activator")}});
+    for (rules, is_running, closed) in [
+        (json!([]), true, json!([{"port": 8012}, {"port": 8080}])),
+        (from(in_own_namespace, 8012), false, json!([{"port": 8012}])),
+        (from(activators(), 8080), true, json!([{"port": 8012}])),
+        (from(activators(), 8012), true, json!([{"port": 8080}])),
+        (from(activators(), 8012), false, Value::Null),
+        (from(json!({"ipBlock": {"cidr": "10.0.0.0/8"}}), 8012), false, Value::Null),
+    ] {
+        let advice = decide(&[ingress(rules.clone())], is_running).blocked.unwrap_or("{}".to_owned());
+        let rule: Value =
+            serde_json::from_str(&advice[advice.find('{').unwrap()..=advice.rfind('}').unwrap()]).unwrap();
+        assert_eq!(rule["ports"], closed, "{rules}");
+        assert_eq!(decide(&[ingress(rules), ingress(json!([rule]))], is_running).blocked, None);
+    }
+}
+
+#[test]
+fn egress_policies_pin_the_path_and_name_callers_that_would_be_cut_off() {
+    let egress = |peers: Value| json!({"podSelector": {}, "policyTypes": ["Egress"], "egress": [{"to": peers}]});
+    for (peers, pins_path, blocks_callers) in [
+        (json!([{"podSelector": {}}]), true, true),
+        (json!([{"podSelector": {}}, activators()]), true, false),
+        (json!([{"namespaceSelector": {}}]), false, false),
+    ] {
+        let access = decide(&[egress(peers.clone())], true);
+        assert_eq!((access.pins_path, access.blocked_egress.is_some()), (pins_path, blocks_callers), "{peers}");
+        assert!(!access.is_restricted());
+    }
+}

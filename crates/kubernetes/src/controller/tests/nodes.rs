@@ -1,0 +1,91 @@
+//! Activators that come and go, and pods on lost nodes.
+
+use super::*;
+use crate::controller::sweep::settle;
+
+fn gated(mut change: Value) -> Value {
+    json_patch::merge(
+        &mut change,
+        &json!({"spec": {"readinessGates": [{"conditionType": "zeroscale.dev/InService"}]}}),
+    );
+    change
+}
+
+fn terminating(grace: u32) -> Value {
+    json!({"metadata": {"deletionTimestamp": "1970-01-01T00:00:00Z", "deletionGracePeriodSeconds": grace}})
+}
+
+fn silent() -> Value {
+    let conditions = [("Ready", "True"), ("zeroscale.dev/InService", "False")];
+    json!({"status": {"conditions": conditions.map(|(kind, status)| json!({"type": kind, "status": status}))}})
+}
+
+#[test]
+fn departing_endpoints_stay_listed_as_terminating_and_silent_ones_do_not() {
+    let then = |model: Model, first: Value| model.with(|model| model.activators = vec![(1, first), (2, json!({}))]);
+    let limited = || Model::at(1, Activator).spec(json!({"containerConcurrency": 1}));
+    let alone = Model::at(0, Activator).with(|model| model.activators[0].1 = terminating(920));
+    check([
+        ("a rollout", then(Model::at(0, Activator), terminating(920)), "0: slice 10.0.1.2 (10.0.1.1)"),
+        ("a silent activator", then(Model::at(0, Activator), silent()), "0: slice 10.0.1.2"),
+        ("with a limit of 1", then(limited(), silent()), "0: slice 10.0.1.2"),
+        ("the last activator", alone, ""),
+        ("on the direct path", then(Model::at(1, Direct), silent()), "0: -ours"),
+        ("a scale-in", Model::at(2, Direct).pods(&[terminating(30), json!({})]), "0: slice (10.0.0.0) 10.0.0.1"),
+    ]);
+}
+
+#[test]
+fn only_a_change_that_would_lose_requests_is_written_at_once() {
+    let up = || gated(json!({}));
+    let listed = activators(&[(1, up()), (2, up()), (9, gated(terminating(920)))]);
+    for (case, now, seconds) in [
+        ("a new one", vec![(1, up()), (2, up()), (3, up())], 5),
+        ("one that waits for its signal", vec![(1, gated(terminating(920))), (2, up())], 5),
+        ("a terminated one is gone", vec![(1, up()), (2, up())], 30),
+        ("one of an earlier release", vec![(1, terminating(620)), (2, up())], 0),
+        ("a short grace period", vec![(1, gated(terminating(1))), (2, up())], 0),
+        ("a silent one", vec![(1, gated(silent())), (2, up())], 0),
+        ("a serving one is gone", vec![(2, up()), (3, up())], 0),
+    ] {
+        assert_eq!(settle(&listed, &activators(&now)).as_secs(), seconds, "{case}");
+    }
+    assert_eq!(settle(&Activators::default(), &listed), Duration::ZERO);
+}
+
+#[test]
+fn a_pod_on_a_lost_node_is_replaced_or_the_status_says_what_it_waits_for() {
+    let lost = |change: Value, cause| {
+        let conditions = json!([{"type": "Ready", "status": "False"}, {"type": "ContainersReady", "status": "True"}]);
+        let mut pod = json!({"spec": {"nodeName": "n3"}, "status": {"conditions": conditions}});
+        json_patch::merge(&mut pod, &change);
+        Model::at(1, Activator).pods(&[pod]).with(|model| model.lost_node = Some(cause))
+    };
+    let unborn = || json!({"metadata": {"creationTimestamp": "1970-01-01T00:00:40Z"}});
+    let beside_another =
+        lost(json!({}), Cause::CutOff).order(2, Activator).with(|model| model.pod_changes.push(json!({})));
+    check([
+        ("a Deployment's", lost(json!({}), Cause::Unreachable), "0: -pod web-0"),
+        ("scheduled to a suspect node", lost(unborn(), Cause::Suspect), "3: -pod web-0"),
+        ("cut off beside another", beside_another, "0: replicas 2, 2: -pod web-0"),
+    ]);
+    let owner = json!({"metadata": {"ownerReferences": [{"kind": "StatefulSet", "name": "web", "controller": true}]}});
+    for (model, waits_for) in [
+        (lost(owner, Cause::Unreachable), "out-of-service"),
+        (lost(json!({"spec": {"tolerations": [{"operator": "Exists"}]}}), Cause::Unreachable), "tolerations"),
+        (lost(json!({}), Cause::Outage), "most nodes"),
+        (lost(json!({}), Cause::CutOff), "still reports"),
+    ] {
+        let model = model.run(20);
+        let (reason, message) = model.condition("Active");
+        assert_eq!((reason, &model.log, &model.events), ("NodeUnreachable", &vec![], &vec![reason.to_owned()]));
+        assert!(message.starts_with("node n3 of pod web-0 is unreachable") && message.contains(waits_for), "{message}");
+    }
+}
+
+#[test]
+fn a_policy_can_pin_the_path_and_ask_for_a_pod() {
+    let pinned = Model::at(1, Activator).order(1, Direct).with(|model| model.access.pins_path = true);
+    let unknown = Model::at(0, Activator).with(|model| model.access.needs_pod = true);
+    check([("pinned", pinned, ""), ("no labels are known", unknown, "0: replicas 1")]);
+}

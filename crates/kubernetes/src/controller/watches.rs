@@ -1,0 +1,87 @@
+//! The controller's watches, and which services each change concerns.
+
+use super::Context;
+use super::network::PolicyInfo;
+use super::nodes::NodeInfo;
+use super::objects::{Manager, ServiceInfo, SliceInfo};
+use super::workers::Due;
+use crate::cluster::cache::Key;
+use crate::cluster::{Name, name_of};
+use crate::names;
+use futures::future::join_all;
+use kube::Api;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long the start waits for the lists that only checks need. Without them, services still wake.
+const OPTIONAL_SYNC: Duration = Duration::from_secs(20);
+
+impl Context {
+    pub(super) async fn watch(self: Arc<Self>) {
+        let client = || self.cluster.watch_client.clone();
+        let changed = |key: Key| self.cluster.scaled.find(key).iter().for_each(|scaled| self.changes.add(&scaled.name));
+        // The copies of NetworkPolicies follow these changes too.
+        let notify = |key: Key| self.cluster.scaled.find(key).iter().for_each(|it| self.cluster.notify(&it.name));
+        let notify_all = || self.cluster.scaled.names().iter().for_each(|name| self.cluster.notify(name));
+        let namespace_changed = |name: &Name, _: &_| match *name.name == self.cluster.namespace {
+            true => notify_all(),
+            false => notify(Key::namespace(&name.name)),
+        };
+        // The chart's policy owns the copies.
+        let owner = Name::new(self.cluster.namespace.as_str(), names::ACTIVATOR);
+        let policy_changed = |policy: &PolicyInfo| match policy.name == owner {
+            true => notify_all(),
+            false => notify(Key::namespace(&policy.name.namespace)),
+        };
+        let node_changed = |node: &NodeInfo| {
+            let pods = self.cluster.pods.find(Key::node(&node.name.name));
+            pods.iter().flat_map(|pod| self.cluster.services_of(pod)).for_each(|it| self.changes.add(&it.name));
+        };
+        // Most changes of our own slices are the echo of a write, and not worth a read of the scale.
+        let slice_changed = |slice: &SliceInfo| match slice.manager {
+            Manager::Zeroscale(_) => {
+                let users = self.cluster.scaled.find(slice.service);
+                users.iter().for_each(|scaled| self.scheduled.add(&(scaled.name.clone(), Due::Sweep)));
+            }
+            _ => changed(slice.service),
+        };
+        let workloads = self.workloads.iter().map(|(resource, cache)| {
+            let changed = |name: &Name, _: &_| notify(Key::workload(&name.namespace, &resource.kind, &name.name));
+            cache.follow(Api::all_with(client(), resource), &resource.kind, changed)
+        });
+        let service_changed = |service: &ServiceInfo| {
+            changed(service.key());
+            // The status of a workload names each Service that selects its pods.
+            for (resource, cache) in &self.workloads {
+                let selected = service.pod_key().into_iter().flat_map(|key| cache.find(key));
+                for workload in selected.filter(|workload| service.selects(&workload.labels)) {
+                    changed(Key::workload(&workload.name.namespace, &resource.kind, &workload.name.name));
+                }
+            }
+        };
+        tokio::select! {
+            _ = join_all(workloads) => {}
+            () = self.endpoints.watch(client(), |it| changed(Key::service(&it.name.namespace, &it.name.name))) => {}
+            () = self.limit_ranges.watch(client(), |_| {}) => {}
+            () = self.quotas.watch(client(), |_| {}) => {}
+            () = self.objects.watch(client(), |object| self.changes.add(&name_of(object))) => {}
+            () = self.services.watch(client(), service_changed) => {}
+            () = self.slices.watch(client(), slice_changed) => {}
+            () = self.nodes.watch(client(), node_changed) => {}
+            () = self.namespaces.follow(Api::all(client()), "Namespace", namespace_changed) => {}
+            () = self.policies.watch(client(), policy_changed) => {}
+            () = self.hpas.watch(client(), |hpa| changed(hpa.target)) => {}
+        }
+    }
+
+    pub(crate) async fn synced(&self) {
+        let Context { cluster, objects, services, slices, hpas, .. } = self;
+        tokio::join!(cluster.synced(), objects.synced(), services.synced(), slices.synced(), hpas.synced());
+        let workloads = join_all(self.workloads.iter().map(|(_, cache)| cache.synced()));
+        let optional = async {
+            tokio::join!(workloads, self.endpoints.synced(), self.limit_ranges.synced(), self.quotas.synced());
+            tokio::join!(self.nodes.synced(), self.namespaces.synced(), self.policies.synced());
+        };
+        let _ = tokio::time::timeout(OPTIONAL_SYNC, optional).await;
+    }
+}
