@@ -13,6 +13,7 @@ mod services {
     mod lifecycle;
     mod network;
     mod pause;
+    mod policies;
     mod ports;
     mod routing;
     mod scaling;
@@ -23,10 +24,13 @@ mod services {
 }
 mod support;
 mod system {
+    mod campaign;
     mod cold_start;
     mod disruption;
     mod ingress;
     mod install;
     mod isolation;
+    mod lost_node;
+    mod rollout;
     mod size;
 }

@@ -47,3 +47,73 @@ fn alerts_and_dashboard_query_only_exported_metrics() {
     let rules = json!({"groups": [{"name": "dashboard", "rules": rules}]}).to_string();
     try_sh("promtool check rules /dev/stdin", rules.as_bytes()).unwrap();
 }
+
+#[test]
+fn platform_teams_values_reach_the_objects() {
+    let digest = format!("sha256:{}", "0".repeat(64));
+    let values = json!({
+        "enabled": true,
+        "commonLabels": {"team": "platform", "cost": 7, "app.kubernetes.io/name": "other"},
+        "crds": {"install": false},
+        "image": {"digest": {"queue-proxy": digest}},
+        "sidecar": {"securityContext": {"runAsUser": 1000}},
+        "activator": {
+            "podLabels": {"tier": "edge"},
+            "podAnnotations": {"prometheus.io/scrape": false},
+            "terminationGracePeriodSeconds": 1200,
+            "affinity": {"nodeAffinity": {}},
+            "topologySpreadConstraints": [{"maxSkew": 1, "topologyKey": "rack", "whenUnsatisfiable": "DoNotSchedule"}],
+        },
+    });
+    let render = |values: &Value, then: &str| {
+        let command = format!("helm template zeroscale deploy/helm/zeroscale -n {SYSTEM} -f - {then}");
+        try_sh(&command, values.to_string().as_bytes()).unwrap()
+    };
+    let as_json = "| kubectl label --local -f - rendered=true -o json";
+    let all: Vec<Value> = serde_json::Deserializer::from_str(&render(&values, as_json)).into_iter().flatten().collect();
+    for object in &all {
+        let labels = &object["metadata"]["labels"];
+        let found =
+            ["team", "cost", "app.kubernetes.io/name", "app.kubernetes.io/instance"].map(|key| text(&labels[key]));
+        assert_eq!(found, ["platform", "7", "zeroscale", "zeroscale"], "{object}");
+        assert_ne!(object["kind"], "CustomResourceDefinition");
+    }
+    let template = |program| {
+        let found = all.iter().find(|it| it["kind"] == "Deployment" && name(it) == format!("zeroscale-{program}"));
+        found.unwrap()["spec"]["template"].clone()
+    };
+    let (activator, autoscaler) = (template("activator"), template("autoscaler").to_string());
+    for (path, expected) in [
+        ("/metadata/labels/tier", json!("edge")),
+        ("/metadata/annotations/prometheus.io~1scrape", json!("false")),
+        ("/spec/terminationGracePeriodSeconds", json!(1200)),
+        ("/spec/priorityClassName", json!("zeroscale")),
+        ("/spec/affinity", json!({"nodeAffinity": {}})),
+        (
+            "/spec/topologySpreadConstraints/0/labelSelector/matchLabels/app.kubernetes.io~1component",
+            json!("activator"),
+        ),
+    ] {
+        assert_eq!(activator.pointer(path), Some(&expected), "{path}");
+    }
+    assert!(autoscaler.contains(&format!("@{digest}")) && autoscaler.contains("runAsUser"), "{autoscaler}");
+
+    let monitoring = json!({"podMonitor": {"enabled": true}, "prometheusRule": {"enabled": true}});
+    assert_contains(&render(&monitoring, ""), "kind: PodMonitor");
+    let rules = "-s templates/monitoring.yaml | sed -n '/^  groups:/,$p' | promtool check rules /dev/stdin";
+    assert_contains(&render(&monitoring, rules), "SUCCESS");
+    assert!(!render(&json!({"enabled": false}), "").contains("kind:"));
+    // As after `helm upgrade --reuse-values` from a release without these values.
+    let newer = [
+        "enabled",
+        "commonLabels",
+        "crds",
+        "deletionCost",
+        "admissionPolicy",
+        "priorityClass",
+        "podMonitor",
+        "prometheusRule",
+    ];
+    let without: Value = newer.into_iter().map(|key| (key, Value::Null)).collect();
+    assert_eq!(render(&without, ""), render(&json!({}), ""));
+}

@@ -55,12 +55,11 @@ fn an_ipv6_only_service_wakes_and_serves_on_own_node() {
 fn a_caller_and_its_pod_may_be_on_several_nodes() {
     let ns = Namespace::new("apart");
     let node = if node_of(&ns.get("pods/client")) == "n2" { "n1" } else { "n2" };
-    let there = json!({"template": {"spec": {"nodeSelector": {"kubernetes.io/hostname": node}}}});
-    assert_eq!(node_of(&wake_and_serve(&ns, &dual_stack().workload(there))), node);
+    assert_eq!(node_of(&wake_and_serve(&ns, &dual_stack().on_node(node))), node);
 }
 
 #[test]
-fn only_monitoring_reaches_the_metrics_on_several_nodes() {
+fn only_monitoring_reaches_the_metrics_under_policies() {
     let tenant = Namespace::new("tenant");
     let reaches = |host: &str, port: u16| {
         tenant.try_exec(&format!("busybox nc -w 2 {} {port}", host.trim_matches(['[', ']'])), b"").is_ok()

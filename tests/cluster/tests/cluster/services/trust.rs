@@ -116,3 +116,81 @@ fn diagnostics_need_the_users_own_permission() {
     as_user(&format!("record --for 5s --out {folder}/recording")).unwrap();
     assert_contains(&sh(&format!("zeroscale explain {folder}/recording")), &id);
 }
+
+#[test]
+fn a_sidecar_believes_no_other_pod() {
+    let ns = Namespace::new("forged");
+    ns.deploy(&App::new("web").scaled(json!({"scaling": {"minScale": 1}})));
+    let ip = ns.until_pods("web", 1)[0]["status"]["podIP"].take();
+    assert_eq!(
+        ns.exec(&format!("curl -s -m 5 -o /dev/null -w '%{{http_code}}' {}:8022/wait-for-drain", text(&ip))),
+        "403"
+    );
+    let forged =
+        ns.curl(&format!("-H k-proxy-request:activator -H k-original-host:forged -H host:web {}:8012", text(&ip)));
+    assert_eq!((&forged["via"], text(&forged["host"])), (&Value::Null, "web"));
+    let proxied = ns.curl("web");
+    assert_eq!((text(&proxied["via"]), text(&proxied["host"])), ("activator", "web"));
+}
+
+#[test]
+fn the_autoscalers_token_changes_only_what_they_own() {
+    let ns = Namespace::new("privilege");
+    ns.start_plain(App::new("web"));
+    ns.apply(&App::new("missing").scaled.to_string());
+    let server = sh("kubectl config view --minify -o jsonpath={.clusters[0].cluster.server}");
+    let token = sh(&format!("kubectl -n {SYSTEM} create token zeroscale-autoscaler")).trim().to_owned();
+    // The roles have no `get`, which kubectl's own commands begin with.
+    let call = |method: &str, path: &str, body: &Value| {
+        let kind = if method == "PATCH" { "strategic-merge-patch+json" } else { "json" };
+        let kind = if path.contains("scaledservices") { "merge-patch+json" } else { kind };
+        let headers = format!("-H 'authorization: Bearer {token}' -H content-type:application/{kind}");
+        try_sh(
+            &format!("curl -sk --fail-with-body -X {method} {headers} -d @- '{server}{path}?dryRun=All'"),
+            body.to_string().as_bytes(),
+        )
+    };
+    let at = |resource: &str| path(&ns.0, resource);
+    let (pod, hooks) = (
+        at(&format!("pods/{}", name(&ns.pods("web")[0]))),
+        "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations/zeroscale-webhook",
+    );
+    let webhook = |change: Value| {
+        let mut stored = parse(&request("GET", hooks, "").unwrap());
+        stored["webhooks"][0] = merged(stored["webhooks"][0].take(), change);
+        stored
+    };
+    let secrets =
+        json!([{"apiGroups": [""], "apiVersions": ["v1"], "resources": ["secrets"], "operations": ["CREATE"]}]);
+    let annotate = |key: &str| json!({"metadata": {"annotations": {key: "1"}}});
+    let slice = at(&format!("endpointslices/{}", name(&list(&ns.0, "endpointslices", "")[0])));
+    let own_pod = path(SYSTEM, &format!("pods/{}/status", name(&replicas("activator")[0])));
+    let open = json!({"metadata": {"name": "zeroscale-callers-all"}, "spec": {"podSelector": {}, "ingress": [{}]}});
+    for (method, path, body, is_allowed) in [
+        ("PATCH", &*pod, annotate("controller.kubernetes.io/pod-deletion-cost"), true),
+        ("PATCH", &pod, json!({"spec": {"containers": [{"name": "app", "image": "other"}]}}), false),
+        ("PATCH", &pod, annotate("other"), false),
+        ("PATCH", &pod, json!({"metadata": {"labels": {"app": null}}}), false),
+        ("PATCH", &pod, json!({"metadata": {"finalizers": ["example.com/other"]}}), false),
+        ("DELETE", &pod, json!({"dryRun": ["All"]}), false),
+        ("PATCH", &own_pod, json!({"metadata": {"labels": {"other": "1"}}}), false),
+        ("PUT", hooks, webhook(json!({"clientConfig": {"caBundle": "eA=="}})), true),
+        ("PUT", hooks, webhook(json!({"rules": secrets})), false),
+        ("PUT", hooks, webhook(json!({"namespaceSelector": null})), false),
+        ("PUT", hooks, webhook(json!({"clientConfig": {"service": {"name": "other"}}})), false),
+        ("PATCH", &at("services/web"), json!({"spec": {"selector": null}}), true),
+        ("PATCH", &at("services/web"), json!({"spec": {"externalIPs": ["192.0.2.1"]}}), false),
+        ("PATCH", &at("services/web"), json!({"spec": {"type": "NodePort"}}), false),
+        ("PATCH", &at("scaledservices/missing"), json!({"spec": {"containerConcurrency": 1}}), false),
+        ("PATCH", &slice, annotate("other"), false),
+        ("POST", &path(SYSTEM, "networkpolicies"), open, false),
+    ] {
+        match call(method, path, &body) {
+            Ok(_) => assert!(is_allowed, "{method} {path} {body}"),
+            Err(error) => assert!(
+                !is_allowed && error.contains("ValidatingAdmissionPolicy") && !error.contains("resulted in error"),
+                "{method} {path}: {error}"
+            ),
+        }
+    }
+}

@@ -20,7 +20,7 @@ pub(crate) fn path(namespace: &str, resource: &str) -> String {
         "deployments" | "statefulsets" => "apis/apps/v1",
         "scaledservices" => "apis/zeroscale.dev/v1alpha1",
         "endpointslices" => "apis/discovery.k8s.io/v1",
-        "ingresses" => "apis/networking.k8s.io/v1",
+        "ingresses" | "networkpolicies" => "apis/networking.k8s.io/v1",
         "gateways" | "httproutes" => "apis/gateway.networking.k8s.io/v1",
         "leases" => "apis/coordination.k8s.io/v1",
         "revisions" => "apis/serving.knative.dev/v1",

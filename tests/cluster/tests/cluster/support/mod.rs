@@ -1,8 +1,10 @@
 mod api;
+mod load;
 mod namespace;
 mod system;
 
 pub(crate) use api::*;
+pub(crate) use load::*;
 pub(crate) use namespace::*;
 pub(crate) use serde_json::{Value, json};
 pub(crate) use system::*;

@@ -69,6 +69,10 @@ impl App {
         App { scaled: merged(self.scaled, json!({"spec": spec})), ..self }
     }
 
+    pub(crate) fn on_node(self, node: &str) -> App {
+        self.workload(json!({"template": {"spec": {"nodeSelector": {"kubernetes.io/hostname": node}}}}))
+    }
+
     pub(crate) fn yaml(&self) -> String {
         format!("---\n{}\n---\n{}\n---\n{}\n", self.service, self.scaled, self.workload)
     }
@@ -117,6 +121,14 @@ impl Namespace {
     pub(crate) fn deploy(&self, app: &App) {
         self.apply(&app.yaml());
         self.until_routed(name(&app.scaled));
+    }
+
+    /// Starts one pod of the app, without its ScaledService.
+    pub(crate) fn start_plain(&self, app: App) -> App {
+        let app = app.workload(json!({"replicas": 1}));
+        self.apply(&format!("{}\n{}", app.service, app.workload));
+        self.until_pods(name(&app.workload), 1);
+        app
     }
 
     #[track_caller]

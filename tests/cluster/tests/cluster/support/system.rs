@@ -66,10 +66,40 @@ pub(crate) fn writes() -> Vec<Value> {
     log.split_inclusive('\n').filter(|line| line.ends_with('\n')).map(parse).collect()
 }
 
-/// The Lease is renewed every two seconds, so a run of renewals is a time at rest.
+/// Runs `tests/cluster/node` on the runner's nodes.
+pub(crate) fn node(arguments: &str) {
+    sh(&format!("tests/cluster/node {} {arguments}", own_node()));
+}
+
+/// Moves one replica of each program to n1 and one to n2, where the leader is.
+pub(crate) fn place_replicas() {
+    sh("kubectl cordon n3");
+    for component in ["activator", "autoscaler"] {
+        until(&format!("an {component} on n1 and on n2"), || {
+            until_settled();
+            let mut pods = replicas(component);
+            pods.sort_by(|one, other| node_of(one).cmp(node_of(other)));
+            let is_apart = pods.iter().map(node_of).eq(["n1", "n2"]);
+            let standby = leader().filter(|it| component == "autoscaler" && node_of(it) != "n2");
+            let moved = if is_apart { standby } else { pods.pop() };
+            moved.inspect(|pod| _ = request("DELETE", &path(SYSTEM, &format!("pods/{}", name(pod))), "")).is_none()
+        });
+    }
+    sh("kubectl uncordon n3");
+}
+
+/// The pods that a Service's slices send new connections to.
+pub(crate) fn ready_endpoints(namespace: &str, service: &str) -> Vec<String> {
+    let slices = list(namespace, "endpointslices", &format!("kubernetes.io/service-name={service}"));
+    let ready =
+        slices.iter().flat_map(|slice| items(&slice["endpoints"])).filter(|it| it["conditions"]["ready"] == true);
+    ready.map(|endpoint| text(&endpoint["targetRef"]["name"]).to_owned()).collect()
+}
+
+/// The Lease is renewed every second, so a run of renewals is a time at rest.
 pub(crate) fn until_at_rest() {
     until("no writes but the Lease's", || {
-        let last = sh(&format!("tail -n {} {}/audit.jsonl", count(3, 10), own_node()));
+        let last = sh(&format!("tail -n {} {}/audit.jsonl", count(6, 20), own_node()));
         last.lines().all(|write| write.contains(r#""resource":"leases""#))
     });
 }
@@ -79,7 +109,7 @@ pub(crate) fn container_status<'a>(pod: &'a Value, container: &str) -> &'a Value
 }
 
 /// Runs `ctr tasks` on the pod's node, with the container's id in place of `{}`.
-fn task(pod: &Value, container: &str, command: &str) -> String {
+pub(crate) fn task(pod: &Value, container: &str, command: &str) -> String {
     let id = text(&container_status(pod, container)["containerID"]).trim_start_matches("containerd://");
     let socket = format!("{}/{}/run/containerd.sock", own_node(), node_of(pod));
     sh(&format!("ctr -a {socket} -n k8s.io tasks {}", command.replace("{}", id)))
@@ -92,6 +122,10 @@ pub(crate) fn kill(pod: &Value, container: &str) {
 /// Sends KILL, and waits until the container has been restarted and is ready.
 pub(crate) fn crash(pod: &Value, container: &str) {
     kill(pod, container);
+    until_restarted(pod, container);
+}
+
+pub(crate) fn until_restarted(pod: &Value, container: &str) {
     let restarts = |pod: &Value| container_status(pod, container)["restartCount"].as_u64();
     until("the container's restart", || {
         let now = get(text(&pod["metadata"]["namespace"]), &format!("pods/{}", name(pod)));
@@ -99,11 +133,15 @@ pub(crate) fn crash(pod: &Value, container: &str) {
     });
 }
 
+pub(crate) fn process(pod: &Value, container: &str) -> String {
+    task(pod, container, "ps {} | awk 'NR == 2 { printf $1 }'")
+}
+
 /// Resident memory of all containers of a pod. The socket keeper maps the
 /// activator's own files, so those pages are counted once.
 pub(crate) fn resident_mib(pod: &Value) -> f64 {
     let kib = |container: &Value| {
-        let pid = task(pod, text(&container["name"]), "ps {} | awk 'NR == 2 { printf $1 }'");
+        let pid = process(pod, text(&container["name"]));
         let field = if container["name"] == "socket-keeper" { "RssAnon" } else { "VmRSS" };
         sh(&format!("awk '/{field}/ {{ printf $2 }}' /proc/{pid}/status")).parse::<f64>().unwrap()
     };

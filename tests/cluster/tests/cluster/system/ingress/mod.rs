@@ -1,6 +1,7 @@
 //! The activators as the cluster's ingress.
 
 mod gateway;
+mod loops;
 mod many_routes;
 mod networking;
 mod split;
@@ -57,10 +58,7 @@ fn certificate(name: &str, subject: &str) -> String {
 impl Namespace {
     /// Starts `web` without its ScaledService.
     fn deploy_plain(&self) -> App {
-        let app = App::new("web").workload(json!({"replicas": 1}));
-        self.apply(&format!("{}\n{}", app.service, app.workload));
-        self.until_pods("web", 1);
-        app
+        self.start_plain(App::new("web"))
     }
 
     /// Creates the Gateway `edge` and returns its address.
