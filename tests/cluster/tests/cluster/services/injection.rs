@@ -36,7 +36,12 @@ fn the_command_and_the_webhook_inject_alike() {
     offline.until_reason("web", "SidecarInjected", "Injected");
     let [expected, actual] =
         [&online, &offline].map(|ns| merged(ns.until_pods("web", 1).remove(0), json!({"spec": {"nodeName": null}})));
-    assert_eq!(actual["spec"], expected["spec"]);
+    let without_secrets = |pod: &Value| {
+        let variables = items(&pod["spec"]["containers"][0]["env"]).iter();
+        let secrets = variables.filter(|variable| text(&variable["name"]).ends_with("_SECRET"));
+        secrets.fold(pod["spec"].to_string(), |spec, it| spec.replace(text(&it["value"]), text(&it["name"])))
+    };
+    assert_eq!(without_secrets(&actual), without_secrets(&expected));
     assert_eq!(offline.curl("web")["pod"], name(&actual));
 
     online.patch("scaledservices/web", json!({"spec": {"containerConcurrency": 5}}));

@@ -186,8 +186,10 @@ fn every_failure_in_a_campaign_has_an_excuse_on_several_nodes() {
         };
         let (memory, descriptors) = (quarters(|it| it.0), quarters(|it| it.1));
         println!("figure: {program} by quarter: {memory:.1?} MiB, {descriptors:.0?} descriptors");
-        let grows = |values: &[f64], factor: f64| values[values.len() - 1] > factor * values[values.len() / 3];
-        is_flat &= !grows(&memory, 1.15) && !grows(&descriptors, 1.3);
+        is_flat &= memory[memory.len() - 1] <= 1.15 * memory[memory.len() / 3];
     }
     assert!(others.is_empty() && is_flat);
+    // Under load the count follows the pooled connections. At rest a leak would remain beside the services' ports.
+    let at_rest = || usage("activator").1.max(usage("autoscaler").1);
+    until("the descriptors to be closed", || at_rest() <= SERVICES as f64 + 40.0);
 }
