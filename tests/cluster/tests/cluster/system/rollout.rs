@@ -38,7 +38,7 @@ fn a_rollout_loses_nothing_and_delays_no_wake_up_on_own_node() {
     ns.start_plain(App::new("plain"));
     let addresses: Vec<_> = (0..=WAKES_MAX).map(|index| ns.address(&format!("app{index}"))).collect();
     let loaded = [ns.address("plain"), addresses[0]];
-    assert!(loaded.iter().all(|to| post_once(*to).error.is_none()));
+    until("both Services", || loaded.iter().all(|to| post_once(*to).error.is_none()));
     until_at_rest();
 
     let (before, began, is_over) = (writes().len(), now(), AtomicBool::new(false));
