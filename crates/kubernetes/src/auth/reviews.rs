@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 const REVIEWS_MAX: usize = 32;
 /// How long an address gets no review after one that did not pass.
 const PAUSE: Duration = Duration::from_secs(1);
-/// How long a call waits for its turn before it is told to retry.
+/// How long a call waits for its turn before it gets a retryable error.
 const WAIT_MAX: Duration = Duration::from_millis(1500);
 
 /// An address has one review at a time, and addresses are served in order.

@@ -56,7 +56,7 @@ pub struct Cluster {
     pub(crate) pods: Cache<PodInfo>,
     own_services: Cache<OwnService>,
     subscribers: Mutex<Vec<Arc<Changes>>>,
-    /// Its changes concern every service, but subscribers are not told of them.
+    /// Its changes concern every service, but subscribers are not notified of them.
     pub(crate) activators: watch::Sender<Activators>,
     /// Signals any change of our own pods and Services.
     pub(crate) own_objects: watch::Sender<()>,

@@ -1,6 +1,6 @@
 //! Replaces activators in the slices of all services, without a deadline.
 //!
-//! A terminating activator keeps accepting until it is told that no slice lists it. So a planned
+//! A terminating activator keeps accepting until the leader confirms that no slice lists it. So a planned
 //! change can wait for the next one and share its writes, and only a failure is urgent.
 
 use super::objects::listed_key;
