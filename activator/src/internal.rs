@@ -7,7 +7,7 @@ use plumbing::runtime::shutdown::Shutdown;
 use plumbing::server::serve;
 use plumbing::server::worker::Workers;
 use policy::internal::Snapshot;
-use routes::RouteConfig;
+use routes::internal::RouteConfig;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -23,6 +23,19 @@ pub struct Links {
 pub fn listen_on_own_ports(activator: &Activator, bind: IpAddr) {
     activator.shared.sockets.enabled.store(true, Ordering::Relaxed);
     let _ = activator.shared.own_ports.set(bind);
+}
+
+/// Makes [`run`] follow these routes and listen on `bind` at their ports.
+pub fn serve_routes(activator: &Activator, routes: watch::Receiver<Arc<RouteConfig>>, bind: IpAddr) {
+    let _ = (activator.shared.routes.set(routes), activator.shared.ingress_bind.set(bind));
+}
+
+/// Keeps external auth from the addresses for which `refusal` gives a cause, given the route's namespace.
+pub fn restrict_auth_servers(
+    activator: &Activator,
+    refusal: impl Fn(&str, IpAddr) -> Option<&'static str> + Send + Sync + 'static,
+) {
+    let _ = activator.shared.auth_filter.set(Arc::new(refusal));
 }
 
 /// Replaces the mode's default timeouts for stalled clients. Call it before [`run`].
@@ -42,17 +55,8 @@ pub fn unreachable_pods(activator: &Activator) -> String {
 
 /// Serves until `shutdown` drains and the last request has ended, or until it stops.
 pub async fn run(activator: Activator, sockets: Sockets, links: Links, shutdown: Shutdown) {
-    let routes = activator.routes();
-    run_on(activator, sockets, links, routes, shutdown).await;
-}
-
-pub(crate) async fn run_on(
-    activator: Activator,
-    sockets: Sockets,
-    links: Links,
-    routes: watch::Receiver<Arc<RouteConfig>>,
-    shutdown: Shutdown,
-) {
+    let none = || watch::channel(Arc::new(RouteConfig { version: 1, ..RouteConfig::default() })).1;
+    let routes = activator.shared.routes.get().map_or_else(none, Clone::clone);
     let repeating = activator
         .shared
         .behavior

@@ -8,6 +8,7 @@ mod config;
 mod drain;
 pub mod env;
 mod exposition;
+mod guards;
 mod health;
 #[doc(hidden)]
 pub mod internal;
@@ -43,7 +44,7 @@ use plumbing::telemetry::stats::StatSink;
 use policy::moment::Moment;
 use policy::revision::RevisionId;
 use policy::world::Holding;
-use routes::RouteConfig;
+use routes::internal::RouteConfig;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -138,8 +139,12 @@ struct Shared {
     /// The address on which the revisions' own ports listen.
     own_ports: OnceLock<IpAddr>,
     released: released::Inputs,
-    /// The routes, and the address on which their ports listen.
-    routes: OnceLock<(watch::Receiver<Arc<RouteConfig>>, IpAddr)>,
+    routes: OnceLock<watch::Receiver<Arc<RouteConfig>>>,
+    /// The address on which the routes' ports listen.
+    ingress_bind: OnceLock<IpAddr>,
+    hasher: guards::passwords::Hasher,
+    /// Unset if an auth server may have any address.
+    auth_filter: OnceLock<guards::auth_client::AddressFilter>,
     ingress: OnceLock<IngressSettings>,
     sockets: keeper::Client,
     /// See [`Activator::provide_socket`]; by port.
@@ -196,6 +201,9 @@ impl Activator {
             own_ports: OnceLock::new(),
             released: released::Inputs::default(),
             routes: OnceLock::new(),
+            ingress_bind: OnceLock::new(),
+            hasher: guards::passwords::Hasher::default(),
+            auth_filter: OnceLock::new(),
             ingress: OnceLock::new(),
             sockets: keeper::Client::default(),
             provided: Default::default(),
@@ -209,16 +217,6 @@ impl Activator {
         // Weak, because the activator owns the observer.
         shared.config.observer.read_more(move || seen.upgrade().map(|all| exposition::all(&all)).unwrap_or_default());
         Activator { shared: Arc::new(Scope { all: shared, listener: Listener::Shared }) }
-    }
-
-    /// Makes [`run`] follow these routes and listen on `bind` at their ports. Call it before [`run`].
-    pub fn serve_routes(&self, routes: watch::Receiver<Arc<RouteConfig>>, bind: IpAddr) {
-        let _ = self.shared.routes.set((routes, bind));
-    }
-
-    fn routes(&self) -> watch::Receiver<Arc<RouteConfig>> {
-        let none = || watch::channel(Arc::new(RouteConfig { version: 1, ..RouteConfig::default() })).1;
-        self.shared.routes.get().map_or_else(none, |(routes, _)| routes.clone())
     }
 
     /// Makes the next ingress port with this socket's number use it instead of binding its own.

@@ -318,7 +318,7 @@ fn join_files(
             stop.stopping().await
         });
     critical::spawn("snapshot file", snapshots.ended);
-    activator.serve_routes(routes, ports.bind);
+    activator::internal::serve_routes(activator, routes, ports.bind);
     Ok(Joined { world: snapshots.world, serving, linked, member: None })
 }
 

@@ -1,5 +1,6 @@
 //! The activator's metric names, and their handles made once.
 
+use http::StatusCode;
 use metrics::{Counter, Gauge, Histogram, counter, gauge, histogram};
 use plumbing::message::reason::{LocalReason, Reason};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,12 +17,49 @@ pub(crate) const WAKES: &str = "zeroscale_activator_wakes_total";
 pub(crate) const COLD_START: &str = "zeroscale_activator_cold_start_seconds";
 /// Error responses that we generated, by reason.
 pub(crate) const REFUSALS: &str = "zeroscale_activator_refusals_total";
-/// The reason code of a service that is paused at zero.
-pub(crate) const PAUSED: &str = "paused";
-/// The reason code of a request that keeps coming back to the ingress.
-pub(crate) const LOOP_DETECTED: &str = "loop_detected";
+/// The reason code of a response to a CORS preflight.
+pub(crate) const CORS_PREFLIGHT: &str = "cors_preflight";
 
-/// Redirects, static responses and waiting pages, by reason.
+/// The activator's refusals that [`Reason`] lacks.
+#[derive(Clone, Copy)]
+pub(crate) enum Code {
+    Paused,
+    LoopDetected,
+    RouteClosed,
+    AddressDenied,
+    RateLimited,
+    TooManyConnections,
+    BodyTooLarge,
+    Unauthorized,
+    AuthDenied,
+    AuthUnavailable,
+}
+
+/// In the order of [`Code`].
+const CODES: [(&str, StatusCode); 10] = [
+    ("paused", StatusCode::SERVICE_UNAVAILABLE),
+    ("loop_detected", StatusCode::LOOP_DETECTED),
+    ("route_closed", StatusCode::SERVICE_UNAVAILABLE),
+    ("address_denied", StatusCode::FORBIDDEN),
+    ("rate_limited", StatusCode::TOO_MANY_REQUESTS),
+    ("too_many_connections", StatusCode::TOO_MANY_REQUESTS),
+    ("body_too_large", StatusCode::PAYLOAD_TOO_LARGE),
+    ("unauthorized", StatusCode::UNAUTHORIZED),
+    ("auth_denied", StatusCode::FORBIDDEN),
+    ("auth_unavailable", StatusCode::SERVICE_UNAVAILABLE),
+];
+
+impl Code {
+    pub(crate) fn name(self) -> &'static str {
+        CODES[self as usize].0
+    }
+
+    pub(crate) fn status(self) -> StatusCode {
+        CODES[self as usize].1
+    }
+}
+
+/// Redirects, preflights, static responses and waiting pages, by reason.
 const LOCAL_RESPONSES: &str = "zeroscale_activator_local_responses_total";
 /// Offers that a sidecar handed back, by cause.
 pub(crate) const HANDBACKS: &str = "zeroscale_activator_handbacks_total";
@@ -38,8 +76,8 @@ pub(crate) struct Metrics {
     phases: [Histogram; PHASES.len()],
     refusals: Vec<Counter>,
     pub(crate) body_timeouts: Counter,
-    pub(crate) paused: Counter,
-    pub(crate) loops: Counter,
+    coded: [Counter; CODES.len()],
+    pub(crate) preflights: Counter,
     local_responses: Vec<Counter>,
     pub(crate) full: Counter,
     pub(crate) not_sent: Counter,
@@ -61,8 +99,8 @@ impl Metrics {
                 .map(|reason| counter!(LOCAL_RESPONSES, "reason" => reason.code()))
                 .collect(),
             body_timeouts: counter!(REFUSALS, "reason" => plumbing::internal::BODY_TIMEOUT),
-            paused: counter!(REFUSALS, "reason" => PAUSED),
-            loops: counter!(REFUSALS, "reason" => LOOP_DETECTED),
+            coded: CODES.map(|(code, _)| counter!(REFUSALS, "reason" => code)),
+            preflights: counter!(LOCAL_RESPONSES, "reason" => CORS_PREFLIGHT),
             refusals: Reason::ALL.iter().map(|reason| counter!(REFUSALS, "reason" => reason.code())).collect(),
         }
     }
@@ -96,6 +134,10 @@ impl Metrics {
     pub(crate) fn refused(&self, reason: Reason) {
         self.refusals[reason as usize].increment(1);
     }
+
+    pub(crate) fn refused_with(&self, code: Code) {
+        self.coded[code as usize].increment(1);
+    }
 }
 
 /// Reports dropped because the autoscaler was unreachable.
@@ -124,5 +166,16 @@ impl LinkMetrics {
 
     pub(crate) fn dropped(&self, reports: u64) {
         self.dropped.increment(reports);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn each_code_has_its_page() {
+        for code in super::CODES.map(|(code, _)| code).into_iter().chain([super::CORS_PREFLIGHT]) {
+            let page = format!("{}/../docs/reasons/{code}.md", env!("CARGO_MANIFEST_DIR"));
+            assert!(std::path::Path::new(&page).is_file(), "{page} is missing");
+        }
     }
 }

@@ -105,7 +105,7 @@ pub(crate) async fn join(
     tasks.spawn(reload(settings.clone(), activator.clone(), network, observability));
     critical::spawn("Kubernetes", async move { tasks.join_next().await });
     activator.verify_pods(certificates.roots.clone());
-    activator.serve_routes(routes, ports.bind);
+    activator::internal::serve_routes(activator, routes, ports.bind);
     let acceptor = match &settings.tls {
         Some(files) => Acceptor::new(files),
         None => Acceptor::choosing(&options.tls, move |_| certificates.own()),

@@ -8,7 +8,9 @@ use activator::stats::websocket::Reach;
 use kubernetes::announce::{self, Announcements};
 use kubernetes::auth::Authenticator;
 use kubernetes::cluster::Cluster;
-use kubernetes::internal::{Reader, await_unlisted, contact, publish_routes, publish_snapshots};
+use kubernetes::internal::{
+    IngressOptions, Reader, auth_server_refusal, await_unlisted, contact, publish_routes, publish_snapshots,
+};
 use kubernetes::names::{ANNOUNCE_PORT, INGRESS_VARIABLE, STATS_PORT};
 use plumbing::config::env::Env;
 use plumbing::runtime::shutdown::Shutdown;
@@ -29,13 +31,14 @@ const REACH_EVERY: Duration = Duration::from_secs(1);
 /// The settings that only this platform has.
 pub(crate) struct Options {
     token_file: PathBuf,
-    /// Whether Ingresses and the Gateway API are served.
-    ingress: bool,
+    /// Set if Ingresses and the Gateway API are served.
+    ingress: Option<IngressOptions>,
 }
 
 impl Options {
     pub(crate) fn read(env: &mut Env) -> Options {
-        Options { token_file: env.required("ZEROSCALE_TOKEN_FILE").into(), ingress: env.flag(INGRESS_VARIABLE) }
+        let ingress = Some(IngressOptions::read(env)).filter(|_| env.flag(INGRESS_VARIABLE));
+        Options { token_file: env.required("ZEROSCALE_TOKEN_FILE").into(), ingress }
     }
 }
 
@@ -57,7 +60,8 @@ pub(crate) fn join(
     let routes = publish_routes(cluster.clone(), world.clone(), ingress, &mut tasks);
     critical::spawn("Kubernetes", async move { tasks.join_next().await });
     activator::internal::listen_on_own_ports(activator, settings.ports.bind);
-    activator.serve_routes(routes, settings.ports.bind);
+    activator::internal::serve_routes(activator, routes, settings.ports.bind);
+    activator::internal::restrict_auth_servers(activator, auth_server_refusal(cluster.clone()));
     let reporting = report(cluster.autoscalers(), source, token_file, reach, link.clone());
     let (contact, pod) = (contact(&cluster), settings.config.pod_name.to_string());
     let member = Some(Member { contact, unlisted: Box::pin(await_unlisted(cluster, pod)) });

@@ -8,7 +8,7 @@ use plumbing::runtime::shutdown::Shutdown;
 use plumbing::server::serve::{self, Port};
 use plumbing::server::worker::Workers;
 use policy::internal::Snapshot;
-use routes::RouteConfig;
+use routes::internal::RouteConfig;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
@@ -95,9 +95,9 @@ impl Ports {
 
     /// Opens and closes ingress ports to match `config`.
     pub(crate) fn set_ingress(&mut self, config: &RouteConfig) {
-        let Some(&(_, bind)) = self.activator.shared.routes.get() else { return };
+        let Some(&bind) = self.activator.shared.ingress_bind.get() else { return };
         let mut old = std::mem::take(&mut self.ingress);
-        for (&port, &routes::Port { tls, .. }) in config.ports.iter().map(|(port, spec)| (port, &**spec)) {
+        for (&port, &routes::internal::Port { tls, .. }) in config.ports.iter().map(|(port, spec)| (port, &**spec)) {
             let removed = old.remove(&(port, tls)).unwrap_or_else(|| {
                 let (removed, process) = (CancellationToken::new(), self.process.clone());
                 let provided = self.activator.shared.provided.lock().remove(&port);

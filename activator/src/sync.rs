@@ -10,7 +10,7 @@ use plumbing::runtime::shutdown::Shutdown;
 use plumbing::server::worker::Workers;
 use policy::internal::{ServiceView, Snapshot};
 use policy::revision::RevisionId;
-use routes::RouteConfig;
+use routes::internal::RouteConfig;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;

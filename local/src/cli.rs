@@ -20,8 +20,8 @@ pub(crate) enum Command {
     /// Run the Knative Services in YAML files, and follow their edits.
     #[command(after_help = crate::up::NOTES)]
     Up(Box<crate::up::UpFlags>),
-    /// Validate files for `up` with the same flags, without running anything.
-    #[command(after_help = "Exit codes: 0 if the files are valid, 1 if not, 64 for invalid usage.")]
+    /// Validate files for `up` with the same flags, or Kubernetes Ingresses, without running anything.
+    #[command(after_help = crate::up::CHECK_NOTES)]
     Check(Box<crate::up::UpFlags>),
     /// Print the recent output of local services.
     Logs(crate::daily::LogsFlags),

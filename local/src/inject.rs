@@ -47,7 +47,7 @@ pub(crate) fn inject(flags: InjectFlags) -> anyhow::Result<()> {
     Ok(std::io::stdout().write_all(yaml.as_bytes())?)
 }
 
-fn read(file: &Path) -> anyhow::Result<Vec<serde_json::Value>> {
+pub(crate) fn read(file: &Path) -> anyhow::Result<Vec<serde_json::Value>> {
     let source: Box<dyn Read> =
         if file == "-" { Box::new(std::io::stdin()) } else { Box::new(std::fs::File::open(file)?) };
     let (mut limited, mut bytes) = (source.take((FILE_MIB_MAX << 20) + 1), Vec::new());

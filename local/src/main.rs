@@ -27,6 +27,8 @@ macro_rules! report {
 
 mod admin;
 mod assemble;
+#[cfg(feature = "kube")]
+mod check_ingress;
 mod cli;
 mod client;
 mod cluster;

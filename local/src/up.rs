@@ -44,6 +44,13 @@ Each service answers at http://NAME.localhost:PORT. The files are read again whe
 
 Exit codes: 0 after SIGTERM, 1 on failure or for an invalid file, 64 for invalid usage, 130 after Ctrl-C.";
 
+pub(crate) const CHECK_NOTES: &str = "\
+Files with Ingresses and no Knative Service are judged as the ingress would serve them. For those, - is standard input:
+
+  kubectl get ingress -A -o yaml | zeroscale check -
+
+Exit codes: 0 if the files are valid, 1 if not or if an Ingress is refused, 64 for invalid usage.";
+
 #[derive(Debug, clap::Args)]
 pub(crate) struct UpFlags {
     /// YAML files with Knative Services
@@ -77,6 +84,10 @@ impl UpFlags {
 
 /// Validates as `up` would with the same flags, without opening ports or starting anything.
 pub(crate) fn check(flags: &UpFlags) -> ExitCode {
+    #[cfg(feature = "kube")]
+    if let Some(code) = crate::check_ingress::check(&flags.files) {
+        return code;
+    }
     let (manifest, _) = manifest::read(&flags.files, &Defaults::new(&flags.instance));
     let checked = manifest.and_then(|manifest| flags.not_empty(manifest)).and_then(|manifest| {
         manifest.skipped.iter().for_each(|note| report!("{}", printable(note)));

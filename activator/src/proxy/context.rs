@@ -1,6 +1,7 @@
 //! The state of one request, shared by its phases. Thousands may be queued, so it is kept small.
 
 use super::access_log::AccessLog;
+use super::guarded::Guarded;
 use crate::Activator;
 use crate::revision::start_failure::Trial;
 use crate::revision::wake::{ColdStart, Wake};
@@ -10,13 +11,13 @@ use http::request::Parts;
 use observe::RequestTelemetry;
 use plumbing::admission::limiter::{Asked, Waiting};
 use plumbing::body::replay::ReplayBody;
-use plumbing::internal::{Charge, HeldMemory, Upload, prefix_budget};
+use plumbing::internal::{Budget, Charge, HeldMemory, Upload, prefix_budget};
 use plumbing::message::head;
 use plumbing::message::reason::Reason;
 use plumbing::protocol::h1::{FastRequest, Interim, OnUpgrade};
 use plumbing::runtime::wheel::Sleep;
 use plumbing::server::downstream::Downstream;
-use routes::Rule;
+use routes::internal::Rule;
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -37,6 +38,7 @@ pub(super) struct Session {
     /// Set on an ingress port.
     pub(super) matched: Option<Matched>,
     pub(super) log: Option<Box<AccessLog>>,
+    pub(super) guarded: Option<Box<Guarded>>,
     /// The path to show, if the request may get the waiting page.
     pub(super) waiting_page: Option<Box<str>>,
 }
@@ -59,13 +61,16 @@ impl Session {
             upload: None,
             matched: None,
             log: None,
+            guarded: None,
             waiting_page: None,
         }
     }
 
     /// The request's rule, if that sets timeouts of its own.
     pub(super) fn rule_with_timeouts(&self) -> Option<&Rule> {
-        Some(self.matched.as_ref()?.rule.spec()).filter(|rule| rule.request_timeout.or(rule.backend_timeout).is_some())
+        Some(self.matched.as_ref()?.rule.spec()).filter(|rule| {
+            rule.request_timeout.or(rule.backend_timeout).or(rule.read_timeout).or(rule.send_timeout).is_some()
+        })
     }
 
     /// When the rule's request timeout ends.
@@ -143,10 +148,10 @@ pub(super) struct InboundRequest {
 }
 
 impl InboundRequest {
-    pub(super) fn from_fast(request: FastRequest, revision: &Revision) -> Box<InboundRequest> {
+    pub(super) fn from_fast(request: FastRequest, budget: &Arc<Budget>) -> Box<InboundRequest> {
         let interim = Some(request.interim());
         let (parts, body) = request.into_whole();
-        let body = (!body.is_empty()).then(|| ReplayBody::whole(body, &prefix_budget(&revision.budgets.bytes)));
+        let body = (!body.is_empty()).then(|| ReplayBody::whole(body, &prefix_budget(budget)));
         Box::new(InboundRequest { idempotent: head::is_idempotent(&parts), parts, body, interim, upgrade: None })
     }
 

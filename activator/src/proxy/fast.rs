@@ -106,6 +106,6 @@ fn unsent(mut ctx: Box<RequestContext>, request: FastRequest, permit: Permit) ->
 
 /// The one exit to the general loop. Boxed, so that it does not enlarge every fast request.
 fn general(ctx: Box<RequestContext>, request: FastRequest) -> Answering<Body> {
-    let request = InboundRequest::from_fast(request, &ctx.revision);
+    let request = InboundRequest::from_fast(request, &ctx.revision.budgets.bytes);
     Box::pin(async move { Some(Answered::Whole(Box::new(super::forward(ctx, request).await))) })
 }

@@ -4,14 +4,12 @@
 //! comes back it has `X-Forwarded-For`, unless the route changes headers.
 
 use super::context::Session;
-use crate::metrics::LOOP_DETECTED;
+use super::reject;
+use crate::metrics::Code;
 use crate::routing::filters::Matched;
-use http::{HeaderValue, Response, StatusCode};
+use http::Response;
 use plumbing::body::Body;
-use plumbing::message::headers::REASON;
-use plumbing::message::reason::Reason;
 use plumbing::message::view::RequestHead;
-use plumbing::server::refuse::Refusal;
 
 const HEADER: &str = "cdn-loop";
 const OURS: &[u8] = b"zeroscale";
@@ -30,6 +28,11 @@ pub(super) fn count(session: &Session, head: &mut impl RequestHead, before: usiz
     if !(session.forwarded || session.matched.as_ref().is_some_and(Matched::changes_request_headers)) {
         return Ok(());
     }
+    mark(session, head, before)
+}
+
+/// Counts this pass in any case.
+pub(super) fn mark(session: &Session, head: &mut impl RequestHead, before: usize) -> Result<(), Box<Response<Body>>> {
     if before >= PASSES_MAX {
         return Err(refuse(session));
     }
@@ -39,10 +42,5 @@ pub(super) fn count(session: &Session, head: &mut impl RequestHead, before: usiz
 
 #[cold]
 fn refuse(session: &Session) -> Box<Response<Body>> {
-    session.activator.shared.metrics.loops.increment(1);
-    let refusal = Refusal::because(Reason::NoRoute, "the route leads back to this ingress");
-    let mut response = refusal.with_status(StatusCode::LOOP_DETECTED).response();
-    // `Reason` is released as an exhaustive enum, so it cannot get this code.
-    response.headers_mut().insert(REASON, HeaderValue::from_static(LOOP_DETECTED));
-    Box::new(response)
+    Box::new(reject::coded(session, Code::LoopDetected, "the route leads back to this ingress"))
 }

@@ -6,10 +6,13 @@
 mod access_log;
 mod additional;
 mod admit;
+mod auth;
 mod client;
 mod context;
 mod edge;
 mod fast;
+mod guard;
+mod guarded;
 mod loops;
 mod offer;
 mod parked;
@@ -28,7 +31,6 @@ pub(crate) mod wake_limit;
 mod wake_rules;
 
 use crate::Listener;
-use crate::revision::Revision;
 use context::{InboundRequest, RequestContext, Session};
 use http::Response;
 use plumbing::admission::limiter::Permit;
@@ -36,19 +38,12 @@ use plumbing::body::Body;
 use plumbing::message::view::RequestHead;
 use plumbing::protocol::h1::OnUpgrade;
 use retry::Verdict;
-use std::sync::Arc;
 use upstream::AttemptOutcome;
 
-/// Routes and admits a request that [`receive`] has sanitized, or responds to it.
-fn begin(mut session: Session, head: &mut impl RequestHead) -> Result<Box<RequestContext>, Box<Response<Body>>> {
-    let revision = route::route(&mut session, head);
-    admit_routed(session, revision, head)
-}
-
-/// The second half of [`begin`].
+/// Admits a request that has been routed, or finishes the response to it.
 fn admit_routed(
     mut session: Session,
-    revision: Result<Arc<Revision>, Box<Response<Body>>>,
+    revision: route::Outcome,
     head: &impl RequestHead,
 ) -> Result<Box<RequestContext>, Box<Response<Body>>> {
     match revision.and_then(|revision| Ok((admit::admit(&mut session, &revision, head)?, revision))) {

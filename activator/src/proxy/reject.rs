@@ -3,10 +3,12 @@
 use super::context::{RequestContext, Session};
 use super::respond;
 use crate::Activator;
+use crate::metrics::Code;
 use crate::revision::Revision;
-use http::{Response, StatusCode};
+use http::header::CONNECTION;
+use http::{HeaderValue, Response, StatusCode};
 use plumbing::body::Body;
-use plumbing::internal::{BODY_TIMEOUT, Upload, body_timeout_response};
+use plumbing::internal::{BODY_TIMEOUT, Upload, body_timeout_response, refusal_with_code};
 use plumbing::message::reason::Reason;
 use plumbing::server::refuse::Refusal;
 use std::borrow::Cow;
@@ -20,9 +22,12 @@ pub(super) fn reject(ctx: &mut RequestContext, refusal: Refusal) -> Response<Bod
     respond::finish(&mut ctx.session, response)
 }
 
-/// [`response`] for a request whose body may have been read. A body timeout is the cause of
-/// whatever failure followed it.
+/// [`response`] for a request whose body may have been read. A body that was too slow or too large is
+/// the cause of whatever failure followed it.
 pub(super) fn routed(session: &Session, revision: &Revision, refusal: Refusal) -> Response<Body> {
+    if session.upload.as_ref().is_some_and(Upload::is_too_large) {
+        return body_too_large(session);
+    }
     if !session.upload.as_ref().is_some_and(Upload::has_timed_out) {
         return response(&session.activator, Some(revision), refusal);
     }
@@ -42,6 +47,20 @@ pub(super) fn response(activator: &Activator, revision: Option<&Revision>, mut r
     }
     tracing::debug!(reason = %refusal.reason, "refused a request");
     if activator.shared.behavior.knative_responses { as_knative(refusal) } else { refusal.response() }
+}
+
+/// Counts a refusal that has no [`Reason`], and builds its response.
+#[cold]
+pub(super) fn coded(session: &Session, code: Code, text: &'static str) -> Response<Body> {
+    session.activator.shared.metrics.refused_with(code);
+    refusal_with_code(code.name(), code.status(), text)
+}
+
+/// Closes the connection, so that the rest of the body need not be read.
+pub(super) fn body_too_large(session: &Session) -> Response<Body> {
+    let mut response = coded(session, Code::BodyTooLarge, "the request body is too large");
+    response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+    response
 }
 
 pub(super) fn timed_out(reason: Reason) -> Refusal {

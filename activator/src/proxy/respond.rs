@@ -23,10 +23,12 @@ pub(super) fn respond(
     upgrade: Option<OnUpgrade>,
 ) -> Response<Body> {
     let (mut parts, mut body) = response.into_parts();
-    let (shared, guard) = (&ctx.session.activator.shared, (permit, ctx.admission.in_flight.take()));
+    let (shared, guarded) = (&ctx.session.activator.shared, ctx.session.guarded.take());
     let switching = parts.status == StatusCode::SWITCHING_PROTOCOLS;
     ctx.session.upload.iter().for_each(Upload::response_began);
     headers::to_client(&mut parts.headers, false, switching);
+    guarded.iter().for_each(|guarded| guarded.filter_response(&mut parts.headers));
+    let guard = (permit, ctx.admission.in_flight.take(), guarded);
     if let Some(cold_start) = &ctx.cold_start {
         cold_start.responded(&mut parts.headers, &shared.metrics, &ctx.revision, &mut ctx.session.telemetry);
     }
@@ -62,7 +64,9 @@ pub(super) fn relay(
     mut deadlines: Deadlines,
 ) -> Box<Relay> {
     let (status, received) = (response.status().as_u16(), response.came_at());
-    let (session, guard) = (&mut ctx.session, (permit, ctx.admission.in_flight.take()));
+    let session = &mut ctx.session;
+    session.guarded.iter().for_each(|guarded| guarded.filter_response(&mut response));
+    let guard = (permit, ctx.admission.in_flight.take(), session.guarded.take());
     session.telemetry.answered_plain(status, clock::at(received));
     deadlines.answered_at(received);
     let meter = session.telemetry.take().meter(status, |_| drop(guard));
@@ -90,6 +94,7 @@ pub(super) fn local(
 /// The last step of every response that is not relayed, the upstream's or our own.
 pub(super) fn finish(session: &mut Session, response: Response<Body>) -> Response<Body> {
     let mut response = session.telemetry.take().passes_on(response);
+    session.guarded.iter().for_each(|guarded| guarded.filter_response(response.headers_mut()));
     // A route's headers are meant for the app: a `Cache-Control` among them must not make an error cacheable.
     if !(response.status().is_server_error() && response.headers().contains_key(headers::REASON)) {
         session.matched.iter().for_each(|matched| matched.filter_response(response.headers_mut()));

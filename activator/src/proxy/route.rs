@@ -1,10 +1,14 @@
 //! Phase 2: choose the revision. It is chosen once, so that retries keep it.
 
 use super::context::Session;
+use super::guard::{self, Next, Sender};
 use super::{edge, loops, reject, respond, wake_rules};
 use crate::Listener;
 use crate::revision::Revision;
-use crate::routing::{self, Destination};
+use crate::routing::ingress::PortTable;
+use crate::routing::rules::LiveRule;
+use crate::routing::table::Contents;
+use crate::routing::{self, Destination, Found};
 use http::Response;
 use http::header::LOCATION;
 use plumbing::body::Body;
@@ -14,9 +18,75 @@ use plumbing::server::refuse::Refusal;
 use std::sync::Arc;
 
 /// The request's revision, or the response to a request that needs none.
-pub(super) fn route(session: &mut Session, head: &mut impl RequestHead) -> Result<Arc<Revision>, Box<Response<Body>>> {
+pub(super) type Outcome = Result<Arc<Revision>, Box<Response<Body>>>;
+
+pub(super) enum Routed {
+    Done(Outcome),
+    /// [`resume`] goes on once the client is authenticated.
+    Unverified(Box<Unverified>),
+}
+
+/// A rule that has matched, and whose filters have not run yet.
+pub(super) struct Unverified {
+    pub(super) port: Arc<PortTable>,
+    pub(super) rule: Arc<LiveRule>,
+    prefix: usize,
+}
+
+/// Why a request has no destination.
+enum Stop {
+    Refused(Box<Refusal>),
+    Guard(Routed),
+}
+
+impl From<Box<Refusal>> for Stop {
+    fn from(refusal: Box<Refusal>) -> Stop {
+        Stop::Refused(refusal)
+    }
+}
+
+#[inline]
+pub(super) fn route(session: &mut Session, head: &mut impl RequestHead) -> Routed {
     let passes = if session.activator.shared.is_ingress() { loops::passes(head) } else { 0 };
-    let destination = destination(session, head);
+    let destination = match destination(session, head) {
+        Ok(destination) => Ok(destination),
+        Err(Stop::Refused(refusal)) => Err(refusal),
+        Err(Stop::Guard(routed)) => {
+            session.telemetry.asks_for(head.host_bytes());
+            return routed;
+        }
+    };
+    Routed::Done(conclude(session, head, destination, passes))
+}
+
+pub(super) fn resume(session: &mut Session, found: &Unverified, head: &mut impl RequestHead) -> Outcome {
+    let (passes, table) = (loops::passes(head), session.activator.shared.table.load());
+    let destination = apply(session, &table, &found.port, head, (&found.rule, found.prefix));
+    conclude(session, head, destination, passes)
+}
+
+/// Routes a request of ours to an auth server. `None` if that would need authentication in turn.
+pub(super) fn for_auth(session: &mut Session, port: &Arc<PortTable>, head: &mut impl RequestHead) -> Option<Outcome> {
+    let found = match port.find(head, None) {
+        Ok((rule, prefix)) => Unverified { port: port.clone(), rule: rule.clone(), prefix },
+        Err(refusal) => return Some(conclude(session, head, Err(refusal), 0)),
+    };
+    let outcome = match found.rule.guards.as_ref().map(|guards| guard::check(session, guards, head, Sender::Auth)) {
+        Some(Ok(Next::Authenticate)) => return None,
+        Some(Err(response)) => Err(response),
+        _ => resume(session, &found, head),
+    };
+    session.waiting_page = None;
+    Some(outcome)
+}
+
+#[inline(always)]
+fn conclude(
+    session: &mut Session,
+    head: &mut impl RequestHead,
+    destination: Result<Destination, Box<Refusal>>,
+    passes: usize,
+) -> Outcome {
     if let Ok(Destination::Revision(revision)) = &destination {
         session.log.iter_mut().for_each(|log| log.backend(revision));
         if revision.plain.is_none() {
@@ -38,25 +108,44 @@ pub(super) fn route(session: &mut Session, head: &mut impl RequestHead) -> Resul
     }
 }
 
-fn destination(session: &mut Session, head: &mut impl RequestHead) -> Result<Destination, Box<Refusal>> {
+fn destination(session: &mut Session, head: &mut impl RequestHead) -> Result<Destination, Stop> {
     let shared = &session.activator.shared;
     match &shared.listener {
-        Listener::Shared => routing::by_name_or_host(shared, head).map(Destination::Revision),
+        Listener::Shared => Ok(Destination::Revision(routing::by_name_or_host(shared, head)?)),
         Listener::Revision(revision) | Listener::Additional(revision, _) => match revision.is_retired() {
-            true => Err(Box::new(Refusal::new(Reason::RevisionRemoved))),
+            true => Err(Box::new(Refusal::new(Reason::RevisionRemoved)).into()),
             false => Ok(Destination::Revision(revision.clone())),
         },
         Listener::Ingress { port, tls } => {
             let table = shared.table.load();
             // A connection may outlive its port's entry.
             let port = table.ports.get(port).filter(|port| port.spec.tls == *tls);
-            let port = port.ok_or_else(|| Refusal::new(Reason::Draining).closing())?;
+            let port = port.ok_or_else(|| Box::new(Refusal::new(Reason::Draining).closing()))?;
             let edge::Identified { log, forwarded } = edge::identify(head, session, port.spec.public_port);
             (session.log, session.forwarded) = (log, session.forwarded || forwarded);
-            let (matched, destination) = routing::by_rules(&table, port, head, session.downstream.server_name())?;
-            session.log.iter_mut().for_each(|log| log.field("route", matched.rule.route.name.as_bytes()));
-            session.matched = Some(matched);
-            destination.ok_or_else(routing::no_backend)
+            let (rule, prefix) = port.find(head, session.downstream.server_name())?;
+            session.log.iter_mut().for_each(|log| log.field("route", rule.route.name.as_bytes()));
+            if let Some(guards) = &rule.guards {
+                let next = guard::check(session, guards, head, Sender::Client);
+                if next.map_err(|response| Stop::Guard(Routed::Done(Err(response))))? == Next::Authenticate {
+                    let found = Unverified { port: port.clone(), rule: rule.clone(), prefix };
+                    return Err(Stop::Guard(Routed::Unverified(Box::new(found))));
+                }
+            }
+            Ok(apply(session, &table, port, head, (rule, prefix))?)
         }
     }
+}
+
+#[inline(always)]
+fn apply(
+    session: &mut Session,
+    table: &Contents,
+    port: &PortTable,
+    head: &mut impl RequestHead,
+    found: Found<'_>,
+) -> Result<Destination, Box<Refusal>> {
+    let (matched, destination) = routing::by_rule(table, port, head, found)?;
+    session.matched = Some(matched);
+    destination.ok_or_else(routing::no_backend)
 }

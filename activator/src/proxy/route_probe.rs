@@ -2,15 +2,12 @@
 //! Anybody may send one: it wakes nothing, and tells only a hash.
 
 use super::context::Session;
-use super::route;
-use crate::revision::Revision;
+use super::route::{self, Routed};
 use crate::{Listener, Scope, routing};
+use http::HeaderValue;
 use http::request::Parts;
-use http::{HeaderValue, Response};
-use plumbing::body::Body;
 use plumbing::message::headers::{NETWORK_HASH, NETWORK_PROBE};
 use plumbing::server::probe;
-use std::sync::Arc;
 
 const PROBE: HeaderValue = HeaderValue::from_static("probe");
 
@@ -32,12 +29,15 @@ impl RouteProbe {
     }
 
     /// A plain upstream gets the probe. For a revision we respond, as Knative's activator does.
-    pub(super) fn route(self, session: &mut Session, parts: &mut Parts) -> Result<Arc<Revision>, Box<Response<Body>>> {
-        let revision = route::route(session, parts)?;
+    pub(super) fn route(self, session: &mut Session, parts: &mut Parts) -> Routed {
+        let revision = match route::route(session, parts) {
+            Routed::Done(Ok(revision)) => revision,
+            other => return other,
+        };
         let Some(hash) = self.0.clone().filter(|_| revision.plain.is_some()) else {
-            return Err(Box::new(probe::ingress(self.0.as_ref())));
+            return Routed::Done(Err(Box::new(probe::ingress(self.0.as_ref()))));
         };
         parts.headers.extend([(NETWORK_PROBE, PROBE), (NETWORK_HASH, hash)]);
-        Ok(revision)
+        Routed::Done(Ok(revision))
     }
 }

@@ -1,10 +1,11 @@
 //! Connects a listener to the request path.
 
 use super::context::{InboundRequest, Session};
+use super::route::{self, Outcome, Routed, Unverified};
 use super::route_probe::RouteProbe;
-use super::{admit_routed, begin, fast, forward, receive, route, small_body};
-use crate::revision::Revision;
+use super::{admit_routed, auth, fast, forward, receive, small_body};
 use crate::{Activator, Listener};
+use futures::future::BoxFuture;
 use http::{Request, Response};
 use observe::Observer;
 use plumbing::body::Body;
@@ -60,25 +61,68 @@ impl Service for Proxy {
         downstream: &Arc<Downstream>,
         mut request: FastRequest,
     ) -> impl Future<Output = Option<Answered<Body>>> + Send {
-        let admitted = begin(receive::fast(self.0.clone(), downstream.clone(), &request), &mut request);
+        let mut session = receive::fast(self.0.clone(), downstream.clone(), &request);
+        let admitted = match route::route(&mut session, &mut request) {
+            Routed::Done(revision) => admit_routed(session, revision, &request).map_err(Either::Left),
+            Routed::Unverified(found) => Err(Either::Right(Box::new((session, found)))),
+        };
         async move {
             match admitted {
                 Ok(ctx) => fast::forward(ctx, request).await,
-                Err(response) => Some(Answered::Whole(response)),
+                Err(Either::Left(response)) => Some(Answered::Whole(response)),
+                Err(Either::Right(waiting)) => Some(Answered::Whole(Box::new(verify_fast(waiting, request).await))),
             }
         }
     }
 }
 
-/// Routes a request on the general path. The result is boxed if it must wait for its body.
+/// [`verify`] for a fast request, which continues on the general path.
+#[cold]
+fn verify_fast(waiting: Box<(Session, Box<Unverified>)>, request: FastRequest) -> BoxFuture<'static, Response<Body>> {
+    let (session, found) = *waiting;
+    let request = InboundRequest::from_fast(request, &session.activator.shared.budgets.bytes);
+    verify(session, found, request)
+}
+
+/// Authenticates the client, and goes on with the request.
+#[cold]
+fn verify(
+    mut session: Session,
+    found: Box<Unverified>,
+    mut request: Box<InboundRequest>,
+) -> BoxFuture<'static, Response<Body>> {
+    Box::pin(async move {
+        let verified = auth::verify(&mut session, &found, &mut request.parts).await;
+        let revision = verified.and_then(|()| route::resume(&mut session, &found, &mut request.parts));
+        drop(found);
+        match after_routing(session, revision, request) {
+            Ok(forwarding) => forwarding.await,
+            Err(response) => *response,
+        }
+    })
+}
+
+/// Routes a request on the general path. The result is boxed if it must wait for a guard or for its body.
 fn general(
     mut session: Session,
     mut request: Box<InboundRequest>,
 ) -> Result<impl Future<Output = Response<Body>>, Box<Response<Body>>> {
-    let revision = match request.parts.extensions.remove::<RouteProbe>() {
+    let routed = match request.parts.extensions.remove::<RouteProbe>() {
         Some(probe) => probe.route(&mut session, &mut request.parts),
         None => route::route(&mut session, &mut request.parts),
     };
+    match routed {
+        Routed::Done(revision) => after_routing(session, revision, request),
+        Routed::Unverified(found) => Ok(Either::Right(verify(session, found, request))),
+    }
+}
+
+#[inline(always)]
+fn after_routing(
+    session: Session,
+    revision: Outcome,
+    request: Box<InboundRequest>,
+) -> Result<Either<impl Future<Output = Response<Body>>, BoxFuture<'static, Response<Body>>>, Box<Response<Body>>> {
     if let (Ok(revision), Some(body)) = (&revision, &request.body) {
         body.charge_to(&prefix_budget(&revision.budgets.bytes));
     }
@@ -98,7 +142,7 @@ fn general(
 
 fn admit_and_forward(
     session: Session,
-    revision: Result<Arc<Revision>, Box<Response<Body>>>,
+    revision: Outcome,
     mut request: Box<InboundRequest>,
 ) -> Result<impl Future<Output = Response<Body>>, Box<Response<Body>>> {
     let ctx = admit_routed(session, revision, &request.parts)?;

@@ -1,5 +1,6 @@
 //! Between routing and admission: a small body must arrive before its request takes a limited slot.
-//! Otherwise a client could occupy a pod by sending a head and nothing more.
+//! Otherwise a client could occupy a pod by sending a head and nothing more. Likewise, a streamed
+//! body that exceeds its limit must not wake the service.
 
 use super::context::{InboundRequest, Session};
 use super::reject;
@@ -7,15 +8,34 @@ use crate::revision::Revision;
 use http::Response;
 use plumbing::body::Body;
 use plumbing::body::replay::Filled;
-use plumbing::internal::{Charge, HeldMemory, memory_of_fields};
+use plumbing::internal::{Charge, HeldMemory, Upload, memory_of_fields, read_ahead};
 use plumbing::message::reason::Reason;
 use plumbing::message::view::RequestHead;
 use plumbing::server::refuse::Refusal;
 use std::future::poll_fn;
 use std::task::Poll;
+use std::time::Duration;
+
+/// The highest limit up to which a streamed body is buffered before it wakes the service.
+const READ_AHEAD_MAX: u64 = 2 << 20;
+/// A stream that is quiet for this long may be waiting for the response.
+const QUIET: Duration = Duration::from_millis(250);
+/// How many of those a wake-up is put off at most.
+const QUIET_SPANS_MAX: usize = 20;
+
+pub(super) fn is_awaited(session: &Session, revision: &Revision, request: &InboundRequest) -> bool {
+    request.body.is_some() && (is_small(session, revision, request) || limit_to_wake(session, revision).is_some())
+}
+
+/// The limit of a streamed body whose request would begin a wake-up.
+fn limit_to_wake(session: &Session, revision: &Revision) -> Option<u64> {
+    session.matched.as_ref()?.rule.guards.as_ref()?;
+    let limit = session.upload.as_ref()?.allowance()?;
+    (limit <= READ_AHEAD_MAX && revision.plain.is_none() && revision.is_asleep()).then_some(limit)
+}
 
 /// A longer body, or one of unknown length, may be a stream that waits for the response.
-pub(super) fn is_awaited(session: &Session, revision: &Revision, request: &InboundRequest) -> bool {
+fn is_small(session: &Session, revision: &Revision, request: &InboundRequest) -> bool {
     request.body.as_ref().is_some_and(|body| body.fits_prefix())
         && session.activator.shared.behavior.await_small_bodies
         && revision.has_limit()
@@ -29,6 +49,20 @@ pub(super) async fn wait(
 ) -> Result<(), Box<Response<Body>>> {
     let mut place = Charge::new(revision.budgets.requests.clone());
     if !place.resize(1) {
+        return Ok(());
+    }
+    if let Some((limit, body)) = limit_to_wake(session, revision).zip(request.body.as_ref()) {
+        let allowance = || session.upload.as_ref().and_then(Upload::allowance);
+        for _ in 0..QUIET_SPANS_MAX {
+            let before = allowance();
+            match tokio::time::timeout(QUIET, read_ahead(body, limit as usize + 1)).await {
+                Ok(Err(_)) => return Err(failed(session, revision)),
+                Err(_) if allowance() != before => {}
+                _ => break,
+            }
+        }
+    }
+    if !is_small(session, revision, request) {
         return Ok(());
     }
     let head_bytes = memory_of_fields(&request.parts.headers) + request.parts.target().len();
@@ -46,5 +80,9 @@ pub(super) async fn wait(
         read = reading => if read.is_ok() { return Ok(()) },
         () = session.downstream.worker.wheel().sleep_until(deadline) => session.upload.iter().for_each(|it| it.time_out()),
     }
-    Err(Box::new(reject::routed(session, revision, Refusal::new(Reason::ClientGone))))
+    Err(failed(session, revision))
+}
+
+fn failed(session: &Session, revision: &Revision) -> Box<Response<Body>> {
+    Box::new(reject::routed(session, revision, Refusal::new(Reason::ClientGone)))
 }

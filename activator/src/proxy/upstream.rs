@@ -21,6 +21,7 @@ use plumbing::server::refuse::Refusal;
 use policy::eject::FailureKind;
 use policy::revision::Timeouts;
 use policy::world::Protocol;
+use routes::internal::Rule;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -144,11 +145,26 @@ impl Attempt {
 /// The timeouts at a pod. If queueing counts towards them they need no margin,
 /// because they started before the sidecar's.
 pub(super) fn timeouts(ctx: &RequestContext) -> Timeouts {
-    let timeouts = ctx.revision.timeouts();
-    if ctx.revision.plain.is_some() {
-        return Timeouts { idle: timeouts.idle.filter(|_| ctx.session.rule_with_timeouts().is_none()), ..timeouts };
+    let timeouts = of_backend(ctx);
+    match ctx.session.rule_with_timeouts() {
+        Some(rule) => Timeouts { idle: idle_timeout(ctx, rule, rule.read_timeout), ..timeouts },
+        None => timeouts,
     }
-    if ctx.session.activator.shared.behavior.charge_wait {
+}
+
+/// A rule replaces a plain upstream's idle timeout, but can only shorten a revision's.
+fn idle_timeout(ctx: &RequestContext, rule: &Rule, own: Option<Duration>) -> Option<Duration> {
+    let (default, limit) = (of_backend(ctx).idle, own.filter(|timeout| !timeout.is_zero()));
+    match ctx.revision.plain {
+        Some(_) if own.or(rule.request_timeout).or(rule.backend_timeout).is_some() => limit,
+        _ => default.into_iter().chain(limit).min(),
+    }
+}
+
+#[inline]
+fn of_backend(ctx: &RequestContext) -> Timeouts {
+    let timeouts = ctx.revision.timeouts();
+    if ctx.revision.plain.is_some() || ctx.session.activator.shared.behavior.charge_wait {
         return timeouts;
     }
     Timeouts {
@@ -176,7 +192,10 @@ pub(super) async fn send(
     if let Some(upload) =
         ctx.session.upload.as_ref().filter(|_| ctx.session.activator.shared.behavior.upload_resets_idle)
     {
-        upload.extend(&mut deadlines);
+        match ctx.session.rule_with_timeouts().filter(|rule| rule.read_timeout.or(rule.send_timeout).is_some()) {
+            Some(rule) => upload.extend_with(&mut deadlines, idle_timeout(ctx, rule, rule.send_timeout)),
+            None => upload.extend(&mut deadlines),
+        }
     }
     let sending = match pod.condition.has_sidecar() {
         true => Either::Left(worker.pool().send(pod.address, outgoing, options)),

@@ -1,5 +1,6 @@
 //! An optional limit on wake-ups per client and second, estimated in constant memory.
 
+use crate::guards::limits::client_key;
 use crate::revision::Revision;
 use pingora_limits::rate::Rate;
 use plumbing::message::reason::Reason;
@@ -27,26 +28,5 @@ impl WakeLimit {
             return Ok(());
         }
         Err(Refusal::new(Reason::WakeLimited))
-    }
-}
-
-/// One client is an IPv4 address or an IPv6 /64, which a host commonly has to itself.
-fn client_key(client: IpAddr) -> u128 {
-    match client {
-        IpAddr::V4(address) => address.to_bits().into(),
-        IpAddr::V6(address) => address.to_bits() & !u128::from(u64::MAX),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn addresses_of_one_network_count_as_one_client() {
-        let of = |text: &str| client_key(text.parse().unwrap());
-        assert_eq!(of("2001:db8::1"), of("2001:db8::ffff"));
-        assert_ne!(of("2001:db8::1"), of("2001:db8:0:1::1"));
-        assert_ne!(of("192.0.2.1"), of("192.0.2.2"));
     }
 }

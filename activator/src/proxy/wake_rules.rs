@@ -2,16 +2,14 @@
 
 use super::context::Session;
 use super::probes::escape_html;
-use super::respond;
-use crate::metrics::PAUSED;
+use super::{reject, respond};
+use crate::metrics::Code;
 use crate::revision::Revision;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, RETRY_AFTER};
 use http::{HeaderValue, Method, Response, StatusCode};
 use plumbing::body::Body;
-use plumbing::message::headers::REASON;
-use plumbing::message::reason::{LocalReason, Reason};
+use plumbing::message::reason::LocalReason;
 use plumbing::message::view::RequestHead;
-use plumbing::server::refuse::Refusal;
 use routes::StaticResponse;
 use std::time::Duration;
 
@@ -47,12 +45,9 @@ pub(super) fn paused(session: &mut Session, revision: &Revision) -> Response<Bod
     if let Some(path) = session.waiting_page.take() {
         return waiting_page(session, revision, &path);
     }
-    session.activator.shared.metrics.paused.increment(1);
-    revision.events.lock().rejected(PAUSED);
-    let refusal = Refusal::because(Reason::StartFailed, "the service is paused");
-    let mut response = Refusal { retry_after: Some(PAUSED_RETRY), ..refusal }.response();
-    // `Reason` is released as an exhaustive enum, so it cannot get this code.
-    response.headers_mut().insert(REASON, HeaderValue::from_static(PAUSED));
+    revision.events.lock().rejected(Code::Paused.name());
+    let mut response = reject::coded(session, Code::Paused, "the service is paused");
+    response.headers_mut().insert(RETRY_AFTER, PAUSED_RETRY.as_secs().into());
     response
 }
 
@@ -64,7 +59,7 @@ fn is_navigation(head: &impl RequestHead) -> bool {
         && text("sec-fetch-mode").is_none_or(|mode| mode == "navigate")
 }
 
-fn static_response(
+pub(super) fn static_response(
     session: &Session,
     StaticResponse { status, content_type, body, .. }: &StaticResponse,
 ) -> Response<Body> {

@@ -9,7 +9,8 @@ use plumbing::message::head::bare_host;
 use plumbing::message::view::{Headers, RequestHead};
 use plumbing::server::refuse::Refusal;
 use policy::world::Protocol;
-use routes::{Backend, Filters, HeaderChanges, Port, Redirect};
+use routes::internal::Port;
+use routes::{Backend, Filters, HeaderChanges, Redirect};
 use std::sync::Arc;
 
 /// The rule that matched a request, and the backend whose turn it was.

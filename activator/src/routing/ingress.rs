@@ -5,13 +5,15 @@ use super::hosts::HostMap;
 use super::matching::{self, Found};
 use super::path;
 use super::rules::{LiveRule, RuleIndex};
+use crate::guards::Registry;
 use http::StatusCode;
 use plumbing::message::head::bare_host;
 use plumbing::message::reason::Reason;
 use plumbing::message::view::RequestHead;
 use plumbing::net::tls::CertifiedKey;
 use plumbing::server::refuse::Refusal;
-use routes::{Host, Listener, Port};
+use routes::Host;
+use routes::internal::{Listener, Port};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
@@ -33,10 +35,11 @@ pub(crate) struct PortTable {
 pub(super) fn compile(
     ports: &BTreeMap<u16, Arc<Port>>,
     previous: &BTreeMap<u16, Arc<PortTable>>,
+    guards: &mut Registry,
 ) -> BTreeMap<u16, Arc<PortTable>> {
-    let compile = |spec, previous: Arc<PortTable>| match Arc::ptr_eq(&previous.spec, spec) {
+    let mut compile = |spec, previous: Arc<PortTable>| match Arc::ptr_eq(&previous.spec, spec) {
         true => previous,
-        false => Arc::new(PortTable::new(spec, &previous)),
+        false => Arc::new(PortTable::new(spec, &previous, guards)),
     };
     ports
         .iter()
@@ -45,13 +48,13 @@ pub(super) fn compile(
 }
 
 impl PortTable {
-    fn new(spec: &Arc<Port>, previous: &PortTable) -> PortTable {
+    fn new(spec: &Arc<Port>, previous: &PortTable, guards: &mut Registry) -> PortTable {
         let mut rules = LiveRules::default();
         let listeners =
-            spec.listeners.iter().map(|it| (it.host.clone(), index(it, &previous.rules, &mut rules))).collect();
+            spec.listeners.iter().map(|it| (it.host.clone(), index(it, &previous.rules, &mut rules, guards))).collect();
         let certificates = Certificates::new(&spec.certificates, &previous.certificates);
         let matches_headers =
-            rules.values().flatten().flat_map(|rule| &rule.spec().matches).any(|it| !it.headers.is_empty());
+            rules.values().flatten().flat_map(|rule| &rule.spec().matches).any(|it| it.header_names().next().is_some());
         PortTable { spec: spec.clone(), listeners, certificates, rules, matches_headers }
     }
 
@@ -71,7 +74,7 @@ impl PortTable {
     }
 
     /// Normalizes the request's path and returns its rule.
-    pub(super) fn find(
+    pub(crate) fn find(
         &self,
         head: &mut impl RequestHead,
         server_name: Option<&str>,
@@ -100,12 +103,13 @@ impl PortTable {
     }
 }
 
-fn index(listener: &Listener, previous: &LiveRules, live: &mut LiveRules) -> HostMap<RuleIndex> {
+fn index(listener: &Listener, previous: &LiveRules, live: &mut LiveRules, guards: &mut Registry) -> HostMap<RuleIndex> {
     let mut by_host = HashMap::<&Host, Vec<_>, foldhash::fast::RandomState>::default();
     for (host, route) in &listener.routes {
         let key = Arc::as_ptr(route).addr();
-        let rules =
-            live.entry(key).or_insert_with(|| previous.get(&key).cloned().unwrap_or_else(|| LiveRule::all_of(route)));
+        let rules = live
+            .entry(key)
+            .or_insert_with(|| previous.get(&key).cloned().unwrap_or_else(|| LiveRule::all_of(route, guards)));
         by_host.entry(host).or_default().extend_from_slice(rules);
     }
     by_host.into_iter().map(|(host, rules)| (host.clone(), RuleIndex::new(&rules))).collect()

@@ -13,7 +13,7 @@ use std::sync::Arc;
 const TARGET_BYTES_MAX: usize = u16::MAX as usize - 1;
 
 /// A rule, and how many bytes of the request's path it matched.
-pub(super) type Found<'t> = (&'t Arc<LiveRule>, usize);
+pub(crate) type Found<'t> = (&'t Arc<LiveRule>, usize);
 
 /// The rule for a path as it stands, or for its key.
 #[inline]

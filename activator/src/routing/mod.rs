@@ -3,18 +3,20 @@
 mod certificates;
 pub(crate) mod filters;
 mod hosts;
-mod ingress;
+pub(crate) mod ingress;
 mod matching;
-mod path;
-mod rules;
+pub(crate) mod path;
+pub(crate) mod rules;
 mod split;
 pub(crate) mod table;
+pub(crate) mod variables;
 
 use crate::Shared;
 use crate::revision::Revision;
 use filters::Matched;
 use http::{HeaderValue, StatusCode};
 use ingress::PortTable;
+pub(crate) use matching::Found;
 use plumbing::message::head::{bare_host, without_port};
 use plumbing::message::reason::Reason;
 use plumbing::message::view::RequestHead;
@@ -28,16 +30,21 @@ pub(crate) enum Destination {
     Redirect(StatusCode, HeaderValue),
 }
 
-/// On an ingress port: matches a rule, takes its next backend, and applies the request
+/// On an ingress port: takes the next backend of the rule that was found, and applies the request
 /// filters. The destination is `None` if that backend does not exist.
-pub(crate) fn by_rules(
+#[inline]
+pub(crate) fn by_rule(
     table: &Contents,
     port: &PortTable,
     head: &mut impl RequestHead,
-    server_name: Option<&str>,
+    (rule, prefix): Found<'_>,
 ) -> Result<(Matched, Option<Destination>), Box<Refusal>> {
-    let (rule, prefix) = port.find(head, server_name)?;
     let matched = Matched::new(rule);
+    if let Some(rewrite) = &rule.spec().rewrite
+        && let Some(redirect) = variables::rewrite(rewrite, head)?
+    {
+        return Ok((matched, Some(redirect)));
+    }
     if let Some(redirect) = &rule.spec().redirect {
         let location = filters::location(redirect, head, prefix, &port.spec)
             .ok_or_else(|| Refusal::because(Reason::Malformed, "a redirect needs the Host header"))?;

@@ -1,6 +1,6 @@
 //! Normalizes and rewrites request paths, so that rules match what an app will resolve.
 
-use routes::PathRewrite;
+use routes::{PathMatch, PathRewrite};
 use std::borrow::Cow;
 use std::fmt::Write;
 
@@ -155,6 +155,25 @@ pub(super) fn other_readings(path: &str, key: &str) -> Vec<String> {
         readings.push(format!("/{path}"));
     }
     readings.iter().map(|reading| merge_slashes(reading)).collect()
+}
+
+/// True if an app could read a normalized path as one that the condition matches.
+pub(crate) fn may_match(condition: &PathMatch, path: &str) -> bool {
+    let holds = |prefix: &str, key: &str| match condition {
+        PathMatch::Exact(_) => key == prefix,
+        PathMatch::StartsWith(_) => key.starts_with(prefix),
+        PathMatch::Prefix(_) => {
+            key.strip_prefix(prefix.trim_end_matches('/')).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+        }
+    };
+    // Not normalized, because `/.` is meant as the start of a name.
+    let text = condition.text();
+    let prefix = if text.contains('%') || text.contains("//") { key(text).into() } else { Cow::Borrowed(text) };
+    if is_plain(path) {
+        return holds(&prefix, path);
+    }
+    let key = key(path);
+    holds(&prefix, &key) || other_readings(path, &key).iter().any(|reading| holds(&prefix, reading))
 }
 
 /// The new target for a request of whose path the first `matched` bytes matched its rule.

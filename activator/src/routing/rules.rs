@@ -2,10 +2,13 @@
 
 use super::path;
 use super::split::Split;
+use crate::guards::{LiveGuards, Registry};
 use http::header::{HOST, HeaderName};
 use plumbing::internal::is_same_name;
 use plumbing::message::view::RequestHead;
-use routes::{Match, PathMatch, Route, Rule};
+use routes::PathMatch;
+use routes::internal::{Match, Route, Rule, Subject};
+use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -13,14 +16,17 @@ use std::sync::Arc;
 /// A rule with the state of its split, which survives changes to other routes.
 pub(crate) struct LiveRule {
     pub(crate) route: Arc<Route>,
+    pub(crate) guards: Option<Arc<LiveGuards>>,
     index: usize,
     split: Split,
 }
 
 impl LiveRule {
-    pub(super) fn all_of(route: &Arc<Route>) -> Vec<Arc<LiveRule>> {
-        let live =
-            |index, rule: &Rule| LiveRule { route: route.clone(), index, split: Split::new(rule.backends.len()) };
+    pub(super) fn all_of(route: &Arc<Route>, registry: &mut Registry) -> Vec<Arc<LiveRule>> {
+        let mut live = |index, rule: &Rule| {
+            let guards = rule.guards.as_ref().map(|guards| registry.get(guards));
+            LiveRule { route: route.clone(), guards, index, split: Split::new(rule.backends.len()) }
+        };
         route.rules.iter().enumerate().map(|(index, rule)| Arc::new(live(index, rule))).collect()
     }
 
@@ -31,7 +37,8 @@ impl LiveRule {
     /// True if it makes no difference to a request which of the two matches.
     pub(super) fn acts_like(&self, other: &LiveRule) -> bool {
         let (one, other) = (self.spec(), other.spec());
-        one.backends == other.backends && one.filters == other.filters && one.redirect == other.redirect
+        (&one.backends, &one.filters, &one.redirect) == (&other.backends, &other.filters, &other.redirect)
+            && (&one.guards, &one.rewrite) == (&other.guards, &other.rewrite)
     }
 
     pub(super) fn next_backend(&self) -> Option<usize> {
@@ -44,21 +51,39 @@ struct Entry {
     /// What a matching path starts with.
     prefix: Box<str>,
     rule: Arc<LiveRule>,
-    index: usize,
+    index: u32,
+    /// Its position among the host's matches.
+    order: u32,
 }
 
 impl Entry {
     /// `None` for a rule that matches everything.
     fn conditions(&self) -> Option<&Match> {
-        self.rule.spec().matches.get(self.index)
+        self.rule.spec().matches.get(self.index as usize)
     }
 
     /// Smaller is better.
     fn precedence(&self) -> impl Ord {
-        let specificity = self.conditions().map(|Match { path, method, headers, query }| {
-            (matches!(path, PathMatch::Exact(_)), method.is_some(), headers.len(), query.len())
-        });
-        (sort_key(self.prefix.as_bytes()), Reverse(specificity.unwrap_or_default()))
+        (sort_key(self.prefix.as_bytes()), Reverse(self.specificity()))
+    }
+
+    /// Whether it has an exact path and a method, and how many headers and parameters.
+    fn specificity(&self) -> (bool, bool, usize, usize) {
+        self.conditions().map_or_else(Default::default, |all @ Match { path, method, query, patterns, .. }| {
+            let parameters = patterns.iter().filter(|(subject, _)| matches!(subject, Subject::Query(_))).count();
+            (
+                matches!(path, PathMatch::Exact(_)),
+                method.is_some(),
+                all.header_names().count(),
+                query.len() + parameters,
+            )
+        })
+    }
+
+    /// The precedence where paths are patterns, as in ingress-nginx: the longest text first. Smaller is better.
+    fn rank(&self) -> impl Ord {
+        let (text, specificity) = (self.conditions().map_or("/", Match::path_text), self.specificity());
+        (Reverse((specificity.0, text.len(), text, specificity)), self.order)
     }
 }
 
@@ -69,6 +94,8 @@ fn sort_key(prefix: &[u8]) -> (Reverse<usize>, &[u8]) {
 /// Matches in order of precedence, which also allows a binary search for each prefix length.
 pub(super) struct RuleIndex {
     entries: Box<[Entry]>,
+    /// Those whose path is a pattern, by rank.
+    patterns: Box<[Entry]>,
     /// The names in header conditions that apps also know by another spelling.
     headers: Box<[HeaderName]>,
 }
@@ -79,20 +106,25 @@ impl RuleIndex {
         let mut entries = Vec::with_capacity(rules.len());
         for rule in rules {
             let matches = &rule.spec().matches;
+            let first = entries.len();
             entries.extend((0..matches.len().max(1)).map(|index| {
                 let prefix = match matches.get(index).map(|conditions| &conditions.path) {
                     Some(PathMatch::Prefix(prefix)) => prefix.trim_end_matches('/'),
                     Some(PathMatch::StartsWith(root)) if &**root == "/" => "",
                     other => other.map_or("", PathMatch::text),
                 };
-                Entry { prefix: path::key(&path::normalize(prefix)).into(), rule: rule.clone(), index }
+                let (prefix, order) = (path::key(&path::normalize(prefix)).into(), (first + index) as u32);
+                Entry { prefix, rule: rule.clone(), index: index as u32, order }
             }));
         }
-        entries.sort_by(|a, b| a.precedence().cmp(&b.precedence()));
-        let conditions = entries.iter().filter_map(Entry::conditions).flat_map(|conditions| &conditions.headers);
-        let names = conditions.map(|(name, _)| name).filter(|name| name.as_str().contains(['-', '_']));
+        let names = entries.iter().filter_map(Entry::conditions).flat_map(Match::header_names);
+        let names = names.filter(|name| name.as_str().contains(['-', '_']));
         let headers = names.cloned().collect::<HashSet<_>>().into_iter().collect();
-        RuleIndex { entries: entries.into(), headers }
+        let is_pattern = |entry: &mut Entry| entry.conditions().and_then(Match::path_pattern).is_some();
+        let mut patterns: Box<[_]> = entries.extract_if(.., is_pattern).collect();
+        patterns.sort_by(|a, b| a.rank().cmp(&b.rank()));
+        entries.sort_by(|a, b| a.precedence().cmp(&b.precedence()));
+        RuleIndex { entries: entries.into(), patterns, headers }
     }
 
     pub(super) fn has_spellings(&self) -> bool {
@@ -111,6 +143,25 @@ impl RuleIndex {
 
     /// The best rule for a [`path::key`], and how many bytes of that it matched.
     pub(super) fn find(&self, head: &impl RequestHead, path: &str) -> Option<(&Arc<LiveRule>, usize)> {
+        let mut found = self.find_literal(head, path);
+        if !self.patterns.is_empty() {
+            found = self.find_pattern(head, path, found.map(|(entry, _)| entry)).map(|entry| (entry, 0)).or(found);
+        }
+        found.map(|(entry, length)| (&entry.rule, length))
+    }
+
+    /// The best pattern that outranks `literal`.
+    #[inline(never)]
+    fn find_pattern(&self, head: &impl RequestHead, path: &str, literal: Option<&Entry>) -> Option<&Entry> {
+        let literal = literal.map(Entry::rank);
+        let mut better = self.patterns.iter().take_while(|entry| literal.as_ref().is_none_or(|it| entry.rank() < *it));
+        better.find(|entry| {
+            let matches = |all: &Match| all.path_pattern().is_some_and(|pattern| pattern.is_match(path.as_bytes()));
+            entry.conditions().is_some_and(|all| matches(all) && hold(all, head, b""))
+        })
+    }
+
+    fn find_literal(&self, head: &impl RequestHead, path: &str) -> Option<(&Entry, usize)> {
         let (mut rest, mut length) = (&self.entries[..], path.len());
         loop {
             length = length.min(rest.first()?.prefix.len());
@@ -118,7 +169,7 @@ impl RuleIndex {
             rest = &rest[rest.partition_point(|entry| sort_key(entry.prefix.as_bytes()) < sort_key(prefix))..];
             let mut candidates = rest.iter().take_while(|entry| entry.prefix.as_bytes() == prefix);
             if let Some(entry) = candidates.find(|entry| entry.conditions().is_none_or(|all| hold(all, head, tail))) {
-                return Some((&entry.rule, length));
+                return Some((entry, length));
             }
             rest = &rest[rest.partition_point(|entry| entry.prefix.len() >= length)..];
         }
@@ -137,10 +188,20 @@ fn hold(conditions: &Match, head: &impl RequestHead, tail: &[u8]) -> bool {
             true => value == head.host(),
             false => head.header_values(name.as_str()).any(|sent| value == sent),
         })
-        && conditions.query.iter().all(|(name, value)| {
-            let mut parameters = form_urlencoded::parse(head.path_and_query().1.get(1..).unwrap_or("").as_bytes());
-            parameters.find(|(sent, _)| sent == &**name).is_some_and(|(_, sent)| sent == **value)
+        && conditions.query.iter().all(|(name, value)| parameter(head, name).is_some_and(|sent| sent == **value))
+        && conditions.patterns.iter().all(|(subject, pattern)| match subject {
+            // The caller has the path's key.
+            Subject::Path => true,
+            Subject::Header(name) if name == HOST => pattern.is_match(head.host_bytes()),
+            Subject::Header(name) => head.header_values(name.as_str()).any(|sent| pattern.is_match(sent)),
+            Subject::Query(name) => parameter(head, name).is_some_and(|sent| pattern.is_match(sent.as_bytes())),
         })
+}
+
+/// The first value of a query parameter.
+fn parameter<'h>(head: &'h impl RequestHead, name: &str) -> Option<Cow<'h, str>> {
+    let mut parameters = form_urlencoded::parse(head.path_and_query().1.get(1..).unwrap_or("").as_bytes());
+    parameters.find(|(sent, _)| sent == name).map(|(_, value)| value)
 }
 
 #[cfg(test)]
@@ -175,6 +236,7 @@ mod tests {
                     method: random.choice([None, Some(Method::GET), Some(Method::POST)]).unwrap(),
                     headers: Vec::from_iter(random.bool().then(|| ("x".parse().unwrap(), random.u16(1..3).into()))),
                     query: Vec::from_iter(random.bool().then(|| ("q".into(), random.u8(1..3).to_string().into()))),
+                    patterns: [].into(),
                 };
                 Rule { matches: vec![conditions], ..Rule::default() }
             };
@@ -183,7 +245,9 @@ mod tests {
             let head = Request::get(format!("{path}?q=%31&q=2")).header("x", "1").body(()).unwrap().into_parts().0;
             let ranked =
                 (0..30).filter_map(|index| Some((rank(&route.rules[index].matches[0], &path)?, Reverse(index))));
-            let found = RuleIndex::new(&LiveRule::all_of(&route)).find(&head, &path).map(|(rule, _)| rule.index);
+            let found = RuleIndex::new(&LiveRule::all_of(&route, &mut Registry::default()))
+                .find(&head, &path)
+                .map(|(rule, _)| rule.index);
             assert_eq!(found, ranked.max().map(|(_, Reverse(index))| index), "{path} in {route:?}");
             matched += usize::from(found.is_some());
         }

@@ -2,11 +2,13 @@
 
 use super::hosts::Names;
 use super::ingress::{self, PortTable};
+use crate::guards::Registry;
 use crate::revision::Revision;
 use arc_swap::{ArcSwap, Guard};
 use policy::revision::RevisionId;
 use policy::world::Routes;
-use routes::{RouteConfig, Target};
+use routes::Target;
+use routes::internal::RouteConfig;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
@@ -36,11 +38,19 @@ pub(crate) struct Contents {
     pub(crate) revisions: Arc<Revisions>,
     pub(crate) upstreams: Arc<Names<Arc<Revision>>>,
     pub(crate) ports: BTreeMap<u16, Arc<PortTable>>,
+    guards: Arc<Registry>,
 }
 
 impl Contents {
     pub(crate) fn set_ports(&mut self, config: &RouteConfig) {
-        self.ports = ingress::compile(&config.ports, &self.ports);
+        let guards = Arc::make_mut(&mut self.guards);
+        guards.forget_unused();
+        self.ports = ingress::compile(&config.ports, &self.ports, guards);
+    }
+
+    /// Where requests for HTTPS are sent: the TLS port with the lowest number.
+    pub(crate) fn https_port(&self) -> Option<&PortTable> {
+        self.ports.values().map(|port| &**port).find(|port| port.spec.tls)
     }
 
     pub(super) fn resolve(&self, target: &Target) -> Option<&Arc<Revision>> {

@@ -19,7 +19,7 @@ pub enum Dialect {
     Plain,
     /// `on` and `yes` are text, also where no type is expected.
     StrictBooleans,
-    /// `0644` is octal.
+    /// `0644` is octal, and a document may be large.
     Kubectl,
     /// The bounds that `up` and the simulator document.
     Bounded,
@@ -73,6 +73,10 @@ impl Dialect {
                 // Hundreds of services may well share one anchor.
                 enforce_alias_anchor_ratio: false,
             };
+        }
+        if self == Dialect::Kubectl {
+            // One list may have all of a cluster's objects of a kind.
+            options.budget = serde_saphyr::budget! { max_nodes: 4_000_000, max_events: 8_000_000 };
         }
         options
     }

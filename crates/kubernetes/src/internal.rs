@@ -3,6 +3,9 @@
 pub use crate::cluster::activators::await_unlisted;
 pub use crate::controller::start::{Options as ControllerOptions, start as start_controller};
 pub use crate::controller::uninstall::await_release;
+pub use crate::ingress::Options as IngressOptions;
+pub use crate::ingress::check::{Report as IngressReport, check as check_ingresses};
+pub use crate::ingress::forbidden::auth_server_refusal;
 pub use crate::ingress::publish::start as publish_routes;
 pub use crate::knative::activator::start::{Platform as KnativeActivator, start as start_knative_activator};
 pub use crate::knative::autoscaler::start::{Platform as KnativeAutoscaler, start as start_knative_autoscaler};

@@ -29,7 +29,8 @@ pub fn start_ingress(
     ingress: bool,
     tasks: &mut JoinSet<()>,
 ) -> Receiver<Arc<RouteConfig>> {
-    internal::publish_routes(cluster, bridge::import(world), ingress, tasks)
+    let routes = internal::publish_routes(cluster, bridge::import(world), ingress.then(Default::default), tasks);
+    bridge::convert(routes, routes::internal::export)
 }
 
 pub mod snapshots {
@@ -78,6 +79,7 @@ pub(crate) mod knative_activator {
     pub async fn start(installation: &Installation, config: Config, tasks: &mut JoinSet<()>) -> Platform {
         let current = internal::start_knative_activator(installation, config, tasks).await;
         let (world, routes) = bridge::export_with(current.world, current.routes);
+        let routes = bridge::convert(routes, routes::internal::export);
         Platform { world, routes, certificates: current.certificates, replicas: current.replicas }
     }
 }

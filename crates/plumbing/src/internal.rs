@@ -11,19 +11,21 @@ pub use crate::message::spelling::{describes_client, is_same_name};
 pub use crate::message::upgrade::{decline_http2, upgrade_offers};
 pub use crate::server::blocked_write::{BlockedWrite, Progress};
 pub use crate::server::client_timeouts::{BODY_TIMEOUT, ClientTimeouts, SEND_TIMEOUT, body_timeout_response};
+pub use crate::server::newer_reason::refusal_with_code;
 
 /// The accept loop and the drain of the listeners that are off the request path.
 pub mod accept {
     pub use crate::server::accept::{Limits, drive, next, serve};
 }
 
-use crate::body::Body;
-use crate::body::replay::{PrefixBudget, ReplayBody};
+use crate::body::replay::{Filled, PrefixBudget, ReplayBody};
+use crate::body::{Body, BodyError};
 use crate::message::flags::HeaderFlags;
 use crate::message::headers;
 use crate::protocol::h1::{FastRequest, Rules};
 use crate::server::downstream::Downstream;
 use policy::compat::Compat;
+use std::future::poll_fn;
 use std::sync::Arc;
 
 /// The budget as buffered bodies take it.
@@ -35,6 +37,11 @@ pub fn prefix_budget(budget: &Arc<Budget>) -> PrefixBudget {
 #[inline]
 pub fn replay_body(source: Body, budget: &Arc<Budget>) -> ReplayBody {
     ReplayBody::within(source, budget)
+}
+
+/// Buffers a body until it ends or has `bytes_max`.
+pub async fn read_ahead(body: &ReplayBody, bytes_max: usize) -> Result<Filled, BodyError> {
+    poll_fn(|cx| body.poll_fill_within(cx, bytes_max, |_| {})).await
 }
 
 /// [`headers::to_app`] without adding the peer to `X-Forwarded-For`.

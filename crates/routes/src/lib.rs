@@ -2,82 +2,37 @@
 //!
 //! A platform translates its own objects into one [`RouteConfig`], leaves out
 //! what is invalid and reports it at its source. The activator recompiles only
-//! what is behind a changed [`Arc`], so platforms reuse the unchanged ones.
+//! what is behind a changed `Arc`, so platforms reuse the unchanged ones.
 
+mod config;
+mod guards;
 mod host;
+mod pattern;
+mod released;
 mod rule;
 mod service;
+mod template;
+mod text;
 
+pub use config::{Certificate, Upstream};
 pub use host::Host;
-pub use rule::{Backend, Filters, HeaderChanges, Match, PathMatch, PathRewrite, Redirect, Route, Rule, Target};
+pub use released::{Listener, Match, Port, Route, RouteConfig, Rule};
+pub use rule::{Backend, Filters, HeaderChanges, PathMatch, PathRewrite, Redirect, Target};
 pub use service::{Affinity, ServiceRules, StaticResponse, WaitingPage};
 
-use policy::revision::RevisionId;
-use policy::world::Protocol;
-use std::collections::BTreeMap;
-use std::fmt;
-use std::net::SocketAddr;
-use std::sync::Arc;
-
-/// Everything that the activator routes by. A platform publishes it after the
-/// snapshot that has the revisions it names.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct RouteConfig {
-    /// Zero until the platform has read all its sources; the activator is not ready before.
-    pub version: u64,
-    /// The ingress ports, by the number that the activator binds.
-    pub ports: BTreeMap<u16, Arc<Port>>,
-    /// Backends that we do not scale, by the name in [`Target::Upstream`].
-    pub upstreams: BTreeMap<Arc<str>, Arc<Upstream>>,
-    /// Wake rules and affinity. They apply on every port that leads to the revision.
-    pub services: BTreeMap<RevisionId, Arc<ServiceRules>>,
-}
-
-/// One listening socket. Ports share no routes.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Port {
-    /// The port that clients connect to, for redirects and `X-Forwarded-Port`.
-    pub public_port: u16,
-    /// Whether connections start with a TLS handshake.
-    pub tls: bool,
-    /// The most specific host that covers the SNI name wins, then the first listed.
-    pub certificates: Vec<(Host, Arc<Certificate>)>,
-    /// A request belongs to the most specific listener that covers its host, and to no other.
-    pub listeners: Vec<Listener>,
-}
-
-/// The routes for some of a port's hosts.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Listener {
-    /// Which requests it takes.
-    pub host: Host,
-    /// A route appears once for each of its hosts. Between equal matches the first listed wins.
-    pub routes: Vec<(Host, Arc<Route>)>,
-}
-
-/// A certificate chain and its key. If they cannot be used, the activator keeps
-/// the last good pair of the same name.
-#[derive(Clone, PartialEq, Eq)]
-pub struct Certificate {
-    /// The Secret or file that it came from.
-    pub name: Arc<str>,
-    /// PEM, leaf first.
-    pub chain: Vec<u8>,
-    /// PEM.
-    pub key: Vec<u8>,
-}
-
-impl fmt::Debug for Certificate {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Certificate").field("name", &self.name).finish_non_exhaustive()
-    }
-}
-
-/// A backend that we do not scale. Without endpoints its requests get 503.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Upstream {
-    /// Its ready addresses.
-    pub endpoints: Vec<SocketAddr>,
-    /// What they speak.
-    pub protocol: Protocol,
+/// What the workspace's other crates need of this one beyond its public API. It may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::config::{Listener, Port, RouteConfig};
+    pub use crate::guards::cors::{AllowedOrigins, Cors, Wildcard};
+    pub use crate::guards::spec::GuardsSpec;
+    pub use crate::guards::users::Users;
+    pub use crate::guards::{
+        AuthServer, BasicAuth, ExternalAuth, FixedResponse, Guards, HttpsRedirect, Ranges, RateLimit, UserSource,
+    };
+    pub use crate::pattern::{Pattern, Subject};
+    pub use crate::released::{export, import};
+    pub use crate::rule::{Match, Rewrite, Route, Rule};
+    pub use crate::template::{Template, Variable};
+    pub use crate::text::{List, Size, Text};
 }

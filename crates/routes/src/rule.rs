@@ -1,9 +1,14 @@
 //! Routes: which requests match, how they are changed, and where they go.
 
+use crate::guards::users::Users;
+use crate::guards::{Guards, UserSource};
+use crate::pattern::{Pattern, Subject};
+use crate::template::Template;
 use http::uri::{Authority, PathAndQuery, Scheme};
 use http::{HeaderName, HeaderValue, Method, StatusCode};
 use policy::revision::RevisionId;
 use policy::world::Protocol;
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -39,6 +44,33 @@ pub struct Rule {
     pub request_timeout: Option<Duration>,
     /// Limits one attempt at a backend. Zero lifts a plain upstream's default.
     pub backend_timeout: Option<Duration>,
+    /// Limits a wait for the backend's next bytes.
+    pub read_timeout: Option<Duration>,
+    /// Limits a wait for the backend to take more of the request body.
+    pub send_timeout: Option<Duration>,
+    /// Run before all else. Rules that share the `Arc` share its limits.
+    pub guards: Option<Arc<Guards>>,
+    /// Applied before the filters.
+    pub rewrite: Option<Arc<Rewrite>>,
+}
+
+/// A new target, made of the request's parts and of the groups of a pattern.
+#[derive(Debug, PartialEq)]
+pub struct Rewrite {
+    /// On the path.
+    pub pattern: Option<Pattern>,
+    /// The request's query is appended, unless this ends in `?`.
+    pub target: Template,
+    /// Set if the target is sent to the client, as a redirect.
+    pub redirect: Option<StatusCode>,
+}
+
+impl Rewrite {
+    /// As in nginx, a target with a scheme is a redirect.
+    pub fn new(pattern: Option<Pattern>, target: &str) -> Result<Rewrite, String> {
+        let redirect = ["http://", "https://", "$scheme"].iter().any(|start| target.starts_with(start));
+        Ok(Rewrite { pattern, target: target.parse()?, redirect: redirect.then_some(StatusCode::FOUND) })
+    }
 }
 
 /// Conditions that must all hold. The best match has the most specific host,
@@ -52,6 +84,33 @@ pub struct Match {
     pub headers: Vec<(HeaderName, HeaderValue)>,
     /// Exact values of query parameters, after percent-decoding.
     pub query: Vec<(Box<str>, Box<str>)>,
+    /// One on the path ranks like a prefix of its own length.
+    pub patterns: Box<[(Subject, Pattern)]>,
+}
+
+impl Match {
+    /// Matches the paths that the pattern does.
+    pub fn of_pattern(pattern: Pattern) -> Match {
+        Match { patterns: [(Subject::Path, pattern)].into(), ..Match::default() }
+    }
+
+    pub fn path_pattern(&self) -> Option<&Pattern> {
+        self.patterns.iter().find(|(subject, _)| *subject == Subject::Path).map(|(_, pattern)| pattern)
+    }
+
+    /// The path or its pattern, as it was written.
+    pub fn path_text(&self) -> &str {
+        self.path_pattern().map_or(self.path.text(), Pattern::text)
+    }
+
+    /// The headers that it looks at.
+    pub fn header_names(&self) -> impl Iterator<Item = &HeaderName> {
+        let patterns = self.patterns.iter().filter_map(|(subject, _)| match subject {
+            Subject::Header(name) => Some(name),
+            _ => None,
+        });
+        self.headers.iter().map(|(name, _)| name).chain(patterns)
+    }
 }
 
 /// A condition on the path.
@@ -159,7 +218,27 @@ pub enum Target {
     Unresolved,
 }
 
+impl Route {
+    /// The route with the users of its basic auth. Where `load` has none, requests are refused.
+    pub fn with_users(self: &Arc<Route>, mut load: impl FnMut(&UserSource) -> Option<Arc<Users>>) -> Arc<Route> {
+        let (mut route, mut loaded) = (self.clone(), HashMap::new());
+        for (index, guards) in self.rules.iter().enumerate().filter_map(|(at, rule)| Some((at, rule.guards.as_ref()?)))
+        {
+            if guards.basic_auth.is_some() {
+                let guards = loaded.entry(Arc::as_ptr(guards)).or_insert_with(|| guards.with_users(&mut load));
+                Arc::make_mut(&mut route).rules[index].guards = Some(guards.clone());
+            }
+        }
+        route
+    }
+}
+
 impl Rule {
+    /// Refuses what matches, so that no other rule serves it without its access check.
+    pub fn closed(matches: Vec<Match>) -> Rule {
+        Rule { matches, guards: Some(Guards::closed()), ..Rule::default() }
+    }
+
     /// Checks what the types do not. Platforms publish only rules that pass.
     ///
     /// # Errors
@@ -189,11 +268,14 @@ impl HeaderChanges {
 
     fn validate(&self, field: &str) -> Result<(), String> {
         bounded(field, self.names().count())?;
-        match self.names().find(|name| PROTECTED.contains(&name.as_str()) || name.as_str().starts_with("x-zeroscale-"))
-        {
-            Some(name) => Err(format!("{field}: {name} is set by the proxy and cannot be changed")),
-            None => Ok(()),
-        }
+        self.names().try_for_each(changeable).map_err(|error| format!("{field}: {error}"))
+    }
+}
+
+pub(crate) fn changeable(name: &HeaderName) -> Result<(), String> {
+    match PROTECTED.contains(&name.as_str()) || name.as_str().starts_with("x-zeroscale-") {
+        true => Err(format!("{name} is set by the proxy and cannot be changed")),
+        false => Ok(()),
     }
 }
 

@@ -81,7 +81,7 @@ impl ServiceRules {
 }
 
 impl StaticResponse {
-    fn validate(&self) -> Result<(), String> {
+    pub(crate) fn validate(&self) -> Result<(), String> {
         valid_path("path", &self.path)?;
         match self.status {
             Some(status @ (204 | 205 | 304)) if self.body.as_ref().is_some_and(|body| !body.is_empty()) => {

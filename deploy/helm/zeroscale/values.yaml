@@ -80,6 +80,8 @@ ingress:
   enabled: false
   # New Ingresses without a class get ours.
   defaultClass: false
+  # Only the namespace of a host's oldest Ingress may have rules for it.
+  reserveHosts: false
   # The Service zeroscale-ingress. It also takes externalTrafficPolicy,
   # ipFamilyPolicy, loadBalancerClass and loadBalancerSourceRanges. The Gateways'
   # Services copy all but the annotations.

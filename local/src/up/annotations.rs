@@ -12,7 +12,8 @@ pub(super) const HOSTS: &str = "zeroscale.dev/hosts";
 const STATIC_RESPONSES: &str = "zeroscale.dev/static-responses";
 const WAITING_PAGE: &str = "zeroscale.dev/waiting-page";
 const AFFINITY: &str = "zeroscale.dev/affinity";
-const OURS: [&str; 7] = [LOCAL_COMMAND, SLEEP_AFTER, PORT, HOSTS, STATIC_RESPONSES, WAITING_PAGE, AFFINITY];
+pub(super) const GUARDS: &str = "zeroscale.dev/guards";
+const OURS: [&str; 8] = [LOCAL_COMMAND, SLEEP_AFTER, PORT, HOSTS, STATIC_RESPONSES, WAITING_PAGE, AFFINITY, GUARDS];
 
 const AUTOSCALING: &str = "autoscaling.knative.dev/";
 
@@ -37,6 +38,8 @@ impl<'a> Own<'a> {
                 field.unknown(key, ours());
             } else if key.starts_with(AUTOSCALING) && !scaling().any(|known| known == key) {
                 field.unknown(key, scaling());
+            } else if key == GUARDS {
+                field.required();
             }
         }
         for (_, field) in service.entries().filter(|(key, _)| key.starts_with(AUTOSCALING)) {

@@ -1,11 +1,12 @@
 //! Reads all files into one [`Manifest`]: Knative Services, lists of them, and `ingress` documents.
 
-use super::annotations::{HOSTS, Own, PORT};
+use super::annotations::{GUARDS, HOSTS, Own, PORT};
 use super::revision::{self, Defaults};
 use super::template::{self, Template};
 use super::traffic::{self, Target};
 use super::yaml::{self, Errors, Field};
 use crate::settings::NAME_MAX;
+use routes::internal::{Guards, GuardsSpec, UserSource, Users};
 use routes::{Certificate, Host, ServiceRules};
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
@@ -37,6 +38,8 @@ pub(super) struct Service {
     pub(super) hosts: Vec<Host>,
     pub(super) port: Option<(u16, String)>,
     pub(super) rules: Option<Arc<ServiceRules>>,
+    /// They do not apply to its siblings' requests.
+    pub(super) guards: Option<Arc<Guards>>,
 }
 
 /// A name and its place.
@@ -52,14 +55,14 @@ pub(super) struct Listener {
 struct Reader<'a> {
     manifest: Manifest,
     defaults: &'a Defaults,
-    /// The certificate and key files that were named.
-    pem_files: Vec<PathBuf>,
+    /// The certificate, key and htpasswd files that were named.
+    other_files: Vec<PathBuf>,
 }
 
 /// The manifest or its errors, and the further files that it depends on.
 pub(super) fn read(files: &[PathBuf], defaults: &Defaults) -> (Result<Manifest, Vec<String>>, Vec<PathBuf>) {
     let errors = Errors::default();
-    let mut reader = Reader { manifest: Manifest::default(), defaults, pem_files: Vec::new() };
+    let mut reader = Reader { manifest: Manifest::default(), defaults, other_files: Vec::new() };
     for file in files {
         let folder =
             std::path::absolute(file).ok().and_then(|file| Some(file.parent()?.to_owned())).unwrap_or_default();
@@ -68,7 +71,7 @@ pub(super) fn read(files: &[PathBuf], defaults: &Defaults) -> (Result<Manifest, 
         }
     }
     reader.manifest.check_conflicts(&errors);
-    (errors.or(reader.manifest), reader.pem_files)
+    (errors.or(reader.manifest), reader.other_files)
 }
 
 impl Reader<'_> {
@@ -122,8 +125,26 @@ impl Reader<'_> {
             hosts: hosts(&own.get(HOSTS)),
             port: port(&own.get(PORT)).map(|port| (port, own.get(PORT).place())),
             rules: Some(own.rules()).filter(|rules| *rules != ServiceRules::default()).map(Arc::new),
+            guards: self.guards(&own.get(GUARDS), folder),
         };
         self.manifest.services.insert(name, service);
+    }
+
+    fn guards(&mut self, field: &Field<'_>, folder: &Path) -> Option<Arc<Guards>> {
+        let spec: Option<GuardsSpec> = field.embedded(|field| field.clone().required().typed(|_, _| None));
+        let guards = Arc::new(spec?.resolve().map_err(|error| field.error(error)).ok()?);
+        Some(guards.with_users(|source| {
+            let UserSource::File(path) = source else {
+                return field.invalid("basicAuth.secret: there are Secrets only on Kubernetes; set file");
+            };
+            let path = folder.join(path);
+            self.other_files.push(path.clone());
+            let users = yaml::bytes(&path).and_then(|bytes| Users::parse(&input::file::unicode(&bytes)?));
+            users
+                .map(Arc::new)
+                .map_err(|error| field.error(format_args!("basicAuth.file: {}: {error}", path.display())))
+                .ok()
+        }))
     }
 
     fn listener(&mut self, listener: Field<'_>, folder: &Path) {
@@ -144,7 +165,7 @@ impl Reader<'_> {
         let [chain, key] = ["certificate", "key"].map(|name| {
             let field = entry.get(name).required();
             let path = folder.join(field.text()?);
-            self.pem_files.push(path.clone());
+            self.other_files.push(path.clone());
             let bytes = yaml::bytes(&path).map_err(|error| field.error(format_args!("{}: {error}", path.display())));
             Some((path, bytes.ok()?))
         });

@@ -11,7 +11,8 @@ use crate::instance::overview::Share;
 use crate::instance::sockets::Sockets;
 use activator::Activator;
 use plumbing::net::listen::listen;
-use routes::{Backend, Filters, Host, Listener, Port, Route, RouteConfig, Rule, Target};
+use routes::internal::{Guards, Listener, Port, Route, RouteConfig, Rule};
+use routes::{Backend, Filters, Host, Target};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -98,16 +99,20 @@ impl Ports {
         let mut config = RouteConfig { version, ..RouteConfig::default() };
         let mut by_host = Vec::new();
         for ((name, service), shares) in manifest.services.iter().filter_map(|it| Some((it, traffic.get(it.0)?))) {
-            let split = route(name, shares.iter().map(|share| (share, share.percent)));
+            let (weights, guards) = (shares.iter().map(|share| (share, share.percent)), service.guards.as_ref());
+            let split = route(name, weights.clone(), guards);
             let hosts = service.hosts.iter().cloned().chain([local_host(name, None)]);
             by_host.extend(hosts.map(|host| (host, split.clone())));
             for share in shares {
-                by_host
-                    .extend(share.tag.as_deref().map(|tag| (local_host(name, Some(tag)), route(name, [(share, 1)]))));
+                by_host.extend(
+                    share.tag.as_deref().map(|tag| (local_host(name, Some(tag)), route(name, [(share, 1)], guards))),
+                );
                 config.services.extend(service.rules.clone().map(|rules| (revision::id(&share.revision), rules)));
             }
-            for number in service.port.iter().map(|(port, _)| port).chain(self.internal.get(name)) {
-                config.ports.insert(*number, Arc::new(port(*number, vec![(Host::Any, split.clone())])));
+            let internal = guards.map_or_else(|| split.clone(), |_| route(name, weights, None));
+            let public = service.port.as_ref().map(|(number, _)| (number, split));
+            for (number, route) in public.into_iter().chain(self.internal.get(name).zip(Some(internal))) {
+                config.ports.insert(*number, Arc::new(port(*number, vec![(Host::Any, route)])));
             }
         }
         for (number, listener) in &manifest.listeners {
@@ -125,12 +130,16 @@ fn port(public_port: u16, routes: Vec<(Host, Arc<Route>)>) -> Port {
     Port { public_port, listeners: vec![Listener { host: Host::Any, routes }], ..Port::default() }
 }
 
-fn route<'a>(name: &str, shares: impl IntoIterator<Item = (&'a Share, u32)>) -> Arc<Route> {
+fn route<'a>(
+    name: &str,
+    shares: impl IntoIterator<Item = (&'a Share, u32)>,
+    guards: Option<&Arc<Guards>>,
+) -> Arc<Route> {
     let backends = shares.into_iter().filter(|(_, weight)| *weight > 0).map(|(share, weight)| Backend {
         target: Target::Revision(revision::id(&share.revision)),
         weight,
         filters: Filters::default(),
     });
-    let rules = vec![Rule { backends: backends.collect(), ..Rule::default() }];
+    let rules = vec![Rule { backends: backends.collect(), guards: guards.cloned(), ..Rule::default() }];
     Arc::new(Route { name: name.into(), rules, probe_hash: None })
 }

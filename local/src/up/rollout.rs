@@ -12,7 +12,7 @@ use crate::instance::actions::{Action, Actions};
 use crate::instance::overview::{Overview, ServiceRoute, Share};
 use crate::instance::state::State;
 use crate::signals;
-use routes::RouteConfig;
+use routes::internal::RouteConfig;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -75,7 +75,7 @@ impl Rollout {
         ports: Ports,
     ) -> Rollout {
         let routes = watch::Sender::default();
-        components.activator.serve_routes(routes.subscribe(), components.address.ip());
+        activator::internal::serve_routes(&components.activator, routes.subscribe(), components.address.ip());
         Rollout {
             actions: components.actions.clone(),
             defaults,

@@ -28,8 +28,8 @@ impl Files {
     pub(super) async fn read(&mut self) -> Result<Manifest, Vec<String>> {
         let (paths, defaults) = (self.paths.clone(), self.defaults.clone());
         let read = tokio::task::spawn_blocking(move || manifest::read(&paths, &defaults)).await;
-        let (manifest, pem_files) = read.map_err(|error| vec![error.to_string()])?;
-        self.watch.set(self.paths.iter().cloned().chain(pem_files).collect());
+        let (manifest, other_files) = read.map_err(|error| vec![error.to_string()])?;
+        self.watch.set(self.paths.iter().cloned().chain(other_files).collect());
         manifest
     }
 

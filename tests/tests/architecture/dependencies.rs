@@ -56,7 +56,7 @@ fn the_sidecar_has_no_pooled_client() {
 
 #[test]
 fn the_core_depends_only_on_a_hash_function() {
-    assert_eq!(&needs("policy") - &needs("md-5"), BTreeSet::from(["md-5".to_owned()]));
+    assert_eq!(&needs("policy") - &needs("md-5@0.11"), BTreeSet::from(["md-5".to_owned()]));
 }
 
 #[test]

@@ -122,6 +122,10 @@ impl<T: Entry> Cache<T> {
         self.synced.cancelled().await;
     }
 
+    pub(crate) fn is_synced(&self) -> bool {
+        self.synced.is_cancelled()
+    }
+
     /// Follows the API server. `changed` gets both the old and the new entry of
     /// each change. While the server is unreachable the entries stay. So does the
     /// entry of an object that no longer decodes, until its deletion begins.
@@ -134,10 +138,21 @@ impl<T: Entry> Cache<T> {
 
     /// Like [`Cache::watch`], also for a resource that is named at run time.
     pub(crate) async fn follow(&self, api: Api<Decoded<T::Object>>, kind: &str, changed: impl Fn(&Name, &T)) {
+        self.follow_selected(api, kind, T::FIELDS, changed).await;
+    }
+
+    /// Like [`Cache::follow`], with a field selector that is chosen at run time.
+    pub(crate) async fn follow_selected(
+        &self,
+        api: Api<Decoded<T::Object>>,
+        kind: &str,
+        fields: Option<&str>,
+        changed: impl Fn(&Name, &T),
+    ) {
         let errors = metrics::counter!(super::WATCH_ERRORS, "kind" => kind.to_owned());
         metrics::counter!(UNDECODABLE, "kind" => kind.to_owned()).increment(0);
         let config = watcher::Config {
-            field_selector: T::FIELDS.map(str::to_owned),
+            field_selector: fields.map(str::to_owned),
             label_selector: T::LABELS.map(str::to_owned),
             ..watcher::Config::default().timeout(WATCH_SECONDS).page_size(PAGE)
         };

@@ -33,6 +33,7 @@ pub struct Options {
     /// Set if workloads' NetworkPolicies are copied: the callers of a service without one. Empty means everybody.
     pub(crate) callers: Option<Vec<NetworkPolicyPeer>>,
     pub(crate) omits_deletion_cost: bool,
+    pub(crate) ingress: crate::ingress::Options,
 }
 
 impl Options {
@@ -47,6 +48,7 @@ impl Options {
             security_context: env.own("ZEROSCALE_SIDECAR_SECURITY_CONTEXT", json::<Map<_, _>>).map(Value::Object),
             callers: env.own("ZEROSCALE_DEFAULT_CALLERS", json),
             omits_deletion_cost: env.own("ZEROSCALE_DELETION_COST", json) == Some(false),
+            ingress: crate::ingress::Options::read(env),
         }
     }
 }
@@ -61,6 +63,7 @@ pub fn start(
 ) -> Platform {
     metrics::describe_counter!(ERRORS, "Reconciles that failed and will be retried.");
     metrics::counter!(ERRORS).increment(0);
+    let ingress_options = options.ingress;
     let signals = Arc::new(signals::Sources::new(cluster.clone(), config.sink));
     let world = publish::start(cluster.clone(), Reader::Autoscaler(signals.clone()), &mut tasks);
     let reporter = Reporter { controller: names::AUTOSCALER.to_owned(), instance: Some(config.pod.clone()) };
@@ -98,7 +101,7 @@ pub fn start(
     tasks.spawn(scale::take_orders(context.clone(), received));
     tasks.spawn(workers::run(context.clone()));
     if config.ingress {
-        let sources = Sources::watch(&context.cluster, &mut tasks);
+        let sources = Sources::watch(&context.cluster, ingress_options, &mut tasks);
         tasks.spawn(ingress::run(context.clone(), sources));
     }
     tasks.spawn(probes::follow_unreachable(context.clone()));

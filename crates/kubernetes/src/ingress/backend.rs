@@ -6,7 +6,8 @@ use super::{Problem, Translation};
 use crate::api::{self, PortRef};
 use crate::cluster::Name;
 use policy::world::Protocol;
-use routes::{Backend, Filters, Route, Rule, Target, Upstream};
+use routes::internal::{Route, Rule};
+use routes::{Backend, Filters, Target, Upstream};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
@@ -152,6 +153,10 @@ impl Template {
         rules.reserve_exact(1);
         rules.push(rule);
         Ok(())
+    }
+
+    pub(super) fn controls_access(&self) -> bool {
+        self.route.rules.iter().flat_map(|rule| &rule.guards).any(|guards| guards.controls_access())
     }
 
     /// Returns the route to serve, and adds its upstreams and problems to `into`.

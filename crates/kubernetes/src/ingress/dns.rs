@@ -55,7 +55,7 @@ async fn resolve(host: Arc<str>) -> std::io::Result<Vec<IpAddr>> {
 }
 
 /// The API server's rule for endpoints. It keeps a route from exposing the pod's loopback or a link-local service.
-fn is_allowed(ip: &IpAddr) -> bool {
+pub(super) fn is_allowed(ip: &IpAddr) -> bool {
     let ip = ip.to_canonical();
     let link_local = match ip {
         IpAddr::V4(ip) => ip.is_link_local(),

@@ -1,10 +1,19 @@
 //! The addresses that a plain upstream must not have. A tenant can name any in an ExternalName or an EndpointSlice.
 
-use crate::cluster::Name;
 use crate::cluster::reserved::{Owner, Reserved};
 use crate::cluster::scaled::Scaled;
+use crate::cluster::{Cluster, Name};
 use std::collections::HashMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+/// Says why a route of a namespace must not call an auth server at an address.
+pub fn auth_server_refusal(cluster: Arc<Cluster>) -> impl Fn(&str, IpAddr) -> Option<&'static str> {
+    move |namespace, ip| match super::dns::is_allowed(&ip) {
+        true => Reserved::now(&cluster).against(namespace, ip).filter(|it| **it != Owner::Ingress).map(Owner::refusal),
+        false => Some("the address is loopback or link-local"),
+    }
+}
 
 #[derive(Default)]
 pub(super) struct Forbidden {

@@ -5,23 +5,32 @@
 //!
 //! | step | module |
 //! | --- | --- |
-//! | watch objects and parse each once | `sources`, `objects` |
-//! | resolve one object's references, without I/O | `networking`, `gateway`, `knative`, `backend` |
+//! | watch objects and parse each once | `sources`, `objects`, `users` |
+//! | read an Ingress's annotations | `annotations` |
+//! | resolve one object's references, without I/O | `networking`, `canary`, `gateway`, `knative`, `backend` |
 //! | redo only what a change affects | `table` |
+//! | decide between objects | `hosts`, `conflicts` |
+//! | judge Ingresses without a cluster | `check` |
 //! | hand the result to the activator | `publish`, `dns` |
 //!
 //! Another kind of route needs a cache in `sources` and a function that returns a `Translation`.
 
+mod annotations;
 mod backend;
+mod canary;
+pub(crate) mod check;
+mod conflicts;
 mod dns;
-mod forbidden;
+pub(crate) mod forbidden;
 pub(crate) mod gateway;
+mod hosts;
 pub(crate) mod knative;
 mod networking;
 pub(crate) mod objects;
 pub(crate) mod publish;
 pub(crate) mod sources;
 pub(crate) mod table;
+mod users;
 
 pub use crate::released::start_ingress as start;
 
@@ -31,8 +40,27 @@ use backend::BackendRef;
 use gateway::api::Reference;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::ObjectMeta;
-use routes::{Certificate, Host, Route};
+use plumbing::config::env::Env;
+use routes::internal::Route;
+use routes::{Certificate, Host};
 use std::sync::Arc;
+
+/// The chart's values for the ingress, which both programs must agree on.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Options {
+    /// Only the namespace that owns a host may have Ingress rules for it.
+    reserves_hosts: bool,
+}
+
+impl Options {
+    /// From the environment; errors are collected in `env`.
+    pub fn read(env: &mut Env) -> Options {
+        Options { reserves_hosts: env.flag("ZEROSCALE_INGRESS_RESERVE_HOSTS") }
+    }
+}
+
+/// The reason of a problem for which requests are refused.
+const CLOSED: &str = "RouteClosed";
 
 /// Something wrong with an object. It becomes a condition or an Event.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -44,6 +72,11 @@ pub(crate) struct Problem {
 impl Problem {
     pub(crate) fn new(reason: &'static str, message: impl Into<String>) -> Problem {
         Problem { reason, message: message.into() }
+    }
+
+    /// A problem for which the routes fail closed.
+    fn closing(field: &str, cause: impl std::fmt::Display) -> Problem {
+        Problem::new(CLOSED, format!("{field}: {cause}; requests get 503"))
     }
 
     /// Puts the field's path before the message.
@@ -101,6 +134,10 @@ pub(crate) struct Translation {
     pub(crate) invalid: Vec<Problem>,
     /// References that lead nowhere.
     pub(crate) unresolved: Vec<Problem>,
+    /// Set for an Ingress that takes part in a canary.
+    canaries: Option<Box<canary::Usage>>,
+    /// The keys under which other Ingresses read this one.
+    influence: Box<[Key]>,
 }
 
 /// What a route object adds to the activator's configuration.

@@ -10,7 +10,7 @@ use crate::cluster::reserved::Reserved;
 use crate::cluster::scaled::Scaled;
 use crate::cluster::{Cluster, Name};
 use policy::internal::Snapshot;
-use routes::RouteConfig;
+use routes::internal::RouteConfig;
 use std::collections::{HashMap, HashSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -24,12 +24,12 @@ use tokio::time::{MissedTickBehavior, interval, sleep};
 pub fn start(
     cluster: Arc<Cluster>,
     world: watch::Receiver<Arc<Snapshot>>,
-    ingress: bool,
+    ingress: Option<super::Options>,
     tasks: &mut JoinSet<()>,
 ) -> watch::Receiver<Arc<RouteConfig>> {
-    let sources = if ingress { Sources::watch(&cluster, tasks) } else { Arc::default() };
+    let sources = ingress.map(|options| Sources::watch(&cluster, options, tasks)).unwrap_or_default();
     let (sender, receiver) = watch::channel(Arc::default());
-    tasks.spawn(Publisher::new(sources, ingress).run(cluster, world, sender));
+    tasks.spawn(Publisher::new(sources, ingress.is_some()).run(cluster, world, sender));
     receiver
 }
 
@@ -86,7 +86,7 @@ impl Publisher {
                 self.forbidden.set_reserved(Reserved::now(&cluster));
             }
             self.update();
-            let is_complete = self.config.version > 0 || self.lookups.is_idle();
+            let is_complete = self.config.version > 0 || self.lookups.is_idle() && !self.table.awaits_secrets();
             if is_complete && !Arc::ptr_eq(&self.config, &sender.borrow()) {
                 Arc::make_mut(&mut self.config).version += 1;
                 sender.send_replace(self.config.clone());
@@ -150,7 +150,8 @@ impl Publisher {
     pub(super) fn update(&mut self) -> bool {
         let update = self.table.update(&self.sources, Some(&self.local));
         if self.ingress && (update.rerouted || self.config.ports.is_empty()) {
-            let ports = if self.knative { super::knative::ports(&self.table) } else { self.table.ports() };
+            let ports =
+                if self.knative { super::knative::ports(&self.table) } else { self.table.ports(self.sources.options) };
             let ports = ports.into_iter().map(|(number, port)| {
                 let same = self.config.ports.get(&number).filter(|old| ***old == port);
                 (number, same.cloned().unwrap_or_else(|| Arc::new(port)))

@@ -1,16 +1,17 @@
 //! The watched objects, and reads of them that record what a result depends on.
 
-use super::Problem;
 use super::backend::Cover;
 use super::gateway::route::RouteInfo;
 use super::gateway::{ClassInfo, GatewayInfo, api};
 use super::knative::KnativeIngress;
 use super::networking::IngressInfo;
 use super::objects::{EndpointsInfo, GrantInfo, NamespaceInfo, SecretInfo, ServiceInfo};
+use super::users::{UserSecret, UserSecrets};
+use super::{Options, Problem};
 use crate::cluster::cache::{Cache, Entry, Key};
 use crate::cluster::{Changes, Cluster, Name};
 use kube::api::{Api, ApiResource, GroupVersionKind};
-use routes::Certificate;
+use routes::{Certificate, Host};
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::fmt;
 use std::net::IpAddr;
@@ -91,7 +92,8 @@ impl fmt::Display for Id {
 pub(crate) struct Sources {
     /// The namespace of the activators and of the Gateways' Services.
     pub(crate) namespace: Arc<str>,
-    pub(crate) changes: Changes<Id>,
+    pub(crate) options: Options,
+    pub(crate) changes: Arc<Changes<Id>>,
     pub(crate) classes: Cache<ClassInfo>,
     pub(super) gateways: Cache<GatewayInfo>,
     pub(super) http_routes: Cache<RouteInfo>,
@@ -101,14 +103,16 @@ pub(crate) struct Sources {
     pub(super) grants: Cache<GrantInfo>,
     pub(super) namespaces: Cache<NamespaceInfo>,
     pub(super) secrets: Cache<SecretInfo>,
+    pub(super) users: UserSecrets,
     pub(crate) services: Cache<ServiceInfo>,
     pub(super) slices: Cache<EndpointsInfo>,
 }
 
 impl Sources {
     /// Starts the watches in `tasks`.
-    pub(crate) fn watch(cluster: &Cluster, tasks: &mut JoinSet<()>) -> Arc<Sources> {
-        let sources = Arc::new(Sources { namespace: cluster.namespace.as_str().into(), ..Sources::default() });
+    pub(crate) fn watch(cluster: &Cluster, options: Options, tasks: &mut JoinSet<()>) -> Arc<Sources> {
+        let (namespace, users) = (cluster.namespace.as_str().into(), UserSecrets::new(cluster.watch_client.clone()));
+        let sources = Arc::new(Sources { namespace, options, users, ..Sources::default() });
         let (this, client) = (sources.clone(), cluster.watch_client.clone());
         tasks.spawn(async move {
             let custom = |kind: Kind| (kind, kind.resource());
@@ -165,12 +169,27 @@ pub(crate) struct Local {
 pub(super) struct Tracked<T> {
     pub(super) value: T,
     read: Box<[Key]>,
+    /// They are watched for as long as they are held.
+    secrets: Box<[Arc<UserSecret>]>,
 }
 
 impl<T> Tracked<T> {
+    /// True if it was computed before one of its Secrets had been read.
+    pub(super) fn awaits_secrets(&self) -> bool {
+        !self.secrets.is_empty() && self.read.contains(&pending_key())
+    }
+
     pub(super) fn is_stale(&self, changed: &BTreeSet<Key>) -> bool {
         self.read.iter().any(|key| changed.contains(key))
     }
+}
+
+pub(super) fn host_key(host: &Host) -> Key {
+    Key::new((Kind::Ingress, host))
+}
+
+fn pending_key() -> Key {
+    Key::new(Kind::Secret)
 }
 
 /// The only way in which a translation reads other objects.
@@ -178,22 +197,39 @@ pub(super) struct Lookup<'a> {
     pub(super) sources: &'a Sources,
     pub(super) local: Option<&'a Local>,
     read: Vec<Key>,
+    secrets: Vec<Arc<UserSecret>>,
     /// DNS names that are needed and have not been looked up yet.
     pub(super) awaited: Vec<Arc<str>>,
 }
 
 impl<'a> Lookup<'a> {
     pub(super) fn new(sources: &'a Sources, local: Option<&'a Local>) -> Lookup<'a> {
-        Lookup { sources, local, read: Vec::new(), awaited: Vec::new() }
+        Lookup { sources, local, read: Vec::new(), secrets: Vec::new(), awaited: Vec::new() }
     }
 
     pub(super) fn finish<T>(self, value: T) -> Tracked<T> {
-        Tracked { value, read: self.read.into() }
+        Tracked { value, read: self.read.into(), secrets: self.secrets.into() }
     }
 
     pub(super) fn depend_on(&mut self, kind: Kind, name: &Name) -> &'a Sources {
         self.read.push(kind.key(name));
         self.sources
+    }
+
+    /// The Ingresses that change how others' rules for the host are served.
+    pub(super) fn influences(&mut self, host: &Host) -> Vec<Arc<IngressInfo>> {
+        self.read.push(host_key(host));
+        self.sources.ingresses.find(host_key(host))
+    }
+
+    /// Starts or keeps the watch of a Secret with users. `None` until it has been read.
+    pub(super) fn user_secret(&mut self, name: &Name) -> Result<Option<Arc<UserSecret>>, String> {
+        let sources = self.depend_on(Kind::Secret, name);
+        let secret = sources.users.watch(name, &sources.changes)?;
+        self.secrets.push(secret.clone());
+        let known = Some(secret).filter(|secret| secret.is_known());
+        self.read.extend(known.is_none().then(pending_key));
+        Ok(known)
     }
 
     pub(super) fn service(&mut self, name: &Name) -> Option<Arc<ServiceInfo>> {

@@ -1,12 +1,13 @@
 //! The translations of all objects. A change redoes only those that read the changed object.
 
 use super::gateway::{self, Gateway};
+use super::hosts::Hosts;
 use super::sources::{Id, Kind, Local, Lookup, Sources, Tracked};
-use super::{ListenerId, Problem, Translation};
+use super::{ListenerId, Options, Problem, Translation, conflicts};
 use crate::cluster::Name;
-use crate::cluster::cache::Key;
+use crate::cluster::cache::{Entry, Key};
 use crate::names::{INGRESS_HTTP_PORT, INGRESS_HTTPS_PORT};
-use routes::{Host, Listener, Match, PathMatch, Port};
+use routes::internal::{Listener, Port};
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
@@ -36,6 +37,10 @@ impl Table {
         // Routes depend on a Gateway's listeners, and not on its status, which changes with every new route.
         let keys = touched.iter().filter(|id| id.kind != Kind::Gateway).map(|id| id.kind.key(&id.name)).collect();
         let mut update = Update { keys, ..Update::default() };
+        for id in touched.iter().filter(|id| id.kind == Kind::Ingress) {
+            update.keys.extend(self.route(id).iter().flat_map(|old| &old.influence));
+            update.keys.extend(sources.ingresses.get(&id.name).iter().flat_map(|new| new.keys()));
+        }
         let stale = self.gateways.iter().filter(|(_, gateway)| gateway.is_stale(&update.keys));
         touched.extend(stale.map(|(name, _)| Kind::Gateway.id(name)));
         for id in touched.iter().filter(|id| id.kind == Kind::Gateway) {
@@ -83,6 +88,8 @@ impl Table {
         } else if (&new.served, new.origin.created) == (&old.served, old.origin.created) {
             // The activator recompiles what is behind a new `Arc`.
             new.served = old.served;
+            // What a canary is warned of is found with the conflicts.
+            update.rerouted |= new.canaries != old.canaries;
         } else {
             new.served.placements.shrink_to_fit();
             update.rerouted = true;
@@ -113,18 +120,16 @@ impl Table {
         routes
     }
 
-    pub(super) fn ports(&self) -> BTreeMap<u16, Port> {
-        let (mut placed, mut certificates) = (HashMap::<&ListenerId, Vec<_>>::new(), Vec::new());
-        for (_, Translation { served, .. }) in self.by_precedence() {
-            certificates.extend_from_slice(&served.certificates);
-            for place in &served.placements {
-                placed.entry(&place.listener).or_default().push((place.host.clone(), place.route.clone()));
-            }
+    pub(super) fn ports(&self, options: Options) -> BTreeMap<u16, Port> {
+        let (routes, mut placed) = (self.by_precedence(), HashMap::<ListenerId, Vec<_>>::new());
+        for place in routes.iter().filter(|(id, _)| id.kind != Kind::Ingress).flat_map(|(_, it)| &it.served.placements)
+        {
+            placed.entry(place.listener.clone()).or_default().push((place.host.clone(), place.route.clone()));
         }
-        let mut placed: HashMap<ListenerId, _> = placed.into_iter().map(|(id, all)| (id.clone(), all)).collect();
         let mut take = |listener| placed.remove(&listener).unwrap_or_default();
-        let routes = [ListenerId::Ingress, ListenerId::DefaultBackend].into_iter().flat_map(&mut take).collect();
-        let http = Port { public_port: 80, listeners: vec![Listener { host: Host::Any, routes }], ..Port::default() };
+        let hosts = Hosts::new(&routes, options);
+        let (http, certificates) =
+            (Port { public_port: 80, listeners: hosts.listeners(), ..Port::default() }, hosts.certificates());
         let listeners = if certificates.is_empty() { Vec::new() } else { http.listeners.clone() };
         let https = Port { public_port: 443, tls: true, certificates, listeners };
         let mut ports = BTreeMap::from([(INGRESS_HTTP_PORT, http), (INGRESS_HTTPS_PORT, https)]);
@@ -153,37 +158,13 @@ impl Table {
         counts
     }
 
-    /// The objects with a match that never wins, because an equal one takes precedence.
-    pub(crate) fn conflicts(&self) -> HashMap<Id, Problem> {
-        let everything = [Match::default()];
-        let (mut winners, mut conflicts) = (HashMap::new(), HashMap::new());
-        for (id, route) in self.by_precedence() {
-            let rules = route.served.placements.iter().flat_map(|at| at.route.rules.iter().map(move |rule| (at, rule)));
-            for (number, (at, rule)) in rules.enumerate() {
-                for condition in if rule.matches.is_empty() { &everything[..] } else { &rule.matches } {
-                    let Match { path, method, headers, query } = condition;
-                    let text =
-                        if let PathMatch::Prefix(text) = path { text.trim_end_matches('/') } else { path.text() };
-                    let key =
-                        Key::new((&at.listener, &at.host, std::mem::discriminant(path), text, method, headers, query));
-                    let winner = *winners.entry(key).or_insert((id, number));
-                    // Knative may repeat a host within one KIngress.
-                    if winner != (id, number) && !(winner.0 == id && id.kind == Kind::KnativeIngress) {
-                        conflicts.entry(id.clone()).or_insert_with(|| conflict(winner.0, &at.host, path));
-                    }
-                }
-            }
-        }
-        conflicts
+    /// The problems that show only between objects.
+    pub(crate) fn conflicts(&self, options: Options) -> HashMap<Id, Vec<Problem>> {
+        conflicts::find(&self.by_precedence(), options)
     }
-}
 
-fn conflict(winner: &Id, host: &Host, path: &PathMatch) -> Problem {
-    let host = match host {
-        Host::Exact(name) => name.to_string(),
-        Host::OneLabel(domain) | Host::Subdomains(domain) => format!("*.{domain}"),
-        Host::Any => "*".to_owned(),
-    };
-    let message = format!("an equal match for {host}{} in {winner} takes precedence", path.text());
-    Problem::new("RouteConflict", message)
+    /// True while a route is closed only because its Secret has not been read yet.
+    pub(super) fn awaits_secrets(&self) -> bool {
+        self.routes.values().any(|route| route.awaits_secrets())
+    }
 }

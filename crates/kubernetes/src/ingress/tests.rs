@@ -43,7 +43,7 @@ fn gateway(listener: Value) -> Value {
     json!({"spec": {"gatewayClassName": "ours", "listeners": [base]}})
 }
 
-fn route(rules: Value) -> Value {
+pub(super) fn route(rules: Value) -> Value {
     json!({"spec": {"parentRefs": [{"namespace": "shop", "name": "edge"}], "rules": rules}})
 }
 
@@ -57,7 +57,7 @@ pub(super) fn slice(manager: &str, ip: &str) -> Value {
 }
 
 /// A Gateway, a Service and a route between them.
-fn shop() -> Publisher {
+pub(super) fn shop() -> Publisher {
     let mut shop = Publisher::new(Arc::default(), true);
     let service = json!({"spec": {"ports": [{"port": 80, "targetPort": GATEWAY_PORT}]}});
     put(&mut shop, Kind::HttpRoute, "shop/web", to_web());
@@ -68,7 +68,7 @@ fn shop() -> Publisher {
     shop
 }
 
-fn served(publisher: &Publisher) -> Vec<Arc<Route>> {
+pub(super) fn served(publisher: &Publisher) -> Vec<Arc<Route>> {
     publisher.config.ports[&GATEWAY_PORT].listeners[0].routes.iter().map(|(_, route)| route.clone()).collect()
 }
 
@@ -94,7 +94,10 @@ fn a_change_replaces_only_what_depends_on_it() {
     assert!(Arc::ptr_eq(&before.ports[&GATEWAY_PORT], &shop.config.ports[&GATEWAY_PORT]));
     put(&mut shop, Kind::HttpRoute, "shop/www", to_web());
     assert!(Arc::ptr_eq(&first, &served(&shop)[0]));
-    assert_eq!(shop.table.conflicts().into_keys().collect::<Vec<_>>(), [Kind::HttpRoute.id(&name("shop/www"))]);
+    assert_eq!(
+        shop.table.conflicts(Options::default()).into_keys().collect::<Vec<_>>(),
+        [Kind::HttpRoute.id(&name("shop/www"))]
+    );
     for route in ["shop/web", "shop/www"] {
         put(&mut shop, Kind::HttpRoute, route, Value::Null);
     }
@@ -201,4 +204,35 @@ fn an_upstream_never_has_a_reserved_address_whichever_comes_first() {
         put(&mut shop, Kind::EndpointSlice, "shop/web", slice("other", "::ffff:10.0.0.1"));
         assert_eq!(endpoints(&shop) != "[]", is_served, "{owner:?}");
     }
+}
+
+#[test]
+fn gateway_matches_may_be_patterns_and_an_invalid_one_does_not_open_a_guarded_rule() {
+    let mut shop = shop();
+    let rule = |path: &str| {
+        let pattern = |name: &str, value: &str| json!({"type": "RegularExpression", "name": name, "value": value});
+        let matches = json!([{"path": pattern("", path), "headers": [pattern("X-A", "v.")], "queryParams": [pattern("q", "[0-9]+")]}]);
+        let cors = json!({"type": "CORS", "cors": {"allowOrigins": ["*"], "allowCredentials": true}});
+        json!({"matches": matches, "filters": [cors], "backendRefs": [{"name": "web", "port": 80}]})
+    };
+    let mut web = route(json!([rule("/a/.+"), rule("/b/(?!x)")]));
+    put(&mut shop, Kind::HttpRoute, "shop/web", web.clone());
+    let [only] = &served(&shop)[0].rules[..] else { panic!("the invalid rule is dropped") };
+    let values = [&b"/a/b"[..], b"v1", b"12"];
+    assert!(
+        only.matches[0]
+            .patterns
+            .iter()
+            .zip(values)
+            .all(|((_, it), value)| it.is_match(value) && !it.is_match(&[b"x", value].concat()))
+    );
+    assert_eq!(
+        only.guards.as_ref().unwrap().cors.as_ref().unwrap().headers(Some(b"https://a"), None)[0].1,
+        "https://a"
+    );
+
+    web["metadata"] = json!({"annotations": {"zeroscale.dev/guards": "allow: 192.0.2.0/24"}});
+    put(&mut shop, Kind::HttpRoute, "shop/web", web);
+    let guards: Vec<_> = served(&shop)[0].rules.iter().map(|rule| rule.guards.clone().unwrap()).collect();
+    assert!(guards[0].allow.is_some() && guards[0].cors.is_some() && guards[1].closed);
 }

@@ -6,7 +6,7 @@ use super::read::{self, Fault};
 use super::watch::{DirWatcher, FileVersion};
 use super::{Health, LOOK_EVERY, Source, folder, resolve};
 use policy::internal::Snapshot;
-use routes::RouteConfig;
+use routes::internal::RouteConfig;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch as channel;
@@ -16,8 +16,8 @@ use tokio::time::Instant;
 /// The polling interval where the kernel reports changes, which excludes those of parent directories.
 pub(super) const SLOW_POLL: Duration = Duration::from_secs(10);
 
-/// How often certificate files are read again.
-const CERTIFICATES_EVERY: Duration = Duration::from_secs(1);
+/// How often certificate and htpasswd files are read again.
+const FILES_EVERY: Duration = Duration::from_secs(1);
 /// How long a file may lack its last line before that is an error; a write may be in progress.
 const UNFINISHED_MAX: Duration = Duration::from_millis(300);
 
@@ -88,8 +88,8 @@ impl Follower {
         loop {
             self.poll().await;
             let mut interval = SLOW_POLL;
-            if self.ingress.has_certificates() {
-                interval = CERTIFICATES_EVERY;
+            if self.ingress.has_files() {
+                interval = FILES_EVERY;
                 self.publish_routes().await;
             }
             // Changes from before a directory was watched produce no event.

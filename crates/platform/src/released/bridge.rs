@@ -23,7 +23,15 @@ pub fn export_with<R: Clone + Send + Sync + 'static>(
 /// Released snapshots as current ones.
 pub fn import(world: Receiver<Arc<released::Snapshot>>) -> Receiver<Arc<Snapshot>> {
     let mut converter = Converter::default();
-    mirror(world, watch::channel(()).1, move |snapshot| converter.import(snapshot, &Frontends::new())).0
+    convert(world, move |snapshot| converter.import(snapshot, &Frontends::new()))
+}
+
+/// Publishes each value of `from` converted.
+pub fn convert<A: Send + Sync + 'static, B: Send + Sync + 'static>(
+    from: Receiver<Arc<A>>,
+    convert: impl FnMut(&A) -> B + Send + 'static,
+) -> Receiver<Arc<B>> {
+    mirror(from, watch::channel(()).1, convert).0
 }
 
 /// Publishes each value of `from` converted, and then the value of `after` that followed it.

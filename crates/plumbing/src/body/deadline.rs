@@ -9,6 +9,9 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use tokio::time::Instant;
 
+/// The end of an upload wakes nobody, so it is looked for this often while a send timeout runs.
+const UPLOAD_POLL: std::time::Duration = std::time::Duration::from_millis(250);
+
 /// Tracks the three timeouts with one timer.
 pub struct Deadlines {
     total: Instant,
@@ -18,6 +21,8 @@ pub struct Deadlines {
     last_write: Instant,
     /// Its progress restarts the idle timeout too.
     pub(super) upload: Option<Upload>,
+    /// `idle` is the send timeout, until the upload ends.
+    sending: bool,
     sleep: Box<Sleep>,
 }
 
@@ -42,6 +47,7 @@ impl Deadlines {
             idle: timeouts.idle,
             last_write: began,
             upload: None,
+            sending: false,
             // The first poll moves it to the earliest deadline.
             sleep: timer.unwrap_or_else(|| Box::new(wheel.sleep_until(total))),
         }
@@ -71,10 +77,35 @@ impl Deadlines {
         self.last_write = at;
     }
 
+    /// Replaces the idle timeout while the upload lasts, and returns it.
+    pub(super) fn begin_sending(&mut self, timeout: Option<std::time::Duration>) -> Option<std::time::Duration> {
+        self.sending = true;
+        std::mem::replace(&mut self.idle, timeout)
+    }
+
+    #[cold]
+    fn follow_upload(&mut self) {
+        let (Some(upload), now) = (&self.upload, Instant::now()) else { return };
+        if let Some(timeout) = upload.next_timeout() {
+            (self.sending, self.idle, self.last_write) = (false, timeout, now);
+            return;
+        }
+        // A slow client is a matter for the body timeout.
+        if upload.is_awaited() {
+            self.last_write = now;
+        }
+        if !(now..=now + UPLOAD_POLL).contains(&self.sleep.deadline()) {
+            self.sleep.reset(now + UPLOAD_POLL);
+        }
+    }
+
     /// Ready with the timeout that expired.
     #[inline]
     pub fn poll_passed(&mut self, cx: &mut Context<'_>) -> Poll<Reason> {
         loop {
+            if self.sending {
+                self.follow_upload();
+            }
             let (due, reason) = self.next();
             // Move the timer forward at once, but postpone it only when it fires.
             if due < self.sleep.deadline() {

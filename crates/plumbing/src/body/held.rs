@@ -2,7 +2,7 @@
 //! that the connection has received for it.
 
 use super::BodyError;
-use super::replay::{Filled, ReplayBody};
+use super::replay::{Filled, PREFIX_BYTES_MAX, ReplayBody};
 use crate::admission::budget::{Budget, Charge};
 use crate::protocol::h1::Interim;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ impl HeldMemory {
     pub fn poll_failed(&mut self, cx: &mut Context<'_>) -> Poll<Result<Filled, BodyError>> {
         if let Some(body) = &self.body {
             let limit_reads = |bytes| self.client.iter().for_each(|client| client.limit_reads(Some(bytes)));
-            match body.poll_fill_within(cx, limit_reads) {
+            match body.poll_fill_within(cx, PREFIX_BYTES_MAX, limit_reads) {
                 Poll::Ready(Ok(Filled::Whole | Filled::Prefix)) => {
                     limit_reads(0);
                     self.body = None;

@@ -130,10 +130,9 @@ impl ReplayBody {
         ReplayBody { shared: Arc::new(Mutex::new(state)) }
     }
 
-    /// Switches to `budget`. Call it before anything is buffered.
+    /// Switches to `budget`, unless some of the body is buffered already.
     pub fn charge_to(&self, budget: &PrefixBudget) {
         let mut state = self.shared.lock();
-        debug_assert_eq!(state.kept_bytes, 0, "nothing is kept yet");
         if state.kept_bytes == 0 {
             state.budget = budget.0.clone();
         }
@@ -142,13 +141,15 @@ impl ReplayBody {
     /// Reads ahead until the body ends, the prefix is full or the budget is exhausted. An error means that the client
     /// disconnected.
     pub fn poll_fill(&self, cx: &mut Context<'_>) -> Poll<Result<Filled, BodyError>> {
-        self.poll_fill_within(cx, |_| {})
+        self.poll_fill_within(cx, PREFIX_BYTES_MAX, |_| {})
     }
 
-    /// Like [`ReplayBody::poll_fill`], but calls `limit_reads` before each read with the bytes still wanted.
-    pub(super) fn poll_fill_within(
+    /// Like [`ReplayBody::poll_fill`] up to `bytes_max`. It calls `limit_reads` before each read with the bytes still
+    /// wanted.
+    pub(crate) fn poll_fill_within(
         &self,
         cx: &mut Context<'_>,
+        bytes_max: usize,
         limit_reads: impl Fn(usize),
     ) -> Poll<Result<Filled, BodyError>> {
         let mut state = self.shared.lock();
@@ -158,7 +159,7 @@ impl ReplayBody {
         // Copied and joined, because each frame would pin a read buffer and may hold a single byte.
         let (mut read, had_trailers) = (Vec::new(), state.trailers.is_some());
         let filled = loop {
-            let wanted = PREFIX_BYTES_MAX.saturating_sub(state.kept_bytes + read.len());
+            let wanted = bytes_max.saturating_sub(state.kept_bytes + read.len());
             if state.ended || wanted == 0 {
                 break Poll::Ready(Ok(if state.ended { Filled::Whole } else { Filled::Prefix }));
             }
@@ -245,7 +246,8 @@ impl State {
     /// Buffers data that no view has read, and pays for it and for `more` bytes.
     fn keep(&mut self, data: &[u8], more: usize) {
         if !data.is_empty() {
-            let unread = if self.frames.len() > self.next { self.frames.pop() } else { None };
+            let is_unread = self.frames.len() > self.next;
+            let unread = self.frames.pop_if(|last| is_unread && last.len() < PREFIX_BYTES_MAX);
             self.frames.push([unread.as_deref().unwrap_or_default(), data].concat().into());
         }
         match data.len() + more {

@@ -1,4 +1,4 @@
-//! Watches a request body arrive: applies the body timeout, and records whether the client was slow.
+//! Watches a request body arrive: applies the body timeout and size limit, and records whether the client was slow.
 
 use super::deadline::Deadlines;
 use super::incoming::Incoming;
@@ -33,6 +33,12 @@ struct State {
     waited: Duration,
     failed: bool,
     timed_out: bool,
+    /// The bytes that may still arrive.
+    allowance: Option<u64>,
+    too_large: bool,
+    ended: bool,
+    /// The idle timeout for after the body.
+    read_timeout: Option<Duration>,
 }
 
 impl Upload {
@@ -52,6 +58,27 @@ impl Upload {
     /// Makes progress restart the idle timeout of `deadlines`.
     pub fn extend(&self, deadlines: &mut Deadlines) {
         deadlines.upload = Some(self.clone());
+    }
+
+    /// [`Upload::extend`] with an idle timeout of its own until the body has been sent.
+    pub fn extend_with(&self, deadlines: &mut Deadlines, send_timeout: Option<Duration>) {
+        self.extend(deadlines);
+        self.0.lock().read_timeout = deadlines.begin_sending(send_timeout);
+    }
+
+    /// Makes the body fail instead of exceeding `bytes`. Call it before anything is read.
+    pub fn limit(&self, bytes: u64) {
+        self.0.lock().allowance = Some(bytes);
+    }
+
+    /// What the limit leaves.
+    pub fn allowance(&self) -> Option<u64> {
+        self.0.lock().allowance
+    }
+
+    /// True once the body has exceeded its limit.
+    pub fn is_too_large(&self) -> bool {
+        self.0.lock().too_large
     }
 
     /// Ends the body timeout. In a full-duplex exchange the client may be quiet for long.
@@ -77,6 +104,16 @@ impl Upload {
 
     pub(super) fn last_read(&self) -> Option<Instant> {
         self.0.lock().last_read
+    }
+
+    /// True while it is the client that holds the upload up.
+    pub(super) fn is_awaited(&self) -> bool {
+        self.0.lock().waiting_since.is_some()
+    }
+
+    /// Once the whole body has been read, the idle timeout that follows.
+    pub(super) fn next_timeout(&self) -> Option<Option<Duration>> {
+        Some(self.0.lock()).filter(|state| state.ended).map(|state| state.read_timeout)
     }
 }
 
@@ -109,6 +146,14 @@ impl Watched {
                 state.waited += now - since;
             }
             state.failed |= matches!(frame, Some(Err(_)));
+            state.ended = frame.is_none() || self.incoming.is_end_stream();
+            if let (Some(allowance), Some(Ok(frame))) = (state.allowance, &frame) {
+                state.allowance = allowance.checked_sub(frame.data_ref().map_or(0, Bytes::len) as u64);
+                if state.allowance.is_none() {
+                    (state.too_large, state.failed) = (true, true);
+                    return failure("the request body is too large");
+                }
+            }
             return Poll::Ready(frame);
         }
         state.waiting_since.get_or_insert(now);
@@ -119,6 +164,11 @@ impl Watched {
         };
         ready!(self.timer.get_or_insert_with(|| StallTimer::new(&self.wheel, timeout, progress())).poll(cx, progress));
         state.timed_out = true;
-        Poll::Ready(Some(Err(h1::BodyError::Connection("the request body timed out".to_owned()).into())))
+        failure("the request body timed out")
     }
+}
+
+#[cold]
+fn failure(cause: &str) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
+    Poll::Ready(Some(Err(h1::BodyError::Connection(cause.to_owned()).into())))
 }

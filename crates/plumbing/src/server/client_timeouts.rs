@@ -2,9 +2,8 @@
 
 use crate::body::Body;
 use crate::config::env::Env;
-use crate::message::headers;
-use crate::message::reason::Reason;
-use crate::server::refuse::Refusal;
+use crate::server::newer_reason::refusal_with_code;
+use http::header::CONNECTION;
 use http::{HeaderValue, Response, StatusCode};
 use policy::compat::Compat;
 use std::time::Duration;
@@ -50,9 +49,8 @@ impl ClientTimeouts {
 
 /// The response for [`BODY_TIMEOUT`].
 pub fn body_timeout_response() -> Response<Body> {
-    let refusal = Refusal::because(Reason::Malformed, "the request body did not arrive in time");
-    let mut response = refusal.with_status(StatusCode::REQUEST_TIMEOUT).closing().response();
-    // `Reason` is released as an exhaustive enum, so it cannot get this code.
-    response.headers_mut().insert(headers::REASON, HeaderValue::from_static(BODY_TIMEOUT));
+    let mut response =
+        refusal_with_code(BODY_TIMEOUT, StatusCode::REQUEST_TIMEOUT, "the request body did not arrive in time");
+    response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     response
 }

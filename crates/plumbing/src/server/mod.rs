@@ -6,6 +6,7 @@ pub(crate) mod client_timeouts;
 pub mod downstream;
 pub mod graceful_close;
 pub mod grpc_status;
+pub(crate) mod newer_reason;
 pub mod probe;
 pub mod refuse;
 pub mod serve;

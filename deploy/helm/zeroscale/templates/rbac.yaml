@@ -9,7 +9,7 @@ rules:
   - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
   - {apiGroups: [authentication.k8s.io], resources: [tokenreviews], verbs: [create]}
   {{- if $.Values.ingress.enabled }}
-  # Only TLS Secrets are read, but RBAC cannot select by type.
+  # Only TLS Secrets and those that basic auth names are read, but RBAC cannot select them.
   - {apiGroups: [""], resources: [namespaces, secrets, services], verbs: [list, watch]}
   - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}
   - {apiGroups: [networking.k8s.io], resources: [ingresses], verbs: [get, list, watch]}

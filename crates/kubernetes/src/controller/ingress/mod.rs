@@ -74,7 +74,7 @@ struct Writer {
     /// A hash of the problems that were last published as Events.
     warned: HashMap<Id, Key>,
     attached: HashMap<ListenerId, usize>,
-    conflicts: HashMap<Id, Problem>,
+    conflicts: HashMap<Id, Vec<Problem>>,
     services: services::Services,
 }
 
@@ -89,7 +89,7 @@ impl Writer {
             self.queue.extend(table.routes().map(|(id, _)| id.clone()));
         }
         if update.rerouted {
-            self.queue.extend(replace(&mut self.conflicts, table.conflicts()));
+            self.queue.extend(replace(&mut self.conflicts, table.conflicts(sources.options)));
             for listener in replace(&mut self.attached, table.attached()) {
                 if let ListenerId::Gateway(name, _) = listener {
                     self.queue.insert(Kind::Gateway.id(&name));
@@ -117,7 +117,7 @@ impl Writer {
         let shared = sources.services.get(&shared_service(sources));
         let addresses = shared.and_then(|shared| Some(shared.entrance.as_ref()?.addresses.clone())).unwrap_or_default();
         let others = self.queue.extract_if(|id| id.kind != Kind::Gateway).filter_map(|id| {
-            let conflict = self.conflicts.get(&id);
+            let conflict = self.conflicts.get(&id).map_or(&[][..], Vec::as_slice);
             let report = match id.kind {
                 Kind::GatewayClass => sources.classes.get(&id.name).and_then(|class| status::class(&class)),
                 Kind::Ingress => table.route(&id).and_then(|ingress| status::ingress(ingress, conflict, &addresses)),

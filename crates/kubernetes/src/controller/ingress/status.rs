@@ -31,6 +31,7 @@ const FEATURES: &[&str] = &[
     "HTTPRouteBackendProtocolWebSocket",
     "HTTPRouteBackendRequestHeaderModification",
     "HTTPRouteBackendTimeout",
+    "HTTPRouteCORS",
     "HTTPRouteDestinationPortMatching",
     "HTTPRouteHostRewrite",
     "HTTPRouteMethodMatching",
@@ -119,7 +120,7 @@ fn unprogrammed(gateway: &Gateway, listener: &Listener) -> Option<Problem> {
     }
 }
 
-pub(super) fn route(route: &Translation, conflict: Option<&Problem>) -> Report {
+pub(super) fn route(route: &Translation, conflict: &[Problem]) -> Report {
     let origin = &route.origin;
     let parents = route.parents.iter().map(|(parent, accepted)| {
         let mut conditions = vec![
@@ -128,7 +129,7 @@ pub(super) fn route(route: &Translation, conflict: Option<&Problem>) -> Report {
         ];
         // The API prescribes how the first message begins.
         for (kind, prefix, problem) in
-            [("PartiallyInvalid", "Dropped Rule ", route.invalid.first()), (SHADOWED, "", conflict)]
+            [("PartiallyInvalid", "Dropped Rule ", route.invalid.first()), (SHADOWED, "", conflict.first())]
         {
             if let (Ok(()), Some(Problem { reason, message })) = (accepted, problem) {
                 conditions.push(condition(origin, kind, true, reason, &format!("{prefix}{message}")));
@@ -141,7 +142,7 @@ pub(super) fn route(route: &Translation, conflict: Option<&Problem>) -> Report {
 }
 
 /// An Ingress of another class is touched only if it still has our addresses.
-pub(super) fn ingress(ingress: &Translation, conflict: Option<&Problem>, addresses: &[String]) -> Option<Report> {
+pub(super) fn ingress(ingress: &Translation, conflict: &[Problem], addresses: &[String]) -> Option<Report> {
     let entry = |value: &String| if is_ip(value) { json!({"ip": value}) } else { json!({"hostname": value}) };
     let with =
         |addresses: &[String]| json!({"loadBalancer": {"ingress": addresses.iter().map(entry).collect::<Value>()}});
@@ -153,7 +154,7 @@ pub(super) fn ingress(ingress: &Translation, conflict: Option<&Problem>, address
     Some(Report { origin: ingress.origin.clone(), status, problems: problems(ingress, conflict) })
 }
 
-fn problems(route: &Translation, conflict: Option<&Problem>) -> Vec<Problem> {
+fn problems(route: &Translation, conflict: &[Problem]) -> Vec<Problem> {
     let rejections = route.parents.iter().filter_map(|(_, accepted)| accepted.as_ref().err());
     rejections.chain(&route.invalid).chain(&route.unresolved).chain(conflict).cloned().collect()
 }

@@ -209,6 +209,18 @@ pub(crate) struct Filter {
     pub(crate) response_header_modifier: HeaderModifier,
     pub(crate) request_redirect: UrlChange,
     pub(crate) url_rewrite: UrlChange,
+    pub(crate) cors: Cors,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct Cors {
+    pub(crate) allow_origins: Vec<String>,
+    pub(crate) allow_methods: Vec<String>,
+    pub(crate) allow_headers: Vec<String>,
+    pub(crate) expose_headers: Vec<String>,
+    pub(crate) allow_credentials: bool,
+    pub(crate) max_age: Option<u32>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]

@@ -6,10 +6,11 @@ use crate::cluster::Name;
 use crate::cluster::cache::Entry;
 use crate::ingress::backend::Template;
 use crate::ingress::sources::{Id, Kind, Lookup};
-use crate::ingress::{ListenerId, Origin, Placement, Problem, Served, Translation};
+use crate::ingress::{ListenerId, Origin, Placement, Problem, Served, Translation, annotations, users};
 use crate::names;
 use kube::core::{Selector, SelectorExt};
 use routes::Host;
+use routes::internal::Guards;
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -33,9 +34,14 @@ impl Entry for RouteInfo {
         let Object { kind, metadata, spec, status } = route;
         let id = if kind == Kind::GrpcRoute.name() { Kind::GrpcRoute } else { Kind::HttpRoute }.id(&name);
         let (mut template, mut invalid) = (Template::new(&id), Vec::new());
+        let guards = annotations::own::guards(&metadata.annotations.clone().unwrap_or_default(), &name.namespace);
+        let (guards, closing) = match guards {
+            Ok(guards) => ((guards != Guards::default()).then(|| Arc::new(guards)), None),
+            Err(problem) => (Some(Guards::closed()), Some(problem)),
+        };
         for (index, source) in spec.rules.iter().enumerate() {
             let field = format!("spec.rules[{index}]");
-            if let Err(error) = rule::add(&mut template, &id, &field, source) {
+            if let Err(error) = rule::add(&mut template, &id, &field, source, guards.as_ref()) {
                 invalid.push(Problem::new("UnsupportedValue", error).at(&field));
             }
         }
@@ -50,12 +56,14 @@ impl Entry for RouteInfo {
             parents: spec.parent_refs.into_iter().filter(|parent| parent.is(Kind::Gateway)).map(Arc::new).collect(),
             rejected: match &hosts {
                 Err(error) => Some(Problem::new("UnsupportedValue", error).at("spec.hostnames")),
+                // Its rules must stay, or another route could serve their requests.
+                Ok(_) if template.controls_access() => None,
                 Ok(_) => invalid.first().filter(|_| invalid.len() == spec.rules.len()).cloned(),
             },
             hosts: hosts.unwrap_or_default(),
             // After a status write, the activator still holds the previous copy.
             template: previous.map(|old| &old.template).filter(|old| **old == template).cloned().unwrap_or(template),
-            invalid,
+            invalid: closing.into_iter().chain(invalid).collect(),
         }
     }
 }
@@ -85,6 +93,7 @@ impl RouteInfo {
         result.parents.shrink_to_fit();
         result.invalid.clone_from(&self.invalid);
         let route = self.template.resolve(id, lookup, &mut result);
+        let route = route.with_users(|source| users::read(source, id, lookup, &mut result.invalid));
         if places.is_empty() {
             lookup.awaited.clear();
             result.served = Served::default();

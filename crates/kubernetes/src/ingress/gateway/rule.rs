@@ -6,23 +6,47 @@ use crate::ingress::Problem;
 use crate::ingress::backend::{BackendRef, Parsed, Template};
 use crate::ingress::sources::{Id, Kind};
 use http::{HeaderName, HeaderValue, StatusCode};
-use routes::{Filters, HeaderChanges, Match, PathMatch, PathRewrite, Redirect, Rule};
+use routes::internal::{AllowedOrigins, Cors, Guards, List, Match, Pattern, Rule, Subject, Wildcard};
+use routes::{Filters, HeaderChanges, PathMatch, PathRewrite, Redirect};
 use serde_json::Value;
+use std::collections::HashSet;
 use std::str::FromStr;
+use std::sync::Arc;
 use std::time::Duration;
+
+const REGEX: &str = "RegularExpression";
 
 /// Adds the rule to the template. If only its action is unsupported, its
 /// requests get 500: passing them to another rule could skip an access check.
-pub(super) fn add(template: &mut Template, id: &Id, field: &str, source: &api::Rule) -> Result<(), String> {
-    let matches = source.matches.iter().map(condition).collect::<Result<_, _>>()?;
-    let bare = Rule { matches, ..Rule::default() };
-    let mut filters = source.filters.iter().chain(source.backend_refs.iter().flat_map(|backend| &backend.filters));
-    if filters.any(|filter| filter.r#type == "ExtensionRef") {
+pub(super) fn add(
+    template: &mut Template,
+    id: &Id,
+    field: &str,
+    source: &api::Rule,
+    guards: Option<&Arc<Guards>>,
+) -> Result<(), String> {
+    let filters = || source.filters.iter().chain(source.backend_refs.iter().flat_map(|backend| &backend.filters));
+    let has = |kind| filters().any(|filter| filter.r#type == kind);
+    let matches = source.matches.iter().map(condition).collect::<Result<_, _>>().or_else(|error| {
+        if has("ExtensionRef") || has("ExternalAuth") || guards.is_some_and(|guards| guards.controls_access()) {
+            template.push(Rule::closed(source.matches.iter().map(covering).collect()), Vec::new())?;
+        }
+        Err(error)
+    })?;
+    let bare = Rule { matches, guards: guards.cloned(), ..Rule::default() };
+    if has("ExtensionRef") {
         let problem = Problem::new("InvalidKind", "ExtensionRef filters are not supported");
         return template.push(bare, vec![(field.to_owned(), Err(problem), 1, Filters::default())]);
     }
     add_action(template, id, field, source, bare.clone())
         .or_else(|error| template.push(bare, Vec::new()).and(Err(error)))
+}
+
+/// Matches at least what a match would that may be invalid.
+fn covering(source: &api::Match) -> Match {
+    let by_path = api::Match { path: source.path.clone(), method: source.method.clone(), ..api::Match::default() };
+    let stand_in = |_| Match::of_pattern(Pattern::covering(source.path.as_ref().map_or("/", |path| &path.value)));
+    condition(source).or_else(|_| condition(&by_path)).unwrap_or_else(stand_in)
 }
 
 fn add_action(template: &mut Template, id: &Id, field: &str, source: &api::Rule, mut rule: Rule) -> Result<(), String> {
@@ -31,7 +55,12 @@ fn add_action(template: &mut Template, id: &Id, field: &str, source: &api::Rule,
             return Err(format!("{name} is not supported"));
         }
     }
-    (rule.filters, rule.redirect) = filters(&source.filters)?;
+    let (policies, others): (Vec<_>, Vec<_>) = source.filters.iter().partition(|filter| filter.r#type == "CORS");
+    (rule.filters, rule.redirect) = filters(others)?;
+    if let Some(filter) = policies.first() {
+        let others = rule.guards.as_deref().cloned().unwrap_or_default();
+        rule.guards = Some(Arc::new(Guards { cors: cors(&filter.cors)?, ..others }));
+    }
     rule.request_timeout = timeout("timeouts.request", &source.timeouts.request)?;
     rule.backend_timeout = timeout("timeouts.backendRequest", &source.timeouts.backend_request)?;
     let mut backends = Vec::new();
@@ -54,48 +83,93 @@ fn backend(route: &Id, reference: &api::Reference) -> Parsed {
 }
 
 fn condition(source: &api::Match) -> Result<Match, String> {
-    let mut result = Match::default();
+    let (mut result, mut patterns) = (Match::default(), Vec::new());
     if let Some(api::Pair { r#type, value, .. }) = &source.path {
-        result.path = match r#type.as_deref() {
-            None | Some("PathPrefix") => PathMatch::Prefix(value.as_str().into()),
-            other => exact("matches.path", other).map(|()| PathMatch::Exact(value.as_str().into()))?,
-        };
+        match r#type.as_deref() {
+            None | Some("PathPrefix") => result.path = PathMatch::Prefix(value.as_str().into()),
+            other => match pattern("matches.path", other, value)? {
+                Some(pattern) => patterns.push((Subject::Path, pattern)),
+                None => result.path = PathMatch::Exact(value.as_str().into()),
+            },
+        }
     }
     match &source.method {
         Value::Null => {}
         Value::String(method) => result.method = Some(parse("matches.method", method)?),
-        grpc => result.path = grpc_path(grpc)?,
+        grpc => {
+            result = grpc_path(grpc)?;
+            patterns = result.patterns.to_vec();
+        }
     }
-    for pair in &source.headers {
-        exact("matches.headers", pair.r#type.as_deref())?;
+    // Of names that differ only in case, the API wants the first to count.
+    let mut names = HashSet::new();
+    for pair in source.headers.iter().filter(|pair| names.insert(pair.name.to_ascii_lowercase())) {
+        let name: HeaderName = parse("matches.headers", &pair.name)?;
+        match pattern("matches.headers", pair.r#type.as_deref(), &pair.value)? {
+            Some(pattern) => patterns.push((Subject::Header(name), pattern)),
+            None => result.headers.push((name, parse("matches.headers", &pair.value)?)),
+        }
     }
-    result.headers = headers("matches.headers", &source.headers)?;
     for pair in &source.query_params {
-        exact("matches.queryParams", pair.r#type.as_deref())?;
-        result.query.push((pair.name.as_str().into(), pair.value.as_str().into()));
+        match pattern("matches.queryParams", pair.r#type.as_deref(), &pair.value)? {
+            Some(pattern) => patterns.push((Subject::Query(pair.name.as_str().into()), pattern)),
+            None => result.query.push((pair.name.as_str().into(), pair.value.as_str().into())),
+        }
     }
     // Equal matches are found by comparison.
+    result.headers.sort_by(|a, b| a.0.as_str().cmp(b.0.as_str()));
     result.query.sort();
-    Ok(result)
+    Ok(Match { patterns: patterns.into(), ..result })
 }
 
-fn grpc_path(method: &Value) -> Result<PathMatch, String> {
-    exact("matches.method", method["type"].as_str())?;
-    match (method["service"].as_str().map(|service| service.trim_start_matches('.')), method["method"].as_str()) {
-        (Some(service), Some(method)) => Ok(PathMatch::Exact(format!("/{service}/{method}").into())),
-        (Some(service), None) => Ok(PathMatch::Prefix(format!("/{service}").into())),
-        (None, _) => Err("matches.method: a method without a service is not supported".to_owned()),
-    }
+fn grpc_path(source: &Value) -> Result<Match, String> {
+    let (r#type, service, method) = (source["type"].as_str(), source["service"].as_str(), source["method"].as_str());
+    let path = match (r#type.is_none_or(|it| it == "Exact"), service.map(|name| name.trim_start_matches('.')), method) {
+        (true, Some(service), Some(method)) => PathMatch::Exact(format!("/{service}/{method}").into()),
+        (true, Some(service), None) => PathMatch::Prefix(format!("/{service}").into()),
+        (is_exact, ..) => {
+            let part = |text: Option<&str>| match text {
+                Some(text) if is_exact => Pattern::escape(text),
+                Some(text) => format!("(?:{})", text.trim_start_matches('^').trim_end_matches('$')),
+                None => "[^/]+".to_owned(),
+            };
+            let text = format!("/{}/{}", part(service), part(method));
+            let pattern = pattern("matches.method", r#type.filter(|_| !is_exact).or(Some(REGEX)), &text)?;
+            return Ok(pattern.map(Match::of_pattern).unwrap_or_default());
+        }
+    };
+    Ok(Match { path, ..Match::default() })
 }
 
-fn exact(field: &str, r#type: Option<&str>) -> Result<(), String> {
+/// `None` for an exact match.
+fn pattern(field: &str, r#type: Option<&str>, text: &str) -> Result<Option<Pattern>, String> {
     match r#type {
-        None | Some("Exact") => Ok(()),
+        None | Some("Exact") => Ok(None),
+        Some(REGEX) => Pattern::whole(text).map(Some).map_err(|error| format!("{field}: {error}")),
         Some(other) => Err(format!("{field}: type {other} is not supported")),
     }
 }
 
-fn filters(sources: &[api::Filter]) -> Result<(Filters, Option<Redirect>), String> {
+/// `None` without origins, which allows nobody.
+fn cors(source: &api::Cors) -> Result<Option<Cors>, String> {
+    if source.allow_origins.is_empty() {
+        return Ok(None);
+    }
+    let list =
+        |field, entries: &[String]| Cors::list(&List(entries.to_vec())).map_err(|it| format!("cors.{field}: {it}"));
+    let origins = AllowedOrigins::new(&List(source.allow_origins.clone()), Wildcard::AnyLabels);
+    let cors = Cors {
+        origins: origins.map_err(|error| format!("cors.allowOrigins: {error}"))?,
+        methods: list("allowMethods", &source.allow_methods)?,
+        headers: list("allowHeaders", &source.allow_headers)?,
+        expose_headers: list("exposeHeaders", &source.expose_headers)?,
+        credentials: source.allow_credentials,
+        max_age: source.max_age.unwrap_or(5),
+    };
+    Ok(Some(cors.with_credentials_from_any_origin()))
+}
+
+fn filters<'f>(sources: impl IntoIterator<Item = &'f api::Filter>) -> Result<(Filters, Option<Redirect>), String> {
     let (mut filters, mut redirect) = (Filters::default(), None);
     for source in sources {
         match source.r#type.as_str() {

@@ -6,7 +6,7 @@ use crate::ingress::publish::Publisher;
 use crate::ingress::sources::{Id, Kind, Sources};
 use crate::ingress::{Origin, Problem, Translation, dns};
 use policy::internal::Snapshot;
-use routes::RouteConfig;
+use routes::internal::RouteConfig;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Instant;
@@ -61,7 +61,7 @@ async fn publish(sources: &Arc<Sources>, Links { world, routes, applied, states 
         let began = Instant::now();
         publisher.set_revisions(&world.borrow_and_update());
         if publisher.update() {
-            conflicts = publisher.table.conflicts();
+            conflicts = publisher.table.conflicts(Default::default());
         }
         if publisher.config.version > 0 || publisher.lookups.is_idle() {
             if !Arc::ptr_eq(&publisher.config, &routes.borrow()) {
@@ -99,10 +99,15 @@ impl Publisher {
         }
     }
 
-    pub(super) fn states(&self, conflicts: &HashMap<Id, Problem>) -> States {
+    pub(super) fn states(&self, conflicts: &HashMap<Id, Vec<Problem>>) -> States {
         let ours = self.table.routes().filter(|(_, route)| !route.foreign && !route.awaits_dns);
-        ours.map(|(id, route)| (id.name.clone(), (route.origin.clone(), self.progress(route, conflicts.get(id)))))
-            .collect()
+        ours.map(|(id, route)| {
+            (
+                id.name.clone(),
+                (route.origin.clone(), self.progress(route, conflicts.get(id).and_then(|all| all.first()))),
+            )
+        })
+        .collect()
     }
 
     fn progress(&self, route: &Translation, conflict: Option<&Problem>) -> Progress {

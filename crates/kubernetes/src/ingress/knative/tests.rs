@@ -32,7 +32,7 @@ fn apply(shop: &mut Publisher, path: &str, spec: Value) -> Progress {
 }
 
 fn progress(shop: &Publisher, path: &str) -> Progress {
-    shop.states(&shop.table.conflicts())[&name(path)].1.clone()
+    shop.states(&shop.table.conflicts(Default::default()))[&name(path)].1.clone()
 }
 
 fn rules(shop: &Publisher, port: u16) -> Vec<&Rule> {

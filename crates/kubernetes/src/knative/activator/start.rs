@@ -4,7 +4,7 @@ use super::{Certificates, Config, Replicas, announce, ingress, objects, world};
 use crate::ingress::knative::publish::Links;
 use crate::knative::Installation;
 use policy::internal::Snapshot;
-use routes::RouteConfig;
+use routes::internal::RouteConfig;
 use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::task::JoinSet;

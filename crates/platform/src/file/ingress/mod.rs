@@ -1,15 +1,15 @@
 //! The `ingress` section of the snapshot file. Each entry is read on its own: an
 //! invalid one is logged and keeps its last valid version, and the others apply.
 
+mod guards;
 mod route;
 
 use super::schema::{Address, or_default};
+use guards::UserFiles;
 use policy::revision::RevisionId;
 use policy::world::{Protocol, Routes};
-use route::Text;
-use routes::{
-    Backend, Certificate, Filters, Host, Listener, Port, Route, RouteConfig, Rule, ServiceRules, Target, Upstream,
-};
+use routes::internal::{Listener, Port, Route, RouteConfig, Rule, Text, UserSource};
+use routes::{Backend, Certificate, Filters, Host, ServiceRules, Target, Upstream};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -81,6 +81,11 @@ pub(super) struct Ingress {
     listeners: Entries<ListenerSpec>,
     upstreams: Entries<Arc<Upstream>>,
     routes: Entries<route::Attached>,
+    /// The routes with their users, by name.
+    served: HashMap<String, Arc<Route>>,
+    users: UserFiles,
+    /// The revisions' own hosts.
+    hosts: Routes,
     /// What was logged last time, so that each problem is logged once.
     problems: BTreeSet<String>,
     config: RouteConfig,
@@ -90,13 +95,20 @@ impl Ingress {
     /// Applies a new version of the file. `revisions` has every revision, with its rules.
     pub(super) fn update(&mut self, section: Section, hosts: &Routes, revisions: BTreeMap<RevisionId, ServiceRules>) {
         let mut problems = BTreeSet::new();
-        merge(&mut self.listeners, section.listeners, ("listeners", "port"), Ok, &mut problems);
-        merge(&mut self.upstreams, section.upstreams, ("upstreams", "name"), UpstreamSpec::resolve, &mut problems);
-        merge(&mut self.routes, section.routes, ("routes", "name"), route::RouteSpec::resolve, &mut problems);
+        merge(&mut self.listeners, section.listeners, ("listeners", "port"), Ok, |_, _, _| None, &mut problems);
+        merge(
+            &mut self.upstreams,
+            section.upstreams,
+            ("upstreams", "name"),
+            UpstreamSpec::resolve,
+            |_, _, _| None,
+            &mut problems,
+        );
+        merge(&mut self.routes, section.routes, ("routes", "name"), route::RouteSpec::resolve, stand_in, &mut problems);
         self.config.upstreams =
             self.upstreams.iter().map(|(name, upstream)| (name.as_str().into(), upstream.clone())).collect();
-        self.config.ports =
-            self.listeners.iter().map(|(_, spec)| (spec.port.0.get(), Arc::new(self.port(spec, hosts)))).collect();
+        self.hosts.clone_from(hosts);
+        self.set_ports();
         self.check_references(&revisions, &mut problems);
         self.check_duplicates(&mut problems);
         let with_rules = revisions.into_iter().filter(|(_, rules)| *rules != ServiceRules::default());
@@ -108,12 +120,30 @@ impl Ingress {
         self.problems = problems;
     }
 
-    pub(super) fn has_certificates(&self) -> bool {
-        self.config.ports.values().any(|port| port.tls)
+    pub(super) fn has_files(&self) -> bool {
+        self.config.ports.values().any(|port| port.tls) || !self.users.is_empty()
     }
 
-    /// The configuration, with the certificate files as they are now. Paths are relative to `folder`.
+    fn set_ports(&mut self) {
+        let served = self.routes.iter().map(|(name, entry)| {
+            let new = entry.route.with_users(|source| self.users.get(source));
+            (name.clone(), self.served.get(name).filter(|old| **old == new).cloned().unwrap_or(new))
+        });
+        self.served = served.collect();
+        self.config.ports =
+            self.listeners.iter().map(|(_, spec)| (spec.port.0.get(), Arc::new(self.port(spec)))).collect();
+    }
+
+    /// The configuration, with the certificate and htpasswd files as they are now. Paths are relative to `folder`.
     pub(super) async fn config(&mut self, folder: &Path) -> &RouteConfig {
+        let rules = self.routes.iter().flat_map(|(_, entry)| &entry.route.rules);
+        let files = rules.filter_map(|rule| match &rule.guards.as_ref()?.basic_auth.as_ref()?.source {
+            UserSource::File(path) => Some(path.clone()),
+            _ => None,
+        });
+        if self.users.read(folder, files.collect()).await {
+            self.set_ports();
+        }
         for (_, listener) in &self.listeners {
             let mut certificates = Vec::new();
             for spec in listener.certificates.iter().flatten() {
@@ -133,10 +163,10 @@ impl Ingress {
     }
 
     /// The revisions' own `hosts` and `fallback` come after the routes.
-    fn port(&self, spec: &ListenerSpec, hosts: &Routes) -> Port {
-        let mut routes = Vec::new();
-        for (_, entry) in self.routes.iter().filter(|(_, entry)| entry.is_on(spec.port.0.get())) {
-            routes.extend(entry.hosts.0.iter().map(|host| (host.clone(), entry.route.clone())));
+    fn port(&self, spec: &ListenerSpec) -> Port {
+        let (mut routes, hosts) = (Vec::new(), &self.hosts);
+        for (name, entry) in self.routes.iter().filter(|(_, entry)| entry.is_on(spec.port.0.get())) {
+            routes.extend(entry.hosts.0.iter().map(|host| (host.clone(), self.served[name].clone())));
         }
         routes.extend(hosts.hosts.iter().map(|(host, id)| (Host::Exact(host.clone()), all_to(id))));
         routes.extend(hosts.fallback.iter().map(|id| (Host::Any, all_to(id))));
@@ -179,6 +209,13 @@ impl Ingress {
     }
 }
 
+/// An invalid route keeps its last version, unless that would serve it without its guards.
+fn stand_in(name: &str, entry: &Value, last: Option<&route::Attached>) -> Option<route::Attached> {
+    let is_guarded =
+        |rule: &Rule| rule.guards.as_ref().is_some_and(|guards| guards.controls_access() && !guards.closed);
+    route::RouteSpec::closed(name, entry).filter(|_| !last.is_some_and(|last| last.route.rules.iter().any(is_guarded)))
+}
+
 /// Replaces `entries` with those in `values`. An unchanged entry keeps its old
 /// value too, because the activator recognizes a route by its address.
 fn merge<S: DeserializeOwned, T: PartialEq>(
@@ -186,6 +223,7 @@ fn merge<S: DeserializeOwned, T: PartialEq>(
     values: Vec<Value>,
     (list, key): (&str, &str),
     resolve: impl Fn(S) -> Result<T, String>,
+    stand_in: fn(&str, &Value, Option<&T>) -> Option<T>,
     problems: &mut BTreeSet<String>,
 ) {
     let (mut previous, mut seen) = (HashMap::<_, _>::from_iter(entries.drain(..)), HashSet::new());
@@ -195,10 +233,11 @@ fn merge<S: DeserializeOwned, T: PartialEq>(
             other => other.as_str().map_or_else(|| other.to_string(), str::to_owned),
         };
         let parsed = match seen.insert(name.clone()) {
-            true => serde_path_to_error::deserialize(value).map_err(|error| error.to_string()).and_then(&resolve),
+            true => serde_path_to_error::deserialize(&value).map_err(|error| error.to_string()).and_then(&resolve),
             false => Err(format!("{key}: an earlier entry has the same one")),
         };
         let new = parsed.map_err(|error| problems.insert(format!("{list}[{name}]: {error}"))).ok();
+        let new = new.or_else(|| stand_in(&name, &value, previous.get(&name)));
         let kept = previous.remove(&name).filter(|old| new.as_ref().is_none_or(|new| new == old));
         entries.extend(kept.or(new).map(|entry| (name, entry)));
     }

@@ -1,18 +1,18 @@
 //! One entry of `ingress.routes`. Values are checked while they are deserialized,
 //! so that an error carries its field's path.
 
+use super::guards::{self, Inherited};
 use crate::file::resolve;
 use crate::file::schema::or_default;
 use http::uri::{Authority, Scheme};
 use http::{HeaderName, HeaderValue, StatusCode};
-use routes::{Backend, Filters, HeaderChanges, Host, Match, PathMatch, PathRewrite, Redirect, Route, Rule, Target};
+use routes::internal::{Match, Pattern, Rewrite, Route, Rule, Subject, Text};
+use routes::{Backend, Filters, HeaderChanges, Host, PathMatch, PathRewrite, Redirect, Target};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::fmt::Display;
 use std::num::NonZeroU16;
-use std::str::FromStr;
 use std::sync::Arc;
 
 /// A route and where it applies.
@@ -27,22 +27,6 @@ pub(super) struct Attached {
 impl Attached {
     pub(super) fn is_on(&self, port: u16) -> bool {
         self.ports.is_empty() || self.ports.contains(&port)
-    }
-}
-
-/// A value parsed from a string, or from a whole number or boolean written without quotes.
-#[derive(PartialEq)]
-pub(super) struct Text<T = String>(pub(super) T);
-
-impl<'de, T: FromStr<Err: Display>> Deserialize<'de> for Text<T> {
-    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Text<T>, D::Error> {
-        let text = match Value::deserialize(input)? {
-            Value::String(text) => text,
-            value if value.is_boolean() || value.is_i64() => value.to_string(),
-            // As a number, 1.10 has become 1.1.
-            _ => return Err(D::Error::custom("expected text; put the value in quotes")),
-        };
-        text.parse().map(Text).map_err(D::Error::custom)
     }
 }
 
@@ -91,13 +75,22 @@ pub(super) struct RouteSpec {
     #[serde(default)]
     hosts: Hosts,
     ports: Option<Vec<Text<u16>>>,
+    #[serde(default, deserialize_with = "present")]
+    guards: Option<Value>,
     rules: Vec<RuleSpec>,
+}
+
+/// `guards:` without a value is an error, and not the same as no guards.
+fn present<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Value>, D::Error> {
+    Value::deserialize(input).map(Some)
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 struct RuleSpec {
     matches: Option<Vec<MatchSpec>>,
+    #[serde(default, deserialize_with = "present")]
+    guards: Option<Value>,
     request_headers: Option<ChangesSpec>,
     response_headers: Option<ChangesSpec>,
     rewrite: Option<RewriteSpec>,
@@ -111,6 +104,7 @@ struct RuleSpec {
 struct MatchSpec {
     path: Option<Box<str>>,
     path_prefix: Option<Box<str>>,
+    path_regex: Option<String>,
     method: Option<String>,
     #[serde(default)]
     headers: HeaderList,
@@ -131,6 +125,7 @@ struct RewriteSpec {
     host: Option<Text<Authority>>,
     path: Option<Box<str>>,
     path_prefix: Option<Box<str>>,
+    target: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -149,6 +144,8 @@ struct RedirectSpec {
 struct TimeoutsSpec {
     request: Option<Text>,
     backend: Option<Text>,
+    read: Option<Text>,
+    send: Option<Text>,
 }
 
 #[derive(Deserialize)]
@@ -163,18 +160,34 @@ struct BackendSpec {
 
 impl RouteSpec {
     pub(super) fn resolve(self) -> Result<Attached, String> {
+        let guards = Inherited::new(self.guards)?;
         let route = Route {
             name: self.name.0.into(),
-            rules: each("rules", Some(self.rules), RuleSpec::resolve)?,
+            rules: each("rules", Some(self.rules), |rule| rule.resolve(&guards))?,
             probe_hash: None,
         };
         let ports = self.ports.into_iter().flatten().map(|port| port.0).collect();
         Ok(Attached { hosts: self.hosts, ports, route: Arc::new(route) })
     }
+
+    /// Stands in for an invalid entry with an access check, so that no other route serves its requests unguarded.
+    /// What cannot be read of its hosts, ports and matches counts as all.
+    pub(super) fn closed(name: &str, entry: &Value) -> Option<Attached> {
+        let rules = entry["rules"].as_array().map_or(std::slice::from_ref(&entry["rules"]), Vec::as_slice);
+        let mut fields = rules.iter().chain([entry]).filter_map(Value::as_object).flatten();
+        fields.find(|(key, value)| guards::may_control_access(key, value))?;
+        let close = |rule: &Value| {
+            let specs = Option::<Vec<MatchSpec>>::deserialize(&rule["matches"]).unwrap_or_default();
+            Rule::closed(each("", specs, MatchSpec::resolve).unwrap_or_default())
+        };
+        let route = Route { name: name.into(), rules: rules.iter().map(close).collect(), probe_hash: None };
+        let ports = Vec::<Text<u16>>::deserialize(&entry["ports"]).into_iter().flatten().map(|port| port.0).collect();
+        Some(Attached { hosts: Hosts::deserialize(&entry["hosts"]).unwrap_or_default(), ports, route: Arc::new(route) })
+    }
 }
 
 impl RuleSpec {
-    fn resolve(self) -> Result<Rule, String> {
+    fn resolve(self, inherited: &Inherited) -> Result<Rule, String> {
         let (rewrite, timeouts) = (self.rewrite.unwrap_or_default(), self.timeouts.unwrap_or_default());
         let timeout = |field: &str, text: Option<Text>| {
             text.map(|text| policy::duration::parse(&text.0))
@@ -182,7 +195,16 @@ impl RuleSpec {
                 .map_err(|error| format!("timeouts.{field}: {error}"))
         };
         let matches = each("matches", self.matches, MatchSpec::resolve)?;
+        let target = |target: String| match &matches[..] {
+            _ if rewrite.path.is_some() || rewrite.path_prefix.is_some() => Err("set only one new path".to_owned()),
+            [only] if only.path_pattern().is_some() => {
+                Rewrite::new(only.path_pattern().cloned(), &target).map(Arc::new)
+            }
+            _ => Err("needs exactly one match, with a pathRegex".to_owned()),
+        };
         let rule = Rule {
+            rewrite: rewrite.target.map(target).transpose().map_err(|error| format!("rewrite.target: {error}"))?,
+            guards: inherited.with(self.guards)?,
             matches: if matches.is_empty() { vec![Match::default()] } else { matches },
             filters: Filters {
                 host: rewrite.host.map(|host| host.0),
@@ -197,6 +219,8 @@ impl RuleSpec {
             backends: each("backends", self.backends, BackendSpec::resolve)?,
             request_timeout: timeout("request", timeouts.request)?,
             backend_timeout: timeout("backend", timeouts.backend)?,
+            read_timeout: timeout("read", timeouts.read)?,
+            send_timeout: timeout("send", timeouts.send)?,
         };
         if rule.redirect.is_some() != rule.backends.is_empty() {
             return Err("backends: set either backends or redirect".into());
@@ -209,7 +233,12 @@ impl MatchSpec {
     fn resolve(self) -> Result<Match, String> {
         let method =
             |name: String| name.to_ascii_uppercase().parse().map_err(|_| format!("method: {name:?} is not a method"));
+        let pattern = |text: &String| match self.path.is_some() || self.path_prefix.is_some() {
+            true => Err("pathRegex: set only one of path, pathPrefix and pathRegex".to_owned()),
+            false => Pattern::whole(text).map(|it| (Subject::Path, it)).map_err(|error| format!("pathRegex: {error}")),
+        };
         Ok(Match {
+            patterns: self.path_regex.iter().map(pattern).collect::<Result<_, _>>()?,
             path: one_path("", self.path.map(PathMatch::Exact), self.path_prefix.map(PathMatch::Prefix))?
                 .unwrap_or_default(),
             method: self.method.map(method).transpose()?,
@@ -270,7 +299,7 @@ fn one_path<T>(parent: &str, path: Option<T>, prefix: Option<T>) -> Result<Optio
     }
 }
 
-fn each<S, T>(field: &str, specs: Option<Vec<S>>, resolve: fn(S) -> Result<T, String>) -> Result<Vec<T>, String> {
+fn each<S, T>(field: &str, specs: Option<Vec<S>>, resolve: impl Fn(S) -> Result<T, String>) -> Result<Vec<T>, String> {
     let specs = specs.into_iter().flatten().enumerate();
     specs.map(|(index, spec)| resolve(spec).map_err(|error| format!("{field}[{index}].{error}"))).collect()
 }

@@ -1,0 +1,195 @@
+//! The guards that must wait: a password's first check, and external auth. Both fail closed.
+
+use super::context::{InboundRequest, Session};
+use super::route::{self, Unverified};
+use super::{admit_routed, client, forward, guard, loops, reject};
+use crate::guards::LiveGuards;
+use crate::guards::limits::client_key;
+use crate::metrics::Code;
+use crate::routing::variables;
+use http::header::{CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, EXPECT, HOST, TE, TRAILER, TRANSFER_ENCODING, UPGRADE};
+use http::header::{LOCATION, RETRY_AFTER, SET_COOKIE, WWW_AUTHENTICATE};
+use http::request::Parts;
+use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, Uri};
+use http_body_util::{BodyExt, Empty, Limited};
+use observe::RequestTelemetry;
+use plumbing::body::Body;
+use plumbing::internal::is_same_name;
+use plumbing::message::headers::{self, ORIGINAL_HOST, PROXY_REQUEST, REASON};
+use plumbing::message::view::{Headers, RequestHead};
+use routes::internal::{AuthServer, ExternalAuth};
+use std::time::Duration;
+use tokio::time::{Instant, timeout};
+
+type Check<T = ()> = Result<T, Box<Response<Body>>>;
+
+/// Long enough for an auth server that scales from zero.
+const TIMEOUT: Duration = Duration::from_secs(30);
+/// An auth server's body is read only to reuse the connection.
+const BODY_BYTES_MAX: usize = 64 << 10;
+const BODY_TIMEOUT: Duration = Duration::from_millis(100);
+/// They are about the body or the connection, which an auth server does not get.
+const NOT_PASSED: [HeaderName; 8] =
+    [CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, EXPECT, TE, TRAILER, TRANSFER_ENCODING, UPGRADE];
+
+pub(super) async fn verify(session: &mut Session, found: &Unverified, head: &mut Parts) -> Check {
+    let Some(guards) = &found.rule.guards else { return Ok(()) };
+    if let Some(auth) = &guards.spec.basic_auth {
+        let Some((credentials, users)) = guard::credentials(head).zip(auth.users.clone()) else {
+            return Err(guard::challenge(session, auth));
+        };
+        let (hasher, client) = (&session.activator.shared.hasher, client_key(client::address(session, head)));
+        let is_known = guards.verified.contains(&credentials);
+        match if is_known { Some(true) } else { hasher.verify(client, credentials, users, &guards.verified).await } {
+            Some(true) => {}
+            Some(false) => return Err(guard::challenge(session, auth)),
+            None => return Err(unavailable(session, "too many passwords are waiting to be checked")),
+        }
+    }
+    let granted = match &guards.spec.external_auth {
+        Some(auth) => Some((auth, ask(session, found, guards, auth, head).await?)),
+        None => None,
+    };
+    if guards.spec.basic_auth.is_some() {
+        guard::remove_credentials(head);
+    }
+    if let Some((auth, response)) = granted {
+        // Also those that the server did not send, or a client could supply them.
+        head.remove_headers(|sent| auth.response_headers.iter().any(|name| is_same_name(name.as_ref(), sent)));
+        for name in &auth.response_headers {
+            response.get_all(name).iter().for_each(|value| head.append_header(name.as_str(), value.as_bytes()));
+        }
+    }
+    Ok(())
+}
+
+/// The auth server's headers, if it lets the request pass.
+async fn ask(
+    session: &mut Session,
+    found: &Unverified,
+    guards: &LiveGuards,
+    auth: &ExternalAuth,
+    head: &Parts,
+) -> Check<HeaderMap> {
+    let mut request = subrequest(session, auth, head);
+    // The server's URL may lead back to this route.
+    loops::mark(session, &mut request, loops::passes(head))?;
+    let call = async {
+        let _call = guards.auth_client.begin().ok_or("too many calls are in progress")?;
+        match &auth.server {
+            AuthServer::SameHost => call_own_route(session, found, request).await,
+            AuthServer::Remote(origin) => call_remote(session, guards, auth, origin, request).await,
+        }
+    };
+    let result = timeout(TIMEOUT, call).await.unwrap_or_else(|_| Err("no response within 30 s".into()));
+    let (status, fields) = match result {
+        Ok((status, fields)) if status.is_success() || matches!(status.as_u16(), 401 | 403) => (status, fields),
+        failed => {
+            let error = failed.map_or_else(|error| error, |(status, _)| format!("it responded with {status}"));
+            tracing::warn!(route = %found.rule.route.name, error, "the auth server failed");
+            return Err(unavailable(session, "the auth server failed"));
+        }
+    };
+    let all = |name: HeaderName| fields.get_all(&name).into_iter().map(move |value| (name.clone(), value.clone()));
+    session.guarded.get_or_insert_default().added.extend(all(SET_COOKIE));
+    if status.is_success() {
+        return Ok(fields);
+    }
+    if status == StatusCode::FORBIDDEN {
+        return Err(Box::new(reject::coded(session, Code::AuthDenied, "the auth server denied the request")));
+    }
+    let mut response = reject::coded(session, Code::Unauthorized, "the client must sign in");
+    match auth.sign_in.as_ref().and_then(|url| HeaderValue::try_from(variables::expand(url, head)).ok()) {
+        Some(location) => {
+            *response.status_mut() = StatusCode::FOUND;
+            response.headers_mut().insert(LOCATION, location);
+        }
+        None => response.headers_mut().extend(all(WWW_AUTHENTICATE)),
+    }
+    Err(Box::new(response))
+}
+
+/// The client's headers, and those by which nginx and Traefik describe a request to an auth server.
+fn subrequest(session: &Session, auth: &ExternalAuth, head: &Parts) -> Parts {
+    let mut request = head.clone();
+    request.method = auth.method.clone();
+    request.extensions.clear();
+    request.set_target(&variables::expand(&auth.target, head));
+    NOT_PASSED.iter().for_each(|name| _ = request.headers.remove(name));
+    headers::remove_revision(&mut request.headers);
+    let scheme = if variables::is_https(head) { "https" } else { "http" };
+    let (url, client) =
+        (format!("{scheme}://{}{}", head.host(), head.target()), client::address(session, head).to_string());
+    let (method, target) = (head.method.as_str(), head.target());
+    let described = [
+        ("x-original-url", url.as_str()),
+        ("x-original-uri", target),
+        ("x-original-method", method),
+        ("x-forwarded-uri", target),
+        ("x-forwarded-method", method),
+        ("x-auth-request-redirect", target),
+        ("x-real-ip", &client),
+        ("x-forwarded-for", &client),
+    ];
+    request.remove_headers(|sent| described.iter().any(|(name, _)| is_same_name(name.as_bytes(), sent)));
+    described.iter().for_each(|(name, value)| request.append_header(name, value.as_bytes()));
+    request
+}
+
+async fn call_remote(
+    session: &Session,
+    guards: &LiveGuards,
+    auth: &ExternalAuth,
+    origin: &str,
+    mut head: Parts,
+) -> Result<(StatusCode, HeaderMap), String> {
+    let uri: Uri = format!("{origin}{}", head.target()).parse().map_err(|_| "its URL is invalid for this request")?;
+    [HOST, ORIGINAL_HOST, PROXY_REQUEST].iter().for_each(|name| _ = head.headers.remove(name));
+    // HTTP/2 may split the cookies over several fields, and HTTP/1.1 may not.
+    let cookies = head.header_values("cookie").collect::<Vec<_>>().join(&b"; "[..]);
+    if !cookies.is_empty() {
+        head.set_header("cookie", &cookies);
+    }
+    let mut request = Request::new(Empty::new());
+    (*request.method_mut(), *request.uri_mut(), *request.headers_mut()) = (head.method, uri, head.headers);
+    let filter = session.activator.shared.auth_filter.get();
+    Ok(without_body(guards.auth_client.send(request, filter, &auth.namespace).await?).await)
+}
+
+/// Passes the request through this port's routes, so the auth server may be a service that scales to zero.
+async fn call_own_route(
+    client: &Session,
+    found: &Unverified,
+    mut parts: Parts,
+) -> Result<(StatusCode, HeaderMap), String> {
+    let (activator, downstream) = (client.activator.clone(), client.downstream.clone());
+    let mut session = Session::new(activator, downstream, RequestTelemetry::off(), Instant::now());
+    let revision = route::for_auth(&mut session, &found.port, &mut parts).ok_or("its path needs auth itself")?;
+    let response = match admit_routed(session, revision, &parts) {
+        Ok(ctx) => {
+            let idempotent = parts.method.is_idempotent();
+            forward(ctx, Box::new(InboundRequest { parts, idempotent, body: None, interim: None, upgrade: None })).await
+        }
+        Err(response) => *response,
+    };
+    // Only the auth server may let a request pass, and not a fixed response for its path.
+    match response.headers().get(REASON) {
+        Some(reason) => Err(format!("its route responded with the reason {reason:?}")),
+        None => Ok(without_body(response).await),
+    }
+}
+
+async fn without_body<B>(response: Response<B>) -> (StatusCode, HeaderMap)
+where
+    B: hyper::body::Body<Error: std::error::Error + Send + Sync + 'static>,
+{
+    let (head, body) = response.into_parts();
+    let _ = timeout(BODY_TIMEOUT, Limited::new(body, BODY_BYTES_MAX).collect()).await;
+    (head.status, head.headers)
+}
+
+fn unavailable(session: &Session, text: &'static str) -> Box<Response<Body>> {
+    let mut response = reject::coded(session, Code::AuthUnavailable, text);
+    response.headers_mut().insert(RETRY_AFTER, 1.into());
+    Box::new(response)
+}

@@ -1,0 +1,188 @@
+//! Between matching and admission: the rule's guards. A request that one stops wakes nothing and is not load.
+//!
+//! Those that must wait for a hash or for another server are in [`super::auth`].
+
+use super::context::Session;
+use super::{client, reject, respond, wake_rules};
+use crate::guards::LiveGuards;
+use crate::guards::limits::client_key;
+use crate::guards::passwords::Credentials;
+use crate::metrics::{CORS_PREFLIGHT, Code};
+use crate::routing::{path, variables};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD_NO_PAD;
+use http::header::{LOCATION, RETRY_AFTER, VARY, WWW_AUTHENTICATE};
+use http::{HeaderValue, Method, Response, StatusCode};
+use plumbing::body::Body;
+use plumbing::internal::is_same_name;
+use plumbing::message::head::bare_host;
+use plumbing::message::headers::REASON;
+use plumbing::message::reason::LocalReason;
+use plumbing::message::view::RequestHead;
+use routes::internal::{AllowedOrigins, BasicAuth, Cors, Guards, HttpsRedirect};
+use std::net::IpAddr;
+use std::time::Duration;
+
+type Check<T = ()> = Result<T, Box<Response<Body>>>;
+
+/// Longer credentials cannot be right.
+const CREDENTIALS_BYTES_MAX: usize = 1024;
+
+/// What is left to do for a request that no guard has stopped.
+#[derive(PartialEq)]
+pub(super) enum Next {
+    Admit,
+    Authenticate,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Sender {
+    Client,
+    /// Our own request to an auth server behind this ingress. Its client has been counted already.
+    Auth,
+}
+
+#[inline(never)]
+pub(super) fn check(
+    session: &mut Session,
+    guards: &LiveGuards,
+    head: &mut impl RequestHead,
+    sender: Sender,
+) -> Check<Next> {
+    let (spec, client) = (&*guards.spec, client::address(session, head));
+    if spec.closed || spec.basic_auth.as_ref().is_some_and(|auth| auth.users.is_none()) {
+        return Err(Box::new(reject::coded(
+            session,
+            Code::RouteClosed,
+            "the route's configuration cannot be carried out",
+        )));
+    }
+    if spec.deny.as_ref().is_some_and(|it| it.contains(client))
+        || spec.allow.as_ref().is_some_and(|it| !it.contains(client))
+    {
+        return Err(Box::new(reject::coded(session, Code::AddressDenied, "the client's address is not allowed")));
+    }
+    // Set early, so that a script may also read a refusal.
+    let is_preflight = spec.cors.as_ref().is_some_and(|cors| allow_origin(session, cors, head));
+    if sender == Sender::Client {
+        spec.https_redirect.map_or(Ok(()), |when| require_https(session, when, head))?;
+        limit(session, guards, client)?;
+    }
+    if let Some(fixed) = spec.responses.iter().find(|fixed| path::may_match(&fixed.path, head.path_and_query().0)) {
+        return Err(Box::new(wake_rules::static_response(session, &fixed.response)));
+    }
+    if is_preflight {
+        return Err(preflight_response(session));
+    }
+    spec.max_body_bytes.map_or(Ok(()), |max| limit_body(session, max, head))?;
+    if let Some(auth) = &spec.basic_auth {
+        if !guards.verified.contains(&credentials(head).ok_or_else(|| challenge(session, auth))?) {
+            return Ok(Next::Authenticate);
+        }
+        if spec.external_auth.is_none() {
+            remove_credentials(head);
+        }
+    }
+    Ok(if spec.external_auth.is_some() { Next::Authenticate } else { Next::Admit })
+}
+
+fn require_https(session: &Session, when: HttpsRedirect, head: &impl RequestHead) -> Check {
+    if session.downstream.tls || variables::is_https(head) {
+        return Ok(());
+    }
+    let (table, host) = (session.activator.shared.table.load(), bare_host(head.host()));
+    if when == HttpsRedirect::WithCertificate && table.https_port().is_none_or(|it| it.certificate(&host).is_none()) {
+        return Ok(());
+    }
+    let port = table.https_port().map(|port| port.spec.public_port).filter(|port| *port != 443);
+    let location =
+        format!("https://{host}{}{}", port.map(|port| format!(":{port}")).unwrap_or_default(), head.target());
+    let location = HeaderValue::try_from(location).ok().filter(|_| !host.is_empty()).map(|it| (LOCATION, it));
+    Err(Box::new(respond::local(
+        session,
+        LocalReason::Redirect,
+        StatusCode::PERMANENT_REDIRECT,
+        location,
+        String::new(),
+    )))
+}
+
+fn limit(session: &mut Session, guards: &LiveGuards, client: IpAddr) -> Check {
+    let (spec, key) = (&guards.spec, client_key(client));
+    if spec.unlimited.as_ref().is_some_and(|ranges| ranges.contains(client)) {
+        return Ok(());
+    }
+    if let Err(limit) = guards.limits.count_request(key) {
+        return Err(over_limit(session, spec, Code::RateLimited, "too many requests from this client", limit.period));
+    }
+    if let Some(max) = spec.max_connections {
+        let text = "too many requests of this client are in progress";
+        let refusal = || over_limit(session, spec, Code::TooManyConnections, text, Duration::from_secs(1));
+        let connection = guards.limits.connect(key, max).ok_or_else(refusal)?;
+        session.guarded.get_or_insert_default()._connection = Some(connection);
+    }
+    Ok(())
+}
+
+fn over_limit(
+    session: &Session,
+    spec: &Guards,
+    code: Code,
+    text: &'static str,
+    retry: Duration,
+) -> Box<Response<Body>> {
+    let mut response = reject::coded(session, code, text);
+    *response.status_mut() = spec.limit_status.unwrap_or(code.status());
+    response.headers_mut().insert(RETRY_AFTER, retry.as_secs().into());
+    Box::new(response)
+}
+
+/// Notes the CORS headers for the response, and returns whether the request is a preflight.
+fn allow_origin(session: &mut Session, cors: &Cors, head: &impl RequestHead) -> bool {
+    let origin = head.header("origin");
+    let method = head.header("access-control-request-method").filter(|_| head.method() == Method::OPTIONS);
+    let preflight =
+        origin.and(method).map(|it| [it, head.header("access-control-request-headers").unwrap_or_default()]);
+    let guarded = session.guarded.get_or_insert_default();
+    guarded.set = cors.headers(origin, preflight);
+    if cors.origins != AllowedOrigins::Star {
+        guarded.added.push((VARY, HeaderValue::from_static("Origin")));
+    }
+    preflight.is_some()
+}
+
+fn preflight_response(session: &Session) -> Box<Response<Body>> {
+    session.activator.shared.metrics.preflights.increment(1);
+    let mut response = Response::new(Body::empty());
+    *response.status_mut() = StatusCode::NO_CONTENT;
+    response.headers_mut().insert(REASON, HeaderValue::from_static(CORS_PREFLIGHT));
+    Box::new(response)
+}
+
+/// The codecs hold a body to its declared length, so only one without is counted.
+fn limit_body(session: &Session, max: u64, head: &impl RequestHead) -> Check {
+    match head.header("content-length").and_then(|length| str::from_utf8(length).ok()?.parse::<u64>().ok()) {
+        Some(length) if length > max => return Err(Box::new(reject::body_too_large(session))),
+        Some(_) => {}
+        None => session.upload.iter().for_each(|upload| upload.limit(max)),
+    }
+    Ok(())
+}
+
+pub(super) fn credentials(head: &impl RequestHead) -> Option<Credentials> {
+    let value = head.header("authorization").filter(|value| value.len() <= CREDENTIALS_BYTES_MAX)?;
+    let (scheme, encoded) = str::from_utf8(value).ok()?.split_once(' ')?;
+    let decoded = STANDARD_NO_PAD.decode(encoded.trim().trim_end_matches('=')).ok();
+    decoded.filter(|_| scheme.eq_ignore_ascii_case("basic")).map(Credentials)
+}
+
+/// The password is the ingress's to know, and not the app's.
+pub(super) fn remove_credentials(head: &mut impl RequestHead) {
+    head.remove_headers(|name| is_same_name(name, b"authorization"));
+}
+
+pub(super) fn challenge(session: &Session, auth: &BasicAuth) -> Box<Response<Body>> {
+    let mut response = reject::coded(session, Code::Unauthorized, "a user name and password are needed");
+    response.headers_mut().insert(WWW_AUTHENTICATE, auth.challenge.clone());
+    Box::new(response)
+}

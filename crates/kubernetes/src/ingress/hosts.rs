@@ -1,0 +1,156 @@
+//! Decides between namespaces whose Ingresses name the same host.
+//!
+//! A host is owned by the namespace of the oldest Ingress with a rule that covers it.
+
+use super::sources::{Id, Kind};
+use super::{ListenerId, Options, Placement, Problem, Translation};
+use routes::internal::{Listener, Route};
+use routes::{Certificate, Host};
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+/// An Ingress, and its position by age.
+type Claim<'a> = (usize, &'a Id);
+
+pub(super) struct Hosts<'a> {
+    ingresses: Vec<(&'a Id, &'a Translation)>,
+    options: Options,
+    /// The oldest Ingress with a rule for just this pattern.
+    rules: BTreeMap<&'a Host, Claim<'a>>,
+    certificates: HashMap<&'a Host, Vec<(Claim<'a>, &'a Arc<Certificate>)>>,
+}
+
+/// The host, and the wildcard that covers it.
+fn covering(host: &Host) -> impl Iterator<Item = Host> {
+    let parent = if let Host::Exact(name) = host { name.split_once('.') } else { None };
+    [Some(host.clone()), parent.map(|(_, domain)| Host::OneLabel(domain.into()))].into_iter().flatten()
+}
+
+fn namespace(id: &Id) -> &str {
+    &id.name.namespace
+}
+
+pub(super) fn text(host: &Host) -> String {
+    match host {
+        Host::Exact(name) => name.to_string(),
+        Host::OneLabel(domain) | Host::Subdomains(domain) => format!("*.{domain}"),
+        Host::Any => "*".to_owned(),
+    }
+}
+
+impl<'a> Hosts<'a> {
+    /// `routes` are by precedence.
+    pub(super) fn new(routes: &[(&'a Id, &'a Translation)], options: Options) -> Hosts<'a> {
+        let ingresses: Vec<_> = routes.iter().copied().filter(|(id, _)| id.kind == Kind::Ingress).collect();
+        let (mut rules, mut certificates) = (BTreeMap::new(), HashMap::<_, Vec<_>>::new());
+        for (age, (id, Translation { served, .. })) in ingresses.iter().copied().enumerate() {
+            for place in
+                served.placements.iter().filter(|it| it.listener == ListenerId::Ingress && it.host != Host::Any)
+            {
+                rules.entry(&place.host).or_insert((age, id));
+            }
+            served
+                .certificates
+                .iter()
+                .for_each(|(host, pair)| certificates.entry(host).or_default().push(((age, id), pair)));
+        }
+        Hosts { ingresses, options, rules, certificates }
+    }
+
+    fn owner(&self, host: &Host) -> Option<&'a Id> {
+        covering(host).filter_map(|host| self.rules.get(&host)).min().map(|(_, id)| *id)
+    }
+
+    /// The certificates that are listed for the host, the most specific first.
+    fn listed(&self, host: &Host) -> impl Iterator<Item = &(Claim<'a>, &'a Arc<Certificate>)> {
+        covering(host).filter_map(|host| self.certificates.get(&host)).flatten()
+    }
+
+    /// Whose certificate the host gets: its owner's, or if that has none, the oldest.
+    fn provider(&self, host: &Host) -> Option<&'a str> {
+        let has_one = |owner: &&str| self.listed(host).any(|((_, id), _)| namespace(id) == *owner);
+        let oldest = || self.listed(host).map(|(claim, _)| claim).min().map(|(_, id)| namespace(id));
+        self.owner(host).map(namespace).filter(has_one).or_else(oldest)
+    }
+
+    /// For the shared HTTPS port. Only its provider's are left for each host.
+    pub(super) fn certificates(&self) -> Vec<(Host, Arc<Certificate>)> {
+        let mut all = Vec::new();
+        for (id, route) in &self.ingresses {
+            let is_provider = |(host, _): &&(Host, _)| self.provider(host) == Some(namespace(id));
+            all.extend(route.served.certificates.iter().filter(is_provider).cloned());
+        }
+        // Several namespaces may list one wildcard, each for its own hosts.
+        for (host, wildcard) in self.rules.keys().filter_map(|host| Some((*host, covering(host).nth(1)?))) {
+            let provider = self.provider(host);
+            let of_provider = |host: &Host| {
+                self.certificates
+                    .get(host)
+                    .into_iter()
+                    .flatten()
+                    .filter(move |((_, id), _)| Some(namespace(id)) == provider)
+            };
+            if of_provider(host).next().is_none() && self.provider(&wildcard) != provider {
+                all.extend(of_provider(&wildcard).map(|(_, pair)| (host.clone(), Arc::clone(pair))));
+            }
+        }
+        all
+    }
+
+    /// The owner that keeps this Ingress's rules off the host.
+    pub(super) fn reserved_by(&self, id: &Id, host: &Host) -> Option<&'a Id> {
+        let owner = (self.options.reserves_hosts && id.kind == Kind::Ingress).then(|| self.owner(host))?;
+        owner.filter(|owner| namespace(owner) != namespace(id))
+    }
+
+    /// For the shared ports. A reserved host has a listener of its own, so that not even another
+    /// namespace's wildcard gets the requests which its rules leave.
+    pub(super) fn listeners(&self) -> Vec<Listener> {
+        let on = |listener: ListenerId| {
+            let all =
+                self.ingresses.iter().flat_map(|(id, route)| route.served.placements.iter().map(move |it| (*id, it)));
+            all.filter(move |(id, place)| place.listener == listener && self.reserved_by(id, &place.host).is_none())
+        };
+        let places = || on(ListenerId::Ingress).chain(on(ListenerId::DefaultBackend));
+        let entry = |place: &Placement| (place.host.clone(), place.route.clone());
+        if !self.options.reserves_hosts {
+            return vec![Listener { host: Host::Any, routes: places().map(|(_, place)| entry(place)).collect() }];
+        }
+        let mut own = HashMap::<_, Vec<(Host, Arc<Route>)>>::new();
+        places().for_each(|(id, place)| own.entry((namespace(id), place.host.clone())).or_default().push(entry(place)));
+        let reserved = self.rules.keys().filter_map(|host| {
+            let owner = namespace(self.owner(host)?);
+            let routes = covering(host).chain([Host::Any]).filter_map(|host| own.get(&(owner, host))).flatten();
+            Some(Listener { host: Host::clone(host), routes: routes.cloned().collect() })
+        });
+        let routes = places().filter(|(_, place)| self.owner(&place.host).is_none()).map(|(_, place)| entry(place));
+        reserved.chain([Listener { host: Host::Any, routes: routes.collect() }]).collect()
+    }
+
+    /// What an Ingress has lost to another namespace.
+    pub(super) fn problems(&self, id: &Id, route: &Translation) -> Vec<Problem> {
+        let mut messages = Vec::new();
+        for Placement { host, .. } in &route.served.placements {
+            let message = |owner| {
+                format!("{} is reserved for the namespace of {owner}; its rules here are not served", text(host))
+            };
+            messages.extend(self.reserved_by(id, host).map(message));
+        }
+        for (host, pair) in route.served.certificates.iter().filter(|_| id.kind == Kind::Ingress) {
+            let Some(provider) = self.provider(host).filter(|provider| *provider != namespace(id)) else { continue };
+            let is_copy =
+                self.listed(host).any(|((_, id), other)| namespace(id) == provider && other.chain == pair.chain);
+            let is_used =
+                |own: &Host| covering(own).nth(1).as_ref() == Some(host) && self.provider(own) == Some(namespace(id));
+            if !is_copy && !route.served.placements.iter().any(|place| is_used(&place.host)) {
+                messages.push(format!(
+                    "{} has the certificate of namespace {provider}; Secret {} is not used for it",
+                    text(host),
+                    pair.name
+                ));
+            }
+        }
+        messages.dedup();
+        messages.into_iter().map(|message| Problem::new("HostConflict", message)).collect()
+    }
+}

@@ -1,0 +1,162 @@
+//! Parses an Ingress's rules, default backend and TLS entries.
+
+use crate::api::PortRef;
+use crate::cluster::Name;
+use crate::ingress::annotations::Annotations;
+use crate::ingress::backend::{BackendRef, Parsed, Template};
+use crate::ingress::sources::Id;
+use crate::ingress::{ListenerId, Problem};
+use k8s_openapi::api::networking::v1::{HTTPIngressPath, IngressBackend, IngressRule, IngressSpec};
+use routes::internal::{Guards, Match, Pattern, Rule};
+use routes::{Filters, Host, PathMatch};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+#[derive(Default, PartialEq)]
+pub(super) struct Spec {
+    pub(super) routes: Vec<(ListenerId, Vec<Host>, Template)>,
+    /// Each entry's hosts and Secret.
+    pub(super) tls: Vec<(Vec<Host>, Option<Name>)>,
+    pub(super) invalid: Vec<Problem>,
+}
+
+impl Spec {
+    pub(super) fn hosts(&self) -> impl Iterator<Item = &Host> {
+        self.routes.iter().flat_map(|(_, hosts, _)| hosts)
+    }
+
+    pub(super) fn at<'s>(&'s self, listener: &ListenerId, host: &Host) -> impl Iterator<Item = &'s Template> {
+        self.routes.iter().filter(move |(own, hosts, _)| own == listener && hosts.contains(host)).map(|route| &route.2)
+    }
+}
+
+pub(super) struct Parser<'a> {
+    id: &'a Id,
+    annotations: &'a Annotations,
+    /// The annotations' guards, with their users.
+    guards: Option<Arc<Guards>>,
+    /// Another Ingress makes the paths of these hosts regular expressions.
+    regex_hosts: &'a BTreeSet<Host>,
+    spec: Spec,
+}
+
+impl<'a> Parser<'a> {
+    pub(super) fn new(
+        id: &'a Id,
+        annotations: &'a Annotations,
+        guards: Option<Arc<Guards>>,
+        regex_hosts: &'a BTreeSet<Host>,
+    ) -> Self {
+        Parser { id, annotations, guards, regex_hosts, spec: Spec::default() }
+    }
+
+    pub(super) fn parse(mut self, source: &IngressSpec) -> Spec {
+        let mut named = BTreeSet::new();
+        for (index, rule) in source.rules.iter().flatten().enumerate() {
+            named.extend(self.add_rule(&format!("spec.rules[{index}]"), rule));
+        }
+        if named.is_empty() {
+            named.insert(Host::Any);
+        }
+        for (index, tls) in source.tls.iter().flatten().enumerate() {
+            let hosts = match tls.hosts.as_deref().unwrap_or_default() {
+                [] => named.iter().cloned().collect(),
+                hosts => hosts.iter().filter_map(|host| self.host(&format!("spec.tls[{index}].hosts"), host)).collect(),
+            };
+            let secret = tls.secret_name.as_deref().map(|name| Name::new(self.id.name.namespace.clone(), name));
+            self.spec.tls.push((hosts, secret));
+        }
+        if let Some(backend) = &source.default_backend {
+            let mut template = Template::new(self.id);
+            self.add_path(&mut template, "spec.defaultBackend", Ok(Match::default()), "/", backend);
+            named.insert(Host::Any);
+            self.spec.routes.push((ListenerId::DefaultBackend, named.into_iter().collect(), template));
+        }
+        self.spec.routes.shrink_to_fit();
+        self.spec
+    }
+
+    /// Returns the rule's host, if it is valid.
+    fn add_rule(&mut self, field: &str, rule: &IngressRule) -> Option<Host> {
+        let host =
+            self.host(&format!("{field}.host"), rule.host.as_deref().filter(|it| !it.is_empty()).unwrap_or("*"))?;
+        if host == Host::Any {
+            let text = "has no host, so it gets the requests for any host that match no other rule";
+            self.spec.invalid.push(Problem::new("NoHost", text).at(field));
+        }
+        let mut template = Template::new(self.id);
+        for (index, path) in rule.http.iter().flat_map(|http| &http.paths).enumerate() {
+            let (field, text) = (
+                format!("{field}.http.paths[{index}]"),
+                path.path.as_deref().filter(|it| !it.is_empty()).unwrap_or("/"),
+            );
+            let conditions = self.conditions(&field, &host, path, text);
+            self.add_path(&mut template, &field, conditions, text, &path.backend);
+        }
+        self.spec.routes.push((ListenerId::Ingress, vec![host.clone()], template));
+        Some(host)
+    }
+
+    fn conditions(&mut self, field: &str, host: &Host, path: &HTTPIngressPath, text: &str) -> Result<Match, String> {
+        let Annotations { is_nginx, use_regex, canary, .. } = self.annotations;
+        if canary.is_some() {
+            // Only its text is compared with the main Ingress's.
+            return Ok(Match::of_pattern(Pattern::covering(text)));
+        }
+        if *use_regex || *is_nginx && self.regex_hosts.contains(host) {
+            return Pattern::start(text).map(Match::of_pattern).map_err(|error| format!("path: {error}"));
+        }
+        if text.contains(['*', '(', '[', '|']) {
+            let message = format!(
+                "{text:?} is matched literally; a regular expression needs nginx.ingress.kubernetes.io/use-regex"
+            );
+            self.spec.invalid.push(Problem::new("LiteralPath", message).at(&format!("{field}.path")));
+        }
+        let path = match path.path_type.as_str() {
+            "Exact" => PathMatch::Exact(text.into()),
+            "ImplementationSpecific" if *is_nginx && text != "/" => PathMatch::StartsWith(text.into()),
+            _ => PathMatch::Prefix(text.into()),
+        };
+        Ok(Match { path, ..Match::default() })
+    }
+
+    fn add_path(
+        &mut self,
+        template: &mut Template,
+        field: &str,
+        conditions: Result<Match, String>,
+        text: &str,
+        to: &IngressBackend,
+    ) {
+        let backend = backend(self.id, to, self.annotations.is_grpc);
+        let added = conditions.and_then(|conditions| {
+            let rule = self.annotations.rule(text, conditions.path_pattern(), self.guards.as_ref());
+            template.push(
+                Rule { matches: vec![conditions], ..rule },
+                vec![(field.to_owned(), backend, 1, Filters::default())],
+            )
+        });
+        let Err(error) = added else { return };
+        let closed = || Rule::closed(vec![Match::of_pattern(Pattern::covering(text))]);
+        self.spec.invalid.push(
+            match self.annotations.controls_access() && template.push(closed(), Vec::new()).is_ok() {
+                true => Problem::closing(field, error),
+                false => Problem::new("UnsupportedValue", format!("{field}.{error}")),
+            },
+        );
+    }
+
+    fn host(&mut self, field: &str, text: &str) -> Option<Host> {
+        let parsed =
+            text.parse().map_err(|error| self.spec.invalid.push(Problem::new("UnsupportedValue", error).at(field)));
+        parsed.ok().map(|host| if let Host::Subdomains(domain) = host { Host::OneLabel(domain) } else { host })
+    }
+}
+
+fn backend(id: &Id, backend: &IngressBackend, is_grpc: bool) -> Parsed {
+    let service =
+        backend.service.as_ref().ok_or_else(|| Problem::new("InvalidKind", "the backend must be a Service"))?;
+    let port = service.port.clone().unwrap_or_default();
+    let port = port.name.map_or(PortRef::Number(port.number.unwrap_or_default().into()), PortRef::Name);
+    Ok(BackendRef::new(Name::new(id.name.namespace.clone(), service.name.as_str()), port, is_grpc))
+}

@@ -1,0 +1,82 @@
+//! The guards of routes and rules, and their htpasswd files.
+
+use routes::internal::{Guards, GuardsSpec, UserSource, Users};
+use serde_json::{Map, Value};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+const USERS_MIB_MAX: u64 = 4;
+
+/// A route's guards, which its rules share.
+pub(super) struct Inherited {
+    fields: Map<String, Value>,
+    guards: Option<Arc<Guards>>,
+}
+
+impl Inherited {
+    pub(super) fn new(value: Option<Value>) -> Result<Inherited, String> {
+        let fields = value.as_ref().and_then(Value::as_object).cloned().unwrap_or_default();
+        Ok(Inherited { guards: Inherited { fields: Map::new(), guards: None }.with(value)?, fields })
+    }
+
+    /// Each field of a rule's `own` replaces the route's, and `false` removes it.
+    pub(super) fn with(&self, own: Option<Value>) -> Result<Option<Arc<Guards>>, String> {
+        let value = match own {
+            None => return Ok(self.guards.clone()),
+            Some(Value::Object(own)) => {
+                let merged: Map<_, _> = self.fields.clone().into_iter().chain(own).collect();
+                Value::Object(merged.into_iter().filter(|(_, value)| *value != false).collect())
+            }
+            Some(_) => return Err("guards: must be a mapping, such as {allow: [10.0.0.0/8]}".into()),
+        };
+        let guards = GuardsSpec::read(value).map_err(|error| format!("guards.{error}"))?;
+        if guards.basic_auth.as_ref().is_some_and(|auth| !matches!(auth.source, UserSource::File(_))) {
+            return Err("guards.basicAuth.secret: there are Secrets only on Kubernetes; set file".into());
+        }
+        Ok((guards != Guards::default()).then(|| Arc::new(guards)))
+    }
+}
+
+/// True for a field of an invalid entry that may have been meant to keep clients out.
+pub(super) fn may_control_access(key: &str, value: &Value) -> bool {
+    let is_harmless =
+        |key: &String| ["cors", "httpsRedirect", "maxBodySize", "maxConnections", "rateLimit"].contains(&&**key);
+    (key == "guards" || input::closest(key, ["guards"].into_iter()).is_some())
+        && value.as_object().is_none_or(|fields| !fields.keys().all(is_harmless))
+}
+
+/// The htpasswd files as they were last read.
+#[derive(Default)]
+pub(super) struct UserFiles(BTreeMap<PathBuf, Result<Arc<Users>, String>>);
+
+impl UserFiles {
+    /// Reads these files, relative to `folder`, and returns whether any has changed.
+    pub(super) async fn read(&mut self, folder: &Path, paths: BTreeSet<PathBuf>) -> bool {
+        let mut new = BTreeMap::new();
+        for path in paths {
+            let whole = folder.join(&path);
+            let read = move || Users::parse(&input::file::unicode(&input::file::read(&whole, USERS_MIB_MAX)?)?);
+            let users = tokio::task::spawn_blocking(read).await.unwrap_or_else(|error| Err(error.to_string()));
+            let users = users.map(Arc::new);
+            if let Some(error) = users.as_ref().err().filter(|_| self.0.get(&path) != Some(&users)) {
+                tracing::error!(file = %path.display(), error, "invalid htpasswd file; its routes are closed");
+            }
+            new.insert(path, users);
+        }
+        let has_changed = self.0 != new;
+        if has_changed {
+            self.0 = new;
+        }
+        has_changed
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn get(&self, source: &UserSource) -> Option<Arc<Users>> {
+        let UserSource::File(path) = source else { return None };
+        self.0.get(path)?.clone().ok()
+    }
+}

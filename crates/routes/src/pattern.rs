@@ -1,0 +1,149 @@
+//! Regular expressions in routes. They match in linear time, so they have no look-around or back-references.
+
+use http::HeaderName;
+use regex::bytes::{Captures, Regex, RegexBuilder};
+use std::hash::{Hash, Hasher};
+
+/// The Gateway API's limit for a header's value.
+const TEXT_MAX: usize = 4096;
+/// Of the compiled form, and of each thread's cache for it.
+const MEMORY_MAX: usize = 256 << 10;
+
+/// The part of a request that a pattern is matched against.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Subject {
+    /// Normalized, and percent-encoded.
+    Path,
+    /// Any of its values.
+    Header(HeaderName),
+    /// Its first value, after percent-decoding.
+    Query(Box<str>),
+}
+
+#[derive(Clone, Debug)]
+pub struct Pattern {
+    text: Box<str>,
+    regex: Regex,
+}
+
+impl Pattern {
+    /// Matches a whole value.
+    pub fn whole(text: &str) -> Result<Pattern, String> {
+        // Alone first, because `a)(b` would be valid inside the group.
+        Pattern::anywhere(text)?;
+        Pattern::new(text, &format!("^(?:{text})$"))
+    }
+
+    /// Matches the start of a value in any case, as ingress-nginx matches paths.
+    pub fn start(text: &str) -> Result<Pattern, String> {
+        Pattern::new(text, &format!("(?i)^{text}"))
+    }
+
+    /// Matches any part of a value.
+    pub fn anywhere(text: &str) -> Result<Pattern, String> {
+        Pattern::new(text, text)
+    }
+
+    /// Stands in for a path or pattern that is invalid. It has the same rank, and matches at least the same paths.
+    pub fn covering(text: &str) -> Pattern {
+        let start = text.trim_start_matches('^');
+        let is_literal = |next: char| next.is_ascii_alphanumeric() || "/-_~".contains(next);
+        let mut end = start.find(|next| !is_literal(next)).unwrap_or(start.len()).min(256);
+        if start[end..].starts_with(['?', '*', '{']) {
+            end = end.saturating_sub(1);
+        }
+        let mut depth = 0;
+        let has_alternatives = start.bytes().any(|byte| {
+            depth += i32::from(byte == b'(') - i32::from(byte == b')');
+            byte == b'|' && depth <= 0
+        });
+        let prefix = if has_alternatives || !start.starts_with('/') { "" } else { &start[..end] };
+        let regex = Regex::new(&format!("(?i-u)^{prefix}")).expect("the prefix is short and has only literals");
+        Pattern { text: text.into(), regex }
+    }
+
+    pub(crate) fn new(text: &str, expression: &str) -> Result<Pattern, String> {
+        if text.len() > TEXT_MAX {
+            return Err(format!("a regular expression of {} bytes; the limit is {TEXT_MAX}", text.len()));
+        }
+        if !text.is_ascii() {
+            return Err(format!("{text:?} must be ASCII; percent-encode other characters of a path"));
+        }
+        let built =
+            RegexBuilder::new(expression).unicode(false).size_limit(MEMORY_MAX).dfa_size_limit(MEMORY_MAX).build();
+        built.map(|regex| Pattern { text: text.into(), regex }).map_err(|error| {
+            let error = error.to_string();
+            let cause = error.lines().last().unwrap_or_default().trim_start_matches("error: ");
+            format!("{text:?} is not a supported regular expression: {cause}")
+        })
+    }
+
+    /// The pattern that matches just this text.
+    pub fn escape(text: &str) -> String {
+        regex::escape(text)
+    }
+
+    /// As it was written.
+    pub fn text(&self) -> &str {
+        &self.text
+    }
+
+    pub fn is_match(&self, value: &[u8]) -> bool {
+        self.regex.is_match(value)
+    }
+
+    pub fn captures<'v>(&self, value: &'v [u8]) -> Option<Captures<'v>> {
+        self.regex.captures(value)
+    }
+}
+
+impl PartialEq for Pattern {
+    fn eq(&self, other: &Pattern) -> bool {
+        self.text == other.text && self.regex.as_str() == other.regex.as_str()
+    }
+}
+
+impl Eq for Pattern {}
+
+impl Hash for Pattern {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.regex.as_str().hash(state);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_kind_is_anchored_as_its_source_defines() {
+        let matches = |new: fn(&str) -> Result<Pattern, String>| {
+            ["/a", "/A", "/a/x", "/x/a"].map(|path| new("/b|/a").unwrap().is_match(path.as_bytes()))
+        };
+        assert_eq!(matches(Pattern::whole), [true, false, false, false]);
+        assert_eq!(matches(Pattern::anywhere), [true, false, true, true]);
+        assert!(Pattern::start("/a").is_ok_and(|it| it.is_match(b"/A/x") && !it.is_match(b"/x/a")));
+    }
+
+    #[test]
+    fn what_needs_backtracking_or_much_memory_is_refused() {
+        for bad in ["/(?!admin)", r"/(a)\1", "/a)(b", "/(a{999}){999}", "/café", &"a".repeat(5000)] {
+            assert!(Pattern::whole(bad).is_err_and(|error| !error.contains('\n')), "{bad}");
+        }
+    }
+
+    #[test]
+    fn a_stand_in_matches_all_that_the_pattern_would() {
+        for (text, inside, outside) in [
+            ("/admin/(?!open)(a|b)", "/ADMIN/a", Some("/shop")),
+            ("/admins?(?=/)", "/admin/", Some("/adm")),
+            ("/café", "/caf%C3%A9", Some("/tea")),
+            ("/a(?!x)|/b", "/b", None),
+            ("admin(?!x)", "/", None),
+        ] {
+            let pattern = Pattern::covering(text);
+            assert!(pattern.is_match(inside.as_bytes()), "{text}");
+            assert!(!outside.is_some_and(|path| pattern.is_match(path.as_bytes())), "{text}");
+        }
+    }
+}

@@ -1,0 +1,47 @@
+//! `zeroscale check` for Kubernetes Ingresses.
+
+use serde_json::Value;
+use std::io::Write;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+/// `None` for files that are meant for `up`.
+pub(crate) fn check(files: &[PathBuf]) -> Option<ExitCode> {
+    let is_piped = files.iter().any(|file| file == "-");
+    // `up` refuses what is not a regular file. Opening a FIFO would block.
+    if files.iter().any(|file| file != "-" && !file.is_file()) {
+        return None;
+    }
+    let mut objects = Vec::new();
+    for file in files {
+        match crate::inject::read(file) {
+            Ok(own) => objects.extend(own),
+            Err(error) if is_piped || objects.iter().any(is_ingress) => {
+                report!("{}: {}", file.display(), input::printable(&error.to_string()));
+                return Some(ExitCode::FAILURE);
+            }
+            // `up`'s reader names the line.
+            Err(_) => return None,
+        }
+    }
+    let is_for_up = |object: &Value| {
+        object["apiVersion"]
+            .as_str()
+            .map_or(object.get("ingress").is_some(), |it| it.starts_with("serving.knative.dev/"))
+    };
+    if !is_piped && (objects.iter().any(is_for_up) || !objects.iter().any(is_ingress)) {
+        return None;
+    }
+    if !objects.iter().any(is_ingress) {
+        report!("there is no Ingress; the files of `up` cannot be piped");
+        return Some(ExitCode::FAILURE);
+    }
+    let report = kubernetes::internal::check_ingresses(&objects);
+    // A closed pipe does not change the verdict.
+    let _ = std::io::stdout().write_all(report.text.as_bytes());
+    Some(if report.is_any_refused { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+}
+
+fn is_ingress(object: &Value) -> bool {
+    object["kind"] == "Ingress"
+}
