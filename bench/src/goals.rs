@@ -85,6 +85,7 @@ const INGRESS: &[(&str, &[Peer], f64)] = &[
     ("ingress-sse", BETTER, 0.9),
     ("ingress-log", BETTER, 0.9),
     ("ingress-tracing", BETTER, 0.9),
+    ("ingress-guards", &[Peer::Nginx], 0.9),
     ("ingress-routes", BETTER, 0.9),
     ("ingress-routes", &[Peer::IngressBaseline], 1.1),
     ("ingress-workers", BETTER, 0.9),

@@ -15,6 +15,8 @@ pub(crate) struct Features {
     pub(crate) access_log: bool,
     /// 1 % of traces are exported. Stock nginx and HAProxy only add a `traceparent`.
     pub(crate) tracing: bool,
+    /// An allow list, a body limit, and a rate limit that is never reached.
+    pub(crate) guards: bool,
     /// Hosts `r0.example` and so on, all with the same upstream.
     pub(crate) routes: usize,
     /// `None` is one worker pinned to a CPU. Otherwise workers may run on any.
@@ -28,6 +30,7 @@ impl Features {
         streaming: false,
         access_log: false,
         tracing: false,
+        guards: false,
         routes: 1,
         workers: None,
     };

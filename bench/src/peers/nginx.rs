@@ -44,6 +44,12 @@ http {{
         ),
         (features.tls, "ssl_certificate tls.crt; ssl_certificate_key tls.key;"),
         (features.tls, "ssl_protocols TLSv1.3; ssl_conf_command NumTickets 1;"),
+        (
+            features.guards,
+            "allow 10.0.0.0/8; allow 192.168.0.0/16; allow 127.0.0.0/8; deny all; client_max_body_size 1m;",
+        ),
+        (features.guards, "limit_req_zone $binary_remote_addr zone=rate:5m rate=1000000r/s;"),
+        (features.guards, "limit_req zone=rate burst=5000000 nodelay;"),
         (features.streaming, "proxy_buffering off;"),
         (features.tracing, "proxy_set_header Traceparent 00-$request_id-00f067aa0ba902b7-00;"),
         (features.access_log, &format!("log_format json escape=json '{{{LOG_FORMAT},{fields}}}';")),

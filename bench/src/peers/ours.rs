@@ -99,9 +99,18 @@ pub(super) fn ingress(peer: Peer, mut setup: Setup, folder: &Path) -> anyhow::Re
         if features.tls { &certificate } else { "" },
         setup.protocol.app(),
     );
+    let guards = match features.guards {
+        true => concat!(
+            "guards: {allow: [10.0.0.0/8, 192.168.0.0/16, 127.0.0.0/8], maxBodySize: 1m,",
+            " rateLimit: {requests: 1000000, burst: 5000000}}, ",
+        ),
+        false => "",
+    };
     for (number, host) in hosts.iter().enumerate() {
-        let _ =
-            writeln!(snapshot, "  - {{name: r{number}, hosts: [{host}], rules: [{{backends: [{{upstream: app}}]}}]}}");
+        let _ = writeln!(
+            snapshot,
+            "  - {{name: r{number}, hosts: [{host}], {guards}rules: [{{backends: [{{upstream: app}}]}}]}}"
+        );
     }
     let mut command = activator_command(setup, &(snapshot + "...\n"), port + 1, folder)?;
     command.env("ZEROSCALE_ACCESS_LOG", features.access_log.to_string());

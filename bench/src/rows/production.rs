@@ -57,6 +57,7 @@ pub(super) const ROWS: &[Row] = &[
     row!("ingress-sse", "20 server-sent events, 5 ms apart", Events, streaming: true),
     row!("ingress-log", "access log", KeepAlive, access_log: true),
     row!("ingress-tracing", "tracing at 1 %", KeepAlive, tracing: true),
+    row!("ingress-guards", "allow list, body limit and rate limit", KeepAlive, guards: true),
     row!("ingress-routes", "1,000 routes, requested in turn", KeepAlive, routes: 1000),
     row!("ingress-workers", "two workers, not pinned", KeepAlive, workers: Some(2)),
 ];
@@ -65,6 +66,7 @@ fn peers(features: Features) -> &'static [Peer] {
     match features {
         Features { access_log: true, tracing: true, .. } => &[Peer::QueueProxy, Peer::Knative],
         Features { ingress: false, .. } => &[Peer::QueueProxy, Peer::Nginx, Peer::Haproxy],
+        Features { guards: true, .. } => &[Peer::Ingress, Peer::Nginx],
         Features { routes: 1, workers: None, .. } => &[Peer::Ingress, Peer::Nginx, Peer::Haproxy],
         _ => &[Peer::Ingress, Peer::IngressBaseline, Peer::Nginx, Peer::Haproxy],
     }

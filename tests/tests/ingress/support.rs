@@ -182,6 +182,13 @@ impl Ingress {
         ]
     }
 
+    /// The first series that starts like this.
+    pub(crate) async fn metric(&self, series: &str) -> f64 {
+        let page = get(self.process.metrics, "/metrics", "").await;
+        let line = page.lines().find(|line| line.starts_with(series));
+        line.and_then(|line| line.rsplit(' ').next()?.parse().ok()).unwrap_or(f64::NAN)
+    }
+
     /// Waits for `count` access log entries whose path starts like this.
     pub(crate) async fn logged(&self, path: &str, count: usize) -> Vec<Value> {
         let entries = || {

@@ -14,8 +14,7 @@ fn service(settings: &str, pods: &[SocketAddr]) -> File {
 }
 
 async fn has_metric(ingress: &Ingress, name: &str, value: u32) -> bool {
-    let page = get(ingress.process.metrics, "/metrics", "").await;
-    page.lines().any(|line| line.starts_with(name) && line.ends_with(&format!(" {value}")))
+    ingress.metric(name).await == f64::from(value)
 }
 
 #[tokio::test]

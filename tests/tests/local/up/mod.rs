@@ -3,6 +3,7 @@
 mod daily;
 mod edits;
 mod files;
+mod guards;
 mod serving;
 
 use serde_json::{Value, json};

@@ -1,5 +1,6 @@
 //! The activators as the cluster's ingress.
 
+mod annotations;
 mod gateway;
 mod loops;
 mod many_routes;

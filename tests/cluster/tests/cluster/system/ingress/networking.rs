@@ -2,9 +2,9 @@
 
 use super::*;
 
-const HOST: &str = "zeroscale-ingress.zeroscale-system";
+pub(super) const HOST: &str = "zeroscale-ingress.zeroscale-system";
 
-fn ingress(name: &str, host: Option<&str>, service: &str, spec: Value) -> Value {
+pub(super) fn ingress(name: &str, host: Option<&str>, service: &str, spec: Value) -> Value {
     let path =
         json!({"path": "/", "pathType": "Prefix", "backend": {"service": {"name": service, "port": {"number": 80}}}});
     let base = json!({"ingressClassName": "zeroscale", "rules": [{"host": host, "http": {"paths": [path]}}]});

@@ -1,0 +1,63 @@
+//! `zeroscale.dev/guards`, and `check` for Ingresses.
+
+use super::*;
+use crate::support::{free_port, python};
+
+#[tokio::test]
+async fn guards_cover_a_services_public_ports_but_not_its_siblings() {
+    let calling = "import urllib.request as web\nserve(listen(), lambda _: (200, web.urlopen(os.environ['BACK_URL']).read().decode()))";
+    let (port, mut back) = (free_port(), service("back", &python("serve(listen(), lambda _: (200, 'back'))")));
+    back["metadata"]["annotations"] =
+        json!({"zeroscale.dev/port": port, "zeroscale.dev/guards": "basicAuth: {file: users}"});
+    back["spec"]["traffic"] = json!([{"latestRevision": true, "percent": 100, "tag": "new"}]);
+    let file = File::with(yaml(&[&back, &service("front", &python(calling))]));
+    let check = || zeroscale(["check", file.path.to_str().unwrap()]).unwrap().output().unwrap();
+    assert!(String::from_utf8(check().stderr).unwrap().contains("[zeroscale.dev/guards]: basicAuth.file"));
+    std::fs::write(file.folder.path().join("users"), "ann:{PLAIN}one\n").unwrap();
+    let instance = file.up("").await;
+    let own = SocketAddr::new(instance.address.ip(), port);
+    for (address, host) in [(instance.address, "back"), (instance.address, "new-back"), (own, "any")] {
+        assert_eq!(post(address, host, "/").await.reason(), Some("unauthorized"));
+    }
+    let front = Request::get("").path("/").send_to("front.localhost", instance.address).await.unwrap();
+    assert!(front.text.ends_with("back"), "{}", front.text);
+
+    std::fs::write(file.folder.path().join("users"), "ann:{PLAIN}two\n").unwrap();
+    let request = b"GET / HTTP/1.1\r\nhost: any\r\nauthorization: Basic YW5uOnR3bw==\r\n\r\n";
+    wait_for("the new password works", async || wire::h1::fetch(own, request).await.is_ok_and(|it| it.status == 200))
+        .await
+        .unwrap();
+}
+
+#[test]
+fn check_judges_a_list_of_ingresses_from_a_file_or_a_pipe() {
+    let ingress = |name: &str, annotations: Value| {
+        let paths = json!([{"path": "/", "pathType": "Prefix", "backend": {"service": {"name": "web", "port": {"number": 80}}}}]);
+        let spec = json!({"ingressClassName": "nginx", "rules": [{"host": name, "http": {"paths": paths}}]});
+        json!({"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": {"name": name, "annotations": annotations}, "spec": spec})
+    };
+    let mut items: Vec<_> = (0..5000).map(|number| ingress(&format!("i{number}"), json!({}))).collect();
+    items.push(ingress("sticky", json!({"nginx.ingress.kubernetes.io/affinity": "cookie"})));
+    let snippet = ingress("snippet", json!({"nginx.ingress.kubernetes.io/server-snippet": "deny all;"}));
+    for (last, code, summary) in
+        [(None, 0, "1 with warnings, 0 refused\n"), (Some(snippet), 1, "1 with warnings, 1 refused\n")]
+    {
+        items.extend(last);
+        let file = File::with(json!({"apiVersion": "v1", "kind": "List", "items": items}).to_string());
+        for argument in [file.path.to_str().unwrap(), "-"] {
+            let output = zeroscale(["check", argument])
+                .unwrap()
+                .stdin(std::fs::File::open(&file.path).unwrap())
+                .output()
+                .unwrap();
+            let text = String::from_utf8(output.stdout).unwrap();
+            assert!(
+                text.ends_with(&format!("5000 served as written, {summary}")),
+                "{:?}",
+                String::from_utf8(output.stderr)
+            );
+            assert!(text.contains("Ingress default/sticky: served with warnings\n  AnnotationIgnored: nginx.ingress.kubernetes.io/affinity"));
+            assert_eq!(output.status.code(), Some(code));
+        }
+    }
+}
