@@ -1,6 +1,6 @@
 # Written by the Gateway API's conformance suite; its contact and URL fields are left out.
 apiVersion: gateway.networking.k8s.io/v1
-date: "2026-12-25T19:28:36Z"
+date: "2026-12-27T00:08:01Z"
 gatewayAPIChannel: standard
 gatewayAPIVersion: v1.6.3
 implementation:
@@ -20,7 +20,7 @@ profiles:
     result: success
     statistics:
       Failed: 0
-      Passed: 26
+      Passed: 27
       Skipped: 0
     supportedFeatures:
     - GatewayAddressEmpty
@@ -34,6 +34,7 @@ profiles:
     - HTTPRouteBackendProtocolWebSocket
     - HTTPRouteBackendRequestHeaderModification
     - HTTPRouteBackendTimeout
+    - HTTPRouteCORS
     - HTTPRouteDestinationPortMatching
     - HTTPRouteHostRewrite
     - HTTPRouteMethodMatching
@@ -54,7 +55,6 @@ profiles:
     - GatewayFrontendClientCertificateValidationInsecureFallback
     - GatewayInfrastructure
     - GatewayStaticAddresses
-    - HTTPRouteCORS
     - HTTPRouteRequestMirror
     - HTTPRouteRequestMultipleMirrors
     - HTTPRouteRequestPercentageMirror

@@ -45,7 +45,7 @@ fn bad_routes_report_themselves_and_foreign_statuses_stay() {
             assert_contains(&error, "spec.hostnames[0]");
         }
         let absent = json!({"backendRefs": [{"name": "absent", "port": 80}]});
-        let regex = json!({"matches": [{"path": {"type": "RegularExpression", "value": "/.*"}}]});
+        let regex = json!({"matches": [{"path": {"type": "RegularExpression", "value": "/(?!admin)"}}]});
         for (name, spec, kind, reason) in [
             ("equal", json!({"rules": [absent]}), "zeroscale.dev/Shadowed", "RouteConflict"),
             ("no-backend", json!({"hostnames": ["a.test"], "rules": [absent]}), "ResolvedRefs", "BackendNotFound"),
