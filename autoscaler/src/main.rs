@@ -55,6 +55,13 @@ fn main() -> ExitCode {
             let result = on_kubernetes::await_release().inspect_err(|error| _ = writeln!(std::io::stderr(), "{error}"));
             return result.map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
         }
+        #[cfg(feature = "kube")]
+        Ok(Action::DozeAgent(options)) => {
+            telemetry::install(telemetry::Format::Json, tracing::Level::INFO);
+            let result =
+                on_kubernetes::doze_agent(options).inspect_err(|error| tracing::error!(error, "the agent ends"));
+            return result.map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
+        }
         Err(errors) => {
             let _ = write!(std::io::stderr(), "{errors}");
             return ExitCode::FAILURE;

@@ -13,7 +13,7 @@ use kubernetes::auth::Authenticator;
 use kubernetes::cluster::Cluster;
 use kubernetes::controller;
 use kubernetes::inject::Injector;
-use kubernetes::internal::ControllerOptions;
+use kubernetes::internal::{ControllerOptions, DozeAgentOptions};
 use kubernetes::names::{DIAGNOSTICS_PORT, INGRESS_VARIABLE, WEBHOOK_PORT};
 use kubernetes::signals::Sink;
 use metrics_exporter_prometheus::PrometheusHandle;
@@ -54,6 +54,18 @@ impl Options {
 pub(crate) fn await_release() -> Result<(), String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.map_err(|error| error.to_string())?.block_on(kubernetes::internal::await_release())
+}
+
+/// Runs `--doze-agent` until a signal arrives.
+pub(crate) fn doze_agent(options: DozeAgentOptions) -> Result<(), String> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.map_err(|error| error.to_string())?.block_on(async {
+        let mut signals = plumbing::runtime::signals::Signals::new().map_err(|error| error.to_string())?;
+        tokio::select! {
+            result = kubernetes::internal::run_doze_agent(options) => result,
+            _ = signals.next() => Ok(()),
+        }
+    })
 }
 
 struct Signals(Autoscaler);

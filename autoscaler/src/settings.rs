@@ -89,6 +89,9 @@ pub(crate) enum Action {
     /// The chart's pre-delete hook.
     #[cfg(feature = "kube")]
     AwaitRelease,
+    /// The chart's node agent.
+    #[cfg(feature = "kube")]
+    DozeAgent(kubernetes::internal::DozeAgentOptions),
 }
 
 #[derive(Debug)]
@@ -135,6 +138,10 @@ pub(crate) fn read(
         #[cfg(feature = "kube")]
         if argument == "--await-release" {
             return Ok(Action::AwaitRelease);
+        } else if argument == "--doze-agent" {
+            let mut env = Env::new(given);
+            let options = kubernetes::internal::DozeAgentOptions::read(&mut env);
+            return env.finish(Action::DozeAgent(options));
         }
         let (name, value) = match argument.split_once('=') {
             Some((name, value)) => (name.to_owned(), Some(value.to_owned())),
@@ -301,7 +308,7 @@ fn with_flags(errors: ConfigErrors) -> ConfigErrors {
 fn help() -> String {
     let mut text = String::from(
         "autoscaler: decides how many pods each revision should have\n\n\
-         Usage: autoscaler [OPTIONS]\n       autoscaler [--help | --version | --await-release]\n\n\
+         Usage: autoscaler [OPTIONS]\n       autoscaler [--help | --version | --await-release | --doze-agent]\n\n\
          Options override the environment variables beside them:\n\n",
     );
     for (flag, value, variable, description) in FLAGS {

@@ -475,6 +475,29 @@ spec:
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
                     type: object
+                  doze:
+                    description: >-
+                      Keeps the last pod of an idle service, with its memory paged out and its
+                      requests lowered.
+                    properties:
+                      for:
+                        description: >-
+                          How long the last pod then stays with its memory paged out, so that it responds
+                          at once; 0 = off.
+                        maxLength: 32
+                        pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
+                        type: string
+                      warm:
+                        description: "Paths to GET once the pod is paged out, so that they stay fast. Default: the readiness probe's."
+                        items:
+                          maxLength: 2048
+                          pattern: ^/
+                          type: string
+                        maxItems: 16
+                        type: array
+                    required:
+                    - for
+                    type: object
                   grace:
                     default: 30s
                     description: How long the activators must be in the path before the last pod is removed.
@@ -1010,6 +1033,36 @@ spec:
                   - type
                   type: object
                 type: array
+              doze:
+                description: Set while the last pod dozes.
+                nullable: true
+                properties:
+                  afterMiB:
+                    description: Its memory after the warm-up.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  beforeMiB:
+                    description: The app's memory before it was paged out.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  givenBack:
+                    additionalProperties:
+                      type: string
+                    description: By how much its CPU and memory requests are lowered.
+                    type: object
+                  problems:
+                    additionalProperties:
+                      type: string
+                    description: "Why less came back than could have: a message for each reason code."
+                    type: object
+                  since:
+                    description: When it began.
+                    type: string
+                required:
+                - since
+                type: object
               lastDecision:
                 description: The last change of the desired number of pods.
                 nullable: true
@@ -1181,6 +1234,10 @@ rules:
   - {apiGroups: [zeroscale.dev], resources: [scaledservices/status], verbs: [update]}
   - {apiGroups: [events.k8s.io], resources: [events], verbs: [create, patch]}
   - {apiGroups: [""], resources: [pods], verbs: [patch]}
+  # Lowering and restoring a dozing pod's requests, unless a VerticalPodAutoscaler manages them.
+  - {apiGroups: [""], resources: [pods], verbs: [get]}
+  - {apiGroups: [""], resources: [pods/resize], verbs: [patch]}
+  - {apiGroups: [autoscaling.k8s.io], resources: [verticalpodautoscalers], verbs: [list]}
   # Replacing pods whose sidecar does not start, or whose node is lost.
   - {apiGroups: [""], resources: [pods], verbs: [delete]}
   - {apiGroups: [""], resources: [nodes], verbs: [list, watch]}
@@ -1673,7 +1730,7 @@ spec:
       expression: request.userInfo.username == "system:serviceaccount:zeroscale-system:zeroscale-autoscaler"
   matchConstraints:
     resourceRules:
-      - {apiGroups: [""], apiVersions: ["*"], operations: [CREATE, UPDATE, DELETE], resources: [pods, pods/status, services, endpoints]}
+      - {apiGroups: [""], apiVersions: ["*"], operations: [CREATE, UPDATE, DELETE], resources: [pods, pods/resize, pods/status, services, endpoints]}
       - {apiGroups: ["admissionregistration.k8s.io"], apiVersions: ["*"], operations: [CREATE, UPDATE, DELETE], resources: [mutatingwebhookconfigurations]}
       - {apiGroups: ["discovery.k8s.io"], apiVersions: ["*"], operations: [CREATE, UPDATE, DELETE], resources: [endpointslices]}
       - {apiGroups: ["gateway.networking.k8s.io"], apiVersions: ["*"], operations: [CREATE, UPDATE, DELETE], resources: [gatewayclasses/status, gateways/status, httproutes/status, grpcroutes/status]}
@@ -1691,10 +1748,11 @@ spec:
     # Any other object is somebody else's.
     - name: isOurs
       expression: variables.isGateways || variables.resource in ["endpoints", "endpointslices", "networkpolicies"]
+    - {name: isResize, expression: 'request.?subResource.orValue("") == "resize"'}
     - name: ourKeys
       expression: >-
         variables.resource == "services" ? ["zeroscale.dev/adopted", "zeroscale.dev/selector"]
-        : variables.resource == "pods" ? ["controller.kubernetes.io/pod-deletion-cost"]
+        : variables.resource == "pods" ? ["controller.kubernetes.io/pod-deletion-cost", "zeroscale.dev/doze"]
         : variables.resource == "scaledservices" ? ["zeroscale.dev/profile"] : []
   validations:
     - message: of another's object, only Zeroscale's own labels, annotations and finalizer may change
@@ -1709,8 +1767,18 @@ spec:
             || (name == "zeroscale.dev/restore" && variables.resource == "scaledservices")))))
     - message: the spec and the addresses of a pod, and the spec of a ScaledService, must not change
       expression: >-
-        !(variables.resource in ["pods", "scaledservices"]) || request.operation != "UPDATE"
+        !(variables.resource in ["pods", "scaledservices"]) || request.operation != "UPDATE" || variables.isResize
         || (variables.new.spec == variables.old.spec && variables.new.?status.?podIPs == variables.old.?status.?podIPs)
+    - message: only a dozing pod may be resized, and only in the requests that its containers have
+      expression: >-
+        !variables.isResize || (
+          "zeroscale.dev/doze" in variables.old.metadata.?annotations.orValue({})
+          && variables.new.spec.?initContainers == variables.old.spec.?initContainers
+          && variables.new.spec.?resources == variables.old.spec.?resources
+          && variables.new.spec.containers.all(new, variables.old.spec.containers.exists(old,
+            old.name == new.name && old.?resizePolicy == new.?resizePolicy
+            && old.?resources.?limits == new.?resources.?limits
+            && new.?resources.?requests.orValue({}).all(key, key in old.?resources.?requests.orValue({})))))
     - message: only a pod that is not ready and has a controller may be deleted
       expression: >-
         variables.resource != "pods" || request.operation != "DELETE" || (

@@ -122,7 +122,9 @@ fn the_same_values_give_the_same_settings_in_every_front_end() {
         // Knative's resolver, which `up` uses for annotations, stops at an hour.
         let long = if name == "up" { "1h" } else { "48h" };
         for mut values in [Values::new(), values("7s", "9s"), values(long, "0s")] {
-            values.retain(|(setting, _)| takes(setting));
+            // A minimum and a doze exclude each other.
+            let left_out = if values.iter().any(|(_, text)| text == long) { "min-scale" } else { "doze" };
+            values.retain(|(setting, _)| takes(setting) && setting.name != left_out);
             let mut given = Given::default();
             values.iter().for_each(|(setting, text)| given.read(setting, text));
             let ((expected, problems), actual) = (given.resolve("shop", platform), resolve(&values));

@@ -5,7 +5,7 @@ use super::signals::{SignalReport, SignalsReport};
 use crate::scaler::decider::Decider;
 use crate::scaler::durations::Durations;
 use plumbing::telemetry::prometheus::{self, header, sample};
-use policy::internal::{Pod, ServiceView};
+use policy::internal::{Pod, ServiceView, doze};
 use policy::revision::{Metric, RevisionId};
 use policy::signal::State;
 use std::collections::BTreeMap;
@@ -65,7 +65,19 @@ const OWN: &[Family] = &[
         |d| Some(f64::from(d.excess)),
     ),
     ("zeroscale_autoscaler_decisions_total", "Decisions made.", |d| Some(d.decisions as f64)),
+    ("zeroscale_autoscaler_dozing", "1 while the last pod dozes.", |d| {
+        doze::is_enabled(&d.view.spec).then(|| doze::of(&d.view).is_some().into())
+    }),
+    ("zeroscale_autoscaler_doze_before_bytes", "A dozing pod's memory before it was paged out.", |d| {
+        Some(doze::of(&d.view)?.memory?.0 as f64)
+    }),
+    ("zeroscale_autoscaler_doze_after_bytes", "A dozing pod's memory after its warm-up.", |d| {
+        Some(doze::of(&d.view)?.memory?.1 as f64)
+    }),
 ];
+
+const DOZE_PROBLEMS: &[Family<String>] =
+    &[("zeroscale_autoscaler_doze_problem", "1 for each reason why a dozing pod gives less back.", |_| Some(1.0))];
 
 /// One series for each resource and trigger.
 const SIGNALS: &[Family<SignalReport>] = &[
@@ -138,6 +150,12 @@ pub(crate) fn own(rows: &[Row]) -> String {
     };
     let labels: Vec<String> = signals.clone().map(labelled).collect();
     families(SIGNALS, signals.map(|(_, signal)| signal), &labels, &mut out);
+    let dozing = rows.iter().filter_map(|row| Some((row, doze::of(&row.view)?)));
+    let problems = dozing.flat_map(|(row, doze)| doze.problems.keys().map(move |reason| (row, reason)));
+    let labelled =
+        |(row, reason): (&Row, &String)| prometheus::labels([("revision", &row.id.to_string()), ("reason", reason)]);
+    let labels: Vec<String> = problems.clone().map(labelled).collect();
+    families(DOZE_PROBLEMS, problems.map(|(_, reason)| reason), &labels, &mut out);
     out
 }
 

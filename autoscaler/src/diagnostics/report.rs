@@ -1,5 +1,6 @@
 //! The revisions of `GET /status`: each one's [`RevisionStatus`] and its current traffic.
 
+use super::doze::DozeReport;
 use super::signals::SignalsReport;
 use super::status::{self, DECISIONS_SHOWN, RevisionStatus, tidy};
 use crate::Autoscaler;
@@ -27,6 +28,9 @@ pub struct RevisionReport {
     /// The demand of CPU, memory and triggers at the last decision, if the revision scales on any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signals: Option<Arc<SignalsReport>>,
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub doze: Option<DozeReport>,
 }
 
 impl Autoscaler {
@@ -41,8 +45,8 @@ impl Autoscaler {
         let reports = deciders.sorted().into_iter().map(|(id, decider)| {
             let shown = if brief && !logs.contains(&*decider.view.spec.service) { 1 } else { DECISIONS_SHOWN };
             let (concurrency, request_rate) = recent_traffic(decider, now).unzip();
-            let signals = decider.signals_report().cloned();
-            RevisionReport { status: status::of(id, decider, now, shown), request_rate, concurrency, signals }
+            let (signals, doze) = (decider.signals_report().cloned(), DozeReport::of(&decider.view, now));
+            RevisionReport { status: status::of(id, decider, now, shown), request_rate, concurrency, signals, doze }
         });
         reports.collect()
     }

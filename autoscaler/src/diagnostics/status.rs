@@ -5,6 +5,8 @@ use super::text::{self, Calculation};
 use crate::scaler::decider::{Decider, path_name, ready};
 pub use crate::scaler::demand::LimitStatus;
 use crate::scaler::history::Record;
+use policy::internal::settings::DOZE;
+use policy::internal::{ServiceSpec, doze};
 use policy::limit::{LimitKind, Step};
 use policy::moment::Moment;
 use policy::revision::{Metric, RevisionId};
@@ -117,7 +119,7 @@ pub(crate) fn of(id: &RevisionId, decider: &Decider, now: Moment, shown: usize) 
             .history
             .newest_first()
             .take(shown)
-            .map(|record| decision_status(record, spec.scale.metric, now))
+            .map(|record| decision_status(record, spec, now))
             .collect(),
     }
 }
@@ -133,9 +135,9 @@ fn pod_status(pod: &policy::internal::Pod, now: Moment) -> PodStatus {
     }
 }
 
-pub(crate) fn decision_status(record: &Record, unit: Metric, now: Moment) -> DecisionStatus {
+pub(crate) fn decision_status(record: &Record, spec: &ServiceSpec, now: Moment) -> DecisionStatus {
     let summary = record.summary.as_ref().ok();
-    let limits = limits(record);
+    let limits = limits(record, spec);
     DecisionStatus {
         since_seconds: now.since(record.at).as_secs_f64(),
         last_seconds: now.since(record.last).as_secs_f64(),
@@ -147,14 +149,19 @@ pub(crate) fn decision_status(record: &Record, unit: Metric, now: Moment) -> Dec
         panic: summary.map(|summary| tidy(summary.panic)),
         panic_mode: summary.is_some_and(|summary| summary.in_panic),
         path: path_name(record.path).to_owned(),
-        why: sentence(record, unit, &limits),
+        why: sentence(record, spec.scale.metric, &limits),
         limits,
     }
 }
 
 /// Every limit that applied, in order: those of the request load, the signals and the bounds.
-pub(super) fn limits(record: &Record) -> Vec<LimitStatus> {
-    let named = |step: &Step| LimitStatus { limit: step.limit.as_str().to_owned(), from: step.from, to: step.to };
+pub(super) fn limits(record: &Record, spec: &ServiceSpec) -> Vec<LimitStatus> {
+    let name = |limit| match limit {
+        // A doze extends the retention, and is the last to end.
+        LimitKind::Retention if doze::is_enabled(spec) => DOZE.name,
+        limit => limit.as_str(),
+    };
+    let named = |step: &Step| LimitStatus { limit: name(step.limit).to_owned(), from: step.from, to: step.to };
     // `LimitKind` lists the limits in the order in which they apply.
     let bounds = record.steps().partition_point(|step| step.limit as u8 <= LimitKind::Override as u8);
     let (load, bounds) = record.steps().split_at(bounds);

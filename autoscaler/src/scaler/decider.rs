@@ -11,7 +11,9 @@ use policy::collect::{Collection, Dropped, Silence};
 use policy::compat::Compat;
 use policy::decider::Status;
 use policy::internal::backlog::Backlog;
+use policy::internal::doze;
 use policy::internal::evaluate::{self, Evaluation, ScaleInputs, ScalerState};
+use policy::internal::settings::DOZE;
 use policy::internal::{Order, Pod, ServiceView};
 use policy::moment::Moment;
 use policy::reconciler::Takeover;
@@ -124,6 +126,7 @@ impl Decider {
         let spec = &view.spec;
         let (ready, mut backlog) = (ready(&view), Backlog::new(&spec.windows));
         backlog.set_pods(&[], &view.pods);
+        let dozing = doze::resumed(&view).map(|activity| ZeroState::restore(activity, Path::Activator, config.compat));
         Decider {
             serial: 0,
             collection: Collection::new(&spec.windows, silence(&view, config.silence), config.compat),
@@ -138,9 +141,9 @@ impl Decider {
             },
             memory: Memory::new(&spec.scale, ready, now, config.compat),
             status: Status::initial(&spec.scale, config.compat),
-            zero: ZeroState::new(now, config.compat),
+            zero: dozing.unwrap_or_else(|| ZeroState::new(now, config.compat)),
             compat: config.compat,
-            ordered: None,
+            ordered: dozing.map(|_| 1),
             requested: None,
             path: Path::Activator,
             history: History::default(),
@@ -425,7 +428,9 @@ impl Decider {
         self.path = verdict.path;
         self.decisions += 1;
         let fresh = NewDecision { at: now, decision, verdict, ordered: self.ordered, signals: signals.as_ref() };
-        let reason = short_reason(&fresh, demand.and_then(|demand| demand.steps.last().map(|step| step.0)));
+        let doze = doze::is_due(&view.spec, &self.zero, verdict, self.ordered, now);
+        let last_rule = demand.and_then(|demand| demand.steps.last().map(|step| step.0));
+        let reason = if doze { DOZE.name } else { short_reason(&fresh, last_rule) };
         let before = self.history.bytes();
         if self.history.add(&fresh) {
             tracing::info!(revision = %self.id, wanted = self.ordered, path = path_name(self.path), reason, "decided");
@@ -438,6 +443,7 @@ impl Decider {
                 path: self.path,
                 reason,
                 go_first,
+                doze,
                 profile: self.backlog.profile(),
             }
         });

@@ -263,7 +263,8 @@ impl Autoscaler {
         self.tap.gone(revision, now);
         let mut new = Decider::new(revision.clone(), old.view.clone(), &self.config, now);
         let bounds = &old.view.spec.bounds;
-        let activity = Activity::restore(Active::No(Idle::NoTraffic), now - bounds.retention.max(bounds.grace), true);
+        let kept = bounds.retention.saturating_add(old.view.spec.doze).max(bounds.grace);
+        let activity = Activity::restore(Active::No(Idle::NoTraffic), now - kept, true);
         new.take_over(&Takeover { activity, path: Path::Activator, replicas: 0 }, now);
         (new.serial, new.decisions, new.history) = (old.serial, old.decisions, std::mem::take(&mut old.history));
         new.backlog.assume(old.backlog.profile());

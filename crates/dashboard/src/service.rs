@@ -34,6 +34,7 @@ enum State {
     ScalingUp,
     ScalingDown,
     Running,
+    Dozing,
     Asleep,
 }
 
@@ -54,6 +55,8 @@ pub(crate) struct Row<'a> {
     rate: Option<f64>,
     decision: Option<&'a Decision>,
     trouble: Option<&'a str>,
+    /// The memory of a dozing pod, and any problems.
+    doze: Option<&'a str>,
 }
 
 /// The service view, apart from its history.
@@ -87,6 +90,7 @@ impl Service {
             rate: self.sum(|revision| revision.request_rate).filter(|_| known),
             decision: self.last_decision().filter(|_| known),
             trouble: self.trouble().filter(|_| known),
+            doze: self.revisions.iter().find_map(|it| Some(it.doze.as_ref()?.summary.as_str())).filter(|_| known),
         }
     }
 
@@ -146,6 +150,7 @@ impl Service {
             _ if wanted > ready => State::ScalingUp,
             _ if wanted < ready || any(is_terminating) => State::ScalingDown,
             0 => State::Asleep,
+            _ if !any(|revision| revision.ready > 0 && revision.doze.is_none()) => State::Dozing,
             _ => State::Running,
         }
     }

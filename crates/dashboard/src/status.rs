@@ -43,9 +43,17 @@ pub(crate) struct Revision {
     pub(crate) decisions: Vec<Decision>,
     pub(crate) request_rate: Option<f64>,
     pub(crate) concurrency: Option<f64>,
+    /// Set while its last pod dozes.
+    pub(crate) doze: Option<Doze>,
     /// Only a local instance has it.
     #[serde(flatten, skip_serializing)]
     pub(crate) traffic: Option<Traffic>,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) struct Doze {
+    /// The memory before and after, and any problems.
+    pub(crate) summary: String,
 }
 
 #[derive(Debug, Deserialize, Serialize)]

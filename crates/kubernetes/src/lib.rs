@@ -20,6 +20,7 @@ pub mod api;
 pub mod auth;
 pub mod cluster;
 pub mod controller;
+mod doze;
 pub mod forward;
 pub mod ingress;
 pub mod inject;

@@ -41,6 +41,12 @@ pub(crate) const INJECTED_ANNOTATION: &str = "zeroscale.dev/injected";
 pub(crate) const SIDECAR_PORT_NAME: &str = "zeroscale";
 /// Annotation of a ScaledService, and of a Knative Metric's status: the learned request duration and start time.
 pub(crate) const PROFILE_ANNOTATION: &str = "zeroscale.dev/profile";
+/// Annotation of a dozing pod: its original requests, and how far the doze has come.
+pub(crate) const DOZE_ANNOTATION: &str = "zeroscale.dev/doze";
+/// The service account of the node agents.
+pub(crate) const DOZE_AGENT: &str = "zeroscale-doze-agent";
+/// Where they serve their reports.
+pub(crate) const DOZE_AGENT_PORT: u16 = 9090;
 /// Annotation of a Gateway's Service: the Gateway's namespace and name.
 pub const GATEWAY_ANNOTATION: &str = "zeroscale.dev/gateway";
 

@@ -3,8 +3,11 @@
 use crate::api::{self, RequestPath, Route};
 use crate::cluster::pod::PodInfo;
 use crate::cluster::scaled::Scaled;
+use crate::doze::Dozing;
+use crate::signals::usage::moment;
 use k8s_openapi::jiff::Timestamp;
 use policy::duration;
+use policy::internal::doze::Doze;
 use policy::internal::{AdditionalPort, OwnPort, Pod, PodState, ServiceView};
 use policy::moment::Moment;
 use policy::world::{Network, Path, Trouble, TroubleKind};
@@ -146,7 +149,11 @@ impl Inputs<'_> {
         let same = previous.and_then(|view| view.pods.iter().find(|known| known.name == name && known.state == state));
         let since = same.map_or(now, |known| known.since);
         let secret = sidecar.and_then(|sidecar| sidecar.secret.clone());
-        Pod { has_sidecar: Some(sidecar.is_some()), secret, ..Pod::new(name, address, state, since) }
+        // To an activator a dozing pod is like any other.
+        let doze = pod.dozing().filter(|_| !self.probes).map(|Dozing { record, .. }| {
+            Arc::new(Doze { since: moment(record.since.0), memory: record.memory, problems: record.problems.clone() })
+        });
+        Pod { has_sidecar: Some(sidecar.is_some()), secret, doze, ..Pod::new(name, address, state, since) }
     }
 }
 

@@ -16,6 +16,10 @@ pub struct Platform {
     pub ended: JoinHandle<()>,
 }
 
+pub mod cgroup {
+    pub use crate::cgroup::{Cgroup, Reclaimed, problem, swap_bytes};
+}
+
 pub mod file {
     pub use crate::file::follow::{Snapshots, follow};
     pub use crate::file::orders::write_orders;
@@ -24,5 +28,6 @@ pub mod file {
 pub mod process {
     pub use crate::process::config::{App, Config, Links, SidecarRequest};
     pub use crate::process::control::Control;
+    pub use crate::process::doze::obstacle as doze_obstacle;
     pub use crate::process::setup::start;
 }

@@ -6,6 +6,7 @@
 #[cfg(not(target_os = "linux"))]
 compile_error!("Zeroscale runs on Linux only: it relies on subreapers, death signals and /proc");
 
+mod cgroup;
 pub mod file;
 #[doc(hidden)]
 pub mod internal;

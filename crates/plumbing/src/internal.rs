@@ -5,6 +5,7 @@ pub use crate::admission::memory::{allow_held_bytes, of_fields as memory_of_fiel
 pub use crate::body::held::HeldMemory;
 pub use crate::body::upload::Upload;
 pub use crate::client::simple::{SimpleClient, read_body};
+pub use crate::client::warm_up::{WARM_UP, WarmUp};
 pub use crate::config::head_limit::{head_limit, read_head_limit};
 pub use crate::message::secret::{SECRET, Secret};
 pub use crate::message::spelling::{describes_client, is_same_name};

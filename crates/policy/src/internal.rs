@@ -3,7 +3,7 @@
 pub use crate::model::service::{AdditionalPort, Order, OwnPort, Pod, PodState, ServiceSpec, ServiceView, Snapshot};
 pub use crate::model::settings;
 pub use crate::released::convert::{Converter, frontends};
-pub use crate::scaling::{backlog, evaluate, forecast};
+pub use crate::scaling::{backlog, doze, evaluate, forecast};
 
 use crate::moment::Moment;
 use crate::reporters::{Heard, Reporters};

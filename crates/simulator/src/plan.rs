@@ -107,7 +107,8 @@ impl Plan {
                     progress(steps / STEPS);
                 }
             }
-            report.add(label, document.values(), &scenario, simulation.finish());
+            let dozing_seconds = simulation.dozing_seconds();
+            report.add(label, document.values(), &scenario, simulation.finish(), dozing_seconds);
         }
         Ok(report)
     }

@@ -47,7 +47,18 @@ impl<'a> Simulation<'a> {
     pub fn new(scenario: &'a Scenario) -> Simulation<'a> {
         let Scenario { load, demand, requests, policy, revision, pods, hpa, nodes } = scenario.clone();
         let service = Arc::new((&revision).into());
-        Simulation::of(Arc::new(Setup { load, demand, requests, policy, service, pods, hpa, nodes, start_cpu: 0 }))
+        Simulation::of(Arc::new(Setup {
+            load,
+            demand,
+            requests,
+            policy,
+            service,
+            pods,
+            hpa,
+            nodes,
+            start_cpu: 0,
+            doze_cost: 1.0,
+        }))
     }
 }
 

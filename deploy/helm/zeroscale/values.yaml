@@ -35,9 +35,29 @@ scaleTargets:
   - apiGroup: apps
     resources: [deployments, statefulsets, replicasets]
 
-# Marks the idlest pods before a scale-in. Without it the autoscalers cannot patch pods.
+# Marks the idlest pods before a scale-in. Without it the autoscalers cannot patch pods, and none dozes.
 deletionCost:
   enabled: true
+
+# For services with scaling.doze. Without the agent, a dozing pod gives back only its CPU request.
+doze:
+  # The most memory requests that a node's dozing pods give back, as a percentage
+  # of its allocatable memory. They never give back more than its swap.
+  nodeMemoryPercentage: 25
+  # A DaemonSet that pages dozing pods out. It runs as user 0 and can write the node's cgroups.
+  agent:
+    enabled: false
+    # An existing namespace whose Pod Security level allows hostPath. Default: the release's.
+    namespace: ""
+    # Lets dozing pods use swap although the kubelet has NoSwap, its default.
+    overrideNoSwap: false
+    # The pods' cgroups must be below it, as they are below /sys/fs/cgroup/kubepods.slice on most nodes.
+    cgroupPath: /sys/fs/cgroup
+    resources:
+      requests: {cpu: 10m, memory: 16Mi}
+      limits: {memory: 128Mi}
+    nodeSelector: {}
+    tolerations: []
 
 # A ValidatingAdmissionPolicy that limits the autoscalers' writes to the fields that they own.
 admissionPolicy:

@@ -6,9 +6,10 @@
 //! | the app | [`sample_app`] |
 //! | scheduling, sending and counting requests | [`schedule`], [`load`], [`tally`] |
 //! | tracking pods | [`pod_history`] |
-//! | `--ui` | [`with_ui`] |
+//! | `--ui`, `--doze` | [`with_ui`], [`doze`] |
 //! | output | [`view`], [`screen`], [`summary`] |
 
+mod doze;
 mod load;
 mod pod_history;
 pub(crate) mod sample_app;
@@ -81,6 +82,9 @@ pub(crate) struct DemoFlags {
     /// Open the dashboard in a browser
     #[arg(long, requires = "ui")]
     open: bool,
+    /// Show a slow-starting app that dozes, and then wakes at once
+    #[arg(long, conflicts_with_all = ["load", "ui"])]
+    doze: bool,
 }
 
 pub(crate) fn main(flags: &DemoFlags) -> ExitCode {
@@ -88,7 +92,8 @@ pub(crate) fn main(flags: &DemoFlags) -> ExitCode {
         report!("--load: {:?} is not between 1s and 1h", flags.load);
         return ExitCode::from(EXIT_USAGE);
     }
-    let settings = settings().map_err(|errors| anyhow::anyhow!(errors.join("; ")));
+    let settings =
+        settings(if flags.doze { doze::FLAGS } else { &FLAGS }).map_err(|errors| anyhow::anyhow!(errors.join("; ")));
     match settings.and_then(|settings| run::on_runtime(play(flags, settings))) {
         Ok(code) => code,
         Err(error) => {
@@ -98,8 +103,8 @@ pub(crate) fn main(flags: &DemoFlags) -> ExitCode {
     }
 }
 
-fn settings() -> Result<Settings, Vec<String>> {
-    match Cli::try_parse_from(FLAGS).map_err(|error| vec![error.to_string()])?.command {
+fn settings(flags: &[&str]) -> Result<Settings, Vec<String>> {
+    match Cli::try_parse_from(flags).map_err(|error| vec![error.to_string()])?.command {
         Command::Run(flags) => settings::from_flags(&flags),
         other => Err(vec![format!("the demo's flags are those of {other:?}")]),
     }
@@ -118,6 +123,8 @@ async fn play(flags: &DemoFlags, settings: Settings) -> anyhow::Result<ExitCode>
     let admin = socket.map(|socket| socket.serve(source.clone()));
     let code = if flags.ui {
         with_ui::play(flags, components, signals).await
+    } else if flags.doze {
+        doze::play(components, signals).await
     } else {
         in_terminal(flags.load, components, &source, signals).await
     };

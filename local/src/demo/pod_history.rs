@@ -38,7 +38,7 @@ mod tests {
     use std::sync::Arc;
 
     fn snapshot(phases: &[PodState], path: Path) -> Snapshot {
-        let service = crate::demo::settings().unwrap().services.remove(0);
+        let service = crate::demo::settings(&crate::demo::FLAGS).unwrap().services.remove(0);
         let pod = |phase: &PodState| Pod {
             start_took: (*phase != PodState::Starting).then_some(Duration::from_millis(157)),
             ..Pod::new("pod".into(), ([127, 0, 0, 1], 0).into(), *phase, Moment::MIN)

@@ -17,6 +17,11 @@ use tokio::net::{TcpListener, TcpStream};
 /// The internal command that runs this app.
 pub(crate) const ARGUMENT: &str = "__sample-app";
 
+/// Its argument for an app like a JVM's: slow to start, quick to respond, and with a heap that requests do not need.
+pub(super) const SLOW: &str = "slow";
+pub(super) const SLOW_STARTUP_TIME: Duration = Duration::from_secs(5);
+const SLOW_HEAP_BYTES: usize = 128 << 20;
+
 const STARTUP_TIME: Duration = Duration::from_millis(150);
 const RESPONSE_TIME: Duration = Duration::from_millis(40);
 
@@ -26,8 +31,10 @@ pub(crate) fn main() -> ExitCode {
         report!("the sample app needs a port in $PORT");
         return ExitCode::from(crate::EXIT_USAGE);
     };
-    std::thread::sleep(STARTUP_TIME);
-    match crate::run::on_runtime(serve(port)) {
+    let is_slow = std::env::args_os().nth(2).is_some_and(|argument| argument == SLOW);
+    let _heap = std::hint::black_box(vec![1_u8; if is_slow { SLOW_HEAP_BYTES } else { 0 }]);
+    std::thread::sleep(if is_slow { SLOW_STARTUP_TIME } else { STARTUP_TIME });
+    match crate::run::on_runtime(serve(port, if is_slow { Duration::ZERO } else { RESPONSE_TIME })) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             report!("the sample app: {error:#}");
@@ -36,18 +43,18 @@ pub(crate) fn main() -> ExitCode {
     }
 }
 
-async fn serve(port: u16) -> anyhow::Result<()> {
+async fn serve(port: u16, response_time: Duration) -> anyhow::Result<()> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await?;
     loop {
         let (stream, _) = listener.accept().await?;
-        tokio::spawn(connection(stream));
+        tokio::spawn(connection(stream, response_time));
     }
 }
 
-async fn connection(stream: TcpStream) {
+async fn connection(stream: TcpStream, response_time: Duration) {
     let _ = stream.set_nodelay(true);
-    let service = service_fn(|_: Request<Incoming>| async {
-        tokio::time::sleep(RESPONSE_TIME).await;
+    let service = service_fn(|_: Request<Incoming>| async move {
+        tokio::time::sleep(response_time).await;
         let body = format!("served by process {}\n", std::process::id());
         Ok::<_, Infallible>(Response::new(Full::new(Bytes::from(body))))
     });

@@ -41,6 +41,9 @@ pub(crate) struct RunFlags {
     pub(crate) memory_request: Option<i64>,
     #[command(flatten)]
     pub(crate) settings: SettingFlags<false>,
+    /// Path to GET once a dozing pod is paged out, so that it stays fast; repeatable [default: the readiness path]
+    #[arg(long, value_name = "PATH", help_heading = "Scaling")]
+    pub(crate) doze_warm: Vec<String>,
 
     /// The command serves no HTTP, like a queue consumer: no port is opened, and a pod is ready once started
     #[arg(long, conflicts_with_all = ["app_port", "readiness_path"], help_heading = "Pods")]

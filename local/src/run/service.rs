@@ -8,8 +8,8 @@ use crate::settings::{NAME_MAX, Settings, sleep_after};
 use crate::signals::Signals;
 use platform::internal::process::App;
 use platform::process::{Probing, Readiness};
-use policy::internal::ServiceSpec;
 use policy::internal::settings::{ACTIVATION_SCALE, Given, MAX_SCALE, METRIC, MIN_SCALE, Platform, TARGET, WINDOW};
+use policy::internal::{ServiceSpec, doze};
 use policy::revision::RevisionId;
 use std::path::Path;
 
@@ -71,10 +71,14 @@ fn spec(flags: &RunFlags, name: &str, mut given: Given, errors: &mut Vec<String>
     {
         errors.push(format!("--sleep-after: {problem}"));
     }
-    spec
+    ServiceSpec { doze_warm: flags.doze_warm.clone(), ..spec }
 }
 
 fn check(flags: &RunFlags, spec: &ServiceSpec, errors: &mut Vec<String>) {
+    let as_worker =
+        (flags.worker && !spec.doze.is_zero()).then_some("a worker cannot doze, because it would keep working");
+    errors.extend(as_worker.or(doze::conflict(spec)).map(|problem| format!("--doze: {problem}")));
+    errors.extend(doze::warm_problem(spec).map(|problem| format!("--doze-warm: {problem}")));
     if flags.app_port.is_some() && spec.bounds.max_scale != 1 {
         errors.push("--max-scale: must be 1 with --app-port, because only one process can have the port".to_owned());
     }

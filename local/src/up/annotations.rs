@@ -13,7 +13,9 @@ const STATIC_RESPONSES: &str = "zeroscale.dev/static-responses";
 const WAITING_PAGE: &str = "zeroscale.dev/waiting-page";
 const AFFINITY: &str = "zeroscale.dev/affinity";
 pub(super) const GUARDS: &str = "zeroscale.dev/guards";
-const OURS: [&str; 8] = [LOCAL_COMMAND, SLEEP_AFTER, PORT, HOSTS, STATIC_RESPONSES, WAITING_PAGE, AFFINITY, GUARDS];
+pub(super) const DOZE_WARM: &str = "zeroscale.dev/doze-warm";
+const OURS: [&str; 9] =
+    [LOCAL_COMMAND, SLEEP_AFTER, DOZE_WARM, PORT, HOSTS, STATIC_RESPONSES, WAITING_PAGE, AFFINITY, GUARDS];
 
 const AUTOSCALING: &str = "autoscaling.knative.dev/";
 
@@ -56,7 +58,7 @@ impl<'a> Own<'a> {
     /// Those whose change makes a new revision.
     pub(super) fn of_revision(&self) -> Annotations {
         let others = self.template.entries().filter(|(key, _)| !OURS.contains(key));
-        let ours = own_settings().map(|setting| setting.annotation).chain([SLEEP_AFTER]);
+        let ours = own_settings().map(|setting| setting.annotation).chain([SLEEP_AFTER, DOZE_WARM]);
         let all = others.chain(ours.map(|key| (key, self.get(key))));
         all.filter_map(|(key, field)| Some((key.to_owned(), field.text()?.trim().to_owned()))).collect()
     }

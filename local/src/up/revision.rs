@@ -1,6 +1,6 @@
 //! Turns a template into what the process platform and the autoscaler need.
 
-use super::annotations::{SLEEP_AFTER, own_settings};
+use super::annotations::{DOZE_WARM, SLEEP_AFTER, own_settings};
 use super::template::Template;
 use crate::instance::flags::{CompatFlag, InstanceFlags, idle_time};
 use crate::settings::sleep_after;
@@ -11,8 +11,8 @@ use platform::internal::process::App;
 use platform::process::{Probing, Readiness};
 use policy::compat::Compat;
 use policy::hpa::{Quantities, Resource, ResourceTarget};
-use policy::internal::ServiceSpec;
 use policy::internal::settings::{self, Given, Platform};
+use policy::internal::{ServiceSpec, doze};
 use policy::revision::RevisionId;
 use policy::world::Protocol;
 use std::time::Duration;
@@ -159,7 +159,19 @@ fn spec(service: &str, template: &Template, defaults: &Defaults, error: &mut dyn
         (None, Some(time)) if !has_retention => drop(sleep_after(&mut spec, time, has_window)),
         (None, _) => {}
     }
+    spec.doze_warm = annotations.get(DOZE_WARM).map(|text| paths(text)).unwrap_or_default();
+    doze::conflict(&spec).into_iter().for_each(|problem| error(settings::DOZE.annotation, problem.into()));
+    doze::warm_problem(&spec).into_iter().for_each(|problem| error(DOZE_WARM, problem));
     spec
+}
+
+/// Splits a list of paths at spaces and line ends, and at a comma that another path follows. It may be in
+/// YAML's brackets and quotes.
+fn paths(text: &str) -> Vec<String> {
+    let list = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
+    let list = list.replace(",/", " /").replace(",\"/", " /").replace(",'/", " /");
+    let words = list.split_whitespace().map(|word| word.trim_end_matches(',').trim_matches(['"', '\'']));
+    words.filter(|word| !["", "-"].contains(word)).map(str::to_owned).collect()
 }
 
 /// For a template that has passed [`check`].

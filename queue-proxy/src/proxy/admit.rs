@@ -7,7 +7,7 @@ use plumbing::server::refuse::Refusal;
 
 /// `proxied`: an activator has counted the request too.
 #[inline]
-pub(super) fn admit(ctx: &mut RequestContext<'_>, proxied: bool, kubelet_probe: bool) -> Result<(), Rejection> {
+pub(super) fn admit(ctx: &mut RequestContext<'_>, proxied: bool, is_uncounted: bool) -> Result<(), Rejection> {
     let sidecar = ctx.sidecar;
     sidecar.drain.seen_request();
     if ctx.downstream.fds_scarce {
@@ -18,7 +18,7 @@ pub(super) fn admit(ctx: &mut RequestContext<'_>, proxied: bool, kubelet_probe: 
         let Some(permit) = limiter.try_take() else { return Err(Rejection::NoFreeSlot) };
         ctx.slot.permit = Some(permit);
     }
-    if !(kubelet_probe && sidecar.settings.exempt_kubelet_probes) {
+    if !is_uncounted {
         ctx.slot.in_flight = Some(sidecar.enter(proxied, ctx.moment));
     }
     ctx.telemetry.proxied();

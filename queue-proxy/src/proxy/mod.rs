@@ -43,7 +43,7 @@ async fn proxy(sidecar: &Arc<Sidecar>, downstream: &Downstream, request: Request
         {
             break 'sent Err(rejection);
         }
-        if let Err(rejection) = admit::admit(&mut ctx, request.head.proxied, request.head.kubelet_probe) {
+        if let Err(rejection) = admit::admit(&mut ctx, request.head.proxied, request.is_uncounted) {
             break 'sent Err(rejection);
         }
         if let Err(rejection) = queue::acquire(&mut ctx).await {

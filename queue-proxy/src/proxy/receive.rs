@@ -26,6 +26,8 @@ use tokio::time::Instant;
 pub(super) struct InboundRequest {
     pub(super) arrived: Instant,
     pub(super) head: Head,
+    /// It is not load, so the autoscaler must not learn of it.
+    pub(super) is_uncounted: bool,
     /// Describes the headers before they were rewritten.
     pub(super) flags: HeaderFlags,
     pub(super) parts: request::Parts,
@@ -67,6 +69,8 @@ pub(super) fn receive<'a>(
     };
     let telemetry = sidecar.observer.begin_at(&facts, flags, moment);
     let mut head = Head::at_sidecar(&parts, flags, by_agent);
+    let is_warm_up = || !head.proxied && parts.headers.get(headers::KUBELET_PROBE) == Some(&internal::WARM_UP);
+    let is_uncounted = head.kubelet_probe && (sidecar.settings.exempt_kubelet_probes || is_warm_up());
     let offer = head.offer.take().filter(|_| sidecar.settings.offers).map(Box::new);
     leave_timeouts_to_activator(downstream, offer.is_some());
     let (interim, (body, upload)) = (body.interim(), Upload::watch(body, &parts.headers, downstream));
@@ -75,7 +79,7 @@ pub(super) fn receive<'a>(
     if head.probe.is_none() {
         rewrite(&ctx, &mut parts, flags, &body);
     }
-    (ctx, InboundRequest { arrived: now, head, flags, parts, body, upload, interim }, expected)
+    (ctx, InboundRequest { arrived: now, head, is_uncounted, flags, parts, body, upload, interim }, expected)
 }
 
 #[inline]

@@ -20,7 +20,7 @@ use tokio::sync::oneshot;
 type Outcome = Result<Response<Received>, Rejection>;
 
 pub(super) fn send(ctx: &mut RequestContext<'_>, request: InboundRequest) -> impl Future<Output = Outcome> {
-    let InboundRequest { arrived, head, flags, mut parts, body, upload, interim } = request;
+    let InboundRequest { arrived, head, is_uncounted: _, flags, mut parts, body, upload, interim } = request;
     ctx.telemetry.at_app(&mut parts.headers, ctx.moment);
     let mut options = options(ctx, head.idempotent && body.is_end_stream(), interim);
     if flags.have(HeaderFlags::EXPECT) && parts.headers.contains_key(EXPECT) {

@@ -19,6 +19,7 @@ mod process;
 pub mod report;
 mod server;
 pub(crate) mod skip;
+pub mod swap;
 pub mod testactivator;
 pub mod testapp;
 pub mod websocket;

@@ -69,6 +69,19 @@ fn sweeps_run_every_combination() {
 }
 
 #[test]
+fn a_doze_trades_cold_starts_for_cheap_pod_seconds() {
+    let folder = Folder::new();
+    folder.write("gaps.yaml", "{duration: 1000s, doze-cost: 20%, load: {steps: {0s: 1, 10s: 0, 300s: 1, 310s: 0}}}");
+    let runs = folder.runs("gaps.yaml --sweep doze=0s,5m");
+    let figure = |run: usize, key: &str| runs[run][key].as_f64().unwrap();
+    assert_eq!((figure(0, "cold_starts"), figure(1, "cold_starts"), figure(0, "dozing_pod_seconds")), (2.0, 1.0, 0.0));
+    // The rest of the first gap, and then the whole five minutes.
+    assert!((520.0..540.0).contains(&figure(1, "dozing_pod_seconds")), "{}", runs[1]);
+    let saved = figure(1, "pod_seconds") - figure(1, "priced_pod_seconds");
+    assert!((saved - 0.8 * figure(1, "dozing_pod_seconds")).abs() < 0.01, "{}", runs[1]);
+}
+
+#[test]
 fn a_spreadsheets_export_gives_the_same_result_as_the_shape() {
     let folder = Folder::new();
     let row = |minute| format!("04.05.2026 09:0{minute};{}\r\n", ["0", "20", "50,5"].get(minute).unwrap_or(&"0"));

@@ -2,6 +2,7 @@
 
 use super::settings::{self, what};
 use super::{Change, Changes, Decision, Explanation, Inputs, Limit, Load, Refused, Why, Window};
+use crate::diagnostics::doze::DozeReport;
 use crate::diagnostics::status::{LimitStatus, limits, metric, tidy};
 use crate::diagnostics::text;
 use crate::scaler::decider::{Decider, path_name, ready, starting};
@@ -16,6 +17,7 @@ use policy::decider::Status;
 use policy::internal::ServiceView;
 use policy::internal::backlog::Backlog;
 use policy::internal::forecast::{self, Beat, Course, Edge, When, forecast};
+use policy::internal::settings::DOZE;
 use policy::limit::LimitKind;
 use policy::moment::Moment;
 use policy::revision::RevisionId;
@@ -79,7 +81,7 @@ impl Inquiry {
         // The forecast varies request load alone, so signals would make it wrong.
         let changes = if self.signals.is_none() { self.changes(beat, now) } else { None };
         let why = Why { inputs: Some(self.inputs(now)), undecided: gone, changes, ..self.head(now, now) };
-        self.with_decisions(why, [before, newest, None])
+        Explanation { doze: DozeReport::of(&self.view, now), ..self.with_decisions(why, [before, newest, None]) }
     }
 
     /// Explains the decision in effect at a past time.
@@ -100,7 +102,8 @@ impl Inquiry {
         let [signals_before, signals, signals_after] = records.map(|record| record?.signals().cloned());
         // Only the present profile is known.
         let profile = Some(self.backlog.profile().to_string()).filter(|text| !text.is_empty() && why.inputs.is_some());
-        Explanation { why: Why { decision, before, after, ..why }, signals, signals_before, signals_after, profile }
+        let why = Why { decision, before, after, ..why };
+        Explanation { why, signals, signals_before, signals_after, profile, doze: None }
     }
 
     fn head(&self, at: Moment, now: Moment) -> Why {
@@ -209,7 +212,7 @@ impl Inquiry {
                 ready: summary.ready,
                 starting: summary.starting,
             }),
-            limits: limits(record).into_iter().map(|limit| self.limit(limit)).collect(),
+            limits: limits(record, &self.view.spec).into_iter().map(|limit| self.limit(limit)).collect(),
             desired: summary.ok().map(|summary| summary.desired),
             wanted: record.ordered,
             path: path_name(record.path).to_owned(),
@@ -224,6 +227,9 @@ impl Inquiry {
                 settings::what_rule(rule),
                 self.signals.as_ref().and_then(|spec| settings::of_rule(rule, to > from, spec)),
             ),
+            (None, None) if limit == DOZE.name => {
+                ("the last pod dozes before it is removed", Some(settings::spelled(&DOZE, &DOZE, &self.view.spec)))
+            }
             (None, None) => ("unknown to this version", None),
         };
         Limit { limit, from, to, what: what.to_owned(), setting }

@@ -22,6 +22,7 @@ pub mod words;
 #[cfg(test)]
 pub(crate) mod tests;
 
+use super::doze::DozeReport;
 use super::signals::SignalsReport;
 pub(crate) use near::near;
 use policy::moment::Moment;
@@ -50,11 +51,14 @@ pub struct Explanation {
     /// The learned request duration and start time, as `request=100ms,start=2s`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) profile: Option<String>,
+    /// Set while a pod dozes; `None` for a past time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) doze: Option<DozeReport>,
 }
 
 impl From<Why> for Explanation {
     fn from(why: Why) -> Explanation {
-        Explanation { why, signals: None, signals_before: None, signals_after: None, profile: None }
+        Explanation { why, signals: None, signals_before: None, signals_after: None, profile: None, doze: None }
     }
 }
 

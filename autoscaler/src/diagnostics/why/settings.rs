@@ -63,6 +63,11 @@ pub(super) fn of(limit: LimitKind, spec: &ServiceSpec) -> Option<Setting> {
     };
     // `run` and a ScaledService start with their minimum.
     let ours = if limit == LimitKind::InitialScale { &table::MIN_SCALE } else { setting };
+    Some(spelled(setting, ours, spec))
+}
+
+/// `ours` is the setting that `run` and a ScaledService have for it.
+pub(super) fn spelled(setting: &table::Setting, ours: &table::Setting, spec: &ServiceSpec) -> Setting {
     let places = [
         ("annotation ", setting.annotation),
         ("config-autoscaler ", setting.config),
@@ -72,7 +77,7 @@ pub(super) fn of(limit: LimitKind, spec: &ServiceSpec) -> Option<Setting> {
     ];
     let places = places.iter().filter(|(_, place)| !place.is_empty()).map(|(kind, place)| format!("{kind}{place}"));
     let (name, value) = (knative_name(setting).to_owned(), setting.text(setting.of(spec)));
-    Some(Setting { name, value, places: places.collect() })
+    Setting { name, value, places: places.collect() }
 }
 
 pub(super) fn what_rule(rule: Rule) -> &'static str {

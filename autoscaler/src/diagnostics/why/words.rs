@@ -81,6 +81,10 @@ impl Block<'_> {
         if let Some(error) = inputs.and_then(|inputs| inputs.trouble.as_ref()) {
             self.rows.add("error", error);
         }
+        if let Some(doze) = &self.whole.doze {
+            self.rows
+                .add("dozing", &format!("since {}: {}", self.clock(self.why.now - doze.for_seconds), doze.summary));
+        }
         if let Some(Profile { request, start }) = self.whole.profile.as_deref().map(Profile::parse) {
             let times = [("a request takes", request), ("a pod starts in", start)];
             let known = times.into_iter().filter_map(|(what, time)| Some(format!("{what} {:?}", time?)));

@@ -39,6 +39,9 @@ pub struct Decided {
     /// The pods to remove first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) go_first: Vec<Arc<str>>,
+    /// Whether the last pod should doze.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) doze: bool,
 }
 
 /// A decision without its load figures, for detecting repeats.
@@ -47,6 +50,7 @@ pub struct Outcome {
     ordered: Option<u32>,
     want: i32,
     direct: bool,
+    doze: bool,
     in_panic: bool,
     undecided: Option<String>,
     signal_states: Vec<String>,
@@ -103,6 +107,7 @@ impl Decided {
             activators: verdict.activators,
             changed: verdict.changed,
             go_first: order.as_ref().map(|order| order.go_first.clone()).unwrap_or_default(),
+            doze: order.as_ref().is_some_and(|order| order.doze),
         }
     }
 
@@ -120,6 +125,7 @@ impl Decided {
             ordered: *ordered,
             want: *want,
             direct: *direct,
+            doze: self.doze,
             in_panic,
             undecided: undecided.clone(),
             signal_states,
@@ -178,6 +184,7 @@ impl Decided {
             fact("activators", self.activators),
             fact("changed", self.changed),
             fact("go_first", &self.go_first),
+            fact("doze", self.doze),
             fact("signal_details", signals),
         ]
     }

@@ -1,6 +1,7 @@
 //! The recorded form of a revision's platform state: the fields that decisions read, as deltas.
 
 use super::number::Number;
+use policy::internal::doze::Doze;
 use policy::internal::{Pod, PodState, ServiceSpec, ServiceView};
 use policy::moment::Moment;
 use policy::revision::{Aggregation, Bounds, Metric, ScaleSpec, WindowSpec};
@@ -55,6 +56,8 @@ struct Spec {
     grace: Nanos,
     retention: Nanos,
     progress_deadline: Nanos,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    doze: Option<Nanos>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -76,6 +79,8 @@ struct RecordedPod {
     since: i64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     start_took: Option<Nanos>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    dozing_since: Option<i64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -196,6 +201,7 @@ impl Spec {
             grace: bounds.grace.into(),
             retention: bounds.retention.into(),
             progress_deadline: bounds.progress_deadline.into(),
+            doze: (!spec.doze.is_zero()).then(|| spec.doze.into()),
         }
     }
 
@@ -235,6 +241,7 @@ impl Spec {
                 retention: self.retention.into(),
                 progress_deadline: self.progress_deadline.into(),
             },
+            doze: self.doze.map(Duration::from).unwrap_or_default(),
             // No decision reads the other settings.
             ..ServiceSpec::named("")
         }
@@ -264,6 +271,7 @@ impl RecordedPod {
             },
             since: pod.since.unix_nanos(),
             start_took: pod.start_took.map(Nanos::from),
+            dozing_since: pod.doze.as_ref().map(|doze| doze.since.unix_nanos()),
         }
     }
 
@@ -276,7 +284,8 @@ impl RecordedPod {
         // A recording holds no addresses.
         let address = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
         let pod = Pod::new(self.name.clone(), address, state, Moment::from_unix_nanos(self.since));
-        Pod { start_took: self.start_took.map(Duration::from), ..pod }
+        let doze = self.dozing_since.map(|since| Doze { since: Moment::from_unix_nanos(since), ..Doze::default() });
+        Pod { start_took: self.start_took.map(Duration::from), doze: doze.map(Arc::new), ..pod }
     }
 }
 
@@ -296,7 +305,9 @@ mod tests {
     use super::*;
 
     fn pod(name: &str, phase: PodState) -> Pod {
-        RecordedPod { name: name.into(), phase: Phase::Ready, since: 5, start_took: None }.pod().with(phase)
+        RecordedPod { name: name.into(), phase: Phase::Ready, since: 5, start_took: None, dozing_since: Some(6) }
+            .pod()
+            .with(phase)
     }
 
     trait With {
@@ -337,6 +348,7 @@ mod tests {
             grace: second,
             retention: Nanos(u64::MAX),
             progress_deadline: second,
+            doze: Some(second),
         };
         let path = Some(RecordedPath { direct: true, since: 7 });
         let mut view = View { spec: Some(spec), path, ..View::default() }.view().unwrap();

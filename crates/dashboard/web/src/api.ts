@@ -17,7 +17,16 @@ export interface Source {
 }
 
 export type State =
-  "unknown" | "failing" | "blocked" | "waking" | "panic" | "scaling_up" | "scaling_down" | "running" | "asleep";
+  | "unknown"
+  | "failing"
+  | "blocked"
+  | "waking"
+  | "panic"
+  | "scaling_up"
+  | "scaling_down"
+  | "running"
+  | "dozing"
+  | "asleep";
 
 export interface Row {
   id: string;
@@ -33,6 +42,8 @@ export interface Row {
   rate: number | null;
   decision: Decision | null;
   trouble: string | null;
+  /** The memory of a dozing pod, and any problems. */
+  doze: string | null;
 }
 
 export interface Decision {

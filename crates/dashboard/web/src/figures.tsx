@@ -14,6 +14,7 @@ export const STATES: Record<State, { label: string; group: Group; tone: string }
   scaling_up: { label: "Scaling up", group: "awake", tone: "busy" },
   scaling_down: { label: "Scaling down", group: "awake", tone: "busy" },
   running: { label: "Running", group: "awake", tone: "good" },
+  dozing: { label: "Dozing", group: "asleep", tone: "busy" },
   asleep: { label: "Asleep", group: "asleep", tone: "idle" },
 };
 

@@ -196,14 +196,14 @@ function ServiceRow({ row, showPlace }: { row: Row; showPlace: boolean }) {
           {figures[index]}
         </td>
       ))}
-      <td class="decision" title={row.trouble ?? row.decision?.why}>
+      <td class="decision" title={row.trouble ?? row.doze ?? row.decision?.why}>
         <LastDecision row={row} />
       </td>
     </tr>
   );
 }
 
-function LastDecision({ row: { trouble, decision, state } }: { row: Row }) {
+function LastDecision({ row: { trouble, doze, decision, state } }: { row: Row }) {
   if (trouble !== null) return <p class="error">{trouble}</p>;
   if (decision === null) return state === "unknown" ? <Unavailable /> : <span class="muted">None yet</span>;
   return (
@@ -211,7 +211,7 @@ function LastDecision({ row: { trouble, decision, state } }: { row: Row }) {
       <p>
         {outcome(decision.wanted)} <span class="muted">· {ago(decision.since_seconds)}</span>
       </p>
-      <p class="muted">{decision.why}</p>
+      <p class="muted">{doze ?? decision.why}</p>
     </>
   );
 }

@@ -51,6 +51,12 @@ function Details({ service }: { service: Service }) {
           <samp>{service.trouble}</samp>
         </p>
       )}
+      {service.doze !== null && (
+        <p class="notice busy">
+          <strong>Its last pod is dozing.</strong>
+          <samp>{service.doze}</samp>
+        </p>
+      )}
       <dl class="card flush tiles">
         <Tile label="Pods">
           <Pods ready={service.ready} wanted={service.wanted} />

@@ -88,6 +88,30 @@ pub(crate) struct AddedStatus {
     /// triggers cannot reach them or the pods.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) restricted_addresses: Vec<String>,
+    /// Set while the last pod dozes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) doze: Option<DozeStatus>,
+}
+
+#[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct DozeStatus {
+    /// When it began.
+    pub(crate) since: String,
+    /// The app's memory before it was paged out.
+    #[serde(rename = "beforeMiB", skip_serializing_if = "Option::is_none")]
+    pub(crate) before_mib: Option<i64>,
+    /// Its memory after the warm-up.
+    #[serde(rename = "afterMiB", skip_serializing_if = "Option::is_none")]
+    pub(crate) after_mib: Option<i64>,
+    /// By how much its CPU and memory requests are lowered.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(schema_with = "labels")]
+    pub(crate) given_back: Labels,
+    /// Why less came back than could have: a message for each reason code.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(schema_with = "labels")]
+    pub(crate) problems: Labels,
 }
 
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

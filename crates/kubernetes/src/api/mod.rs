@@ -10,7 +10,9 @@ mod spec;
 mod status;
 mod stored;
 
-pub(crate) use added::{AddedSpec, AddedStatus, AppAddress, Labels, Pause, PodTraits, SidecarFallback, TriedTemplate};
+pub(crate) use added::{
+    AddedSpec, AddedStatus, AppAddress, DozeStatus, Labels, Pause, PodTraits, SidecarFallback, TriedTemplate,
+};
 pub use metric::*;
 pub(crate) use port::{is_encrypted, other_protocol, protocol, protocol_named, scaled_port};
 pub(crate) use settings::Settings;

@@ -2,8 +2,8 @@
 
 use super::{AppAddress, Invalid, Signals, StoredSpec};
 use crate::inject::resources;
-use policy::internal::ServiceSpec;
 use policy::internal::settings::Platform;
+use policy::internal::{ServiceSpec, doze};
 use routes::ServiceRules;
 use serde_json::Value;
 use std::sync::Arc;
@@ -26,7 +26,10 @@ pub(crate) struct Settings {
 
 impl Settings {
     /// `app_address` is the default of that field.
-    pub(crate) fn new(StoredSpec { fields: spec, added, given }: &StoredSpec, app_address: AppAddress) -> Settings {
+    pub(crate) fn new(
+        StoredSpec { fields: spec, added, given, doze_warm }: &StoredSpec,
+        app_address: AppAddress,
+    ) -> Settings {
         let workload = spec.scale_target_ref.name.as_str();
         let (mut revision, problems) = given.resolve(spec.service_name().unwrap_or(workload), Platform::Kubernetes);
         revision.configuration = workload.into();
@@ -50,6 +53,21 @@ impl Settings {
         }
         if spec.service.is_none() && !added.additional_ports.is_empty() {
             invalid.get_or_insert(Invalid::new("InvalidSpec", "spec.additionalPorts", "needs spec.service"));
+        }
+        revision.doze_warm.clone_from(doze_warm);
+        let doze_conflict = match doze::conflict(&revision) {
+            _ if revision.doze.is_zero() => None,
+            _ if spec.service.is_none() => Some("a worker cannot doze, because it would keep working"),
+            _ if spec.is_scaled_by_keda() => Some("KEDA decides when the last pod goes, so it cannot doze"),
+            conflict => conflict,
+        };
+        if let Some(problem) = doze::warm_problem(&revision) {
+            invalid.get_or_insert(Invalid::new("InvalidSpec", "spec.scaling.doze.warm", problem));
+            revision.doze_warm.clear();
+        }
+        if let Some(problem) = doze_conflict {
+            invalid.get_or_insert(Invalid::new("InvalidSpec", "spec.scaling.doze.for", problem));
+            revision.doze = Duration::ZERO;
         }
         // Only an activator applies these, so requests must not bypass it.
         if !rules.static_responses.is_empty() || rules.affinity.is_some() {

@@ -3,6 +3,7 @@
 
 use super::{AddedSpec, AddedStatus, ScaledService, ScaledServiceSpec, ScaledServiceStatus};
 use kube::api::{ObjectMeta, TypeMeta};
+use policy::internal::doze;
 use policy::internal::settings::{self, Given, Kind, Platform};
 use schemars::Schema;
 use serde::{Deserialize, Serialize};
@@ -36,6 +37,8 @@ pub(crate) struct StoredSpec {
     pub(crate) added: AddedSpec,
     #[serde(skip)]
     pub(super) given: Given,
+    #[serde(skip)]
+    pub(super) doze_warm: Vec<String>,
 }
 
 impl TryFrom<Value> for StoredSpec {
@@ -53,13 +56,25 @@ impl TryFrom<Value> for StoredSpec {
                 number => given.read(setting, &number.to_string()),
             }
         }
-        Ok(StoredSpec { fields, added: AddedSpec::deserialize(&spec)?, given })
+        let doze_warm = Option::deserialize(&spec["scaling"]["doze"]["warm"])?.unwrap_or_default();
+        Ok(StoredSpec { fields, added: AddedSpec::deserialize(&spec)?, given, doze_warm })
     }
 }
 
 /// Adds to the spec's schema what it lacks of the table of settings.
 pub(super) fn add_settings(spec: &mut Schema) {
     let mut root = Value::from(std::mem::take(spec));
+    root["properties"]["scaling"]["properties"]["doze"] = json!({
+        "description": "Keeps the last pod of an idle service, with its memory paged out and its requests lowered.",
+        "type": "object",
+        "required": ["for"],
+        "properties": {"warm": {
+            "description": "Paths to GET once the pod is paged out, so that they stay fast. Default: the readiness probe's.",
+            "type": "array",
+            "maxItems": doze::WARM_PATHS_MAX,
+            "items": {"type": "string", "maxLength": doze::WARM_PATH_BYTES_MAX, "pattern": "^/"},
+        }},
+    });
     for setting in settings::ALL.iter().filter(|setting| !setting.resource.is_empty()) {
         let (least, most) = (*setting.range.start(), setting.range.end().min(1e9));
         let Value::Object(mut row) = (match setting.kind {
@@ -72,7 +87,7 @@ pub(super) fn add_settings(spec: &mut Schema) {
             continue;
         };
         row.insert("description".into(), format!("{}.", setting.help).into());
-        if setting.fixed_default(Platform::Kubernetes).is_some() {
+        if setting.fixed_default(Platform::Kubernetes).is_some() && **setting != settings::DOZE {
             let text = setting.default_text(Platform::Kubernetes);
             row.insert("default".into(), text.parse().unwrap_or_else(|_| text.into()));
         }

@@ -4,6 +4,7 @@ use super::Name;
 use super::cache::{Entry, Key};
 use super::sidecar::SidecarInfo;
 use crate::api::PortRef;
+use crate::doze::Dozing;
 use crate::names;
 use crate::signals::usage::Resources;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod, Toleration};
@@ -53,7 +54,9 @@ pub(crate) struct PodInfo {
     pub(crate) failure: Option<String>,
     /// The scheduler's explanation, while no node fits.
     pub(crate) unschedulable: Option<String>,
+    /// With the original requests while it dozes.
     pub(crate) resources: Resources,
+    pub(crate) doze: Option<Box<Dozing>>,
 }
 
 pub(crate) const DELETION_COST: &str = "controller.kubernetes.io/pod-deletion-cost";
@@ -62,7 +65,13 @@ impl Entry for PodInfo {
     type Object = Pod;
 
     fn new(name: Name, pod: Pod, previous: Option<&PodInfo>) -> PodInfo {
-        let (meta, spec, status) = (pod.metadata, pod.spec.unwrap_or_default(), pod.status.unwrap_or_default());
+        let (meta, mut spec, status) = (pod.metadata, pod.spec.unwrap_or_default(), pod.status.unwrap_or_default());
+        let doze = Dozing::new(&meta, &spec, &status).map(Box::new);
+        for container in &mut spec.containers {
+            if let Some(original) = doze.as_ref().and_then(|doze| doze.record.original.get(&container.name)) {
+                container.resources.get_or_insert_default().requests = Some(original.clone());
+            }
+        }
         let condition = |kind| status.conditions.iter().flatten().find(|condition| condition.type_ == kind);
         let annotation = |key| meta.annotations.as_ref()?.get(key).cloned();
         let uid = meta.uid.clone().unwrap_or_default();
@@ -75,6 +84,7 @@ impl Entry for PodInfo {
         PodInfo {
             name,
             resources: Resources::new(&spec, &status),
+            doze,
             workload: workload(&meta),
             ips: status.pod_ips.iter().flatten().filter_map(|address| address.ip.parse().ok()).collect(),
             named_ports: ports.filter_map(|port| Some((port.name.clone()?, port.container_port))).collect(),
@@ -115,7 +125,13 @@ impl Entry for PodInfo {
         let is_hook = !self.finished && self.service_account == names::UNINSTALL;
         let hook = is_hook.then(|| Key::new((&self.name.namespace, names::UNINSTALL)));
         let addresses = self.ips.iter().filter(|_| calls_us).map(Key::new);
-        self.label_keys().chain(addresses).chain(hook).chain(self.node.as_deref().map(Key::node)).collect()
+        let dozing = self.doze.as_ref().map(|_| Key::new(names::DOZE_ANNOTATION));
+        self.label_keys()
+            .chain(addresses)
+            .chain(hook)
+            .chain(dozing)
+            .chain(self.node.as_deref().map(Key::node))
+            .collect()
     }
 }
 
@@ -127,6 +143,11 @@ impl PodInfo {
 
     pub(crate) fn workload_key(&self) -> Option<Key> {
         self.workload.as_ref().map(|(kind, name)| Key::workload(&self.name.namespace, kind, name))
+    }
+
+    /// Set while it dozes.
+    pub(crate) fn dozing(&self) -> Option<&Dozing> {
+        self.doze.as_deref().filter(|doze| doze.is_dozing() && !self.terminating)
     }
 
     pub(crate) fn is_serving(&self) -> bool {

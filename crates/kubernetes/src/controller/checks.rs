@@ -83,6 +83,10 @@ pub(super) fn warnings(inputs: &Inputs<'_>) -> Vec<Warning> {
             format!("the selector of Service {name} picks no pod and is ignored; requests go to the workload"),
         )),
     }
+    if !inputs.scaled.settings.revision.doze.is_zero() && !inputs.sets_deletion_cost {
+        let problem = "the last pod is kept but does not doze, because the chart value deletionCost.enabled is false";
+        warnings.push(("CannotDoze", problem.to_owned()));
+    }
     if inputs.shares_service {
         warnings.push(("SharedService", format!("Service {name} also selects other pods, which get no requests")));
     }

@@ -4,9 +4,11 @@ use super::plan::Inputs;
 use super::{checks, nodes, replicas};
 use crate::api::{AddedStatus, Invalid, Pause, RequestPath, Route};
 use crate::cluster::pod::PodInfo;
+use crate::doze::Dozing;
 use crate::inject;
 use crate::signals::Health;
 use crate::view::Stall;
+use policy::internal::doze;
 use policy::world::TroubleKind;
 use std::time::Duration;
 
@@ -108,6 +110,13 @@ fn serving(inputs: &Inputs<'_>) -> Option<State> {
         return lost.map(|text| ("False", "Unreachable", text));
     }
     let problem = lost.or_else(|| nodes::problem(inputs)).or(inputs.replica_failure.clone());
+    if let Some(Dozing { record, .. }) = pods.iter().find_map(|pod| pod.dozing()).filter(|_| problem.is_none()) {
+        return Some((
+            "True",
+            "Dozing",
+            format!("The pod dozes: {}", doze::describe(record.mebibytes(), &record.problems)),
+        ));
+    }
     Some((
         "True",
         "Serving",

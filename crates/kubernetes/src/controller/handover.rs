@@ -111,6 +111,10 @@ fn release(inputs: &Inputs<'_>, binding: &Binding, services: &[&Routed], plan: &
     plan.remember(|progress, now| _ = progress.releasing_since.get_or_insert(now));
     let keeps_main = inputs.resolved.as_ref().is_some_and(|new| new.binding.service() == binding.service());
     plan.writes.extend(restore_replicas(inputs, binding).filter(|_| !keeps_main || inputs.replicas == Some(0)));
+    // Nothing would give a dozing pod its requests back once Zeroscale is gone.
+    if !keeps_main && inputs.live_pods().any(|pod| pod.doze.is_some()) && elapsed(progress.releasing_since) < WAIT_MAX {
+        return false;
+    }
     let is_broken = matches!(inputs.stall(), Some(Stall::Failed(..)));
     let stays_at_zero = scaled.spec.is_scaled_by_keda() && pods.is_empty();
     // A Service that selects other pods does not depend on ours.

@@ -8,6 +8,7 @@ pub(crate) mod adopt;
 pub(crate) mod bind;
 mod checks;
 mod conditions;
+mod doze;
 mod endpoints;
 mod fallback;
 mod handover;

@@ -2,6 +2,7 @@
 
 use super::Context;
 use super::plan::{Inputs, Plan, Write};
+use crate::api::thousandths;
 use crate::cluster::Name;
 use crate::cluster::cache::{Entry, Key};
 use crate::cluster::pod::PodInfo;
@@ -21,14 +22,20 @@ pub(super) struct NodeInfo {
     pub(super) name: Name,
     /// Its kubelet has stopped reporting.
     is_unreachable: bool,
+    /// In bytes.
+    pub(super) allocatable_memory: u64,
 }
 
 impl Entry for NodeInfo {
     type Object = Node;
 
     fn new(name: Name, node: Node, _: Option<&NodeInfo>) -> NodeInfo {
+        let memory =
+            node.status.as_ref().and_then(|status| thousandths(&status.allocatable.as_ref()?.get("memory")?.0));
+        let allocatable_memory = memory.unwrap_or(0).unsigned_abs() / 1000;
         let mut conditions = node.status.into_iter().flat_map(|status| status.conditions).flatten();
-        NodeInfo { name, is_unreachable: conditions.any(|it| it.type_ == "Ready" && it.status == "Unknown") }
+        let is_unreachable = conditions.any(|it| it.type_ == "Ready" && it.status == "Unknown");
+        NodeInfo { name, is_unreachable, allocatable_memory }
     }
 
     fn keys(&self) -> Vec<Key> {
@@ -74,7 +81,7 @@ pub(super) fn stranded(context: &Context, pods: &[Arc<PodInfo>]) -> Vec<Stranded
 }
 
 /// A ReplicaSet replaces a pod as soon as its deletion begins. Other owners may wait until it is gone.
-fn is_replaceable(pod: &PodInfo) -> bool {
+pub(super) fn is_replaceable(pod: &PodInfo) -> bool {
     pod.workload.as_ref().is_some_and(|(kind, _)| matches!(kind.as_str(), "Deployment" | "ReplicaSet"))
 }
 

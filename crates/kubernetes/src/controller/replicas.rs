@@ -5,11 +5,15 @@ use super::plan::{Inputs, PROXY_DELAY, Plan, SLOW_POLL, Write};
 use super::status;
 use super::workload::Rollout;
 use crate::api::{Pause, TriedTemplate};
+use crate::doze::Record;
 use crate::view::Stall;
 use kube::runtime::events::EventType;
+use policy::internal::Order;
 
 /// Marks the pods to remove first. Any other value is the user's and stays.
-const IDLE_COST: &str = "-1001";
+pub(super) const IDLE_COST: &str = "-1001";
+/// Marks a woken pod that cannot have its requests back.
+pub(super) const SHRUNK_COST: &str = "-2147483647";
 
 /// The replicas to have, and the cause in a word. `None` before the autoscaler's first order.
 pub(super) fn wanted(inputs: &Inputs<'_>) -> Option<(i64, &'static str)> {
@@ -20,7 +24,7 @@ pub(super) fn wanted(inputs: &Inputs<'_>) -> Option<(i64, &'static str)> {
         Some(Pause::At(replicas)) => return Some((replicas.into(), "paused")),
         Some(Pause::Current) => return Some((current, "paused")),
         None if inputs.has_hpa => return Some((1, "hpa")),
-        None => order.map(|order| (i64::from(order.wanted), order.reason))?,
+        None => with_doze(inputs, order?, current),
     };
     Some(match inputs.selection() {
         Selection::Labelled if ordered < current => (current, "selector"),
@@ -29,6 +33,19 @@ pub(super) fn wanted(inputs: &Inputs<'_>) -> Option<(i64, &'static str)> {
         _ if ordered == 0 && inputs.access.needs_pod => (1, "network policy"),
         _ => (ordered, reason),
     })
+}
+
+/// The order, as a node's cap or a lack of room changes it.
+fn with_doze(inputs: &Inputs<'_>, order: &Order, current: i64) -> (i64, &'static str) {
+    let any = |holds: fn(&Record) -> bool| inputs.live_pods().flat_map(|pod| &pod.doze).any(|it| holds(&it.record));
+    let whole = inputs.live_pods().filter(|pod| pod.is_serving() && pod.doze.is_none()).count() as i64;
+    match i64::from(order.wanted) {
+        _ if order.doze && any(|record| record.evicted) => (0, "doze cap"),
+        // No pod is started only to doze.
+        _ if order.doze && current == 0 => (0, "idle"),
+        wanted if !order.doze && whole < wanted && any(|record| record.replace) => (wanted + 1, "no room"),
+        wanted => (wanted, order.reason),
+    }
 }
 
 fn is_untried(inputs: &Inputs<'_>) -> bool {

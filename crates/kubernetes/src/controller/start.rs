@@ -2,7 +2,7 @@
 
 use super::network::copies;
 use super::{
-    Config, Context, ERRORS, ORDERS_MAX, bind, ingress, leader, liveness, probes, scale, sweep, workers, workload,
+    Config, Context, ERRORS, ORDERS_MAX, bind, doze, ingress, leader, liveness, probes, scale, sweep, workers, workload,
 };
 use crate::cluster::Cluster;
 use crate::cluster::cache::Cache;
@@ -33,6 +33,7 @@ pub struct Options {
     /// Set if workloads' NetworkPolicies are copied: the callers of a service without one. Empty means everybody.
     pub(crate) callers: Option<Vec<NetworkPolicyPeer>>,
     pub(crate) omits_deletion_cost: bool,
+    pub(super) doze: doze::Options,
     pub(crate) ingress: crate::ingress::Options,
 }
 
@@ -48,6 +49,7 @@ impl Options {
             security_context: env.own("ZEROSCALE_SIDECAR_SECURITY_CONTEXT", json::<Map<_, _>>).map(Value::Object),
             callers: env.own("ZEROSCALE_DEFAULT_CALLERS", json),
             omits_deletion_cost: env.own("ZEROSCALE_DELETION_COST", json) == Some(false),
+            doze: doze::Options::read(env),
             ingress: crate::ingress::Options::read(env),
         }
     }
@@ -104,6 +106,7 @@ pub fn start(
         let sources = Sources::watch(&context.cluster, ingress_options, &mut tasks);
         tasks.spawn(ingress::run(context.clone(), sources));
     }
+    tasks.spawn(doze::run(context.clone()));
     tasks.spawn(probes::follow_unreachable(context.clone()));
     tasks.spawn(liveness::run(context.clone(), config.pod.clone()));
     tasks.spawn(sweep::follow(context.clone()));

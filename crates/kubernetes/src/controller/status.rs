@@ -4,9 +4,13 @@ use super::checks::Selection;
 use super::conditions::{self, State};
 use super::plan::{FAST_POLL, Inputs, Plan, SLOW_POLL, Write};
 use super::{Context, bind, code, fallback, replicas};
-use crate::api::{AddedStatus, Condition, Decision, Invalid, RequestPath, ScaledServiceStatus, StoredStatus as Status};
+use crate::api::{
+    AddedStatus, Condition, Decision, DozeStatus, Invalid, RequestPath, ScaledServiceStatus, StoredStatus as Status,
+};
 use crate::cluster::errors;
 use crate::cluster::pod::PodInfo;
+use crate::doze::{CPU, Dozing, MEMORY};
+use crate::inject::resources;
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::runtime::events::{Event, EventType};
 
@@ -124,6 +128,15 @@ pub(super) async fn record(context: &Context, object: &ObjectReference, event: &
     }
 }
 
+fn doze(Dozing { record, requests, .. }: &Dozing) -> DozeStatus {
+    let (before_mib, after_mib) = record.mebibytes().map(|(before, after)| (before as i64, after as i64)).unzip();
+    let amounts = [CPU, MEMORY].into_iter().map(|resource| (resource, record.given_back(requests, resource)));
+    let given_back =
+        amounts.filter(|it| it.1 > 0).map(|(name, amount)| (name.to_owned(), resources::text(name, amount)));
+    let (since, problems) = (format!("{:.0}", record.since.0), record.problems.clone());
+    DozeStatus { since, before_mib, after_mib, given_back: given_back.collect(), problems }
+}
+
 fn build(inputs: &Inputs<'_>, ready: State, path: Option<RequestPath>, old: &Status) -> Status {
     let time = format!("{:.0}", inputs.time);
     let observed_generation = inputs.object.metadata.generation.unwrap_or_default();
@@ -135,6 +148,7 @@ fn build(inputs: &Inputs<'_>, ready: State, path: Option<RequestPath>, old: &Sta
             service_selector: inputs.narrow_selector().cloned(),
             template: replicas::tried_template(inputs),
             sidecar_fallback: fallback::next(inputs),
+            doze: inputs.pods.iter().find_map(|pod| pod.dozing()).map(doze),
             last_pod: inputs.access.last_pod.clone(),
             restricted_addresses: restricted.flat_map(|it| it.info.spec.cluster_ips.clone()).flatten().collect(),
             ..scaled.status.clone()

@@ -23,6 +23,8 @@ pub(super) struct WorkloadInfo {
     /// The template's named ports.
     pub(super) ports: BTreeMap<String, i64>,
     pub(super) rollout: Rollout,
+    /// Its strategy lets a new pod run beside an old one.
+    pub(super) may_surge: bool,
     /// The message of a Deployment's ReplicaFailure condition.
     pub(super) replica_failure: Option<String>,
 }
@@ -46,6 +48,7 @@ impl Entry for WorkloadInfo {
     fn new(name: Name, object: DynamicObject, previous: Option<&WorkloadInfo>) -> WorkloadInfo {
         let (spec, status) = (&object.data["spec"], &object.data["status"]);
         let (template, strategy) = (hash(&spec["template"]), &spec["updateStrategy"]);
+        let surge = &spec["strategy"]["rollingUpdate"]["maxSurge"];
         let count = |key: &str| status[key].as_i64().unwrap_or(0);
         let is_manual = spec["paused"] == true
             || strategy["type"] == "OnDelete"
@@ -64,6 +67,7 @@ impl Entry for WorkloadInfo {
                 .filter_map(|it| Some((it["name"].as_str()?.to_owned(), it["containerPort"].as_i64()?)))
                 .collect(),
             template,
+            may_surge: spec["strategy"]["type"] != "Recreate" && *surge != 0 && *surge != "0%",
             labels: serde_json::from_value(spec["template"]["metadata"]["labels"].clone()).unwrap_or_default(),
             rollout: match is_started {
                 _ if was_proven || (is_started && count("readyReplicas") > 0) => Rollout::Proven,

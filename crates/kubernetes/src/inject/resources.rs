@@ -9,7 +9,7 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-const MIB: i64 = 1000 << 20;
+pub(crate) const MIB: i64 = 1000 << 20;
 
 /// Amounts are in thousandths, as [`thousandths`] gives them.
 struct Resource {
@@ -143,7 +143,19 @@ pub(super) fn fit(
     Ok(fitted)
 }
 
-fn text(resource: &str, amount: i64) -> String {
+/// The lowest request that the namespace allows a container with this limit.
+pub(crate) fn least_request(ranges: &[Arc<LimitRangeInfo>], name: &str, limit: Option<i64>) -> i64 {
+    // A rule for pods is applied to each container, which errs on the safe side.
+    let least = |item: &LimitRangeItem| {
+        let ratio = amount(&item.max_limit_request_ratio, name).filter(|ratio| *ratio > 0);
+        let by_ratio =
+            limit.zip(ratio).map(|(limit, ratio)| limit.saturating_mul(1000).saturating_add(ratio - 1) / ratio);
+        amount(&item.min, name).max(by_ratio)
+    };
+    ranges.iter().flat_map(|range| &range.1).filter_map(least).max().unwrap_or(0)
+}
+
+pub(crate) fn text(resource: &str, amount: i64) -> String {
     match resource {
         "cpu" => format!("{amount}m"),
         _ if amount % MIB == 0 => format!("{}Mi", amount / MIB),

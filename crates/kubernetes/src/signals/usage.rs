@@ -33,6 +33,10 @@ pub(crate) struct Resources {
 }
 
 impl Resources {
+    pub(crate) fn ready_since(&self) -> Option<Timestamp> {
+        self.ready.filter(|(status, _)| *status == Some(true)).map(|(_, since)| since)
+    }
+
     pub(crate) fn new(spec: &PodSpec, status: &PodStatus) -> Resources {
         let requests = |of: &Option<ResourceRequirements>| {
             of.as_ref().and_then(|of| of.requests.as_ref()).map(quantities).unwrap_or_default()
@@ -129,7 +133,7 @@ fn quantities(amounts: &BTreeMap<String, Quantity>) -> Quantities {
     Quantities { cpu: get("cpu"), memory: get("memory") }
 }
 
-fn moment(time: Timestamp) -> Moment {
+pub(crate) fn moment(time: Timestamp) -> Moment {
     clock::from_wall(Moment::from_unix_millis(time.as_millisecond()))
 }
 

@@ -316,6 +316,7 @@ mod tests {
                 path: Path::Direct,
                 reason: "",
                 go_first: Vec::new(),
+                doze: false,
                 profile: Default::default(),
             });
             let written = writer.write().unwrap().await.unwrap();

@@ -1,6 +1,7 @@
 //! Launches a pod's process with its port, arguments, environment and output pipes.
 
 use super::Shared;
+use super::cgroups::PodCgroup;
 use super::config::App;
 use super::describe;
 use super::expand::expand;
@@ -29,6 +30,8 @@ pub(super) struct Launched {
     pub(super) since: Instant,
     /// The command line, for messages.
     pub(super) command: String,
+    /// Set for an app that may doze. The error says why it has none.
+    pub(super) cgroup: Option<Result<PodCgroup, String>>,
     last_line: Arc<LastLine>,
     /// The readers of its output.
     pumps: JoinSet<()>,
@@ -68,6 +71,7 @@ impl Launched {
             pumps.spawn(pump.run(pipe::Receiver::from_owned_fd(from)?));
             Ok(to)
         };
+        let cgroup = (!app.spec.doze.is_zero()).then(|| PodCgroup::create(pod));
         let launch = Launch {
             stdout: open(Stream::Stdout, None)?,
             stderr: open(Stream::Stderr, Some(Arc::clone(&last_line)))?,
@@ -77,6 +81,7 @@ impl Launched {
                 args,
                 env,
                 cwd: app.cwd.clone(),
+                cgroup: cgroup.iter().flatten().next().map(|cgroup| cgroup.0.path().to_owned()),
                 soft_nofile: shared.config.guard.soft_nofile,
                 keep_stdin_open: shared.config.keep_stdin_open,
             },
@@ -85,7 +90,7 @@ impl Launched {
         let process = shared.guard.spawn(launch).await;
         // Lets the spawn request go out before the caller sets up the probe and sidecar.
         yield_now().await;
-        Ok(Launched { process, port, since, command, last_line, pumps })
+        Ok(Launched { process, port, since, command, cgroup, last_line, pumps })
     }
 
     /// Waits a little for the last output of a process that is gone.

@@ -5,9 +5,11 @@
 //! caller starts a sidecar for each `SidecarRequest`.
 
 mod backoff;
+mod cgroups;
 pub(crate) mod config;
 pub(crate) mod control;
 mod describe;
+pub(crate) mod doze;
 mod drain;
 mod expand;
 pub mod guard;

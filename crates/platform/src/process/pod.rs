@@ -9,8 +9,9 @@ use super::inspect::Tree;
 use super::launch::Launched;
 use super::readiness::{Miss, Passed, Probe};
 use super::revision::NO_ADDRESS;
-use super::{describe, health};
+use super::{describe, doze, health};
 use parking_lot::Mutex;
+use policy::internal::doze::Doze;
 use policy::revision::RevisionId;
 use policy::world::{PodName, TroubleKind};
 use std::io;
@@ -28,6 +29,8 @@ pub(super) enum PodEvent {
     Ready { address: SocketAddr, start_took: Duration },
     /// The readiness probe fails, but the process is still running.
     Unready,
+    /// The pod dozes, or with `None` has woken.
+    Doze(Option<Arc<Doze>>),
     /// The pod stayed unready, and should be drained and replaced.
     Replace,
     /// The process or its sidecar is gone.
@@ -56,6 +59,8 @@ pub(super) struct PodTask {
     pub(super) app: Arc<App>,
     pub(super) shared: Arc<Shared>,
     pub(super) desired: watch::Receiver<Desired>,
+    /// Whether it is ordered to doze.
+    pub(super) doze: watch::Receiver<bool>,
     pub(super) reports: mpsc::Sender<Report>,
     /// Consecutive failed processes, which determine the backoff.
     pub(super) failures: u32,
@@ -239,6 +244,7 @@ impl PodTask {
             self.report(PodEvent::Replace).await;
             std::future::pending::<std::convert::Infallible>().await
         };
+        let dozing = doze::follow(self, launched.cgroup.as_ref(), (app, sidecar.address));
         tokio::select! {
             biased;
             end = launched.process.ended() => RunEnd::Ended(end),
@@ -248,6 +254,7 @@ impl PodTask {
                 text: format!("the sidecar of pod {} stopped unexpectedly", self.name),
             }),
             never = watching => match never {},
+            never = dozing => match never {},
         }
     }
 

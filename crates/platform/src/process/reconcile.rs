@@ -7,7 +7,7 @@ use super::drain::Desired;
 use super::names::Names;
 use super::pod::{PodTask, Report};
 use super::revision::Revision;
-use super::{HARD_MAX_PODS, Shared, launch};
+use super::{HARD_MAX_PODS, Shared, doze, launch};
 use policy::internal::{Order, Snapshot};
 use policy::revision::RevisionId;
 use policy::world::PodName;
@@ -118,12 +118,13 @@ impl Reconciler {
     /// Returns whether the order changes anything.
     fn apply_order(&mut self, order: Order) -> bool {
         let now = self.now();
-        let Order { revision: id, wanted, path, reason, go_first, .. } = order;
+        let Order { revision: id, wanted, path, reason, go_first, doze, .. } = order;
         let Some(revision) = self.revisions.get_mut(&id) else {
             warn!(revision = %id, "order for an unknown revision");
             return false;
         };
         let wanted = if revision.paused || revision.removed { 0 } else { wanted };
+        revision.doze.send_if_modified(|dozes| std::mem::replace(dozes, doze) != doze);
         let scaled = revision.wanted != wanted;
         if scaled {
             info!(revision = %id, from = revision.wanted, to = wanted, %reason, "pods wanted");
@@ -175,6 +176,9 @@ impl Reconciler {
             (revision.app, revision.removed) = (app, false);
         } else {
             launch::warn_if_missing(&app);
+            if let Some(obstacle) = (!app.spec.doze.is_zero()).then(doze::obstacle).flatten() {
+                warn!(revision = %id, "doze: {obstacle}");
+            }
             self.revisions.insert(id, Revision::new(app, self.now()));
         }
     }
@@ -253,6 +257,7 @@ impl Reconciler {
             app: Arc::clone(&revision.app),
             shared: Arc::clone(&self.shared),
             desired: revision.add(Arc::clone(&name), now),
+            doze: revision.doze.subscribe(),
             reports: self.report_sender.clone(),
             failures: 0,
             failed_starts: 0,

@@ -21,6 +21,8 @@ pub(super) struct Revision {
     pub(super) paused: bool,
     /// Like `paused`, and the revision is dropped with its last pod.
     pub(super) removed: bool,
+    /// Whether its pod is ordered to doze.
+    pub(super) doze: watch::Sender<bool>,
     /// The callers that wait for the restart in progress.
     restarts: Vec<Reply>,
     path: Path,
@@ -44,6 +46,7 @@ impl Revision {
             wanted: app.initial,
             paused: false,
             removed: false,
+            doze: watch::Sender::new(false),
             restarts: Vec::new(),
             path: Path::Activator,
             path_since: now,
@@ -185,10 +188,11 @@ impl Revision {
                 entry.enter(PodState::Ready, now);
                 self.trouble = None;
             }
+            PodEvent::Doze(doze) => entry.pod.doze = doze,
             PodEvent::Unready => entry.enter(PodState::Starting, now),
             PodEvent::Replace => entry.enter(PodState::Terminating, now),
             PodEvent::Lost => {
-                entry.pod.address = NO_ADDRESS;
+                (entry.pod.address, entry.pod.doze) = (NO_ADDRESS, None);
                 entry.enter(PodState::Starting, now);
             }
             PodEvent::Failed(failure) => self.fail(failure, now),

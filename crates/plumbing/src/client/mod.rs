@@ -12,6 +12,7 @@ pub mod idle;
 mod protocol;
 mod received;
 pub(crate) mod simple;
+pub(crate) mod warm_up;
 
 pub use connect::{CONNECT_TIMEOUT, dial};
 pub use http1::Home;

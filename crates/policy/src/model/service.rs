@@ -7,6 +7,7 @@
 use crate::moment::Moment;
 use crate::revision::{Aggregation, Bounds, RevisionId, ScaleSpec, Timeouts, WindowSpec};
 use crate::scaling::backlog::Profile;
+use crate::scaling::doze::Doze;
 use crate::world::{Network, Path, PodName, Protocol, Routes, Trouble};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -32,6 +33,10 @@ pub struct ServiceSpec {
     pub stop_timeout: Duration,
     /// What the app is declared to speak; `None` = detect it.
     pub protocol: Option<Protocol>,
+    /// How long the last pod dozes before it is removed; zero = it does not.
+    pub doze: Duration,
+    /// The paths that warm a dozing pod up; empty = that of its readiness probe.
+    pub doze_warm: Vec<String>,
 }
 
 impl ServiceSpec {
@@ -56,6 +61,8 @@ impl ServiceSpec {
             wait_limit: None,
             stop_timeout: zero,
             protocol: None,
+            doze: zero,
+            doze_warm: Vec::new(),
         }
     }
 }
@@ -156,6 +163,8 @@ pub struct Pod {
     pub has_sidecar: Option<bool>,
     /// What its sidecar demands before it believes an activator's headers.
     pub secret: Option<Arc<str>>,
+    /// Set while it dozes. It stays ready meanwhile.
+    pub doze: Option<Arc<Doze>>,
 }
 
 /// Only platforms and file formats name a state. All other code asks a [`Pod`]'s questions, whose
@@ -182,7 +191,7 @@ impl PodState {
 
 impl Pod {
     pub fn new(name: PodName, address: SocketAddr, state: PodState, since: Moment) -> Pod {
-        Pod { name, address, state, since, start_took: None, has_sidecar: None, secret: None }
+        Pod { name, address, state, since, start_took: None, has_sidecar: None, secret: None, doze: None }
     }
 
     pub fn takes_requests(&self) -> bool {
@@ -220,6 +229,8 @@ pub struct Order {
     pub reason: &'static str,
     /// Pods to remove first when there are too many; unknown names are ignored.
     pub go_first: Vec<PodName>,
+    /// Whether the last pod should doze.
+    pub doze: bool,
     /// What the autoscaler has learned, for a platform that stores it.
     pub profile: Profile,
 }

@@ -50,7 +50,7 @@ impl From<&current::Pod> for Pod {
 
 impl From<Order> for current::Order {
     fn from(Order { revision, wanted, path, reason, go_first }: Order) -> current::Order {
-        current::Order { revision, wanted, path, reason, go_first, profile: Default::default() }
+        current::Order { revision, wanted, path, reason, go_first, doze: false, profile: Default::default() }
     }
 }
 

@@ -11,6 +11,7 @@ use crate::overload::WishBounds;
 use crate::revision::{Bounds, ScaleSpec};
 use crate::scale::{self, Decision, Memory, Observed, Ready, Undecided};
 use crate::scaling::backlog::Backlog;
+use crate::scaling::doze;
 use crate::signal::{Demand, Requests, Signals, Situation};
 use crate::zero::{ZeroInput, ZeroState, ZeroVerdict};
 use std::time::Duration;
@@ -68,7 +69,7 @@ pub fn evaluate(
     let (observed, least) = observe(spec, inputs, &mut state, compat, now);
     let overrides = Overrides { floor: inputs.floor, ceiling: None };
     let decision = scale::decide_at_least(least, &spec.scale, &observed, &overrides, state.memory, now);
-    conclude(decision, &spec.scale, &spec.bounds, inputs, state, now)
+    conclude(decision, spec, (&spec.scale, spec.bounds), inputs, state, now)
 }
 
 /// Like [`evaluate`], for a revision with signals, which only the default mode has. `ordered` is
@@ -124,7 +125,7 @@ pub fn evaluate_with_signals(
         // Both periods protect requests. A worker's cooldown takes their place.
         (scale.stable_window, bounds.grace) = (Duration::ZERO, Duration::ZERO);
     }
-    (conclude(decision, &scale, &bounds, inputs, state, now), demand)
+    (conclude(decision, spec, (&scale, bounds), inputs, state, now), demand)
 }
 
 /// Also returns the least pods for a panic.
@@ -153,14 +154,15 @@ fn observe(
 /// Applies the bounds and scale-to-zero to a decision.
 fn conclude(
     decision: Result<Decision, Undecided>,
-    spec: &ScaleSpec,
-    bounds: &Bounds,
+    service: &ServiceSpec,
+    (spec, bounds): (&ScaleSpec, Bounds),
     inputs: &ScaleInputs,
     state: ScalerState<'_>,
     now: Moment,
 ) -> Evaluation {
     let ScalerState { status, zero, .. } = state;
     status.inform(decision.as_ref().ok().map(Status::from));
+    let bounds = &doze::bounds(service, bounds, zero.activity(), inputs.ready.saturating_add(inputs.starting));
     let input = ZeroInput {
         desired: status.desired,
         excess_burst_capacity: status.excess_burst_capacity,
@@ -176,6 +178,10 @@ fn conclude(
             break;
         }
         verdict = zero.step(&input, now);
+    }
+    if verdict.want == 0 && inputs.ready > 1 && doze::is_enabled(service) {
+        // Signals can fall from many pods to none in one step, and only one dozes.
+        verdict.order.get_or_insert(1);
     }
     Evaluation { decision, verdict }
 }

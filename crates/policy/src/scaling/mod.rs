@@ -3,6 +3,7 @@
 pub mod active;
 pub mod backlog;
 pub mod decider;
+pub mod doze;
 pub mod evaluate;
 pub mod forecast;
 pub mod limit;

@@ -58,6 +58,8 @@ pub(super) struct Cluster {
     pub(super) nodes: Option<Nodes>,
     pub(super) events: Events,
     pub(super) wanted: u32,
+    /// Whether the last pod is ordered to doze.
+    pub(super) dozes: bool,
     pub(super) peak: u32,
     pub(super) scale_changes: u32,
     pub(super) pod_starts: u32,

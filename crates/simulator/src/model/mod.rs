@@ -48,6 +48,7 @@ pub struct Simulation<'a> {
     traffic: Traffic,
     meter: Meter,
     totals: Totals,
+    dozing_steps: u64,
     /// The released type borrows its scenario.
     borrowed: PhantomData<&'a ()>,
 }
@@ -76,6 +77,7 @@ impl<'a> Simulation<'a> {
             traffic: Traffic::new(scenario.requests),
             meter: Meter::new(scenario.clone()),
             totals: Totals::default(),
+            dozing_steps: 0,
             scenario,
             borrowed: PhantomData,
         }
@@ -125,7 +127,13 @@ impl<'a> Simulation<'a> {
         }
         *step += 1;
         totals.add(cluster.state(traffic.queue.len()), step.is_multiple_of(STEPS));
+        self.dozing_steps += u64::from(cluster.dozes && cluster.counts.ready > 0);
         true
+    }
+
+    /// The time so far in which a pod has dozed.
+    pub(crate) fn dozing_seconds(&self) -> f64 {
+        self.dozing_steps as f64 / STEPS as f64
     }
 
     /// The pods, nodes and waiting requests after the last step.

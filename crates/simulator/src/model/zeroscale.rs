@@ -219,6 +219,7 @@ impl Zeroscale {
                 (self.path, self.path_since) = (order.path, cluster.now());
             }
             cluster.scale(order.wanted, &order.go_first);
+            cluster.dozes = order.doze;
         }
         if self.path != path || self.published != cluster.version {
             self.publish(cluster);

@@ -1,39 +1,42 @@
 //! The figures that people see, with their names and formats.
 
-use crate::model::Summary;
+use super::Run;
 
 pub(super) struct Figure {
     pub(super) name: &'static str,
-    pub(super) text: fn(&Summary) -> String,
+    pub(super) text: fn(&Run) -> String,
     /// Whether it is a column in the terminal's table of a sweep.
     pub(super) is_compared: bool,
     pub(super) needs_nodes: bool,
+    pub(super) needs_doze: bool,
 }
 
-const fn main(name: &'static str, text: fn(&Summary) -> String) -> Figure {
-    Figure { name, text, is_compared: true, needs_nodes: false }
+const fn main(name: &'static str, text: fn(&Run) -> String) -> Figure {
+    Figure { name, text, is_compared: true, needs_nodes: false, needs_doze: false }
 }
 
-const fn detail(name: &'static str, text: fn(&Summary) -> String) -> Figure {
+const fn detail(name: &'static str, text: fn(&Run) -> String) -> Figure {
     Figure { is_compared: false, ..main(name, text) }
 }
 
-pub(super) static ALL: [Figure; 15] = [
-    main("pod-seconds", |of| whole(of.pod_seconds)),
-    main("node-seconds", |of| of.node_seconds.map_or("-".to_owned(), whole)),
-    main("cold starts", |of| whole(of.cold_starts)),
-    detail("waiting time", |of| seconds(of.wait_seconds)),
-    main("mean wait", |of| seconds(of.wait_mean_seconds)),
-    main("p99 wait", |of| seconds(of.wait_p99_seconds)),
-    main("max wait", |of| seconds(of.wait_max_seconds)),
-    detail("requests", |of| whole(of.requests)),
-    main("waited", |of| whole(of.waited_requests)),
-    main("rejected", |of| whole(of.rejected_requests)),
-    main("peak pods", |of| whole(of.peak_pods)),
-    detail("pod starts", |of| whole(of.pod_starts)),
-    detail("scale changes", |of| whole(of.scale_changes)),
-    Figure { needs_nodes: true, ..detail("peak nodes", |of| of.peak_nodes.map_or("-".to_owned(), whole)) },
-    Figure { needs_nodes: true, ..detail("pending pod-seconds", |of| whole(of.pending_pod_seconds)) },
+pub(super) static ALL: [Figure; 17] = [
+    main("pod-seconds", |of| whole(of.summary.pod_seconds)),
+    Figure { needs_doze: true, ..main("dozing", |of| whole(of.dozing())) },
+    Figure { needs_doze: true, ..main("priced pod-seconds", |of| whole(of.priced())) },
+    main("node-seconds", |of| of.summary.node_seconds.map_or("-".to_owned(), whole)),
+    main("cold starts", |of| whole(of.summary.cold_starts)),
+    detail("waiting time", |of| seconds(of.summary.wait_seconds)),
+    main("mean wait", |of| seconds(of.summary.wait_mean_seconds)),
+    main("p99 wait", |of| seconds(of.summary.wait_p99_seconds)),
+    main("max wait", |of| seconds(of.summary.wait_max_seconds)),
+    detail("requests", |of| whole(of.summary.requests)),
+    main("waited", |of| whole(of.summary.waited_requests)),
+    main("rejected", |of| whole(of.summary.rejected_requests)),
+    main("peak pods", |of| whole(of.summary.peak_pods)),
+    detail("pod starts", |of| whole(of.summary.pod_starts)),
+    detail("scale changes", |of| whole(of.summary.scale_changes)),
+    Figure { needs_nodes: true, ..detail("peak nodes", |of| of.summary.peak_nodes.map_or("-".to_owned(), whole)) },
+    Figure { needs_nodes: true, ..detail("pending pod-seconds", |of| whole(of.summary.pending_pod_seconds)) },
 ];
 
 fn whole(value: impl Into<f64>) -> String {

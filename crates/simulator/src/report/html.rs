@@ -49,7 +49,7 @@ pub(super) fn page(report: &Report) -> String {
 
 fn summary(report: &Report) -> String {
     if let [run] = &report.runs[..] {
-        let figures = report.figures().map(|figure| (figure.name, (figure.text)(&run.summary)));
+        let figures = report.figures().map(|figure| (figure.name, (figure.text)(run)));
         let cards: String =
             figures.map(|(name, value)| format!("<div><dt>{name}</dt><dd>{value}</dd></div>\n")).collect();
         return format!("<dl class=\"figures\">\n{cards}</dl>");

@@ -30,8 +30,20 @@ struct Run {
     policy: &'static str,
     settings: BTreeMap<String, String>,
     summary: Summary,
+    /// The part of the pod-seconds in which a pod dozed, and the pod-seconds with that part at its lower price.
+    doze: Option<(f64, f64)>,
     events: Vec<Event>,
     curves: Curves,
+}
+
+impl Run {
+    fn dozing(&self) -> f64 {
+        self.doze.map_or(0.0, |(dozing, _)| dozing)
+    }
+
+    fn priced(&self) -> f64 {
+        self.doze.map_or(self.summary.pod_seconds, |(_, priced)| (priced * 1e4).round() / 1e4)
+    }
 }
 
 impl Report {
@@ -39,7 +51,14 @@ impl Report {
         Report { name: name.to_owned(), seconds, notes, runs: Vec::new() }
     }
 
-    pub(crate) fn add(&mut self, label: &str, settings: Vec<(String, String)>, scenario: &Setup, outcome: Outcome) {
+    pub(crate) fn add(
+        &mut self,
+        label: &str,
+        settings: Vec<(String, String)>,
+        scenario: &Setup,
+        outcome: Outcome,
+        dozing_seconds: f64,
+    ) {
         let policy = match scenario.policy {
             Policy::Zeroscale { compat: Compat::Better, .. } => "zeroscale",
             Policy::Zeroscale { compat: Compat::Strict, .. } => "knative",
@@ -60,7 +79,9 @@ impl Report {
         self.notes.extend(limit.filter(|note| !self.notes.contains(note)));
         let curves = Curves::new(scenario, &outcome.timeline, self.seconds);
         let label = if label.is_empty() { policy } else { label }.to_owned();
-        self.runs.push(Run { label, policy, settings, summary: outcome.summary, events: outcome.events, curves });
+        let priced = outcome.summary.pod_seconds - dozing_seconds * (1.0 - scenario.doze_cost);
+        let doze = (!scenario.service.doze.is_zero()).then_some((dozing_seconds, priced));
+        self.runs.push(Run { label, policy, settings, summary: outcome.summary, doze, events: outcome.events, curves });
     }
 
     /// How the input was interpreted, and what may distort the results.
@@ -77,7 +98,7 @@ impl Report {
             lines.push(String::new());
         }
         let rows: Vec<Vec<String>> = match &self.runs[..] {
-            [run] => self.figures().map(|figure| vec![figure.name.to_owned(), (figure.text)(&run.summary)]).collect(),
+            [run] => self.figures().map(|figure| vec![figure.name.to_owned(), (figure.text)(run)]).collect(),
             _ => self.comparison(|figure| figure.is_compared),
         };
         let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
@@ -97,6 +118,10 @@ impl Report {
             let mut object = json!(run.summary);
             (object["label"], object["policy"], object["settings"]) =
                 (json!(run.label), json!(run.policy), json!(run.settings));
+            if self.has_doze() {
+                (object["dozing_pod_seconds"], object["priced_pod_seconds"]) =
+                    (json!(run.dozing()), json!(run.priced()));
+            }
             if with_events {
                 let event =
                     |event: &Event| json!({"at_seconds": event.at.as_secs_f64(), "what": event.kind.to_string()});
@@ -123,7 +148,12 @@ impl Report {
 
     fn figures(&self) -> impl Iterator<Item = &'static Figure> {
         let has_nodes = self.runs.iter().any(|run| run.summary.node_seconds.is_some());
-        figures::ALL.iter().filter(move |figure| has_nodes || !figure.needs_nodes)
+        let has_doze = self.has_doze();
+        figures::ALL.iter().filter(move |figure| (has_nodes || !figure.needs_nodes) && (has_doze || !figure.needs_doze))
+    }
+
+    fn has_doze(&self) -> bool {
+        self.runs.iter().any(|run| run.doze.is_some())
     }
 
     /// A header row and a row for each run.
@@ -131,7 +161,7 @@ impl Report {
         let row = |first: &str, cell: &dyn Fn(&Figure) -> String| -> Vec<String> {
             [first.to_owned()].into_iter().chain(self.figures().filter(|figure| shown(figure)).map(cell)).collect()
         };
-        let runs = self.runs.iter().map(|run| row(&run.label, &|figure| (figure.text)(&run.summary)));
+        let runs = self.runs.iter().map(|run| row(&run.label, &|figure| (figure.text)(run)));
         [row("run", &|figure| figure.name.to_owned())].into_iter().chain(runs).collect()
     }
 }

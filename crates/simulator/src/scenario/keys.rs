@@ -22,6 +22,7 @@ const OWN: &[&str] = &[
     "pod-start",
     "pod-start-cpu",
     "pod-stop",
+    "doze-cost",
     "cpu-request",
     "request-duration",
     "cpu-per-request",

@@ -43,6 +43,8 @@ pub(crate) struct Setup {
     pub(crate) nodes: Option<NodeGroup>,
     /// Millicores that a pod uses while it starts; 0 = starts do not compete.
     pub(crate) start_cpu: i64,
+    /// What a dozing pod costs, as a share of a running one.
+    pub(crate) doze_cost: f64,
 }
 
 /// What decides the number of pods.

@@ -15,6 +15,9 @@ pub(super) const SECOND: Duration = Duration::from_secs(1);
 pub(super) const HOUR: Duration = Duration::from_secs(3600);
 pub(super) const DAY: Duration = Duration::from_secs(86_400);
 
+/// About the share of their memory that dozing apps keep.
+const DOZE_COST: f64 = 0.25;
+
 impl Setup {
     /// Reads a scenario whose load consists of shapes.
     ///
@@ -55,7 +58,8 @@ impl Setup {
         if start_cpu > 0 && nodes.is_none() {
             return Err(document.error("pod-start-cpu", "needs nodes.cpu, which the starting pods share"));
         }
-        Ok(Setup { load, demand, requests, policy, service: revision.into(), pods, hpa, nodes, start_cpu })
+        let doze_cost = document.or("doze-cost", DOZE_COST, values::fraction)?;
+        Ok(Setup { load, demand, requests, policy, service: revision.into(), pods, hpa, nodes, start_cpu, doze_cost })
     }
 }
 

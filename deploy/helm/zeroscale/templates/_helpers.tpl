@@ -17,6 +17,11 @@
 {{ if and .Values.networkPolicy.enabled (dig "perService" true .Values.networkPolicy) }}true{{ end }}
 {{- end }}
 
+{{/* Empty without the doze agents. */}}
+{{- define "zeroscale.agentNamespace" -}}
+{{ if dig "doze" "agent" "enabled" false .Values.AsMap }}{{ .Values.doze.agent.namespace | default .Release.Namespace }}{{ end }}
+{{- end }}
+
 {{/* Takes a list of maps, of which later ones win. */}}
 {{- define "zeroscale.strings" -}}
 {{- $all := dict -}}

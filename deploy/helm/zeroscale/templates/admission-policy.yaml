@@ -12,7 +12,7 @@ spec:
   matchConstraints:
     resourceRules:
       {{- range $group, $resources := dict
-        "" "pods, pods/status, services, endpoints"
+        "" "pods, pods/resize, pods/status, services, endpoints"
         "admissionregistration.k8s.io" "mutatingwebhookconfigurations"
         "discovery.k8s.io" "endpointslices"
         "networking.k8s.io" "networkpolicies, ingresses/status"
@@ -32,10 +32,11 @@ spec:
     # Any other object is somebody else's.
     - name: isOurs
       expression: variables.isGateways || variables.resource in ["endpoints", "endpointslices", "networkpolicies"]
+    - {name: isResize, expression: 'request.?subResource.orValue("") == "resize"'}
     - name: ourKeys
       expression: >-
         variables.resource == "services" ? ["zeroscale.dev/adopted", "zeroscale.dev/selector"]
-        : variables.resource == "pods" ? ["controller.kubernetes.io/pod-deletion-cost"]
+        : variables.resource == "pods" ? ["controller.kubernetes.io/pod-deletion-cost", "zeroscale.dev/doze"]
         : variables.resource == "scaledservices" ? ["zeroscale.dev/profile"] : []
   validations:
     - message: of another's object, only Zeroscale's own labels, annotations and finalizer may change
@@ -50,8 +51,18 @@ spec:
             || (name == "zeroscale.dev/restore" && variables.resource == "scaledservices")))))
     - message: the spec and the addresses of a pod, and the spec of a ScaledService, must not change
       expression: >-
-        !(variables.resource in ["pods", "scaledservices"]) || request.operation != "UPDATE"
+        !(variables.resource in ["pods", "scaledservices"]) || request.operation != "UPDATE" || variables.isResize
         || (variables.new.spec == variables.old.spec && variables.new.?status.?podIPs == variables.old.?status.?podIPs)
+    - message: only a dozing pod may be resized, and only in the requests that its containers have
+      expression: >-
+        !variables.isResize || (
+          "zeroscale.dev/doze" in variables.old.metadata.?annotations.orValue({})
+          && variables.new.spec.?initContainers == variables.old.spec.?initContainers
+          && variables.new.spec.?resources == variables.old.spec.?resources
+          && variables.new.spec.containers.all(new, variables.old.spec.containers.exists(old,
+            old.name == new.name && old.?resizePolicy == new.?resizePolicy
+            && old.?resources.?limits == new.?resources.?limits
+            && new.?resources.?requests.orValue({}).all(key, key in old.?resources.?requests.orValue({})))))
     - message: only a pod that is not ready and has a controller may be deleted
       expression: >-
         variables.resource != "pods" || request.operation != "DELETE" || (

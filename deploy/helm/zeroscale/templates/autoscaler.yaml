@@ -26,6 +26,10 @@
 {{- if not (dig "deletionCost" "enabled" true .Values.AsMap) -}}
 {{- $_ := set $env "ZEROSCALE_DELETION_COST" "false" -}}
 {{- end -}}
+{{- with include "zeroscale.agentNamespace" . -}}
+{{- $_ := set $env "ZEROSCALE_DOZE_AGENT_NAMESPACE" . -}}
+{{- $_ := set $env "ZEROSCALE_DOZE_NODE_PERCENTAGE" (dig "nodeMemoryPercentage" 25 $.Values.doze) -}}
+{{- end -}}
 {{- if .Values.ingress.enabled -}}
 {{- $_ := set $env "ZEROSCALE_KUBERNETES_INGRESS" "true" -}}
 {{- $_ := set $env "ZEROSCALE_INGRESS_RESERVE_HOSTS" (dig "reserveHosts" false .Values.ingress | toString) -}}

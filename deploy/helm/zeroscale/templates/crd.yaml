@@ -291,6 +291,29 @@ spec:
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
                     type: object
+                  doze:
+                    description: >-
+                      Keeps the last pod of an idle service, with its memory paged out and its
+                      requests lowered.
+                    properties:
+                      for:
+                        description: >-
+                          How long the last pod then stays with its memory paged out, so that it responds
+                          at once; 0 = off.
+                        maxLength: 32
+                        pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
+                        type: string
+                      warm:
+                        description: "Paths to GET once the pod is paged out, so that they stay fast. Default: the readiness probe's."
+                        items:
+                          maxLength: 2048
+                          pattern: ^/
+                          type: string
+                        maxItems: 16
+                        type: array
+                    required:
+                    - for
+                    type: object
                   grace:
                     default: 30s
                     description: How long the activators must be in the path before the last pod is removed.
@@ -826,6 +849,36 @@ spec:
                   - type
                   type: object
                 type: array
+              doze:
+                description: Set while the last pod dozes.
+                nullable: true
+                properties:
+                  afterMiB:
+                    description: Its memory after the warm-up.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  beforeMiB:
+                    description: The app's memory before it was paged out.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  givenBack:
+                    additionalProperties:
+                      type: string
+                    description: By how much its CPU and memory requests are lowered.
+                    type: object
+                  problems:
+                    additionalProperties:
+                      type: string
+                    description: "Why less came back than could have: a message for each reason code."
+                    type: object
+                  since:
+                    description: When it began.
+                    type: string
+                required:
+                - since
+                type: object
               lastDecision:
                 description: The last change of the desired number of pods.
                 nullable: true

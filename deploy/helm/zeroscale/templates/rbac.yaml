@@ -30,6 +30,10 @@ rules:
   - {apiGroups: [events.k8s.io], resources: [events], verbs: [create, patch]}
   {{- if dig "deletionCost" "enabled" true $.Values.AsMap }}
   - {apiGroups: [""], resources: [pods], verbs: [patch]}
+  # Lowering and restoring a dozing pod's requests, unless a VerticalPodAutoscaler manages them.
+  - {apiGroups: [""], resources: [pods], verbs: [get]}
+  - {apiGroups: [""], resources: [pods/resize], verbs: [patch]}
+  - {apiGroups: [autoscaling.k8s.io], resources: [verticalpodautoscalers], verbs: [list]}
   {{- end }}
   # Replacing pods whose sidecar does not start, or whose node is lost.
   - {apiGroups: [""], resources: [pods], verbs: [delete]}

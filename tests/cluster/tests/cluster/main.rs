@@ -27,6 +27,7 @@ mod system {
     mod campaign;
     mod cold_start;
     mod disruption;
+    mod doze;
     mod ingress;
     mod install;
     mod isolation;

@@ -1,6 +1,7 @@
 //! `zeroscale up`, `check` and the commands for daily use.
 
 mod daily;
+mod doze;
 mod edits;
 mod files;
 mod guards;

@@ -156,6 +156,7 @@ impl Model {
             path,
             reason: "test",
             go_first: vec!["web-0".into()],
+            doze: false,
             profile: Default::default(),
         };
         self.with(|model| model.progress.order = Some(order))

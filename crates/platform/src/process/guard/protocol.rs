@@ -38,6 +38,8 @@ pub(in crate::process) struct Spawn {
     /// Added to the guard's own environment.
     pub(in crate::process) env: Vec<(OsString, OsString)>,
     pub(in crate::process) cwd: Option<PathBuf>,
+    /// The cgroup to join before `exec`, since pages stay charged where they were first used.
+    pub(in crate::process) cgroup: Option<PathBuf>,
     /// Soft limit of file descriptors.
     pub(in crate::process) soft_nofile: Option<u64>,
     pub(in crate::process) keep_stdin_open: bool,
@@ -78,8 +80,10 @@ impl Request {
                 for (name, value) in &spawn.env {
                     out.text(name.as_bytes()).text(value.as_bytes());
                 }
-                let cwd = spawn.cwd.as_ref().map(|cwd| cwd.as_os_str().as_bytes());
-                out.number(u64::from(cwd.is_some())).text(cwd.unwrap_or_default());
+                for path in [&spawn.cwd, &spawn.cgroup] {
+                    let path = path.as_ref().map(|path| path.as_os_str().as_bytes());
+                    out.number(u64::from(path.is_some())).text(path.unwrap_or_default());
+                }
                 out.number(u64::from(spawn.soft_nofile.is_some()));
                 out.number(spawn.soft_nofile.unwrap_or_default());
                 out.number(u64::from(spawn.keep_stdin_open));
@@ -104,6 +108,7 @@ impl Request {
                 let env =
                     (0..from.number()?).map(|_| Some((from.os_text()?, from.os_text()?))).collect::<Option<_>>()?;
                 let cwd = (from.number()? == 1, from.os_text()?);
+                let cgroup = (from.number()? == 1, from.os_text()?);
                 let nofile = (from.number()? == 1, from.number()?);
                 let spawn = Spawn {
                     pod,
@@ -111,6 +116,7 @@ impl Request {
                     args,
                     env,
                     cwd: cwd.0.then(|| PathBuf::from(cwd.1)),
+                    cgroup: cgroup.0.then(|| PathBuf::from(cgroup.1)),
                     soft_nofile: nofile.0.then_some(nofile.1),
                     keep_stdin_open: from.number()? != 0,
                 };
@@ -243,6 +249,7 @@ mod tests {
             args: vec!["-c".into(), OsString::from_vec(vec![0xff, b'x'])],
             env: vec![("PORT".into(), "1".into())],
             cwd: Some("/tmp".into()),
+            cgroup: Some("/sys/fs/cgroup/a".into()),
             soft_nofile: Some(1024),
             keep_stdin_open: true,
         };

@@ -8,9 +8,9 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::sync::Arc;
 
-/// Makes the child of `command` die with `parent`, the calling process, and
-/// sets its soft limit of file descriptors (the hard one stays).
-pub(super) fn bind_to_parent(command: &mut Command, parent: Pid, soft_nofile: Option<u64>) {
+/// Makes the child of `command` die with `parent`, the calling process, sets its soft limit of file
+/// descriptors (the hard one stays), and adds it to the cgroup whose `cgroup.procs` is `members`.
+pub(super) fn bind_to_parent(command: &mut Command, parent: Pid, soft_nofile: Option<u64>, members: Option<OwnedFd>) {
     let limit = soft_nofile.map(|soft| {
         let hard = getrlimit(Resource::Nofile).maximum;
         let current = hard.map_or(soft, |hard| soft.min(hard));
@@ -22,13 +22,17 @@ pub(super) fn bind_to_parent(command: &mut Command, parent: Pid, soft_nofile: Op
             // The parent died before the death signal was set, so the signal will never come.
             return Err(io::Error::from(rustix::io::Errno::SRCH));
         }
+        if let Some(members) = &members {
+            // The app runs without its cgroup too, and its first doze reports that.
+            let _ = rustix::io::write(members, b"0");
+        }
         match limit {
             Some(limit) => Ok(setrlimit(Resource::Nofile, limit)?),
             None => Ok(()),
         }
     };
     // SAFETY: runs in the child between fork and exec, where only
-    // async-signal-safe calls are allowed. It makes three system calls, touches
+    // async-signal-safe calls are allowed. It makes four system calls, touches
     // no memory but its own copies, allocates nothing and takes no lock.
     unsafe {
         command.pre_exec(in_child);

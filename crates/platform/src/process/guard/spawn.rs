@@ -4,6 +4,7 @@ use super::protocol::Spawn;
 use super::{POD_VARIABLE, raw};
 use crate::process::describe;
 use rustix::process::{Pid, getpid};
+use std::fs::File;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt;
@@ -28,7 +29,8 @@ pub(super) fn spawn(spawn: &Spawn, stdout: OwnedFd, stderr: OwnedFd) -> Result<(
     if let Some(cwd) = &spawn.cwd {
         command.current_dir(cwd);
     }
-    raw::bind_to_parent(&mut command, getpid(), spawn.soft_nofile);
+    let members = spawn.cgroup.as_ref().and_then(|it| File::options().write(true).open(it.join("cgroup.procs")).ok());
+    raw::bind_to_parent(&mut command, getpid(), spawn.soft_nofile, members.map(OwnedFd::from));
     // Dropping the child neither kills nor reaps it; `Children` does both.
     let child = command.spawn().map_err(|error| explain(spawn, &error))?;
     Ok((Pid::from_child(&child), child.stdin))

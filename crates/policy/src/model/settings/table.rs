@@ -184,6 +184,13 @@ table! {
         get: |spec| spec.bounds.retention.into(),
         set: |spec, value| spec.bounds.retention = value.duration(),
     }
+    DOZE {
+        name: "doze", resource: "scaling.doze.for", annotation: "zeroscale.dev/doze",
+        help: "How long the last pod then stays with its memory paged out, so that it responds at once; 0 = off",
+        kind: Duration, default: Text("0s"),
+        get: |spec| spec.doze.into(),
+        set: |spec, value| spec.doze = value.duration(),
+    }
     START_TIMEOUT {
         name: "start-timeout", file: "scale.startTimeout", resource: "timeouts.start", heading: "Pods", shared: true,
         annotation: "serving.knative.dev/progress-deadline",

@@ -140,7 +140,7 @@ fn the_autoscalers_token_changes_only_what_they_own() {
     ns.apply(&App::new("missing").scaled.to_string());
     let server = sh("kubectl config view --minify -o jsonpath={.clusters[0].cluster.server}");
     let token = sh(&format!("kubectl -n {SYSTEM} create token zeroscale-autoscaler")).trim().to_owned();
-    // The roles have no `get`, which kubectl's own commands begin with.
+    // Most roles have no `get`, which kubectl's own commands begin with.
     let call = |method: &str, path: &str, body: &Value| {
         let kind = if method == "PATCH" { "strategic-merge-patch+json" } else { "json" };
         let kind = if path.contains("scaledservices") { "merge-patch+json" } else { kind };
@@ -170,6 +170,7 @@ fn the_autoscalers_token_changes_only_what_they_own() {
         ("PATCH", &*pod, annotate("controller.kubernetes.io/pod-deletion-cost"), true),
         ("PATCH", &pod, json!({"spec": {"containers": [{"name": "app", "image": "other"}]}}), false),
         ("PATCH", &pod, annotate("other"), false),
+        ("PATCH", &pod, annotate("zeroscale.dev/doze"), true),
         ("PATCH", &pod, json!({"metadata": {"labels": {"app": null}}}), false),
         ("PATCH", &pod, json!({"metadata": {"finalizers": ["example.com/other"]}}), false),
         ("DELETE", &pod, json!({"dryRun": ["All"]}), false),

@@ -1,0 +1,29 @@
+//! What `status` and `why` show of a dozing pod.
+
+use policy::internal::ServiceView;
+use policy::internal::doze::{self, Problems, mebibytes};
+use policy::moment::Moment;
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct DozeReport {
+    /// How long the pod has dozed.
+    pub for_seconds: f64,
+    /// `None` until it is paged out, and where nothing measures it.
+    pub before_mib: Option<u64>,
+    pub after_mib: Option<u64>,
+    /// Why less came back than could have: a message for each reason code.
+    pub problems: Problems,
+    /// The memory and the problems in a sentence.
+    pub summary: String,
+}
+
+impl DozeReport {
+    pub(crate) fn of(view: &ServiceView, now: Moment) -> Option<DozeReport> {
+        let state = doze::of(view)?;
+        let memory = state.memory.map(|(before, after)| (mebibytes(before), mebibytes(after)));
+        let (before_mib, after_mib) = memory.unzip();
+        let (for_seconds, summary) = (now.since(state.since).as_secs_f64(), doze::describe(memory, &state.problems));
+        Some(DozeReport { for_seconds, before_mib, after_mib, problems: state.problems.clone(), summary })
+    }
+}

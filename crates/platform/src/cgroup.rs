@@ -1,0 +1,193 @@
+//! Measures a memory cgroup and pages it out, under cgroup v2 and v1. The app keeps running.
+
+use policy::internal::doze::{Problems, reason};
+use rustix::io::Errno;
+use rustix::process::{Signal, kill_process};
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::{Duration, Instant};
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::oneshot;
+
+const STEP: &str = "16M";
+/// A running app faults pages back in, so a reclaim may never finish by itself.
+const TIME_PER_256_MIB: Duration = Duration::from_secs(2);
+/// A step that frees less has freed nothing.
+const PROGRESS_MIN: u64 = 1 << 20;
+/// Written pages stay in memory until their write has ended and they are scanned again.
+const WRITEBACK_PAUSE: Duration = Duration::from_millis(20);
+const SWAP_MAX: &str = "memory.swap.max";
+/// What a `memory.swap.max` of 0 is raised to. Nobody else writes this value, so it is recognized after a crash.
+const SWAP_RAISED: &str = "1125899889999872";
+
+#[derive(Clone, Debug)]
+pub struct Cgroup {
+    path: PathBuf,
+    is_v2: bool,
+}
+
+/// The result of a reclaim.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Reclaimed {
+    /// Bytes in memory at its start.
+    pub before: u64,
+    /// Whether anonymous memory, such as a heap, is in swap now.
+    pub is_paged_out: bool,
+    pub problems: Problems,
+}
+
+impl Cgroup {
+    /// # Errors
+    /// If the directory is not a cgroup with the memory controller.
+    pub fn open(path: PathBuf) -> io::Result<Cgroup> {
+        let cgroup = Cgroup { is_v2: path.join("cgroup.controllers").exists(), path };
+        cgroup.usage().map(|_| cgroup)
+    }
+
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    fn read(&self, file: &str) -> io::Result<String> {
+        Ok(fs::read_to_string(self.path.join(file))?.trim().to_owned())
+    }
+
+    /// One system call, because `write_all` would repeat an interrupted one.
+    fn write(&self, file: &str, value: &str) -> io::Result<()> {
+        let written = File::options().write(true).open(self.path.join(file))?.write(value.as_bytes());
+        written.map(drop)
+    }
+
+    /// Bytes in memory, including the page cache and the kernel's share.
+    ///
+    /// # Errors
+    /// If the cgroup is gone.
+    pub fn usage(&self) -> io::Result<u64> {
+        let file = if self.is_v2 { "memory.current" } else { "memory.usage_in_bytes" };
+        self.read(file)?.parse().map_err(io::Error::other)
+    }
+
+    pub fn processes(&self) -> usize {
+        self.read("cgroup.procs").map_or(0, |list| list.lines().count())
+    }
+
+    /// The sum of these entries of `memory.stat`, which each version names differently.
+    fn stat(&self, keys: [&str; 2]) -> u64 {
+        let stat = self.read("memory.stat").unwrap_or_default();
+        let entries = stat.lines().filter_map(|line| line.split_once(' '));
+        entries.filter(|(key, _)| keys.contains(key)).filter_map(|(_, bytes)| bytes.parse::<u64>().ok()).sum()
+    }
+
+    fn swapped(&self) -> u64 {
+        let of_v2 = self.read("memory.swap.current").ok().and_then(|bytes| bytes.parse().ok());
+        of_v2.unwrap_or_else(|| self.stat(["total_swap", ""]))
+    }
+
+    /// Whether it has a share of the swap, as the kubelet's `LimitedSwap` gives.
+    pub fn has_swap_share(&self) -> bool {
+        self.read(SWAP_MAX).is_ok_and(|most| !["0", "max", SWAP_RAISED].contains(&most.as_str()))
+    }
+
+    /// Undoes [`Cgroup::reclaim`]'s change of the swap limit, also that of a process that has died.
+    pub fn restore_swap_limit(&self) {
+        if self.read(SWAP_MAX).is_ok_and(|most| most == SWAP_RAISED)
+            && let Err(error) = self.write(SWAP_MAX, "0")
+        {
+            tracing::warn!(cgroup = %self.path.display(), %error, "cannot restore {SWAP_MAX}");
+        }
+    }
+
+    /// Pages out what it can, on a thread of its own. Dropping the future stops it.
+    /// With `may_raise`, a swap limit of 0 is lifted meanwhile.
+    pub async fn reclaim(&self, may_raise: bool) -> Reclaimed {
+        let (cgroup, (reply, result)) = (self.clone(), oneshot::channel());
+        let work = move || {
+            let reclaimed = cgroup.reclaim_while(may_raise, &|| !reply.is_closed());
+            let _ = reply.send(reclaimed);
+        };
+        // Without a handler the kernel would discard the signal that interrupts a reclaim. The handler stays.
+        let handled = signal(SignalKind::from_raw(Signal::URG.as_raw()));
+        let result = match handled.and_then(|_| std::thread::Builder::new().name("reclaim".to_owned()).spawn(work)) {
+            Ok(_) => result.await.map_err(io::Error::other).flatten(),
+            Err(error) => Err(error),
+        };
+        result.unwrap_or_else(|error| {
+            let problems = problem(reason::RECLAIM_FAILED, format!("memory cannot be reclaimed: {error}"));
+            Reclaimed { before: self.usage().unwrap_or(0), is_paged_out: false, problems }
+        })
+    }
+
+    fn reclaim_while(&self, may_raise: bool, is_wanted: &(dyn Fn() -> bool + Sync)) -> io::Result<Reclaimed> {
+        let (before, anonymous) = (self.usage()?, self.stat(["anon", "total_rss"]));
+        let deadline = Instant::now() + TIME_PER_256_MIB.mul_f64((before as f64 / f64::from(256 << 20)).max(1.0));
+        let is_denied = self.read(SWAP_MAX).is_ok_and(|most| most == "0");
+        if is_denied && may_raise {
+            self.write(SWAP_MAX, SWAP_RAISED)?;
+        }
+        let result = self.steps(&|| is_wanted() && Instant::now() < deadline);
+        self.restore_swap_limit();
+        result?;
+        // A kernel without swap accounting shows only that the anonymous memory has left.
+        let is_paged_out = self.swapped() > 0 || self.stat(["anon", "total_rss"]) < anonymous / 2;
+        let (reason, cause) = match swap_bytes() {
+            0 => (reason::NO_SWAP, "the machine has no swap"),
+            _ if is_denied && !may_raise => (reason::SWAP_DENIED, "the pod may not use swap (memory.swap.max is 0)"),
+            _ if is_paged_out => return Ok(Reclaimed { before, is_paged_out, problems: Problems::new() }),
+            _ => (reason::SWAP_DENIED, "the swap is full, or a cgroup's limit or swappiness keeps the pod from it"),
+        };
+        let problems = problem(reason, format!("{cause}, so only cached files were given back"));
+        Ok(Reclaimed { before, is_paged_out: false, problems })
+    }
+
+    fn steps(&self, may_go_on: &(dyn Fn() -> bool + Sync)) -> io::Result<()> {
+        while may_go_on() {
+            let before = self.usage()?;
+            let result = if self.is_v2 { self.write("memory.reclaim", STEP) } else { self.force_empty(may_go_on) };
+            match result {
+                Err(error) if error.kind() == io::ErrorKind::NotFound && self.is_v2 => {
+                    return Err(io::Error::other("memory.reclaim needs Linux 5.19"));
+                }
+                // These say that less was freed than asked for.
+                Err(error) if !matches!(Errno::from_io_error(&error), Some(Errno::AGAIN | Errno::INTR)) => {
+                    return Err(error);
+                }
+                _ if before.saturating_sub(self.usage()?) >= PROGRESS_MIN => {}
+                _ if self.stat(["file_writeback", "total_writeback"]) > 0 => std::thread::sleep(WRITEBACK_PAUSE),
+                _ => break,
+            }
+        }
+        Ok(())
+    }
+
+    /// Under v1 the only way to reclaim goes on for as long as it frees anything, unless a signal arrives.
+    fn force_empty(&self, may_go_on: &(dyn Fn() -> bool + Sync)) -> io::Result<()> {
+        let (writer, (writing, ended)) = (rustix::thread::gettid(), mpsc::channel::<()>());
+        let interrupt = move || {
+            while ended.recv_timeout(WRITEBACK_PAUSE) == Err(RecvTimeoutError::Timeout) {
+                if !may_go_on() {
+                    // Linux prefers the thread whose ID is given.
+                    let _ = kill_process(writer, Signal::URG);
+                }
+            }
+        };
+        std::thread::scope(move |scope| {
+            let _until_written = writing;
+            std::thread::Builder::new().spawn_scoped(scope, interrupt)?;
+            self.write("memory.force_empty", "1")
+        })
+    }
+}
+
+/// [`Problems`] with one entry.
+pub fn problem(reason: &str, message: String) -> Problems {
+    Problems::from([(reason.to_owned(), message)])
+}
+
+/// The size of the machine's swap.
+pub fn swap_bytes() -> u64 {
+    let info = fs::read_to_string("/proc/meminfo").unwrap_or_default();
+    let total = info.lines().find_map(|line| line.strip_prefix("SwapTotal:")?.trim().strip_suffix(" kB")?.parse().ok());
+    total.map_or(0, |kibibytes: u64| kibibytes << 10)
+}

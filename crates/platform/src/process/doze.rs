@@ -1,0 +1,102 @@
+//! Lets a ready pod doze while that is ordered: pages it out, warms it up, and watches its memory.
+
+use super::cgroups::{self, PodCgroup};
+use super::config::Readiness;
+use super::pod::{PodEvent, PodTask};
+use crate::cgroup::{Cgroup, Reclaimed, problem, swap_bytes};
+use plumbing::internal::WarmUp;
+use policy::internal::doze::{self, Doze, reason};
+use std::convert::Infallible;
+use std::future::pending;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+use tracing::info;
+
+const USAGE_POLL: Duration = Duration::from_secs(5);
+const STILL_SAVED: &str = "a dozing pod still has no cold start";
+
+/// What keeps this machine from giving a dozing pod's memory back, and what is saved all the same.
+pub fn obstacle() -> Option<String> {
+    match cgroups::parent() {
+        Err(cause) => Some(no_cgroup(&cause)),
+        Ok(_) if swap_bytes() == 0 => {
+            Some(format!("the machine has no swap, so only cached files are given back; {STILL_SAVED}"))
+        }
+        Ok(_) => None,
+    }
+}
+
+fn no_cgroup(cause: &str) -> String {
+    format!("no memory is given back, although {STILL_SAVED}: {cause}")
+}
+
+/// Follows the pod's orders. `addresses` are those of its app and its sidecar.
+pub(super) async fn follow(
+    pod: &PodTask,
+    cgroup: Option<&Result<PodCgroup, String>>,
+    addresses: (SocketAddr, SocketAddr),
+) -> Infallible {
+    let (mut ordered, ready_since) = (pod.doze.clone(), Instant::now());
+    let Some(cgroup) = cgroup else { return pending().await };
+    // An error means that the reconciler is gone, which stops the pod.
+    while ordered.wait_for(|dozes| *dozes).await.is_ok() {
+        let dozing = async {
+            sleep(doze::wait(&pod.app.spec, ready_since.elapsed())).await;
+            doze(pod, cgroup, addresses).await;
+            pending::<Infallible>().await
+        };
+        tokio::select! {
+            never = dozing => match never {},
+            () = async { _ = ordered.wait_for(|dozes| !*dozes).await } => pod.report(PodEvent::Doze(None)).await,
+        }
+    }
+    pending().await
+}
+
+/// Returns when nothing is left to do but wait.
+async fn doze(pod: &PodTask, cgroup: &Result<PodCgroup, String>, (app, sidecar): (SocketAddr, SocketAddr)) {
+    let mut state = Doze { since: (pod.shared.links.now)(), ..Doze::default() };
+    let report = async |state: &Doze| {
+        let memory = state.memory.map(|(before, after)| (doze::mebibytes(before), doze::mebibytes(after)));
+        info!(pod = %pod.name, "pod dozing: {}", doze::describe(memory, &state.problems));
+        pod.report(PodEvent::Doze(Some(Arc::new(state.clone())))).await;
+    };
+    let cgroup: &Cgroup = match cgroup {
+        Ok(PodCgroup(cgroup)) if cgroup.processes() > 0 => cgroup,
+        other => {
+            let cause = other.as_ref().err().map_or("the app's processes are not in their cgroup", String::as_str);
+            return report(&Doze { problems: problem(reason::NO_CGROUP, no_cgroup(cause)), ..state }).await;
+        }
+    };
+    pod.report(PodEvent::Doze(Some(Arc::new(state.clone())))).await;
+    let paths = match &pod.app.readiness {
+        Readiness::Http(path) if pod.app.spec.doze_warm.is_empty() => vec![path.clone()],
+        _ => pod.app.spec.doze_warm.clone(),
+    };
+    let warm_up = WarmUp { address: sidecar, host: app.to_string(), secret: None, paths };
+    let mut repeated = None::<Instant>;
+    loop {
+        let Reclaimed { before, is_paged_out, problems } = cgroup.reclaim(false).await;
+        state.problems = problems;
+        if let Err(message) = warm_up.send(cgroup.processes()).await {
+            state.problems.insert(reason::WARM_UP_FAILED.to_owned(), message);
+        }
+        let Ok(mut usage) = cgroup.usage() else { return };
+        let (before, allowance) = (state.memory.map_or(before, |(first, _)| first), doze::allowance(usage));
+        state.memory = Some((before, usage));
+        report(&state).await;
+        if !is_paged_out {
+            return;
+        }
+        while usage <= allowance {
+            sleep(USAGE_POLL).await;
+            usage = cgroup.usage().unwrap_or(0);
+        }
+        if !doze::may_repeat(repeated.replace(Instant::now()).map(|at| at.elapsed())) {
+            state.problems.extend([doze::regrew(usage)]);
+            return report(&state).await;
+        }
+    }
+}
