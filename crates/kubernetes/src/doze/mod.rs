@@ -7,6 +7,7 @@ mod cgroups;
 
 use crate::api::thousandths;
 use crate::names::DOZE_ANNOTATION;
+use input::printable;
 use k8s_openapi::api::core::v1::{PodSpec, PodStatus};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
@@ -17,6 +18,8 @@ use std::collections::BTreeMap;
 
 pub(crate) const CPU: &str = "cpu";
 pub(crate) const MEMORY: &str = "memory";
+/// Enough for a hundred containers.
+const RECORD_BYTES_MAX: usize = 24 << 10;
 
 /// CPU and memory requests, by container and resource.
 pub(crate) type Requests = BTreeMap<String, BTreeMap<String, Quantity>>;
@@ -67,7 +70,10 @@ impl Record {
     }
 
     pub(crate) fn read(meta: &ObjectMeta) -> Option<Record> {
-        let record: Record = serde_json::from_str(meta.annotations.as_ref()?.get(DOZE_ANNOTATION)?).ok()?;
+        let text = meta.annotations.as_ref()?.get(DOZE_ANNOTATION).filter(|text| text.len() <= RECORD_BYTES_MAX)?;
+        let mut record: Record = serde_json::from_str(text).ok()?;
+        // Tenants can write the annotation, and operators' terminals show this text.
+        record.problems = record.problems.iter().map(|(reason, text)| (printable(reason), printable(text))).collect();
         (Some(&record.uid) == meta.uid.as_ref()).then_some(record)
     }
 

@@ -106,6 +106,24 @@ fn remove_stale(parent: &Path) {
 mod tests {
     use super::*;
 
+    #[tokio::test]
+    #[ignore = "needs root and swap, and keeps a core busy"]
+    async fn the_reclaim_of_a_busy_app_ends_and_leaves_its_swap_limit_as_it_was() {
+        let pod = PodCgroup::create("test").unwrap();
+        let (cgroup, limit) = (&pod.0, pod.0.path().join("memory.swap.max"));
+        let script = "echo 0 >cgroup.procs && exec dd if=/dev/zero of=/dev/null bs=64M";
+        let mut app = std::process::Command::new("sh").args(["-c", script]).current_dir(cgroup.path()).spawn().unwrap();
+        while cgroup.usage().unwrap() < 64 << 20 {
+            assert_eq!(app.try_wait().unwrap(), None);
+        }
+        let has_limit = fs::write(&limit, "0").is_ok();
+        let (denied, raised) = (cgroup.reclaim(false).await, cgroup.reclaim(true).await);
+        let after = read(&limit);
+        app.kill().and_then(|()| app.wait()).unwrap();
+        assert_eq!(denied.problems.values().any(|it| it.contains("memory.swap.max is 0")), has_limit, "{denied:?}");
+        assert!(raised.is_paged_out && (!has_limit || after == "0\n"), "{raised:?} {after}");
+    }
+
     #[test]
     fn the_memory_cgroup_is_found_in_each_layout() {
         let v2 = "35 24 0:30 / /sys/fs/cgroup rw,nosuid shared:9 - cgroup2 cgroup2 rw,nsdelegate\n";

@@ -123,7 +123,8 @@ impl Reconciler {
             warn!(revision = %id, "order for an unknown revision");
             return false;
         };
-        let wanted = if revision.paused || revision.removed { 0 } else { wanted };
+        // No pod is started only to doze.
+        let wanted = if revision.paused || revision.removed || (doze && revision.wanted == 0) { 0 } else { wanted };
         revision.doze.send_if_modified(|dozes| std::mem::replace(dozes, doze) != doze);
         let scaled = revision.wanted != wanted;
         if scaled {
@@ -239,10 +240,24 @@ impl Reconciler {
             self.add_pod(&id);
             capacity -= 1;
         }
+        self.make_room();
         let waiting = self.revisions.values().map(Revision::missing).sum();
         if waiting != self.over_limit {
             self.over_limit = waiting;
             info!(waiting, max_pods = self.max_pods, "pods blocked by --max-pods");
+        }
+    }
+
+    /// Stops the pods that have dozed longest, if `max_pods` keeps other pods from starting.
+    fn make_room(&mut self) {
+        let blocked: u32 = self.revisions.values().filter(|it| it.may_grow()).map(Revision::missing).sum();
+        let leaving: u32 = self.revisions.values().map(Revision::leaving).sum();
+        let now = self.now();
+        for _ in leaving..blocked {
+            let dozing = self.revisions.iter_mut().filter_map(|(id, it)| Some((it.dozing_since()?, id, it)));
+            let Some((_, id, revision)) = dozing.min_by_key(|(since, ..)| *since) else { break };
+            info!(revision = %id, "ending a doze, because --max-pods is reached");
+            revision.stop(now);
         }
     }
 

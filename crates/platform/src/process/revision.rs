@@ -67,6 +67,16 @@ impl Revision {
         self.count(|entry| !entry.pod.is_leaving() && !entry.stale)
     }
 
+    pub(super) fn leaving(&self) -> u32 {
+        self.count(|entry| entry.pod.is_leaving())
+    }
+
+    /// Set while its pod dozes, and no request has been reported.
+    pub(super) fn dozing_since(&self) -> Option<Moment> {
+        let mut staying = self.pods.iter().filter(|entry| !entry.pod.is_leaving() && *self.doze.borrow());
+        staying.find_map(|entry| Some(entry.pod.doze.as_ref()?.since))
+    }
+
     fn count(&self, is: impl Fn(&Entry) -> bool) -> u32 {
         u32::try_from(self.pods.iter().filter(|entry| is(entry)).count()).unwrap_or(u32::MAX)
     }

@@ -76,6 +76,19 @@ async fn a_doze_ends_at_zero_despite_its_warm_up_and_replays() {
     assert_eq!(explain(&["--set", "doze=0s"]).status.code(), Some(1));
 }
 
+#[tokio::test]
+async fn a_dozing_pod_makes_room_for_a_request_to_another_service() {
+    let annotations = json!({"autoscaling.knative.dev/window": "6s", "zeroscale.dev/doze": "1h"});
+    let [one, two] =
+        ["one", "two"].map(|name| annotated(service(name, &python("serve(listen())")), annotations.clone()));
+    let file = File::with(yaml(&[&one, &two]));
+    let instance = file.up("--max-pods 1 --wait-limit 20s").await;
+    assert!(post(instance.address, "one", "/").await.is_good());
+    until_dozing(&instance).await;
+    assert!(post(instance.address, "two", "/").await.is_good());
+    wait_for("the first is at zero", async || revision(&instance).await["wanted"] == 0).await.unwrap();
+}
+
 #[test]
 fn the_demo_wakes_the_process_that_it_started() {
     let output = zeroscale(["demo", "--doze"]).unwrap().output().unwrap();

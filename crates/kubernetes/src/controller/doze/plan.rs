@@ -179,7 +179,7 @@ impl Lowering<'_> {
                 let mut request = needed.max(resources::least_request(self.ranges, resource, limit));
                 if resource == MEMORY {
                     request = request.max(original.saturating_sub(room));
-                    room -= (original - request).max(0);
+                    room -= original.saturating_sub(request).max(0);
                 }
                 if request < original {
                     let lowered = record.lowered.entry(container.name.clone()).or_default();

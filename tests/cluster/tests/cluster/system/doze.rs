@@ -29,10 +29,10 @@ fn dozing_app(name: &str, cpu: &str) -> App {
     app.scaled(json!({"scaling": {"doze": {"for": "1h", "warm": ["/0"]}}}))
 }
 
-/// The app's requests as the kubelet has allocated them.
+/// The app's requests as they are in force.
 fn requests(pod: &Value) -> &Value {
     let app = items(&pod["status"]["containerStatuses"]).iter().find(|status| status["name"] == "app");
-    app.map_or(&Value::Null, |app| &app["allocatedResources"])
+    app.map_or(&Value::Null, |app| &app["resources"]["requests"])
 }
 
 fn record(pod: &Value) -> Value {
@@ -75,7 +75,10 @@ fn fill(ns: &Namespace, node: &str, (resource, unit): (&str, &str), left: f64) {
     let containers = items(&pods["items"]).iter().flat_map(|pod| items(&pod["spec"]["containers"]));
     let used: f64 = containers.map(|it| amount(&it["resources"]["requests"][resource])).sum();
     let request = format!("{:.0}{unit}", allocatable(node, resource) - used - left);
-    let spec = merged(pod_spec(json!({"resources": {"requests": {resource: request}}})), json!({"nodeName": node}));
+    let spec = merged(
+        pod_spec(json!({"resources": {"requests": {resource: request}}})),
+        json!({"nodeSelector": {"kubernetes.io/hostname": node}}),
+    );
     ns.create("pods", &object("v1", "Pod", "filler", spec)).unwrap();
     until("the filler", || is_ready(&ns.get("pods/filler")));
 }
@@ -99,8 +102,11 @@ fn own_node_a_dozing_pod_gives_its_requests_back_and_regains_them() {
 
     let resize = |pod: &str, resources: Value| {
         let patch = json!({"spec": {"containers": [{"name": "app", "resources": resources}]}});
-        let flags = format!("--as system:serviceaccount:{SYSTEM}:zeroscale-autoscaler --dry-run=server");
-        try_sh(&format!("kubectl -n {} patch pod {pod} --subresource resize {flags} -p '{patch}'", ns.0), b"")
+        let user = format!("-H impersonate-user:system:serviceaccount:{SYSTEM}:zeroscale-autoscaler");
+        let flags =
+            format!("-s --fail-with-body -X PATCH -H content-type:application/strategic-merge-patch+json {user}");
+        let url = format!("$ZEROSCALE_TEST_API{}/resize?dryRun=All", path(&ns.0, &format!("pods/{pod}")));
+        try_sh(&format!("curl {flags} -d @- {url}"), patch.to_string().as_bytes())
     };
     assert_contains(&resize(name(&first), json!({"limits": {"memory": "2Gi"}})).unwrap_err(), "only a dozing pod");
     assert_eq!(ns.curl("web")["pod"], name(&first));
@@ -140,10 +146,17 @@ fn own_node_cycles_lose_nothing_while_agents_and_leaders_are_killed() {
     let pods = Vec::from_iter(apps.iter().map(|app| until_pod(&ns, app, "the first doze", is_shrunk)));
     // Returns the seconds until the requests were restored, and from the next doze until they were lowered.
     let cycle = |app: &str, is_cut_short: bool| {
-        let woken = post_once(ns.address(app));
-        assert_eq!(woken.error, None);
-        until_pod(&ns, app, "its requests", is_restored);
-        let restored = now() - woken.sent;
+        let woken = now();
+        // A single request during a change of leader can leave the window before any leader has acted on it.
+        until(&format!("{app}: its requests"), || {
+            assert_eq!(post_once(ns.address(app)).error, None);
+            ns.pods(app).iter().all(|pod| !is_shrunk(pod))
+        });
+        let restored = now() - woken;
+        until(&format!("{app}: the end of its doze"), || {
+            assert_eq!(post_once(ns.address(app)).error, None);
+            ns.pods(app).iter().all(is_restored)
+        });
         until_pod(&ns, app, "a doze", |pod| !record(pod).is_null());
         let began = now();
         if !is_cut_short {
@@ -152,7 +165,12 @@ fn own_node_cycles_lose_nothing_while_agents_and_leaders_are_killed() {
         [restored, now() - began]
     };
     let calm = std::thread::scope(|scope| {
-        let threads = Vec::from_iter(apps.iter().map(|app| scope.spawn(|| [cycle(app, false), cycle(app, false)])));
+        let twice = |app| {
+            // The services wake a second apart.
+            std::thread::sleep(Duration::from_secs(1));
+            scope.spawn(move || [cycle(app, false), cycle(app, false)])
+        };
+        let threads = Vec::from_iter(apps.iter().map(String::as_str).map(twice));
         Vec::from_iter(threads.into_iter().flat_map(|thread| thread.join().unwrap()))
     });
     for (index, what) in ["restored after a wake-up", "given back after the start of a doze"].iter().enumerate() {
