@@ -68,6 +68,13 @@ async fn a_slow_readiness_path_passes_within_the_readiness_timeout() {
 }
 
 #[tokio::test]
+async fn readiness_probes_are_not_load() {
+    let instance = run("--readiness-path / --window 6s", "serve(listen())").await;
+    body(&instance, "/").await;
+    instance.until_zero().await.unwrap();
+}
+
+#[tokio::test]
 async fn probes_of_an_app_that_says_not_ready_back_off() {
     let script = "
 times = []

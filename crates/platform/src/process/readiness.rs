@@ -3,7 +3,7 @@
 use super::config::Readiness;
 use super::inspect::Tree;
 use super::pause::Pause;
-use http::header::{HeaderName, HeaderValue};
+use http::header::{HeaderName, HeaderValue, USER_AGENT};
 use rustix::io::Errno;
 use rustix::net::{self, AddressFamily, RecvFlags, SocketFlags, SocketType, sockopt};
 use std::fmt;
@@ -76,7 +76,9 @@ impl Probe<'_> {
     /// Has the sidecar at this address probe its app. A direct probe would wait
     /// behind the sidecar's idle connection if the app serves one at a time.
     pub(super) async fn through_sidecar(&self) -> Result<(), Miss> {
-        self.ask("K-Network-Probe: queue\r\n").await.map(drop)
+        // With any other user agent the sidecar would forward the probe, and count it as a request.
+        let headers = &[(USER_AGENT, HeaderValue::from_static("kube-probe/zeroscale"))];
+        Probe { headers, ..*self }.ask("K-Network-Probe: queue\r\n").await.map(drop)
     }
 
     async fn ask(&self, headers: &str) -> Result<Passed, Miss> {
