@@ -78,7 +78,8 @@ impl Service for Proxy {
 
 /// [`verify`] for a fast request, which continues on the general path.
 #[cold]
-fn verify_fast(waiting: Box<(Session, Box<Unverified>)>, request: FastRequest) -> BoxFuture<'static, Response<Body>> {
+#[allow(clippy::boxed_local, reason = "the box keeps the caller's future small")]
+fn verify_fast(waiting: Box<(Session, Box<Unverified>)>, request: FastRequest) -> Waiting {
     let (session, found) = *waiting;
     let request = InboundRequest::from_fast(request, &session.activator.shared.budgets.bytes);
     verify(session, found, request)
@@ -86,11 +87,7 @@ fn verify_fast(waiting: Box<(Session, Box<Unverified>)>, request: FastRequest) -
 
 /// Authenticates the client, and goes on with the request.
 #[cold]
-fn verify(
-    mut session: Session,
-    found: Box<Unverified>,
-    mut request: Box<InboundRequest>,
-) -> BoxFuture<'static, Response<Body>> {
+fn verify(mut session: Session, found: Box<Unverified>, mut request: Box<InboundRequest>) -> Waiting {
     Box::pin(async move {
         let verified = auth::verify(&mut session, &found, &mut request.parts).await;
         let revision = verified.and_then(|()| route::resume(&mut session, &found, &mut request.parts));
@@ -117,12 +114,15 @@ fn general(
     }
 }
 
+/// A response that first waits for a guard or for the request's body.
+type Waiting = BoxFuture<'static, Response<Body>>;
+
 #[inline(always)]
 fn after_routing(
     session: Session,
     revision: Outcome,
     request: Box<InboundRequest>,
-) -> Result<Either<impl Future<Output = Response<Body>>, BoxFuture<'static, Response<Body>>>, Box<Response<Body>>> {
+) -> Result<Either<impl Future<Output = Response<Body>>, Waiting>, Box<Response<Body>>> {
     if let (Ok(revision), Some(body)) = (&revision, &request.body) {
         body.charge_to(&prefix_budget(&revision.budgets.bytes));
     }

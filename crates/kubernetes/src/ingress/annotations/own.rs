@@ -13,9 +13,7 @@ const GUARDS: &str = "zeroscale.dev/guards";
 pub(in crate::ingress) fn guards(annotations: &BTreeMap<String, String>, namespace: &str) -> Result<Guards, Problem> {
     let is_misspelled = |key: &&String| {
         *key != GUARDS
-            && key
-                .strip_prefix("zeroscale.dev/")
-                .is_some_and(|name| input::closest(name, ["guards"].into_iter()).is_some())
+            && key.strip_prefix("zeroscale.dev/").is_some_and(|name| input::closest(name, ["guards"]).is_some())
     };
     if let Some(key) = annotations.keys().find(is_misspelled) {
         return Err(Problem::closing(key, format_args!("unknown annotation; did you mean {GUARDS}?")));

@@ -42,7 +42,7 @@ impl Inherited {
 pub(super) fn may_control_access(key: &str, value: &Value) -> bool {
     let is_harmless =
         |key: &String| ["cors", "httpsRedirect", "maxBodySize", "maxConnections", "rateLimit"].contains(&&**key);
-    (key == "guards" || input::closest(key, ["guards"].into_iter()).is_some())
+    (key == "guards" || input::closest(key, ["guards"]).is_some())
         && value.as_object().is_none_or(|fields| !fields.keys().all(is_harmless))
 }
 

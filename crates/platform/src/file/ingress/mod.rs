@@ -194,6 +194,7 @@ impl Ingress {
         }
     }
 
+    #[allow(clippy::mutable_key_type, reason = "a pattern is hashed by its text, not by its cache")]
     fn check_duplicates(&self, problems: &mut BTreeSet<String>) {
         for listener in self.config.ports.values().flat_map(|port| &port.listeners) {
             let mut owners = HashMap::new();
