@@ -30,7 +30,7 @@ fn tree(package: &str) -> String {
 fn needs(package: &str) -> BTreeSet<String> {
     let text = tree(package);
     let names = text.lines().filter_map(|line| line.split(' ').next()).filter(|name| !name.is_empty());
-    names.filter(|name| *name != package).map(str::to_owned).collect()
+    names.skip(1).map(str::to_owned).collect()
 }
 
 #[test]

@@ -5,7 +5,7 @@ use crate::support::*;
 #[test]
 fn the_chart_passes_lint_and_rejects_bad_values() {
     sh("helm lint --strict deploy/helm/zeroscale");
-    sh("helm lint --strict deploy/helm/zeroscale --set ingress.enabled=true");
+    sh("helm lint --strict deploy/helm/zeroscale --set ingress.enabled=true,doze.agent.enabled=true");
     sh("helm lint --strict deploy/helm/zeroscale --set keda.enabled=true,keda.tls.secretName=tls \
         --set keda.tls.verifyClients=true,triggers.credentials.allNamespaces=true");
     for (setting, named) in [
@@ -109,6 +109,7 @@ fn platform_teams_values_reach_the_objects() {
         "commonLabels",
         "crds",
         "deletionCost",
+        "doze",
         "admissionPolicy",
         "priorityClass",
         "podMonitor",
