@@ -427,8 +427,13 @@ impl Decider {
         }
         self.path = verdict.path;
         self.decisions += 1;
+        // A pod that was idle before its first stats arrived has never been ordered.
+        let kept = self.ordered.or((inputs.ready > 0).then_some(1));
+        let doze = doze::is_due(&view.spec, &self.zero, verdict, kept, now);
+        if doze {
+            self.ordered = kept;
+        }
         let fresh = NewDecision { at: now, decision, verdict, ordered: self.ordered, signals: signals.as_ref() };
-        let doze = doze::is_due(&view.spec, &self.zero, verdict, self.ordered, now);
         let last_rule = demand.and_then(|demand| demand.steps.last().map(|step| step.0));
         let reason = if doze { DOZE.name } else { short_reason(&fresh, last_rule) };
         let before = self.history.bytes();

@@ -50,6 +50,16 @@ fn take_over(compat: Compat, active: Active, replicas: u32, ready: u32) -> (Auto
     (autoscaler, recorder)
 }
 
+fn stat(reporter: &str, load: f64) -> Stat {
+    Stat {
+        pod_name: reporter.into(),
+        average_concurrency: load,
+        average_proxied_concurrency: 0.0,
+        request_count: load,
+        proxied_request_count: 0.0,
+    }
+}
+
 fn tick(autoscaler: &Autoscaler, now: Moment) {
     autoscaler.tick();
     autoscaler.evaluate_due(usize::MAX, now, |order| panic!("a reconciler gets no orders: {order:?}"));
@@ -74,16 +84,31 @@ fn a_burst_at_zero_needs_no_tick_unless_strict() {
         let (autoscaler, recorder) = take_over(compat, Active::No(Idle::NoTraffic), 0, 0);
         tick(&autoscaler, at(0));
         for average_concurrency in [1.0, 399.0] {
-            let stat = Stat {
-                pod_name: "activator".into(),
-                average_concurrency,
-                average_proxied_concurrency: 0.0,
-                request_count: average_concurrency,
-                proxied_request_count: 0.0,
-            };
-            let batch = StatBatch { at: at(1), stats: vec![(id(), stat)], poke: false };
+            let batch =
+                StatBatch { at: at(1), stats: vec![(id(), stat("activator", average_concurrency))], poke: false };
             assert_eq!(autoscaler.record_stats(&batch, at(1)), []);
         }
         assert_eq!(*recorder.desired.lock(), Some(expected), "{compat:?}");
+    }
+}
+
+#[test]
+fn a_pod_dozes_however_late_its_first_stats_come() {
+    for first_stats in [0, 30, 70, 200] {
+        let mut spec = ServiceSpec { doze: Duration::from_secs(3600), ..ServiceSpec::named("shop") };
+        spec.scale.initial_scale = 0;
+        let pods = vec![Pod::new("shop-0".into(), ([127, 0, 0, 1], 1).into(), PodState::Ready, at(0))];
+        let view = Arc::new(ServiceView { pods, ..ServiceView::new(Arc::new(spec), at(0)) });
+        let (autoscaler, mut last) = (Autoscaler::new(Config::default()), None);
+        autoscaler.apply(&Snapshot { revisions: [(id(), view)].into(), ..Snapshot::default() }, at(0));
+        for second in 0..400 {
+            if second >= first_stats {
+                let stats = vec![(id(), stat("shop-0", 0.0))];
+                autoscaler.record_stats(&StatBatch { at: at(second), stats, poke: false }, at(second));
+            }
+            autoscaler.tick();
+            autoscaler.evaluate_due(usize::MAX, at(second), |order| last = Some((order.wanted, order.doze)));
+        }
+        assert_eq!(last, Some((1, true)), "first stats after {first_stats} s");
     }
 }
