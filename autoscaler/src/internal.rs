@@ -1,11 +1,13 @@
 //! What the workspace's crates need of this one beyond its public API. It may change in any release.
 
+pub use crate::diagnostics::doze::DozeReport;
 pub use crate::keda::server::serve as serve_keda;
 pub use crate::scaler::task::{Links, run};
 pub use crate::stats::grpc::intake::Intake;
 
 use crate::Autoscaler;
 use crate::diagnostics::explain::changes::Changes;
+use crate::diagnostics::report::RevisionReport;
 use crate::scaler::profiles::Profiles;
 use crate::stats::grpc::{Access, Limits};
 use plumbing::runtime::shutdown::Shutdown;
@@ -42,6 +44,11 @@ pub fn evaluate_due(autoscaler: &Autoscaler, now: Moment) -> Vec<Order> {
 /// The settings with which `explain` replays a service that was recorded with `recorded`.
 pub fn changed(changes: &Changes, recorded: &ServiceSpec) -> ServiceSpec {
     changes.spec(recorded)
+}
+
+/// Set while the revision's last pod dozes.
+pub fn doze(report: &RevisionReport) -> Option<&DozeReport> {
+    report.doze.as_ref()
 }
 
 /// What has been learned of a revision.

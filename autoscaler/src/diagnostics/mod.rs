@@ -1,7 +1,7 @@
 //! Read-only views of the scaler: [`status`], [`why`], Prometheus metrics, and recordings
 //! ([`record`]) that [`explain`] replays. Nothing here changes a decision.
 
-mod doze;
+pub(crate) mod doze;
 pub mod explain;
 mod exposition;
 pub mod record;

@@ -28,9 +28,8 @@ pub struct RevisionReport {
     /// The demand of CPU, memory and triggers at the last decision, if the revision scales on any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signals: Option<Arc<SignalsReport>>,
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub doze: Option<DozeReport>,
+    pub(crate) doze: Option<DozeReport>,
 }
 
 impl Autoscaler {

@@ -27,6 +27,7 @@ mod hosts;
 pub(crate) mod knative;
 mod networking;
 pub(crate) mod objects;
+pub(crate) mod options;
 pub(crate) mod publish;
 pub(crate) mod sources;
 pub(crate) mod table;
@@ -40,24 +41,10 @@ use backend::BackendRef;
 use gateway::api::Reference;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::ObjectMeta;
-use plumbing::config::env::Env;
+pub(crate) use options::Options;
 use routes::internal::Route;
 use routes::{Certificate, Host};
 use std::sync::Arc;
-
-/// The chart's values for the ingress, which both programs must agree on.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Options {
-    /// Only the namespace that owns a host may have Ingress rules for it.
-    reserves_hosts: bool,
-}
-
-impl Options {
-    /// From the environment; errors are collected in `env`.
-    pub fn read(env: &mut Env) -> Options {
-        Options { reserves_hosts: env.flag("ZEROSCALE_INGRESS_RESERVE_HOSTS") }
-    }
-}
 
 /// The reason of a problem for which requests are refused.
 const CLOSED: &str = "RouteClosed";
