@@ -52,6 +52,12 @@ pub fn conflict(spec: &ServiceSpec) -> Option<&'static str> {
     (keeps_a_pod && !spec.doze.is_zero()).then_some("needs a minimum scale of 0")
 }
 
+/// [`conflict`] for a service that may be a worker.
+pub fn conflict_with(spec: &ServiceSpec, is_worker: bool) -> Option<&'static str> {
+    let works = is_worker && !spec.doze.is_zero();
+    works.then_some("a worker cannot doze, because it would keep working").or(conflict(spec))
+}
+
 /// What is wrong with the warm-up paths of a service.
 pub fn warm_problem(spec: &ServiceSpec) -> Option<String> {
     let problem = |path: &String| match path {
@@ -106,6 +112,12 @@ pub fn resumed(view: &ServiceView) -> Option<Activity> {
 /// The memory that a dozing app may grow to, from what it had after its warm-up.
 pub fn allowance(after: u64) -> u64 {
     after.saturating_add((after / 2).max(HEADROOM_MIN))
+}
+
+/// Whether the first warm-up has brought so much back that the app is paged out again at once. An app's
+/// very first request may load classes and collect garbage, which its second does not.
+pub fn is_undone(before: u64, after: u64) -> bool {
+    after > (before / 2).max(HEADROOM_MIN)
 }
 
 /// Whether an app that has outgrown its [`allowance`] is paged out again, `since_repeat` after the last time.

@@ -174,6 +174,9 @@ impl Steps<'_> {
             }
         };
         let (report, node) = (report.as_ref().ok(), self.pod.node.as_deref().unwrap_or_default());
+        if let Some(again) = report.and_then(|report| plan::after_warm_up(old, report, Timestamp::now())) {
+            return self.write(Some(&again)).await;
+        }
         let lowering = Lowering {
             spec: &fresh.spec.clone().unwrap_or_default(),
             obstacle: self.obstacle(&scaled, &fresh).await,

@@ -102,3 +102,13 @@ fn an_app_that_grows_back_is_paged_out_again_but_not_twice_in_ten_minutes() {
     assert_eq!((given_up.reclaim, json!(given_up.lowered["app"])), (None, json!({"cpu": "10m"})));
     assert!(given_up.problems["regrew"].contains("151 MiB"));
 }
+
+#[test]
+fn a_warm_up_that_undoes_the_reclaim_gets_one_more() {
+    let undone = Report { usage: [("app".to_owned(), 300 * MIB)].into(), ..paged_out() };
+    let again = after_warm_up(&begun(), &undone, at(3)).unwrap();
+    assert_eq!((&again.reclaim, again.memory), (&Some(MicroTime(at(3))), Some((400 * MIB, 300 * MIB))));
+    assert_eq!(after_warm_up(&again, &undone, at(6)), None);
+    assert_eq!(after_warm_up(&begun(), &paged_out(), at(3)), None);
+    assert_eq!(after_warm_up(&begun(), &Report { is_paged_out: false, ..undone }, at(3)), None);
+}

@@ -219,33 +219,38 @@ fn own_node_the_cap_decides_how_many_dozing_services_fit() {
         node(&format!("load {archive}"));
         container["image"] = "localhost/zeroscale-test/doze:1".into();
     }
-    let counts = [(25.0, 7), (400.0, SERVICES)].map(|(percentage, services)| {
+    let counts = [(25.0, 4), (400.0, SERVICES)].map(|(percentage, services)| {
         // A filler leaves a small node, so the cap is scaled to it.
         let share = percentage * NODE_MIB / allocatable("n1", "memory");
         enable(&format!(" --set-json doze.nodeMemoryPercentage={share}"));
         until_quiet();
         let ns = Namespace::new("density");
         fill(&ns, "n1", ("memory", "Mi"), NODE_MIB);
-        for number in 0..services {
-            let app = dozing_app(&format!("web{number}"), "").container(container.clone()).on_node("n1");
-            ns.apply(&app.scaled(json!({"scaling": {"doze": {"warm": ["/"]}}})).yaml());
-        }
         let is_lowered = |pod: &Value| (1.0..512.0).contains(&amount(&requests(pod)["memory"]));
-        let (mut pods, mut settled) = (Vec::new(), Instant::now());
-        while settled.elapsed() < Duration::from_secs(15) {
-            let before = pods.iter().filter(|pod| is_lowered(pod)).count();
-            std::thread::sleep(Duration::from_secs(3));
-            until("a change", || {
-                pods = list(&ns.0, "pods", "app");
-                let is_calm = pods.iter().all(|pod| is_lowered(pod) || pod["spec"]["nodeName"].is_null());
-                let has_changed = !is_calm || pods.iter().filter(|pod| is_lowered(pod)).count() != before;
-                settled = if has_changed { Instant::now() } else { settled };
-                is_calm || pods.iter().filter(|pod| is_lowered(pod)).count() != before
+        // One at a time, because an app that is short of CPU is still compiling when it dozes.
+        for name in (0..services).map(|number| format!("web{number}")) {
+            let app = dozing_app(&name, "").container(container.clone()).on_node("n1");
+            ns.apply(&app.scaled(json!({"scaling": {"doze": {"warm": ["/"]}}})).yaml());
+            let (applied, mut fits) = (Instant::now(), true);
+            until(&format!("{name}: a doze, or no room"), || {
+                let pods = ns.pods(&name);
+                fits = applied.elapsed() < Duration::from_secs(15)
+                    || pods.iter().all(|pod| pod["spec"]["nodeName"].is_string());
+                !fits || pods.iter().any(is_lowered)
             });
+            if !fits {
+                break;
+            }
         }
+        let mut pods = list(&ns.0, "pods", "app");
+        pods.retain(|pod| pod["metadata"]["deletionTimestamp"].is_null() && record(pod)["evicted"] != true);
         pods.retain(is_lowered);
         let given_back: f64 = pods.iter().map(|pod| 512.0 - amount(&requests(pod)["memory"])).sum();
-        let (dozing, running, memory) = (pods.len(), (NODE_MIB / 528.0).floor(), &record(&pods[0])["memory"]);
+        let (dozing, running, memory) = (
+            pods.len(),
+            (NODE_MIB / 528.0).floor(),
+            Vec::from_iter(pods.iter().map(|pod| record(pod)["memory"].to_string())).join(" "),
+        );
         println!(
             "figure: cap {percentage} %: {dozing} dozing against {running} running, {given_back} MiB back; {memory}"
         );
