@@ -28,7 +28,7 @@ pub trait Credentials: Send + Sync + 'static {
 }
 
 /// The `spec` of a TriggerAuthentication.
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Authentication {
     secret_target_ref: Vec<SecretKey>,
@@ -37,14 +37,14 @@ pub struct Authentication {
     unsupported: BTreeMap<String, IgnoredAny>,
 }
 
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Deserialize)]
 struct SecretKey {
     parameter: String,
     name: String,
     key: String,
 }
 
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Deserialize)]
 struct Variable {
     parameter: String,
     name: String,

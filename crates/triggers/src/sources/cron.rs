@@ -8,6 +8,8 @@ use jiff::tz::{Offset, TimeZone};
 use jiff::{SignedDuration, Timestamp};
 
 const SECOND: SignedDuration = SignedDuration::from_secs(1);
+/// Four years, so that 29 February is found.
+const LOOK_BACK: SignedDuration = SignedDuration::from_hours(24 * 1461);
 
 /// A recurring period of local time.
 #[derive(Clone)]
@@ -37,13 +39,22 @@ impl Window {
         Ok(Window { start: crontab("start", &start)?, end: crontab("end", &end)?, zone, hourly, replicas })
     }
 
-    /// As in KEDA, the window is open when its next end does not come after its next start.
+    /// The window is open when no end has come after its last start. KEDA asks whether the next end comes
+    /// before the next start, which is wrong when the two name different days.
     pub(crate) fn contains(&self, now: Timestamp) -> bool {
         let Ok(local) = Offset::UTC.to_timestamp(self.local_time(now)) else { return false };
-        match (self.start.find_next(local), self.end.find_next(local)) {
-            (Ok(start), Ok(end)) => end <= start,
-            _ => false,
+        let is_past =
+            |crontab: &Crontab, after: Timestamp| crontab.find_next(after).is_ok_and(|next| next.timestamp() <= local);
+        // The library only searches forwards, so this bisects for the second before the last start.
+        let (mut before, mut start) = (local - LOOK_BACK, local);
+        if !is_past(&self.start, before) {
+            return false;
         }
+        while start.duration_since(before) > SECOND {
+            let middle = before + start.duration_since(before) / 2;
+            *(if is_past(&self.start, middle) { &mut before } else { &mut start }) = middle;
+        }
+        !is_past(&self.end, start)
     }
 
     /// Stands still during a repeated hour, so that a window neither closes early nor opens twice.
@@ -59,7 +70,22 @@ impl Window {
 fn words(fields: Fields<'_>, key: &str) -> Result<[String; 5], Invalid> {
     let words: Vec<_> =
         fields.required(key)?.split_whitespace().map(|word| word.to_uppercase().replace('?', "*")).collect();
-    words.try_into().map_err(|_| invalid(key, "must have five fields: minute, hour, day, month and weekday"))
+    let [minute, hour, day, month, weekday] =
+        words.try_into().map_err(|_| invalid(key, "must have five fields: minute, hour, day, month and weekday"))?;
+    Ok([minute, hour, with_ranges(&day, 1, 31), month, with_ranges(&weekday, 0, 6)])
+}
+
+/// Gives each step its range. A day and a weekday that both have one are joined with OR, as in KEDA, and a
+/// weekday's step ends on Saturday.
+fn with_ranges(field: &str, first: u8, last: u8) -> String {
+    let item = |item: &str| match item.split_once('/') {
+        Some(("*", "1")) => "*".to_owned(),
+        Some(("*", step)) => format!("{first}-{last}/{step}"),
+        Some((from, step)) if !from.contains('-') => format!("{from}-{last}/{step}"),
+        _ => item.to_owned(),
+    };
+    let field = field.replace("SUN/", "0/").replace("SUN-", "0-");
+    field.split(',').map(item).collect::<Vec<_>>().join(",")
 }
 
 fn crontab(key: &str, words: &[String]) -> Result<Crontab, Invalid> {
@@ -74,11 +100,15 @@ mod tests {
     use super::*;
     use crate::credentials::Resolved;
 
-    /// The minutes of the day after `from` at which the window opens (+) or closes (-), in local time.
-    fn changes(zone: &str, start: &str, end: &str, from: &str) -> String {
+    fn window(zone: &str, start: &str, end: &str) -> Window {
         let entries = [("timezone", zone), ("start", start), ("end", end), ("desiredReplicas", "2")];
         let metadata = entries.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
-        let window = Window::new(Fields { metadata: &metadata, resolved: &Resolved::default() }).unwrap();
+        Window::new(Fields { metadata: &metadata, resolved: &Resolved::default() }).unwrap()
+    }
+
+    /// The minutes of the day after `from` at which the window opens (+) or closes (-), in local time.
+    fn changes(zone: &str, start: &str, end: &str, from: &str) -> String {
+        let window = window(zone, start, end);
         let from: Timestamp = from.parse().unwrap();
         let mut changes = Vec::new();
         for now in (0..24 * 6).map(|step| from + SignedDuration::from_mins(step * 10)) {
@@ -103,6 +133,35 @@ mod tests {
         assert_eq!(changes("Asia/Kolkata", "0 22 * * *", "30 6 * * *", SPRING), "+22:00IST -06:30IST");
         assert_eq!(changes(BERLIN, "0 22 ? * sat", "0 1 ? * 0", SPRING), "+22:00CET -01:00CET");
         assert_eq!(changes(BERLIN, "0 22 * * 1-5", "0 1 * * 2-6", SPRING), "");
+    }
+
+    /// The days of March 2026, which begins on a Sunday, on which the window is open at this hour.
+    fn days(start: &str, end: &str, hour: i64) -> Vec<i64> {
+        let (window, first) = (window("UTC", start, end), "2026-03-01T00:00Z".parse::<Timestamp>().unwrap());
+        (1..=14).filter(|day| window.contains(first + SignedDuration::from_hours((day - 1) * 24 + hour))).collect()
+    }
+
+    #[test]
+    fn a_window_lasts_from_a_start_to_the_next_end() {
+        assert_eq!(days("30 6 * * 1-5", "10 22 * * *", 12), [2, 3, 4, 5, 6, 9, 10, 11, 12, 13]);
+        assert_eq!(days("30 6 * * 1-5", "10 22 * * *", 23), [0; 0]);
+        assert_eq!(days("0 8 * * *", "0 18 * * FRI", 7), [1, 2, 3, 4, 5, 6, 8, 9, 10, 11, 12, 13]);
+        assert_eq!(days("0 18 * * 5", "0 6 * * 1", 12), [1, 7, 8, 14]);
+        assert_eq!(days("0 0 * * 1-5", "0 0 * * *", 0), [2, 3, 4, 5, 6, 9, 10, 11, 12, 13]);
+        assert_eq!(days("0 0 29 2 *", "0 0 3 3 *", 12), [0; 0]);
+        assert_eq!(days("0 0 1 11 *", "0 0 3 3 *", 12), [1, 2]);
+    }
+
+    #[test]
+    fn steps_mean_what_they_mean_in_keda() {
+        let open = |fields: &str| days(&format!("0 0 {fields}"), "59 23 * * *", 12);
+        assert_eq!(open("*/5 * 1"), [1, 2, 6, 9, 11]);
+        assert_eq!(open("4 * */3"), [1, 4, 7, 8, 11, 14]);
+        assert_eq!(open("*/1 * 1"), [2, 9]);
+        assert_eq!(open("* * 1/2"), [2, 4, 6, 9, 11, 13]);
+        assert_eq!(open("* * mon/2"), [2, 4, 6, 9, 11, 13]);
+        assert_eq!(open("* * sun-tue"), [1, 2, 3, 8, 9, 10]);
+        assert_eq!(open("* * 0-4/2"), [1, 3, 5, 8, 10, 12]);
     }
 
     #[test]

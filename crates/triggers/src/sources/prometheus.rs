@@ -39,7 +39,8 @@ struct Response {
 struct Data {
     #[serde(default)]
     result_type: String,
-    result: Vec<Value>,
+    /// Thanos and Google's frontend send `null` for no series.
+    result: Option<Vec<Value>>,
 }
 
 impl Query {
@@ -81,9 +82,10 @@ impl Query {
             true => Ok(0.0),
             false => Err(Failure::new(format!("the query returned {what}; if that means 0, set ignoreNullValues"))),
         };
-        let sample = match (data.result_type.as_str(), data.result.as_slice()) {
+        let sample = match (data.result_type.as_str(), data.result.as_deref().unwrap_or_default()) {
             ("scalar", [_, sample]) => sample,
             (_, []) => return null("no series"),
+            (_, [series]) if series.get("value").is_some_and(has_no_sample) => return null("no sample"),
             (_, [series]) => &series["value"][1],
             (_, all) => {
                 return Err(Failure::new(format!("the query returned {} series; aggregate them to one", all.len())));
@@ -91,8 +93,30 @@ impl Query {
         };
         match sample.as_str().and_then(|text| text.parse::<f64>().ok()) {
             Some(value) if value.is_nan() => null("NaN"),
+            Some(value) if value.is_infinite() && self.ignore_null_values => Ok(0.0),
             Some(value) => Ok(value),
             None => Err(Failure::new("the query must return an instant vector or a scalar")),
+        }
+    }
+}
+
+/// A series' `value` is its time and its sample.
+fn has_no_sample(value: &Value) -> bool {
+    value[1].is_null()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_form_of_null_is_zero_only_on_request() {
+        let sample = |value: &str| format!(r#"[{{"metric": {{}}, "value": {value}}}]"#);
+        let samples = ["[]", "null", "[1, null]", r#"[1, "NaN"]"#, r#"[1, "+Inf"]"#, r#"[1, "-Inf"]"#].map(sample);
+        for result in ["[]", "null"].into_iter().chain(samples.iter().map(String::as_str)) {
+            let data = serde_json::from_str(&format!(r#"{{"resultType": "vector", "result": {result}}}"#)).unwrap();
+            let value = |ignore_null_values| Query { expression: String::new(), ignore_null_values }.value(&data).ok();
+            assert_eq!((value(true), value(false).filter(|it| it.is_finite())), (Some(0.0), None), "{result}");
         }
     }
 }

@@ -13,13 +13,17 @@ impl Selector {
         series(text).filter(|(_, rest)| rest.is_empty()).map(|(selector, _)| selector)
     }
 
-    /// The first sample that has this name and at least these labels.
-    pub(super) fn find(&self, body: &str) -> Option<f64> {
-        let mut samples = body.lines().map(str::trim).filter(|line| line.starts_with(&self.name)).filter_map(series);
-        let (_, rest) = samples.find(|(sample, _)| {
+    /// The one sample that has this name and at least these labels.
+    pub(super) fn find(&self, body: &str) -> Result<f64, &'static str> {
+        let samples = body.lines().map(str::trim).filter(|line| line.starts_with(&self.name)).filter_map(series);
+        let mut matching = samples.filter(|(sample, _)| {
             sample.name == self.name && self.labels.iter().all(|label| sample.labels.contains(label))
-        })?;
-        rest.split_whitespace().next()?.parse().ok()
+        });
+        let (_, rest) = matching.next().ok_or("no sample matches valueLocation")?;
+        if matching.next().is_some() {
+            return Err("several series match valueLocation; add the labels that select one");
+        }
+        rest.split_whitespace().next().and_then(|text| text.parse().ok()).ok_or("the sample is not a number")
     }
 }
 

@@ -55,7 +55,7 @@ impl Location {
         let (path, document) = match self {
             Location::Json(path) => (path, serde_json::from_str(body).map_err(|_| "the response is not JSON")?),
             Location::Yaml(path) => (path, serde_saphyr::from_str(body).map_err(|_| "the response is not YAML")?),
-            Location::Prometheus(selector) => return selector.find(body).ok_or("no sample matches valueLocation"),
+            Location::Prometheus(selector) => return selector.find(body),
         };
         let number = match path.find(document).ok_or("the response has nothing at valueLocation")? {
             Value::String(text) => quantity::parse(&text),
@@ -72,7 +72,7 @@ mod tests {
     #[test]
     fn numbers_are_found_in_json_and_yaml() {
         let body = r#"{"a.b": 1, "size": "2Ki", "none": null, "nan": "NaN", "by": {"0": 4},
-            "queues": [{"name": "x.y", "id": 1, "jobs": 7}, {"name": "z", "id": 2, "jobs": 8.5}]}"#;
+            "queues": [{"name": "x.y", "id": 1, "shard": "8", "jobs": 7}, {"name": "z", "id": 2, "on": true, "jobs": 8.5}]}"#;
         for (path, expected) in [
             (r"a\.b", Some(1.0)),
             ("size", Some(2048.0)),
@@ -81,6 +81,12 @@ mod tests {
             ("queues.#", Some(2.0)),
             (r#"queues.#(name=="x.y").jobs"#, Some(7.0)),
             ("queues.#(id = 2).jobs", Some(8.5)),
+            (r#"queues.#(id=="2").jobs"#, Some(8.5)),
+            ("queues.#(id==2.0).jobs", Some(8.5)),
+            ("queues.#(name==z).jobs", Some(8.5)),
+            ("queues.#(shard==8).jobs", Some(7.0)),
+            ("queues.#(shard==8.0).jobs", None),
+            (r#"queues.#(on=="true").jobs"#, Some(8.5)),
             ("queues.2.jobs", None),
             ("queues", None),
             ("none", None),
@@ -100,9 +106,9 @@ mod tests {
     fn samples_are_found_in_the_prometheus_format() {
         let body = "# TYPE jobs gauge\r\njobs_total 99\r\njobs{queue=\"a\",note=\"x\\\"} 1\"} 3 1700000000\r\n\
             jobs{queue=\"b\",} 4e1\r\nup 1";
-        let find = |selector| Selector::parse(selector).unwrap().find(body);
+        let find = |selector| Selector::parse(selector).unwrap().find(body).ok();
         let found = ["jobs", r#"jobs{queue="b"}"#, "jobs{ queue = 'a' }", "up", r#"jobs{queue="c"}"#].map(find);
-        assert_eq!(found, [Some(3.0), Some(40.0), Some(3.0), Some(1.0), None]);
+        assert_eq!(found, [None, Some(40.0), Some(3.0), Some(1.0), None]);
         for unsupported in [r#"jobs{queue=~"a"}"#, "sum(jobs)", "jobs{queue=a}", "{}"] {
             assert!(Selector::parse(unsupported).is_none(), "{unsupported}");
         }

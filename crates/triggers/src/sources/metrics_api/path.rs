@@ -13,7 +13,7 @@ enum Step {
     /// `#`: the length of an array.
     Length,
     /// `#(key==value)`: the first such element of an array.
-    First(String, Value),
+    First(String, String),
 }
 
 impl Path {
@@ -40,9 +40,22 @@ impl Path {
             (Value::Object(mut object), Step::Key(key)) => object.remove(key),
             (Value::Array(array), Step::Key(index)) => array.into_iter().nth(index.parse().ok()?),
             (Value::Array(array), Step::Length) => Some(array.len().into()),
-            (Value::Array(array), Step::First(key, wanted)) => array.into_iter().find(|item| item[key] == *wanted),
+            (Value::Array(array), Step::First(key, wanted)) => {
+                array.into_iter().find(|item| equals(&item[key], wanted))
+            }
             _ => None,
         })
+    }
+}
+
+/// As in GJSON, the element's type decides how the text is read.
+fn equals(element: &Value, text: &str) -> bool {
+    match element {
+        Value::String(element) => element == text,
+        Value::Number(element) => text.parse().ok() == element.as_f64(),
+        Value::Bool(element) => text.parse() == Ok(*element),
+        Value::Null => text == "null",
+        _ => false,
     }
 }
 
@@ -51,7 +64,8 @@ fn step(text: &str) -> Option<(Step, &str)> {
     if let Some(query) = text.strip_prefix("#(") {
         let (condition, rest) = query.split_once(')')?;
         let (key, value) = condition.split_once('=').filter(|(key, _)| !key.contains(['<', '>', '!', '%', '.']))?;
-        let value = serde_json::from_str(value.trim_start_matches('=')).ok()?;
+        let value = value.trim_start_matches('=').trim();
+        let value = if value.starts_with('"') { serde_json::from_str(value).ok()? } else { value.to_owned() };
         return Some((Step::First(key.trim().to_owned(), value), rest));
     }
     if let Some(rest) = text.strip_prefix('#') {
