@@ -3,7 +3,8 @@
 use crate::EXIT_USAGE;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use input::printable;
-use simulator::{Input, Plan, Report};
+use simulator::Input;
+use std::cell::Cell;
 use std::io::{ErrorKind, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -30,25 +31,28 @@ const PROGRESS_AFTER: Duration = Duration::from_millis(500);
 #[derive(Debug, clap::Args)]
 #[command(after_help = NOTES)]
 pub(crate) struct SimulateFlags {
-    /// Scenario file [default: the default settings]
+    /// Scenario file, or a Service or ScaledService to take the settings from [default: the default settings]
     #[arg(value_name = "SCENARIO", required_unless_present_any = ["trace", "set"])]
     scenario: Option<PathBuf>,
-    /// Take the load from this CSV file, or from a recording's directory or file
+    /// Take the load from this CSV file, access log, Prometheus range JSON or Azure trace, gzipped or not, or from a recording
     #[arg(long, value_name = "FILE")]
     trace: Option<PathBuf>,
     /// CSV column that holds the load, by name or position
     #[arg(long, value_name = "NAME")]
     column: Option<String>,
-    /// Unit of the load: concurrency, rps, rpm, requests (per row), cpu or millicores
+    /// Unit of the load: requests (a count per row), counter (cumulative), events (each row is one request), rps, rpm, rph, concurrency, cpu, millicores or cpu-seconds
     #[arg(long, value_name = "UNIT")]
     unit: Option<String>,
-    /// Service or revision to take from a recording
+    /// Unit of the requests' durations in the trace: s, ms, us or ns
+    #[arg(long, value_name = "UNIT")]
+    duration_unit: Option<String>,
+    /// Service to take from the trace, and from a file with several
     #[arg(long, value_name = "NAME")]
     service: Option<String>,
     /// Override a key of the scenario, such as min-scale=1 or nodes.boot=2m; repeatable
     #[arg(long, value_name = "KEY=VALUE")]
     set: Vec<String>,
-    /// Compare runs, such as window=30s,60s,5m or policy=zeroscale,knative,hpa,fixed; repeatable
+    /// Compare runs, such as sleep-after=1m,10m or policy=zeroscale,knative,hpa,fixed; repeatable
     #[arg(long, value_name = "KEY=A,B,C")]
     sweep: Vec<String>,
     /// Also print the events of pods and nodes
@@ -74,7 +78,8 @@ fn simulate(flags: &SimulateFlags) -> Result<(), String> {
     if output.is_some() && flags.scenario.iter().chain(&flags.trace).any(|path| path.canonicalize().ok() == output) {
         return Err("--html: the report would overwrite an input file".to_owned());
     }
-    let report = run(&Plan::read(&input(flags))?)?;
+    let plan = with_progress("reading", |progress| simulator::internal::read_plan(&input(flags), progress))?;
+    let report = with_progress("simulating", |progress| plan.run(|seconds| progress(seconds, Some(plan.seconds()))))?;
     let text = if flags.json { report.json(flags.events) } else { report.text(flags.events) };
     report.notes().iter().for_each(|note| report!("{note}"));
     match std::io::stdout().write_all(text.as_bytes()) {
@@ -89,25 +94,30 @@ fn simulate(flags: &SimulateFlags) -> Result<(), String> {
 
 fn input(flags: &SimulateFlags) -> Input {
     let mut set: Vec<_> = flags.set.iter().map(|setting| ("--set", setting.clone())).collect();
-    for (flag, value) in [("--column", &flags.column), ("--unit", &flags.unit), ("--service", &flags.service)] {
+    let SimulateFlags { column, unit, duration_unit, service, .. } = flags;
+    for (flag, value) in
+        [("--column", column), ("--unit", unit), ("--duration-unit", duration_unit), ("--service", service)]
+    {
         set.extend(value.as_ref().map(|value| (flag, format!("load.{}={value}", &flag[2..]))));
     }
     Input { scenario: flags.scenario.clone(), trace: flags.trace.clone(), set, sweep: flags.sweep.clone() }
 }
 
-/// indicatif draws nothing unless stderr is a terminal.
-fn run(plan: &Plan) -> Result<Report, String> {
-    let style = ProgressStyle::with_template("simulating {wide_bar} {percent:>3}%, {eta} left");
-    let bar = ProgressBar::with_draw_target(Some(plan.seconds()), ProgressDrawTarget::hidden());
-    bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
-    let mut shown = false;
-    let report = plan.run(|seconds| {
-        if !shown && bar.elapsed() > PROGRESS_AFTER {
+/// Runs `work`, which reports how far it is and of what total. indicatif draws nothing unless stderr is a terminal.
+fn with_progress<T>(what: &str, work: impl FnOnce(&dyn Fn(u64, Option<u64>)) -> T) -> T {
+    let bar = ProgressBar::with_draw_target(None, ProgressDrawTarget::hidden());
+    let is_shown = Cell::new(false);
+    let result = work(&|done, total| {
+        if !is_shown.get() && bar.elapsed() > PROGRESS_AFTER {
+            let shape = if total.is_some() { "{wide_bar} {percent:>3}%, {eta} left" } else { "{bytes}" };
+            let style = ProgressStyle::with_template(&format!("{what} {shape}"));
+            bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
+            total.into_iter().for_each(|total| bar.set_length(total));
             bar.set_draw_target(ProgressDrawTarget::stderr());
-            shown = true;
+            is_shown.set(true);
         }
-        bar.set_position(seconds);
+        bar.set_position(done);
     });
     bar.finish_and_clear();
-    report
+    result
 }

@@ -1,6 +1,6 @@
 //! Reads a file within a size limit, and decodes its text. Errors do not name the file.
 
-use encoding_rs::{UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
+use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 use std::fs::File;
 use std::io::Read;
 use std::path::Path;
@@ -23,13 +23,8 @@ pub fn read(path: &Path, mib_max: u64) -> Result<Vec<u8>, String> {
 /// # Errors
 /// Any other encoding. A wrong guess would change a password or a command without notice.
 pub fn unicode(bytes: &[u8]) -> Result<String, String> {
-    let encoding = match bytes {
-        [1..=255, 0, 1..=255, 0, ..] => UTF_16LE,
-        [0, 1..=255, 0, 1..=255, ..] => UTF_16BE,
-        _ => UTF_8,
-    };
     // A byte order mark overrides the guess.
-    match encoding.decode(bytes) {
+    match utf16(bytes).unwrap_or(UTF_8).decode(bytes) {
         (text, _, false) => normalize(&text),
         _ => Err("the file is not UTF-8 text; save it as UTF-8".into()),
     }
@@ -46,6 +41,15 @@ pub fn spreadsheet(bytes: &[u8]) -> Result<String, String> {
         }
         [0x1f, 0x8b, ..] => Err("the file is compressed; unpack it first".into()),
         _ => unicode(bytes).or_else(|_| normalize(&WINDOWS_1252.decode(bytes).0)),
+    }
+}
+
+/// Recognises UTF-16 without a byte order mark.
+pub(crate) fn utf16(start: &[u8]) -> Option<&'static Encoding> {
+    match start {
+        [1..=255, 0, 1..=255, 0, ..] => Some(UTF_16LE),
+        [0, 1..=255, 0, 1..=255, ..] => Some(UTF_16BE),
+        _ => None,
     }
 }
 

@@ -5,6 +5,7 @@ mod error;
 mod field;
 pub mod file;
 mod message;
+mod stream;
 pub mod yaml;
 
 pub use message::{closest, printable};
@@ -15,4 +16,5 @@ pub mod internal {
     pub use crate::dialect::Dialect;
     pub use crate::error::{Error, Errors};
     pub use crate::field::Field;
+    pub use crate::stream::without_utf16;
 }

@@ -1,10 +1,10 @@
 //! Combines a scenario file with the command line into a list of runs.
 
-use crate::load::{Profile, Unit};
+use crate::load::{Profile, Trace, Unit};
 use crate::model::{STEPS, Simulation};
 use crate::report::Report;
-use crate::scenario::document::Document;
-use crate::scenario::{Setup, scaling, values};
+use crate::scenario::document::{self, Document};
+use crate::scenario::{Setup, manifest, scaling, values};
 use crate::text::{self, quote};
 use input::printable;
 use std::path::{Path, PathBuf};
@@ -19,7 +19,7 @@ const PROGRESS_EVERY: u64 = 60;
 #[derive(Clone, Debug, Default)]
 pub struct Input {
     pub scenario: Option<PathBuf>,
-    /// A CSV file or a recording that replaces the scenario's load.
+    /// A trace or a recording that replaces the scenario's load.
     pub trace: Option<PathBuf>,
     /// Overrides, each as the flag that gave it and `KEY=VALUE`.
     pub set: Vec<(&'static str, String)>,
@@ -47,7 +47,9 @@ struct Source {
     /// The scenario's folder, to which `load.trace` is relative.
     folder: PathBuf,
     trace: Option<PathBuf>,
-    fallback_unit: Unit,
+    /// The unit of the scenario's own load, if `trace` replaces that.
+    replaced_unit: Option<Unit>,
+    metric_unit: Unit,
 }
 
 impl Plan {
@@ -56,10 +58,12 @@ impl Plan {
     /// # Errors
     /// A message that starts with the file and line, or with the flag, that is at fault.
     pub fn read(input: &Input) -> Result<Plan, String> {
-        let mut document = match &input.scenario {
-            Some(path) => Document::parse(&path.display().to_string(), &text::read(path, SCENARIO_MIB_MAX)?)?,
-            None => Document::default(),
-        };
+        Plan::read_with(input, &|_, _| {})
+    }
+
+    pub(crate) fn read_with(input: &Input, progress: &dyn Fn(u64, Option<u64>)) -> Result<Plan, String> {
+        let (mut document, notes) =
+            input.scenario.as_deref().map(|path| settings(path, input)).transpose()?.unwrap_or_default();
         let replaced_unit = if input.trace.is_some() { remove_load(&mut document)? } else { None };
         for (flag, setting) in &input.set {
             let (key, value) =
@@ -69,16 +73,18 @@ impl Plan {
         let source = Source {
             folder: input.scenario.as_deref().and_then(Path::parent).unwrap_or(Path::new("")).to_owned(),
             trace: input.trace.clone(),
-            fallback_unit: replaced_unit.map_or_else(|| scaling::default_unit(&document), Ok)?,
+            replaced_unit,
+            metric_unit: scaling::default_unit(&document)?,
         };
         let file = input.scenario.as_ref().or(input.trace.as_ref()).and_then(|path| path.file_stem());
         let name =
             document.or("name", file.unwrap_or("scenario".as_ref()).to_string_lossy().into_owned(), values::text)?;
         let runs = input.sweep.iter().try_fold(vec![(String::new(), document)], |runs, sweep| expand(&runs, sweep))?;
         let first = &runs[0].1;
-        let differs = |section| runs.iter().any(|(_, run)| !run.agrees_with(first, section));
+        let differs = |section| runs.iter().any(|(_, run)| !run.agrees_with(first, section, "load.scale"));
         let load_varies = differs("load") || differs("duration");
-        let profile = source.read(first)?;
+        let mut profile = source.read(first, progress)?;
+        profile.notes.splice(..0, notes);
         let mut plan = Plan { name: printable(&name), runs, lengths: Vec::new(), source, profile, load_varies };
         let lengths = plan.runs.iter().map(|(_, run)| Ok(plan.scenario(run)?.load.seconds.len()));
         plan.lengths = lengths.collect::<Result<_, String>>()?;
@@ -107,23 +113,37 @@ impl Plan {
                     progress(steps / STEPS);
                 }
             }
-            let dozing_seconds = simulation.dozing_seconds();
-            report.add(label, document.values(), &scenario, simulation.finish(), dozing_seconds);
+            report.add(label, document.values(), &scenario, simulation);
         }
         Ok(report)
     }
 
     fn scenario(&self, document: &Document) -> Result<Setup, String> {
-        let own = self.load_varies.then(|| self.source.read(document)).transpose()?;
+        let own = self.load_varies.then(|| self.source.read(document, &|_, _| {})).transpose()?;
         Setup::read(document, own.as_ref().unwrap_or(&self.profile))
     }
 }
 
 impl Source {
-    fn read(&self, document: &Document) -> Result<Profile, String> {
+    fn read(&self, document: &Document, progress: &dyn Fn(u64, Option<u64>)) -> Result<Profile, String> {
         let named = document.get("load.trace", values::text)?.map(|path| self.folder.join(path));
-        Profile::read(document, named.as_deref().or(self.trace.as_deref()), self.fallback_unit)
+        let trace = match &named {
+            // A scenario that names its trace has always had the metric's unit as its default.
+            Some(path) => Some(Trace { path, fallback_unit: Some(self.metric_unit), progress }),
+            None => self.trace.as_deref().map(|path| Trace { path, fallback_unit: self.replaced_unit, progress }),
+        };
+        Profile::read(document, trace, self.metric_unit)
     }
+}
+
+/// Reads a scenario, or the settings of a service with notes on what the model lacks.
+fn settings(path: &Path, input: &Input) -> Result<(Document, Vec<String>), String> {
+    let file = path.display().to_string();
+    let roots = document::trees(&file, &text::read(path, SCENARIO_MIB_MAX)?)?;
+    if !manifest::is_manifest(path, &roots) {
+        return Ok((Document::of(&file, roots)?, Vec::new()));
+    }
+    manifest::read(path, &roots, input.set.iter().rev().find_map(|(_, setting)| setting.strip_prefix("load.service=")))
 }
 
 /// Makes room for `--trace`. The duration and the unit of a removed load do not describe the trace,

@@ -4,10 +4,12 @@ use super::row::{Miss, Verdict, differs, int, list, same};
 use super::{Options, Tally};
 use policy::hpa::ConditionKind;
 use serde_json::{Map, Value, json};
-use simulator::model::{Event, EventKind, HpaSync, STEPS};
+use simulator::internal::{Change, changes};
+use simulator::model::{EventKind, HpaSync, STEPS};
 use simulator::{Scenario, Simulation};
 use std::io::{self, Write};
 use std::path::Path;
+use std::time::Duration;
 
 /// The only placement that the simulator's scheduler has.
 const PLACEMENT: &str = "most free cpu, ties to the lowest node number";
@@ -36,16 +38,17 @@ fn judge(row: &Value) -> Verdict {
         let sync = simulation.last_sync().filter(|sync| sync.at.as_secs() == second as u64);
         syncs.extend(sync.map(|sync| sync_row(sync, load.offered * scenario.requests.cores)));
     }
+    let changes = changes(&simulation);
     let (last, outcome, expected) = (simulation.state(), simulation.finish(), &row["expect"]);
 
     for (expected, got) in list(&expected["syncs"])?.iter().zip(&syncs) {
         fields(&format!("sync at {}", expected["t"]), expected, got)?;
     }
     same("number of syncs", list(&expected["syncs"])?.len(), syncs.len())?;
-    for (expected, got) in list(&expected["events"])?.iter().zip(&outcome.events) {
+    for (expected, got) in list(&expected["events"])?.iter().zip(&changes) {
         event(expected, got)?;
     }
-    same("number of events", list(&expected["events"])?.len(), outcome.events.len())?;
+    same("number of events", list(&expected["events"])?.len(), changes.len())?;
     let last = json!({"nodes": last.nodes, "pods_ready": last.ready, "pods_unschedulable": last.pending, "replicas": last.wanted});
     fields("final", &expected["final"], &last)?;
     let totals = json!({
@@ -131,13 +134,12 @@ fn fields(what: &str, expected: &Value, got: &Value) -> Verdict {
     Ok(())
 }
 
-fn event(expected: &Value, got: &Event) -> Verdict {
-    let mut kind = got.kind;
+fn event(expected: &Value, &(at, mut kind): &(Duration, Change)) -> Verdict {
     // The model's description leaves open whether this count includes pods that booting nodes will take.
-    if let EventKind::NodesAdded { from, to, uncovered, .. } = kind
+    if let Change::Kind(EventKind::NodesAdded { from, to, uncovered, .. }) = kind
         && expected["what"] != kind.to_string()
     {
-        kind = EventKind::NodesAdded { from, to, pending: uncovered, uncovered };
+        kind = EventKind::NodesAdded { from, to, pending: uncovered, uncovered }.into();
     }
-    fields(&format!("event {expected}"), expected, &json!({"t": got.at.as_secs(), "what": kind.to_string()}))
+    fields(&format!("event {expected}"), expected, &json!({"t": at.as_secs(), "what": kind.to_string()}))
 }

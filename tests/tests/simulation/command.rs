@@ -82,6 +82,54 @@ fn a_doze_trades_cold_starts_for_cheap_pod_seconds() {
 }
 
 #[test]
+fn a_service_or_a_scaled_service_gives_the_settings() {
+    let folder = Folder::new();
+    folder.write("load.csv", "time,concurrency\n0,30\n60,0\n600,0\n");
+    let scenario = "{container-concurrency: 10, max-scale: 3, window: 30s, doze: 2m, grace: 0s}";
+    let service = "{apiVersion: v1, kind: Service}\n---\napiVersion: serving.knative.dev/v1\nkind: Service\n\
+        metadata: {name: shop, annotations: {zeroscale.dev/doze: 2m, zeroscale.dev/triggers: x}}\n\
+        spec:\n template:\n  spec: {containerConcurrency: 10}\n  \
+        metadata: {annotations: {autoscaling.knative.dev/maxScale: '3', autoscaling.knative.dev/window: 30s}}\n";
+    let scaled = "{kind: ScaledService, metadata: {name: blog}, spec: {containerConcurrency: 10, triggers: [x],\n \
+        scaling: {maxScale: 3, window: 30s, grace: 0s, doze: {for: 2m}}}}";
+    folder.write("both.yaml", format!("{service}---\n{scaled}"));
+    folder.write("plain.yaml", scenario);
+    let [plain, shop, blog] = ["plain.yaml", "both.yaml --service shop", "both.yaml --service blog"].map(|arguments| {
+        let mut run = folder.runs(&format!("{arguments} --trace load.csv")).remove(0);
+        run["settings"].take();
+        run
+    });
+    assert!(plain == shop && plain == blog && plain["peak_pods"] == 3, "{plain}\n{shop}\n{blog}");
+    let notes =
+        |arguments| String::from_utf8(folder.run(&format!("both.yaml --trace load.csv{arguments}")).stderr).unwrap();
+    assert!(notes("").contains("choose a service with --service: `shop`, `blog`"));
+    assert!(notes(" --service blog").contains("spec.triggers: is not simulated"));
+}
+
+#[test]
+fn a_longer_idle_time_saves_less_and_makes_fewer_requests_wait() {
+    let folder = Folder::new();
+    let line = |minute| format!("::1 - - [04/May/2026:09:{minute:02}:00 +0000] \"GET / HTTP/1.1\" 200 5\n");
+    folder.write("access.log", (0..60).step_by(5).map(line).collect::<String>());
+    let runs = folder.runs("--trace access.log --sweep sleep-after=1m,10m");
+    let figure = |run: usize, key: &str| runs[run][key].as_f64().unwrap();
+    assert_eq!([figure(0, "requests"), figure(0, "always_on_pods"), figure(0, "waited_share")], [12.0, 1.0, 1.0]);
+    assert!((figure(0, "saved_share") - 0.8).abs() < 0.02 && figure(1, "saved_share") < 0.001, "{runs:?}");
+    assert!((figure(1, "waited_share") - 1.0 / 12.0).abs() < 1e-5, "{runs:?}");
+}
+
+#[test]
+fn only_a_scenario_supplies_a_unit_that_the_trace_lacks() {
+    let folder = Folder::new();
+    folder.write("load.csv", "time,value\n0,2\n60,1\n");
+    folder.write("own.yaml", "{metric: rps, load: {trace: load.csv}}");
+    assert!(String::from_utf8(folder.run("--trace load.csv").stderr).unwrap().contains("give --unit"));
+    for arguments in ["own.yaml", "s.yaml --trace load.csv", "--trace load.csv --unit rps"] {
+        assert_eq!(folder.runs(arguments)[0]["requests"], 180.0, "{arguments}");
+    }
+}
+
+#[test]
 fn a_spreadsheets_export_gives_the_same_result_as_the_shape() {
     let folder = Folder::new();
     let row = |minute| format!("04.05.2026 09:0{minute};{}\r\n", ["0", "20", "50,5"].get(minute).unwrap_or(&"0"));

@@ -14,6 +14,8 @@ interface Series {
 interface Chart {
   title: string;
   series: Series[];
+  /** Each series is a run, and is drawn apart from the others. */
+  lanes: boolean;
 }
 
 interface Data {
@@ -26,6 +28,9 @@ interface Data {
 const PALETTE = ["#0072b2", "#e69f00", "#009e73", "#d55e00", "#cc79a7", "#56b4e9"];
 const NEUTRAL = "#7a8594";
 const HEIGHT = 200;
+const LANE_HEIGHT = 84;
+/** The share of a lane that its values take. The rest is for its name. */
+const LANE_FILL = 0.7;
 const TIME_STEPS = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 10800, 21600, 43200].concat(
   [1, 2, 7, 14].map((days) => days * 86400),
 );
@@ -51,14 +56,13 @@ function themed(name: string): () => string {
   return () => getComputedStyle(document.body).getPropertyValue(name);
 }
 
-function line(series: Series, index: number, all: Series[]): uPlot.Series {
+/** The first of a chart's lines is an area, so that the others do not hide it. */
+function line(series: Series, index: number): uPlot.Series {
   return {
     label: series.label,
     stroke: color(series.color),
-    fill: all.length === 1 ? `${color(series.color)}26` : undefined,
-    dash: series.color !== null && series.color >= PALETTE.length ? [6, 4] : undefined,
-    // Earlier lines are wider, so that they show where later ones cover them.
-    width: 1.5 + (all.length - 1 - index) * Math.min(1.5, 4 / all.length),
+    fill: index === 0 ? `${color(series.color)}66` : undefined,
+    width: index === 0 ? 0.5 : 1,
     paths: uPlot.paths.stepped?.({ align: 1 }),
     points: { show: false },
   };
@@ -73,8 +77,7 @@ function draw(chart: Chart, times: number[], parent: HTMLElement): uPlot {
     width: parent.clientWidth,
     height: HEIGHT,
     padding: [8, 24, 0, 0],
-    cursor: { y: false, sync: { key: "report", setSeries: false }, focus: { prox: 4 } },
-    focus: { alpha: 0.2 },
+    cursor: { y: false, points: { show: false }, sync: { key: "report", setSeries: false } },
     scales: { x: { time: false }, y: { range: (_plot, _min, max) => [0, (max || 1) * 1.05] } },
     axes: [
       { ...axis, size: 30, space: 70, incrs: TIME_STEPS, values: (_plot, ticks) => ticks.map(elapsed) },
@@ -87,7 +90,39 @@ function draw(chart: Chart, times: number[], parent: HTMLElement): uPlot {
   };
   // Each line repeats its last value, so that its last step has a width.
   const values = chart.series.map((series) => times.map((_, at) => series.values[at] ?? series.values[at - 1] ?? null));
-  return new uPlot(options, [times, ...values], section);
+  return new uPlot(options, [times, ...(chart.lanes ? inLanes(options, values) : values)], section);
+}
+
+/** Changes a chart so that each run has a lane of its own, all at one scale. Returns the shifted values. */
+function inLanes(options: uPlot.Options, values: (number | null)[][]): (number | null)[][] {
+  const peak = Math.ceil(Math.max(1, ...values.map((lane) => Math.max(...lane.map(Number)))));
+  const base = (lane: number) => values.length - 1 - lane;
+  const runs = options.series.slice(1);
+  runs.forEach((series, lane) => {
+    series.fill = `${color(lane)}66`;
+    series.fillTo = base(lane);
+    series.width = 0.5;
+    series.value = (_plot, _value, _series, at) => (at === null ? "--" : (values[lane]?.[at] ?? "--"));
+  });
+  options.height = values.length * LANE_HEIGHT + 38;
+  options.scales = { ...options.scales, y: { range: [0, values.length] } };
+  Object.assign(options.axes?.[1] ?? {}, {
+    splits: values.flatMap((_, lane) => [lane, lane + LANE_FILL]),
+    filter: (_plot: uPlot, splits: number[]) => splits,
+    values: values.flatMap(() => ["0", peak.toLocaleString("en")]),
+  });
+  const label = (plot: uPlot) => {
+    Object.assign(plot.ctx, { font: `${12 * uPlot.pxRatio}px system-ui, sans-serif`, fillStyle: themed("--text")() });
+    Object.assign(plot.ctx, { textAlign: "left", textBaseline: "bottom" });
+    runs.forEach((series, lane) => {
+      const top = plot.valToPos(base(lane) + LANE_FILL, "y", true);
+      if (typeof series.label === "string") plot.ctx.fillText(series.label, plot.bbox.left, top - uPlot.pxRatio);
+    });
+  };
+  options.hooks = { draw: [label] };
+  return values.map((lane, index) =>
+    lane.map((value) => (value === null ? null : base(index) + (value / peak) * LANE_FILL)),
+  );
 }
 
 const parent = document.getElementById("charts");
@@ -100,7 +135,7 @@ if (parent && data) {
     cell.style.setProperty("--run", color(run));
   });
   addEventListener("resize", () =>
-    plots.forEach((plot) => plot.setSize({ width: parent.clientWidth, height: HEIGHT })),
+    plots.forEach((plot) => plot.setSize({ width: parent.clientWidth, height: plot.height })),
   );
   matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => plots.forEach((plot) => plot.redraw()));
 }

@@ -1,17 +1,17 @@
-//! The offered load: from shapes, a CSV file or a recording.
+//! The offered load: from shapes, a trace or a recording.
 
-mod csv;
 mod recording;
 mod shapes;
+mod trace;
 mod unit;
 
+pub(crate) use trace::Trace;
 pub use unit::Demand;
 pub(crate) use unit::Unit;
 
 use crate::scenario::document::Document;
 use crate::scenario::values;
 use crate::text;
-use std::path::Path;
 use std::time::Duration;
 
 /// The longest run: 31 days.
@@ -55,16 +55,11 @@ impl Profile {
         Profile { values, unit, request_duration: None, pod_start: None, notes: Vec::new() }
     }
 
-    /// Adds up the trace and the shapes. `fallback` applies if neither the scenario nor the trace
-    /// names a unit.
-    pub(crate) fn read(document: &Document, trace: Option<&Path>, fallback: Unit) -> Result<Profile, String> {
+    /// Adds up the trace and the shapes. `fallback` is the unit of shapes alone, unless the scenario names one.
+    pub(crate) fn read(document: &Document, trace: Option<Trace<'_>>, fallback: Unit) -> Result<Profile, String> {
         let unit = document.get("load.unit", Unit::parse)?;
         let mut profile = match trace {
-            Some(path) if recording::is_recording(path) => recording::read(path, document, unit)?,
-            Some(path) => {
-                let options = csv::Options::read(document, unit, fallback)?;
-                csv::parse(&text::read(path, csv::MIB_MAX)?, &options).map_err(|error| error.in_file(path))?
-            }
+            Some(trace) => trace.read(document, unit)?,
             None => Profile::new(Vec::new(), unit.unwrap_or(fallback)),
         };
         let shapes = shapes::read(document, profile.unit)?;

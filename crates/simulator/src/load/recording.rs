@@ -75,10 +75,6 @@ struct Reader {
     gaps: usize,
 }
 
-pub(super) fn is_recording(path: &Path) -> bool {
-    path.is_dir() || path.extension().is_some_and(|extension| extension == "jsonl")
-}
-
 pub(super) fn read(path: &Path, document: &Document, unit: Option<Unit>) -> Result<Profile, String> {
     if !matches!(unit, None | Some(Unit::Rps | Unit::Concurrency)) {
         return Err(document.error("load.unit", "must be rps or concurrency for a recording"));
@@ -96,7 +92,7 @@ fn files(path: &Path) -> Result<Vec<PathBuf>, String> {
     }
     let entries = path.read_dir().map_err(|error| format!("cannot read {}: {error}", path.display()))?;
     let mut files: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
-    files.retain(|file| !file.is_dir() && is_recording(file));
+    files.retain(|file| !file.is_dir() && file.extension().is_some_and(|extension| extension == "jsonl"));
     files.sort();
     Ok(files)
 }

@@ -18,28 +18,30 @@ pub(crate) enum Unit {
     Concurrency,
     Rps,
     Rpm,
+    Rph,
     /// Requests per row of a trace.
     Requests,
+    /// Requests so far.
+    Counter,
+    /// Each row of a trace is one request.
+    Events,
     Cores,
     Millicores,
+    /// CPU time so far.
+    CpuSeconds,
 }
 
-const NAMES: [(&str, Unit); 6] = [
+const NAMES: [(&str, Unit); 10] = [
     ("concurrency", Unit::Concurrency),
     ("rps", Unit::Rps),
     ("rpm", Unit::Rpm),
+    ("rph", Unit::Rph),
     ("requests", Unit::Requests),
+    ("counter", Unit::Counter),
+    ("events", Unit::Events),
     ("cpu", Unit::Cores),
     ("millicores", Unit::Millicores),
-];
-
-/// Words in a column's name that imply its unit. The first match wins.
-const HINTS: [(&[&str], Unit); 5] = [
-    (&["millicores", "mcpu", "cpu m"], Unit::Millicores),
-    (&["cpu", "cores"], Unit::Cores),
-    (&["concurrency", "concurrent", "in flight", "inflight"], Unit::Concurrency),
-    (&["rpm", "req m", "req min", "requests min", "per min", "per minute"], Unit::Rpm),
-    (&["rps", "qps", "req s", "requests s", "req sec", "requests sec", "per sec", "per second", "rate"], Unit::Rps),
+    ("cpu-seconds", Unit::CpuSeconds),
 ];
 
 impl Unit {
@@ -58,18 +60,15 @@ impl Unit {
         })
     }
 
-    pub(crate) fn of_column(name: &str) -> Option<Unit> {
-        let words: Vec<&str> = name.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty()).collect();
-        let name = format!(" {} ", words.join(" ").to_lowercase());
-        let matches = |hints: &[&str]| hints.iter().any(|hint| name.contains(&format!(" {hint} ")));
-        HINTS.iter().find(|(hints, _)| matches(hints)).map(|(_, unit)| *unit)
+    pub(crate) fn is_cumulative(self) -> bool {
+        matches!(self, Unit::Counter | Unit::CpuSeconds)
     }
 
     pub(crate) fn demand(self) -> Demand {
         match self {
             Unit::Concurrency => Demand::Concurrency,
-            Unit::Rps | Unit::Rpm | Unit::Requests => Demand::Rps,
-            Unit::Cores | Unit::Millicores => Demand::Cpu,
+            Unit::Rps | Unit::Rpm | Unit::Rph | Unit::Requests | Unit::Counter | Unit::Events => Demand::Rps,
+            Unit::Cores | Unit::Millicores | Unit::CpuSeconds => Demand::Cpu,
         }
     }
 
@@ -78,7 +77,8 @@ impl Unit {
         match self {
             Unit::Concurrency | Unit::Rps | Unit::Cores => value,
             Unit::Rpm => value / 60.0,
-            Unit::Requests => value / seconds,
+            Unit::Rph => value / 3600.0,
+            Unit::Requests | Unit::Counter | Unit::Events | Unit::CpuSeconds => value / seconds,
             Unit::Millicores => value / 1000.0,
         }
     }
@@ -88,7 +88,11 @@ impl Unit {
             Unit::Concurrency => "concurrent requests",
             Unit::Rps => "requests per second",
             Unit::Rpm => "requests per minute",
+            Unit::Rph => "requests per hour",
             Unit::Requests => "requests per row",
+            Unit::Counter => "a cumulative counter of requests",
+            Unit::Events => "one request per row",
+            Unit::CpuSeconds => "a cumulative counter of CPU seconds",
             Unit::Cores => "CPU cores",
             Unit::Millicores => "CPU millicores",
         }

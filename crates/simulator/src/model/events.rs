@@ -65,18 +65,43 @@ impl fmt::Display for EventKind {
     }
 }
 
+/// An [`EventKind`], which is released and cannot grow, or a later kind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Change {
+    Kind(EventKind),
+    /// An unneeded node has lost that mark.
+    NodeNeededAgain(u32),
+}
+
+impl From<EventKind> for Change {
+    fn from(kind: EventKind) -> Change {
+        Change::Kind(kind)
+    }
+}
+
+impl fmt::Display for Change {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Change::Kind(kind) => kind.fmt(f),
+            Change::NodeNeededAgain(node) => write!(f, "node-{node} needed again"),
+        }
+    }
+}
+
+/// Each change with its time since the beginning.
 #[derive(Debug, Default)]
-pub(super) struct Events(Vec<Event>);
+pub(super) struct Events(pub(super) Vec<(Duration, Change)>);
 
 impl Events {
-    pub(super) fn push(&mut self, step: u64, kind: EventKind) {
+    pub(super) fn push(&mut self, step: u64, change: impl Into<Change>) {
         if self.0.len() <= EVENTS_MAX {
-            let kind = if self.0.len() == EVENTS_MAX { EventKind::Truncated } else { kind };
-            self.0.push(Event { at: super::elapsed(step), kind });
+            let change = if self.0.len() == EVENTS_MAX { EventKind::Truncated.into() } else { change.into() };
+            self.0.push((super::elapsed(step), change));
         }
     }
 
     pub(super) fn into_list(self) -> Vec<Event> {
-        self.0
+        let event = |(at, change)| if let Change::Kind(kind) = change { Some(Event { at, kind }) } else { None };
+        self.0.into_iter().filter_map(event).collect()
     }
 }

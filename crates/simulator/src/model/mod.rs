@@ -4,7 +4,7 @@
 //! order of [`Simulation::step`].
 
 mod cluster;
-mod events;
+pub(crate) mod events;
 mod hpa;
 mod nodes;
 mod outcome;
@@ -134,6 +134,11 @@ impl<'a> Simulation<'a> {
     /// The time so far in which a pod has dozed.
     pub(crate) fn dozing_seconds(&self) -> f64 {
         self.dozing_steps as f64 / STEPS as f64
+    }
+
+    /// The changes so far, including those that [`Outcome::events`] has no kind for.
+    pub(crate) fn changes(&self) -> &[(Duration, events::Change)] {
+        &self.cluster.events.0
     }
 
     /// The pods, nodes and waiting requests after the last step.

@@ -1,7 +1,7 @@
 //! One group of equal nodes, and the Cluster Autoscaler's loop over it. Times are whole seconds.
 
 use super::STEPS;
-use super::events::{EventKind, Events};
+use super::events::{Change, EventKind, Events};
 use crate::scenario::NodeGroup;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -115,7 +115,9 @@ impl Nodes {
             room -= offers(node);
             let utilization = (i64::from(node.pods) * self.request) as f64 / self.group.cpu as f64;
             if utilization >= self.group.utilization_threshold || pending > 0 || u64::from(node.pods) > room {
-                node.unneeded_since = None;
+                if node.unneeded_since.take().is_some() {
+                    events.push(now * STEPS, Change::NodeNeededAgain(node.number));
+                }
             } else if node.unneeded_since.is_none() {
                 node.unneeded_since = Some(now);
                 events.push(now * STEPS, EventKind::NodeUnneeded(node.number));

@@ -79,6 +79,9 @@ fn a_scan_drains_many_empty_nodes_but_only_one_with_pods() {
     );
     // The first evicted pod lands on node 2, which is then half full and needed again.
     assert_eq!(events(&run(&nodes(4)), "draining"), ["620 node-1 draining", "630 node-3 draining"]);
+    let mut simulation = Simulation::of(Setup::parse(&nodes(4)).unwrap().into());
+    while simulation.step() {}
+    assert!(simulation.changes().contains(&(Duration::from_secs(630), events::Change::NodeNeededAgain(2))));
 }
 
 #[test]

@@ -6,7 +6,7 @@ use crate::model::State;
 use crate::scenario::Setup;
 use serde_json::{Value, json};
 
-/// Points per curve. In a longer run each point is the maximum of several seconds.
+/// Points per curve. In a longer run each point covers several seconds.
 const POINTS_MAX: usize = 3000;
 
 #[derive(Debug)]
@@ -26,9 +26,12 @@ pub(super) fn interval(seconds: usize) -> usize {
     [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900].into_iter().find(|round| *round >= least).unwrap_or(least)
 }
 
+fn points<T>(seconds: &[T], interval: usize, point: impl Fn(&[T]) -> f64) -> Vec<f64> {
+    seconds.chunks(interval).map(|chunk| (point(chunk) * 1000.0).round() / 1000.0).collect()
+}
+
 fn maxima<T>(seconds: &[T], interval: usize, value: impl Fn(&T) -> f64) -> Vec<f64> {
-    let point = |chunk: &[T]| (chunk.iter().map(&value).fold(0.0, f64::max) * 1000.0).round() / 1000.0;
-    seconds.chunks(interval).map(point).collect()
+    points(seconds, interval, |chunk| chunk.iter().map(&value).fold(0.0, f64::max))
 }
 
 impl Curves {
@@ -39,7 +42,10 @@ impl Curves {
             demand: scenario.demand,
             load: maxima(&scenario.load.seconds, interval, |second| second.offered / factor),
             wanted: count(|state| state.wanted),
-            ready: count(|state| state.ready),
+            // With maxima, a night of short wake-ups would look like a pod that never stops.
+            ready: points(timeline, interval, |chunk| {
+                chunk.iter().map(|it| f64::from(it.ready)).sum::<f64>() / chunk.len() as f64
+            }),
             pending: count(|state| state.pending),
             waiting: maxima(timeline, interval, |state| state.waiting),
             nodes: count(|state| state.nodes),
@@ -51,7 +57,7 @@ pub(super) fn data(report: &Report) -> Value {
     let Some(Run { curves: first, .. }) = report.runs.first() else { return Value::Null };
     let series =
         |label: &str, color: Option<usize>, values: &[f64]| json!({"label": label, "color": color, "values": values});
-    let chart = |title: &str, series: Vec<Value>| json!({"title": title, "series": series});
+    let chart = |title: &str, series: Vec<Value>| json!({"title": title, "lanes": report.runs.len() > 1 && series.len() > 1, "series": series});
     let per_run = |curve: fn(&Curves) -> &[f64]| -> Vec<Value> {
         report.runs.iter().enumerate().map(|(index, run)| series(&run.label, Some(index), curve(&run.curves))).collect()
     };
@@ -62,7 +68,7 @@ pub(super) fn data(report: &Report) -> Value {
     let has_nodes = report.runs.iter().any(|run| run.summary.node_seconds.is_some());
     let mut charts = vec![chart(&format!("Load in {}", first.demand.base().description()), load)];
     let (pods, nodes, waiting) = if report.runs.len() == 1 {
-        let mut pods = vec![series("wanted", Some(1), &first.wanted), series("ready", Some(0), &first.ready)];
+        let mut pods = vec![series("ready", Some(0), &first.ready), series("wanted", Some(1), &first.wanted)];
         pods.extend(has_nodes.then(|| series("pending", Some(3), &first.pending)));
         let nodes = vec![series("nodes", Some(2), &first.nodes)];
         (chart("Pods", pods), nodes, vec![series("waiting", Some(3), &first.waiting)])

@@ -19,18 +19,20 @@ const fn detail(name: &'static str, text: fn(&Run) -> String) -> Figure {
     Figure { is_compared: false, ..main(name, text) }
 }
 
-pub(super) static ALL: [Figure; 17] = [
+pub(super) static ALL: [Figure; 19] = [
+    main("saved", |of| percent(of.saved())),
+    main("waited", |of| percent(of.waited())),
     main("pod-seconds", |of| whole(of.summary.pod_seconds)),
     Figure { needs_doze: true, ..main("dozing", |of| whole(of.dozing())) },
     Figure { needs_doze: true, ..main("priced pod-seconds", |of| whole(of.priced())) },
-    main("node-seconds", |of| of.summary.node_seconds.map_or("-".to_owned(), whole)),
+    Figure { needs_nodes: true, ..main("node-seconds", |of| of.summary.node_seconds.map_or("-".to_owned(), whole)) },
     main("cold starts", |of| whole(of.summary.cold_starts)),
     detail("waiting time", |of| seconds(of.summary.wait_seconds)),
     main("mean wait", |of| seconds(of.summary.wait_mean_seconds)),
     main("p99 wait", |of| seconds(of.summary.wait_p99_seconds)),
     main("max wait", |of| seconds(of.summary.wait_max_seconds)),
     detail("requests", |of| whole(of.summary.requests)),
-    main("waited", |of| whole(of.summary.waited_requests)),
+    detail("requests that waited", |of| whole(of.summary.waited_requests)),
     main("rejected", |of| whole(of.summary.rejected_requests)),
     main("peak pods", |of| whole(of.summary.peak_pods)),
     detail("pod starts", |of| whole(of.summary.pod_starts)),
@@ -45,6 +47,17 @@ fn whole(value: impl Into<f64>) -> String {
         digits.insert(at, ',');
     }
     digits
+}
+
+/// A small share keeps enough digits not to read as none.
+fn percent(share: f64) -> String {
+    let percent = share * 100.0;
+    match percent.abs() {
+        0.0 => "0%".to_owned(),
+        ..0.01 => "<0.01%".to_owned(),
+        ..1.0 => format!("{percent:.2}%"),
+        _ => format!("{percent:.1}%"),
+    }
 }
 
 fn seconds(value: f64) -> String {

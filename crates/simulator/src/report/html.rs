@@ -10,11 +10,14 @@ const STYLE: &str = include_str!("../../assets/report.css");
 const EVENTS_MAX: usize = 500;
 
 pub(super) fn page(report: &Report) -> String {
-    let (name, subtitle) = (escape(&report.name), report.subtitle());
+    let (name, subtitle, baseline) = (escape(&report.name), report.subtitle(), report.baseline());
     let notes: String = report.notes.iter().map(|note| format!("<p class=\"note\">{}</p>\n", escape(note))).collect();
     let resolution = match charts::interval(report.seconds) {
         1 => String::new(),
-        seconds => format!("Each point is the maximum of {}. ", text::duration(Duration::from_secs(seconds as u64))),
+        seconds => format!(
+            "Each point covers {}: the mean of the ready pods, and the maximum of the rest. ",
+            text::duration(Duration::from_secs(seconds as u64))
+        ),
     };
     let (summary, details) = (summary(report), report.runs.iter().map(details).collect::<String>());
     // No text in the data can end the script element.
@@ -34,8 +37,9 @@ pub(super) fn page(report: &Report) -> String {
 <main>
 <h1>{name}</h1>
 <p class="subtitle">Zeroscale simulation: {subtitle}</p>
-{notes}{summary}
-<p class="note">{resolution}Drag across a chart to zoom in, and double-click to zoom out. Click a name to hide its line.</p>
+{summary}
+<p class="note">{baseline} Waited is the share of requests that waited for a pod or a slot.</p>
+{notes}<p class="note">{resolution}Drag across a chart to zoom in, and double-click to zoom out.</p>
 <div id="charts"><noscript>The charts need JavaScript.</noscript></div>
 <h2>Settings and events</h2>
 {details}</main>
@@ -72,7 +76,7 @@ fn details(run: &Run) -> String {
     };
     let settings: String = run.settings.iter().map(|(key, value)| row(key, value)).collect();
     let listed = run.events.iter().take(EVENTS_MAX);
-    let mut events: String = listed.map(|event| row(&text::duration(event.at), &event.kind.to_string())).collect();
+    let mut events: String = listed.map(|(at, change)| row(&text::duration(*at), &change.to_string())).collect();
     if run.events.len() > EVENTS_MAX {
         events += &row("…", "--events prints the rest");
     }

@@ -1,10 +1,12 @@
 //! Presents the runs as text, JSON or HTML.
 
+mod baseline;
 mod charts;
 mod figures;
 mod html;
 
-use crate::model::{Event, Outcome, Summary};
+use crate::model::events::Change;
+use crate::model::{Simulation, Summary};
 use crate::scenario::{PODS_MAX, Policy, Setup};
 use crate::text;
 use charts::Curves;
@@ -32,7 +34,9 @@ struct Run {
     summary: Summary,
     /// The part of the pod-seconds in which a pod dozed, and the pod-seconds with that part at its lower price.
     doze: Option<(f64, f64)>,
-    events: Vec<Event>,
+    /// The pods and the pod-seconds of the service if it were always on.
+    always_on: (u32, f64),
+    events: Vec<(Duration, Change)>,
     curves: Curves,
 }
 
@@ -41,9 +45,22 @@ impl Run {
         self.doze.map_or(0.0, |(dozing, _)| dozing)
     }
 
+    /// The share of the always-on pod-seconds that it saves. It is negative if it costs more.
+    fn saved(&self) -> f64 {
+        share(self.always_on.1 - self.priced(), self.always_on.1)
+    }
+
+    fn waited(&self) -> f64 {
+        share(self.summary.waited_requests, self.summary.requests)
+    }
+
     fn priced(&self) -> f64 {
         self.doze.map_or(self.summary.pod_seconds, |(_, priced)| (priced * 1e4).round() / 1e4)
     }
+}
+
+fn share(part: f64, whole: f64) -> f64 {
+    if whole > 0.0 { (part / whole * 1e6).round() / 1e6 + 0.0 } else { 0.0 }
 }
 
 impl Report {
@@ -51,14 +68,8 @@ impl Report {
         Report { name: name.to_owned(), seconds, notes, runs: Vec::new() }
     }
 
-    pub(crate) fn add(
-        &mut self,
-        label: &str,
-        settings: Vec<(String, String)>,
-        scenario: &Setup,
-        outcome: Outcome,
-        dozing_seconds: f64,
-    ) {
+    pub(crate) fn add(&mut self, label: &str, settings: Vec<(String, String)>, scenario: &Setup, run: Simulation<'_>) {
+        let (dozing_seconds, events, outcome) = (run.dozing_seconds(), run.changes().to_vec(), run.finish());
         let policy = match scenario.policy {
             Policy::Zeroscale { compat: Compat::Better, .. } => "zeroscale",
             Policy::Zeroscale { compat: Compat::Strict, .. } => "knative",
@@ -81,7 +92,9 @@ impl Report {
         let label = if label.is_empty() { policy } else { label }.to_owned();
         let priced = outcome.summary.pod_seconds - dozing_seconds * (1.0 - scenario.doze_cost);
         let doze = (!scenario.service.doze.is_zero()).then_some((dozing_seconds, priced));
-        self.runs.push(Run { label, policy, settings, summary: outcome.summary, doze, events: outcome.events, curves });
+        let pods = baseline::pods(scenario);
+        let always_on = (pods, f64::from(pods) * scenario.load.seconds.len() as f64);
+        self.runs.push(Run { label, policy, settings, summary: outcome.summary, doze, always_on, events, curves });
     }
 
     /// How the input was interpreted, and what may distort the results.
@@ -94,7 +107,7 @@ impl Report {
         let mut lines = vec![format!("{}: {}", self.name, self.subtitle()), String::new()];
         for run in self.runs.iter().filter(|_| with_events) {
             lines.extend((self.runs.len() > 1).then(|| run.label.clone()));
-            lines.extend(run.events.iter().map(|event| format!("{:>12}  {}", text::duration(event.at), event.kind)));
+            lines.extend(run.events.iter().map(|(at, change)| format!("{:>12}  {change}", text::duration(*at))));
             lines.push(String::new());
         }
         let rows: Vec<Vec<String>> = match &self.runs[..] {
@@ -109,6 +122,7 @@ impl Report {
             };
             lines.push(row.iter().enumerate().map(cell).collect());
         }
+        lines.extend([String::new(), self.baseline()]);
         lines.join("\n") + "\n"
     }
 
@@ -118,13 +132,14 @@ impl Report {
             let mut object = json!(run.summary);
             (object["label"], object["policy"], object["settings"]) =
                 (json!(run.label), json!(run.policy), json!(run.settings));
+            (object["always_on_pods"], object["saved_share"], object["waited_share"]) =
+                (json!(run.always_on.0), json!(run.saved()), json!(run.waited()));
             if self.has_doze() {
                 (object["dozing_pod_seconds"], object["priced_pod_seconds"]) =
                     (json!(run.dozing()), json!(run.priced()));
             }
             if with_events {
-                let event =
-                    |event: &Event| json!({"at_seconds": event.at.as_secs_f64(), "what": event.kind.to_string()});
+                let event = |(at, change): &(Duration, Change)| json!({"at_seconds": at.as_secs_f64(), "what": change.to_string()});
                 object["events"] = run.events.iter().map(event).collect();
             }
             object
@@ -144,6 +159,17 @@ impl Report {
             [run] => format!("{length} simulated, policy {}", run.policy),
             runs => format!("{length} simulated, {} runs", runs.len()),
         }
+    }
+
+    /// Says what "saved" is measured against.
+    fn baseline(&self) -> String {
+        let pods = || self.runs.iter().map(|run| run.always_on.0);
+        let pods = match (pods().min().unwrap_or(1), pods().max().unwrap_or(1)) {
+            (1, 1) => "1 pod".to_owned(),
+            (least, most) if least == most => format!("{most} pods"),
+            (least, most) => format!("{least} to {most} pods, by run,"),
+        };
+        format!("Saved is against {pods} always on, sized for the busiest minute.")
     }
 
     fn figures(&self) -> impl Iterator<Item = &'static Figure> {

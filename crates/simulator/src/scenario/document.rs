@@ -25,10 +25,16 @@ struct Entry {
 }
 
 impl Document {
+    pub(crate) fn new(file: &str) -> Document {
+        Document { file: file.to_owned(), entries: BTreeMap::new() }
+    }
+
     pub(crate) fn parse(file: &str, text: &str) -> Result<Document, String> {
-        let mut roots =
-            Dialect::Bounded.trees(text).map_err(|error| Error { file: file.to_owned(), ..error })?.into_iter();
-        let mut document = Document { file: file.to_owned(), entries: BTreeMap::new() };
+        Document::of(file, trees(file, text)?)
+    }
+
+    pub(crate) fn of(file: &str, roots: Vec<Node>) -> Result<Document, String> {
+        let (mut document, mut roots) = (Document::new(file), roots.into_iter());
         match (roots.next(), roots.next()) {
             (_, Some(second)) => return Err(format!("{file}:{}: a scenario is a single YAML document", second.line)),
             (Some(root @ Node { value: Value::Map(_), .. }), _) => document.flatten("", root)?,
@@ -110,9 +116,9 @@ impl Document {
         self.entries.get(&keys::normalize(key)).map(|entry| entry.origin.as_str())
     }
 
-    /// Whether both have the same values in a key or a section.
-    pub(crate) fn agrees_with(&self, other: &Document, section: &str) -> bool {
-        let mut keys = self.children(section).map(|(key, _)| key).chain([section]);
+    /// Whether both have the same values in a key or a section, apart from the key `except`.
+    pub(crate) fn agrees_with(&self, other: &Document, section: &str, except: &str) -> bool {
+        let mut keys = self.children(section).map(|(key, _)| key).chain([section]).filter(|key| *key != except);
         keys.all(|key| {
             self.entries.get(key).map(|entry| &entry.text) == other.entries.get(key).map(|entry| &entry.text)
         })
@@ -137,6 +143,11 @@ impl Document {
         let section = key.rsplit_once('.').and_then(|(section, _)| self.entries.get(section));
         located(self.entries.get(key).or(section).map_or(&self.file, |entry| &entry.origin), key, problem)
     }
+}
+
+/// The YAML documents of a file.
+pub(crate) fn trees(file: &str, text: &str) -> Result<Vec<Node>, String> {
+    Ok(Dialect::Bounded.trees(text).map_err(|error| Error { file: file.to_owned(), ..error })?)
 }
 
 fn located(origin: &str, key: &str, problem: impl Display) -> String {

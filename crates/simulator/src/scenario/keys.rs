@@ -17,6 +17,7 @@ const OWN: &[&str] = &[
     "compat",
     "replicas",
     "held-max",
+    "sleep-after",
     // The app.
     "initial-pods",
     "pod-start",
@@ -47,6 +48,7 @@ const OWN: &[&str] = &[
     "load.interval",
     "load.decimal",
     "load.gaps",
+    "load.duration-unit",
     "nodes.cpu",
     "nodes.initial",
     "nodes.min",

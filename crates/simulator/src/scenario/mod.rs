@@ -2,6 +2,7 @@
 
 pub(crate) mod document;
 mod keys;
+pub(crate) mod manifest;
 mod read;
 pub(crate) mod scaling;
 #[cfg(test)]

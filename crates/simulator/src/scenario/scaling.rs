@@ -9,7 +9,7 @@ use policy::collect::Silence;
 use policy::compat::Compat;
 use policy::hpa::{self, Behavior, PolicyKind, ResourceTarget, Rules, Select};
 use policy::internal::ServiceSpec;
-use policy::internal::settings::{Given, Kind, METRIC, Platform, Problem, TARGET, Value};
+use policy::internal::settings::{Given, Kind, METRIC, Platform, Problem, TARGET, Value, sleep_after};
 use policy::revision::NO_LIMIT;
 use std::time::Duration;
 
@@ -82,10 +82,21 @@ fn revision(document: &Document, unit: Unit) -> Result<ServiceSpec, String> {
             given.set(setting, value);
         }
     }
-    let (spec, problems) = given.resolve("load", Platform::Simulator);
+    let (mut spec, problems) = given.resolve("load", Platform::Simulator);
     let error =
         |problem: &Problem| document.error(problem.setting.name, problem.message(|bound| bound.name.to_owned()));
-    problems.first().map_or(Ok(spec), |problem| Err(error(problem)))
+    problems.first().map_or(Ok(()), |problem| Err(error(problem)))?;
+    if let Some(time) = document.get("sleep-after", duration(SECOND, 365 * DAY))? {
+        // A flag overrides the file, as it does for every other key.
+        let is_flag = |key| document.origin(key).is_some_and(|origin| origin.starts_with("--"));
+        let is_binding = |key| document.has(key) && (is_flag(key) || !is_flag("sleep-after"));
+        let slept = match is_binding("retention") {
+            true => Err("cannot be combined with retention".to_owned()),
+            false => sleep_after(&mut spec, time, is_binding("window")),
+        };
+        slept.map_err(|problem| document.error("sleep-after", problem))?;
+    }
+    Ok(spec)
 }
 
 /// A percentage of the request, or an amount such as `500m`.

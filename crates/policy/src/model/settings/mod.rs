@@ -8,7 +8,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-pub use resolve::{Given, Problem, change};
+pub use resolve::{Given, Problem, change, sleep_after};
 pub use table::*;
 
 use crate::duration;

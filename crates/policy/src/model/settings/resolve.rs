@@ -3,8 +3,9 @@
 use super::table::*;
 use super::{Fallback, Platform, Setting, Value};
 use crate::model::service::ServiceSpec;
-use crate::revision::Metric;
+use crate::revision::{Metric, WindowSpec};
 use std::sync::LazyLock;
+use std::time::Duration;
 
 /// The values that a front end has found. An unreadable one is kept, to be reported with the others.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -124,6 +125,29 @@ pub fn change(old: &ServiceSpec, given: &Given) -> ServiceSpec {
         }
     }
     new
+}
+
+/// Makes the last pod stop `time` after the last request. That takes the stable window, the
+/// scale-down delay and the retention in turn, so the retention gets what the others leave.
+///
+/// # Errors
+/// If the delay, or the delay and a window that the user chose, are already longer.
+pub fn sleep_after(spec: &mut ServiceSpec, time: Duration, window_is_chosen: bool) -> Result<(), String> {
+    let (windows, delay) = (&mut spec.windows, spec.scale.scale_down_delay);
+    let available = Duration::from_secs(time.saturating_sub(delay).as_secs());
+    if available.is_zero() {
+        return Err(format!("{time:?} is not longer than the scale-down delay of {delay:?}"));
+    }
+    if windows.stable > available {
+        if window_is_chosen {
+            let least = windows.stable + delay;
+            return Err(format!("{time:?} is shorter than the window and the scale-down delay, {least:?} together"));
+        }
+        windows.panic = WindowSpec::panic_of(available, 100.0 * windows.panic.div_duration_f64(windows.stable));
+        (windows.stable, spec.scale.stable_window) = (available, available);
+    }
+    spec.bounds.retention = time - delay - windows.stable;
+    Ok(())
 }
 
 impl Setting {

@@ -1,16 +1,24 @@
-use super::*;
+use crate::load::Unit;
+use crate::load::trace::Options;
+use crate::load::trace::tests::{error, parse};
+use std::time::Duration;
 
-const OPTIONS: Options =
-    Options { column: None, unit: None, fallback_unit: Unit::Rps, interval: None, decimal: None, gaps_are_zero: false };
+const OPTIONS: Options = Options {
+    column: None,
+    service: None,
+    unit: None,
+    fallback_unit: Some(Unit::Rps),
+    interval: None,
+    decimal: None,
+    gaps_are_zero: None,
+    duration_unit: None,
+    has_duration: false,
+};
 
 /// The value of every minute.
 fn minutes(text: &str, options: &Options) -> Vec<f64> {
     let profile = parse(text, options).unwrap_or_else(|error| panic!("{error:?}\n{text}"));
     profile.values.iter().copied().step_by(60).collect()
-}
-
-fn error(text: &str, options: &Options) -> String {
-    parse(text, options).expect_err(text).in_file(Path::new("f"))
 }
 
 #[test]
@@ -70,7 +78,7 @@ fn a_single_column_has_one_row_per_interval() {
 fn gaps_are_filled_as_configured_and_reported() {
     let text = "time,rps\n0,1\n60,\n120,3\n180,4\n300,NaN\n360,6\n";
     assert_eq!(minutes(text, &OPTIONS), [1.0, 1.0, 3.0, 4.0, 4.0, 4.0, 6.0]);
-    assert_eq!(minutes(text, &Options { gaps_are_zero: true, ..OPTIONS }), [1.0, 0.0, 3.0, 4.0, 0.0, 0.0, 6.0]);
+    assert_eq!(minutes(text, &Options { gaps_are_zero: Some(true), ..OPTIONS }), [1.0, 0.0, 3.0, 4.0, 0.0, 0.0, 6.0]);
     assert!(parse(text, &OPTIONS).unwrap().notes[1].ends_with("found 3, the first at line 3."));
 }
 
@@ -83,7 +91,7 @@ fn counts_are_spread_over_their_rows_and_short_rows_are_averaged() {
 #[test]
 fn a_column_is_chosen_by_name_or_position() {
     let text = "Time,shop,Blog\n0,1,2\n60,3,4\n";
-    assert_eq!(error(text, &OPTIONS), "f: choose a column with --column or load.column: `shop`, `Blog`");
+    assert!(error(text, &OPTIONS).starts_with("f: choose a column with --column or load.column: `shop`, `Blog`;"));
     for column in ["blog", "3"] {
         assert_eq!(minutes(text, &Options { column: Some(column.to_owned()), ..OPTIONS }), [2.0, 4.0]);
     }

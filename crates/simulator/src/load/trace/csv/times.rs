@@ -1,10 +1,12 @@
 //! Parses a column of timestamps, clock times or numbers into milliseconds.
 
 use super::{Cell, Error, numbers};
+use jiff::Timestamp;
 use jiff::civil::{Date, Time};
 use jiff::fmt::strtime::BrokenDownTime;
+use jiff::tz::Offset;
 
-const DAY: i64 = 86_400_000;
+pub(super) const DAY: i64 = 86_400_000;
 /// The largest numeric time, in milliseconds: the year 5138.
 const MILLIS_MAX: f64 = 1e14;
 
@@ -34,7 +36,11 @@ fn unit(word: &str) -> Option<i64> {
 }
 
 pub(super) fn is_time_name(name: &str) -> bool {
-    words(name).first().is_some_and(|word| NAMES.contains(&word.as_str()) || unit(word).is_some())
+    match Vec::from_iter(words(name).iter().map(String::as_str))[..] {
+        [.., "timestamp"] | ["start" | "end" | "arrival", "time"] => true,
+        [first, ..] => NAMES.contains(&first) || unit(first).is_some(),
+        [] => false,
+    }
 }
 
 pub(super) fn is_timestamp(text: &str) -> bool {
@@ -42,25 +48,74 @@ pub(super) fn is_timestamp(text: &str) -> bool {
         && (timestamp(text, DAY_FIRST).or_else(|| timestamp(text, MONTH_FIRST)).is_some() || clock(text).is_some())
 }
 
-pub(super) fn column(name: &str, cells: &[Cell]) -> Result<Vec<i64>, Error> {
-    let all = |parse: &dyn Fn(&str) -> Option<i64>| -> Result<Vec<i64>, &Cell> {
-        cells.iter().map(|cell| parse(&cell.text).ok_or(cell)).collect()
-    };
-    let first = cells.first().map_or("", |cell| &cell.text);
-    let times = if clock(first).is_some() {
-        all(&clock).map(across_midnight)
-    } else if is_timestamp(first) {
-        // The wrong order of day and month turns each midnight into a jump of a month.
-        match (all(&|text| timestamp(text, DAY_FIRST)), all(&|text| timestamp(text, MONTH_FIRST))) {
-            (Ok(a), Ok(b)) => Ok(if span(&a) <= span(&b) { a } else { b }),
-            (Ok(times), Err(_)) | (Err(_), Ok(times)) => Ok(times),
-            (Err(a), Err(b)) => Err(if a.line > b.line { a } else { b }),
+/// How the cells of a column are written.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Format {
+    Clock,
+    /// With the formats that apply if day and month can be swapped.
+    Dated([&'static str; 2]),
+    /// With the milliseconds per unit.
+    Numeric(f64),
+}
+
+impl Format {
+    /// The formats that a column with these first cells may have. The wrong order of day and month
+    /// turns each midnight into a jump of a month, so the one that gives the shortest trace is right.
+    pub(super) fn of(name: &str, cells: &[Cell]) -> Vec<Format> {
+        match cells.first().map_or("", |cell| &cell.text) {
+            first if clock(first).is_some() => vec![Format::Clock],
+            first if unambiguous(first).is_some() => vec![Format::Dated(DAY_FIRST)],
+            first if is_timestamp(first) => vec![Format::Dated(DAY_FIRST), Format::Dated(MONTH_FIRST)],
+            _ => vec![Format::Numeric(numeric_unit(name, cells))],
         }
-    } else {
-        let millis = numeric_unit(name, cells);
-        all(&|text| numeric(text, millis))
+    }
+
+    pub(super) fn parse(self, cell: &Cell) -> Result<i64, Error> {
+        let millis = match self {
+            Format::Clock => clock(&cell.text),
+            Format::Dated(order) => timestamp(&cell.text, order),
+            Format::Numeric(unit) => numeric(&cell.text, unit),
+        };
+        millis
+            .ok_or_else(|| cell.error("is not a time like the others; expected 2026-05-04 09:30:00, 09:30 or seconds"))
+    }
+}
+
+pub(super) fn column(name: &str, cells: &[Cell]) -> Result<Vec<i64>, Error> {
+    let read = |format: Format| {
+        let times = cells.iter().map(|cell| format.parse(cell)).collect::<Result<_, _>>()?;
+        Ok(if format == Format::Clock { across_midnight(times) } else { times })
     };
-    times.map_err(|cell| cell.error("is not a time like the others; expected 2026-05-04 09:30:00, 09:30 or seconds"))
+    let better = |a: Result<Vec<i64>, Error>, b: Result<Vec<i64>, Error>| match (a, b) {
+        (Ok(a), Ok(b)) => Ok(if span(&a) <= span(&b) { a } else { b }),
+        (Ok(times), Err(_)) | (Err(_), Ok(times)) => Ok(times),
+        (Err(a), Err(b)) => Err(if a.line > b.line { a } else { b }),
+    };
+    Format::of(name, cells).into_iter().map(read).reduce(better).unwrap_or(Ok(Vec::new()))
+}
+
+/// The time of a line in a log: ISO 8601, the common log format, or Unix time.
+pub(in crate::load::trace) fn of_log(text: &str) -> Option<i64> {
+    let unix = || text.parse().ok().filter(|number| *number >= 1e8).and_then(|number| numeric(text, unix_unit(number)));
+    unambiguous(text).or_else(unix).or_else(|| unambiguous(&text.replace("\\/", "/")))
+}
+
+/// The two forms that programs write, which are far faster to parse than the rest.
+fn unambiguous(text: &str) -> Option<i64> {
+    let at = match text.as_bytes() {
+        [_, _, _, _, b'-', _, _, b'-', _, _, b'T' | b' ', _, _, b':', _, _, b':', rest @ ..] => {
+            match rest.iter().all(|byte| byte.is_ascii_digit() || *byte == b'.') {
+                true => Offset::UTC.to_timestamp(text.parse().ok()?).ok()?,
+                false => text.parse().ok()?,
+            }
+        }
+        [_, _, b'/', _, _, _, b'/', _, _, _, _, b':', _, _, b':', _, _, b':', _, _] => {
+            Timestamp::strptime("%d/%b/%Y:%T %z", format!("{text} +0000")).ok()?
+        }
+        [_, _, b'/', _, _, _, b'/', _, _, _, _, b':', ..] => Timestamp::strptime("%d/%b/%Y:%T%.f %z", text).ok()?,
+        _ => return None,
+    };
+    Some(at.as_millisecond())
 }
 
 fn span(times: &[i64]) -> Option<i64> {
@@ -91,11 +146,18 @@ fn numeric_unit(name: &str, cells: &[Cell]) -> f64 {
     let step = value(1).map(|second| (second - first).abs());
     match words.iter().rev().find_map(|word| unit(word)) {
         Some(millis) => millis as f64,
-        None if first >= 1e17 => 1e-6,
-        None if first >= 1e14 => 1e-3,
-        None if first >= 1e11 => 1.0,
         None if (30_000.0..80_000.0).contains(&first) && (step < Some(1.0) || words == ["date"]) => DAY as f64,
-        None => 1000.0,
+        None => unix_unit(first),
+    }
+}
+
+/// Milliseconds per unit of a Unix time of this size.
+fn unix_unit(time: f64) -> f64 {
+    match time {
+        1e17.. => 1e-6,
+        1e14.. => 1e-3,
+        1e11.. => 1.0,
+        _ => 1000.0,
     }
 }
 
@@ -119,6 +181,9 @@ fn numeric(text: &str, column_unit: f64) -> Option<i64> {
 
 /// A date with an optional clock time. Without an offset it counts as UTC.
 fn timestamp(text: &str, order: [&str; 2]) -> Option<i64> {
+    if let Some(at) = unambiguous(text) {
+        return Some(at);
+    }
     let (date, time) = match text.find(':') {
         Some(colon) => text.split_at(text[..colon].trim_end_matches(|c: char| c.is_ascii_digit()).len()),
         None => (text, ""),

@@ -1,65 +1,113 @@
 //! Finds the delimiter, the header, and the time and value columns.
 
 use super::{Cell, Error, numbers, times};
-use crate::load::Unit;
+use crate::load::trace::names;
 use crate::text::quote;
+use std::io::Read;
 
 /// Lines that are examined for the delimiter and the header.
 const SAMPLE: usize = 100;
 /// Delimits nothing: a file with one column may have unquoted decimal commas.
 const NO_DELIMITER: u8 = 0;
 
+/// What the first lines show of a file.
+pub(super) struct Layout {
+    pub(super) delimiter: u8,
+    /// The number of records above the data.
+    pub(super) above: usize,
+    pub(super) header: Option<Record>,
+    pub(super) sample: Vec<Record>,
+    /// No column, one, or a date column and a time column.
+    pub(super) time: Vec<usize>,
+}
+
 /// The two columns of interest.
 pub(super) struct Table {
-    pub(super) delimiter: u8,
     /// The time column's name, which may be empty, and its cells.
     pub(super) times: Option<(String, Vec<Cell>)>,
     pub(super) value_name: Option<String>,
     pub(super) values: Vec<Cell>,
 }
 
-struct Record {
-    line: u64,
-    cells: Vec<String>,
+#[derive(Clone)]
+pub(super) struct Record {
+    pub(super) line: u64,
+    pub(super) cells: Vec<String>,
+}
+
+impl Layout {
+    /// `column` is the column of load, if the user has chosen one.
+    pub(super) fn find(head: &str, column: Option<&str>) -> Result<Layout, Error> {
+        let delimiter = delimiter(head)?;
+        let mut sample: Vec<Record> = records(head, delimiter).take(SAMPLE).collect();
+        // A row that stands for a request needs no number but its time.
+        let first_time = || {
+            let has_times = sample.first()?.filled().any(times::is_time_name);
+            let is_time = |cell| times::is_timestamp(cell) || has_times && numbers::is_number(cell);
+            sample.iter().position(|record| record.filled().any(is_time))
+        };
+        let Some(above) = first_data_row(&sample).or_else(first_time) else {
+            return Err(Error::new("found no rows of numbers; expected a time column and a column of load"));
+        };
+        let titles: Vec<Record> = sample.drain(..above).collect();
+        let header = header(&titles, &sample).cloned();
+        Ok(Layout { delimiter, above, time: time_columns(header.as_ref(), &sample, column), header, sample })
+    }
+
+    pub(super) fn name(&self, index: usize) -> &str {
+        self.header.as_ref().map_or("", |header| header.cell(index))
+    }
+
+    pub(super) fn column(&self, name: &str) -> Option<usize> {
+        (0..self.width()).find(|index| self.name(*index).eq_ignore_ascii_case(name))
+    }
+
+    pub(super) fn width(&self) -> usize {
+        self.header.as_ref().or(self.sample.first()).map_or(0, |record| record.cells.len())
+    }
+
+    /// True for a summary row, and for the header of a file that was appended.
+    pub(super) fn skips(&self, record: &Record) -> bool {
+        record.is_total() || self.header.as_ref().is_some_and(|header| header.cells == record.cells)
+    }
+
+    pub(super) fn time_of(&self, record: &Record) -> Cell {
+        let parts: Vec<&str> = self.time.iter().map(|index| record.cell(*index)).collect();
+        Cell { line: record.line, text: parts.join(" ").into() }
+    }
 }
 
 impl Table {
-    pub(super) fn read(text: &str, column: Option<&str>) -> Result<Table, Error> {
-        let delimiter = delimiter(text)?;
-        let mut records = records(text, delimiter);
-        let mut sample: Vec<Record> = records.by_ref().take(SAMPLE).collect();
-        let Some(first) = first_data_row(&sample) else {
-            return Err(Error::new("found no rows of numbers; expected a time column and a column of load"));
-        };
-        let above: Vec<Record> = sample.drain(..first).collect();
-        let header = header(&above, &sample);
-        let time = time_columns(header, &sample, column);
-        let value = value_column(header, &sample, &time, column)?;
-        let width = header.or(sample.first()).map_or(0, |record| record.cells.len());
-        let name = |index: usize| header.map(|header| header.cell(index).to_owned()).filter(|name| !name.is_empty());
-
+    pub(super) fn read(text: &str, layout: &Layout, column: Option<&str>) -> Result<Table, Error> {
+        let (width, time) = (layout.width(), &layout.time);
+        let value = value_column(layout.header.as_ref(), &layout.sample, time, column)?;
         let (mut times, mut values) = (Vec::new(), Vec::new());
-        for record in sample.into_iter().chain(records) {
+        for record in records(text, layout.delimiter).skip(layout.above).filter(|record| !layout.skips(record)) {
             let line = record.line;
-            if record.is_total() || header.is_some_and(|header| header.cells == record.cells) {
-                continue;
-            }
             if record.cells.iter().skip(width).any(|cell| !cell.is_empty()) {
                 return Err(Error::at(line, format!("more than {width} fields; quote numbers that contain a comma")));
             }
-            if !time.is_empty() {
-                let parts: Vec<&str> = time.iter().map(|index| record.cell(*index)).collect();
-                times.push(Cell { line, text: parts.join(" ").into() });
-            }
+            times.extend((!time.is_empty()).then(|| layout.time_of(&record)));
             values.push(Cell { line, text: record.cell(value).into() });
         }
-        let times = time.first().map(|index| (name(*index).unwrap_or_default(), times));
-        Ok(Table { delimiter, times, value_name: name(value), values })
+        let times = time.first().map(|index| (layout.name(*index).to_owned(), times));
+        let value_name = Some(layout.name(value).to_owned()).filter(|name| !name.is_empty());
+        Ok(Table { times, value_name, values })
     }
 }
 
 impl Record {
-    fn cell(&self, index: usize) -> &str {
+    /// Trims the cells. `None` for a blank record or a comment.
+    pub(super) fn new(line: u64, cells: &csv::ByteRecord, delimiter: u8) -> Option<Record> {
+        let cells = cells.iter().filter(|cell| delimiter != b' ' || !cell.is_empty()).map(String::from_utf8_lossy);
+        // Spreadsheets protect text as `="12"` or `'12`.
+        let trim =
+            |cell: &str| cell.trim().trim_start_matches(['\u{feff}', '=', '\'']).trim_matches('"').trim().to_owned();
+        let record = Record { line, cells: cells.map(|cell| trim(&cell)).collect() };
+        (record.cells.iter().any(|cell| !cell.is_empty()) && !record.is_comment()).then_some(record)
+    }
+
+    pub(super) fn cell(&self, index: usize) -> &str {
         self.cells.get(index).map_or("", String::as_str)
     }
 
@@ -95,23 +143,20 @@ impl Record {
     }
 }
 
-/// The records that are neither blank nor comments, with trimmed cells.
+pub(super) fn reader<R: Read>(bytes: R, delimiter: u8) -> csv::Reader<R> {
+    csv::ReaderBuilder::new().delimiter(delimiter).has_headers(false).flexible(true).from_reader(bytes)
+}
+
+/// The records that are neither blank nor comments.
 fn records(text: &str, delimiter: u8) -> impl Iterator<Item = Record> {
-    let mut builder = csv::ReaderBuilder::new();
-    builder.delimiter(delimiter).has_headers(false).flexible(true);
     // A record's position precedes the blank lines that the reader skips.
     let line = move |position: &csv::Position| {
         let blank = text.as_bytes().iter().skip(position.byte() as usize).take_while(|byte| **byte == b'\n');
         position.line() + blank.count() as u64
     };
     // A flexible reader of valid UTF-8 in memory has no errors.
-    let records = builder.from_reader(text.as_bytes()).into_records().flatten().map(move |record| {
-        let cells = record.iter().filter(|cell| delimiter != b' ' || !cell.is_empty());
-        // Spreadsheets protect text as `="12"` or `'12`.
-        let cells = cells.map(|cell| cell.trim().trim_start_matches(['=', '\'']).trim_matches('"').trim().to_owned());
-        Record { line: record.position().map_or(0, line), cells: cells.collect() }
-    });
-    records.filter(|record| record.cells.iter().any(|cell| !cell.is_empty()) && !record.is_comment())
+    let records = reader(text.as_bytes(), delimiter).into_byte_records().flatten();
+    records.filter_map(move |record| Record::new(record.position().map_or(0, line), &record, delimiter))
 }
 
 fn delimiter(text: &str) -> Result<u8, Error> {
@@ -124,7 +169,8 @@ fn delimiter(text: &str) -> Result<u8, Error> {
         let sample = sample(*delimiter);
         let data = sample.iter().filter(|record| record.is_data());
         let (split, whole): (Vec<_>, Vec<_>) = data.partition(|record| record.cells.len() > 1);
-        split.len() > whole.len()
+        let names_time = sample.first().is_some_and(|first| first.filled().any(times::is_time_name));
+        split.len() > whole.len() || *delimiter != b' ' && names_time && sample.iter().all(|row| row.cells.len() > 1)
     };
     // The comma comes last, because it may be the decimal mark.
     if let Some(delimiter) = [b'\t', b';', b'|'].into_iter().find(splits) {
@@ -167,13 +213,12 @@ fn header<'a>(above: &'a [Record], data: &[Record]) -> Option<&'a Record> {
 }
 
 /// The first value of each column.
-fn first_values(data: &[Record]) -> Vec<&str> {
+pub(super) fn first_values(data: &[Record]) -> Vec<&str> {
     let width = data.iter().map(|record| record.cells.len()).max().unwrap_or(0);
     let first = |index| data.iter().map(|record| record.cell(index)).find(|cell| !numbers::is_missing(cell));
     (0..width).map(|index| first(index).unwrap_or_default()).collect()
 }
 
-/// No column, one, or a date column and a time column.
 fn time_columns(header: Option<&Record>, data: &[Record], value: Option<&str>) -> Vec<usize> {
     let cells = first_values(data);
     if let Some(index) = cells.iter().position(|cell| times::is_timestamp(cell)) {
@@ -186,8 +231,8 @@ fn time_columns(header: Option<&Record>, data: &[Record], value: Option<&str>) -
     let [first, _, ..] = filled[..] else {
         return filled.into_iter().filter(|index| *index == 0 && times::is_time_name(name(0))).collect();
     };
-    let is_value =
-        value.is_some_and(|value| is_named(name(first), first, value)) || Unit::of_column(name(first)).is_some();
+    let is_value = value.is_some_and(|value| is_named(name(first), first, value))
+        || names::suggests(name(first)).is_some_and(|unit| unit.is_ok());
     let unnamed = (!is_value).then_some(first);
     filled.into_iter().find(|index| times::is_time_name(name(*index))).or(unnamed).into_iter().collect()
 }
@@ -226,7 +271,12 @@ fn value_column(
     match others.iter().copied().filter(is_candidate).collect::<Vec<_>>()[..] {
         [only] => Ok(only),
         [] if others.len() == 1 => Ok(others[0]),
-        [] => Err(Error::new("found no column of load beside the times")),
-        ref several => Err(Error::new(format!("choose a column with --column or load.column: {}", list(several)))),
+        [] => {
+            Err(Error::new("found no column of load beside the times; give --unit events if each row is one request"))
+        }
+        ref several => Err(Error::new(format!(
+            "choose a column with --column or load.column: {}; or give --unit events if each row is one request",
+            list(several)
+        ))),
     }
 }

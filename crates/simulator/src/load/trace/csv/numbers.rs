@@ -1,7 +1,8 @@
 //! Parses a column of numbers with any decimal mark, digit grouping, SI prefix and unit.
 
 use super::{Cell, Error};
-use crate::load::{Unit, VALUE_MAX};
+use crate::load::Unit;
+use crate::load::trace::series::NUMBER_MAX;
 
 /// Characters that only ever group digits.
 const SPACERS: [char; 6] = [' ', '\u{a0}', '\u{202f}', '\u{2009}', '\'', '’'];
@@ -43,8 +44,8 @@ pub(super) fn column(
         if unit.is_some_and(|unit| *column_unit.get_or_insert(unit) != unit) {
             return Err(cell.error("has a different unit than the rows above"));
         }
-        if !(0.0..=VALUE_MAX).contains(&(number * factor)) {
-            return Err(cell.error(&format!("is not between 0 and {VALUE_MAX}")));
+        if !(0.0..=NUMBER_MAX).contains(&(number * factor)) {
+            return Err(cell.error(&format!("is not between 0 and {NUMBER_MAX:e}")));
         }
         values.push(Some(number * factor));
     }
@@ -55,7 +56,7 @@ pub(super) fn column(
 }
 
 /// The first cell that can be read in only one way decides.
-fn decimal_mark(cells: &[Cell], delimiter: u8) -> Result<char, Error> {
+pub(super) fn decimal_mark(cells: &[Cell], delimiter: u8) -> Result<char, Error> {
     let mut ambiguous = None;
     for cell in cells {
         let digits = split(&cell.text).0;

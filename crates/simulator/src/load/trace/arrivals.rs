@@ -1,0 +1,66 @@
+//! Counts single requests by the second in which they arrived. They may come in any order, and the
+//! memory depends only on the time that they span.
+
+use super::Error;
+use crate::load::{Profile, SECONDS_MAX, Unit};
+use crate::text;
+use std::collections::VecDeque;
+use std::time::Duration;
+
+#[derive(Default)]
+pub(super) struct Arrivals {
+    /// The Unix time of the first count.
+    first: i64,
+    counts: VecDeque<u32>,
+    /// The sum and the number of the known durations.
+    durations: (f64, u64),
+}
+
+impl Arrivals {
+    /// `at` is in milliseconds, and `duration` in seconds.
+    pub(super) fn add(&mut self, line: u64, at: i64, duration: Option<f64>) -> Result<(), Error> {
+        let second = at.div_euclid(1000);
+        if self.counts.is_empty() {
+            self.first = second;
+        }
+        let (first, end) = (self.first.min(second), (self.first + self.counts.len() as i64).max(second + 1));
+        if end - first > SECONDS_MAX as i64 {
+            let days = (end - first).unsigned_abs().div_ceil(86_400);
+            return Err(Error::at(line, format!("with this row the requests span {days} days; the limit is 31")));
+        }
+        (first..self.first).for_each(|_| self.counts.push_front(0));
+        self.counts.resize((end - first) as usize, 0);
+        self.first = first;
+        let count = &mut self.counts[(second - first) as usize];
+        *count = count.saturating_add(1);
+        if let Some(duration) = duration {
+            self.durations = (self.durations.0 + duration, self.durations.1 + 1);
+        }
+        Ok(())
+    }
+
+    pub(super) fn seconds(&self) -> usize {
+        self.counts.len()
+    }
+
+    /// `source` completes "Read 5 requests from".
+    pub(super) fn finish(self, source: &str) -> Result<Profile, Error> {
+        if self.counts.is_empty() {
+            return Err(Error::new("found no requests"));
+        }
+        let total: u64 = self.counts.iter().copied().map(u64::from).sum();
+        let span = text::duration(Duration::from_secs(self.counts.len() as u64));
+        let mut notes = vec![format!("Read {total} requests from {source}, over {span}.")];
+        let (sum, known) = self.durations;
+        // The model's range, in whole milliseconds.
+        let mean =
+            (known > 0).then(|| Duration::from_millis((sum / known as f64 * 1e3).round().clamp(1.0, 3.6e6) as u64));
+        notes.extend(
+            mean.map(|mean| {
+                format!("Their mean duration, {}, is the default of request-duration.", text::duration(mean))
+            }),
+        );
+        let values = self.counts.into_iter().map(f64::from).collect();
+        Ok(Profile { request_duration: mean, notes, ..Profile::new(values, Unit::Rps) })
+    }
+}

@@ -1,0 +1,123 @@
+//! Reads access logs: the common and combined formats of nginx and Apache, and JSON lines.
+
+use super::arrivals::Arrivals;
+use super::csv::times;
+use super::services::Services;
+use super::stream::Stream;
+use super::{Error, Options};
+use crate::load::Profile;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::value::RawValue;
+
+/// Lines in which a first request is looked for. A container's log begins with other lines.
+const SAMPLE: usize = 1000;
+
+/// A line of our access log, or of nginx's, Caddy's or Traefik's in JSON. Values may be text or numbers.
+#[derive(Deserialize)]
+struct Json<'a> {
+    #[serde(borrow)]
+    time: Option<&'a RawValue>,
+    #[serde(alias = "@timestamp")]
+    timestamp: Option<&'a RawValue>,
+    time_iso8601: Option<&'a RawValue>,
+    time_local: Option<&'a RawValue>,
+    ts: Option<&'a RawValue>,
+    #[serde(rename = "StartUTC")]
+    start: Option<&'a RawValue>,
+    /// One of these three tells a request from the process's own messages.
+    #[serde(alias = "DownstreamStatus")]
+    status: Option<IgnoredAny>,
+    request: Option<IgnoredAny>,
+    method: Option<IgnoredAny>,
+    duration_ms: Option<&'a RawValue>,
+    request_time: Option<&'a RawValue>,
+    #[serde(rename = "Duration")]
+    nanoseconds: Option<&'a RawValue>,
+    /// In the unit that the user gives.
+    duration: Option<&'a RawValue>,
+    route: Option<&'a RawValue>,
+    backend: Option<&'a RawValue>,
+    #[serde(alias = "RequestHost")]
+    host: Option<&'a RawValue>,
+}
+
+struct Request<'a> {
+    time: &'a str,
+    /// In seconds.
+    duration: Option<f64>,
+    /// nginx logs the time at which a request ended.
+    time_is_end: bool,
+    names: [&'a str; 3],
+}
+
+pub(super) fn is_log(head: &str) -> bool {
+    head.lines().take(SAMPLE).any(|line| line.starts_with("{\"") || line.starts_with("{ ") || combined(line).is_some())
+}
+
+pub(super) fn read(stream: Stream<'_>, options: &Options, services: &mut Services) -> Result<Profile, Error> {
+    let (mut arrivals, mut skipped) = (Arrivals::default(), None);
+    // Many lines in a row have the same time.
+    let mut last = (String::new(), None);
+    stream.lines(|line, text| {
+        let request = if text.starts_with('{') { json(text, options) } else { combined(text) };
+        if let Some(request) = request.as_ref().filter(|request| request.time != last.0) {
+            last.0.replace_range(.., request.time);
+            last.1 = times::of_log(request.time);
+        }
+        let Some((request, at)) = request.zip(last.1) else {
+            skipped.get_or_insert((0_u64, line)).0 += 1;
+            return Ok(());
+        };
+        let before = request.duration.filter(|_| request.time_is_end).map_or(0, |seconds| (seconds * 1e3) as i64);
+        if services.admits(request.names) { arrivals.add(line, at - before, request.duration) } else { Ok(()) }
+    })?;
+    if let Some((_, first)) = skipped.filter(|_| arrivals.seconds() == 0) {
+        return Err(Error::at(
+            first,
+            "no line is a request; a line of JSON needs a `time`, and a `status` or `method`",
+        ));
+    }
+    let mut profile = arrivals.finish("an access log")?;
+    let note =
+        |(count, first)| format!("Skipped the lines that are not requests; found {count}, the first at line {first}.");
+    profile.notes.extend(skipped.map(note));
+    Ok(profile)
+}
+
+/// `… [10/Oct/2026:13:55:36 +0000] "GET / HTTP/1.1" 200 …`, with anything before it.
+fn combined(line: &str) -> Option<Request<'_>> {
+    let (before, rest) = line.split_once("] \"")?;
+    let (_, time) = before.rsplit_once('[').filter(|(_, time)| time.starts_with(|c: char| c.is_ascii_digit()))?;
+    // The request, the referrer and the user agent are in quotes, which nginx escapes in them.
+    let unquoted = rest.split('"').skip(1).step_by(2).skip(2).flat_map(|part| part.split(' '));
+    let duration = unquoted.filter_map(request_time).next();
+    Some(Request { time, duration, time_is_end: true, names: [""; 3] }).filter(|_| time.contains(':'))
+}
+
+/// nginx's `$request_time` is the first field after the user agent that has three decimals.
+fn request_time(field: &str) -> Option<f64> {
+    let number = field.strip_prefix("rt=").or(field.strip_prefix("request_time=")).unwrap_or(field);
+    number.split_once('.').filter(|(_, decimals)| decimals.len() == 3)?;
+    seconds(number, 1.0)
+}
+
+/// Leaves out what no request takes, such as a Unix time.
+fn seconds(number: &str, unit: f64) -> Option<f64> {
+    number.parse().ok().map(|count: f64| count * unit).filter(|seconds| (0.0..1e6).contains(seconds))
+}
+
+fn json<'a>(line: &'a str, options: &Options) -> Option<Request<'a>> {
+    let line: Json<'a> = serde_json::from_str(line).ok()?;
+    line.status.or(line.request).or(line.method)?;
+    let text = |value: &'a RawValue| value.get().trim_matches('"');
+    let time = line.start.or(line.time).or(line.timestamp).or(line.time_iso8601).or(line.time_local).or(line.ts)?;
+    let known = [(line.duration_ms, 1e-3), (line.request_time, 1.0), (line.nanoseconds, 1e-9)];
+    let mut durations = known.into_iter().chain(options.duration_unit.map(|unit| (line.duration, unit)));
+    Some(Request {
+        time: text(time),
+        duration: durations.find_map(|(value, unit)| seconds(text(value?), unit)),
+        time_is_end: line.request_time.is_some(),
+        names: [line.route, line.backend, line.host].map(|name| name.map_or("", text)),
+    })
+}

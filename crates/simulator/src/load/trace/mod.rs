@@ -1,0 +1,136 @@
+//! Reads a load from a file, whose format is recognised by its content.
+//!
+//! | format | module | collected by |
+//! | --- | --- | --- |
+//! | CSV with a value per interval | `csv` | `series`, after `names` has found the unit |
+//! | Prometheus range JSON | `prometheus` | the same |
+//! | CSV with a row per request | `csv::requests` | `arrivals` |
+//! | access logs | `log` | `arrivals` |
+//! | Azure Functions 2019 | `azure` | |
+
+mod arrivals;
+mod azure;
+mod csv;
+mod log;
+mod names;
+mod prometheus;
+mod series;
+mod services;
+mod stream;
+#[cfg(test)]
+mod tests;
+
+use super::{Profile, Unit, recording};
+use crate::scenario::document::Document;
+use crate::scenario::values;
+use services::Services;
+use std::path::Path;
+use std::time::Duration;
+use stream::Stream;
+
+/// Seconds in each unit of a request's duration.
+const DURATION_UNITS: [(&str, f64); 4] = [("s", 1.0), ("ms", 1e-3), ("us", 1e-6), ("ns", 1e-9)];
+
+#[derive(Clone, Copy)]
+pub(crate) struct Trace<'a> {
+    pub(crate) path: &'a Path,
+    /// The unit of a column whose name says nothing. Without one, that is an error.
+    pub(crate) fallback_unit: Option<Unit>,
+    /// Gets the bytes read so far, and their total if it is known.
+    pub(crate) progress: &'a dyn Fn(u64, Option<u64>),
+}
+
+/// The scenario's keys that apply to a trace.
+#[derive(Clone, Debug, Default)]
+struct Options {
+    column: Option<String>,
+    service: Option<String>,
+    unit: Option<Unit>,
+    fallback_unit: Option<Unit>,
+    interval: Option<Duration>,
+    decimal: Option<char>,
+    gaps_are_zero: Option<bool>,
+    /// In seconds.
+    duration_unit: Option<f64>,
+    /// The scenario sets `request-duration`.
+    has_duration: bool,
+}
+
+#[derive(Debug)]
+struct Error {
+    line: Option<u64>,
+    problem: String,
+}
+
+impl Trace<'_> {
+    pub(super) fn read(self, document: &Document, unit: Option<Unit>) -> Result<Profile, String> {
+        if self.path.is_dir() {
+            return recording::read(self.path, document, unit);
+        }
+        let stream = Stream::open(self.path, self.progress)?;
+        if stream.head.starts_with(r#"{"head":"#) {
+            return recording::read(self.path, document, unit);
+        }
+        let interval = values::duration(Duration::from_millis(1), Duration::from_secs(86_400));
+        let options = Options {
+            column: document.get("load.column", values::text)?,
+            service: document.get("load.service", values::text)?,
+            unit,
+            fallback_unit: self.fallback_unit,
+            interval: document.get("load.interval", interval)?,
+            decimal: document.get("load.decimal", values::choice(&[("point", '.'), ("comma", ',')]))?,
+            gaps_are_zero: document.get("load.gaps", values::choice(&[("previous", false), ("zero", true)]))?,
+            duration_unit: document.get("load.duration-unit", values::choice(&DURATION_UNITS))?,
+            has_duration: document.has("request-duration"),
+        };
+        parse(stream, &options).map_err(|error| error.in_file(self.path))
+    }
+}
+
+fn parse(stream: Stream<'_>, options: &Options) -> Result<Profile, Error> {
+    let mut services = Services::new(options.service.clone());
+    let profile = match stream.head.as_str() {
+        head if prometheus::is_response(head) => prometheus::read(stream, options, &mut services),
+        head if azure::is_table(head) => options.only(Unit::Requests).and_then(|()| azure::read(stream, &mut services)),
+        head if log::is_log(head) => {
+            options.only(Unit::Events).and_then(|()| log::read(stream, options, &mut services))
+        }
+        _ => csv::read(stream, options, &mut services),
+    };
+    // A misspelled service is the cause of finding no requests.
+    let note = services.finish()?;
+    let mut profile = profile?;
+    profile.notes.extend(note);
+    Ok(profile)
+}
+
+impl Options {
+    /// For a format that has its own unit.
+    fn only(&self, unit: Unit) -> Result<(), Error> {
+        match self.unit.filter(|set| set.demand() != unit.demand()) {
+            Some(set) => Err(Error::new(format!("the file has requests, but --unit says {}", set.description()))),
+            None => Ok(()),
+        }
+    }
+}
+
+impl Error {
+    fn new(problem: impl Into<String>) -> Error {
+        Error { line: None, problem: problem.into() }
+    }
+
+    fn at(line: u64, problem: impl Into<String>) -> Error {
+        Error { line: Some(line), problem: problem.into() }
+    }
+
+    fn in_file(self, path: &Path) -> String {
+        let line = self.line.map(|line| format!(":{line}")).unwrap_or_default();
+        format!("{}{line}: {}", path.display(), self.problem)
+    }
+}
+
+impl From<std::io::Error> for Error {
+    fn from(error: std::io::Error) -> Error {
+        Error::new(format!("cannot read it to the end: {error}"))
+    }
+}

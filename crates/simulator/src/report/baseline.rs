@@ -1,0 +1,31 @@
+//! What a service would cost if it were always on.
+
+use crate::scenario::Setup;
+use policy::hpa::ResourceTarget;
+use policy::revision::Metric;
+
+const MINUTE: usize = 60;
+
+/// The pods that carry the busiest minute at the target: at least one, and at most `max-scale`. It does
+/// not depend on the policy, so that an overshoot does not pass for a saving.
+pub(super) fn pods(scenario: &Setup) -> u32 {
+    let (seconds, scale) = (&scenario.load.seconds, &scenario.service.scale);
+    let (mut sum, mut busiest) = (0.0, 0.0_f64);
+    for (index, second) in seconds.iter().enumerate() {
+        sum += second.offered - index.checked_sub(MINUTE).map_or(0.0, |earlier| seconds[earlier].offered);
+        busiest = busiest.max(sum);
+    }
+    let concurrency = busiest / seconds.len().clamp(1, MINUTE) as f64;
+    let millicores = concurrency * scenario.requests.cores * 1000.0;
+    let needed = match (scenario.pods.cpu_target, scale.metric) {
+        (Some(ResourceTarget::Utilization(percent)), _) => {
+            millicores / (scenario.pods.cpu_request as f64 * f64::from(percent) / 100.0)
+        }
+        (Some(ResourceTarget::AverageValue(each)), _) => millicores / each as f64,
+        (None, Metric::Rps) => concurrency / scenario.requests.duration / scale.target,
+        (None, Metric::Concurrency) => concurrency / scale.target,
+    };
+    let most = Some(scenario.service.bounds.max_scale.unsigned_abs()).filter(|most| *most > 0).unwrap_or(u32::MAX);
+    // The sum has rounding errors.
+    ((needed - 1e-6).ceil() as u32).clamp(1, most)
+}
