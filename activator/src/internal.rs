@@ -7,7 +7,10 @@ use plumbing::runtime::shutdown::Shutdown;
 use plumbing::server::serve;
 use plumbing::server::worker::Workers;
 use policy::internal::Snapshot;
+use policy::moment::Moment;
+use policy::revision::RevisionId;
 use routes::internal::RouteConfig;
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -41,6 +44,17 @@ pub fn restrict_auth_servers(
 /// Replaces the mode's default timeouts for stalled clients. Call it before [`run`].
 pub fn set_client_timeouts(activator: &Activator, timeouts: ClientTimeouts) {
     let _ = activator.shared.client_timeouts.set(timeouts);
+}
+
+/// When the last request of each revision ended.
+pub fn last_used(activator: &Activator) -> BTreeMap<RevisionId, Moment> {
+    let revisions = activator.shared.table.all();
+    revisions.iter().map(|it| (it.id.clone(), Moment::from_unix_nanos(it.last_used.load(Ordering::Relaxed)))).collect()
+}
+
+/// Sets the names and URLs that a client on this machine is shown when its request matches no route.
+pub fn list_services(activator: &Activator, services: Vec<(String, String)>) {
+    *activator.shared.directory.lock() = services.into();
 }
 
 /// A line `NAMESPACE/NAME` for each ready pod that this activator cannot reach.

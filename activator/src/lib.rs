@@ -145,6 +145,8 @@ struct Shared {
     hasher: guards::passwords::Hasher,
     /// Unset if an auth server may have any address.
     auth_filter: OnceLock<guards::auth_client::AddressFilter>,
+    /// See [`internal::list_services`].
+    directory: parking_lot::Mutex<Arc<[(String, String)]>>,
     ingress: OnceLock<IngressSettings>,
     sockets: keeper::Client,
     /// See [`Activator::provide_socket`]; by port.
@@ -204,6 +206,7 @@ impl Activator {
             ingress_bind: OnceLock::new(),
             hasher: guards::passwords::Hasher::default(),
             auth_filter: OnceLock::new(),
+            directory: Default::default(),
             ingress: OnceLock::new(),
             sockets: keeper::Client::default(),
             provided: Default::default(),

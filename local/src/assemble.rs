@@ -129,6 +129,7 @@ pub(crate) fn start(
         stats: sink,
         logs,
     };
+    tokio::spawn(crate::instance::room::run(actions.clone()));
     Ok(Components {
         address,
         activator,

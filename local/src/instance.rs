@@ -4,6 +4,7 @@ pub(crate) mod actions;
 pub(crate) mod flags;
 pub(crate) mod logs;
 pub(crate) mod overview;
+pub(crate) mod room;
 pub(crate) mod setting_flags;
 pub(crate) mod sockets;
 pub(crate) mod state;

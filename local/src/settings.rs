@@ -8,9 +8,7 @@ use plumbing::client::AppProtocol;
 use plumbing::internal::ClientTimeouts;
 use plumbing::message::trust::{Ranges, Trust};
 use policy::compat::Compat;
-use policy::internal::ServiceSpec;
 use policy::internal::settings::Platform;
-use policy::revision::WindowSpec;
 use policy::world::Routes;
 use std::time::Duration;
 
@@ -89,27 +87,4 @@ fn check(flags: &InstanceFlags, errors: &mut Vec<String>) {
     if flags.log_level.parse::<tracing::Level>().is_err() {
         errors.push(format!("--log-level: `{}` is not one of error, warn, info, debug, trace", flags.log_level));
     }
-}
-
-/// Makes the last pod stop `time` after the last request. That takes the stable window, the
-/// scale-down delay and the retention in turn, so the retention gets what the others leave.
-///
-/// # Errors
-/// If the delay, or the delay and a window that the user chose, are already longer.
-pub(crate) fn sleep_after(spec: &mut ServiceSpec, time: Duration, window_is_chosen: bool) -> Result<(), String> {
-    let (windows, delay) = (&mut spec.windows, spec.scale.scale_down_delay);
-    let available = Duration::from_secs(time.saturating_sub(delay).as_secs());
-    if available.is_zero() {
-        return Err(format!("{time:?} is not longer than the scale-down delay of {delay:?}"));
-    }
-    if windows.stable > available {
-        if window_is_chosen {
-            let least = windows.stable + delay;
-            return Err(format!("{time:?} is shorter than the window and the scale-down delay, {least:?} together"));
-        }
-        windows.panic = WindowSpec::panic_of(available, 100.0 * windows.panic.div_duration_f64(windows.stable));
-        (windows.stable, spec.scale.stable_window) = (available, available);
-    }
-    spec.bounds.retention = time - delay - windows.stable;
-    Ok(())
 }

@@ -2,8 +2,8 @@
 
 use crate::settings::Settings;
 use observe::Observer;
-use platform::internal::process::SidecarRequest;
-use platform::process::{Readiness as PodReadiness, Seat};
+use platform::internal::process::{self, SidecarRequest};
+use platform::process::Seat;
 use plumbing::client::AppProtocol;
 use plumbing::internal::ClientTimeouts;
 use plumbing::message::trust::Trust;
@@ -16,8 +16,13 @@ use policy::world::Protocol;
 use queue_proxy::{Check, Config, Links, Options, Readiness, Sockets};
 use std::io;
 use std::net::Ipv4Addr;
+use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
+
+/// How long a draining sidecar keeps its WebSockets, and one whose [`Seat`] was dropped its requests. A pod
+/// that is in nobody's way has neither by then, because the platform has waited for them.
+const ABORT_AFTER: Duration = Duration::from_millis(250);
 
 /// What all sidecars have in common.
 pub(crate) struct Sidecars {
@@ -52,11 +57,20 @@ impl Sidecars {
             Some(Protocol::H2c) => AppProtocol::H2c,
         };
         let drain = CancellationToken::new();
-        let (closed, ended) = oneshot::channel();
+        let (shutdown, (mut closed, ended)) = (Shutdown::with_drain(drain.clone()), oneshot::channel());
         let worker = self.workers.least_busy().clone();
-        let served = serve_pod(config, options, listener, worker.clone(), self.stats.clone(), drain.clone());
+        let served = serve_pod(config, options, listener, worker.clone(), self.stats.clone(), shutdown.clone());
         worker.spawn(async move {
-            served.await;
+            let abandoned = async {
+                closed.closed().await;
+                tokio::time::sleep(ABORT_AFTER).await;
+                shutdown.stop();
+                std::future::pending().await
+            };
+            tokio::select! {
+                () = served => {}
+                () = abandoned => {}
+            }
             let _ = closed.send(());
         });
         Ok(Seat { address, shutdown: drain, ended })
@@ -67,17 +81,18 @@ impl Sidecars {
         config.limit_to(app.spec.container_concurrency);
         config.timeouts = app.spec.timeouts;
         config.readiness = match &app.readiness {
-            PodReadiness::Http(path) => Readiness::http(*upstream, path),
-            PodReadiness::Tcp => Readiness::tcp(*upstream),
+            process::Check::Http { path, .. } => Readiness::http(*upstream, path),
+            _ => Readiness::tcp(*upstream),
         };
         for probe in &mut config.readiness.probes {
             probe.manner = Manner::Once { limit: app.probing.attempt };
-            if let Check::Http(get) = &mut probe.check {
-                get.headers.clone_from(&app.probe_headers);
+            if let (Check::Http(get), process::Check::Http { headers, .. }) = (&mut probe.check, &app.readiness) {
+                get.headers.clone_from(headers);
             }
         }
         // With room for the headers that the activator adds.
         config.serve.head_bytes_max = self.settings.head_bytes_max + (16 << 10);
+        config.tunnel_timeout = ABORT_AFTER;
         config.compat = self.settings.compat;
         config
     }
@@ -89,7 +104,7 @@ async fn serve_pod(
     listener: std::net::TcpListener,
     worker: Worker,
     stats: StatSink,
-    drain: CancellationToken,
+    shutdown: Shutdown,
 ) {
     let serving = match tokio::net::TcpListener::from_std(listener) {
         Ok(serving) => serving,
@@ -103,7 +118,7 @@ async fn serve_pod(
         options,
         Sockets::serving(serving),
         Links { stats: Some(stats), observer: Observer::off(), worker },
-        Shutdown::with_drain(drain),
+        shutdown,
     )
     .await;
 }

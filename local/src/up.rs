@@ -2,18 +2,21 @@
 //!
 //! | job | module |
 //! | --- | --- |
-//! | reading the files | [`watch`], [`yaml`], [`manifest`], [`template`], [`traffic`], [`annotations`] |
+//! | reading the files | [`watch`], [`yaml`], [`manifest`], [`template`], [`probe`], [`traffic`], [`triggers`], [`annotations`], [`ignored`] |
 //! | naming revisions and resolving their settings | [`ledger`], [`revision`] |
 //! | applying an edit | [`rollout`], [`ports`] |
 
 mod annotations;
+mod ignored;
 mod ledger;
 mod manifest;
 mod ports;
+mod probe;
 mod revision;
 mod rollout;
 mod template;
 mod traffic;
+mod triggers;
 mod watch;
 mod yaml;
 
@@ -90,7 +93,7 @@ pub(crate) fn check(flags: &UpFlags) -> ExitCode {
     }
     let (manifest, _) = manifest::read(&flags.files, &Defaults::new(&flags.instance));
     let checked = manifest.and_then(|manifest| flags.not_empty(manifest)).and_then(|manifest| {
-        manifest.skipped.iter().for_each(|note| report!("{}", printable(note)));
+        manifest.notes.iter().for_each(|note| report!("{}", printable(note)));
         Ledger::load(flags.state().as_deref()).with(&manifest, &BTreeSet::new())
     });
     let (ledger, traffic) = match checked {
@@ -100,10 +103,10 @@ pub(crate) fn check(flags: &UpFlags) -> ExitCode {
     let mut text = String::new();
     for (service, shares) in &traffic {
         for share in shares {
-            let command = ledger.template(service, &share.revision).map(|template| template.command.join(" "));
+            let Some(template) = ledger.template(service, &share.revision) else { continue };
             let tag = share.tag.as_ref().map(|tag| format!(", tag {tag}")).unwrap_or_default();
-            let command = printable(&command.unwrap_or_default());
-            text += &format!("{service}: {}% to {}{tag}: {command}\n", share.percent, share.revision);
+            let role = if template.worker { "worker".to_owned() } else { format!("{}% to", share.percent) };
+            text += &format!("{service}: {role} {}{tag}: {}\n", share.revision, printable(&template.command.join(" ")));
         }
     }
     // A closed pipe does not make the files invalid.

@@ -9,6 +9,7 @@ mod admit;
 mod auth;
 mod client;
 mod context;
+mod directory;
 mod edge;
 mod fast;
 mod guard;

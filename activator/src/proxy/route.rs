@@ -2,7 +2,7 @@
 
 use super::context::Session;
 use super::guard::{self, Next, Sender};
-use super::{edge, loops, reject, respond, wake_rules};
+use super::{directory, edge, loops, respond, wake_rules};
 use crate::Listener;
 use crate::revision::Revision;
 use crate::routing::ingress::PortTable;
@@ -104,7 +104,7 @@ fn conclude(
         Ok(Destination::Redirect(status, location)) => {
             Err(Box::new(respond::local(session, LocalReason::Redirect, status, [(LOCATION, location)], String::new())))
         }
-        Err(refusal) => Err(Box::new(reject::response(&session.activator, None, *refusal))),
+        Err(refusal) => Err(Box::new(directory::refuse(session, head, *refusal))),
     }
 }
 

@@ -52,7 +52,7 @@ pub(super) fn paused(session: &mut Session, revision: &Revision) -> Response<Bod
 }
 
 /// A script's request must not get the page. Browsers send `Sec-Fetch-Mode` only to HTTPS and localhost.
-fn is_navigation(head: &impl RequestHead) -> bool {
+pub(super) fn is_navigation(head: &impl RequestHead) -> bool {
     let text = |name| head.header(name).and_then(|value| str::from_utf8(value).ok());
     head.method() == Method::GET
         && text("accept").is_some_and(|types| types.contains("text/html"))

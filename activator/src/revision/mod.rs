@@ -44,7 +44,7 @@ use policy::world::{Path, PodName, Protocol};
 use routes::ServiceRules;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
@@ -62,6 +62,8 @@ pub(crate) struct Revision {
     state: RwLock<State>,
     pub(crate) pods: Pods,
     meter: Mutex<Meter>,
+    /// When its last request ended, in Unix nanoseconds.
+    pub(crate) last_used: AtomicI64,
     pub(crate) id: RevisionId,
     pub(crate) port: Option<OwnPort>,
     /// Set where the platform may list its pods' TLS ports.
@@ -158,6 +160,7 @@ impl Revision {
             rules: ArcSwapOption::empty(),
             state: RwLock::new(state),
             meter: Mutex::new(Meter::new()),
+            last_used: AtomicI64::new(0),
             reported: AtomicU64::new(0),
             budgets,
             series: Series::default(),
@@ -482,6 +485,8 @@ pub(crate) struct InFlightGuard {
 
 impl Drop for InFlightGuard {
     fn drop(&mut self) {
-        self.revision.meter.lock().leave(clock::now());
+        let now = clock::now();
+        self.revision.last_used.store(now.unix_nanos(), Ordering::Relaxed);
+        self.revision.meter.lock().leave(now);
     }
 }

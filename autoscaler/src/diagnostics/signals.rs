@@ -34,7 +34,8 @@ impl SignalsReport {
     pub(super) fn sentence(signals: Option<&SignalsReport>, load: String) -> String {
         let Some(signals) = signals else { return load };
         let requests = signals.instead_of_load().map_or(load, str::to_owned);
-        let requests = Some(requests).filter(|_| signals.requests != Requests::Never.as_str());
+        let requests =
+            Some(requests).filter(|_| signals.requests != Requests::Never.as_str() || signals.sources.is_empty());
         requests.into_iter().chain(signals.sources.iter().map(SignalReport::to_string)).collect::<Vec<_>>().join("; ")
     }
 }

@@ -26,8 +26,8 @@ pub mod file {
 }
 
 pub mod process {
-    pub use crate::process::config::{App, Config, Links, SidecarRequest};
-    pub use crate::process::control::Control;
+    pub use crate::process::config::{App, Check, Config, Links, SidecarRequest, Startup};
+    pub use crate::process::control::{Control, Limit};
     pub use crate::process::doze::obstacle as doze_obstacle;
     pub use crate::process::setup::start;
 }

@@ -23,11 +23,12 @@ use crate::body::replay::{Filled, PrefixBudget, ReplayBody};
 use crate::body::{Body, BodyError};
 use crate::message::flags::HeaderFlags;
 use crate::message::headers;
+use crate::net::peer::Sockets;
 use crate::protocol::h1::{FastRequest, Rules};
 use crate::server::downstream::Downstream;
 use policy::compat::Compat;
 use std::future::poll_fn;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 /// The budget as buffered bodies take it.
 pub fn prefix_budget(budget: &Arc<Budget>) -> PrefixBudget {
@@ -82,6 +83,13 @@ pub fn was_forwarded(request: &FastRequest) -> bool {
 /// True if the peer is a process of our own user on this machine. Makes system calls.
 pub fn is_own_user(client: &Downstream) -> bool {
     client.is_own_user()
+}
+
+/// The inode and the user of the socket that accepts connections to a loopback address. `None` if
+/// there is none, as for a port that NAT forwards, or if the kernel does not say.
+pub fn listener(address: std::net::SocketAddr) -> Option<(u32, u32)> {
+    static SOCKETS: LazyLock<Sockets> = LazyLock::new(Sockets::default);
+    SOCKETS.listener(address)
 }
 
 /// Turns the client timeouts off for a peer that applies them to its own client.

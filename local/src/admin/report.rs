@@ -7,8 +7,10 @@ use activator::traffic::{Outcomes, Traffic};
 use autoscaler::Autoscaler;
 use autoscaler::diagnostics::report::RevisionReport;
 use metrics_exporter_prometheus::PrometheusHandle;
+use platform::internal::process::Limit;
 use plumbing::runtime::clock;
 use policy::moment::Moment;
+use policy::revision::RevisionId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -41,6 +43,9 @@ pub(crate) struct Revision {
     pub(crate) oldest_held_seconds: Option<f64>,
     /// Requests that are at pods.
     pub(crate) in_flight: usize,
+    /// The limit that keeps a desired pod from starting.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) blocked_by: Option<String>,
     /// `None` from an instance of release 0.1.
     #[serde(flatten)]
     pub(crate) outcomes: Option<Outcomes>,
@@ -61,6 +66,7 @@ impl Revision {
             held: traffic.as_ref().map_or(0, |traffic| traffic.held),
             oldest_held_seconds: traffic.as_ref().and_then(|traffic| traffic.oldest_held_seconds),
             in_flight: traffic.as_ref().map_or(0, |traffic| traffic.in_flight),
+            blocked_by: None,
             outcomes: traffic.map(|traffic| traffic.outcomes),
         }
     }
@@ -72,10 +78,15 @@ impl Revision {
         let wanted = self.status.wanted.or(self.status.pods.is_empty().then_some(0));
         let wanted = wanted.map_or("?".to_owned(), |wanted| wanted.to_string());
         let mut text = format!("{wanted} wanted, {} ready", self.status.ready);
+        let staying = self.status.pods.len() - count("terminating");
+        let blocked = match &self.blocked_by {
+            Some(limit) => ((self.status.wanted.unwrap_or(0) as usize).saturating_sub(staying), limit.as_str()),
+            None => (self.status.no_room as usize, "--max-pods"),
+        };
         let others = [
             (count("starting"), "starting"),
             (count("terminating"), "terminating"),
-            (self.status.no_room as usize, "blocked by --max-pods"),
+            (blocked.0, &format!("blocked by {}", blocked.1)),
         ];
         for (pods, phase) in others.into_iter().filter(|(pods, _)| *pods > 0) {
             text.push_str(&format!(", {pods} {phase}"));
@@ -120,6 +131,7 @@ pub(crate) struct Source {
     recorder: PrometheusHandle,
     parts: Vec<Part>,
     overview: watch::Receiver<Overview>,
+    limits: watch::Receiver<BTreeMap<RevisionId, Limit>>,
 }
 
 impl Source {
@@ -132,6 +144,7 @@ impl Source {
             recorder: components.recorder.clone(),
             parts: components.parts(),
             overview: components.overview.subscribe(),
+            limits: components.pods.limits(),
         }
     }
 
@@ -153,9 +166,11 @@ impl Source {
         let now = clock::now();
         let mut traffic: BTreeMap<String, Traffic> =
             self.activator.traffic().into_iter().map(|traffic| (traffic.revision.clone(), traffic)).collect();
+        let mut limits: BTreeMap<String, String> =
+            self.limits.borrow().iter().map(|(id, limit)| (id.to_string(), limit.to_string())).collect();
         let revisions = self.autoscaler.report(query).into_iter().map(|report| {
             let traffic = traffic.remove(&report.status.revision);
-            Revision::new(report, traffic)
+            Revision { blocked_by: limits.remove(&report.status.revision), ..Revision::new(report, traffic) }
         });
         Instance {
             version: env!("CARGO_PKG_VERSION").to_owned(),

@@ -2,6 +2,7 @@
 
 use super::logs::Logs;
 use super::overview::Overview;
+use super::room;
 use activator::Activator;
 use autoscaler::Autoscaler;
 use parking_lot::Mutex;
@@ -78,7 +79,7 @@ impl Actions {
             tokio::select! {
                 done = this.each(action, revisions.clone()) => done,
                 true = this.blocked(&revisions), if action == Action::Wake => {
-                    Err("--max-pods is reached; it starts when another pod stops".into())
+                    Err("--max-pods is reached; it starts when another pod is idle or stops".into())
                 }
             }
         });
@@ -116,11 +117,17 @@ impl Actions {
         }
     }
 
-    /// Waits until `--max-pods` keeps one of these revisions from having any pod.
+    /// Waits until `--max-pods` keeps one of these revisions from having any pod, and no pod can make way.
     async fn blocked(&self, revisions: &[RevisionId]) -> bool {
         let is_blocked = |view: &Arc<ServiceView>| view.pods.is_empty() && view.over_limit > 0;
         let any = |world: &Arc<Snapshot>| revisions.iter().filter_map(|id| world.revisions.get(id)).any(is_blocked);
-        self.world.clone().wait_for(any).await.is_ok()
+        while self.world.clone().wait_for(any).await.is_ok() {
+            if !room::is_expected(self) {
+                return true;
+            }
+            sleep(POKE_EVERY).await;
+        }
+        false
     }
 
     fn view(&self, id: &RevisionId) -> Result<Arc<ServiceView>, String> {

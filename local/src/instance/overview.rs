@@ -18,6 +18,7 @@ pub(crate) struct Overview {
 /// Where a service's requests go.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct ServiceRoute {
+    /// Empty for a worker.
     pub(crate) url: String,
     pub(crate) traffic: Vec<Share>,
     /// Revisions that must become ready before the traffic moves.

@@ -9,14 +9,14 @@ use parking_lot::Mutex;
 use plumbing::runtime::clock;
 use std::convert::Infallible;
 use std::fs::{self, DirBuilder, File};
-use std::io::{self, BufReader, BufWriter, Write};
+use std::io::{self, BufReader, BufWriter};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-const HISTORY: &str = "history.jsonl";
+pub(crate) const HISTORY: &str = "history.jsonl";
 const PROFILES: &str = "profiles.json";
 /// A crash loses at most this much of the history.
 const SAVE_EVERY: Duration = Duration::from_secs(30);
@@ -37,12 +37,15 @@ pub(crate) fn place(chosen: Option<&Path>, identity: &[PathBuf]) -> Option<PathB
     let variable = |name| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
     let usual = || variable("XDG_STATE_HOME").or_else(|| Some(variable("HOME")?.join(".local/state")));
     let root = chosen.map(Path::to_owned).or_else(|| Some(usual()?.join("zeroscale")))?;
-    // FNV-1a, because the standard library's hash may change between releases.
-    let bytes = identity.iter().flat_map(|path| path.as_os_str().as_bytes().iter().chain(&[0]));
-    let hash =
-        bytes.fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3));
+    let hash = stable_hash(identity.iter().flat_map(|path| path.as_os_str().as_bytes().iter().chain(&[0])));
     let stem: String = identity.first()?.file_stem()?.to_string_lossy().chars().take(40).collect();
     Some(root.join(format!("{stem}-{hash:016x}")))
+}
+
+/// FNV-1a, because the standard library's hash may change between releases.
+pub(crate) fn stable_hash<'a>(bytes: impl IntoIterator<Item = &'a u8>) -> u64 {
+    let step = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
+    bytes.into_iter().fold(0xcbf2_9ce4_8422_2325, step)
 }
 
 impl State {
@@ -70,24 +73,28 @@ impl State {
         State::open(place(flags.state_dir.as_deref(), &identity).filter(|_| is_kept))
     }
 
-    /// Replaces a file atomically, on the blocking pool.
+    /// Replaces a file on the blocking pool, so that a crash or a full disk leaves the old or the new content.
     pub(crate) async fn write(
         &self,
         name: &'static str,
         fill: impl FnOnce(&mut BufWriter<File>) -> io::Result<()> + Send + 'static,
-    ) {
-        let Some(folder) = self.0.clone() else { return };
+    ) -> Result<(), String> {
+        let Some(folder) = self.0.clone() else { return Ok(()) };
+        let path = folder.path.join(name);
         let written = tokio::task::spawn_blocking(move || {
             let _alone = folder.lock.lock();
             let beside = folder.path.join("new");
-            let mut to = BufWriter::new(File::create(&beside)?);
-            fill(&mut to)?;
-            to.flush()?;
-            fs::rename(beside, folder.path.join(name))
+            let replace = || {
+                let mut to = BufWriter::new(File::create(&beside)?);
+                fill(&mut to)?;
+                to.into_inner()?.sync_all()?;
+                fs::rename(&beside, folder.path.join(name))?;
+                File::open(&folder.path)?.sync_all()
+            };
+            replace().inspect_err(|_| drop(fs::remove_file(&beside)))
         });
-        if let Ok(Err(error)) = written.await {
-            tracing::warn!(file = name, %error, "cannot save the state (--state-dir)");
-        }
+        let written = written.await.unwrap_or_else(|error| Err(error.into()));
+        written.map_err(|error| format!("cannot save {} (--state-dir): {error}", path.display()))
     }
 
     /// Call it before the autoscaler sees its first snapshot.
@@ -107,8 +114,10 @@ impl State {
 
     pub(super) async fn save_history(&self, autoscaler: &Autoscaler) {
         let (first, second) = (autoscaler.clone(), autoscaler.clone());
-        self.write(HISTORY, move |to| first.write_history(to)).await;
-        self.write(PROFILES, move |to| write_profiles(&second, to)).await;
+        let history = self.write(HISTORY, move |to| first.write_history(to)).await;
+        if let Err(error) = history.and(self.write(PROFILES, move |to| write_profiles(&second, to)).await) {
+            tracing::warn!("{error}");
+        }
     }
 
     pub(super) async fn keep_history(&self, autoscaler: &Autoscaler) -> Infallible {

@@ -4,11 +4,13 @@
 use super::flags::{MetricFlag, RunFlags, Target};
 use crate::instance::flags::CompatFlag;
 use crate::instance::setting_flags;
-use crate::settings::{NAME_MAX, Settings, sleep_after};
+use crate::settings::{NAME_MAX, Settings};
 use crate::signals::Signals;
-use platform::internal::process::App;
-use platform::process::{Probing, Readiness};
-use policy::internal::settings::{ACTIVATION_SCALE, Given, MAX_SCALE, METRIC, MIN_SCALE, Platform, TARGET, WINDOW};
+use platform::internal::process::{App, Check};
+use platform::process::Probing;
+use policy::internal::settings::{
+    ACTIVATION_SCALE, Given, MAX_SCALE, METRIC, MIN_SCALE, Platform, TARGET, WINDOW, sleep_after,
+};
 use policy::internal::{ServiceSpec, doze};
 use policy::revision::RevisionId;
 use std::path::Path;
@@ -44,7 +46,7 @@ pub(super) fn with_signals(flags: &RunFlags) -> Result<(Settings, Option<Signals
     settings.services.push(App {
         worker: flags.worker,
         fixed_port: flags.app_port,
-        readiness: flags.readiness_path.clone().map_or(Readiness::Tcp, Readiness::Http),
+        readiness: flags.readiness_path.clone().map_or(Check::Tcp, |path| Check::Http { path, headers: Vec::new() }),
         probing: Probing { attempt: flags.instance.readiness_timeout, ..Probing::default() },
         ..App::new(revision, spec, flags.command.clone())
     });
@@ -75,9 +77,7 @@ fn spec(flags: &RunFlags, name: &str, mut given: Given, errors: &mut Vec<String>
 }
 
 fn check(flags: &RunFlags, spec: &ServiceSpec, errors: &mut Vec<String>) {
-    let as_worker =
-        (flags.worker && !spec.doze.is_zero()).then_some("a worker cannot doze, because it would keep working");
-    errors.extend(as_worker.or(doze::conflict(spec)).map(|problem| format!("--doze: {problem}")));
+    errors.extend(doze::conflict_with(spec, flags.worker).map(|problem| format!("--doze: {problem}")));
     errors.extend(doze::warm_problem(spec).map(|problem| format!("--doze-warm: {problem}")));
     if flags.app_port.is_some() && spec.bounds.max_scale != 1 {
         errors.push("--max-scale: must be 1 with --app-port, because only one process can have the port".to_owned());

@@ -2,15 +2,12 @@
 
 use super::flags::{MEMORY_MIN, MetricFlag, RunFlags, Target};
 use crate::instance::flags::CompatFlag;
-use crate::instance::on_runtime;
-use crate::signals::file::{self, Bounds, File};
+use crate::signals::file::{self, Bounds};
 use crate::signals::{CPU_PERCENT, Signals, mebibytes};
 use policy::hpa::{Quantities, Resource, ResourceTarget};
 use policy::internal::settings::MIN_SCALE;
 use policy::signal::Requests;
-use std::sync::Arc;
 use std::time::Duration;
-use triggers::Poller;
 
 /// The signals, if any, and the pod counts that they imply. The caller sets the window.
 ///
@@ -21,16 +18,16 @@ pub(super) fn from_flags(flags: &RunFlags, name: &str) -> Result<(Option<Signals
     let mut signals = Signals::new(requests, Duration::ZERO);
     let mut bounds = Bounds::default();
     if let Some(path) = &flags.triggers {
-        let added = file::read(path).and_then(|file| add_triggers(&mut signals, file, flags, name));
-        bounds = added.map_err(|error| format!("--triggers {}: {error}", path.display()))?;
+        let file = file::read(path).and_then(|file| file.check().map(|()| file));
+        let file = file.map_err(|error| format!("--triggers {}: {error}", path.display()))?;
+        signals.add_triggers(&file, name, flags.instance.sleep_after);
+        bounds = file.bounds;
     }
     if let Some((resource, target)) = resource_target(flags)? {
         signals.scale_on(resource, target);
     }
     for (resource, request) in [(Resource::Cpu, requests.cpu), (Resource::Memory, requests.memory)] {
-        let mut targets = signals.spec.resources.iter().filter(|spec| spec.resource == resource);
-        let needed = targets.any(|spec| matches!(spec.target, ResourceTarget::Utilization(_)));
-        let name = resource.as_str();
+        let (needed, name) = (signals.needs_request(resource), resource.as_str());
         if needed && signals.requests.get(resource).is_none() {
             return Err(format!("--{name}-request: is required for a {name} target in percent"));
         }
@@ -62,25 +59,6 @@ pub(super) fn from_flags(flags: &RunFlags, name: &str) -> Result<(Option<Signals
         return Err("--compat strict: scales on requests only, without CPU, memory, triggers or workers".to_owned());
     }
     Ok((Some(signals), bounds))
-}
-
-fn add_triggers(signals: &mut Signals, file: File, flags: &RunFlags, name: &str) -> Result<Bounds, String> {
-    signals.spec = file.config.spec().map_err(|invalid| invalid.to_string())?;
-    if let (None, Some(time)) = (file.config.cooldown_period, flags.instance.sleep_after) {
-        signals.spec.cooldown = time;
-    }
-    let poller = Poller {
-        namespace: file.namespace.unwrap_or_else(|| "default".to_owned()),
-        name: file.name.unwrap_or_else(|| name.to_owned()),
-        interval: file.config.interval(),
-        triggers: file.config.triggers,
-        credentials: Arc::new(file.credentials),
-        local_addresses: true,
-    };
-    // Local credentials cannot appear later, so a missing one is a usage error.
-    on_runtime(async { Ok(poller.check().await?) }).map_err(|error| error.to_string())?;
-    signals.poller = Some(poller);
-    Ok(file.bounds)
 }
 
 fn resource_target(flags: &RunFlags) -> Result<Option<(Resource, ResourceTarget)>, &'static str> {

@@ -1,6 +1,7 @@
 //! Reads `--triggers FILE`: a list of triggers, a ScaledObject or its `spec`. Secrets and
 //! TriggerAuthentications may be further documents of the file.
 
+use crate::instance::on_runtime;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use input::internal::{Dialect, Errors, Field};
@@ -8,7 +9,8 @@ use input::yaml::{self, Node};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::Path;
-use triggers::{Authentication, Config, Credentials, Lookup};
+use std::sync::Arc;
+use triggers::{Authentication, Config, Credentials, Lookup, Poller, Trigger};
 
 const MIB_MAX: u64 = 1;
 /// Longer text is not tried as a number.
@@ -18,13 +20,14 @@ const SPEC_KEYS: &str = "triggers pollingInterval cooldownPeriod initialCooldown
 const ADVANCED_KEYS: &str = "horizontalPodAutoscalerConfig scalingModifiers restoreToOriginalReplicaCount";
 
 /// The content of a triggers file.
+#[derive(Clone, Default, PartialEq)]
 pub(crate) struct File {
     pub(crate) config: Config,
     pub(crate) bounds: Bounds,
     /// A ScaledObject's namespace and name, by which its external scalers know it.
     pub(crate) namespace: Option<String>,
     pub(crate) name: Option<String>,
-    pub(crate) credentials: LocalCredentials,
+    pub(crate) credentials: Arc<LocalCredentials>,
 }
 
 /// The pod counts that a ScaledObject sets.
@@ -36,7 +39,7 @@ pub(crate) struct Bounds {
 }
 
 /// The file's Secrets, and the environment of `zeroscale`, which the pods inherit.
-#[derive(Default)]
+#[derive(Default, PartialEq)]
 pub(crate) struct LocalCredentials {
     secrets: BTreeMap<String, BTreeMap<String, String>>,
     authentications: BTreeMap<String, Authentication>,
@@ -52,31 +55,70 @@ fn parse(text: &str) -> Result<File, String> {
     let documents = Vec::from_iter(Dialect::Secret.trees(text)?.into_iter().map(as_mapping));
     let (errors, mut found, mut credentials) = (Errors::default(), Vec::new(), LocalCredentials::default());
     for document in documents.iter().map(|document| Field::root(document, Path::new(""), &errors)) {
-        let metadata: Value = document.get("metadata").typed(as_written).unwrap_or_default();
-        let name = metadata["name"].as_str().unwrap_or_default().to_owned();
         match document.get("kind").text() {
-            Some("Secret") => credentials.secrets.extend([(name, secret(&document))]),
-            Some("TriggerAuthentication") => {
-                credentials
-                    .authentications
-                    .extend(document.get("spec").required().typed(as_written).map(|spec| (name, spec)));
-            }
-            Some("ScaledObject") => {
-                check_annotations(&document, &metadata);
-                found.push((resolve(document.get("spec")), metadata));
-            }
-            // Such as the Deployment that the ScaledObject scales.
-            Some(_) => {}
-            None => found.push((resolve(document), Value::Null)),
+            Some("ScaledObject") => found.push(File::of_object(&document)),
+            // Others, such as the Deployment that the ScaledObject scales, are skipped.
+            Some(_) => credentials.add(&document),
+            None => found.push(File::of_spec(document)),
         }
     }
-    match errors.or(found).map_err(|mut errors| errors.remove(0))?.as_mut_slice() {
-        [((config, bounds), metadata)] => {
-            let [namespace, name] = ["namespace", "name"].map(|key| metadata[key].as_str().map(str::to_owned));
-            Ok(File { config: std::mem::take(config), bounds: *bounds, namespace, name, credentials })
-        }
+    match errors.or(found).map_err(|mut errors| errors.remove(0))?.as_slice() {
+        [file] => Ok(File { credentials: Arc::new(credentials), ..file.clone() }),
         [] => Err("expected a list of triggers, or a document with exactly `kind: ScaledObject`".to_owned()),
         found => Err(format!("expected one list of triggers or one ScaledObject, found {}", found.len())),
+    }
+}
+
+impl File {
+    /// Reads a ScaledObject, without credentials.
+    pub(crate) fn of_object(document: &Field<'_>) -> File {
+        let metadata: Value = document.get("metadata").typed(as_written).unwrap_or_default();
+        check_annotations(document, &metadata);
+        let [namespace, name] = ["namespace", "name"].map(|key| metadata[key].as_str().map(str::to_owned));
+        File { namespace, name, ..File::of_spec(document.get("spec")) }
+    }
+
+    /// Reads the `spec` of one.
+    pub(crate) fn of_spec(spec: Field<'_>) -> File {
+        let (config, bounds) = resolve(spec);
+        File { config, bounds, ..File::default() }
+    }
+
+    /// Reads a list of triggers.
+    pub(crate) fn of_list(list: &Field<'_>) -> File {
+        File { config: Config { triggers: triggers(list), ..Config::default() }, ..File::default() }
+    }
+
+    /// Validates the triggers. Local credentials cannot appear later, so a missing one is an error too.
+    pub(crate) fn check(&self) -> Result<(), String> {
+        self.config.spec().map_err(|invalid| invalid.to_string())?;
+        on_runtime(async { Ok(self.poller("").check().await?) }).map_err(|error| error.to_string())
+    }
+
+    pub(super) fn poller(&self, service: &str) -> Poller {
+        Poller {
+            namespace: self.namespace.as_deref().unwrap_or("default").to_owned(),
+            name: self.name.as_deref().unwrap_or(service).to_owned(),
+            interval: self.config.interval(),
+            triggers: self.config.triggers.clone(),
+            credentials: self.credentials.clone(),
+            local_addresses: true,
+        }
+    }
+}
+
+impl LocalCredentials {
+    /// Takes a Secret or a TriggerAuthentication, and ignores other kinds.
+    pub(crate) fn add(&mut self, document: &Field<'_>) {
+        let name = || document.get("metadata").get("name").text().unwrap_or_default().to_owned();
+        match document.get("kind").text() {
+            Some("Secret") => self.secrets.extend([(name(), secret(document))]),
+            Some("TriggerAuthentication") => {
+                self.authentications
+                    .extend(document.get("spec").required().typed(as_written).map(|spec| (name(), spec)));
+            }
+            _ => {}
+        }
     }
 }
 
@@ -131,24 +173,28 @@ fn secret(document: &Field<'_>) -> BTreeMap<String, String> {
     data
 }
 
+fn triggers(list: &Field<'_>) -> Vec<Trigger> {
+    let triggers = list.typed(|key, text| (key == "useCachedMetrics").then(|| scalar(text))?);
+    for trigger in list.items() {
+        // `Trigger` takes an unquoted `{job="a"}`, which is a mapping, as its JSON text.
+        trigger.get("metadata").typed::<BTreeMap<String, Option<String>>>(as_written);
+    }
+    triggers.unwrap_or_default()
+}
+
 fn resolve(spec: Field<'_>) -> (Config, Bounds) {
     let spec = spec.only(SPEC_KEYS);
     let advanced = spec.get("advanced").only(ADVANCED_KEYS);
     let hpa = advanced.get("horizontalPodAutoscalerConfig").only("behavior name");
     let count = |key: &str| spec.get(key).typed::<u32>(number);
     let check = |key: &str, is_invalid: bool, problem: &str| is_invalid.then(|| spec.get(key).error(problem));
-    let boolean = |key: &str, text: &str| (key == "useCachedMetrics").then(|| scalar(text))?;
     let config = Config {
-        triggers: spec.get("triggers").typed(boolean).unwrap_or_default(),
+        triggers: triggers(&spec.get("triggers")),
         polling_interval: count("pollingInterval"),
         cooldown_period: count("cooldownPeriod"),
         fallback: spec.get("fallback").typed(number),
         behavior: spec.get("behavior").typed(number).or(hpa.get("behavior").typed(number)),
     };
-    for trigger in spec.get("triggers").items() {
-        // `Trigger` takes an unquoted `{job="a"}`, which is a mapping, as its JSON text.
-        trigger.get("metadata").typed::<BTreeMap<String, Option<String>>>(as_written);
-    }
     // KEDA's webhook leaves an empty one in every stored object.
     if advanced.get("scalingModifiers").entries().count() > 0 {
         advanced.get("scalingModifiers").error("is not supported; the largest demand of all triggers applies");

@@ -67,6 +67,21 @@ impl Signals {
         Signals { spec: SignalSpec::default(), poller: None, requests, window }
     }
 
+    /// Scales on the triggers of a file that has passed its check. `cooldown` applies unless the file sets one.
+    pub(crate) fn add_triggers(&mut self, file: &file::File, service: &str, cooldown: Option<Duration>) {
+        self.spec = file.config.spec().unwrap_or_default();
+        if let (None, Some(time)) = (file.config.cooldown_period, cooldown) {
+            self.spec.cooldown = time;
+        }
+        self.poller = Some(file.poller(service));
+    }
+
+    /// Whether a target is a percentage of the pod's request for this resource.
+    pub(crate) fn needs_request(&self, resource: Resource) -> bool {
+        let mut targets = self.spec.resources.iter().filter(|spec| spec.resource == resource);
+        targets.any(|spec| matches!(spec.target, ResourceTarget::Utilization(_)))
+    }
+
     /// Scales on a resource instead of request load. Requests still wake the revision.
     pub(crate) fn scale_on(&mut self, resource: Resource, target: ResourceTarget) {
         self.spec.resources.push(ResourceSpec { resource, container: None, target });

@@ -4,6 +4,7 @@ use crate::admin::report::{Instance, Revision};
 use crate::instance::overview::{ServiceRoute, Share};
 use autoscaler::diagnostics::status::{DecisionStatus, PodStatus};
 use autoscaler::diagnostics::text::Rows;
+use policy::signal::Requests;
 use std::fmt::Write;
 
 pub(super) fn text(instances: &[Instance]) -> String {
@@ -35,7 +36,7 @@ fn instance(of: &Instance) -> String {
 fn block(revision: &Revision, requests: Option<&str>, route: Option<&ServiceRoute>) -> String {
     let status = &revision.status;
     let mut rows = Rows::new(2, 15);
-    if let Some(route) = route {
+    if let Some(route) = route.filter(|route| !route.url.is_empty()) {
         rows.add("url", &route.url);
         rows.add("traffic", &traffic(route, &status.revision));
     }
@@ -45,12 +46,15 @@ fn block(revision: &Revision, requests: Option<&str>, route: Option<&ServiceRout
         rows.add("dozing", &format!("for {}: {}", span(doze.for_seconds), doze.summary));
     }
     rows.add("mode", &status.mode);
-    rows.add("path", &revision.path());
+    let is_worker = revision.signals.as_ref().is_some_and(|signals| signals.requests == Requests::Never.as_str());
+    if !is_worker {
+        rows.add("path", &revision.path());
+    }
     if revision.signals.as_ref().is_none_or(|signals| signals.scales_on_requests()) {
         rows.add(&status.metric, &revision.load_averages());
     }
     revision.signals.iter().for_each(|signals| rows.add("signals", &signals.lines().join("\n")));
-    requests.into_iter().for_each(|requests| rows.add("requests", requests));
+    requests.into_iter().filter(|_| !is_worker).for_each(|requests| rows.add("requests", requests));
     match status.decisions.first() {
         Some(latest) => {
             rows.add("decided", &decision(latest));

@@ -14,8 +14,23 @@ const WAITING_PAGE: &str = "zeroscale.dev/waiting-page";
 const AFFINITY: &str = "zeroscale.dev/affinity";
 pub(super) const GUARDS: &str = "zeroscale.dev/guards";
 pub(super) const DOZE_WARM: &str = "zeroscale.dev/doze-warm";
-const OURS: [&str; 9] =
-    [LOCAL_COMMAND, SLEEP_AFTER, DOZE_WARM, PORT, HOSTS, STATIC_RESPONSES, WAITING_PAGE, AFFINITY, GUARDS];
+pub(super) const WORKER: &str = "zeroscale.dev/worker";
+pub(super) const TRIGGERS: &str = "zeroscale.dev/triggers";
+const OURS: [&str; 11] = [
+    LOCAL_COMMAND,
+    SLEEP_AFTER,
+    DOZE_WARM,
+    PORT,
+    HOSTS,
+    STATIC_RESPONSES,
+    WAITING_PAGE,
+    AFFINITY,
+    GUARDS,
+    WORKER,
+    TRIGGERS,
+];
+/// Those that mean nothing without requests.
+pub(super) const OF_REQUESTS: [&str; 6] = [PORT, HOSTS, STATIC_RESPONSES, WAITING_PAGE, AFFINITY, GUARDS];
 
 const AUTOSCALING: &str = "autoscaling.knative.dev/";
 

@@ -4,9 +4,11 @@ use super::manifest::{Manifest, Service};
 use super::template::Template;
 use super::yaml::Errors;
 use crate::instance::overview::Share;
+use crate::instance::state::{HISTORY, stable_hash};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufReader};
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -14,11 +16,18 @@ use std::sync::Arc;
 pub(super) const FILE: &str = "revisions.json";
 /// Revisions remembered per service, beside those in use.
 const KEPT: usize = 10;
+/// Removed services whose numbering is remembered.
+const REMOVED_MAX: usize = 10_000;
+/// Where numbering begins after the ledger was lost, far from any name that it had.
+const RESTARTS: Range<u64> = 10_000..90_000;
 
 /// By service.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Ledger {
     services: BTreeMap<String, Lineage>,
+    /// Earlier revisions existed, and their names are unknown.
+    #[serde(skip)]
+    is_incomplete: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -38,15 +47,20 @@ impl Ledger {
         let Some(path) = state.map(|folder| folder.join(FILE)) else { return Ledger::default() };
         let read = std::fs::File::open(&path).and_then(|file| Ok(serde_json::from_reader(BufReader::new(file))?));
         read.unwrap_or_else(|error| {
-            if error.kind() != io::ErrorKind::NotFound {
+            let is_incomplete = error.kind() != io::ErrorKind::NotFound || path.with_file_name(HISTORY).exists();
+            if is_incomplete {
                 tracing::warn!(file = %path.display(), %error, "cannot read the earlier revisions; starting without them");
             }
-            Ledger::default()
+            Ledger { is_incomplete, ..Ledger::default() }
         })
     }
 
     pub(super) fn template(&self, service: &str, revision: &str) -> Option<&Arc<Template>> {
         self.services.get(service)?.find(revision)
+    }
+
+    pub(super) fn names(&self, service: &str) -> impl Iterator<Item = &String> {
+        self.services.get(service).into_iter().flat_map(|lineage| &lineage.revisions).map(|(name, _)| name)
     }
 
     /// The ledger with the manifest's templates in it. The `running` revisions cannot change.
@@ -56,15 +70,27 @@ impl Ledger {
         running: &BTreeSet<String>,
     ) -> Result<(Ledger, Traffic), Vec<String>> {
         let (mut next, mut traffic, errors) = (self.clone(), Traffic::new(), Errors::default());
+        let mut removed = 0;
         next.services.retain(|name, lineage| {
-            manifest.services.contains_key(name) || lineage.revisions.iter().any(|(name, _)| running.contains(name))
+            if manifest.services.contains_key(name) || lineage.is_running(running) {
+                return true;
+            }
+            lineage.revisions.clear();
+            removed += 1;
+            removed <= REMOVED_MAX
         });
         let mut taken: BTreeSet<String> =
             next.services.values().flat_map(|lineage| &lineage.revisions).map(|(name, _)| name.clone()).collect();
         for (name, service) in &manifest.services {
-            let lineage = next.services.entry(name.clone()).or_default();
+            let lineage = next.services.entry(name.clone()).or_insert_with(|| Lineage {
+                generation: if self.is_incomplete { restart(service) } else { 0 },
+                revisions: Vec::new(),
+            });
+            let (generation, is_running) = (lineage.generation, lineage.is_running(running));
             let latest = lineage.add(name, service, running, &mut taken, &errors);
-            let shares = lineage.shares(service, &latest, &errors);
+            // Unless the service runs, the state may be older than the file, or gone.
+            let unsure = (lineage.generation != generation && !is_running).then_some(latest.as_str());
+            let shares = lineage.shares(service, &latest, unsure, &errors);
             let in_use = |name: &String| running.contains(name) || shares.iter().any(|share| share.revision == *name);
             let old: Vec<_> = lineage.revisions.drain(..lineage.revisions.len().saturating_sub(KEPT)).collect();
             lineage.revisions.splice(..0, old.into_iter().filter(|(name, _)| in_use(name)));
@@ -74,7 +100,17 @@ impl Ledger {
     }
 }
 
+/// It depends on the template, so that `check` and `up` agree.
+fn restart(service: &Service) -> u32 {
+    let text = serde_json::to_vec(&service.templates.last().map(|(_, template)| template)).unwrap_or_default();
+    (RESTARTS.start + stable_hash(&text) % (RESTARTS.end - RESTARTS.start)) as u32
+}
+
 impl Lineage {
+    fn is_running(&self, running: &BTreeSet<String>) -> bool {
+        self.revisions.iter().any(|(name, _)| running.contains(name))
+    }
+
     fn find(&self, revision: &str) -> Option<&Arc<Template>> {
         self.revisions.iter().find(|(name, _)| name == revision).map(|(_, template)| template)
     }
@@ -91,14 +127,14 @@ impl Lineage {
     ) -> String {
         let mut latest = String::new();
         for (given, template) in &service.templates {
-            let same = self.revisions.iter().rfind(|(_, known)| known == template);
+            let same = self.revisions.iter().rfind(|(_, known)| template.is_saved_as(known));
             latest = match (given, same) {
                 (Some((given, place)), _) => {
                     match self.find(given) {
                         None if !taken.insert(given.clone()) => {
                             errors.add(format_args!("{place}: another service has a revision {given}"));
                         }
-                        Some(known) if known != template && running.contains(given) => {
+                        Some(known) if !template.is_saved_as(known) && running.contains(given) => {
                             errors.add(format_args!("{place}: {given} runs another template; change the name too"));
                         }
                         _ => {}
@@ -120,11 +156,18 @@ impl Lineage {
         latest
     }
 
-    fn shares(&self, service: &Service, latest: &str, errors: &Errors) -> Vec<Share> {
+    /// `unsure` is a name that has just been generated, and may have meant another template before.
+    fn shares(&self, service: &Service, latest: &str, unsure: Option<&str>, errors: &Errors) -> Vec<Share> {
         let shares = service.traffic.iter().map(|target| {
             if let Some((name, place)) = target.revision.as_ref().filter(|(name, _)| self.find(name).is_none()) {
                 let known: Vec<&str> = self.revisions.iter().map(|(name, _)| name.as_str()).collect();
                 errors.add(format_args!("{place}: there is no revision {name}, only {}", known.join(", ")));
+            }
+            if let Some((name, place)) = target.revision.as_ref().filter(|(name, _)| Some(name.as_str()) == unsure) {
+                errors.add(format_args!(
+                    "{place}: no revision {name} is saved (--state-dir), so the name would now mean this file's template; \
+                     use `latestRevision: true` for that, or give each template a name in the file"
+                ));
             }
             let revision = target.revision.as_ref().map_or(latest, |(name, _)| name).to_owned();
             Share { revision, percent: target.percent, tag: target.tag.clone() }

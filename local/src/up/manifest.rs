@@ -1,9 +1,11 @@
 //! Reads all files into one [`Manifest`]: Knative Services, lists of them, and `ingress` documents.
 
-use super::annotations::{GUARDS, HOSTS, Own, PORT};
+use super::annotations::{GUARDS, HOSTS, OF_REQUESTS, Own, PORT, WORKER};
+use super::ignored;
 use super::revision::{self, Defaults};
 use super::template::{self, Template};
 use super::traffic::{self, Target};
+use super::triggers::{self, Sources, Triggers};
 use super::yaml::{self, Errors, Field};
 use crate::settings::NAME_MAX;
 use routes::internal::{Guards, GuardsSpec, UserSource, Users};
@@ -24,8 +26,8 @@ pub(super) struct Manifest {
     pub(super) services: BTreeMap<String, Service>,
     /// Further ports that serve all services by host.
     pub(super) listeners: BTreeMap<u16, Listener>,
-    /// Documents of other kinds.
-    pub(super) skipped: Vec<String>,
+    /// Documents of other kinds, and fields that have no effect.
+    pub(super) notes: Vec<String>,
 }
 
 pub(super) struct Service {
@@ -40,6 +42,9 @@ pub(super) struct Service {
     pub(super) rules: Option<Arc<ServiceRules>>,
     /// They do not apply to its siblings' requests.
     pub(super) guards: Option<Arc<Guards>>,
+    /// It has no route and no URL.
+    pub(super) worker: bool,
+    pub(super) triggers: Option<Arc<Triggers>>,
 }
 
 /// A name and its place.
@@ -55,6 +60,7 @@ pub(super) struct Listener {
 struct Reader<'a> {
     manifest: Manifest,
     defaults: &'a Defaults,
+    sources: Sources<'a>,
     /// The certificate, key and htpasswd files that were named.
     other_files: Vec<PathBuf>,
 }
@@ -62,36 +68,62 @@ struct Reader<'a> {
 /// The manifest or its errors, and the further files that it depends on.
 pub(super) fn read(files: &[PathBuf], defaults: &Defaults) -> (Result<Manifest, Vec<String>>, Vec<PathBuf>) {
     let errors = Errors::default();
-    let mut reader = Reader { manifest: Manifest::default(), defaults, other_files: Vec::new() };
-    for file in files {
-        let folder =
+    let trees: Vec<_> =
+        files.iter().map(|file| yaml::read(file).map_err(|error| errors.add(error)).unwrap_or_default()).collect();
+    let mut documents = Vec::new();
+    for (file, trees) in files.iter().zip(&trees) {
+        let folder: PathBuf =
             std::path::absolute(file).ok().and_then(|file| Some(file.parent()?.to_owned())).unwrap_or_default();
-        for document in yaml::read(file).map_err(|error| errors.add(error)).unwrap_or_default() {
-            reader.document(&Field::root(&document, file, &errors), &folder);
-        }
+        let found = trees.iter().flat_map(|tree| unlisted(Field::root(tree, file, &errors)));
+        documents.extend(found.map(|document| (document, folder.clone())));
     }
-    reader.manifest.check_conflicts(&errors);
-    (errors.or(reader.manifest), reader.other_files)
+    let sources = Sources::new(documents.iter().map(|(document, _)| document));
+    let mut reader = Reader { manifest: Manifest::default(), defaults, sources, other_files: Vec::new() };
+    let others: Vec<_> = documents.iter().filter(|(document, folder)| !reader.document(document, folder)).collect();
+    others.into_iter().for_each(|(document, _)| reader.note_if_unused(document));
+    let Reader { manifest, other_files, .. } = reader;
+    manifest.check_conflicts(&errors);
+    (errors.or(manifest), other_files)
+}
+
+/// The items of a list, or the document itself.
+fn unlisted(document: Field<'_>) -> Vec<Field<'_>> {
+    match document.get("kind").text() {
+        Some("List" | "ServiceList") => document.get("items").items().into_iter().flat_map(unlisted).collect(),
+        _ => vec![document],
+    }
 }
 
 impl Reader<'_> {
-    fn document(&mut self, document: &Field<'_>, folder: &Path) {
+    /// Returns false for a document of another kind.
+    fn document(&mut self, document: &Field<'_>, folder: &Path) -> bool {
         let (kind, version) = (document.get("kind"), document.get("apiVersion"));
         match (kind.text(), version.text()) {
             (None, None) if document.get("ingress").exists() => {
                 let listeners = document.clone().only("ingress").get("ingress").only("listeners").get("listeners");
                 listeners.items().into_iter().for_each(|listener| self.listener(listener, folder));
             }
-            (Some("List" | "ServiceList"), _) => {
-                document.get("items").items().iter().for_each(|item| self.document(item, folder));
-            }
             (Some("Service"), Some("serving.knative.dev/v1")) => self.service(document, folder),
             (Some("Service"), other) if other != Some("v1") => version.error("must be serving.knative.dev/v1"),
             (Some(other), Some(group)) if !group.starts_with("serving.knative.dev") || other == "DomainMapping" => {
-                self.manifest.skipped.push(format!("{}: skipping {other} of {group}", kind.place()));
+                return false;
             }
-            _ => kind.error("must be Service, with apiVersion serving.knative.dev/v1"),
+            _ => kind.error(
+                "must be Service, with apiVersion serving.knative.dev/v1; docs/up.md has an example, \
+                 and `zeroscale run` needs no file",
+            ),
         }
+        true
+    }
+
+    fn note_if_unused(&mut self, document: &Field<'_>) {
+        let (kind, group) = (document.get("kind"), document.get("apiVersion").text().unwrap_or_default());
+        let is_used = match kind.text() {
+            Some("Secret" | "TriggerAuthentication") => self.sources.are_used(),
+            _ => triggers::target(document).is_some_and(|name| self.manifest.services.contains_key(name)),
+        };
+        let note = format!("{}: skipping {} of {group}", kind.place(), kind.text().unwrap_or_default());
+        self.manifest.notes.extend((!is_used).then_some(note));
     }
 
     fn service(&mut self, document: &Field<'_>, folder: &Path) {
@@ -99,9 +131,20 @@ impl Reader<'_> {
         let (metadata, spec) = (metadata(&document), document.get("spec").only("template traffic"));
         let field = spec.get("template").required().only("metadata spec");
         let own = Own::new(metadata.get("annotations"), self::metadata(&field).get("annotations"));
-        let template = template::read(&field, &own, folder);
-        for (key, problem) in revision::check(&template, self.defaults) {
+        let notes = &mut self.manifest.notes;
+        notes.extend([&metadata, &field.get("metadata")].into_iter().flat_map(ignored::of_metadata));
+        let mut template = template::read(&field, &own, folder, notes);
+        let triggers = self.sources.of(metadata.get("name").text().unwrap_or_default(), &own, &field.get("spec"));
+        if triggers::imply_bounds(&mut template, triggers.as_ref()) {
+            own.get(WORKER).error("nothing would wake it; add triggers with an event source, or a min-scale of 1");
+        }
+        for (key, problem) in revision::check(&template, triggers.is_some(), self.defaults) {
             own.get(&key).error(problem);
+        }
+        let worker = template.worker;
+        if worker {
+            let fields = OF_REQUESTS.iter().map(|key| own.get(key)).chain([spec.get("traffic")]);
+            fields.filter(yaml::is_set).for_each(|field| field.error("a worker serves no requests"));
         }
         let Some((name, place)) = label(&metadata.get("name").required(), NAME_MAX) else { return };
         // A pod's name is six characters longer.
@@ -125,6 +168,8 @@ impl Reader<'_> {
             hosts: hosts(&own.get(HOSTS)),
             port: port(&own.get(PORT)).map(|port| (port, own.get(PORT).place())),
             rules: Some(own.rules()).filter(|rules| *rules != ServiceRules::default()).map(Arc::new),
+            worker,
+            triggers: triggers.map(Arc::new),
             guards: self.guards(&own.get(GUARDS), folder),
         };
         self.manifest.services.insert(name, service);
@@ -178,10 +223,15 @@ impl Reader<'_> {
 }
 
 impl Manifest {
+    /// The services that are not workers.
+    pub(super) fn servers(&self) -> impl Iterator<Item = (&String, &Service)> {
+        self.services.iter().filter(|(_, service)| !service.worker)
+    }
+
     fn check_conflicts(&self, errors: &Errors) {
         let mut ports: BTreeSet<u16> = self.listeners.keys().copied().collect();
         let (mut owners, mut url_bytes) = (BTreeMap::new(), 0);
-        for (name, service) in &self.services {
+        for (name, service) in self.servers() {
             if let Some((port, place)) = service.port.as_ref().filter(|(port, _)| !ports.insert(*port)) {
                 errors.add(format_args!("{place}: another service or listener has port {port}"));
             }

@@ -18,13 +18,16 @@ use std::ffi::OsString;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
+/// Removed services whose internal port stays open.
+const REMOVED_MAX: usize = 1000;
+
 pub(super) struct Ports {
     /// The address of `--listen`. The other public ports are on its IP address.
     main: SocketAddr,
     sockets: Sockets,
     /// The public ports that the activator has, and whether each speaks TLS.
     open: BTreeMap<u16, bool>,
-    /// By service.
+    /// By service. A removed service keeps its port, because its siblings' pods still have the URL.
     internal: BTreeMap<String, u16>,
 }
 
@@ -57,7 +60,7 @@ impl Ports {
             }
         }
         let mut internal = BTreeMap::new();
-        for (name, service) in &manifest.services {
+        for (name, service) in manifest.servers() {
             let port = self.internal.get(name).copied().map_or_else(
                 || {
                     let socket = listen((Ipv4Addr::LOCALHOST, 0).into())?;
@@ -75,17 +78,19 @@ impl Ports {
         errors.or(())?;
         sockets.into_iter().for_each(|(socket, internal)| activator.provide_socket(socket, internal));
         self.open = wanted.into_iter().map(|(port, (tls, _))| (port, tls)).collect();
+        self.internal.retain(|name, _| !internal.contains_key(name));
+        internal.extend(std::mem::take(&mut self.internal).into_iter().take(REMOVED_MAX));
         self.internal = internal;
         Ok(())
     }
 
     /// `NAME_URL` for each service.
-    pub(super) fn variables(&self) -> Vec<(OsString, OsString)> {
+    pub(super) fn variables(&self, manifest: &Manifest) -> Vec<(OsString, OsString)> {
         let variable = |(name, port): (&String, &u16)| {
             let name = name.to_ascii_uppercase().replace('-', "_");
             (format!("{name}_URL").into(), format!("http://127.0.0.1:{port}").into())
         };
-        self.internal.iter().map(variable).collect()
+        manifest.servers().filter_map(|(name, _)| self.internal.get_key_value(name)).map(variable).collect()
     }
 
     pub(super) fn url(&self, service: &str) -> String {
@@ -98,7 +103,7 @@ impl Ports {
     pub(super) fn routes(&self, manifest: &Manifest, traffic: &Traffic, version: u64) -> RouteConfig {
         let mut config = RouteConfig { version, ..RouteConfig::default() };
         let mut by_host = Vec::new();
-        for ((name, service), shares) in manifest.services.iter().filter_map(|it| Some((it, traffic.get(it.0)?))) {
+        for ((name, service), shares) in manifest.servers().filter_map(|it| Some((it, traffic.get(it.0)?))) {
             let (weights, guards) = (shares.iter().map(|share| (share, share.percent)), service.guards.as_ref());
             let split = route(name, weights.clone(), guards);
             let hosts = service.hosts.iter().cloned().chain([local_host(name, None)]);
@@ -114,6 +119,9 @@ impl Ports {
             for (number, route) in public.into_iter().chain(self.internal.get(name).zip(Some(internal))) {
                 config.ports.insert(*number, Arc::new(port(*number, vec![(Host::Any, route)])));
             }
+        }
+        for number in self.internal.values() {
+            config.ports.entry(*number).or_insert_with(|| Arc::new(port(*number, Vec::new())));
         }
         for (number, listener) in &manifest.listeners {
             let mut port = port(listener.public_port.unwrap_or(*number), by_host.clone());

@@ -1,19 +1,21 @@
 //! Turns a template into what the process platform and the autoscaler need.
 
-use super::annotations::{DOZE_WARM, SLEEP_AFTER, own_settings};
+use super::annotations::{DOZE_WARM, SLEEP_AFTER, TRIGGERS, WORKER, own_settings};
+use super::probe::Probe;
 use super::template::Template;
+use super::triggers::Triggers;
 use crate::instance::flags::{CompatFlag, InstanceFlags, idle_time};
-use crate::settings::sleep_after;
 use crate::signals::{self, Signals};
 use knative::annotations::{self, Reachability, Wish, class, keys, metric};
 use knative::config::AutoscalerConfig;
-use platform::internal::process::App;
-use platform::process::{Probing, Readiness};
+use platform::internal::process::{App, Startup};
+use platform::process::Probing;
 use policy::compat::Compat;
 use policy::hpa::{Quantities, Resource, ResourceTarget};
-use policy::internal::settings::{self, Given, Platform};
+use policy::internal::settings::{self, Given, Platform, sleep_after};
 use policy::internal::{ServiceSpec, doze};
 use policy::revision::RevisionId;
+use policy::signal::Requests;
 use policy::world::Protocol;
 use std::time::Duration;
 
@@ -69,7 +71,7 @@ pub(super) fn id(revision: &str) -> RevisionId {
 }
 
 /// What is wrong with its annotations: each one's key and problem.
-pub(super) fn check(template: &Template, defaults: &Defaults) -> Vec<(String, String)> {
+pub(super) fn check(template: &Template, has_triggers: bool, defaults: &Defaults) -> Vec<(String, String)> {
     // There is only one autoscaler here, so `cpu` and `memory` need no class.
     let class = if resource(template).is_some() { class::HPA } else { class::KPA };
     let config = AutoscalerConfig { pod_autoscaler_class: class.into(), ..config() };
@@ -77,6 +79,10 @@ pub(super) fn check(template: &Template, defaults: &Defaults) -> Vec<(String, St
     let mut errors = Vec::new();
     for refusal in refusals {
         errors.extend(refusal.paths.into_iter().map(|key| (key, refusal.message.clone())));
+    }
+    if defaults.compat == Compat::Strict && (template.worker || has_triggers) {
+        let key = if template.worker { WORKER } else { TRIGGERS };
+        errors.push((key.to_owned(), "--compat strict scales on requests only".to_owned()));
     }
     if errors.is_empty() {
         spec("", template, defaults, &mut |key, problem| errors.push((key.to_owned(), problem)));
@@ -98,12 +104,26 @@ fn resource(template: &Template) -> Option<(Resource, Option<ResourceTarget>)> {
     }
 }
 
-/// What samples its CPU or memory usage, if it scales on that.
-pub(super) fn signals(template: &Template, spec: &ServiceSpec) -> Option<Signals> {
-    let (resource, target) = resource(template)?;
-    let mut signals = Signals::new(Quantities { cpu: template.millicores, memory: None }, spec.windows.stable);
-    signals.scale_on(resource, target?);
-    Some(signals)
+/// What it scales on besides requests, if anything.
+pub(super) fn signals(
+    template: &Template,
+    triggers: Option<&Triggers>,
+    spec: &ServiceSpec,
+    defaults: &Defaults,
+) -> Option<Signals> {
+    let requests = Quantities { cpu: template.millicores, memory: triggers.and_then(|triggers| triggers.memory) };
+    let mut signals = Signals::new(requests, spec.windows.stable);
+    if let Some(Triggers { file, .. }) = triggers {
+        let own = template.annotations.get(SLEEP_AFTER).and_then(|text| idle_time(text).ok());
+        signals.add_triggers(file, &spec.service, own.or(defaults.sleep_after));
+    }
+    if let Some((resource, Some(target))) = resource(template) {
+        signals.scale_on(resource, target);
+    }
+    if template.worker {
+        signals.spec.requests = Requests::Never;
+    }
+    (template.worker || triggers.is_some() || !signals.spec.resources.is_empty()).then_some(signals)
 }
 
 fn spec(service: &str, template: &Template, defaults: &Defaults, error: &mut dyn FnMut(&str, String)) -> ServiceSpec {
@@ -118,7 +138,8 @@ fn spec(service: &str, template: &Template, defaults: &Defaults, error: &mut dyn
     for problem in problems.iter().filter(|problem| annotations.contains_key(problem.setting.annotation)) {
         error(problem.setting.annotation, problem.message(|bound| bound.annotation.to_owned()));
     }
-    let resolved = annotations::resolve(&wish, &config(), spec.bounds.progress_deadline, defaults.compat);
+    let budget = Duration::from_secs(template.start.as_ref().map_or(0, |start| start.budget).into());
+    let resolved = annotations::resolve(&wish, &config(), spec.bounds.progress_deadline.max(budget), defaults.compat);
     (spec.scale, spec.windows, spec.bounds) = (resolved.scale, resolved.windows, resolved.bounds);
     spec.protocol = template.h2c.map(|h2c| if h2c { Protocol::H2c } else { Protocol::Http1 });
     match (resolved.class.as_str(), resource) {
@@ -160,7 +181,9 @@ fn spec(service: &str, template: &Template, defaults: &Defaults, error: &mut dyn
         (None, _) => {}
     }
     spec.doze_warm = annotations.get(DOZE_WARM).map(|text| paths(text)).unwrap_or_default();
-    doze::conflict(&spec).into_iter().for_each(|problem| error(settings::DOZE.annotation, problem.into()));
+    doze::conflict_with(&spec, template.worker)
+        .into_iter()
+        .for_each(|problem| error(settings::DOZE.annotation, problem.into()));
     doze::warm_problem(&spec).into_iter().for_each(|problem| error(DOZE_WARM, problem));
     spec
 }
@@ -178,18 +201,21 @@ fn paths(text: &str) -> Vec<String> {
 pub(super) fn resolve(service: &str, revision: &str, template: &Template, defaults: &Defaults) -> App {
     let spec = spec(service, template, defaults, &mut |_, _| {});
     let (probe, usual) = (&template.probe, Probing::default());
-    let headers = probe.headers.iter().filter_map(|(name, value)| name.parse().ok().zip(value.parse().ok()));
+    let attempt = |probe: &Probe| seconds(probe.timeout).unwrap_or(defaults.readiness_timeout);
+    let start = template.start.clone().unwrap_or_default();
     App {
         cwd: Some(template.directory.clone()),
         env: template.env.iter().map(|(name, value)| (name.into(), value.into())).collect(),
         expand: true,
-        readiness: probe.path.clone().map_or(Readiness::Tcp, Readiness::Http),
+        worker: template.worker,
+        container_port: start.container_port.filter(|_| !template.worker),
+        startup: start.probe.map(|probe| Startup { check: probe.check(), attempt: attempt(&probe) }),
+        readiness: probe.check(),
         probing: Probing {
-            attempt: seconds(probe.timeout).unwrap_or(defaults.readiness_timeout),
+            attempt: attempt(probe),
             period: seconds(probe.period).unwrap_or(usual.period),
             failures: if probe.failures == 0 { usual.failures } else { probe.failures },
         },
-        probe_headers: headers.collect(),
         ..App::new(id(revision), spec, template.command.iter().map(Into::into).collect())
     }
 }

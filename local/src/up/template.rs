@@ -1,8 +1,9 @@
 //! Reads a Service's `spec.template`. A change of anything in a [`Template`] makes a new revision.
 
 use super::annotations::{self, Own};
-use super::yaml::Field;
-use http::{HeaderName, HeaderValue};
+use super::ignored;
+use super::probe::{self, Probe};
+use super::yaml::{self, Field};
 use knative::annotations::Annotations;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
@@ -17,8 +18,6 @@ const POD: &str = "containers containerConcurrency timeoutSeconds responseStartT
     topologySpreadConstraints";
 const CONTAINER: &str = "command args env envFrom image ports readinessProbe workingDir volumeMounts imagePullPolicy
     livenessProbe name resources securityContext startupProbe terminationMessagePath terminationMessagePolicy";
-const PROBE: &str = "httpGet tcpSocket exec grpc periodSeconds timeoutSeconds failureThreshold initialDelaySeconds
-    successThreshold terminationGracePeriodSeconds";
 
 /// It is saved, so that `traffic` can name an earlier revision after a restart.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -40,22 +39,30 @@ pub(super) struct Template {
     pub(super) probe: Probe,
     /// The CPU request, of which a CPU target is a percentage.
     pub(super) millicores: Option<i64>,
+    pub(super) worker: bool,
+    /// `None` in a template that a release saved which did not read these fields.
+    pub(super) start: Option<Start>,
 }
 
-/// Numbers are 0 for the default.
+/// How to tell that the app has started.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Probe {
-    /// `None` for a TCP probe.
-    pub(super) path: Option<String>,
-    pub(super) headers: Vec<(String, String)>,
-    pub(super) period: u32,
-    pub(super) timeout: u32,
-    pub(super) failures: u32,
+pub(super) struct Start {
+    pub(super) container_port: Option<u16>,
+    pub(super) probe: Option<Probe>,
+    /// The seconds that the probe allows, or 0.
+    pub(super) budget: u32,
 }
 
-/// `folder` is the file's.
-pub(super) fn read(template: &Field<'_>, own: &Own<'_>, folder: &Path) -> Template {
+impl Template {
+    /// Whether a saved template was read from the same fields.
+    pub(super) fn is_saved_as(&self, saved: &Template) -> bool {
+        saved == self || saved.start.is_none() && *saved == Template { start: None, ..self.clone() }
+    }
+}
+
+/// `folder` is the file's. `notes` gets the fields that have no effect.
+pub(super) fn read(template: &Field<'_>, own: &Own<'_>, folder: &Path, notes: &mut Vec<String>) -> Template {
     let pod = template.get("spec").required().only(POD);
     let containers = pod.get("containers").items();
     if let Some(second) = containers.get(1) {
@@ -74,7 +81,22 @@ pub(super) fn read(template: &Field<'_>, own: &Own<'_>, folder: &Path) -> Templa
     let local = own.get(annotations::LOCAL_COMMAND);
     // With a local command, an absolute directory is one inside the image.
     let directory = container.get("workingDir").text().filter(|path| !(local.exists() && path.starts_with('/')));
-    let (h2c, ports) = port(&container);
+    let worker = yaml::boolean(&own.get(annotations::WORKER)).unwrap_or(false);
+    let (h2c, container_port, ports) = port(&container, worker);
+    let (readiness, startup) = (container.get("readinessProbe"), container.get("startupProbe"));
+    let mut has_startup = startup.exists() && !worker;
+    if !worker {
+        probe::obstacle(&readiness, &ports).into_iter().for_each(|(field, problem)| field.error(problem));
+        if let Some((field, problem)) = probe::obstacle(&startup, &ports) {
+            notes.push(format!("{}: {problem}; the probe is ignored", field.place()));
+            has_startup = false;
+        }
+    }
+    let startup = has_startup.then_some(startup);
+    notes.extend(ignored::of_pod(&pod, &container, worker));
+    if directory.is_none() {
+        notes.extend(ignored::note(&container.get("workingDir"), "the local command runs in the file's directory"));
+    }
     let template = Template {
         command: command(&container, &local),
         directory: directory.map_or_else(|| folder.to_owned(), |directory| folder.join(directory)),
@@ -87,8 +109,14 @@ pub(super) fn read(template: &Field<'_>, own: &Own<'_>, folder: &Path) -> Templa
         idle_timeout: pod.get("idleTimeoutSeconds").count().unwrap_or(0),
         stop_timeout: pod.get("terminationGracePeriodSeconds").count(),
         h2c,
-        millicores: millicores(&container.get("resources").get("requests").get("cpu")),
-        probe: probe(&container.get("readinessProbe").only(PROBE), &ports),
+        millicores: thousandths(&container.get("resources").get("requests").get("cpu")),
+        probe: probe::read(readiness),
+        worker,
+        start: Some(Start {
+            container_port,
+            budget: startup.as_ref().map_or(0, probe::budget),
+            probe: startup.map(probe::read),
+        }),
     };
     let texts = template.command.iter().chain(template.env.iter().flat_map(|(name, value)| [name, value]));
     if texts.map(|text| text.len() + size_of::<u64>()).sum::<usize>() > BYTES_MAX {
@@ -98,26 +126,24 @@ pub(super) fn read(template: &Field<'_>, own: &Own<'_>, folder: &Path) -> Templa
 }
 
 fn command(container: &Field<'_>, local: &Field<'_>) -> Vec<String> {
-    let list = |field: &Field<'_>| -> Vec<String> {
-        field.items().into_iter().filter_map(|item| item.required().text().map(str::to_owned)).collect()
-    };
     let given = if local.exists() { local.clone() } else { container.get("command") };
-    let mut command = if local.exists() { local.embedded(|field| Some(list(field))) } else { None }
-        .unwrap_or_else(|| list(&container.get("command")));
+    let mut command = if local.exists() { local.embedded(|field| Some(yaml::texts(field))) } else { None }
+        .unwrap_or_else(|| yaml::texts(&container.get("command")));
     if !given.exists() {
         given.error("is missing; images do not run locally, so set it or the annotation zeroscale.dev/local-command");
     } else if command.first().is_none_or(String::is_empty) {
         given.error("must start with a program");
     }
-    command.extend(list(&container.get("args")));
+    command.extend(yaml::texts(&container.get("args")));
     command
 }
 
-fn millicores(field: &Field<'_>) -> Option<i64> {
+/// A positive quantity, in thousandths.
+pub(super) fn thousandths(field: &Field<'_>) -> Option<i64> {
     let text = field.text()?;
-    let cores = triggers::quantity::parse(text).filter(|cores| *cores >= 0.0);
-    let cores = cores.or_else(|| field.invalid(format_args!("{text:?} is not a quantity such as 250m")))?;
-    Some((cores * 1000.0).ceil() as i64).filter(|millicores| *millicores > 0)
+    let units = triggers::quantity::parse(text).filter(|units| *units >= 0.0);
+    let units = units.or_else(|| field.invalid(format_args!("{text:?} is not a quantity such as 250m")))?;
+    Some((units * 1000.0).ceil() as i64).filter(|thousandths| *thousandths > 0)
 }
 
 fn variable(entry: Field<'_>) -> Option<(String, String)> {
@@ -136,61 +162,26 @@ fn variable(entry: Field<'_>) -> Option<(String, String)> {
     Some((name.to_owned(), entry.get("value").text().unwrap_or_default().to_owned()))
 }
 
-/// The declared protocol, and the ways in which a probe may name the port. The number is not used,
-/// because pods share the machine and each gets a free port.
-fn port<'a>(container: &Field<'a>) -> (Option<bool>, Vec<&'a str>) {
+/// The declared protocol and number, and the ways in which a probe may name the port.
+fn port<'a>(container: &Field<'a>, worker: bool) -> (Option<bool>, Option<u16>, Vec<&'a str>) {
     let ports = container.get("ports").items();
     if let Some(second) = ports.get(1) {
         second.error("a service has only one port");
     }
     let Some(port) = ports.into_iter().next().map(|port| port.only("containerPort name protocol")) else {
-        return (None, vec!["0", "8080"]);
+        return (None, None, vec!["0", "8080"]);
     };
     if port.get("protocol").text().is_some_and(|protocol| !protocol.eq_ignore_ascii_case("TCP")) {
         port.get("protocol").error("must be TCP");
     }
     let (number, name) = (port.get("containerPort"), port.get("name"));
-    number.parse::<u16>("a port number");
+    let declared = number.parse::<u16>("a port number").filter(|number| *number > 0);
     let h2c = match name.text() {
         None | Some("") => None,
         Some(known @ ("h2c" | "http1")) => Some(known == "h2c"),
+        // A worker's port is its own business.
+        Some(_) if worker => None,
         Some(other) => name.invalid(format_args!("{other:?} is neither http1 nor h2c")),
     };
-    (h2c, [Some("0"), number.text().or(Some("8080")), name.text()].into_iter().flatten().collect())
-}
-
-fn probe(probe: &Field<'_>, ports: &[&str]) -> Probe {
-    for kind in [probe.get("exec"), probe.get("grpc")].iter().filter(|kind| kind.exists()) {
-        kind.error("is not supported locally; use httpGet or tcpSocket");
-    }
-    let get = probe.get("httpGet").only("path port httpHeaders scheme host");
-    for port in [get.get("port"), probe.get("tcpSocket").only("port host").get("port")] {
-        if port.text().is_some_and(|port| !ports.contains(&port)) {
-            port.error("only the container's own port can be probed locally; leave it out");
-        }
-    }
-    if get.get("scheme").text().is_some_and(|scheme| !scheme.eq_ignore_ascii_case("HTTP")) {
-        get.get("scheme").error("must be HTTP");
-    }
-    let path = get.get("path").text().unwrap_or_default();
-    if !path.bytes().all(|byte| byte.is_ascii_graphic()) {
-        get.get("path").error("percent-encode spaces and non-ASCII characters, as in /a%20b");
-    }
-    let header = |header: Field<'_>| {
-        let header = header.only("name value");
-        let name = header.get("name").required().parse::<HeaderName>("a header name")?;
-        let value = header.get("value").parse::<HeaderValue>("a header value");
-        Some((
-            name.to_string(),
-            value.map(|value| String::from_utf8_lossy(value.as_bytes()).into()).unwrap_or_default(),
-        ))
-    };
-    let number = |name| probe.get(name).count().unwrap_or(0);
-    Probe {
-        path: get.exists().then(|| format!("/{}", path.strip_prefix('/').unwrap_or(path))),
-        headers: get.get("httpHeaders").items().into_iter().filter_map(header).collect(),
-        period: number("periodSeconds"),
-        timeout: number("timeoutSeconds"),
-        failures: number("failureThreshold"),
-    }
+    (h2c, declared, [Some("0"), number.text().or(Some("8080")), name.text()].into_iter().flatten().collect())
 }

@@ -1,7 +1,7 @@
 //! Reads a Service's `spec.traffic`.
 
 use super::manifest::{Name, label};
-use super::yaml::Field;
+use super::yaml::{self, Field};
 use std::collections::BTreeSet;
 
 /// As many as a rule of the ingress has backends.
@@ -24,12 +24,7 @@ pub(super) fn read(list: &Field<'_>, saved_as: Option<&str>) -> Vec<Target> {
     let mut targets = Vec::new();
     for entry in entries.into_iter().map(|entry| entry.only("revisionName latestRevision percent tag url")) {
         let (name, latest) = (entry.get("revisionName"), entry.get("latestRevision"));
-        let is_latest = latest.text().and_then(|text| match text.to_ascii_lowercase().as_str() {
-            "true" | "yes" | "on" => Some(true),
-            "false" | "no" | "off" => Some(false),
-            _ => latest.invalid(format_args!("{text:?} is neither true nor false")),
-        });
-        if is_latest == Some(name.exists()) {
+        if yaml::boolean(&latest) == Some(name.exists()) {
             latest.error("set either `latestRevision: true` or revisionName");
         }
         let tag = label(&entry.get("tag"), 63).map(|(tag, _)| tag);

@@ -4,6 +4,7 @@ pub(super) use input::internal::{Errors, Field};
 
 use input::internal::{Dialect, Error};
 use input::yaml::Node;
+use serde_json::json;
 use std::path::Path;
 
 const MIB_MAX: u64 = 4;
@@ -25,4 +26,23 @@ pub(super) fn read(path: &Path) -> Result<Vec<Node>, Error> {
         Ok(text) => Dialect::Bounded.trees(&text).map_err(|error| Error { file, ..error }),
         Err(problem) => Err(Error { file, problem, ..Error::default() }),
     }
+}
+
+pub(super) fn boolean(field: &Field<'_>) -> Option<bool> {
+    let text = field.text()?;
+    match text.to_ascii_lowercase().as_str() {
+        "true" | "yes" | "on" => Some(true),
+        "false" | "no" | "off" => Some(false),
+        _ => field.invalid(format_args!("{text:?} is neither true nor false")),
+    }
+}
+
+/// Whether it has a value other than an empty text, list or mapping.
+pub(super) fn is_set(field: &Field<'_>) -> bool {
+    field.typed(|_, _| None).is_some_and(|value| ![json!(""), json!([]), json!({})].contains(&value))
+}
+
+/// A list in which no item may be empty.
+pub(super) fn texts(field: &Field<'_>) -> Vec<String> {
+    field.items().into_iter().filter_map(|item| item.required().text().map(str::to_owned)).collect()
 }

@@ -1,6 +1,7 @@
 //! Python apps and requests that these tests share.
 
 use std::ffi::OsString;
+use std::process::Command;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU16, Ordering};
 use tests::support::local::Instance;
@@ -39,4 +40,13 @@ pub(crate) fn free_port() -> u16 {
     static NEXT: LazyLock<AtomicU16> = LazyLock::new(|| AtomicU16::new(fastrand::u16(2000..7000)));
     let mut ports = std::iter::repeat_with(|| NEXT.fetch_add(1, Ordering::Relaxed));
     ports.find(|port| std::net::TcpListener::bind(("127.0.0.1", *port)).is_ok()).unwrap()
+}
+
+/// Whether `command` succeeds. If it does not, the test is reported as skipped.
+pub(crate) fn installed(command: &[&str]) -> bool {
+    let found = Command::new(command[0]).args(&command[1..]).output().is_ok_and(|output| output.status.success());
+    if !found {
+        tests::skip(&format!("`{}` fails", command.join(" ")));
+    }
+    found
 }

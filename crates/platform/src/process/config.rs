@@ -33,7 +33,7 @@ pub struct Config {
     /// Gives apps a stdin that never ends instead of `/dev/null`. Development
     /// servers such as esbuild exit at end of file.
     pub keep_stdin_open: bool,
-    /// Fails [`Readiness::Tcp`] while the port closes new connections at once, as
+    /// Fails [`Check::Tcp`] while the port closes new connections at once, as
     /// a port forwarder does until the app behind it listens.
     pub wait_for_forwarders: bool,
 }
@@ -71,10 +71,13 @@ pub struct App {
     pub worker: bool,
     /// The port of an app that ignores `PORT`, which then can have only one pod.
     pub fixed_port: Option<u16>,
-    pub readiness: Readiness,
+    /// A port that the app may open instead of `PORT`. If it does, it can have only one pod.
+    pub container_port: Option<u16>,
+    /// Revisions that must have left before its first pod starts, because they cannot run beside it.
+    pub replaces: Vec<RevisionId>,
+    pub startup: Option<Startup>,
+    pub readiness: Check,
     pub probing: Probing,
-    /// Sent with each [`Readiness::Http`] probe.
-    pub probe_headers: Vec<(HeaderName, HeaderValue)>,
     /// A pod that takes longer to start, or stays unready for as long, is replaced. One whose port
     /// has closed is replaced sooner.
     pub start_timeout: Duration,
@@ -92,9 +95,11 @@ impl App {
             expand: false,
             worker: false,
             fixed_port: None,
-            readiness: Readiness::Tcp,
+            container_port: None,
+            replaces: Vec::new(),
+            startup: None,
+            readiness: Check::Tcp,
             probing: Probing::default(),
-            probe_headers: Vec::new(),
             start_timeout: spec.bounds.progress_deadline,
             initial: spec.bounds.min_scale.max(spec.scale.initial_scale).unsigned_abs(),
             spec: Arc::new(spec),
@@ -102,13 +107,25 @@ impl App {
     }
 }
 
-/// What makes a pod ready; probed on 127.0.0.1 and ::1 at the pod's port.
+/// What a probe tests. Each needs the pod's port to accept a connection, on 127.0.0.1 or ::1.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Readiness {
-    /// Its port accepts a connection. From then on it must stay open.
+pub enum Check {
+    /// Nothing more. From then on the port must stay open.
     Tcp,
-    /// A GET of this path and query returns 200 to 399. The probe repeats while the pod is ready.
-    Http(String),
+    /// A GET of this path and query returns 200 to 399.
+    Http { path: String, headers: Vec<(HeaderName, HeaderValue)> },
+    /// gRPC's health check of this service returns `SERVING`.
+    Grpc(String),
+    /// This command exits with 0. It has the app's directory and variables.
+    Exec(Vec<OsString>),
+}
+
+/// A probe that must pass once, before the readiness probe begins.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Startup {
+    pub check: Check,
+    /// The timeout of one probe.
+    pub attempt: Duration,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

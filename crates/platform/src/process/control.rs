@@ -5,16 +5,41 @@ use super::inspect::Tree;
 use parking_lot::Mutex;
 use policy::revision::RevisionId;
 use policy::world::PodName;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
+use std::fmt;
 use std::sync::Arc;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 
 /// A handle to a process platform. Clones share it.
 #[derive(Clone, Debug)]
 pub struct Control {
     pub(super) commands: mpsc::Sender<Command>,
     pub(super) registry: Arc<Mutex<Registry>>,
+    pub(super) limits: watch::Sender<BTreeMap<RevisionId, Limit>>,
+}
+
+/// What keeps a desired pod from starting.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Limit {
+    MaxPods,
+    /// Terminating pods still count.
+    MaxScale,
+    /// The app listens on this port instead of `PORT`, so it can have only one pod.
+    ContainerPort(u16),
+    /// One of [`App::replaces`] has not left yet.
+    Predecessor,
+}
+
+impl fmt::Display for Limit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Limit::MaxPods => f.write_str("--max-pods"),
+            Limit::MaxScale => f.write_str("max-scale"),
+            Limit::ContainerPort(port) => write!(f, "containerPort {port}"),
+            Limit::Predecessor => f.write_str("the previous revision"),
+        }
+    }
 }
 
 /// The processes of a pod that has become ready.
@@ -38,6 +63,8 @@ impl PodProcess {
 pub(super) struct Registry {
     pub(super) apps: BTreeMap<RevisionId, Arc<App>>,
     pub(super) pids: BTreeMap<PodName, (RevisionId, u32)>,
+    /// The revisions whose app has listened on its container's port.
+    pub(super) pinned: BTreeSet<RevisionId>,
     pub(super) environment: Vec<(OsString, OsString)>,
 }
 
@@ -49,6 +76,8 @@ pub(super) enum Command {
     Update(Vec<App>, Vec<RevisionId>, Reply),
     Pause(RevisionId, bool, Reply),
     Restart(RevisionId, Reply),
+    Shed(RevisionId, Reply),
+    Abort(RevisionId, Reply),
 }
 
 impl Control {
@@ -62,6 +91,17 @@ impl Control {
         let registry = self.registry.lock();
         let own = registry.pids.iter().filter(|(_, (owner, _))| owner == revision);
         own.map(|(pod, (_, pid))| PodProcess { pod: pod.clone(), pid: *pid }).collect()
+    }
+
+    /// Whether two revisions of its service could not run together, as far as is known.
+    pub fn is_exclusive(&self, revision: &RevisionId) -> bool {
+        let registry = self.registry.lock();
+        registry.pinned.contains(revision) || registry.apps.get(revision).is_some_and(|app| app.worker)
+    }
+
+    /// The revisions that lack a desired pod, each with the limit that binds.
+    pub fn limits(&self) -> watch::Receiver<BTreeMap<RevisionId, Limit>> {
+        self.limits.subscribe()
     }
 
     /// Sets variables for every pod that starts from now on. A service's own take precedence.
@@ -90,6 +130,16 @@ impl Control {
     /// Why a new pod did not start. The remaining old pods then stay.
     pub async fn restart(&self, revision: &RevisionId) -> Result<(), String> {
         self.send(|reply| Command::Restart(revision.clone(), reply)).await
+    }
+
+    /// Drains one of a revision's pods. Its next order asks for that pod again, after others have had their turn.
+    pub async fn shed(&self, revision: &RevisionId) -> Result<(), String> {
+        self.send(|reply| Command::Shed(revision.clone(), reply)).await
+    }
+
+    /// Aborts the requests of the terminating pods that keep this revision from starting one.
+    pub async fn abort_blockers(&self, revision: &RevisionId) -> Result<(), String> {
+        self.send(|reply| Command::Abort(revision.clone(), reply)).await
     }
 
     async fn send(&self, command: impl FnOnce(Reply) -> Command) -> Result<(), String> {

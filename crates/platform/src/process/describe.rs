@@ -1,5 +1,6 @@
 //! Parts of the error messages about an app: its command, exit status and ports.
 
+use super::config::{App, Check};
 use super::guard::Exit;
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -57,11 +58,26 @@ fn signal_name(signal: i32) -> Option<&'static str> {
     })
 }
 
+/// What an app fails to do while a probe fails: "pass GET /ready on port 8000".
+pub(super) fn check(check: &Check, port: u16) -> String {
+    match check {
+        Check::Tcp => format!("open port {port}"),
+        Check::Http { path, .. } => format!("pass GET {path} on port {port}"),
+        Check::Grpc(_) => format!("pass the gRPC health check on port {port}"),
+        Check::Exec(command) => {
+            let line = command.split_first().map(|(program, args)| command_line(program, args));
+            format!("open port {port} and pass the probe `{}`", line.unwrap_or_default())
+        }
+    }
+}
+
 /// What to do about an app that opened `listeners` instead of `port` on loopback.
-pub(super) fn port_hint(port: u16, listeners: &BTreeSet<SocketAddr>) -> String {
+pub(super) fn port_hint(app: &App, port: u16, listeners: &BTreeSet<SocketAddr>) -> String {
     const SHOWN_MAX: usize = 8;
-    let advice = match listeners.iter().any(|address| address.port() == port) {
+    let advice = match listeners.iter().any(|it| it.port() == port || Some(it.port()) == app.container_port) {
         true => "make it listen on 127.0.0.1 or ::1",
+        // Only the apps of a file have their variables expanded.
+        false if app.expand => "make it use $PORT, or declare its port as containerPort",
         false => "make it use $PORT or {port}, or set --app-port",
     };
     let shown: Vec<String> = listeners.iter().take(SHOWN_MAX).map(SocketAddr::to_string).collect();

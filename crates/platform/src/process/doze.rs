@@ -1,7 +1,7 @@
 //! Lets a ready pod doze while that is ordered: pages it out, warms it up, and watches its memory.
 
 use super::cgroups::{self, PodCgroup};
-use super::config::Readiness;
+use super::config::Check;
 use super::pod::{PodEvent, PodTask};
 use crate::cgroup::{Cgroup, Reclaimed, problem, swap_bytes};
 use plumbing::internal::WarmUp;
@@ -72,7 +72,7 @@ async fn doze(pod: &PodTask, cgroup: &Result<PodCgroup, String>, (app, sidecar):
     };
     pod.report(PodEvent::Doze(Some(Arc::new(state.clone())))).await;
     let paths = match &pod.app.readiness {
-        Readiness::Http(path) if pod.app.spec.doze_warm.is_empty() => vec![path.clone()],
+        Check::Http { path, .. } if pod.app.spec.doze_warm.is_empty() => vec![path.clone()],
         _ => pod.app.spec.doze_warm.clone(),
     };
     let warm_up = WarmUp { address: sidecar, host: app.to_string(), secret: None, paths };
@@ -84,6 +84,10 @@ async fn doze(pod: &PodTask, cgroup: &Result<PodCgroup, String>, (app, sidecar):
             state.problems.insert(reason::WARM_UP_FAILED.to_owned(), message);
         }
         let Ok(mut usage) = cgroup.usage() else { return };
+        if is_paged_out && state.memory.is_none() && doze::is_undone(before, usage) {
+            state.memory = Some((before, usage));
+            continue;
+        }
         let (before, allowance) = (state.memory.map_or(before, |(first, _)| first), doze::allowance(usage));
         state.memory = Some((before, usage));
         report(&state).await;

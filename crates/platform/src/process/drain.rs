@@ -12,14 +12,41 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 use tracing::warn;
 
+/// Time for the activator to send the requests for which it has already chosen a terminating pod.
+const DISPATCH_TIME: Duration = Duration::from_millis(250);
+
 /// The state that the reconciler wants for a pod. It only advances, in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Desired {
     Run,
     /// Stop once no proxy holds the pod, which is terminating since this snapshot version.
-    Drain(u64),
+    Drain(u64, Urgency),
     /// Stop without draining, because the platform is shutting down.
     StopNow,
+}
+
+/// How much a terminating pod is in the way of another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Urgency {
+    None,
+    /// Its WebSockets are closed, because they may never end. Its requests finish.
+    Blocking,
+    /// Its requests are aborted too, because others have waited long for its place.
+    Overdue,
+}
+
+impl Desired {
+    /// The later of the two states. A drain keeps its first version.
+    pub(super) fn advanced(self, to: Desired) -> Desired {
+        match (self, to) {
+            (Desired::Drain(version, urgency), Desired::Drain(_, other)) => Desired::Drain(version, urgency.max(other)),
+            _ => self.max(to),
+        }
+    }
+
+    fn urgency(self) -> Urgency {
+        if let Desired::Drain(_, urgency) = self { urgency } else { Urgency::None }
+    }
 }
 
 pub(super) async fn stop_requested(desired: &mut watch::Receiver<Desired>) {
@@ -33,10 +60,11 @@ pub(super) async fn stop(pod: &mut PodTask, launched: &mut Launched, sidecar: Op
         tokio::select! {
             // If the process exits, no request is left to wait for.
             _ = launched.process.ended() => {}
-            () = drained(pod) => {}
+            () = drained(pod, &sidecar) => {}
         }
         sidecar.shutdown.cancel();
-        if timeout(pod.shared.config.sidecar_timeout, &mut sidecar.ended).await.is_err() {
+        let is_overdue = pod.desired.borrow().urgency() == Urgency::Overdue;
+        if !is_overdue && timeout(pod.shared.config.sidecar_timeout, &mut sidecar.ended).await.is_err() {
             warn!(pod = %pod.name, "the sidecar did not close in time");
         }
     }
@@ -45,17 +73,25 @@ pub(super) async fn stop(pod: &mut PodTask, launched: &mut Launched, sidecar: Op
     launched.finish_output().await;
 }
 
-/// Waits until no proxy holds the pod, the drain times out, or the platform shuts down.
-async fn drained(pod: &mut PodTask) {
+/// Waits until no proxy holds the pod, the drain times out or is overdue, or the platform shuts down.
+async fn drained(pod: &PodTask, sidecar: &Seat) {
     let mut holding = pod.shared.links.holding.clone();
     let mut desired = pod.desired.clone();
-    let Desired::Drain(version) = *desired.borrow() else {
+    let Desired::Drain(version, _) = *desired.borrow() else {
         return;
     };
     let name = Arc::clone(&pod.name);
     let has_let_go = |holding: &Arc<Holding>| holding.has_let_go(&name, version);
     let limit = longest_request(&pod.app.spec.timeouts);
+    let mut urgency = desired.clone();
+    let overdue = async {
+        let _ = urgency.wait_for(|desired| desired.urgency() >= Urgency::Blocking).await;
+        tokio::time::sleep(DISPATCH_TIME).await;
+        sidecar.shutdown.cancel();
+        let _ = urgency.wait_for(|desired| desired.urgency() == Urgency::Overdue).await;
+    };
     tokio::select! {
+        () = overdue => warn!(pod = %pod.name, "aborting the pod's requests, because others wait for its replacement"),
         // An error means that the proxy is gone.
         _ = holding.wait_for(has_let_go) => {}
         () = after(limit) => {

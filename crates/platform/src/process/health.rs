@@ -1,10 +1,14 @@
 //! Watches a pod that has become ready, until it needs replacing.
 
-use super::config::Readiness;
+use super::config::Check;
+use super::exec::Exec;
+use super::owner::Owner;
 use super::pod::{PodEvent, PodTask};
-use super::readiness::{Miss, Probe};
+use super::probe::{Miss, Probe};
+use http::header::{HeaderName, HeaderValue, USER_AGENT};
 use std::io::ErrorKind;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpSocket;
 use tokio::time::{Instant, sleep};
@@ -16,14 +20,31 @@ const UNREADY_PERIOD: Duration = Duration::from_millis(200);
 /// wrapper such as nodemon may be restarting the server itself.
 const REOPEN_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// A process that has become ready.
+pub(super) struct Watched {
+    pub(super) app: SocketAddr,
+    pub(super) sidecar: SocketAddr,
+    pub(super) start_took: Duration,
+    pub(super) owner: Option<Owner>,
+    pub(super) exec: Arc<Exec>,
+}
+
 /// Reports changes of readiness, and returns when the pod has been unready for too long.
-pub(super) async fn watch(pod: &PodTask, app: SocketAddr, sidecar: SocketAddr, start_took: Duration) {
+pub(super) async fn watch(pod: &PodTask, watched: Watched) {
+    let Watched { app, sidecar, start_took, mut owner, exec } = watched;
     let (probing, start_timeout) = (pod.probing(), pod.app.start_timeout);
     let mut last_passed = Instant::now();
     let mut unready_since: Option<Instant> = None;
     loop {
         sleep(if unready_since.is_some() { probing.period.min(UNREADY_PERIOD) } else { probing.period }).await;
-        let Err(miss) = check(pod, app, sidecar).await else {
+        if let Some(owner) = &mut owner
+            && let Err(cause) = owner.check(app).await
+        {
+            return warn!(pod = %pod.name, cause, "replacing the pod");
+        }
+        let Err(miss) =
+            check(Probe { app, check: &pod.app.readiness, attempt: probing.attempt, exec: &exec }, sidecar).await
+        else {
             last_passed = Instant::now();
             if unready_since.take().is_some() {
                 info!(pod = %pod.name, "pod ready again");
@@ -46,15 +67,23 @@ pub(super) async fn watch(pod: &PodTask, app: SocketAddr, sidecar: SocketAddr, s
     }
 }
 
-async fn check(pod: &PodTask, app: SocketAddr, sidecar: SocketAddr) -> Result<(), Miss> {
-    let attempt = pod.probing().attempt;
+async fn check(probe: Probe<'_>, sidecar: SocketAddr) -> Result<(), Miss> {
     // A port that NAT forwards has no listener, so only a connection can check it.
-    if !is_bound(app) {
-        Probe { app, readiness: &Readiness::Tcp, headers: &[], attempt }.once().await?;
+    if !is_bound(probe.app) {
+        Probe { check: &Check::Tcp, ..probe }.once().await?;
     }
-    match &pod.app.readiness {
-        Readiness::Tcp => Ok(()),
-        readiness => Probe { app: sidecar, readiness, headers: &[], attempt }.through_sidecar().await,
+    match probe.check {
+        Check::Tcp => Ok(()),
+        // The sidecar probes its app, because a direct probe would wait behind the sidecar's idle connection if
+        // the app serves one at a time. With any other user agent it would forward the probe, and count it.
+        Check::Http { path, .. } => {
+            let headers = vec![
+                (USER_AGENT, HeaderValue::from_static("kube-probe/zeroscale")),
+                (HeaderName::from_static("k-network-probe"), HeaderValue::from_static("queue")),
+            ];
+            Probe { app: sidecar, check: &Check::Http { path: path.clone(), headers }, ..probe }.once().await.map(drop)
+        }
+        Check::Grpc(_) | Check::Exec(_) => probe.once().await.map(drop),
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
@@ -50,9 +51,38 @@ impl Tree {
         listeners.filter(|(_, socket)| open.contains(socket)).map(|(address, _)| address).collect()
     }
 
+    pub(super) fn has_socket(&self, inode: u32) -> bool {
+        self.pids.iter().any(|pid| has_socket(*pid, inode))
+    }
+
     fn descriptors(&self) -> impl Iterator<Item = PathBuf> {
         self.pids.iter().flat_map(|pid| entries(*pid, "fd"))
     }
+}
+
+pub(super) fn has_socket(pid: u32, inode: u32) -> bool {
+    let link = PathBuf::from(format!("socket:[{inode}]"));
+    entries(pid, "fd").flat_map(fs::read_link).any(|open| open == link)
+}
+
+/// The name of a process's program, which the kernel cuts at 15 bytes.
+pub(super) fn name(pid: u32) -> String {
+    fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default().trim_end().to_owned()
+}
+
+pub(super) fn parent(pid: u32) -> Option<u32> {
+    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+    stat.rsplit_once(") ")?.1.split(' ').nth(1)?.parse().ok()
+}
+
+/// False for a process of another user, and for one that has changed its user.
+pub(super) fn is_visible(pid: u32) -> bool {
+    let denied = |error: io::Error| error.kind() == io::ErrorKind::PermissionDenied;
+    !fs::read_link(format!("/proc/{pid}/fd/1")).is_err_and(denied)
+}
+
+pub(super) fn all_pids() -> impl Iterator<Item = u32> {
+    fs::read_dir("/proc").into_iter().flatten().flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok())
 }
 
 fn entries(pid: u32, folder: &'static str) -> impl Iterator<Item = PathBuf> {

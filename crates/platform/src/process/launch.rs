@@ -4,6 +4,7 @@ use super::Shared;
 use super::cgroups::PodCgroup;
 use super::config::App;
 use super::describe;
+use super::exec::Exec;
 use super::expand::expand;
 use super::guard::{Launch, Process, Spawn};
 use super::output::{LastLine, Pump, Stream};
@@ -32,9 +33,28 @@ pub(super) struct Launched {
     pub(super) command: String,
     /// Set for an app that may doze. The error says why it has none.
     pub(super) cgroup: Option<Result<PodCgroup, String>>,
+    pub(super) exec: Arc<Exec>,
     last_line: Arc<LastLine>,
     /// The readers of its output.
     pumps: JoinSet<()>,
+}
+
+/// What is replaced in a command.
+#[derive(Clone, Copy)]
+pub(super) struct CommandLine {
+    pub(super) port: Option<u16>,
+    pub(super) expand: bool,
+}
+
+impl CommandLine {
+    /// The program and its arguments.
+    pub(super) fn fill(self, command: &[OsString], env: &[(OsString, OsString)]) -> (OsString, Vec<OsString>) {
+        let mut parts = command.iter().map(|part| {
+            let part = self.port.map_or_else(|| part.clone(), |port| with_port(part, port));
+            if self.expand { expand(&part, env) } else { part }
+        });
+        (parts.next().unwrap_or_default(), parts.collect())
+    }
 }
 
 /// How long to wait for remaining output after a process exits.
@@ -50,12 +70,8 @@ impl Launched {
         };
         let number = port.as_ref().map(Port::number);
         let env = environment(shared, app, number);
-        let mut line = app.command.iter().map(|part| {
-            let part = number.map_or_else(|| part.clone(), |number| with_port(part, number));
-            if app.expand { expand(&part, &env) } else { part }
-        });
-        let program = line.next().unwrap_or_default();
-        let args: Vec<OsString> = line.collect();
+        let line = CommandLine { port: number, expand: app.expand };
+        let (program, args) = line.fill(&app.command, &env);
         let command = describe::command_line(&program, &args);
         let last_line = Arc::default();
         let mut pumps = JoinSet::new();
@@ -86,11 +102,12 @@ impl Launched {
                 keep_stdin_open: shared.config.keep_stdin_open,
             },
         };
+        let exec = Arc::new(Exec::like(&launch.spawn, shared.guard.clone(), line));
         let since = Instant::now();
         let process = shared.guard.spawn(launch).await;
         // Lets the spawn request go out before the caller sets up the probe and sidecar.
         yield_now().await;
-        Ok(Launched { process, port, since, command, cgroup, last_line, pumps })
+        Ok(Launched { process, port, since, command, cgroup, exec, last_line, pumps })
     }
 
     /// Waits a little for the last output of a process that is gone.

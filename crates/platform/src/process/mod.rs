@@ -11,6 +11,7 @@ pub(crate) mod control;
 mod describe;
 pub(crate) mod doze;
 mod drain;
+mod exec;
 mod expand;
 pub mod guard;
 mod health;
@@ -18,19 +19,21 @@ mod inspect;
 mod launch;
 mod names;
 mod output;
+mod owner;
 mod pause;
 mod pod;
 mod port;
+mod probe;
 mod readiness;
 mod reconcile;
 mod revision;
 pub(crate) mod setup;
 
 pub use crate::released::process::{
-    Config, Control, Extras, Links, Options, SeatRequest, Service, start, start_controlled, start_with,
+    Config, Control, Extras, Links, Options, Readiness, SeatRequest, Service, start, start_controlled, start_with,
 };
 pub use backoff::Backoff;
-pub use config::{GuardCommand, Probing, Readiness, Seat};
+pub use config::{GuardCommand, Probing, Seat};
 pub use control::PodProcess;
 pub use output::{Line, Output, Sink, Stream};
 

@@ -2,20 +2,25 @@
 //! to the reconciler.
 
 use super::Shared;
-use super::config::{App, Probing, Seat, SidecarRequest};
+use super::config::{App, Check, Probing, Seat, SidecarRequest, Startup};
 use super::drain::{self, Desired};
+use super::exec::Exec;
 use super::guard::{End, Exit};
+use super::health::Watched;
 use super::inspect::Tree;
 use super::launch::Launched;
-use super::readiness::{Miss, Passed, Probe};
+use super::owner::{ContainerPort, Owner};
+use super::probe::{Miss, Probe};
+use super::readiness::{Passed, until_passed};
 use super::revision::NO_ADDRESS;
 use super::{describe, doze, health};
 use parking_lot::Mutex;
+use plumbing::internal::listener;
 use policy::internal::doze::Doze;
 use policy::revision::RevisionId;
 use policy::world::{PodName, TroubleKind};
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -29,6 +34,8 @@ pub(super) enum PodEvent {
     Ready { address: SocketAddr, start_took: Duration },
     /// The readiness probe fails, but the process is still running.
     Unready,
+    /// The app listens on this port instead of `PORT`.
+    Pinned(u16),
     /// The pod dozes, or with `None` has woken.
     Doze(Option<Arc<Doze>>),
     /// The pod stayed unready, and should be drained and replaced.
@@ -81,6 +88,16 @@ enum RunEnd {
     Ended(End),
     /// The start timed out or the sidecar failed, so the process must be restarted.
     Failed(Failure),
+    /// Another program has the port, so the process must be restarted on another.
+    PortTaken(String),
+}
+
+/// A server that has passed its probes.
+struct Started {
+    took: Duration,
+    passed: Passed,
+    owner: Option<Owner>,
+    sidecar: Seat,
 }
 
 impl PodTask {
@@ -126,6 +143,11 @@ impl PodTask {
                 drop(sidecar);
                 self.crashed(launched, end, was_ready).await;
             }
+            RunEnd::PortTaken(text) => {
+                launched.process.stop(self.app.spec.stop_timeout).await;
+                let advice = if self.app.expand { "" } else { "; if the command has it started, set --app-port" };
+                self.count_failure(format!("`{}` cannot serve: {text}{advice}", launched.command), false).await;
+            }
             RunEnd::Failed(failure) => {
                 self.report(PodEvent::Lost).await;
                 drop(sidecar);
@@ -148,12 +170,17 @@ impl PodTask {
         app: SocketAddr,
         sidecar: &mut Option<Seat>,
     ) -> (RunEnd, Option<Duration>) {
-        let (start_took, passed, given) = match self.start_up(launched, app).await {
+        let Started { took, passed, owner, sidecar: given } = match self.start_up(launched, app).await {
             Ok(started) => started,
             Err(run_end) => return (run_end, None),
         };
-        let ready_since = Instant::now();
-        let run_end = self.while_ready(launched, passed.app, sidecar.insert(given), start_took).await;
+        if passed.app.port() != app.port() {
+            self.report(PodEvent::Pinned(passed.app.port())).await;
+        }
+        let (ready_since, sidecar) = (Instant::now(), sidecar.insert(given));
+        let exec = launched.exec.clone();
+        let watched = Watched { app: passed.app, sidecar: sidecar.address, start_took: took, owner, exec };
+        let run_end = self.while_ready(launched, sidecar, watched).await;
         (run_end, (!passed.was_never_accepted()).then(|| ready_since.elapsed()))
     }
 
@@ -187,38 +214,54 @@ impl PodTask {
         self.report(PodEvent::Ready { address, start_took }).await;
     }
 
-    /// Waits concurrently for the readiness probe to pass and for the sidecar to start.
-    async fn start_up(&self, launched: &mut Launched, app: SocketAddr) -> Result<(Duration, Passed, Seat), RunEnd> {
-        let since = launched.since;
+    /// Waits concurrently for the probes to pass and for the sidecar to start.
+    async fn start_up(&self, launched: &mut Launched, app: SocketAddr) -> Result<Started, RunEnd> {
+        let (since, exec, started) = (launched.since, launched.exec.clone(), launched.process.started());
         let progress = Mutex::new(Progress::default());
-        let (readiness, headers) = (&self.app.readiness, &self.app.probe_headers);
-        let probe = Probe { app, readiness, headers, attempt: self.probing().attempt };
-        let started = launched.process.started();
-        let passed = async {
-            let missed = |miss| progress.lock().miss = Some(miss);
-            let pid = if self.shared.config.wait_for_forwarders { started.await } else { None };
-            let passed = probe.until_passed(&self.shared.crowd, pid, missed).await;
-            let took = since.elapsed();
+        let probed = async {
+            let pid = started.await;
+            let passed = self.probe(app, pid, &exec, &progress).await;
+            // The user vouches for a fixed port, which a daemon may open for the command.
+            let mut owner = pid.filter(|_| self.app.fixed_port.is_none()).map(|pid| Owner::new(self.name.clone(), pid));
+            if let Some(owner) = &mut owner {
+                owner.check(passed.app).await.map_err(RunEnd::PortTaken)?;
+            }
             progress.lock().passed = true;
-            Ok((took, passed))
+            Ok((since.elapsed(), passed, owner))
         };
+        let sidecar = async |app| self.request_sidecar(app).await.map_err(|error| self.sidecar_failure(&error));
         let mut desired = self.desired.clone();
         let both = async {
-            let ((took, passed), sidecar) = tokio::try_join!(passed, self.request_sidecar(app))?;
-            // An app on ::1 needs a sidecar that connects there.
-            let sidecar = if passed.app == app { sidecar } else { self.request_sidecar(passed.app).await? };
-            io::Result::Ok((took, passed, sidecar))
+            let ((took, passed, owner), first) = tokio::try_join!(probed, sidecar(app))?;
+            // An app on ::1 or on its container's port needs a sidecar that connects there.
+            let sidecar = if passed.app == app { first } else { sidecar(passed.app).await? };
+            Ok(Started { took, passed, owner, sidecar })
         };
         tokio::select! {
             biased;
             end = launched.process.ended() => Err(RunEnd::Ended(end)),
             () = drain::stop_requested(&mut desired) => Err(RunEnd::Stop),
-            outcome = timeout(self.app.start_timeout, both) => match outcome {
-                Ok(Ok(both)) => Ok(both),
-                Ok(Err(error)) => Err(RunEnd::Failed(self.sidecar_failure(&error))),
-                Err(_) => Err(RunEnd::Failed(self.timeout_failure(launched, app.port(), &progress.lock()))),
-            },
+            outcome = timeout(self.app.start_timeout, both) => outcome.unwrap_or_else(|_| {
+                Err(RunEnd::Failed(self.timeout_failure(launched, app.port(), &progress.lock())))
+            }),
         }
+    }
+
+    /// Waits for the startup probe, and then for the readiness probe.
+    async fn probe(&self, app: SocketAddr, pid: Option<u32>, exec: &Exec, progress: &Mutex<Progress>) -> Passed {
+        let (crowd, waits) = (&self.shared.crowd, pid.filter(|_| self.shared.config.wait_for_forwarders));
+        let missed = |miss| progress.lock().miss = Some(miss);
+        let mut container_port = self.app.container_port.zip(pid).map(|(port, pid)| ContainerPort::new(port, pid));
+        let mut readiness = Probe { app, check: &self.app.readiness, attempt: self.probing().attempt, exec };
+        if let Some(Startup { check, attempt }) = &self.app.startup {
+            let startup = Probe { check, attempt: *attempt, ..readiness };
+            let passed = until_passed(startup, crowd, waits, container_port.take(), missed).await;
+            if *readiness.check == Check::Tcp {
+                return passed;
+            }
+            (readiness.app, progress.lock().has_started) = (passed.app, true);
+        }
+        until_passed(readiness, crowd, waits, container_port, missed).await
     }
 
     async fn request_sidecar(&self, app: SocketAddr) -> io::Result<Seat> {
@@ -230,17 +273,12 @@ impl PodTask {
     }
 
     /// Reports the pod as ready, and watches its health until the run ends.
-    async fn while_ready(
-        &self,
-        launched: &mut Launched,
-        app: SocketAddr,
-        sidecar: &mut Seat,
-        start_took: Duration,
-    ) -> RunEnd {
+    async fn while_ready(&self, launched: &mut Launched, sidecar: &mut Seat, watched: Watched) -> RunEnd {
+        let Watched { app, start_took, .. } = watched;
         self.ready(launched.process.pid(), Some(app.port()), sidecar.address, start_took).await;
         let mut desired = self.desired.clone();
         let watching = async {
-            health::watch(self, app, sidecar.address, start_took).await;
+            health::watch(self, watched).await;
             self.report(PodEvent::Replace).await;
             std::future::pending::<std::convert::Infallible>().await
         };
@@ -276,13 +314,23 @@ impl PodTask {
         launched.finish_output().await;
         let (command, stderr_suffix) = (&launched.command, launched.stderr_suffix());
         let exit = describe::exit(exit);
-        let text = format!("`{command}` {exit} after {ran:.1?}{stderr_suffix}");
+        let busy = self
+            .app
+            .container_port
+            .filter(|port| !was_ready && listener((Ipv4Addr::LOCALHOST, *port).into()).is_some());
+        let hint = busy.map(|port| format!("; its containerPort {port} is in use, so it must listen on $PORT"));
+        let text = format!("`{command}` {exit} after {ran:.1?}{}{stderr_suffix}", hint.unwrap_or_default());
+        self.count_failure(text, was_ready).await;
+    }
+
+    /// Logs a failure that the next process may not have, and reports it once it has repeated.
+    async fn count_failure(&mut self, text: String, was_ready: bool) {
         warn!(pod = %self.name, "{text}");
         self.failures = self.failures.saturating_add(1);
         self.failed_starts = if was_ready { 0 } else { self.failed_starts.saturating_add(1) };
         if self.failed_starts >= CRASHES_MAX {
             let text = format!("{text} ({} times in a row)", self.failed_starts);
-            self.report(PodEvent::Failed(Failure { kind, text })).await;
+            self.report(PodEvent::Failed(Failure { kind: TroubleKind::StartFailed, text })).await;
         }
     }
 
@@ -292,26 +340,23 @@ impl PodTask {
         self.report(PodEvent::Failed(failure)).await;
     }
 
-    fn sidecar_failure(&self, error: &io::Error) -> Failure {
+    fn sidecar_failure(&self, error: &io::Error) -> RunEnd {
         let text = format!("cannot start the sidecar of pod {}: {error}", self.name);
-        Failure { kind: TroubleKind::StartFailed, text }
+        RunEnd::Failed(Failure { kind: TroubleKind::StartFailed, text })
     }
 
     fn timeout_failure(&self, launched: &Launched, port: u16, progress: &Progress) -> Failure {
         let limit = self.app.start_timeout;
         let command = &launched.command;
-        let text = match (progress.passed, &self.app.readiness, progress.miss) {
-            (true, ..) => format!("the sidecar of pod {} did not start within {limit:?}", self.name),
-            (_, _, None) => format!("`{command}` did not respond on port {port} within {limit:?}"),
-            (_, super::Readiness::Tcp, Some(miss)) => {
-                format!("`{command}` did not open port {port} within {limit:?}: {miss}")
-            }
-            (_, super::Readiness::Http(path), Some(miss)) => {
-                format!("`{command}` did not pass GET {path} on port {port} within {limit:?}: {miss}")
-            }
+        let startup = self.app.startup.as_ref().filter(|_| !progress.has_started);
+        let check = startup.map_or(&self.app.readiness, |startup| &startup.check);
+        let text = match &progress.miss {
+            _ if progress.passed => format!("the sidecar of pod {} did not start within {limit:?}", self.name),
+            None => format!("`{command}` did not respond on port {port} within {limit:?}"),
+            Some(miss) => format!("`{command}` did not {} within {limit:?}: {miss}", describe::check(check, port)),
         };
         let refused = !progress.passed && progress.miss == Some(Miss::Refused);
-        let hint = refused.then(|| describe::port_hint(port, &Tree::of(launched.process.pid()).listeners()));
+        let hint = refused.then(|| describe::port_hint(&self.app, port, &Tree::of(launched.process.pid()).listeners()));
         let text = text + &hint.unwrap_or_default() + &launched.stderr_suffix();
         Failure { kind: TroubleKind::StartTimeout, text }
     }
@@ -326,6 +371,8 @@ impl PodTask {
 /// How far a start has come, for the timeout message.
 #[derive(Debug, Default)]
 struct Progress {
+    /// The startup probe has passed.
+    has_started: bool,
     passed: bool,
     miss: Option<Miss>,
 }

@@ -1,18 +1,23 @@
 //! Picks free ports for apps below the kernel's ephemeral range, so that no outgoing connection
 //! takes a port before the app binds it, or connects to itself.
 
-use parking_lot::Mutex;
-use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::ops::Range;
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{self as unix, UnixDatagram};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 /// A port that is reserved for one pod until this is dropped.
 #[derive(Debug)]
-pub(super) struct Port(u16);
+pub(super) struct Port {
+    number: u16,
+    /// An abstract socket named after the port. All instances in the network namespace see it, and
+    /// it is gone with its process.
+    _reservation: UnixDatagram,
+}
 
 impl Port {
     /// Reserves a random free port.
@@ -46,35 +51,27 @@ impl Port {
     }
 
     fn claim(number: u16) -> Option<Port> {
-        let unclaimed = TAKEN.lock().insert(number);
-        unclaimed.then(|| Port(number)).filter(Port::is_free)
+        let name = unix::SocketAddr::from_abstract_name(format!("zeroscale-port-{number}")).ok()?;
+        let _reservation = UnixDatagram::bind_addr(&name).ok()?;
+        is_free(number).then_some(Port { number, _reservation })
     }
 
     pub(super) fn number(&self) -> u16 {
-        self.0
+        self.number
     }
 
     pub(super) fn address(&self) -> SocketAddr {
-        SocketAddr::from((Ipv4Addr::LOCALHOST, self.0))
-    }
-
-    /// True when an app could listen on it, at any address of this machine.
-    fn is_free(&self) -> bool {
-        let four = TcpListener::bind((Ipv4Addr::UNSPECIFIED, self.0)).map(drop);
-        let six = TcpListener::bind((Ipv6Addr::UNSPECIFIED, self.0)).map(drop);
-        // Without IPv6 the second bind fails with another error, which is fine.
-        four.is_ok() && !six.is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse)
+        SocketAddr::from((Ipv4Addr::LOCALHOST, self.number))
     }
 }
 
-impl Drop for Port {
-    fn drop(&mut self) {
-        TAKEN.lock().remove(&self.0);
-    }
+/// True when an app could listen on the port, at any address of this machine.
+fn is_free(port: u16) -> bool {
+    let four = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).map(drop);
+    let six = TcpListener::bind((Ipv6Addr::UNSPECIFIED, port)).map(drop);
+    // Without IPv6 the second bind fails with another error, which is fine.
+    four.is_ok() && !six.is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse)
 }
-
-/// The reserved ports. They are global because tests run several platforms in one process.
-static TAKEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
 
 /// How long a fixed port may stay in use: a container runtime releases it after
 /// the command that started the container has exited.
@@ -102,6 +99,7 @@ fn usable(kernels: &str) -> Range<u32> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::collections::BTreeSet;
 
     #[test]
     fn ports_avoid_the_ephemeral_range_if_possible() {
@@ -122,7 +120,6 @@ mod tests {
     #[test]
     fn a_port_with_a_listener_is_not_free() {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-        let port = std::mem::ManuallyDrop::new(Port(listener.local_addr().unwrap().port()));
-        assert!(!port.is_free());
+        assert!(!is_free(listener.local_addr().unwrap().port()));
     }
 }

@@ -2,10 +2,10 @@
 //! publishes snapshots.
 
 use super::config::App;
-use super::control::{Command, Reply};
-use super::drain::Desired;
+use super::control::{Command, Limit, Reply};
+use super::drain::{Desired, Urgency};
 use super::names::Names;
-use super::pod::{PodTask, Report};
+use super::pod::{PodEvent, PodTask, Report};
 use super::revision::Revision;
 use super::{HARD_MAX_PODS, Shared, doze, launch};
 use policy::internal::{Order, Snapshot};
@@ -31,6 +31,7 @@ pub(super) struct Reconciler {
     report_sender: mpsc::Sender<Report>,
     reports: mpsc::Receiver<Report>,
     world: watch::Sender<Arc<Snapshot>>,
+    limits: watch::Sender<BTreeMap<RevisionId, Limit>>,
     /// Pods that `max_pods` blocked at the last count.
     over_limit: u32,
     /// Sent after the next snapshot.
@@ -41,7 +42,11 @@ pub(super) struct Reconciler {
 
 impl Reconciler {
     /// Starts the initial pods and publishes the first snapshot.
-    pub(super) fn new(apps: Vec<App>, shared: Arc<Shared>) -> Reconciler {
+    pub(super) fn new(
+        apps: Vec<App>,
+        shared: Arc<Shared>,
+        limits: watch::Sender<BTreeMap<RevisionId, Limit>>,
+    ) -> Reconciler {
         let config = &shared.config;
         let limit = if config.max_pods == 0 { HARD_MAX_PODS } else { config.max_pods };
         let (report_sender, reports) = mpsc::channel(REPORTS_MAX);
@@ -55,6 +60,7 @@ impl Reconciler {
             report_sender,
             reports,
             world: watch::channel(Arc::default()).0,
+            limits,
             over_limit: 0,
             replies: Vec::new(),
             version: 0,
@@ -83,6 +89,9 @@ impl Reconciler {
                 () = shutdown.cancelled(), if !self.stopping => self.stop_all(),
                 Some(report) = self.reports.recv() => {
                     let now = self.now();
+                    if let PodEvent::Pinned(_) = report.event {
+                        self.shared.registry.lock().pinned.insert(report.revision.clone());
+                    }
                     if let Some(revision) = self.revisions.get_mut(&report.revision) {
                         revision.apply_event(&report.pod, report.event, now);
                     }
@@ -124,12 +133,12 @@ impl Reconciler {
             return false;
         };
         // No pod is started only to doze.
-        let wanted = if revision.paused || revision.removed || (doze && revision.wanted == 0) { 0 } else { wanted };
+        let wanted = if revision.paused || revision.removed || (doze && revision.ordered == 0) { 0 } else { wanted };
         revision.doze.send_if_modified(|dozes| std::mem::replace(dozes, doze) != doze);
-        let scaled = revision.wanted != wanted;
+        let scaled = revision.ordered != wanted;
         if scaled {
-            info!(revision = %id, from = revision.wanted, to = wanted, %reason, "pods wanted");
-            revision.want(wanted);
+            info!(revision = %id, from = revision.ordered, to = wanted, %reason, "pods wanted");
+            revision.want(wanted, now);
             revision.shrink(&go_first, now);
         }
         let switched = revision.set_path(path, now);
@@ -167,14 +176,29 @@ impl Reconciler {
             Command::Restart(id, reply) => {
                 self.revisions.entry(id).and_modify(|revision| revision.restart(reply, now));
             }
+            Command::Shed(id, reply) => {
+                self.revisions.entry(id).and_modify(|revision| {
+                    revision.want(revision.staying().saturating_sub(1), now);
+                    revision.shrink(&[], now);
+                });
+                self.replies.push(reply);
+            }
+            Command::Abort(id, reply) => {
+                self.revisions
+                    .get(&id)
+                    .into_iter()
+                    .for_each(|revision| self.hurry_blockers(revision, Urgency::Overdue));
+                self.replies.push(reply);
+            }
         }
     }
 
-    fn put(&mut self, app: App) {
+    fn put(&mut self, mut app: App) {
+        app.replaces.retain(|id| self.revisions.contains_key(id));
         let (id, app) = (app.revision.clone(), Arc::new(app));
         self.shared.registry.lock().apps.insert(id.clone(), app.clone());
         if let Some(revision) = self.revisions.get_mut(&id) {
-            (revision.app, revision.removed) = (app, false);
+            (revision.predecessors, revision.app, revision.removed) = (app.replaces.clone(), app, false);
         } else {
             launch::warn_if_missing(&app);
             if let Some(obstacle) = (!app.spec.doze.is_zero()).then(doze::obstacle).flatten() {
@@ -205,35 +229,56 @@ impl Reconciler {
 
     /// Starts missing pods, publishes a snapshot, and then signals the terminating pods.
     fn settle(&mut self) {
+        self.drop_removed();
         if !self.stopping {
             self.grow();
         }
         let now = self.now();
-        self.revisions.retain(|id, revision| {
-            self.replies.extend(revision.advance_restart(now));
-            let gone = revision.removed && revision.len() == 0;
-            if gone {
-                self.shared.registry.lock().apps.remove(id);
-            }
-            !gone
-        });
+        self.replies.extend(self.revisions.values_mut().flat_map(|revision| revision.advance_restart(now)));
         self.publish();
         for reply in self.replies.drain(..) {
             let _ = reply.send(Ok(()));
         }
-        let desired = if self.stopping { Desired::StopNow } else { Desired::Drain(self.version) };
+        let desired = if self.stopping { Desired::StopNow } else { Desired::Drain(self.version, Urgency::None) };
         for revision in self.revisions.values() {
             revision.signal_terminating(desired);
+            self.hurry_blockers(revision, Urgency::Blocking);
         }
     }
 
+    fn drop_removed(&mut self) {
+        let now = self.now();
+        let gone: Vec<_> = self.revisions.extract_if(.., |_, it| it.removed && it.len() == 0).collect();
+        for (id, mut revision) in gone {
+            self.replies.extend(revision.advance_restart(now));
+            self.revisions.values_mut().for_each(|other| other.predecessors.retain(|it| *it != id));
+            let mut registry = self.shared.registry.lock();
+            registry.apps.remove(&id);
+            registry.pinned.remove(&id);
+        }
+    }
+
+    /// Shortens the drain of the terminating pods that keep a stalled revision from starting one.
+    fn hurry_blockers(&self, revision: &Revision, urgency: Urgency) {
+        let blockers: Vec<&Revision> = match revision.limit().filter(|_| revision.is_stalled()) {
+            None => return,
+            Some(Limit::MaxScale | Limit::ContainerPort(_)) => vec![revision],
+            Some(Limit::Predecessor) => revision.predecessors.iter().filter_map(|id| self.revisions.get(id)).collect(),
+            Some(Limit::MaxPods) => {
+                let leaving = self.revisions.values().filter_map(|it| Some((it.leaving_since()?, it)));
+                leaving.min_by_key(|(since, _)| *since).map(|(_, it)| it).into_iter().collect()
+            }
+        };
+        blockers.into_iter().for_each(|blocker| blocker.signal_terminating(Desired::Drain(self.version, urgency)));
+    }
+
     /// Adds each pod to the revision that has the fewest, so that a large revision cannot starve
-    /// others.
+    /// others. Among equals, the one that has waited longest is first.
     fn grow(&mut self) {
         let mut capacity = self.max_pods.saturating_sub(self.revisions.values().map(Revision::len).sum());
         while capacity > 0 {
             let lacking = self.revisions.iter().filter(|(_, revision)| revision.may_grow());
-            let Some((id, _)) = lacking.min_by_key(|(_, revision)| revision.staying()) else {
+            let Some((id, _)) = lacking.min_by_key(|(_, revision)| (revision.staying(), revision.wanted_since)) else {
                 break;
             };
             let id = id.clone();
@@ -241,7 +286,7 @@ impl Reconciler {
             capacity -= 1;
         }
         self.make_room();
-        let waiting = self.revisions.values().map(Revision::missing).sum();
+        let waiting = self.revisions.values().map(Revision::over_limit).sum();
         if waiting != self.over_limit {
             self.over_limit = waiting;
             info!(waiting, max_pods = self.max_pods, "pods blocked by --max-pods");
@@ -250,7 +295,7 @@ impl Reconciler {
 
     /// Stops the pods that have dozed longest, if `max_pods` keeps other pods from starting.
     fn make_room(&mut self) {
-        let blocked: u32 = self.revisions.values().filter(|it| it.may_grow()).map(Revision::missing).sum();
+        let blocked: u32 = self.revisions.values().map(Revision::over_limit).sum();
         let leaving: u32 = self.revisions.values().map(Revision::leaving).sum();
         let now = self.now();
         for _ in leaving..blocked {
@@ -283,6 +328,8 @@ impl Reconciler {
     }
 
     fn publish(&mut self) {
+        let limits = self.revisions.iter().filter_map(|(id, it)| it.limit().map(|limit| (id.clone(), limit))).collect();
+        self.limits.send_if_modified(|current| std::mem::replace(current, limits) != *current);
         let mut changed = self.version == 0 || !self.world.borrow().revisions.keys().eq(self.revisions.keys());
         let mut revisions = BTreeMap::new();
         for (id, revision) in &mut self.revisions {

@@ -1,11 +1,12 @@
 //! The reconciler's state for one revision, and its view in a snapshot.
 
 use super::config::App;
-use super::control::Reply;
+use super::control::{Limit, Reply};
 use super::drain::Desired;
 use super::pod::{Failure, PodEvent};
 use policy::internal::{Pod, PodState, ServiceView};
 use policy::moment::Moment;
+use policy::revision::RevisionId;
 use policy::world::{Path, PodName, Trouble};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -16,7 +17,15 @@ pub(super) const NO_ADDRESS: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(I
 
 pub(super) struct Revision {
     pub(super) app: Arc<App>,
-    pub(super) wanted: u32,
+    pub(super) ordered: u32,
+    /// As ordered, but at most one pod once the app has listened on its container's port.
+    wanted: u32,
+    /// When it last began to want a pod.
+    pub(super) wanted_since: Moment,
+    /// That port.
+    pinned: Option<u16>,
+    /// Those of [`App::replaces`] that have not left.
+    pub(super) predecessors: Vec<RevisionId>,
     /// Orders cannot start pods.
     pub(super) paused: bool,
     /// Like `paused`, and the revision is dropped with its last pod.
@@ -43,7 +52,11 @@ struct Entry {
 impl Revision {
     pub(super) fn new(app: Arc<App>, now: Moment) -> Revision {
         Revision {
+            ordered: app.initial,
             wanted: app.initial,
+            wanted_since: now,
+            pinned: None,
+            predecessors: app.replaces.clone(),
             paused: false,
             removed: false,
             doze: watch::Sender::new(false),
@@ -81,28 +94,53 @@ impl Revision {
         u32::try_from(self.pods.iter().filter(|entry| is(entry)).count()).unwrap_or(u32::MAX)
     }
 
-    /// Desired pods that do not exist yet.
-    pub(super) fn missing(&self) -> u32 {
-        self.wanted.saturating_sub(self.count(|entry| !entry.pod.is_leaving()))
+    /// Desired pods that only `max_pods` keeps from starting. Call it after starting pods.
+    pub(super) fn over_limit(&self) -> u32 {
+        if self.may_grow() { self.wanted.saturating_sub(self.count(|entry| !entry.pod.is_leaving())) } else { 0 }
     }
 
     /// Whether a missing pod may start now. Terminating pods count toward
     /// `max_scale`, because they may still hold a port, a lock or a GPU.
     pub(super) fn may_grow(&self) -> bool {
-        let max_scale = u32::try_from(self.app.spec.bounds.max_scale).unwrap_or(0);
-        self.staying() < self.wanted && (max_scale == 0 || self.len() < max_scale.max(self.wanted) as usize)
+        let max_scale = if self.pinned.is_some() { 1 } else { self.app.spec.bounds.max_scale.max(0).unsigned_abs() };
+        self.staying() < self.wanted
+            && self.predecessors.is_empty()
+            && (max_scale == 0 || self.len() < max_scale.max(self.wanted) as usize)
     }
 
-    pub(super) fn want(&mut self, wanted: u32) {
-        self.wanted = wanted;
-        if wanted == 0 {
+    /// What keeps an ordered pod from starting. Call it after starting pods.
+    pub(super) fn limit(&self) -> Option<Limit> {
+        (self.staying() < self.ordered).then(|| match self.pinned {
+            _ if self.may_grow() => Limit::MaxPods,
+            _ if !self.predecessors.is_empty() => Limit::Predecessor,
+            Some(port) => Limit::ContainerPort(port),
+            None => Limit::MaxScale,
+        })
+    }
+
+    /// Whether requests or a restart depend on a pod that cannot start.
+    pub(super) fn is_stalled(&self) -> bool {
+        self.staying() < self.wanted && (self.staying() == 0 || !self.restarts.is_empty())
+    }
+
+    /// When its first terminating pod began to leave.
+    pub(super) fn leaving_since(&self) -> Option<Moment> {
+        self.pods.iter().filter(|entry| entry.pod.is_leaving()).map(|entry| entry.pod.since).min()
+    }
+
+    pub(super) fn want(&mut self, ordered: u32, now: Moment) {
+        if self.ordered == 0 {
+            self.wanted_since = now;
+        }
+        (self.ordered, self.wanted) = (ordered, if self.pinned.is_some() { ordered.min(1) } else { ordered });
+        if ordered == 0 {
             self.trouble = None;
         }
     }
 
     /// Drains all pods.
     pub(super) fn stop(&mut self, now: Moment) {
-        self.want(0);
+        self.want(0, now);
         self.shrink(&[], now);
     }
 
@@ -198,6 +236,7 @@ impl Revision {
                 entry.enter(PodState::Ready, now);
                 self.trouble = None;
             }
+            PodEvent::Pinned(port) => self.pin(port, name, now),
             PodEvent::Doze(doze) => entry.pod.doze = doze,
             PodEvent::Unready => entry.enter(PodState::Starting, now),
             PodEvent::Replace => entry.enter(PodState::Terminating, now),
@@ -207,6 +246,16 @@ impl Revision {
             }
             PodEvent::Failed(failure) => self.fail(failure, now),
         }
+    }
+
+    /// Keeps only the pod that has the port.
+    fn pin(&mut self, port: u16, holder: &PodName, now: Moment) {
+        if self.pinned.replace(port).is_none() {
+            tracing::info!(revision = %self.app.revision, port, "the app ignores $PORT, so it is limited to one pod");
+        }
+        self.want(self.ordered, now);
+        let others = self.pods.iter_mut().filter(|entry| entry.pod.name != *holder);
+        others.for_each(|entry| entry.enter(PodState::Terminating, now));
     }
 
     /// Records a start failure. Its `since` is kept while the kind stays the same.
@@ -228,7 +277,7 @@ impl Revision {
             pods: self.pods.iter().map(|entry| entry.pod.clone()).collect(),
             path: self.path,
             trouble: self.trouble.clone(),
-            over_limit: self.missing(),
+            over_limit: self.over_limit(),
             ..ServiceView::new(self.app.spec.clone(), self.path_since)
         };
         let changed = *self.view != view;
@@ -242,13 +291,7 @@ impl Revision {
     pub(super) fn signal_terminating(&self, desired: Desired) {
         let leaving = self.pods.iter().filter(|entry| entry.pod.is_leaving());
         for entry in leaving {
-            entry.desired.send_if_modified(|current| {
-                let advances = *current == Desired::Run || desired == Desired::StopNow && *current != desired;
-                if advances {
-                    *current = desired;
-                }
-                advances
-            });
+            entry.desired.send_if_modified(|current| std::mem::replace(current, current.advanced(desired)) != *current);
         }
     }
 }

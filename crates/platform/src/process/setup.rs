@@ -1,6 +1,6 @@
 //! Validates the configuration and starts the platform.
 
-use super::config::{Config, Links, Readiness};
+use super::config::{Check, Config, Links};
 use super::control::Control;
 use super::reconcile::Reconciler;
 use super::{Shared, guard};
@@ -8,7 +8,7 @@ use crate::internal::Platform;
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 const ORDERS_MAX: usize = 256;
@@ -26,11 +26,11 @@ pub fn start(mut config: Config, links: Links, shutdown: CancellationToken) -> i
     check(&config)?;
     let (commands, queued_commands) = mpsc::channel(COMMANDS_MAX);
     let (orders, queued_orders) = mpsc::channel(ORDERS_MAX);
-    let control = Control { commands, registry: Arc::default() };
+    let control = Control { commands, registry: Arc::default(), limits: watch::Sender::default() };
     let (guard, guard_task) = guard::start(config.guard.clone())?;
     let apps = std::mem::take(&mut config.apps);
     let shared = Shared { guard, links, config, crowd: Default::default(), registry: control.registry.clone() };
-    let reconciler = Reconciler::new(apps, Arc::new(shared));
+    let reconciler = Reconciler::new(apps, Arc::new(shared), control.limits.clone());
     let world = reconciler.world();
     let ended = tokio::spawn(reconciler.run(queued_orders, queued_commands, shutdown, guard_task));
     Ok((Platform { world, orders, ended }, control))
@@ -54,9 +54,9 @@ fn check(config: &Config) -> io::Result<()> {
     Ok(())
 }
 
-fn is_path(readiness: &Readiness) -> bool {
-    match readiness {
-        Readiness::Tcp => true,
-        Readiness::Http(path) => path.starts_with('/') && path.bytes().all(|byte| byte.is_ascii_graphic()),
+fn is_path(check: &Check) -> bool {
+    match check {
+        Check::Http { path, .. } => path.starts_with('/') && path.bytes().all(|byte| byte.is_ascii_graphic()),
+        _ => true,
     }
 }

@@ -2,7 +2,8 @@
 
 use super::{Platform, bridge};
 use crate::internal::process::{self as current, App, SidecarRequest};
-use crate::process::{Backoff, GuardCommand, Output, PodProcess, Probing, Readiness, Seat};
+use crate::process::config::Check;
+use crate::process::{Backoff, GuardCommand, Output, PodProcess, Probing, Seat};
 use http::{HeaderName, HeaderValue};
 use policy::internal::{ServiceSpec, Snapshot};
 use policy::moment::Moment;
@@ -201,12 +202,25 @@ pub fn start_controlled(
     Ok((platform, control))
 }
 
+/// What makes a pod ready; probed on 127.0.0.1 and ::1 at the pod's port.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Readiness {
+    /// Its port accepts a connection. From then on it must stay open.
+    Tcp,
+    /// A GET of this path and query returns 200 to 399. The probe repeats while the pod is ready.
+    Http(String),
+}
+
 fn app(service: Service, extras: Extras, probing: Probing, fixed_ports: &BTreeMap<RevisionId, u16>) -> App {
     let Service { revision, spec, command, cwd, env, readiness, start_timeout, stop_timeout, initial } = service;
     let Extras { worker, expand, probe_headers, protocol, .. } = extras;
     let (fixed_port, probing) = (fixed_ports.get(&revision).copied(), extras.probing.unwrap_or(probing));
     let base = App::new(revision, ServiceSpec { stop_timeout, protocol, ..(&*spec).into() }, command);
-    App { cwd, env, expand, worker, fixed_port, readiness, probing, probe_headers, start_timeout, initial, ..base }
+    let readiness = match readiness {
+        Readiness::Tcp => Check::Tcp,
+        Readiness::Http(path) => Check::Http { path, headers: probe_headers },
+    };
+    App { cwd, env, expand, worker, fixed_port, readiness, probing, start_timeout, initial, ..base }
 }
 
 /// A handle to a process platform. Clones share it.
@@ -223,9 +237,11 @@ impl Control {
     /// How a revision's pods are started.
     pub fn service(&self, revision: &RevisionId) -> Option<(Arc<Service>, Arc<Extras>)> {
         let app = Arc::unwrap_or_clone(self.current.app(revision)?);
-        let App {
-            revision, command, cwd, env, readiness, start_timeout, initial, worker, expand, probe_headers, ..
-        } = app;
+        let App { revision, command, cwd, env, readiness, start_timeout, initial, worker, expand, .. } = app;
+        let (readiness, probe_headers) = match readiness {
+            Check::Http { path, headers } => (Readiness::Http(path), headers),
+            _ => (Readiness::Tcp, Vec::new()),
+        };
         let (spec, stop_timeout) = (Arc::new((&*app.spec).into()), app.spec.stop_timeout);
         let service = Service { revision, spec, command, cwd, env, readiness, start_timeout, stop_timeout, initial };
         let probing = Some(app.probing).filter(|own| *own != self.probing);

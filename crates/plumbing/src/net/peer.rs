@@ -1,4 +1,4 @@
-//! Detects that a client on this machine has closed its socket.
+//! Asks the kernel about sockets on this machine: who has one, and whether a client has closed its own.
 //!
 //! When a client abandons an upload that is not being read, its FIN waits behind data that does not
 //! fit the window. For a loopback peer, an unprivileged `sock_diag` lookup shows the close: the
@@ -44,6 +44,15 @@ impl Sockets {
     /// The user whose process holds that end.
     pub(crate) fn owner(&self, peer: SocketAddr, local: SocketAddr) -> Option<u32> {
         self.look_up(peer, local, |reply| word(reply, UID_AT).filter(|_| parse(reply) == Guess::Here))
+    }
+
+    /// The inode and the user of the socket that accepts connections to a loopback address.
+    pub(crate) fn listener(&self, address: SocketAddr) -> Option<(u32, u32)> {
+        // No connection comes from port 0, so the lookup falls through to the listeners.
+        let nobody = SocketAddr::new(address.ip(), 0);
+        self.look_up(address, nobody, |reply| {
+            word(reply, INODE_AT).zip(word(reply, UID_AT)).filter(|_| parse(reply) == Guess::Here)
+        })
     }
 
     fn look_up<T>(&self, peer: SocketAddr, local: SocketAddr, read: impl FnOnce(&[u8]) -> Option<T>) -> Option<T> {
@@ -152,6 +161,18 @@ mod tests {
             assert_eq!(sockets.guess(peer, local), Guess::Here, "{host}: it still reads");
             drop(client);
             assert_eq!(sockets.guess(peer, local), Guess::Gone, "{host}: it closed");
+        }
+    }
+
+    #[test]
+    fn a_listener_is_found_on_its_own_address_and_on_a_wildcard() {
+        for (bound, asked) in [("127.0.0.1", "127.0.0.1"), ("0.0.0.0", "127.0.0.1"), ("::", "127.0.0.1"), ("::", "::1")]
+        {
+            let listener = TcpListener::bind((bound, 0)).unwrap();
+            let address = SocketAddr::new(asked.parse().unwrap(), listener.local_addr().unwrap().port());
+            let inode = rustix::fs::fstat(&listener).unwrap().st_ino as u32;
+            let user = rustix::process::geteuid().as_raw();
+            assert_eq!(Sockets::default().listener(address), Some((inode, user)), "{bound} at {asked}");
         }
     }
 

@@ -1,7 +1,8 @@
 //! The `external` and `external-push` triggers, against a scaler in Python.
 
-use super::servers::{Server, installed};
+use super::servers::Server;
 use super::support::*;
+use crate::support::installed;
 use crate::support::until_logged;
 use serde_json::{Value, json};
 use tests::support::*;

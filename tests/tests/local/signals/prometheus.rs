@@ -1,9 +1,10 @@
 //! The `prometheus` trigger, against a real Prometheus that scrapes the test.
 
-use super::servers::{Endpoint, Response, Server, installed, ok};
+use super::servers::{Endpoint, Response, Server, ok};
 use super::support::{
     FAST, assert_has, merged, poll_once, poller, reading, until_fallback, until_pods, until_why, worker,
 };
+use crate::support::installed;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 

@@ -1,7 +1,8 @@
 //! The `redis` and `redis-streams` triggers, against a real Redis.
 
-use super::servers::{Server, installed};
+use super::servers::Server;
 use super::support::*;
+use crate::support::installed;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::process::{Command, Stdio};

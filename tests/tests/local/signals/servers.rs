@@ -10,15 +10,6 @@ use tests::support::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// Whether `command` succeeds. If it does not, the test is reported as skipped.
-pub(super) fn installed(command: &[&str]) -> bool {
-    let found = Command::new(command[0]).args(&command[1..]).output().is_ok_and(|output| output.status.success());
-    if !found {
-        tests::skip(&format!("`{}` fails", command.join(" ")));
-    }
-    found
-}
-
 /// A server process. Its folder holds a self-signed `tls.crt` and `tls.key`. It is killed when dropped.
 pub(super) struct Server {
     pub(super) port: u16,

@@ -48,9 +48,11 @@ async fn wake_says_why_it_cannot() {
     let [good, bad] = ["", "--exit 3"].map(|options| TestApp::new(options).unwrap());
     let [one, two] = ["one", "two"].map(|name| service(name, &good.command));
     let file = File::with(yaml(&[&one, &two, &service("bad", &bad.command)]));
-    let instance = file.up("--max-pods 2").await;
+    let instance = file.up("--max-pods 1").await;
     assert!(error(&instance, "wake bad").await.contains("exited with code 3"));
     output(&instance, "wake one").await;
+    let _busy = tokio::spawn(post(instance.address, "one", "/work/600000"));
+    wait_for("the request has begun", async || good.journal().of("begin").count() == 1).await.unwrap();
     assert!(error(&instance, "wake two").await.contains("--max-pods is reached"));
 }
 

@@ -20,12 +20,16 @@ spec:
 
 /// Its output, or its errors.
 fn check(text: impl AsRef<[u8]>) -> Result<String, String> {
+    check_with_notes(text).map(|[output, _]| output)
+}
+
+fn check_with_notes(text: impl AsRef<[u8]>) -> Result<[String; 2], String> {
     let file = File::with(text);
     let mut command = zeroscale(["check", "--state-dir=state", "services.yaml"]).unwrap();
     let output = command.current_dir(file.folder.path()).output().unwrap();
     let [stdout, stderr] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
     match output.status.code() {
-        Some(0) => Ok(stdout),
+        Some(0) => Ok([stdout, stderr]),
         Some(1) => Err(stderr),
         other => panic!("{other:?}: {stderr}"),
     }
@@ -75,6 +79,21 @@ fn an_error_names_its_file_line_and_field() {
         ),
         (annotated("autoscaling.knative.dev/metric: memory"), "/target]: is required for memory".into()),
         (extended("        env: [{name: A, valueFrom: {}}]"), format!("14: {container}.env[0].valueFrom: needs a")),
+        (annotated("zeroscale.dev/worker: maybe"), "/worker]: \"maybe\" is neither true nor false".into()),
+        (
+            annotated("{zeroscale.dev/worker: yes, zeroscale.dev/port: 9000}"),
+            "/port]: a worker serves no requests".into(),
+        ),
+        (
+            annotated("{zeroscale.dev/worker: yes, autoscaling.knative.dev/min-scale: 0}"),
+            "nothing would wake it".into(),
+        ),
+        (
+            annotated("zeroscale.dev/triggers: [{type: redis, metadata: {}}]"),
+            "/triggers]: triggers[0].metadata.".into(),
+        ),
+        (extended("        readinessProbe: {exec: {}}"), "readinessProbe.exec.command: must start with a".into()),
+        (extended("        startupProbe: {grpc: {}, httpGet: {}}"), "startupProbe.grpc: a probe has only one".into()),
         (extended("      timeoutSeconds: 1m"), "14: spec.template.spec.timeoutSeconds: \"1m\" is not".into()),
         (extended("  traffic:\n  - percent: 90"), "14: spec.traffic: the percentages add up to 90".into()),
         (extended("  traffic:\n  - {percent: 100, revisionName: x}"), "15: spec.traffic[0].revisionName: there".into()),
@@ -87,6 +106,34 @@ fn an_error_names_its_file_line_and_field() {
         assert!(error.starts_with("zeroscale: services.yaml:") && error.contains(&expected), "{expected}: {error}");
         assert_eq!(error.lines().count(), 1, "{error}");
     }
+}
+
+#[test]
+fn every_ignored_field_that_matters_is_listed() {
+    let metadata = "  labels: {networking.knative.dev/visibility: cluster-local}
+  annotations: {run.googleapis.com/ingress: all, run.googleapis.com/client-name: gcloud, run.googleapis.com/minScale: 1}
+spec:";
+    let fields = "        livenessProbe: {httpGet: {}}
+        resources: {limits: {memory: 1Gi}}
+        securityContext: {}
+        imagePullPolicy: Always
+        readinessProbe: {initialDelaySeconds: 5, successThreshold: 1}
+        startupProbe: {httpGet: {port: 9090}}
+      serviceAccountName: shop
+      nodeSelector: {disk: ssd}
+";
+    let [_, notes] = check_with_notes(CLEAN.replace("\nspec:", &format!("\n{metadata}")) + fields).unwrap();
+    let expected = [
+        ":5: metadata.labels[networking.knative.dev/visibility]: is ignored; every client",
+        ":6: metadata.annotations[run.googleapis.com/minScale]: is ignored; set autoscaling",
+        "startupProbe.httpGet.port: only the container's own port",
+        "spec.serviceAccountName: is ignored",
+        "resources.limits: is ignored",
+        "livenessProbe: is ignored",
+        "readinessProbe.initialDelaySeconds: is ignored",
+    ];
+    assert_eq!(notes.lines().count(), expected.len(), "{notes}");
+    assert!(notes.lines().zip(expected).all(|(note, expected)| note.contains(expected)), "{notes}");
 }
 
 #[test]

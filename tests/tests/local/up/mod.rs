@@ -5,7 +5,12 @@ mod doze;
 mod edits;
 mod files;
 mod guards;
+mod ports;
+mod probes;
+mod room;
 mod serving;
+mod state;
+mod workers;
 
 use serde_json::{Value, json};
 use std::ffi::OsString;
@@ -35,6 +40,13 @@ fn service(name: &str, command: &[OsString]) -> Value {
 
 fn annotated(mut service: Value, annotations: Value) -> Value {
     service["spec"]["template"]["metadata"]["annotations"] = annotations;
+    service
+}
+
+/// Sets these fields of its container.
+fn with_container(mut service: Value, fields: Value) -> Value {
+    let container = service["spec"]["template"]["spec"]["containers"][0].as_object_mut().unwrap();
+    container.extend(fields.as_object().unwrap().clone());
     service
 }
 
@@ -70,6 +82,17 @@ impl File {
 /// A POST, so that no retry can hide a loss.
 async fn post(address: SocketAddr, service: &str, path: &str) -> Response {
     Request::get("").path(path).body(1).send_to(&format!("{service}.localhost"), address).await.unwrap()
+}
+
+/// The body of a response that must be a 200.
+async fn text(address: SocketAddr, service: &str) -> String {
+    let response = Request::get("").body(0).send_to(&format!("{service}.localhost"), address).await.unwrap();
+    assert!(response.is_good(), "{}", response.text);
+    response.text.split_once("\r\n\r\n").unwrap().1.to_owned()
+}
+
+async fn until_status_has(instance: &Instance, part: &str) {
+    wait_for(part, async || output(instance, "status").await.contains(part)).await.unwrap();
 }
 
 /// Runs a command that finds this instance.

@@ -84,6 +84,11 @@ async fn reap_orphans(mut exits: Signal) {
 }
 
 impl Guard {
+    #[cfg(test)]
+    pub(in crate::process) fn unconnected() -> Guard {
+        Guard { commands: mpsc::channel(1).0, next: Arc::default() }
+    }
+
     /// Requests a process. [`Process::ended`] reports a failure to start.
     pub(in crate::process) async fn spawn(&self, launch: Launch) -> Process {
         let id = self.next.fetch_add(1, Ordering::Relaxed);

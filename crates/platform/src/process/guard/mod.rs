@@ -24,6 +24,7 @@ pub use serve::serve;
 
 pub(super) use client::{End, Guard, Launch, Process, start};
 pub(super) use protocol::{Exit, MESSAGE_LIMIT, Spawn};
+pub(super) use sweep::pod_of;
 
 use std::time::Duration;
 

@@ -111,7 +111,7 @@ fn parse(stat: &str) -> Option<Entry> {
 }
 
 /// The pod that a process was started for, by its environment.
-pub(super) fn pod_of(pid: Pid) -> Option<String> {
+pub(in crate::process) fn pod_of(pid: Pid) -> Option<String> {
     let environment = fs::read(format!("/proc/{}/environ", pid.as_raw_pid())).ok()?;
     let pod_name = |entry: &[u8]| {
         let value = entry.strip_prefix(POD_VARIABLE.as_bytes())?.strip_prefix(b"=")?;

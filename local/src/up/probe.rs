@@ -1,0 +1,91 @@
+//! Reads a container's readiness and startup probes.
+
+use super::yaml::{self, Field};
+use http::{HeaderName, HeaderValue};
+use platform::internal::process::Check;
+use serde::{Deserialize, Serialize};
+
+const KEYS: &str = "httpGet tcpSocket exec grpc periodSeconds timeoutSeconds failureThreshold initialDelaySeconds
+    successThreshold terminationGracePeriodSeconds";
+const HANDLERS: [&str; 4] = ["httpGet", "tcpSocket", "exec", "grpc"];
+
+/// Numbers are 0 for the default. Without a path, a command or a gRPC service it is a TCP probe.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Probe {
+    path: Option<String>,
+    headers: Vec<(String, String)>,
+    command: Vec<String>,
+    grpc: Option<String>,
+    pub(super) period: u32,
+    pub(super) timeout: u32,
+    pub(super) failures: u32,
+}
+
+impl Probe {
+    pub(super) fn check(&self) -> Check {
+        let headers = self.headers.iter().filter_map(|(name, value)| name.parse().ok().zip(value.parse().ok()));
+        match (self.path.clone(), self.grpc.clone()) {
+            (Some(path), _) => Check::Http { path, headers: headers.collect() },
+            (_, Some(service)) => Check::Grpc(service),
+            _ if self.command.is_empty() => Check::Tcp,
+            _ => Check::Exec(self.command.iter().map(Into::into).collect()),
+        }
+    }
+}
+
+/// The field that keeps a probe from running locally, and why. `ports` are the names of the container's own.
+pub(super) fn obstacle<'a>(probe: &Field<'a>, ports: &[&str]) -> Option<(Field<'a>, &'static str)> {
+    let named = ["httpGet", "tcpSocket", "grpc"].map(|handler| probe.get(handler).get("port"));
+    let other = named.into_iter().find(|port| port.text().is_some_and(|port| !ports.contains(&port)));
+    let scheme = Some(probe.get("httpGet").get("scheme"));
+    let secure = scheme.filter(|scheme| scheme.text().is_some_and(|scheme| !scheme.eq_ignore_ascii_case("HTTP")));
+    let other = other.map(|port| (port, "only the container's own port can be probed locally; leave it out"));
+    other.or(secure.map(|scheme| (scheme, "must be HTTP")))
+}
+
+/// The seconds that a startup probe gives the app, or 0 if it does not say.
+pub(super) fn budget(probe: &Field<'_>) -> u32 {
+    let [delay, period, failures] = ["initialDelaySeconds", "periodSeconds", "failureThreshold"]
+        .map(|name| probe.get(name).count().filter(|count| *count > 0));
+    let said = delay.or(period).or(failures);
+    // The defaults are Kubernetes'.
+    said.map_or(0, |_| period.unwrap_or(10).saturating_mul(failures.unwrap_or(3)).saturating_add(delay.unwrap_or(0)))
+}
+
+pub(super) fn read(probe: Field<'_>) -> Probe {
+    let probe = probe.only(KEYS);
+    if let Some(second) = HANDLERS.into_iter().map(|name| probe.get(name)).filter(Field::exists).nth(1) {
+        second.error("a probe has only one of httpGet, tcpSocket, exec and grpc");
+    }
+    probe.get("tcpSocket").only("port host");
+    let get = probe.get("httpGet").only("path port httpHeaders scheme host");
+    let path = get.get("path").text().unwrap_or_default();
+    if !path.bytes().all(|byte| byte.is_ascii_graphic()) {
+        get.get("path").error("percent-encode spaces and non-ASCII characters, as in /a%20b");
+    }
+    let header = |header: Field<'_>| {
+        let header = header.only("name value");
+        let name = header.get("name").required().parse::<HeaderName>("a header name")?;
+        let value = header.get("value").parse::<HeaderValue>("a header value");
+        Some((
+            name.to_string(),
+            value.map(|value| String::from_utf8_lossy(value.as_bytes()).into()).unwrap_or_default(),
+        ))
+    };
+    let (exec, grpc) = (probe.get("exec").only("command"), probe.get("grpc").only("port service"));
+    let command = yaml::texts(&exec.get("command"));
+    if exec.exists() && command.first().is_none_or(String::is_empty) {
+        exec.get("command").error("must start with a program");
+    }
+    let number = |name| probe.get(name).count().unwrap_or(0);
+    Probe {
+        path: get.exists().then(|| format!("/{}", path.strip_prefix('/').unwrap_or(path))),
+        headers: get.get("httpHeaders").items().into_iter().filter_map(header).collect(),
+        command,
+        grpc: grpc.exists().then(|| grpc.get("service").text().unwrap_or_default().to_owned()),
+        period: number("periodSeconds"),
+        timeout: number("timeoutSeconds"),
+        failures: number("failureThreshold"),
+    }
+}
