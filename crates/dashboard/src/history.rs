@@ -9,7 +9,7 @@ const SPAN: f64 = 600.0;
 const STEP_MIN: f64 = 0.4;
 
 /// A service at one moment.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize)]
 pub(crate) struct Figures {
     pub(crate) stable: Option<f32>,
     pub(crate) panic: Option<f32>,
@@ -19,6 +19,8 @@ pub(crate) struct Figures {
     pub(crate) ready: f32,
     /// Pods in any phase.
     pub(crate) pods: f32,
+    /// The value and the target of each signal. A target per pod is that of all ready pods together.
+    pub(crate) signals: Vec<[Option<f32>; 2]>,
 }
 
 #[derive(Default, Serialize)]
@@ -33,7 +35,7 @@ pub(crate) struct History {
 
 impl History {
     pub(crate) fn add(&mut self, now: f64, figures: Option<Figures>) {
-        match (self.samples.back(), figures) {
+        match (self.samples.back(), &figures) {
             (Some((then, _)), _) if now - then < STEP_MIN => return,
             (Some((then, Some(before))), Some(_)) => {
                 self.observed_seconds += now - then;
@@ -41,7 +43,7 @@ impl History {
             }
             _ => {}
         }
-        self.peak_pods = self.peak_pods.max(figures.map_or(0.0, |figures| figures.pods));
+        self.peak_pods = self.peak_pods.max(figures.as_ref().map_or(0.0, |figures| figures.pods));
         if self.samples.iter().rev().take(2).filter(|(_, before)| *before == figures).count() == 2 {
             self.samples.pop_back();
         }
@@ -58,7 +60,7 @@ mod tests {
     use super::*;
 
     fn pods(pods: f32) -> Option<Figures> {
-        Some(Figures { stable: None, panic: None, target: None, wanted: None, ready: pods, pods })
+        Some(Figures { stable: None, panic: None, target: None, wanted: None, ready: pods, pods, signals: Vec::new() })
     }
 
     #[test]

@@ -118,6 +118,7 @@ impl Model {
                 }
                 let service = services.entry(id).or_insert_with(|| Service {
                     place: status.listen.as_deref().unwrap_or(revision.namespace()).to_owned(),
+                    url: status.url(&revision.service),
                     is_local: status.listen.is_some(),
                     is_lost,
                     ..Service::default()

@@ -1,19 +1,23 @@
 //! Folds the revisions of a service into the figures that the page shows.
 
 use crate::history::Figures;
-use crate::status::{ColdStart, Decision, Revision, Traffic};
+use crate::status::{ColdStart, Decision, Revision, Signal, Traffic};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Cold starts in the service view.
 const COLD_STARTS_MAX: usize = 8;
+/// Signals that have a chart.
+const SIGNALS_MAX: usize = 6;
 
 /// One service, as last reported.
 #[derive(Default)]
 pub(crate) struct Service {
     /// The address of its local instance, or else its namespace.
     pub(crate) place: String,
+    /// Where a local service takes requests.
+    pub(crate) url: Option<String>,
     pub(crate) is_local: bool,
     /// Its source does not respond, so the figures are out of date.
     pub(crate) is_lost: bool,
@@ -28,6 +32,7 @@ pub(crate) struct Service {
 enum State {
     Unknown,
     Failing,
+    TriggerFailing,
     Blocked,
     Waking,
     Panic,
@@ -44,6 +49,8 @@ pub(crate) struct Row<'a> {
     id: &'a str,
     name: &'a str,
     place: &'a str,
+    url: Option<&'a str>,
+    is_worker: bool,
     state: State,
     wanted: Option<u64>,
     ready: Option<u64>,
@@ -55,6 +62,8 @@ pub(crate) struct Row<'a> {
     rate: Option<f64>,
     decision: Option<&'a Decision>,
     trouble: Option<&'a str>,
+    /// The name and the error of each trigger that fails.
+    failing_triggers: Vec<(&'a str, &'a str)>,
     /// The memory of a dozing pod, and any problems.
     doze: Option<&'a str>,
 }
@@ -80,6 +89,8 @@ impl Service {
             id,
             name: lead.service_name(),
             place: &self.place,
+            url: self.url.as_deref().filter(|_| known),
+            is_worker: lead.is_worker(),
             state: self.state(),
             wanted: self.wanted().filter(|_| known),
             ready: known.then(|| self.ready()),
@@ -90,6 +101,7 @@ impl Service {
             rate: self.sum(|revision| revision.request_rate).filter(|_| known),
             decision: self.last_decision().filter(|_| known),
             trouble: self.trouble().filter(|_| known),
+            failing_triggers: self.failing_triggers().filter(|_| known).collect(),
             doze: self.revisions.iter().find_map(|it| Some(it.doze.as_ref()?.summary.as_str())).filter(|_| known),
         }
     }
@@ -121,6 +133,10 @@ impl Service {
             let alike = self.revisions.iter().filter(|revision| revision.metric == *metric);
             alike.map(|revision| of(revision).map(|load| load as f32)).sum()
         };
+        let signal = |signal: &Signal| {
+            let pods = if signal.unit == "per-pod" { self.ready() as f64 } else { 1.0 };
+            [signal.value, signal.target.map(|target| target * pods)].map(|value| value.map(|value| value as f32))
+        };
         (!self.is_lost).then(|| Figures {
             stable: load(|revision| revision.stable),
             panic: load(|revision| revision.panic),
@@ -128,6 +144,7 @@ impl Service {
             wanted: self.wanted().map(|pods| pods as f32),
             ready: self.ready() as f32,
             pods: self.revisions.iter().map(|revision| revision.pods.len() as f32).sum(),
+            signals: self.lead().signals().take(SIGNALS_MAX).map(signal).collect(),
         })
     }
 
@@ -144,6 +161,7 @@ impl Service {
         match ready {
             _ if self.is_lost => State::Unknown,
             _ if self.trouble().is_some() => State::Failing,
+            _ if self.failing_triggers().next().is_some() => State::TriggerFailing,
             _ if any(|revision| revision.no_room > 0) => State::Blocked,
             0 if wanted > 0 || is_held => State::Waking,
             1.. if any(|revision| revision.mode == "panic") => State::Panic,
@@ -157,6 +175,13 @@ impl Service {
 
     fn trouble(&self) -> Option<&str> {
         self.revisions.iter().rev().find_map(|revision| revision.trouble.as_deref())
+    }
+
+    /// The service's revisions have the same triggers. Usage cannot be read while a pod starts, which is no failure.
+    fn failing_triggers(&self) -> impl Iterator<Item = (&str, &str)> {
+        let triggers = self.lead().signals().filter(|signal| matches!(signal.unit.as_str(), "per-pod" | "total"));
+        let failing = triggers.filter(|signal| matches!(signal.state.as_str(), "failing" | "fallback" | "stale"));
+        failing.map(|signal| (signal.name.as_str(), signal.error.as_deref().unwrap_or("it has no recent value")))
     }
 
     fn wanted(&self) -> Option<u64> {

@@ -3,6 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 /// `/status` of a local instance, an autoscaler or an activator.
@@ -15,10 +16,19 @@ pub(crate) struct Status {
     /// Edits of an instance's files that it has not applied.
     #[serde(default)]
     pub(crate) errors: Vec<String>,
+    /// The services of `up`, by name.
+    #[serde(default)]
+    services: BTreeMap<String, Route>,
     /// From a local instance or an autoscaler.
     pub(crate) revisions: Option<Vec<Arc<Revision>>>,
     /// From an activator.
     pub(crate) traffic: Option<Vec<RevisionTraffic>>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Route {
+    /// Empty for a worker.
+    url: String,
 }
 
 #[derive(Debug, Deserialize, Serialize)]
@@ -45,6 +55,8 @@ pub(crate) struct Revision {
     pub(crate) concurrency: Option<f64>,
     /// Set while its last pod dozes.
     pub(crate) doze: Option<Doze>,
+    /// Set if it scales on CPU, memory or triggers.
+    pub(crate) signals: Option<Signals>,
     /// Only a local instance has it.
     #[serde(flatten, skip_serializing)]
     pub(crate) traffic: Option<Traffic>,
@@ -54,6 +66,25 @@ pub(crate) struct Revision {
 pub(crate) struct Doze {
     /// The memory before and after, and any problems.
     pub(crate) summary: String,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) struct Signals {
+    /// `scale`, `wake`, or `never` for a worker.
+    requests: String,
+    pub(crate) sources: Vec<Signal>,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) struct Signal {
+    pub(crate) name: String,
+    #[serde(rename = "type")]
+    kind: String,
+    pub(crate) state: String,
+    pub(crate) unit: String,
+    pub(crate) value: Option<f64>,
+    pub(crate) target: Option<f64>,
+    pub(crate) error: Option<String>,
 }
 
 #[derive(Debug, Deserialize, Serialize)]
@@ -106,7 +137,29 @@ pub(crate) fn parse(body: &[u8]) -> Result<Status, String> {
     Ok(status)
 }
 
+impl Status {
+    /// Where a local service takes requests.
+    pub(crate) fn url(&self, service: &str) -> Option<String> {
+        let mut address: SocketAddr = self.listen.as_ref()?.parse().ok()?;
+        if !self.services.is_empty() {
+            return self.services.get(service).map(|route| route.url.clone()).filter(|url| url.starts_with("http"));
+        }
+        if address.ip().is_unspecified() {
+            address.set_ip(Ipv4Addr::LOCALHOST.into());
+        }
+        Some(format!("http://{address}"))
+    }
+}
+
 impl Revision {
+    pub(crate) fn is_worker(&self) -> bool {
+        self.signals.as_ref().is_some_and(|signals| signals.requests == "never")
+    }
+
+    pub(crate) fn signals(&self) -> impl Iterator<Item = &Signal> {
+        self.signals.iter().flat_map(|signals| &signals.sources)
+    }
+
     pub(crate) fn namespace(&self) -> &str {
         self.revision.split_once('/').map_or("", |(namespace, _)| namespace)
     }

@@ -29,6 +29,11 @@ fn in_chromium_the_page_follows_services_under_load() {
 }
 
 #[test]
+fn in_chromium_the_page_shows_a_workers_trigger_and_links_to_services() {
+    in_chromium("worker");
+}
+
+#[test]
 fn in_chromium_the_page_is_usable_with_1000_services_and_stalled_viewers() {
     in_chromium("scale");
 }

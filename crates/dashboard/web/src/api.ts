@@ -19,6 +19,7 @@ export interface Source {
 export type State =
   | "unknown"
   | "failing"
+  | "trigger_failing"
   | "blocked"
   | "waking"
   | "panic"
@@ -32,6 +33,9 @@ export interface Row {
   id: string;
   name: string;
   place: string;
+  /** Where a local service takes requests. */
+  url: string | null;
+  is_worker: boolean;
   state: State;
   wanted: number | null;
   ready: number | null;
@@ -42,6 +46,8 @@ export interface Row {
   rate: number | null;
   decision: Decision | null;
   trouble: string | null;
+  /** The name and the error of each. */
+  failing_triggers: [string, string][];
   /** The memory of a dozing pod, and any problems. */
   doze: string | null;
 }
@@ -75,6 +81,15 @@ export interface Revision {
   request_rate: number | null;
   trouble: string | null;
   decisions: Decision[];
+  signals: { requests: "scale" | "wake" | "never"; sources: Signal[] } | null;
+}
+
+export interface Signal {
+  name: string;
+  type: string;
+  state: string;
+  unit: "percent" | "cores" | "bytes" | "per-pod" | "total";
+  target: number | null;
 }
 
 export interface ColdStart {
@@ -90,7 +105,12 @@ export interface History {
   peak_pods: number;
 }
 
-export type Figures = Record<"stable" | "panic" | "target" | "wanted" | "ready", number | null>;
+export type Curve = "stable" | "panic" | "target" | "wanted" | "ready";
+
+export interface Figures extends Record<Curve, number | null> {
+  /** The value and the target of each signal. */
+  signals: [number | null, number | null][];
+}
 
 const token = new URLSearchParams(location.search).get("token") ?? "";
 

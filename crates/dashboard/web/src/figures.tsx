@@ -7,6 +7,7 @@ export type Group = "problem" | "awake" | "asleep";
 
 export const STATES: Record<State, { label: string; group: Group; tone: string }> = {
   failing: { label: "Failing", group: "problem", tone: "bad" },
+  trigger_failing: { label: "Trigger failing", group: "problem", tone: "bad" },
   blocked: { label: "No room", group: "problem", tone: "warn" },
   unknown: { label: "Unknown", group: "problem", tone: "warn" },
   panic: { label: "Panic mode", group: "awake", tone: "panic" },
@@ -47,6 +48,16 @@ export function Pods({ ready, wanted }: { ready: number | null; wanted: number |
     <span title={`${ready} ready, ${wanted} desired`}>
       {number(ready)} <span class="muted">→ {number(wanted)}</span>
     </span>
+  );
+}
+
+/** A link to the service itself, or else where it runs. */
+export function Place({ row: { url, place, is_worker } }: { row: Row }) {
+  if (url === null) return <>{is_worker && /:\d+$/.test(place) ? "worker" : place}</>;
+  return (
+    <a class="muted" href={url} target="_blank" rel="noreferrer" title="Open the service, which wakes it">
+      {url.replace(/^http:\/\//, "")}
+    </a>
   );
 }
 

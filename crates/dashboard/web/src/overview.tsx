@@ -2,7 +2,7 @@
 
 import { useEffect, useRef } from "preact/hooks";
 import type { Row } from "./api";
-import { Badge, Figure, InFlight, PathName, Pods, STATES, Unavailable, type Group } from "./figures";
+import { Badge, Figure, InFlight, PathName, Place, Pods, STATES, Unavailable, type Group } from "./figures";
 import { ago, count, number, outcome } from "./format";
 import { Frame } from "./frame";
 import { useLive } from "./live";
@@ -181,12 +181,17 @@ function ServiceRow({ row, showPlace }: { row: Row; showPlace: boolean }) {
     <Figure value={row.held} />,
     <Figure value={row.rate} />,
     <PathName path={row.path} />,
-  ];
+  ].slice(0, row.is_worker ? 1 : undefined);
+  const problem = problemOf(row);
   return (
     <tr>
       <th scope="row" class="name" title={row.id}>
         <a href={`#${new URLSearchParams({ service: row.id }).toString()}`}>{row.name}</a>
-        {showPlace && <small class="muted">{row.place}</small>}
+        {(showPlace || row.url !== null || row.is_worker) && (
+          <small class="muted">
+            <Place row={row} />
+          </small>
+        )}
       </th>
       <td class="state">
         <Badge state={row.state} />
@@ -196,15 +201,20 @@ function ServiceRow({ row, showPlace }: { row: Row; showPlace: boolean }) {
           {figures[index]}
         </td>
       ))}
-      <td class="decision" title={row.trouble ?? row.doze ?? row.decision?.why}>
-        <LastDecision row={row} />
+      <td class="decision" title={row.trouble ?? problem ?? row.doze ?? row.decision?.why}>
+        {problem === null ? <LastDecision row={row} /> : <p class="error">{problem}</p>}
       </td>
     </tr>
   );
 }
 
-function LastDecision({ row: { trouble, doze, decision, state } }: { row: Row }) {
-  if (trouble !== null) return <p class="error">{trouble}</p>;
+/** A row has two lines, so the app's own words come before its command. */
+function problemOf({ trouble, failing_triggers }: Row): string | null {
+  if (trouble !== null) return trouble.split("; its last line on stderr: ").reverse().join(" — ");
+  return failing_triggers.map(([name, error]) => `${name}: ${error}`).join("; ") || null;
+}
+
+function LastDecision({ row: { doze, decision, state } }: { row: Row }) {
   if (decision === null) return state === "unknown" ? <Unavailable /> : <span class="muted">None yet</span>;
   return (
     <>

@@ -134,7 +134,7 @@ export function Revisions({ revisions }: { revisions: Revision[] }) {
   );
 }
 
-export function Decisions({ revisions }: { revisions: Revision[] }) {
+export function Decisions({ revisions, isWorker }: { revisions: Revision[]; isWorker: boolean }) {
   const decisions = revisions
     .flatMap(({ revision, decisions }) => decisions.map((decision) => ({ ...decision, revision })))
     .sort((a, b) => a.since_seconds - b.since_seconds);
@@ -148,8 +148,8 @@ export function Decisions({ revisions }: { revisions: Revision[] }) {
             <div>
               <strong>{outcome(wanted)}</strong>
               <span class="muted">
-                {" · "}
-                <PathName path={path} />
+                {!isWorker && " · "}
+                {!isWorker && <PathName path={path} />}
                 {panic_mode && " · Panic mode"}
                 {revisions.length > 1 && ` · ${shortName(revision)}`}
                 {times > 1 && ` · ${number(times)} times`}

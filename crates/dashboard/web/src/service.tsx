@@ -3,9 +3,10 @@
 import type { ComponentChildren } from "preact";
 import type { History, Service } from "./api";
 import { Chart, type Line } from "./chart";
-import { Badge, Figure, InFlight, PathName, Pods, Unavailable } from "./figures";
+import { Badge, Figure, InFlight, PathName, Place, Pods, Unavailable } from "./figures";
 import { count, number, span } from "./format";
 import { Frame } from "./frame";
+import { SignalCharts } from "./signals";
 import { useLive } from "./live";
 import { Card, ColdStarts, Decisions, Rejections, Revisions } from "./panels";
 
@@ -30,7 +31,7 @@ export function ServiceView({ id }: { id: string }) {
       <div class="title">
         <h1>{name}</h1>
         {service && <Badge state={service.state} />}
-        <span class="muted">{service?.place}</span>
+        <span class="muted">{service && <Place row={service} />}</span>
       </div>
       {service === null && <p class="card empty">No source lists this service.</p>}
       {service && <Details service={service} />}
@@ -51,45 +52,58 @@ function Details({ service }: { service: Service }) {
           <samp>{service.trouble}</samp>
         </p>
       )}
+      {service.failing_triggers.map(([name, error]) => (
+        <p key={name} class="notice bad">
+          <strong>The trigger {name} fails.</strong>
+          <samp>{error}</samp>
+        </p>
+      ))}
       {service.doze !== null && (
         <p class="notice busy">
           <strong>Its last pod is dozing.</strong>
           <samp>{service.doze}</samp>
         </p>
       )}
-      <dl class="card flush tiles">
+      <dl class={`card flush tiles${service.is_worker ? " two" : ""}`}>
         <Tile label="Pods">
           <Pods ready={service.ready} wanted={service.wanted} />
         </Tile>
-        <Tile label="In flight">
-          <InFlight row={service} />
-        </Tile>
-        <Tile label="Held">
-          <Figure value={service.held} />
-        </Tile>
-        <Tile label="Requests/s">
-          <Figure value={service.rate} />
-        </Tile>
-        <Tile label="Path">
-          <PathName path={service.path} />
-        </Tile>
+        {!service.is_worker && (
+          <>
+            <Tile label="In flight">
+              <InFlight row={service} />
+            </Tile>
+            <Tile label="Held">
+              <Figure value={service.held} />
+            </Tile>
+            <Tile label="Requests/s">
+              <Figure value={service.rate} />
+            </Tile>
+            <Tile label="Path">
+              <PathName path={service.path} />
+            </Tile>
+          </>
+        )}
         <Tile label="Pod-seconds saved">
           <Saved history={service.history} />
         </Tile>
       </dl>
       <div class="grid">
-        <Card title="Load" note={(METRICS[lead.metric] ?? lead.metric) + perPod}>
-          <Chart
-            lines={LOAD_LINES}
-            labels={[
-              `Stable (${span(lead.stable_window_seconds)})`,
-              `Panic (${span(lead.panic_window_seconds)})`,
-              "Target × ready pods",
-            ]}
-            description="The average load in both windows and the target, over time"
-            samples={samples}
-          />
-        </Card>
+        {!service.is_worker && (
+          <Card title="Load" note={(METRICS[lead.metric] ?? lead.metric) + perPod}>
+            <Chart
+              lines={LOAD_LINES}
+              labels={[
+                `Stable (${span(lead.stable_window_seconds)})`,
+                `Panic (${span(lead.panic_window_seconds)})`,
+                "Target × ready pods",
+              ]}
+              description="The average load in both windows and the target, over time"
+              samples={samples}
+            />
+          </Card>
+        )}
+        <SignalCharts signals={lead.signals?.sources ?? []} samples={samples} />
         <Card title="Pods">
           <Chart
             lines={POD_LINES}
@@ -99,12 +113,14 @@ function Details({ service }: { service: Service }) {
             wholeNumbers
           />
         </Card>
-        <div class="stack">
-          <ColdStarts service={service} />
-          <Rejections counts={service.rejections} />
-          {service.revisions.length > 1 && <Revisions revisions={service.revisions} />}
-        </div>
-        <Decisions revisions={service.revisions} />
+        {!service.is_worker && (
+          <div class="stack">
+            <ColdStarts service={service} />
+            <Rejections counts={service.rejections} />
+            {service.revisions.length > 1 && <Revisions revisions={service.revisions} />}
+          </div>
+        )}
+        <Decisions revisions={service.revisions} isWorker={service.is_worker} />
       </div>
     </>
   );

@@ -109,7 +109,7 @@ async function serviceViewsMatch({ page, send, status }) {
   const open = async (name) => {
     await page.getByRole("link", { name: "All services" }).click();
     await page.getByRole("searchbox").fill("");
-    await page.getByRole("link", { name }).click();
+    await page.getByRole("link", { name, exact: true }).click();
   };
   await eventually(async () => {
     const [shop, load] = [await status("shop"), await legend("Load")];

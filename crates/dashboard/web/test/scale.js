@@ -109,7 +109,7 @@ async function stalledViewersCostNothing({ page, ui, send }) {
 
 /** With this many services, the dashboard polls only the decision logs that somebody views. */
 async function showsWholeLog({ page, status }) {
-  await page.getByRole("link", { name: "service-777" }).click();
+  await page.getByRole("link", { name: "service-777", exact: true }).click();
   await eventually(async () => {
     const { decisions } = await status("service-777");
     assert(decisions.length > 1);

@@ -112,7 +112,7 @@ export async function row(page, name) {
 }
 
 export function names(page) {
-  return page.locator("tbody a").allTextContents();
+  return page.locator("tbody th > a").allTextContents();
 }
 
 export function print(what, milliseconds) {
