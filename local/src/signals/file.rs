@@ -39,8 +39,10 @@ pub(crate) struct Bounds {
 }
 
 /// The file's Secrets, and the environment of `zeroscale`, which the pods inherit.
-#[derive(Default, PartialEq)]
+#[derive(Clone, Default, PartialEq)]
 pub(crate) struct LocalCredentials {
+    /// The container's own variables, which come first.
+    pub(crate) variables: BTreeMap<String, String>,
     secrets: BTreeMap<String, BTreeMap<String, String>>,
     authentications: BTreeMap<String, Authentication>,
 }
@@ -216,7 +218,11 @@ impl Credentials for LocalCredentials {
     }
 
     fn variable<'a>(&'a self, name: &'a str) -> Lookup<'a, String> {
-        let value = std::env::var_os(name).map(|value| value.into_string());
+        let own = self.variables.get(name);
+        let value = match own.map_or(Some(name), |own| own.strip_prefix("$(")?.strip_suffix(')')) {
+            Some(inherited) => std::env::var_os(inherited).map(|value| value.into_string()),
+            None => own.cloned().map(Ok),
+        };
         Box::pin(async move { value.transpose().map_err(|_| "the variable is not UTF-8 text".to_owned()) })
     }
 

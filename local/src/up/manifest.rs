@@ -134,7 +134,8 @@ impl Reader<'_> {
         let notes = &mut self.manifest.notes;
         notes.extend([&metadata, &field.get("metadata")].into_iter().flat_map(ignored::of_metadata));
         let mut template = template::read(&field, &own, folder, notes);
-        let triggers = self.sources.of(metadata.get("name").text().unwrap_or_default(), &own, &field.get("spec"));
+        let triggers =
+            self.sources.of(metadata.get("name").text().unwrap_or_default(), &own, &field.get("spec"), &template);
         if triggers::imply_bounds(&mut template, triggers.as_ref()) {
             own.get(WORKER).error("nothing would wake it; add triggers with an event source, or a min-scale of 1");
         }

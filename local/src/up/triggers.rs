@@ -23,7 +23,7 @@ pub(super) struct Triggers {
 pub(super) struct Sources<'a> {
     documents: Vec<Field<'a>>,
     /// Read on first use, so that a Secret is not examined in files without triggers.
-    credentials: OnceCell<Arc<LocalCredentials>>,
+    credentials: OnceCell<LocalCredentials>,
 }
 
 impl<'a> Sources<'a> {
@@ -40,7 +40,7 @@ impl<'a> Sources<'a> {
     }
 
     /// `pod` is the template's `spec`.
-    pub(super) fn of(&self, service: &str, own: &Own<'_>, pod: &Field<'_>) -> Option<Triggers> {
+    pub(super) fn of(&self, service: &str, own: &Own<'_>, pod: &Field<'_>, template: &Template) -> Option<Triggers> {
         let annotation = own.get(TRIGGERS);
         let mut objects = self.documents.iter().filter(|document| target(document) == Some(service));
         let (file, place) = match objects.next() {
@@ -54,9 +54,11 @@ impl<'a> Sources<'a> {
         let credentials = self.credentials.get_or_init(|| {
             let mut credentials = LocalCredentials::default();
             self.documents.iter().for_each(|document| credentials.add(document));
-            Arc::new(credentials)
+            credentials
         });
-        let file = File { credentials: credentials.clone(), ..file };
+        let mut credentials = credentials.clone();
+        credentials.variables.extend(template.env.iter().cloned());
+        let file = File { credentials: Arc::new(credentials), ..file };
         file.check().map_err(|problem| place.error(problem)).ok()?;
         let mut signals = Signals::new(Quantities::default(), Duration::ZERO);
         signals.add_triggers(&file, service, None);

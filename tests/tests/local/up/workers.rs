@@ -29,8 +29,9 @@ async fn one_file_holds_a_redis_that_stays_up_and_its_worker() {
         )
     };
     let mailer = worker("mailer", &format!("exec redis-cli -p {port} -a s3cret -r -1 blmove jobs done left right 0"));
+    let mailer = with_container(mailer, json!({"env": [{"name": "QUEUE", "value": format!("127.0.0.1:{port}")}]}));
     let object = |list: &str| {
-        let metadata = json!({"address": format!("127.0.0.1:{port}"), "listName": list});
+        let metadata = json!({"addressFromEnv": "QUEUE", "listName": list});
         let trigger = json!({"type": "redis", "metadata": metadata, "authenticationRef": {"name": "redis"}});
         let spec = json!({"scaleTargetRef": {"name": "mailer"}, "pollingInterval": 1, "cooldownPeriod": 1, "triggers": [trigger]});
         json!({"apiVersion": "keda.sh/v1alpha1", "kind": "ScaledObject", "metadata": {"name": "jobs"}, "spec": spec})
