@@ -5,14 +5,20 @@ use super::actions::{Action, Actions};
 use platform::internal::process::Limit;
 use plumbing::runtime::clock;
 use policy::internal::{Pod, ServiceView};
+use policy::moment::Moment;
 use policy::revision::RevisionId;
 use policy::signal::State;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 const CHECK_EVERY: Duration = Duration::from_millis(100);
 /// How long a held request waits for the requests of a terminating pod, unless half its wait limit is less.
 const PATIENCE: Duration = Duration::from_secs(15);
+/// A busy lease is known only as load in the stats. That is above this, this long after the response that took it.
+const LEASE_LOAD_MIN: f64 = 0.05;
+const LEASE_SHOWS: Duration = Duration::from_secs(2);
+/// After this, load in the stats no longer comes from the last request.
+const REQUESTS_FADE: Duration = Duration::from_secs(6);
 
 /// Sleeps while no revision lacks a pod.
 pub(crate) async fn run(actions: Actions) {
@@ -51,7 +57,7 @@ fn leaving(actions: &Actions) -> usize {
 }
 
 async fn evict(actions: &Actions) {
-    let Some((id, pods)) = least_recently_used(actions) else { return };
+    let Some(Idle { id, pods, is_settled: true, .. }) = least_recently_used(actions) else { return };
     tracing::info!(revision = %id, "stopping an idle pod, because --max-pods is reached");
     if pods > 1 {
         let _ = actions.pods.shed(&id).await;
@@ -62,25 +68,40 @@ async fn evict(actions: &Actions) {
     }
 }
 
-/// The idle revision that can spare a pod and was used longest ago, or fails to start, with its number of pods.
-fn least_recently_used(actions: &Actions) -> Option<(RevisionId, u32)> {
+/// A revision that has no request, and can spare a pod.
+struct Idle {
+    id: RevisionId,
+    pods: u32,
+    /// `None` if its pods fail to start.
+    used: Option<Moment>,
+    /// Its stats show that it has no busy lease.
+    is_settled: bool,
+}
+
+fn least_recently_used(actions: &Actions) -> Option<Idle> {
     let (snapshot, last_used) = (actions.world.borrow().clone(), activator::internal::last_used(&actions.activator));
-    let loads = actions.activator.load().into_iter().filter(|load| load.held + load.in_flight > 0);
-    let mut busy: BTreeSet<String> = loads.map(|load| load.revision.to_string()).collect();
-    for report in actions.autoscaler.report("brief") {
-        if report.signals.iter().flat_map(|it| &it.sources).any(|source| source.state == State::Active.as_str()) {
-            busy.insert(report.status.revision);
-        }
-    }
-    let idle = snapshot.revisions.iter().filter(|(id, view)| {
-        // Nothing shows whether a worker has a job.
-        let is_server = actions.pods.app(id).is_some_and(|app| !app.worker);
+    let reports = actions.autoscaler.report("brief").into_iter();
+    let reports: BTreeMap<_, _> = reports.map(|report| (report.status.revision.clone(), report)).collect();
+    let idle = |id: RevisionId| {
+        let (view, report) = (snapshot.revisions.get(&id)?, reports.get(&id.to_string())?);
         // A pod that is starting has not had its turn yet, unless it keeps failing.
         let pods = if view.trouble.is_some() { staying(view) } else { view.count(Pod::takes_requests) };
-        pods > view.spec.bounds.min_scale.unsigned_abs() && is_server && !busy.contains(&id.to_string())
-    });
-    let used = |(id, view): &(&RevisionId, &std::sync::Arc<ServiceView>)| {
-        (view.trouble.is_none(), view.pods.iter().map(|pod| pod.since).min().max(last_used.get(*id).copied()))
+        let since = view.pods.iter().map(|pod| pod.since).min().max(last_used.get(&id).copied());
+        let used = since.filter(|_| view.trouble.is_none());
+        let unused_for = used.map_or(Duration::MAX, |used| clock::now().since(used));
+        let has_load = used.is_some() && report.concurrency > Some(LEASE_LOAD_MIN);
+        let is_triggered =
+            report.signals.iter().flat_map(|it| &it.sources).any(|it| it.state == State::Active.as_str());
+        // Nothing shows whether a worker has a job.
+        let is_busy = actions.pods.app(&id)?.worker || is_triggered || has_load && unused_for > REQUESTS_FADE;
+        let is_settled = !has_load && unused_for >= LEASE_SHOWS;
+        (pods > view.spec.bounds.min_scale.unsigned_abs() && !is_busy).then(|| Idle {
+            id,
+            pods: staying(view),
+            used,
+            is_settled,
+        })
     };
-    idle.min_by_key(used).map(|(id, view)| (id.clone(), staying(view)))
+    let unused = actions.activator.load().into_iter().filter(|load| load.held + load.in_flight == 0);
+    unused.filter_map(|load| idle(load.revision)).min_by_key(|idle| idle.used)
 }

@@ -318,7 +318,7 @@ impl PodTask {
             .app
             .container_port
             .filter(|port| !was_ready && listener((Ipv4Addr::LOCALHOST, *port).into()).is_some());
-        let hint = busy.map(|port| format!("; its containerPort {port} is in use, so it must listen on $PORT"));
+        let hint = busy.map(|port| format!("; in case it ignores $PORT: its containerPort {port} is in use"));
         let text = format!("`{command}` {exit} after {ran:.1?}{}{stderr_suffix}", hint.unwrap_or_default());
         self.count_failure(text, was_ready).await;
     }

@@ -32,8 +32,6 @@ pub(super) struct Reconciler {
     reports: mpsc::Receiver<Report>,
     world: watch::Sender<Arc<Snapshot>>,
     limits: watch::Sender<BTreeMap<RevisionId, Limit>>,
-    /// Pods that `max_pods` blocked at the last count.
-    over_limit: u32,
     /// Sent after the next snapshot.
     replies: Vec<Reply>,
     version: u64,
@@ -61,7 +59,6 @@ impl Reconciler {
             reports,
             world: watch::channel(Arc::default()).0,
             limits,
-            over_limit: 0,
             replies: Vec::new(),
             version: 0,
             stopping: false,
@@ -286,11 +283,6 @@ impl Reconciler {
             capacity -= 1;
         }
         self.make_room();
-        let waiting = self.revisions.values().map(Revision::over_limit).sum();
-        if waiting != self.over_limit {
-            self.over_limit = waiting;
-            info!(waiting, max_pods = self.max_pods, "pods blocked by --max-pods");
-        }
     }
 
     /// Stops the pods that have dozed longest, if `max_pods` keeps other pods from starting.
@@ -327,9 +319,20 @@ impl Reconciler {
         self.owners.insert(handle.id(), (id.clone(), name));
     }
 
-    fn publish(&mut self) {
-        let limits = self.revisions.iter().filter_map(|(id, it)| it.limit().map(|limit| (id.clone(), limit))).collect();
+    fn publish_limits(&self) {
+        let mut limits = BTreeMap::new();
+        for (id, revision) in &self.revisions {
+            let Some(limit) = revision.limit() else { continue };
+            if self.limits.borrow().get(id) != Some(&limit) {
+                info!(revision = %id, waiting = revision.ordered - revision.staying(), "pods blocked by {limit}");
+            }
+            limits.insert(id.clone(), limit);
+        }
         self.limits.send_if_modified(|current| std::mem::replace(current, limits) != *current);
+    }
+
+    fn publish(&mut self) {
+        self.publish_limits();
         let mut changed = self.version == 0 || !self.world.borrow().revisions.keys().eq(self.revisions.keys());
         let mut revisions = BTreeMap::new();
         for (id, revision) in &mut self.revisions {

@@ -21,8 +21,8 @@ async fn a_hanging_trigger_delays_no_other() {
 
 #[tokio::test]
 async fn an_open_cron_window_starts_an_http_service_before_its_first_request() {
-    // The end comes within a minute and the start next 29 February, so the window is open.
-    let window = "timezone: UTC, start: 0 0 29 2 *, end: '* * * * *', desiredReplicas: 2";
+    // It starts every minute, and a start wins over an end at the same time, so the window is open.
+    let window = "timezone: UTC, start: '* * * * *', end: 0 0 29 2 *, desiredReplicas: 2";
     let (_file, flag) = triggers_file(&format!("- {{type: cron, metadata: {{{window}}}}}"));
     let instance = run(&format!("--name app {flag}"), "serve(listen(), lambda path: (200, 'hello'))").await;
     until_pods(&instance, 2).await;

@@ -88,8 +88,9 @@ async fn each_kind_of_result_is_read_over_tls() {
         assert_has(&read(json!({"query": query})).await, "ignoreNullValues");
         assert_eq!(read(json!({"query": query, "ignoreNullValues": true})).await, "0");
     }
+    assert_has(&read(json!({"query": "vector(1) / 0"})).await, "the value is inf");
+    assert_eq!(read(json!({"query": "vector(1) / 0", "ignoreNullValues": true})).await, "0");
     for (query, error) in [
-        ("vector(1) / 0", "the value is inf"),
         ("vector(1) or label_replace(vector(2), 'a', 'b', '', '')", "2 series"),
         ("vector(1)[1m:1s]", "instant vector"),
         ("sum(", "parse error"),

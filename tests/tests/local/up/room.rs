@@ -99,3 +99,15 @@ async fn an_edit_takes_the_place_of_its_idle_predecessor() {
     until_logged(&instance, "traffic moved").await;
     assert_eq!(text(instance.address, "web").await, "2");
 }
+
+#[tokio::test]
+async fn a_pod_with_a_busy_lease_keeps_its_place() {
+    let leasing = STREAMS.replace("Content-Length", "x-zeroscale-lease: 10m\\r\\nContent-Length");
+    let [a, b] = ["a", "b"].map(|name| service(name, &python(STREAMS)));
+    let file = File::with(yaml(&[&service("leased", &python(&leasing)), &a, &b]));
+    let instance = file.up("--max-pods 2").await;
+    let leased = text(instance.address, "leased").await;
+    text(instance.address, "a").await;
+    text(instance.address, "b").await;
+    assert_eq!(text(instance.address, "leased").await, leased);
+}
