@@ -113,6 +113,7 @@ fn every_log_gives_its_requests_in_every_encoding() {
         (log("app,func,end_timestamp,duration\n", |second| format!("a,f,{}.75,0.25", 40_000 + second)), Some(250)),
         (log("TIMESTAMP,ContextTokens\n", |second| format!("2023-11-16 18:17:{second:02}.9799600,4808")), None),
         (log("timeStamp,elapsed,responseCode\n", |second| format!("17758412{second:02}481,250,200")), Some(250)),
+        (log("elapsed,responseCode,timeStamp\n", |second| format!("250,200,17758412{second:02}481")), Some(250)),
     ] {
         let mut packed = GzEncoder::new(Vec::new(), flate2::Compression::fast());
         packed.write_all(text.as_bytes()).unwrap();

@@ -234,7 +234,9 @@ fn time_columns(header: Option<&Record>, data: &[Record], value: Option<&str>) -
     let is_value = value.is_some_and(|value| is_named(name(first), first, value))
         || names::suggests(name(first)).is_some_and(|unit| unit.is_ok());
     let unnamed = (!is_value).then_some(first);
-    filled.into_iter().find(|index| times::is_time_name(name(*index))).or(unnamed).into_iter().collect()
+    // A timestamp outranks names such as `elapsed`, which beside it mean a duration.
+    let named = filled.into_iter().filter(|index| times::is_time_name(name(*index)));
+    named.min_by_key(|index| !name(*index).to_lowercase().contains("timestamp")).or(unnamed).into_iter().collect()
 }
 
 fn is_named(name: &str, index: usize, wanted: &str) -> bool {
