@@ -9,8 +9,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: zeroscale-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: zeroscale-0.2.0
 value: 1000000
 description: Every scaled service depends on these pods, so its own must not preempt them.
 
@@ -27,8 +27,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: zeroscale-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: zeroscale-0.2.0
 spec:
   podSelector:
     matchLabels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: activator}
@@ -50,8 +50,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: zeroscale-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: zeroscale-0.2.0
 spec:
   podSelector:
     matchLabels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: activator}
@@ -78,8 +78,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: zeroscale-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: zeroscale-0.2.0
 spec:
   podSelector:
     matchLabels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
@@ -104,8 +104,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: zeroscale-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: zeroscale-0.2.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -123,8 +123,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: zeroscale-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: zeroscale-0.2.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -142,8 +142,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: zeroscale-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: zeroscale-0.2.0
 ---
 # Source: zeroscale/templates/components.yaml
 apiVersion: v1
@@ -156,8 +156,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: zeroscale-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: zeroscale-0.2.0
 ---
 # Source: zeroscale/templates/webhook.yaml
 # The autoscalers fill in this Secret and the caBundles below, and rotate them.
@@ -171,8 +171,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: zeroscale-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: zeroscale-0.2.0
 ---
 # Source: zeroscale/templates/crd.yaml
 # 
@@ -186,8 +186,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: zeroscale-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: zeroscale-0.2.0
   annotations:
     helm.sh/resource-policy: keep
   name: scaledservices.zeroscale.dev
@@ -1187,8 +1187,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: zeroscale-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: zeroscale-0.2.0
 rules:
   - {apiGroups: [""], resources: [secrets, configmaps], verbs: [get]}
   - {apiGroups: [keda.sh], resources: [triggerauthentications], verbs: [get]}
@@ -1206,8 +1206,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: zeroscale-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: zeroscale-0.2.0
 rules:
   - {apiGroups: [zeroscale.dev], resources: [scaledservices], verbs: [list, watch]}
   - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
@@ -1223,8 +1223,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: zeroscale-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: zeroscale-0.2.0
 rules:
   - {apiGroups: [zeroscale.dev], resources: [scaledservices], verbs: [list, watch]}
   - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
@@ -1273,8 +1273,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: zeroscale-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: zeroscale-0.2.0
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
 rules:
   - {apiGroups: [zeroscale.dev], resources: [scaledservices], verbs: [create, update, patch, delete, deletecollection]}
@@ -1289,8 +1289,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: zeroscale-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: zeroscale-0.2.0
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - {apiGroups: [zeroscale.dev], resources: [scaledservices], verbs: [get, list, watch]}
@@ -1306,8 +1306,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: zeroscale-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: zeroscale-0.2.0
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: zeroscale-activator}
 subjects:
   - {kind: ServiceAccount, name: zeroscale-activator, namespace: "zeroscale-system"}
@@ -1322,8 +1322,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: zeroscale-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: zeroscale-0.2.0
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: zeroscale-autoscaler}
 subjects:
   - {kind: ServiceAccount, name: zeroscale-autoscaler, namespace: "zeroscale-system"}
@@ -1339,8 +1339,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: zeroscale-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: zeroscale-0.2.0
 rules:
   - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}
   # Replicas of earlier releases use patch, and still run during an upgrade.
@@ -1361,8 +1361,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: zeroscale-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: zeroscale-0.2.0
 rules:
   # Our own addresses, which routes must not lead to.
   - {apiGroups: [""], resources: [services], verbs: [list, watch]}
@@ -1379,8 +1379,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: zeroscale-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: zeroscale-0.2.0
 rules:
   - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [zeroscale-autoscaler], verbs: [get]}
   - {apiGroups: [""], resources: [pods/portforward], verbs: [get, create]}
@@ -1397,8 +1397,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: zeroscale-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: zeroscale-0.2.0
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: zeroscale-activator}
 subjects:
   - {kind: ServiceAccount, name: zeroscale-activator, namespace: "zeroscale-system"}
@@ -1414,8 +1414,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: zeroscale-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: zeroscale-0.2.0
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: zeroscale-autoscaler}
 subjects:
   - {kind: ServiceAccount, name: zeroscale-autoscaler, namespace: "zeroscale-system"}
@@ -1432,8 +1432,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: zeroscale-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: zeroscale-0.2.0
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -1454,8 +1454,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: zeroscale-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: zeroscale-0.2.0
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -1475,8 +1475,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: zeroscale-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: zeroscale-0.2.0
 spec:
   selector: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
   ports:
@@ -1493,8 +1493,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: zeroscale-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: zeroscale-0.2.0
 spec:
   replicas: 2
   strategy:
@@ -1508,8 +1508,8 @@ spec:
         app.kubernetes.io/instance: zeroscale
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: zeroscale
-        app.kubernetes.io/version: 0.1.0
-        helm.sh/chart: zeroscale-0.1.0
+        app.kubernetes.io/version: 0.2.0
+        helm.sh/chart: zeroscale-0.2.0
         zeroscale.dev/service-ports: closed
       annotations:
         kubectl.kubernetes.io/default-container: activator
@@ -1537,7 +1537,7 @@ spec:
       containers:
         # Holds the listening sockets, so that a crash refuses no connection.
         - name: socket-keeper
-          image: "localhost/zeroscale/activator:0.1.0"
+          image: "localhost/zeroscale/activator:0.2.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -1548,7 +1548,7 @@ spec:
             requests: {cpu: 1m, memory: 8Mi}
             limits: {memory: 1Gi}
         - name: activator
-          image: "localhost/zeroscale/activator:0.1.0"
+          image: "localhost/zeroscale/activator:0.2.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -1597,8 +1597,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: zeroscale-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: zeroscale-0.2.0
 spec:
   replicas: 2
   strategy:
@@ -1612,8 +1612,8 @@ spec:
         app.kubernetes.io/instance: zeroscale
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: zeroscale
-        app.kubernetes.io/version: 0.1.0
-        helm.sh/chart: zeroscale-0.1.0
+        app.kubernetes.io/version: 0.2.0
+        helm.sh/chart: zeroscale-0.2.0
       annotations:
         kubectl.kubernetes.io/default-container: autoscaler
         prometheus.io/port: "9090"
@@ -1636,7 +1636,7 @@ spec:
         - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 30}
       containers:
         - name: autoscaler
-          image: "localhost/zeroscale/autoscaler:0.1.0"
+          image: "localhost/zeroscale/autoscaler:0.2.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -1648,7 +1648,7 @@ spec:
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
             - {name: SYSTEM_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
             - {name: "ZEROSCALE_DEFAULT_CALLERS", value: "[]"}
-            - {name: "ZEROSCALE_INJECTOR", value: "{\"announce\":true,\"clusterDomain\":\"cluster.local\",\"env\":{},\"image\":\"localhost/zeroscale/queue-proxy:0.1.0\",\"imagePullPolicy\":\"IfNotPresent\",\"namespace\":\"zeroscale-system\",\"resources\":{\"limits\":{\"memory\":\"256Mi\"},\"requests\":{\"cpu\":\"10m\",\"memory\":\"16Mi\"}},\"trustedRanges\":[\"10.0.0.0/8\",\"172.16.0.0/12\",\"192.168.0.0/16\",\"100.64.0.0/10\",\"fc00::/7\"]}"}
+            - {name: "ZEROSCALE_INJECTOR", value: "{\"announce\":true,\"clusterDomain\":\"cluster.local\",\"env\":{},\"image\":\"localhost/zeroscale/queue-proxy:0.2.0\",\"imagePullPolicy\":\"IfNotPresent\",\"namespace\":\"zeroscale-system\",\"resources\":{\"limits\":{\"memory\":\"256Mi\"},\"requests\":{\"cpu\":\"10m\",\"memory\":\"16Mi\"}},\"trustedRanges\":[\"10.0.0.0/8\",\"172.16.0.0/12\",\"192.168.0.0/16\",\"100.64.0.0/10\",\"fc00::/7\"]}"}
             - {name: "ZEROSCALE_LOG_FORMAT", value: "json"}
           ports:
             - {name: stats, containerPort: 8081}
@@ -1678,8 +1678,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: zeroscale-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: zeroscale-0.2.0
 webhooks:
   - name: pods.zeroscale.dev
     admissionReviewVersions: [v1]
@@ -1721,8 +1721,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: zeroscale-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: zeroscale-0.2.0
 spec:
   failurePolicy: Fail
   matchConditions:
@@ -1826,8 +1826,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: zeroscale-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: zeroscale-0.2.0
 spec:
   policyName: zeroscale-autoscaler
   validationActions: [Deny]
