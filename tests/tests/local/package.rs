@@ -1,17 +1,48 @@
-//! `deploy/package`, given the programs of this build.
+//! `deploy/package` and `deploy/images`, given the programs of this build.
 
+use serde_json::Value;
 use std::path::Path;
 use std::process::Command;
-use tests::support::binaries;
+use tests::support::{binaries, cpu};
 
 /// Runs a shell command in `directory`, requires success and returns its output.
 fn sh(directory: &Path, command: &str) -> String {
     let mut bash = Command::new("bash");
     bash.args(["-eo", "pipefail", "-c", command]).current_dir(directory);
-    bash.env("PACKAGE", concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/package"));
+    bash.env("DEPLOY", concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy"));
     let output = bash.env("ZEROSCALE_BIN_DIR", ".").env("ZEROSCALE_GZIP_LEVEL", "1").output().unwrap();
     assert!(output.status.success(), "{command}: {output:?}");
     String::from_utf8(output.stdout).unwrap()
+}
+
+fn link_programs(directory: &Path) {
+    for binary in [binaries::zeroscale(), binaries::queue_proxy(), binaries::activator(), binaries::autoscaler()] {
+        let binary = binary.unwrap().canonicalize().unwrap();
+        std::os::unix::fs::symlink(&binary, directory.join(binary.file_name().unwrap())).unwrap();
+    }
+}
+
+/// Checks the SBOM and the licences of a program under `prefix`, and returns the names of its components.
+fn components(prefix: &Path, program: &str, file: &str) -> Vec<String> {
+    let read = |name: &str| std::fs::read_to_string(prefix.join("share/doc/zeroscale").join(name)).unwrap();
+    assert!(read("LICENSE").contains("Apache License"));
+    let sbom: Value = serde_json::from_str(&read(&format!("{program}.cdx.json"))).unwrap();
+    let checksum = sbom["metadata"]["component"]["hashes"][0]["content"].as_str().unwrap();
+    sh(prefix, &format!("echo '{checksum}  {file}' | sha256sum --check"));
+
+    let licences = read("THIRD-PARTY-LICENSES");
+    let mut names = Vec::new();
+    for component in sbom["components"].as_array().unwrap() {
+        let text = |key: &str| component[key].as_str().unwrap_or_default();
+        let name = text("name");
+        if text("purl").starts_with("pkg:deb/") {
+            assert!(prefix.join(format!("share/doc/{name}/copyright")).is_file(), "{name}");
+        } else if !text("purl").is_empty() {
+            assert!(licences.contains(&format!("\n{name} {} (", text("version"))), "no licence for {name}");
+        }
+        names.push(name.to_owned());
+    }
+    names
 }
 
 #[test]
@@ -22,13 +53,10 @@ fn the_archive_and_the_deb_hold_working_programs_completions_and_man_pages() {
     }
     let directory = tempfile::tempdir().unwrap();
     let run = |command: &str| sh(directory.path(), command);
-    assert!(run(r#"! "$PACKAGE" out 2>&1"#).contains("./zeroscale is missing"));
+    assert!(run(r#"! "$DEPLOY/package" out 2>&1"#).contains("./zeroscale is missing"));
 
-    for binary in [binaries::zeroscale(), binaries::queue_proxy(), binaries::activator(), binaries::autoscaler()] {
-        let binary = binary.unwrap().canonicalize().unwrap();
-        std::os::unix::fs::symlink(&binary, directory.path().join(binary.file_name().unwrap())).unwrap();
-    }
-    let printed = run(r#""$PACKAGE" "out dir""#);
+    link_programs(directory.path());
+    let printed = run(r#""$DEPLOY/package" "out dir""#);
     run("mkdir archive; tar -xf 'out dir'/*.tar.gz -C archive --strip-components=1; dpkg-deb -x 'out dir'/*.deb .");
 
     let glibc = printed.split_once("needs glibc ").unwrap().1.split(' ').next().unwrap();
@@ -46,6 +74,10 @@ fn the_archive_and_the_deb_hold_working_programs_completions_and_man_pages() {
         ] {
             assert_eq!(run(&format!("bin/{program} --version")), format!("{program} {}\n", env!("CARGO_PKG_VERSION")));
             assert!(run(&format!("zcat share/man/man1/{page}.1.gz")).contains(term), "{page}");
+            let parts = components(&directory.path().join(prefix), program, &format!("bin/{program}"));
+            let has = |name: &str| parts.iter().any(|part| part == name);
+            assert!(has("tokio") && has("libc.so.6"), "{program}: {parts:?}");
+            assert_eq!(has("preact"), program == "zeroscale", "{program}");
             let help = run(&format!("bin/{program} --help"));
             assert!(help.lines().all(|line| line.len() <= 80), "{help}");
         }
@@ -53,5 +85,50 @@ fn the_archive_and_the_deb_hold_working_programs_completions_and_man_pages() {
             COMP_WORDS=(zeroscale run --max-s) COMP_CWORD=2; _zeroscale zeroscale --max-s run; echo $COMPREPLY");
         assert_eq!(completed, "--max-scale\n");
         run("grep -q max-scale share/zsh/*/_zeroscale; grep -q max-scale share/fish/*/zeroscale.fish");
+    }
+}
+
+#[test]
+fn skopeo_copies_each_image_with_its_labels_licences_and_sbom() {
+    if ["skopeo", "dpkg-query"].iter().any(|tool| Command::new(tool).arg("--version").output().is_err()) {
+        return tests::skip("skopeo or dpkg is not installed");
+    }
+    let _cpu = cpu::reserve();
+    let directory = tempfile::tempdir().unwrap();
+    let run = |command: &str| sh(directory.path(), command);
+    link_programs(directory.path());
+    run(r#"export ZEROSCALE_IMAGE_REVISION=abc123
+        "$DEPLOY/images" images; umask 077; "$DEPLOY/images" again; diff -r images again"#);
+    let (version, containerfile) = (env!("CARGO_PKG_VERSION"), run(r#"cat "$DEPLOY/Containerfile""#));
+
+    for program in ["queue-proxy", "activator", "autoscaler"] {
+        for (format, suffix) in [("oci", ""), ("oci", "-strict"), ("docker", ""), ("docker", "-strict")] {
+            let repository = if format == "oci" { String::new() } else { format!("localhost/zeroscale/{program}:") };
+            let image = format!("{format}-archive:images/{program}.tar:{repository}{version}{suffix}");
+            run(&format!("skopeo --insecure-policy copy {image} dir:copy"));
+            let copy: Value = serde_json::from_str(&run("skopeo inspect --config dir:copy")).unwrap();
+            let config = &copy["config"];
+            assert_eq!(config["Entrypoint"][0], format!("/bin/{program}"));
+            assert_eq!(config["Env"].to_string().contains("ZEROSCALE_COMPAT=strict"), !suffix.is_empty(), "{image}");
+            assert_eq!(config["Labels"]["org.opencontainers.image.version"], version);
+            for (key, value) in config["Labels"].as_object().unwrap() {
+                let value = match value.as_str().unwrap() {
+                    "" => "$SOURCE",
+                    "abc123" => "$REVISION",
+                    value => value,
+                };
+                assert!(containerfile.contains(&format!("{key}=\"{value}\"")), "the Containerfile lacks {key}={value}");
+            }
+        }
+
+        let layer = run("skopeo inspect --format '{{index .Layers 0}}' dir:copy").replace("sha256:", "copy/");
+        run(&format!("rm -rf root; mkdir root; tar -C root -xf {layer}"));
+        assert_eq!(run(&format!("root/bin/{program} --version")), format!("{program} {version}\n"));
+        let parts = components(&directory.path().join("root/usr"), program, &format!("../bin/{program}"));
+        let has = |name: &str| parts.iter().any(|part| part == name);
+        assert!(has("tokio") && has("rust-std") && has("libc6"), "{program}: {parts:?}");
+        assert_eq!(has("kube"), program != "queue-proxy", "{program}");
+        // A macro, a build script's dependency, a test's and another program's.
+        assert!(!["serde_derive", "cc", "criterion", "ratatui"].into_iter().any(has), "{program}: {parts:?}");
     }
 }
