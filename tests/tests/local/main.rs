@@ -9,6 +9,7 @@ mod input;
 mod kills;
 mod package;
 mod processes;
+mod release;
 mod signals;
 mod start_failures;
 mod support;
