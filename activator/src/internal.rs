@@ -4,7 +4,6 @@ use crate::{Activator, Sockets, drain, proxy, stats, sync};
 use plumbing::internal::ClientTimeouts;
 use plumbing::runtime::critical;
 use plumbing::runtime::shutdown::Shutdown;
-use plumbing::server::serve;
 use plumbing::server::worker::Workers;
 use policy::internal::Snapshot;
 use policy::moment::Moment;
@@ -86,7 +85,7 @@ pub async fn run(activator: Activator, sockets: Sockets, links: Links, shutdown:
     let mut serving = Vec::new();
     for listener in sockets.serving {
         let service = proxy::service::Proxy(activator.clone());
-        let served = serve::serve(listener, links.workers.clone(), settings.clone(), shutdown.clone(), service);
+        let served = service.serve(listener.into(), links.workers.clone(), settings.clone(), shutdown.clone());
         serving.push(critical::spawn("listener", served));
     }
     shutdown.draining().await;

@@ -5,7 +5,7 @@ use crate::revision::Revision;
 use crate::{Activator, Listener, Scope};
 use plumbing::net::tls::Acceptor;
 use plumbing::runtime::shutdown::Shutdown;
-use plumbing::server::serve::{self, Port};
+use plumbing::server::serve::Port;
 use plumbing::server::worker::Workers;
 use policy::internal::Snapshot;
 use routes::internal::RouteConfig;
@@ -158,7 +158,7 @@ impl Ports {
                 connections.drain();
             };
             let service = Proxy(Activator { shared: shared.clone() });
-            tokio::join!(closing, serve::serve(port, workers, settings, connections.clone(), service));
+            tokio::join!(closing, service.serve(port, workers, settings, connections.clone()));
             shared.sockets.release(address);
             connections
         }

@@ -27,7 +27,7 @@ use observe::Observer;
 use plumbing::net::tls::Acceptor;
 use plumbing::runtime::critical;
 use plumbing::runtime::shutdown::Shutdown;
-use plumbing::server::serve::{self, Port};
+use plumbing::server::serve::Port;
 use plumbing::server::worker::{Worker, Workers};
 use plumbing::telemetry::stats::StatSink;
 use ports::{admin, autometric, usermetric};
@@ -160,10 +160,7 @@ async fn serve_main(
     let mut settings = sidecar.config.serve.clone();
     settings.reuse_after_early_answer &= !sidecar.config.full_duplex;
     let workers = Workers::only(worker);
-    let serve_port = |port: Port| {
-        let service = ProxyService(sidecar.clone());
-        serve::serve(port, workers.clone(), settings.clone(), sidecar.closing.clone(), service)
-    };
+    let serve_port = |port: Port| ProxyService(sidecar.clone()).serve(port, workers.clone(), settings.clone());
     let plain = serve_port(plain);
     let tls = tls.map(|(listener, acceptor)| serve_port(Port::with_tls(listener, acceptor)));
     let tls = async {

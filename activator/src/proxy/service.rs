@@ -13,14 +13,31 @@ use plumbing::body::incoming::Incoming;
 use plumbing::internal::{ClientTimeouts, prefix_budget};
 use plumbing::message::headers;
 use plumbing::protocol::h1::{Answered, FastRequest, Rules};
+use plumbing::runtime::shutdown::Shutdown;
 use plumbing::server::downstream::Downstream;
-use plumbing::server::serve::Service;
+use plumbing::server::serve::{self, Port, Service, Settings};
+use plumbing::server::worker::Workers;
 use std::sync::Arc;
 use tokio_util::either::Either;
 
 /// Serves the requests of one listener.
 #[derive(Clone)]
 pub(crate) struct Proxy(pub(crate) Activator);
+
+impl Proxy {
+    /// Serves a port. The box makes this crate compile the request path, once and fully optimised;
+    /// an unboxed future is compiled by each crate that polls it.
+    #[inline(never)]
+    pub(crate) fn serve(
+        self,
+        port: Port,
+        workers: Workers,
+        settings: Settings,
+        shutdown: Shutdown,
+    ) -> BoxFuture<'static, ()> {
+        Box::pin(serve::serve(port, workers, settings, shutdown, self))
+    }
+}
 
 impl Service for Proxy {
     fn whole(

@@ -9,12 +9,28 @@ use plumbing::internal::{ClientTimeouts, with_secret, without_peer};
 use plumbing::protocol::h1::{Answered, FastRequest, Rules};
 use plumbing::server::downstream::Downstream;
 use plumbing::server::grpc_status;
-use plumbing::server::serve::Service;
+use plumbing::server::serve::{self, Port, Service, Settings};
+use plumbing::server::worker::Workers;
+use std::pin::Pin;
 use std::sync::Arc;
 
 /// Serves the main port.
 #[derive(Clone)]
 pub(crate) struct ProxyService(pub(crate) Arc<Sidecar>);
+
+impl ProxyService {
+    /// Serves a port. The box makes this crate compile the request path, once and fully optimised;
+    /// an unboxed future is compiled by each crate that polls it.
+    #[inline(never)]
+    pub(crate) fn serve(
+        self,
+        port: Port,
+        workers: Workers,
+        settings: Settings,
+    ) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+        Box::pin(serve::serve(port, workers, settings, self.0.closing.clone(), self))
+    }
+}
 
 impl Service for ProxyService {
     fn whole(

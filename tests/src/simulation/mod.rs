@@ -133,7 +133,7 @@ impl Outcome {
             Fault::None => String::new(),
             planted => format!(" --fault {}", planted.as_str()),
         };
-        format!("cargo run --release -p tests --bin campaign -- simulation --seed {}{fault}", self.seed)
+        format!("cargo run --profile dist -p tests --bin campaign -- simulation --seed {}{fault}", self.seed)
     }
 }
 
