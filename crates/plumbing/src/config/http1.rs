@@ -10,7 +10,7 @@ pub enum Http1 {
     /// Ours: [`crate::protocol::h1`].
     #[default]
     Own,
-    /// Hyper, as a fallback. docs/reference/queue-proxy.md lists its limits.
+    /// Hyper, as a fallback. docs/design/connections.md lists its limits.
     #[cfg(feature = "hyper-http1")]
     Hyper,
 }

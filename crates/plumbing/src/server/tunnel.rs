@@ -95,7 +95,7 @@ async fn relay<P>(
     let Ok(client) = client.await else { return };
     let (last_byte, pod_has_sent) = (Mutex::new(Instant::now()), AtomicBool::new(false));
     // All traffic crosses the client's side, so watching that is enough.
-    let mut client = Watched { side: client, last_byte: &last_byte, written: &pod_has_sent };
+    let mut client = Watched { side: client, last_byte: limits.idle.map(|_| &last_byte), written: &pod_has_sent };
     let mute = async {
         over(first_byte, &wheel).await;
         (!pod_has_sent.load(Ordering::Relaxed)).then_some(())
@@ -142,13 +142,16 @@ async fn silent(idle: Option<Duration>, wheel: &Wheel, last_byte: &Mutex<Instant
 /// The client's socket, which records when bytes last moved.
 struct Watched<'a> {
     side: Upgraded,
-    last_byte: &'a Mutex<Instant>,
+    /// `None` without an idle timeout, which saves reading the clock.
+    last_byte: Option<&'a Mutex<Instant>>,
     written: &'a AtomicBool,
 }
 
 impl Watched<'_> {
     fn moved(&self) {
-        *self.last_byte.lock() = Instant::now();
+        if let Some(last_byte) = self.last_byte {
+            *last_byte.lock() = Instant::now();
+        }
     }
 }
 

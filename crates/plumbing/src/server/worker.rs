@@ -154,12 +154,10 @@ impl Workers {
         self.all[0].fds()
     }
 
-    /// Runs `task` on the first worker's thread. Dropping the future cancels it.
+    /// Runs `task` on the first worker's thread. Dropping the future cancels it. It is spawned even
+    /// on that thread, or each of its wake-ups would also poll whatever else the caller waits for.
     pub(crate) async fn run_on_first(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let runtime = &self.all[0].shared.runtime;
-        if runtime.id() == Handle::current().id() {
-            task.await;
-        } else if let Err(error) = AbortOnDropHandle::new(runtime.spawn(task)).await
+        if let Err(error) = AbortOnDropHandle::new(self.all[0].shared.runtime.spawn(task)).await
             && let Ok(panic) = error.try_into_panic()
         {
             std::panic::resume_unwind(panic);

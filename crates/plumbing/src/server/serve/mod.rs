@@ -22,6 +22,7 @@ use crate::server::downstream::{Busy, Downstream};
 use crate::server::worker::{Worker, Workers};
 use http::{Request, Response};
 use idle::IdleTimer;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::net::SocketFlags;
 use std::future::Future;
 use std::io;
@@ -205,6 +206,8 @@ async fn accept_loop<S: Service>(port: Port, workers: Workers, settings: Setting
     let shutdown = &served.shutdown;
     let _open = FireOnDrop(&served.open);
     let mut draining = std::pin::pin!(shutdown.draining());
+    // Whether the runtime's readiness is left over from the previous connection.
+    let mut is_stale = false;
     loop {
         if workers.fds().room() == Room::Full {
             tokio::select! {
@@ -212,10 +215,15 @@ async fn accept_loop<S: Service>(port: Port, workers: Workers, settings: Setting
                 () = &mut draining => return,
             }
         }
+        let next = |listener: &_| match std::mem::take(&mut is_stale) && !has_backlog(listener) {
+            true => Err(io::ErrorKind::WouldBlock.into()),
+            false => accept(listener),
+        };
         let accepted = tokio::select! {
-            accepted = listener.async_io(Interest::READABLE, accept) => accepted,
+            accepted = listener.async_io(Interest::READABLE, next) => accepted,
             () = &mut draining => break,
         };
+        is_stale = true;
         match accepted {
             Ok((stream, peer)) => {
                 dispatch(stream, peer, &workers, &served);
@@ -247,6 +255,11 @@ fn accept(listener: &std::net::TcpListener) -> io::Result<(OwnedFd, SocketAddr)>
     let (socket, peer) = rustix::net::acceptfrom_with(listener, SocketFlags::NONBLOCK | SocketFlags::CLOEXEC)?;
     let peer = peer.and_then(|peer| SocketAddr::try_from(peer).ok());
     Ok((socket, peer.ok_or(io::ErrorKind::ConnectionAborted)?))
+}
+
+/// Cheaper than an `accept` that fails, for which Linux first allocates a socket and a file.
+fn has_backlog(listener: &std::net::TcpListener) -> bool {
+    poll(&mut [PollFd::new(listener, PollFlags::IN)], Some(&Timespec::default())) != Ok(0)
 }
 
 /// Errors of the connection that was to be accepted, not of the listener.
