@@ -38,7 +38,8 @@ pub(crate) struct Work {
 
 impl Work {
     pub(crate) fn get(path: &str, expected: usize, connections: usize) -> Work {
-        let request = Request { path: path.into(), headers: Vec::new(), body: None, expected, grpc: false };
+        let request =
+            Request { path: path.into(), headers: Vec::new(), body: None, expected, grpc: false, websocket: false };
         Work { protocol: Protocol::Http1, request, connections, streams: 1, features: Features::NONE }
     }
 
@@ -60,6 +61,7 @@ impl Work {
     /// By wrk or h2load, as many as the proxy takes; latencies are wrk's.
     pub(crate) fn saturate(&self, to: SocketAddr, time: Duration, folder: &Path) -> anyhow::Result<Outcome> {
         match self.protocol {
+            Protocol::Http1 if self.request.websocket => self.own(to, Pace::Closed, time),
             Protocol::Http1 if find("wrk").is_some() && time.subsec_nanos() == 0 => self.wrk(to, time, folder),
             Protocol::Http2 if find("h2load").is_some() => self.h2load(to, time, folder),
             _ => self.own(to, Pace::Closed, time),

@@ -1,6 +1,7 @@
 //! Opens many long-lived client connections.
 
 use anyhow::{Context, ensure};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::net::{AddressFamily, SocketType, bind, connect, socket};
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
@@ -34,12 +35,17 @@ pub(crate) fn idle_after_a_request(to: SocketAddr, count: usize) -> anyhow::Resu
 }
 
 /// A request, and the head of its response.
-pub(crate) fn ask(stream: &mut TcpStream, path: &str) -> anyhow::Result<()> {
-    write!(stream, "GET {path} HTTP/1.1\r\nHost: bench.example\r\n\r\n")?;
+pub(crate) fn ask(stream: &mut (impl Read + Write), path: &str) -> anyhow::Result<()> {
+    stream.write_all(format!("GET {path} HTTP/1.1\r\nHost: r0.example\r\n\r\n").as_bytes())?;
     let mut answer = [0; 4096];
     let read = stream.read(&mut answer)?;
     ensure!(answer[..read].starts_with(b"HTTP/1.1 200"), "{}", String::from_utf8_lossy(&answer[..read]));
     Ok(())
+}
+
+/// Whether the peer has closed or reset the connection, whatever is left to read.
+pub(crate) fn is_closed(socket: &TcpStream) -> bool {
+    poll(&mut [PollFd::new(socket, PollFlags::RDHUP)], Some(&Timespec::default())) != Ok(0)
 }
 
 /// The text of a page.

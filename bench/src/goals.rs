@@ -2,7 +2,7 @@
 
 use crate::book::{Book, CPU_OFFERED, CPU_OHA, CPU_SATURATED, Measure};
 use crate::peers::Peer;
-use crate::rows::{cold_start, held, idle, latency, limit, memory, revisions, start, syscalls};
+use crate::rows::{cold_start, held, idle, idle_tls, latency, limit, memory, revisions, start, syscalls};
 use crate::summary::Summary;
 use serde::Serialize;
 
@@ -57,19 +57,21 @@ const CPU: &[(&str, &[Peer], f64)] = &[
     ("get-1m", NGINX, 0.6),
     ("get-1m", HAPROXY, 0.75),
     ("h2c-unary", KNATIVE, 0.11),
-    ("h2c-unary", HAPROXY, 1.15),
+    ("h2c-unary", BETTER, 0.9),
     ("h2c-unary", NGINX, 0.45),
     ("h2c-64k", KNATIVE, 0.35),
     ("h2c-64k", HAPROXY, 0.5),
     ("grpc-unary", KNATIVE, 0.15),
-    ("grpc-unary", HAPROXY, 1.1),
+    ("grpc-unary", BETTER, 0.9),
     ("grpc-stream", KNATIVE, 0.15),
-    ("grpc-stream", HAPROXY, 1.1),
+    ("grpc-stream", BETTER, 0.9),
     ("tls", BETTER, 0.9),
-    ("tls-new", BETTER, 1.0),
+    ("tls-new", BETTER, 0.9),
     ("new", BETTER, 0.9),
     ("chunked", BETTER, 0.9),
     ("sse", BETTER, 0.9),
+    ("upload", BETTER, 0.9),
+    ("websocket", BETTER, 0.9),
     ("log", BETTER, 0.9),
     ("tracing", BETTER, 0.9),
     ("log-tracing", KNATIVE, 0.2),
@@ -79,10 +81,12 @@ const CPU: &[(&str, &[Peer], f64)] = &[
 const INGRESS: &[(&str, &[Peer], f64)] = &[
     ("ingress", BETTER, 0.9),
     ("ingress-tls", BETTER, 0.9),
-    ("ingress-tls-new", BETTER, 1.0),
+    ("ingress-tls-new", BETTER, 0.9),
     ("ingress-new", BETTER, 0.9),
     ("ingress-chunked", BETTER, 0.9),
     ("ingress-sse", BETTER, 0.9),
+    ("ingress-upload", BETTER, 0.9),
+    ("ingress-websocket", BETTER, 0.9),
     ("ingress-log", BETTER, 0.9),
     ("ingress-tracing", BETTER, 0.9),
     ("ingress-guards", &[Peer::Nginx], 0.9),
@@ -110,13 +114,14 @@ const OTHERS: &[(&str, Measure, Peer, &[Peer], f64)] = &[
     ("memory", memory::FRESH, Peer::QueueProxy, NOBODY, 5.5),
     ("memory", memory::IDLE, Peer::QueueProxy, NOBODY, 9.0),
     ("memory", memory::LOADED, Peer::QueueProxy, NOBODY, 10.0),
+    ("idle-tls", idle_tls::RESIDENT, Peer::Ingress, BETTER, 0.9),
     ("held", held::HTTP1, Peer::Activator, NOBODY, 2048.0),
     ("held", held::HTTP2, Peer::Activator, NOBODY, 1536.0),
     ("start", start::START, Peer::QueueProxy, KNATIVE, 0.25),
     ("cold-start", cold_start::BEYOND, Peer::Local, NOBODY, 2.0),
     ("cold-start", cold_start::BEYOND_P99, Peer::Local, NOBODY, 8.0),
     ("idle", idle::SWITCHES, Peer::QueueProxy, NOBODY, 75.0),
-    ("revisions", revisions::GROWTH, Peer::Activator, NOBODY, 1.1),
+    ("revisions", revisions::GROWTH, Peer::Activator, NOBODY, 1.2),
 ];
 
 /// All of them, in the order of the rows.

@@ -31,6 +31,7 @@ mod sample;
 mod session;
 mod stream;
 mod summary;
+mod websocket;
 
 use anyhow::Context;
 use load::Plan;
@@ -89,7 +90,8 @@ fn needs(arguments: &[String]) {
     let Ok(options) = Options::parse(arguments.iter().cloned()) else { return };
     let mut packages: Vec<&str> =
         rows::all().filter(|row| options.wants(row.name)).flat_map(|row| row.needs).copied().collect();
-    if !options.quick {
+    let is_asked = |peer: &str| options.peers.is_empty() || options.peers.iter().any(|asked| asked == peer);
+    if !options.quick && (is_asked("hyper") || is_asked("pingora")) {
         packages.push("baselines");
     }
     packages.sort_unstable();
@@ -137,8 +139,8 @@ fn compare(options: Options) -> anyhow::Result<ExitCode> {
     let took = began.elapsed().as_secs_f64();
     text.push_str(&format!("{met} met, {missed} missed, {unknown} not measured, {took:.0} s\n"));
     tell(&text);
-    if let Some(page) = &options.page {
-        report::page::update(page, book, &judged, &second_load)?;
+    if options.pages {
+        report::page::update(book, &judged, &second_load)?;
     }
     Ok(ExitCode::SUCCESS)
 }

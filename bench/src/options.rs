@@ -1,7 +1,7 @@
 //! The command line.
 
 use crate::rows;
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use std::path::PathBuf;
 
 pub(crate) const HELP: &str = "\
@@ -13,7 +13,7 @@ bench/compare [FLAGS]: measures the components beside their peers, on this machi
 --peers A,B      only these: direct floor queue-proxy activator both ingress
                  nginx haproxy knative hyper pingora
 --out FOLDER     where compare.json, .md and .svg go (target/compare)
---page FILE      also update the table and chart of docs/performance.md
+--pages          also update the results in docs/performance.md and bench/README.md
 --list           the rows
 
 KNATIVE_QUEUE_PROXY   a binary of Knative's queue-proxy, to measure it too
@@ -30,7 +30,7 @@ pub(crate) struct Options {
     /// None at all means every peer.
     pub(crate) peers: Vec<String>,
     pub(crate) out: PathBuf,
-    pub(crate) page: Option<PathBuf>,
+    pub(crate) pages: bool,
 }
 
 impl Options {
@@ -38,10 +38,10 @@ impl Options {
         let mut arguments = arguments.into_iter();
         let (mut quick, mut only, mut rounds, mut peers) = (false, Vec::new(), None, Vec::new());
         let mut out = PathBuf::from("target/compare");
-        let mut page = None;
+        let mut pages = false;
         while let Some(flag) = arguments.next() {
-            if flag == "--quick" {
-                quick = true;
+            if flag == "--quick" || flag == "--pages" {
+                *(if flag == "--quick" { &mut quick } else { &mut pages }) = true;
                 continue;
             }
             let value = arguments.next().with_context(|| format!("{flag} needs a value, or is no flag"))?;
@@ -50,13 +50,13 @@ impl Options {
                 "--only" => bail!("there is no row {value}; --list names them"),
                 "--rounds" => rounds = Some(value.parse().with_context(|| format!("--rounds {value}"))?),
                 "--peers" => peers.extend(value.split(',').map(str::to_owned)),
-                "--page" => page = Some(PathBuf::from(value)),
                 "--out" => out = PathBuf::from(value),
                 _ => bail!("there is no flag {flag}"),
             }
         }
         let rounds = rounds.unwrap_or(if quick { 3 } else { 7 });
-        Ok(Options { quick, only, rounds, peers, out, page })
+        ensure!(!pages || only.is_empty(), "--pages needs every row, so it does not go with --only");
+        Ok(Options { quick, only, rounds, peers, out, pages })
     }
 
     pub(crate) fn wants(&self, row: &str) -> bool {
@@ -83,7 +83,7 @@ mod tests {
 
     #[test]
     fn what_makes_no_sense_is_refused() {
-        for line in ["--only nothing", "--rounds x", "--rounds", "--what 3"] {
+        for line in ["--only nothing", "--rounds x", "--rounds", "--what 3", "--pages --only sse"] {
             assert!(parse(line).is_err(), "{line}");
         }
     }

@@ -3,6 +3,7 @@
 use super::{EVENT, EVENTS, Route, WORK};
 use crate::poller::{Alarm, Poller};
 use crate::stream::{Got, Stream};
+use crate::websocket;
 use anyhow::Context;
 use slab::Slab;
 use std::collections::{HashMap, VecDeque};
@@ -80,6 +81,7 @@ struct Client {
     body_left: u64,
     events_left: usize,
     waits: bool,
+    is_websocket: bool,
 }
 
 /// The connection cannot go on.
@@ -90,8 +92,15 @@ impl Server {
         while let Ok((socket, _)) = listener.accept() {
             let Ok(stream) = Stream::new(socket) else { continue };
             self.made += 1;
-            let client =
-                Client { stream, number: self.made, partial: Vec::new(), body_left: 0, events_left: 0, waits: false };
+            let client = Client {
+                stream,
+                number: self.made,
+                partial: Vec::new(),
+                body_left: 0,
+                events_left: 0,
+                waits: false,
+                is_websocket: false,
+            };
             let index = self.clients.insert(client);
             let added = self.clients.get_mut(index).is_some_and(|client| {
                 let socket = client.stream.socket();
@@ -119,6 +128,11 @@ impl Server {
 
     fn take(&mut self, index: usize, bytes: &[u8]) -> Result<(), Broken> {
         let client = self.clients.get_mut(index).ok_or(Broken)?;
+        if client.is_websocket {
+            // The client waits for each reply, and so small a message arrives in one piece.
+            let reply = (bytes == *websocket::FROM_CLIENT).then_some(&websocket::FROM_APP).ok_or(Broken)?;
+            return client.stream.write(reply, &[]).map_err(|_| Broken);
+        }
         let mut bytes = bytes;
         if client.body_left > 0 {
             let of_body = bytes.len().min(usize::try_from(client.body_left).unwrap_or(usize::MAX));
@@ -150,6 +164,10 @@ impl Server {
         for header in request.headers.iter() {
             if header.name.eq_ignore_ascii_case("content-length") {
                 body = std::str::from_utf8(header.value).ok().and_then(|text| text.parse().ok()).ok_or(Broken)?;
+            }
+            if header.name.eq_ignore_ascii_case("sec-websocket-key") {
+                client.is_websocket = true;
+                return self.write(index, &websocket::accept(header.value), "");
             }
             chunked |= header.name.eq_ignore_ascii_case("transfer-encoding");
         }

@@ -8,6 +8,7 @@
 //! | `/5ms` | 1 KiB, after 5 ms |
 //! | `/chunked` | 1 KiB in four chunks, in one write |
 //! | `/events` | 20 server-sent events, 5 ms apart |
+//! | any, with a WebSocket handshake | a message for each message |
 //! | `/hold` | nothing, ever |
 //! | `/bench/Unary`, `/bench/Stream` (HTTP/2) | gRPC: one message of 1 KiB, or 100 of 128 B |
 

@@ -3,6 +3,7 @@
 use super::{Outcome, Pace, Plan, Recorder, Request, Schedule};
 use crate::poller::{Alarm, Poller};
 use crate::stream::{Got, Stream};
+use crate::websocket;
 use anyhow::{Context, ensure};
 use std::collections::VecDeque;
 use std::fmt::Write;
@@ -20,6 +21,7 @@ pub(crate) fn run(plan: &Plan) -> anyhow::Result<Outcome> {
     let mut load = Load {
         requests: Requests::new(plan),
         expected: plan.request.expected,
+        is_websocket: plan.request.websocket,
         recorder: Recorder::new(plan.time)?,
         connections: Vec::new(),
         idle: Vec::new(),
@@ -28,6 +30,9 @@ pub(crate) fn run(plan: &Plan) -> anyhow::Result<Outcome> {
     };
     for index in 0..plan.connections {
         let socket = TcpStream::connect(plan.to).with_context(|| format!("connecting to {}", plan.to))?;
+        if plan.request.websocket {
+            websocket::upgrade(&socket, &plan.request.path)?;
+        }
         let stream = Stream::new(socket)?;
         poller.add(stream.socket(), index)?;
         load.connections.push(Connection { stream, due: None, body_left: None, partial: Vec::new() });
@@ -78,6 +83,9 @@ impl Requests {
 
 /// A request as it is sent.
 pub(crate) fn bytes(host: &str, request: &Request) -> Vec<u8> {
+    if request.websocket {
+        return websocket::FROM_CLIENT.clone();
+    }
     let method = if request.body.is_some() { "POST" } else { "GET" };
     let mut head = format!("{method} {} HTTP/1.1\r\nHost: {host}\r\n", request.path);
     for (name, value) in &request.headers {
@@ -95,6 +103,7 @@ pub(crate) fn bytes(host: &str, request: &Request) -> Vec<u8> {
 struct Load {
     requests: Requests,
     expected: usize,
+    is_websocket: bool,
     recorder: Recorder,
     connections: Vec<Connection>,
     idle: Vec<usize>,
@@ -183,6 +192,10 @@ impl Load {
 
     /// True when the response is whole.
     fn take(&mut self, index: usize, bytes: &[u8]) -> anyhow::Result<bool> {
+        if self.is_websocket {
+            ensure!(bytes == *websocket::FROM_APP, "the reply is not the app's message");
+            return Ok(true);
+        }
         let connection = &mut self.connections[index];
         if let Some(left) = connection.body_left {
             ensure!(bytes.len() <= left, "more than one answer came");

@@ -39,6 +39,8 @@ pub(crate) struct Request {
     pub(crate) expected: usize,
     /// The body is a gRPC message, and the response must end with status 0.
     pub(crate) grpc: bool,
+    /// Each connection is upgraded, and a message with its reply counts as a request (HTTP/1).
+    pub(crate) websocket: bool,
 }
 
 /// When requests leave.
@@ -163,8 +165,14 @@ mod tests {
     }
 
     fn plan(to: SocketAddr, path: &str, body: Option<usize>, expected: usize) -> Plan {
-        let request =
-            Request { path: path.into(), headers: vec![("A".into(), "b".into())], body, expected, grpc: false };
+        let request = Request {
+            path: path.into(),
+            headers: vec![("A".into(), "b".into())],
+            body,
+            expected,
+            grpc: false,
+            websocket: false,
+        };
         let time = Duration::from_millis(300);
         Plan { to, request, connections: 8, streams: 4, pace: Pace::Closed, time, hosts: 0, each_once: false }
     }

@@ -9,8 +9,10 @@ pub(crate) struct Features {
     pub(crate) ingress: bool,
     /// TLS 1.3 with an ECDSA P-256 certificate and session tickets.
     pub(crate) tls: bool,
-    /// Response buffering is off.
+    /// Request and response buffering are off.
     pub(crate) streaming: bool,
+    /// Upgrades are passed on.
+    pub(crate) websocket: bool,
     /// One JSON line per request, written to a file.
     pub(crate) access_log: bool,
     /// 1 % of traces are exported. Stock nginx and HAProxy only add a `traceparent`.
@@ -28,6 +30,7 @@ impl Features {
         ingress: false,
         tls: false,
         streaming: false,
+        websocket: false,
         access_log: false,
         tracing: false,
         guards: false,

@@ -48,7 +48,8 @@ pub(super) fn start(setup: Setup, folder: &Path) -> anyhow::Result<Running> {
     let text = format!(
         "global
   nbthread {workers}
-  maxconn 4000
+  maxconn 11000
+  no strict-limits
 defaults
   mode http
   option forwardfor

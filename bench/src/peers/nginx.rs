@@ -21,8 +21,9 @@ fn config(setup: Setup, address: SocketAddr, folder: &Path) -> String {
         Protocol::Http2 => ("grpc", "grpc", "http2"),
     };
     let workers = features.workers.unwrap_or(1);
+    let connection = if features.websocket { "upgrade" } else { "" };
     let mut text = format!(
-        "daemon off; worker_processes {workers}; error_log stderr error; pid {folder}/nginx.pid; worker_rlimit_nofile 65536;
+        "user root; daemon off; worker_processes {workers}; error_log stderr error; pid {folder}/nginx.pid;
 events {{ worker_connections 16384; multi_accept on; }}
 http {{
   server_tokens off; tcp_nodelay on; server_names_hash_max_size 8192;
@@ -31,7 +32,7 @@ http {{
   fastcgi_temp_path {folder}/nginx-f; uwsgi_temp_path {folder}/nginx-u; scgi_temp_path {folder}/nginx-s;
   upstream app {{ server {app}; keepalive 512; keepalive_requests 1000000000; keepalive_timeout 1h; }}
   proxy_http_version 1.1; proxy_max_temp_file_size 0;
-  proxy_set_header Connection ''; proxy_set_header Host $http_host;
+  proxy_set_header Connection '{connection}'; proxy_set_header Host $http_host;
   {module}_set_header X-Forwarded-For $proxy_add_x_forwarded_for;
   {module}_set_header X-Forwarded-Host $http_host; {module}_set_header X-Forwarded-Proto $scheme;
 "
@@ -50,7 +51,8 @@ http {{
         ),
         (features.guards, "limit_req_zone $binary_remote_addr zone=rate:5m rate=1000000r/s;"),
         (features.guards, "limit_req zone=rate burst=5000000 nodelay;"),
-        (features.streaming, "proxy_buffering off;"),
+        (features.streaming, "proxy_buffering off; proxy_request_buffering off;"),
+        (features.websocket, "proxy_set_header Upgrade $http_upgrade;"),
         (features.tracing, "proxy_set_header Traceparent 00-$request_id-00f067aa0ba902b7-00;"),
         (features.access_log, &format!("log_format json escape=json '{{{LOG_FORMAT},{fields}}}';")),
         (features.access_log, "access_log access.log json buffer=64k flush=1s;"),

@@ -1,53 +1,87 @@
-//! Writes the results table and its chart into `docs/performance.md`.
+//! Writes a run's results into the manual: figures for users, and ratios with their goals.
 
 use super::chart;
 use super::table::number;
-use crate::book::Book;
+use crate::book::{Book, CPU_SATURATED, Measure};
 use crate::goals::Judged;
+use crate::peers::Peer;
+use crate::rows::{idle_tls, latency, memory};
 use anyhow::Context;
 use std::fmt::Write;
-use std::path::Path;
 
 const BEGIN: &str = "<!-- results -->\n";
 const END: &str = "<!-- end of results -->";
 
-/// Replaces the text between the markers, and the SVG file of the same name.
-pub(crate) fn update(page: &Path, book: &Book, judged: &[Judged], second_load: &[Judged]) -> anyhow::Result<()> {
-    let text = std::fs::read_to_string(page).with_context(|| page.display().to_string())?;
-    let parts = text.split_once(BEGIN).and_then(|(before, rest)| Some((before, rest.split_once(END)?.1)));
-    let (before, after) = parts.with_context(|| format!("{} has no results section", page.display()))?;
-    std::fs::write(page, [before, BEGIN, &table(book, judged, second_load), END, after].concat())?;
-    Ok(std::fs::write(page.with_extension("svg"), chart::svg(judged))?)
+/// The rows of the users' page: label, row, measure, and which of ours it shows.
+const HEADLINES: &[(&str, &str, Measure, Peer)] = &[
+    ("CPU per 1 KiB GET", "get-1k", CPU_SATURATED, Peer::QueueProxy),
+    ("CPU per gRPC call", "grpc-unary", CPU_SATURATED, Peer::QueueProxy),
+    ("CPU per 1 MiB download", "get-1m", CPU_SATURATED, Peer::QueueProxy),
+    ("Added latency, median", "latency", latency::ADDED_P50, Peer::QueueProxy),
+    ("Memory with 1,000 idle clients", "memory", memory::IDLE, Peer::QueueProxy),
+    ("Ingress: CPU per 1 KiB GET over TLS", "ingress-tls", CPU_SATURATED, Peer::Ingress),
+    ("Ingress: CPU per 1 KiB GET on a new connection", "ingress-new", CPU_SATURATED, Peer::Ingress),
+    ("Ingress: CPU per 1 MiB upload", "ingress-upload", CPU_SATURATED, Peer::Ingress),
+    ("Ingress: CPU per WebSocket message and reply", "ingress-websocket", CPU_SATURATED, Peer::Ingress),
+    ("Ingress: CPU per stream of 20 server-sent events", "ingress-sse", CPU_SATURATED, Peer::Ingress),
+    ("Ingress: memory with 10,000 idle TLS connections", "idle-tls", idle_tls::RESIDENT, Peer::Ingress),
+];
+
+/// Paths are relative to the repository's root, where `bench/compare` runs.
+pub(crate) fn update(book: &Book, judged: &[Judged], second_load: &[Judged]) -> anyhow::Result<()> {
+    replace_results("docs/performance.md", &headlines(book))?;
+    replace_results("bench/README.md", &goals(book, judged, second_load))?;
+    Ok(std::fs::write("bench/goals.svg", chart::svg(judged))?)
 }
 
-fn table(book: &Book, judged: &[Judged], second_load: &[Judged]) -> String {
+fn replace_results(page: &str, table: &str) -> anyhow::Result<()> {
+    let text = std::fs::read_to_string(page).with_context(|| page.to_owned())?;
+    let parts = text.split_once(BEGIN).and_then(|(before, rest)| Some((before, rest.split_once(END)?.1)));
+    let (before, after) = parts.with_context(|| format!("{page} has no results section"))?;
+    Ok(std::fs::write(page, [before, BEGIN, table, "\n", END, after].concat())?)
+}
+
+/// With its unit. Empty if it was not measured.
+fn median(book: &Book, row: &str, measure: &str, peer: Peer) -> String {
+    let found = book.find(row, measure, peer).zip(book.summary(row, measure, peer));
+    let text = found.map(|(series, all)| format!("{} {}", number(all.median), series.unit.replace("us", "µs")));
+    text.unwrap_or_default().trim().to_owned()
+}
+
+fn headlines(book: &Book) -> String {
+    let mut text = "| | Zeroscale | nginx | HAProxy | Knative |\n| --- | --- | --- | --- | --- |\n".to_owned();
+    for &(label, row, (measure, _), ours) in HEADLINES {
+        let cells = [ours, Peer::Nginx, Peer::Haproxy, Peer::Knative].map(|peer| median(book, row, measure, peer));
+        let _ = writeln!(text, "| {label} | {} |", cells.join(" | "));
+    }
+    text
+}
+
+fn goals(book: &Book, judged: &[Judged], second_load: &[Judged]) -> String {
     let count = |met| judged.iter().filter(|goal| goal.met == met).count();
     let mut text = format!(
         "Goals: {} met, {} missed, {} not measured.\n\n\
-         | Row | Measure | Ours | Compared with | Ratio (quartiles) | Goal | Ratio, second load |\n\
-         | --- | --- | --- | --- | --- | --- | --- |\n",
+         | Row | Measure | Compared with | Result (quartiles) | Goal | Second load |\n\
+         | --- | --- | --- | --- | --- | --- |\n",
         count(Some(true)),
         count(Some(false)),
         count(None),
     );
     for (goal, second) in judged.iter().zip(second_load) {
-        let median = |peer| {
-            let unit = book.find(goal.row, goal.measure, peer)?.unit.replace("us", "µs");
-            Some(format!("{} {unit}", number(book.summary(goal.row, goal.measure, peer)?.median)).trim().to_owned())
+        let result = match (goal.figures, goal.against) {
+            (None, _) => "not measured".to_owned(),
+            (Some(all), Some(_)) => format!("{} ({}–{})", number(all.median), number(all.lower), number(all.upper)),
+            (Some(_), None) => median(book, goal.row, goal.measure, goal.ours),
         };
-        let theirs = goal.against.and_then(|peer| Some(format!("{}: {}", peer.name(), median(peer)?)));
-        let ratio = goal.against.and(goal.figures);
-        let ratio = ratio.map(|all| format!("{} ({}–{})", number(all.median), number(all.lower), number(all.upper)));
         let cells = [
             goal.row.to_owned(),
             goal.measure.trim_end_matches(", saturated").to_owned(),
-            median(goal.ours).unwrap_or_else(|| "not measured".to_owned()),
-            theirs.unwrap_or_default(),
-            ratio.unwrap_or_default(),
+            goal.against.map(Peer::name).unwrap_or_default().to_owned(),
+            result,
             format!("≤ {}{}", number(goal.goal), if goal.met == Some(false) { " **missed**" } else { "" }),
             second.figures.map(|all| number(all.median)).unwrap_or_default(),
         ];
         let _ = writeln!(text, "| {} |", cells.join(" | "));
     }
-    text + "\n"
+    text
 }

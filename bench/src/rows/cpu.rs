@@ -98,7 +98,7 @@ pub(super) fn grpc_stream(session: &mut Session) -> anyhow::Result<()> {
 }
 
 fn http2(path: &str, body: Option<usize>, expected: usize, streams: usize) -> Work {
-    let request = Request { path: path.into(), headers: Vec::new(), body, expected, grpc: false };
+    let request = Request { path: path.into(), headers: Vec::new(), body, expected, grpc: false, websocket: false };
     Work { protocol: Protocol::Http2, request, connections: 4, streams, features: Features::NONE }
 }
 

@@ -27,7 +27,7 @@ const PEERS: &[Peer] = &[
 const IDLE_CLIENTS: usize = 1000;
 const CONNECTIONS: usize = 256;
 /// Until what was needed for a moment has been given back.
-const SETTLE: Duration = Duration::from_millis(1200);
+pub(super) const SETTLE: Duration = Duration::from_millis(1200);
 /// Figures of memory hardly differ between rounds.
 const ROUNDS: usize = 3;
 
@@ -76,6 +76,6 @@ fn one(session: &mut Session, peer: Peer, setup: Setup, round: usize) -> anyhow:
     Ok(())
 }
 
-fn mebibytes(running: &Running) -> f64 {
+pub(super) fn mebibytes(running: &Running) -> f64 {
     resident(&running.ids()) as f64 / f64::from(1 << 20)
 }

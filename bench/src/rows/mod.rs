@@ -4,6 +4,7 @@ pub(crate) mod cold_start;
 mod cpu;
 pub(crate) mod held;
 pub(crate) mod idle;
+pub(crate) mod idle_tls;
 pub(crate) mod latency;
 pub(crate) mod limit;
 pub(crate) mod memory;
@@ -96,6 +97,12 @@ const BASIC: &[Row] = &[
         about: "resident memory: fresh, idle clients, load",
         needs: SIDECAR_AND_ACTIVATOR,
         run: memory::run,
+    },
+    Row {
+        name: "idle-tls",
+        about: "resident memory of the ingress with 10,000 idle TLS connections",
+        needs: &["activator"],
+        run: idle_tls::run,
     },
     Row { name: "held", about: "memory of a request held at the activator", needs: &["activator"], run: held::run },
     Row { name: "start", about: "start of the process to its first response", needs: SIDECAR, run: start::run },

@@ -4,7 +4,7 @@
 //! ingress. They are separate because the peers get the same duties as ours.
 
 use super::Row;
-use super::cpu::measured;
+use super::cpu::{measured, saturate_and_offer};
 use crate::book::{CPU_OHA, CPU_SATURATED, Measure, RATE, USER_SATURATED};
 use crate::clients::Work;
 use crate::direct::{EVENT, EVENTS};
@@ -24,6 +24,8 @@ enum Traffic {
     NewConnections,
     Chunked,
     Events,
+    Upload,
+    Messages,
 }
 
 macro_rules! row {
@@ -46,6 +48,8 @@ pub(super) const ROWS: &[Row] = &[
     row!("new", "a connection per request", NewConnections),
     row!("chunked", "1 KiB in four chunks", Chunked),
     row!("sse", "20 server-sent events, 5 ms apart", Events, streaming: true),
+    row!("upload", "POST of 1 MiB, 8 connections", Upload, streaming: true),
+    row!("websocket", "a WebSocket message of 128 B and its reply", Messages, websocket: true),
     row!("log", "access log", KeepAlive, access_log: true),
     row!("tracing", "tracing at 1 %", KeepAlive, tracing: true),
     row!("log-tracing", "access log and tracing at 1 %", KeepAlive, access_log: true, tracing: true),
@@ -55,6 +59,8 @@ pub(super) const ROWS: &[Row] = &[
     row!("ingress-new", "a connection per request", NewConnections),
     row!("ingress-chunked", "1 KiB in four chunks", Chunked),
     row!("ingress-sse", "20 server-sent events, 5 ms apart", Events, streaming: true),
+    row!("ingress-upload", "POST of 1 MiB, 8 connections", Upload, streaming: true),
+    row!("ingress-websocket", "a WebSocket message of 128 B and its reply", Messages, websocket: true),
     row!("ingress-log", "access log", KeepAlive, access_log: true),
     row!("ingress-tracing", "tracing at 1 %", KeepAlive, tracing: true),
     row!("ingress-guards", "allow list, body limit and rate limit", KeepAlive, guards: true),
@@ -77,7 +83,11 @@ fn work(traffic: Traffic, features: Features) -> Work {
         Traffic::KeepAlive | Traffic::NewConnections => Work::get("/1k", 1 << 10, 64),
         Traffic::Chunked => Work::get("/chunked", 1 << 10, 64),
         Traffic::Events => Work::get("/events", EVENTS * EVENT.len(), 128),
+        Traffic::Upload => Work::get("/sink", 0, 8),
+        Traffic::Messages => Work::get("/", 0, 64),
     };
+    work.request.body = (traffic == Traffic::Upload).then_some(1 << 20);
+    work.request.websocket = features.websocket;
     work.request.headers.push(("Host".into(), "r0.example".into()));
     if traffic == Traffic::NewConnections {
         work.request.headers.push(("Connection".into(), "close".into()));
@@ -87,9 +97,14 @@ fn work(traffic: Traffic, features: Features) -> Work {
 
 fn run(session: &mut Session, name: &'static str, traffic: Traffic, features: Features) -> anyhow::Result<()> {
     let (work, folder) = (work(traffic, features), session.folder().to_owned());
+    let setup = Setup { features, ..Setup::HTTP1 };
+    if traffic == Traffic::Messages {
+        // Neither wrk nor oha speaks WebSocket.
+        return saturate_and_offer(session, name, peers(features), setup, &work);
+    }
     let mut running = Vec::new();
     for peer in session.present(peers(features)) {
-        let peer = peer.start(Setup { features, ..Setup::HTTP1 }, &folder)?;
+        let peer = peer.start(setup, &folder)?;
         // A failure here recurs in the rounds, which report it.
         let _ = work.oha(peer.address, WARM_UP).or_else(|_| work.wrk(peer.address, ROUND, &folder));
         running.push(peer);
