@@ -8,12 +8,17 @@ use tests::support::binaries;
 /// The network namespace frees port 8080, and the PID namespace stops whatever a failure leaves running.
 const UNSHARE: [&str; 6] = ["unshare", "--map-root-user", "--net", "--pid", "--kill-child", "--mount-proc"];
 
+/// The test runs the program that is already built instead.
+const BUILD_AND_RUN: &str = "cargo run --locked --release -p zeroscale --";
+
 #[test]
 fn the_local_commands_work_as_pasted() {
     if !isolated_shell("type curl python3").output().unwrap().status.success() {
         return tests::skip("needs curl, python3, ip and permission to create namespaces");
     }
     let script = Page::read(&repository().join("README.md")).script;
+    assert!(script.starts_with(BUILD_AND_RUN), "the main command comes first:\n{script}");
+    let script = script.replace(BUILD_AND_RUN, "zeroscale");
     let zeroscale = binaries::zeroscale().unwrap();
     let scratch = tempfile::tempdir().unwrap();
 
