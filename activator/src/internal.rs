@@ -85,7 +85,7 @@ pub async fn run(activator: Activator, sockets: Sockets, links: Links, shutdown:
     let mut serving = Vec::new();
     for listener in sockets.serving {
         let service = proxy::service::Proxy(activator.clone());
-        let served = service.serve(listener.into(), links.workers.clone(), settings.clone(), shutdown.clone());
+        let served = service.serve(listener, links.workers.clone(), settings.clone(), shutdown.clone());
         serving.push(critical::spawn("listener", served));
     }
     shutdown.draining().await;
