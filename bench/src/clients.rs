@@ -13,6 +13,9 @@ use std::time::Duration;
 /// Beyond the time of the load itself.
 const PATIENCE: Duration = Duration::from_secs(30);
 
+/// A machine's own settings may prefer a curve that only some of the proxies then use.
+const OPENSSL_DEFAULTS: (&str, &str) = ("OPENSSL_CONF", "/dev/null");
+
 /// A wrk script that requests `count` hosts in turn.
 const ROTATE_HOSTS: &str = r#"local requests, last = {}, 0
 function init()
@@ -70,6 +73,7 @@ impl Work {
 
     pub(crate) fn wrk(&self, to: SocketAddr, time: Duration, folder: &Path) -> anyhow::Result<Outcome> {
         let mut command = Command::new(find("wrk").context("wrk is missing")?);
+        command.env(OPENSSL_DEFAULTS.0, OPENSSL_DEFAULTS.1);
         command.arg("-t1").arg(format!("-c{}", self.connections)).arg(format!("-d{}", time.as_secs())).arg("--latency");
         for (name, value) in &self.request.headers {
             command.arg("-H").arg(format!("{name}: {value}"));
@@ -90,7 +94,7 @@ impl Work {
     /// Unlike wrk, oha lets us check the size of the bodies.
     pub(crate) fn oha(&self, to: SocketAddr, time: Duration) -> anyhow::Result<Outcome> {
         let mut command = Command::new(find("oha").context("oha is missing")?);
-        command.args([
+        command.env(OPENSSL_DEFAULTS.0, OPENSSL_DEFAULTS.1).args([
             "--no-tui",
             "--output-format=json",
             "--insecure",

@@ -1,6 +1,5 @@
 //! Writes a run's results into the manual: figures for users, and ratios with their goals.
 
-use super::chart;
 use super::table::number;
 use crate::book::{Book, CPU_SATURATED, Measure};
 use crate::goals::Judged;
@@ -30,8 +29,7 @@ const HEADLINES: &[(&str, &str, Measure, Peer)] = &[
 /// Paths are relative to the repository's root, where `bench/compare` runs.
 pub(crate) fn update(book: &Book, judged: &[Judged], second_load: &[Judged]) -> anyhow::Result<()> {
     replace_results("docs/performance.md", &headlines(book))?;
-    replace_results("bench/README.md", &goals(book, judged, second_load))?;
-    Ok(std::fs::write("bench/goals.svg", chart::svg(judged))?)
+    replace_results("bench/README.md", &goals(book, judged, second_load))
 }
 
 fn replace_results(page: &str, table: &str) -> anyhow::Result<()> {
