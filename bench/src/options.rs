@@ -40,8 +40,12 @@ impl Options {
         let mut out = PathBuf::from("target/compare");
         let mut pages = false;
         while let Some(flag) = arguments.next() {
-            if flag == "--quick" || flag == "--pages" {
-                *(if flag == "--quick" { &mut quick } else { &mut pages }) = true;
+            if flag == "--quick" {
+                quick = true;
+                continue;
+            }
+            if flag == "--pages" {
+                pages = true;
                 continue;
             }
             let value = arguments.next().with_context(|| format!("{flag} needs a value, or is no flag"))?;
