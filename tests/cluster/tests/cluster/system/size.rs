@@ -86,7 +86,8 @@ fn cost_grows_at_most_linearly_and_nothing_is_written_at_rest_on_own_node() {
     };
     let figures: Vec<_> = sizes.windows(2).map(grow).collect();
     // The goal is for the programs that ship, which the full run builds.
-    assert!(!is_full() || figures[0][0].0 + figures[0][1].0 <= 40.0);
+    let ships = is_full() || std::env::var("ZEROSCALE_BIN_DIR").is_ok_and(|folder| folder.ends_with("/dist"));
+    assert!(!ships || figures[0][0].0 + figures[0][1].0 <= 40.0);
     let [small, tenfold] = figures.last_chunk().unwrap();
     for (small, tenfold) in small.iter().zip(tenfold) {
         assert!(tenfold.0 <= 10.0 * small.0);
