@@ -1,5 +1,7 @@
 //! What the workspace's programs need of this crate beyond its public API. It may change in any release.
 
+pub use crate::memory_limit::{default as default_memory_limit, parse as parse_memory_limit};
+
 use crate::{Activator, Sockets, drain, proxy, stats, sync};
 use plumbing::internal::ClientTimeouts;
 use plumbing::runtime::critical;
@@ -43,6 +45,11 @@ pub fn restrict_auth_servers(
 /// Replaces the mode's default timeouts for stalled clients. Call it before [`run`].
 pub fn set_client_timeouts(activator: &Activator, timeouts: ClientTimeouts) {
     let _ = activator.shared.client_timeouts.set(timeouts);
+}
+
+/// Updates the gauges of the memory limit. Connections use memory even while no load is reported.
+pub fn read_memory(activator: &Activator) {
+    activator.shared.metrics.read_memory();
 }
 
 /// When the last request of each revision ended.

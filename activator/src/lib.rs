@@ -13,6 +13,7 @@ mod health;
 #[doc(hidden)]
 pub mod internal;
 pub mod keeper;
+mod memory_limit;
 mod metrics;
 mod ports;
 mod probing;
@@ -33,9 +34,9 @@ pub use stats::{grpc as uplink, websocket as link};
 
 use arc_swap::ArcSwap;
 use observe::Observer;
-use plumbing::internal::ClientTimeouts;
+use plumbing::internal::{ClientTimeouts, covers_everybody};
 use plumbing::message::head::Head;
-use plumbing::message::trust::{Ranges, Trust};
+use plumbing::message::trust::Trust;
 use plumbing::net::tls::upstream::Roots;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::server::downstream::Downstream;
@@ -95,10 +96,10 @@ impl Scope {
         if self.is_ingress() { &self.ingress().trust } else { &self.config.trust }
     }
 
-    /// True for a peer that the settings name as a proxy. Knative's default of everybody names none.
+    /// True for a peer that the settings name as a proxy. A list of everybody, as by Knative's default, names none.
     fn is_listed_proxy(&self, peer: IpAddr) -> bool {
         let proxies = &self.trust().proxies;
-        proxies.contains(peer) && *proxies != Ranges::everybody()
+        proxies.contains(peer) && !covers_everybody(proxies)
     }
 
     /// Whether a kubelet's probe from this peer is for us rather than for an app.
@@ -120,7 +121,7 @@ struct Shared {
     behavior: config::Behavior,
     table: routing::table::Table,
     stats: StatSink,
-    budgets: revision::budgets::Budgets,
+    budgets: revision::budgets::Totals,
     client_timeouts: OnceLock<ClientTimeouts>,
     wake_limit: proxy::wake_limit::WakeLimit,
     metrics: Arc<metrics::Metrics>,
@@ -143,6 +144,7 @@ struct Shared {
     /// The address on which the routes' ports listen.
     ingress_bind: OnceLock<IpAddr>,
     hasher: guards::passwords::Hasher,
+    rates: guards::limits::Rates,
     /// Unset if an auth server may have any address.
     auth_filter: OnceLock<guards::auth_client::AddressFilter>,
     /// See [`internal::list_services`].
@@ -188,7 +190,7 @@ impl Activator {
             behavior: config::Behavior::new(&config),
             table: routing::table::Table::default(),
             stats,
-            budgets: revision::budgets::Budgets::total(&config),
+            budgets: revision::budgets::Totals::new(&config),
             client_timeouts: OnceLock::new(),
             wake_limit: proxy::wake_limit::WakeLimit::new(config.wakes_per_caller_max),
             metrics: Arc::new(metrics::Metrics::new()),
@@ -205,6 +207,7 @@ impl Activator {
             routes: OnceLock::new(),
             ingress_bind: OnceLock::new(),
             hasher: guards::passwords::Hasher::default(),
+            rates: guards::limits::Rates::default(),
             auth_filter: OnceLock::new(),
             directory: Default::default(),
             ingress: OnceLock::new(),
@@ -230,7 +233,7 @@ impl Activator {
 
     /// Replaces the default settings of the ingress ports. Call it before [`run`].
     pub fn configure_ingress(&self, settings: IngressSettings) {
-        let _ = self.shared.ingress.set(settings);
+        let _ = self.shared.ingress.set(settings.without_blanket_trust());
     }
 
     /// The version of the routes that new requests are served by.

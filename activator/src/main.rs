@@ -15,6 +15,7 @@ use futures::future::BoxFuture;
 use observe::config::Metrics;
 use observe::{Component, Sending, Setup};
 use platform::file;
+use platform::internal::cgroup;
 use plumbing::config::env::{Env, help_or_version};
 use plumbing::config::errors::ConfigErrors;
 use plumbing::internal::ClientTimeouts;
@@ -92,6 +93,7 @@ enum Mode {
 struct Listeners {
     ingress: IngressSettings,
     timeouts: ClientTimeouts,
+    memory_limit: usize,
 }
 
 fn read_settings() -> Result<(Settings, Listeners, Mode), ConfigErrors> {
@@ -116,7 +118,13 @@ fn read_settings() -> Result<(Settings, Listeners, Mode), ConfigErrors> {
         // Callers are the users' own clients, never an ingress that sets internal headers.
         settings.config.trust.peers = Ranges::nobody();
     }
-    let listeners = Listeners { ingress: IngressSettings::read(&mut env), timeouts: ClientTimeouts::read(&mut env) };
+    let memory_limit = env.own("ZEROSCALE_MEMORY_MIB_MAX", activator::internal::parse_memory_limit);
+    let of_cgroup = || activator::internal::default_memory_limit(&settings.config, cgroup::memory_limit());
+    let listeners = Listeners {
+        ingress: IngressSettings::read(&mut env),
+        timeouts: ClientTimeouts::read(&mut env),
+        memory_limit: memory_limit.unwrap_or_else(of_cgroup),
+    };
     env.finish((settings, listeners, mode))
 }
 
@@ -235,6 +243,7 @@ async fn start(settings: &mut Settings, listeners: Listeners, mode: Mode) -> Res
         Workers::start(settings.workers, &workers, &budget, settings.http1).map_err(|error| error.to_string())?;
     let (holding, _) = watch::channel(Arc::new(Holding::default()));
     let (sink, source) = stats::link();
+    plumbing::internal::memory::set_limit(listeners.memory_limit);
     let activator = Activator::new(settings.config.clone(), sink, holding);
     let (reach, reached) = watch::channel(Reach::NeverYet);
     activator.reaches(reached);

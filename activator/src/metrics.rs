@@ -2,6 +2,7 @@
 
 use http::StatusCode;
 use metrics::{Counter, Gauge, Histogram, counter, gauge, histogram};
+use plumbing::internal::memory;
 use plumbing::message::reason::{LocalReason, Reason};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -10,6 +11,9 @@ use std::time::Duration;
 pub(crate) const HELD: &str = "zeroscale_activator_held_requests";
 /// Requests that are at pods.
 pub(crate) const IN_FLIGHT: &str = "zeroscale_activator_in_flight_requests";
+/// What connections and requests draw on the memory limit.
+const MEMORY: &str = "zeroscale_activator_memory_bytes";
+const MEMORY_LIMIT: &str = "zeroscale_activator_memory_limit_bytes";
 /// Wake-ups from zero that were begun.
 pub(crate) const WAKES: &str = "zeroscale_activator_wakes_total";
 /// Cold-start time: to the first ready pod (`total`), the app's share of that (`app_start`), and each of
@@ -33,10 +37,11 @@ pub(crate) enum Code {
     Unauthorized,
     AuthDenied,
     AuthUnavailable,
+    MemoryFull,
 }
 
 /// In the order of [`Code`].
-const CODES: [(&str, StatusCode); 10] = [
+const CODES: [(&str, StatusCode); 11] = [
     ("paused", StatusCode::SERVICE_UNAVAILABLE),
     ("loop_detected", StatusCode::LOOP_DETECTED),
     ("route_closed", StatusCode::SERVICE_UNAVAILABLE),
@@ -47,6 +52,7 @@ const CODES: [(&str, StatusCode); 10] = [
     ("unauthorized", StatusCode::UNAUTHORIZED),
     ("auth_denied", StatusCode::FORBIDDEN),
     ("auth_unavailable", StatusCode::SERVICE_UNAVAILABLE),
+    ("memory_full", StatusCode::SERVICE_UNAVAILABLE),
 ];
 
 impl Code {
@@ -70,6 +76,8 @@ pub(crate) const PHASES: [&str; 6] = ["signal", "order", "start", "ready", "conn
 pub(crate) struct Metrics {
     held: Gauge,
     in_flight: Gauge,
+    memory: Gauge,
+    memory_limit: Gauge,
     wakes: Counter,
     cold_start: Histogram,
     app_start: Histogram,
@@ -88,6 +96,8 @@ impl Metrics {
         Metrics {
             held: gauge!(HELD),
             in_flight: gauge!(IN_FLIGHT),
+            memory: gauge!(MEMORY),
+            memory_limit: gauge!(MEMORY_LIMIT),
             wakes: counter!(WAKES),
             cold_start: histogram!(COLD_START, "phase" => "total"),
             app_start: histogram!(COLD_START, "phase" => "app_start"),
@@ -108,6 +118,12 @@ impl Metrics {
     pub(crate) fn level(&self, held: usize, in_flight: usize) {
         self.held.set(held as f64);
         self.in_flight.set(in_flight as f64);
+        self.read_memory();
+    }
+
+    pub(crate) fn read_memory(&self) {
+        self.memory.set(memory::used() as f64);
+        self.memory_limit.set(memory::limit() as f64);
     }
 
     pub(crate) fn waking(&self) {

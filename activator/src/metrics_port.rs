@@ -36,6 +36,7 @@ pub(crate) fn respond(
         *response.status_mut() = status;
         return response;
     }
+    activator::internal::read_memory(activator);
     let text = recorder.render() + &log_writer::exposition() + &activator.exposition();
     let mut response = Response::new(Body::full(Bytes::from(text)));
     let plain = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");

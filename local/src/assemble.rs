@@ -11,6 +11,7 @@ use autoscaler::Autoscaler;
 use metrics_exporter_prometheus::PrometheusHandle;
 use parking_lot::Mutex;
 use platform::internal::Platform;
+use platform::internal::cgroup;
 use platform::internal::process::{self, Control};
 use platform::process::{GuardCommand, Sink};
 use plumbing::config::http1::Http1;
@@ -112,7 +113,9 @@ pub(crate) fn start(
             .abort_handle();
 
     let front = Shutdown::new();
-    let activator = Activator::new(activator_config(&settings), sink.clone(), holding);
+    let config = activator_config(&settings);
+    plumbing::internal::memory::set_limit(settings.memory_limit.unwrap_or_else(|| default_memory_limit(&config)));
+    let activator = Activator::new(config, sink.clone(), holding);
     activator::internal::set_client_timeouts(&activator, settings.client_timeouts);
     let links = activator::internal::Links { world: world.clone(), workers };
     let sockets = activator::Sockets { serving: listener.into_iter().map(Into::into).collect() };
@@ -174,6 +177,12 @@ fn activator_config(settings: &Settings) -> activator::Config {
     // At the shutdown timeout, held requests are rejected and upgraded connections are closed.
     (config.drain_wait, config.tunnel_timeout) = (Some(settings.shutdown_timeout), settings.shutdown_timeout);
     config
+}
+
+/// The apps share the machine, so without a cgroup's limit a quarter of it counts as ours.
+fn default_memory_limit(config: &activator::Config) -> usize {
+    let available = cgroup::memory_limit().unwrap_or_else(|| cgroup::machine_bytes() / 4);
+    activator::internal::default_memory_limit(config, Some(available))
 }
 
 /// Time to send those rejections and close frames.

@@ -30,6 +30,8 @@ pub(crate) struct Settings {
     pub(crate) held_all_max: usize,
     pub(crate) held_mib_max: usize,
     pub(crate) held_mib_all_max: usize,
+    /// In bytes.
+    pub(crate) memory_limit: Option<usize>,
     pub(crate) head_bytes_max: usize,
     pub(crate) client_timeouts: ClientTimeouts,
     pub(crate) charge_wait: bool,
@@ -63,6 +65,7 @@ impl Settings {
             held_all_max: flags.held_all_max,
             held_mib_max: flags.held_mib_max,
             held_mib_all_max: flags.held_mib_all_max,
+            memory_limit: flags.memory_limit,
             head_bytes_max: flags.head_bytes_max,
             client_timeouts: ClientTimeouts { body: flags.body_timeout, send: flags.send_timeout },
             charge_wait: flags.charge_wait,

@@ -7,6 +7,7 @@
 //! | applying an edit | [`rollout`], [`ports`] |
 
 mod annotations;
+mod guards;
 mod ignored;
 mod ledger;
 mod manifest;
@@ -67,7 +68,7 @@ impl UpFlags {
     #[cfg(all(test, feature = "kube"))]
     pub(crate) fn spec_of(&self, service: &str) -> policy::internal::ServiceSpec {
         let defaults = Defaults::new(&self.instance);
-        let manifest = manifest::read(&self.files, &defaults).0.unwrap_or_else(|errors| panic!("{errors:?}"));
+        let manifest = manifest::read(&self.files, &defaults).0.manifest.unwrap_or_else(|errors| panic!("{errors:?}"));
         (*revision::resolve(service, "", &manifest.services[service].templates[0].1, &defaults).spec).clone()
     }
 
@@ -91,8 +92,8 @@ pub(crate) fn check(flags: &UpFlags) -> ExitCode {
     if let Some(code) = crate::check_ingress::check(&flags.files) {
         return code;
     }
-    let (manifest, _) = manifest::read(&flags.files, &Defaults::new(&flags.instance));
-    let checked = manifest.and_then(|manifest| flags.not_empty(manifest)).and_then(|manifest| {
+    let (edit, _) = manifest::read(&flags.files, &Defaults::new(&flags.instance));
+    let checked = edit.manifest.and_then(|manifest| flags.not_empty(manifest)).and_then(|manifest| {
         manifest.notes.iter().for_each(|note| report!("{}", printable(note)));
         Ledger::load(flags.state().as_deref()).with(&manifest, &BTreeSet::new())
     });
@@ -136,7 +137,7 @@ async fn serve(flags: &UpFlags, settings: Settings) -> anyhow::Result<ExitCode> 
 
     let defaults = Defaults::new(&flags.instance);
     let mut files = watch::Files::new(flags.files.clone(), defaults.clone());
-    let manifest = match files.read().await.and_then(|manifest| flags.not_empty(manifest)) {
+    let manifest = match files.read().await.manifest.and_then(|manifest| flags.not_empty(manifest)) {
         Ok(manifest) => manifest,
         Err(errors) => return Ok(fail(&errors)),
     };

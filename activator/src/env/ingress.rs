@@ -1,6 +1,7 @@
 //! The settings of the ingress ports.
 
 use plumbing::config::env::Env;
+use plumbing::internal::covers_everybody;
 use plumbing::message::trust::{Ranges, Trust};
 use policy::revision::NO_LIMIT;
 use std::time::Duration;
@@ -41,6 +42,22 @@ impl IngressSettings {
             idle_timeout: timeout(env, "ZEROSCALE_INGRESS_IDLE_TIMEOUT", 75),
             access_log: !env.text("ZEROSCALE_ACCESS_LOG").is_empty() && env.flag("ZEROSCALE_ACCESS_LOG"),
         }
+    }
+
+    /// Empties a list that covers everybody, because any client could then choose its address.
+    pub(crate) fn without_blanket_trust(mut self) -> IngressSettings {
+        for (list, ranges) in [("proxies", &mut self.trust.proxies), ("peers", &mut self.trust.peers)] {
+            if covers_everybody(ranges) {
+                tracing::warn!(list, "a list of trusted ranges covers every address; the ingress trusts none of them");
+                *ranges = Ranges::nobody();
+            }
+        }
+        if covers_everybody(&self.proxy_protocol_from) {
+            tracing::warn!(
+                "any peer may send the PROXY protocol, and so choose its address; admit only the load balancer"
+            );
+        }
+        self
     }
 }
 

@@ -1,4 +1,4 @@
-//! The HTTP client that calls one route's auth server.
+//! The HTTP client that calls one auth server.
 
 use bytes::Bytes;
 use http::{Request, Response};
@@ -15,12 +15,12 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{OnceCell, Semaphore, SemaphorePermit};
+use tokio::sync::OnceCell;
 use tower::ServiceExt;
 use tower::util::BoxCloneSyncService;
 
-/// Calls in progress for one route.
-const CALLS_MAX: usize = 1024;
+/// No request pays for an idle connection's buffers, so few are kept.
+const IDLE_CONNECTIONS_MAX: usize = 64;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Also how long a name's old address stays in use without requests.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -30,10 +30,9 @@ pub(crate) type AddressFilter = Arc<dyn Fn(&str, IpAddr) -> Option<&'static str>
 
 type Connector = HttpConnector<BoxCloneSyncService<Name, std::vec::IntoIter<SocketAddr>, io::Error>>;
 
-/// Each route has its own connections, because routes differ in the addresses that they may call.
+#[derive(Default)]
 pub(crate) struct AuthClient {
     pool: OnceCell<Box<Pool>>,
-    calls: Semaphore,
 }
 
 enum Pool {
@@ -41,18 +40,7 @@ enum Pool {
     Tls(Client<HttpsConnector<Connector>, Empty<Bytes>>),
 }
 
-impl Default for AuthClient {
-    fn default() -> AuthClient {
-        AuthClient { pool: OnceCell::new(), calls: Semaphore::new(CALLS_MAX) }
-    }
-}
-
 impl AuthClient {
-    /// Counts a call until the result is dropped; `None` beyond the limit.
-    pub(crate) fn begin(&self) -> Option<SemaphorePermit<'_>> {
-        self.calls.try_acquire().ok()
-    }
-
     /// The caller sets the timeout.
     pub(crate) async fn send(
         &self,
@@ -100,7 +88,10 @@ impl Pool {
         connector.set_connect_timeout(Some(CONNECT_TIMEOUT));
         connector.enforce_http(false);
         let mut builder = Client::builder(TokioExecutor::new());
-        builder.pool_timer(TokioTimer::new()).pool_idle_timeout(IDLE_TIMEOUT);
+        builder
+            .pool_timer(TokioTimer::new())
+            .pool_idle_timeout(IDLE_TIMEOUT)
+            .pool_max_idle_per_host(IDLE_CONNECTIONS_MAX);
         if !is_tls {
             return Ok(Box::new(Pool::Plain(builder.build(connector))));
         }

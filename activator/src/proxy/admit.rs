@@ -1,7 +1,8 @@
 //! Phase 3: count the request, wake its revision, and request a slot.
 
 use super::context::{Admission, Session, Slot};
-use super::{client, reject};
+use super::{client, memory, reject};
+use crate::metrics::Code;
 use crate::revision::wake::Wake;
 use crate::revision::{Entered, InFlightGuard, Revision};
 use crate::stats::report;
@@ -20,8 +21,13 @@ pub(super) fn admit(
     revision: &Arc<Revision>,
     head: &impl RequestHead,
 ) -> Result<Admission, Box<Response<Body>>> {
+    let Some(memory) = memory::running(session, revision) else {
+        revision.events.lock().rejected(Code::MemoryFull.name());
+        return Err(Box::new(memory::refuse(session)));
+    };
     let mut admission = request_slot(session, revision, head)
         .map_err(|refusal| Box::new(reject::response(&session.activator, Some(revision), refusal)))?;
+    admission.memory = Some(memory);
     if !matches!(admission.slot, Slot::Requested(Asked::Go(_))) {
         client::note_origin(session, head);
     }
@@ -54,19 +60,19 @@ fn request_slot(
             let refusal = Refusal::because(Reason::ConnectFailed, "the backend has no ready endpoints");
             return Err(refusal.with_status(StatusCode::SERVICE_UNAVAILABLE));
         }
-        return Ok(Admission { slot, in_flight: None, wake: None });
+        return Ok(Admission::uncounted(slot));
     }
     shared.wake_limit.check(revision, || client::address(session, head))?;
     // In a cluster the direct path bypasses the activator, so whatever arrives here is counted here.
     if shared.config.cluster.is_none()
         && let Some(permit) = revision.direct_slot()
     {
-        return Ok(Admission { slot: Slot::Requested(Asked::Go(permit)), in_flight: None, wake: None });
+        return Ok(Admission::uncounted(Slot::Requested(Asked::Go(permit))));
     }
     let (in_flight, wake) = count(session, revision);
     session.telemetry.queued();
     let slot = Slot::Requested(revision.limiter.ask_at(arrived));
-    Ok(Admission { slot, in_flight: Some(in_flight), wake })
+    Ok(Admission { slot, in_flight: Some(in_flight), wake, memory: None })
 }
 
 /// Counts the request. The first one after idleness, and a burst that the pods

@@ -2,9 +2,9 @@
 
 use super::context::{InboundRequest, Session};
 use super::route::{self, Unverified};
-use super::{admit_routed, client, forward, guard, loops, reject};
-use crate::guards::LiveGuards;
+use super::{admit_routed, client, forward, guard, loops, memory, reject};
 use crate::guards::limits::client_key;
+use crate::guards::{Authority, LiveGuards};
 use crate::metrics::Code;
 use crate::routing::variables;
 use http::header::{CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, EXPECT, HOST, TE, TRAILER, TRANSFER_ENCODING, UPGRADE};
@@ -14,10 +14,11 @@ use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, Ur
 use http_body_util::{BodyExt, Empty, Limited};
 use observe::RequestTelemetry;
 use plumbing::body::Body;
-use plumbing::internal::is_same_name;
+use plumbing::internal::{HeldMemory, is_same_name};
 use plumbing::message::headers::{self, ORIGINAL_HOST, PROXY_REQUEST, REASON};
 use plumbing::message::view::{Headers, RequestHead};
 use routes::internal::{AuthServer, ExternalAuth};
+use std::future::poll_fn;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
@@ -32,22 +33,44 @@ const BODY_TIMEOUT: Duration = Duration::from_millis(100);
 const NOT_PASSED: [HeaderName; 8] =
     [CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, EXPECT, TE, TRAILER, TRANSFER_ENCODING, UPGRADE];
 
-pub(super) async fn verify(session: &mut Session, found: &Unverified, head: &mut Parts) -> Check {
+/// Authenticates the client, as long as there is memory for its request to wait.
+pub(super) async fn verify(session: &mut Session, found: &Unverified, request: &mut InboundRequest) -> Check {
     let Some(guards) = &found.rule.guards else { return Ok(()) };
+    let Some(authority) = &guards.authority else { return Ok(()) };
+    let bytes = memory::of_auth(request, guards.spec.external_auth.is_some());
+    let mut held = HeldMemory::new(&authority.memory, bytes, None, request.interim.clone());
+    tokio::select! {
+        biased;
+        _ = poll_fn(|cx| held.poll_failed(cx)) => {}
+        // Boxed, so that a refused request never takes the memory of a call.
+        decided = async { Box::pin(decide(session, found, guards, authority, &mut request.parts)).await } => return decided,
+    }
+    Err(unavailable(session, "too many requests are waiting to be authenticated"))
+}
+
+async fn decide(
+    session: &mut Session,
+    found: &Unverified,
+    guards: &LiveGuards,
+    authority: &Authority,
+    head: &mut Parts,
+) -> Check {
     if let Some(auth) = &guards.spec.basic_auth {
         let Some((credentials, users)) = guard::credentials(head).zip(auth.users.clone()) else {
-            return Err(guard::challenge(session, auth));
+            return Err(guard::challenge(session, guards, auth, head));
         };
-        let (hasher, client) = (&session.activator.shared.hasher, client_key(client::address(session, head)));
-        let is_known = guards.verified.contains(&credentials);
-        match if is_known { Some(true) } else { hasher.verify(client, credentials, users, &guards.verified).await } {
-            Some(true) => {}
-            Some(false) => return Err(guard::challenge(session, auth)),
-            None => return Err(unavailable(session, "too many passwords are waiting to be checked")),
+        if !guards.verified.contains(&credentials) {
+            let hasher = &session.activator.shared.hasher;
+            let client = client_key(client::address(session, head));
+            match hasher.verify(&found.rule.route.name, client, credentials, users, &guards.verified).await {
+                Some(true) => {}
+                Some(false) => return Err(guard::challenge(session, guards, auth, head)),
+                None => return Err(unavailable(session, "too many passwords are waiting to be checked")),
+            }
         }
     }
     let granted = match &guards.spec.external_auth {
-        Some(auth) => Some((auth, ask(session, found, guards, auth, head).await?)),
+        Some(auth) => Some((auth, ask(session, found, authority, auth, head).await?)),
         None => None,
     };
     if guards.spec.basic_auth.is_some() {
@@ -67,7 +90,7 @@ pub(super) async fn verify(session: &mut Session, found: &Unverified, head: &mut
 async fn ask(
     session: &mut Session,
     found: &Unverified,
-    guards: &LiveGuards,
+    authority: &Authority,
     auth: &ExternalAuth,
     head: &Parts,
 ) -> Check<HeaderMap> {
@@ -75,10 +98,9 @@ async fn ask(
     // The server's URL may lead back to this route.
     loops::mark(session, &mut request, loops::passes(head))?;
     let call = async {
-        let _call = guards.auth_client.begin().ok_or("too many calls are in progress")?;
         match &auth.server {
             AuthServer::SameHost => call_own_route(session, found, request).await,
-            AuthServer::Remote(origin) => call_remote(session, guards, auth, origin, request).await,
+            AuthServer::Remote(origin) => call_remote(session, authority, auth, origin, request).await,
         }
     };
     let result = timeout(TIMEOUT, call).await.unwrap_or_else(|_| Err("no response within 30 s".into()));
@@ -128,6 +150,8 @@ fn subrequest(session: &Session, auth: &ExternalAuth, head: &Parts) -> Parts {
         ("x-forwarded-uri", target),
         ("x-forwarded-method", method),
         ("x-auth-request-redirect", target),
+        // A trusted proxy may pass a client's value on, and auth servers choose their policy by it.
+        ("x-forwarded-host", head.host()),
         ("x-real-ip", &client),
         ("x-forwarded-for", &client),
     ];
@@ -138,7 +162,7 @@ fn subrequest(session: &Session, auth: &ExternalAuth, head: &Parts) -> Parts {
 
 async fn call_remote(
     session: &Session,
-    guards: &LiveGuards,
+    authority: &Authority,
     auth: &ExternalAuth,
     origin: &str,
     mut head: Parts,
@@ -153,7 +177,7 @@ async fn call_remote(
     let mut request = Request::new(Empty::new());
     (*request.method_mut(), *request.uri_mut(), *request.headers_mut()) = (head.method, uri, head.headers);
     let filter = session.activator.shared.auth_filter.get();
-    Ok(without_body(guards.auth_client.send(request, filter, &auth.namespace).await?).await)
+    Ok(without_body(authority.client.send(request, filter, &auth.namespace).await?).await)
 }
 
 /// Passes the request through this port's routes, so the auth server may be a service that scales to zero.
@@ -164,7 +188,7 @@ async fn call_own_route(
 ) -> Result<(StatusCode, HeaderMap), String> {
     let (activator, downstream) = (client.activator.clone(), client.downstream.clone());
     let mut session = Session::new(activator, downstream, RequestTelemetry::off(), Instant::now());
-    let revision = route::for_auth(&mut session, &found.port, &mut parts).ok_or("its path needs auth itself")?;
+    let revision = route::for_auth(&mut session, found, &mut parts)?;
     let response = match admit_routed(session, revision, &parts) {
         Ok(ctx) => {
             let idempotent = parts.method.is_idempotent();

@@ -28,7 +28,7 @@ fn last_untrusted(list: &[u8], proxies: &Ranges) -> Option<IpAddr> {
 }
 
 /// Headers that show a proxy, and that header trust does not remove.
-const PROXY_HEADERS: [&str; 5] = ["via", "x-real-ip", "x-forwarded-server", "true-client-ip", "cf-connecting-ip"];
+const PROXY_HEADERS: [&str; 4] = ["via", "x-forwarded-server", "true-client-ip", "cf-connecting-ip"];
 
 /// Keeps what [`is_local`] needs of the head, for a request that must wait.
 pub(super) fn note_origin(session: &mut Session, head: &impl RequestHead) {
@@ -39,6 +39,8 @@ pub(super) fn note_origin(session: &mut Session, head: &impl RequestHead) {
         && peer.is_loopback()
         && !session.activator.shared.is_listed_proxy(peer)
         && is_local_name(&bare_host(host))
+        // An ingress sets this header itself, and has noted a client's as `forwarded`.
+        && (session.activator.shared.is_ingress() || head.header("x-real-ip").is_none())
         && PROXY_HEADERS.iter().all(|name| head.header(name).is_none());
 }
 

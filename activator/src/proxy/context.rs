@@ -9,7 +9,7 @@ use crate::revision::{InFlightGuard, Revision};
 use crate::routing::filters::Matched;
 use http::request::Parts;
 use observe::RequestTelemetry;
-use plumbing::admission::limiter::{Asked, Waiting};
+use plumbing::admission::limiter::{Asked, Permit, Waiting};
 use plumbing::body::replay::ReplayBody;
 use plumbing::internal::{Budget, Charge, HeldMemory, Upload, prefix_budget};
 use plumbing::message::head;
@@ -33,6 +33,8 @@ pub(super) struct Session {
     pub(super) forwarded: bool,
     /// Nothing in it shows a remote client. Set only if it must wait.
     pub(super) seems_local: bool,
+    /// The memory of its head, as far as the codec has not charged it.
+    pub(super) head_bytes: u16,
     /// The progress of a body that is still to be read.
     pub(super) upload: Option<Upload>,
     /// Set on an ingress port.
@@ -58,6 +60,7 @@ impl Session {
             is_grpc: false,
             forwarded: false,
             seems_local: false,
+            head_bytes: 0,
             upload: None,
             matched: None,
             log: None,
@@ -106,6 +109,15 @@ pub(super) struct Admission {
     pub(super) in_flight: Option<InFlightGuard>,
     /// The wake-up that it waits for.
     pub(super) wake: Option<Arc<Wake>>,
+    /// `None` once the response has taken it over.
+    pub(super) memory: Option<Charge>,
+}
+
+impl Admission {
+    /// For a request that the activator does not report as load.
+    pub(super) fn uncounted(slot: Slot) -> Admission {
+        Admission { slot, in_flight: None, wake: None, memory: None }
+    }
 }
 
 /// A request's progress towards a slot.
@@ -113,6 +125,7 @@ pub(super) enum Slot {
     /// The limiter's verdict, not yet acted on.
     Requested(Asked),
     Queued(Queued),
+    Granted(Box<Granted>),
     /// An attempt has the permit, or the request was rejected.
     Taken,
 }
@@ -133,6 +146,13 @@ pub(super) struct Queued {
     /// Counts it against the limit for all revisions together.
     pub(super) _place: Charge,
     pub(super) _trial: Option<Trial>,
+}
+
+/// A queued request that has a slot, and waits for the memory to run.
+pub(super) struct Granted {
+    pub(super) permit: Permit,
+    pub(super) queued: Queued,
+    pub(super) _retry: Sleep,
 }
 
 /// A request on the general path.

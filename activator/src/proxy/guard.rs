@@ -8,6 +8,7 @@ use crate::guards::LiveGuards;
 use crate::guards::limits::client_key;
 use crate::guards::passwords::Credentials;
 use crate::metrics::{CORS_PREFLIGHT, Code};
+use crate::routing::ingress::PortTable;
 use crate::routing::{path, variables};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
@@ -50,7 +51,7 @@ pub(super) fn check(
     sender: Sender,
 ) -> Check<Next> {
     let (spec, client) = (&*guards.spec, client::address(session, head));
-    if spec.closed || spec.basic_auth.as_ref().is_some_and(|auth| auth.users.is_none()) {
+    if spec.refuses_all() {
         return Err(Box::new(reject::coded(
             session,
             Code::RouteClosed,
@@ -76,7 +77,8 @@ pub(super) fn check(
     }
     spec.max_body_bytes.map_or(Ok(()), |max| limit_body(session, max, head))?;
     if let Some(auth) = &spec.basic_auth {
-        if !guards.verified.contains(&credentials(head).ok_or_else(|| challenge(session, auth))?) {
+        let Some(credentials) = credentials(head) else { return Err(challenge(session, guards, auth, head)) };
+        if !guards.verified.contains(&credentials) {
             return Ok(Next::Authenticate);
         }
         if spec.external_auth.is_none() {
@@ -86,25 +88,33 @@ pub(super) fn check(
     Ok(if spec.external_auth.is_some() { Next::Authenticate } else { Next::Admit })
 }
 
+fn is_encrypted(session: &Session, head: &impl RequestHead) -> bool {
+    session.downstream.tls || variables::is_https(head)
+}
+
 fn require_https(session: &Session, when: HttpsRedirect, head: &impl RequestHead) -> Check {
-    if session.downstream.tls || variables::is_https(head) {
+    if is_encrypted(session, head) {
         return Ok(());
     }
-    let (table, host) = (session.activator.shared.table.load(), bare_host(head.host()));
-    if when == HttpsRedirect::WithCertificate && table.https_port().is_none_or(|it| it.certificate(&host).is_none()) {
-        return Ok(());
-    }
-    let port = table.https_port().map(|port| port.spec.public_port).filter(|port| *port != 443);
-    let location =
-        format!("https://{host}{}{}", port.map(|port| format!(":{port}")).unwrap_or_default(), head.target());
-    let location = HeaderValue::try_from(location).ok().filter(|_| !host.is_empty()).map(|it| (LOCATION, it));
-    Err(Box::new(respond::local(
-        session,
-        LocalReason::Redirect,
-        StatusCode::PERMANENT_REDIRECT,
-        location,
-        String::new(),
-    )))
+    let table = session.activator.shared.table.load();
+    let port = table.https_port();
+    let is_redirected = match when {
+        HttpsRedirect::Always => true,
+        HttpsRedirect::WithCertificate => port.is_some_and(|it| it.certificate(&bare_host(head.host())).is_some()),
+        HttpsRedirect::Never => false,
+    };
+    if is_redirected { Err(redirect_to_https(session, port, head)) } else { Ok(()) }
+}
+
+fn redirect_to_https(session: &Session, port: Option<&PortTable>, head: &impl RequestHead) -> Box<Response<Body>> {
+    let host = bare_host(head.host());
+    let port = match port.map(|port| port.spec.public_port) {
+        None | Some(443) => String::new(),
+        Some(number) => format!(":{number}"),
+    };
+    let location = if host.is_empty() { None } else { format!("https://{host}{port}{}", head.target()).parse().ok() };
+    let fields = location.map(|location: HeaderValue| (LOCATION, location));
+    Box::new(respond::local(session, LocalReason::Redirect, StatusCode::PERMANENT_REDIRECT, fields, String::new()))
 }
 
 fn limit(session: &mut Session, guards: &LiveGuards, client: IpAddr) -> Check {
@@ -112,13 +122,14 @@ fn limit(session: &mut Session, guards: &LiveGuards, client: IpAddr) -> Check {
     if spec.unlimited.as_ref().is_some_and(|ranges| ranges.contains(client)) {
         return Ok(());
     }
-    if let Err(limit) = guards.limits.count_request(key) {
-        return Err(over_limit(session, spec, Code::RateLimited, "too many requests from this client", limit.period));
+    if let Err(rate) = session.activator.shared.rates.count(&guards.rates, key, session.arrived.into_std()) {
+        let text = "too many requests from this client";
+        return Err(over_limit(session, spec, Code::RateLimited, text, rate.limit.period));
     }
-    if let Some(max) = spec.max_connections {
+    if let Some(connections) = &guards.connections {
         let text = "too many requests of this client are in progress";
         let refusal = || over_limit(session, spec, Code::TooManyConnections, text, Duration::from_secs(1));
-        let connection = guards.limits.connect(key, max).ok_or_else(refusal)?;
+        let connection = connections.acquire(key).ok_or_else(refusal)?;
         session.guarded.get_or_insert_default()._connection = Some(connection);
     }
     Ok(())
@@ -145,6 +156,7 @@ fn allow_origin(session: &mut Session, cors: &Cors, head: &impl RequestHead) -> 
         origin.and(method).map(|it| [it, head.header("access-control-request-headers").unwrap_or_default()]);
     let guarded = session.guarded.get_or_insert_default();
     guarded.set = cors.headers(origin, preflight);
+    guarded.exposes_all = !guarded.set.is_empty() && cors.exposes_all_by_name();
     if cors.origins != AllowedOrigins::Star {
         guarded.added.push((VARY, HeaderValue::from_static("Origin")));
     }
@@ -181,7 +193,19 @@ pub(super) fn remove_credentials(head: &mut impl RequestHead) {
     head.remove_headers(|name| is_same_name(name, b"authorization"));
 }
 
-pub(super) fn challenge(session: &Session, auth: &BasicAuth) -> Box<Response<Body>> {
+/// Asks for a password, but not in clear text if the route is also served over TLS.
+pub(super) fn challenge(
+    session: &Session,
+    guards: &LiveGuards,
+    auth: &BasicAuth,
+    head: &mut impl RequestHead,
+) -> Box<Response<Body>> {
+    if !is_encrypted(session, head) && guards.spec.https_redirect != Some(HttpsRedirect::Never) {
+        let table = session.activator.shared.table.load();
+        if let Some(port) = table.ports.values().find(|port| port.serves_encrypted(head, guards)) {
+            return redirect_to_https(session, Some(port), head);
+        }
+    }
     let mut response = reject::coded(session, Code::Unauthorized, "a user name and password are needed");
     response.headers_mut().insert(WWW_AUTHENTICATE, auth.challenge.clone());
     Box::new(response)

@@ -15,6 +15,7 @@ mod fast;
 mod guard;
 mod guarded;
 mod loops;
+mod memory;
 mod offer;
 mod parked;
 mod probes;

@@ -1,8 +1,8 @@
 //! Phase 4: wait for a slot, within the wait limit.
 
-use super::context::{InboundRequest, Queued, RequestContext, Slot};
+use super::context::{Granted, InboundRequest, Queued, RequestContext, Slot};
 use super::parked::Parked;
-use super::{client, reject, respond, wake_rules};
+use super::{client, memory, reject, respond, wake_rules};
 use crate::probing::free_slots;
 use crate::revision::plain;
 use crate::revision::start_failure::TRIAL_MAX;
@@ -20,7 +20,11 @@ use policy::admit::Refused;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 use tokio::time::Instant;
+
+/// How often a request that has a slot looks for the memory to run.
+const MEMORY_RETRY: Duration = Duration::from_millis(100);
 
 /// [`poll_acquire`] for the general path, which packs the request while it waits.
 pub(super) async fn acquire(
@@ -59,6 +63,7 @@ pub(super) fn poll_acquire(
             Err(refusal) => Err(refusal),
         },
         Slot::Queued(queued) => ready!(poll_queued(ctx, queued, cx)),
+        Slot::Granted(granted) => ready!(poll_memory(ctx, granted.permit, granted.queued, cx)),
         Slot::Taken => unreachable!("a request acquires a slot only after admission or requeueing"),
     };
     match (&result, ctx.admission.wake.take()) {
@@ -83,7 +88,8 @@ pub(super) fn give_up(ctx: &mut RequestContext, refusal: Refusal) -> Response<Bo
     respond::finish(&mut ctx.session, page)
 }
 
-fn enqueue(ctx: &RequestContext, position: Waiting, holding: Holding) -> Result<Queued, Refusal> {
+fn enqueue(ctx: &mut RequestContext, position: Waiting, holding: Holding) -> Result<Queued, Refusal> {
+    ctx.admission.memory = Some(memory::waiting(&ctx.revision));
     let (revision, downstream) = (&ctx.revision, &ctx.session.downstream);
     let trial = start_failure(ctx).map(|failure| revision.trial().ok_or(failure)).transpose()?;
     let (mut deadline, reason) = deadline(ctx);
@@ -102,9 +108,10 @@ fn enqueue(ctx: &RequestContext, position: Waiting, holding: Holding) -> Result<
 }
 
 fn poll_queued(ctx: &mut RequestContext, mut queued: Queued, cx: &mut Context<'_>) -> Poll<Result<Permit, Refusal>> {
-    if let Poll::Ready(result) = Pin::new(&mut queued.position).poll(cx) {
-        ctx.granted = Instant::now();
-        return Poll::Ready(result.map_err(|why| refusal(ctx, why)));
+    match Pin::new(&mut queued.position).poll(cx) {
+        Poll::Ready(Ok(permit)) => return poll_memory(ctx, permit, queued, cx),
+        Poll::Ready(Err(why)) => return Poll::Ready(Err(refusal(ctx, why))),
+        Poll::Pending => {}
     }
     match queued.memory.poll_failed(cx) {
         Poll::Ready(Ok(_)) => return Poll::Ready(Err(Refusal::new(Reason::HeldBytesFull).closing())),
@@ -115,6 +122,30 @@ fn poll_queued(ctx: &mut RequestContext, mut queued: Queued, cx: &mut Context<'_
         return Poll::Ready(Err(timed_out(ctx, queued.reason)));
     }
     ctx.admission.slot = Slot::Queued(queued);
+    Poll::Pending
+}
+
+/// A request takes several times more memory at a pod than in the queue, so a long queue that gets
+/// its slots all at once runs in batches.
+fn poll_memory(
+    ctx: &mut RequestContext,
+    permit: Permit,
+    mut queued: Queued,
+    cx: &mut Context<'_>,
+) -> Poll<Result<Permit, Refusal>> {
+    if let Some(running) = memory::running(&ctx.session, &ctx.revision) {
+        ctx.admission.memory = Some(running);
+        ctx.granted = Instant::now();
+        return Poll::Ready(Ok(permit));
+    }
+    if Pin::new(&mut queued.timeout).poll(cx).is_ready() {
+        return Poll::Ready(Err(timed_out(ctx, queued.reason)));
+    }
+    let mut retry = ctx.session.downstream.worker.wheel().sleep(MEMORY_RETRY);
+    if Pin::new(&mut retry).poll(cx).is_ready() {
+        cx.waker().wake_by_ref();
+    }
+    ctx.admission.slot = Slot::Granted(Box::new(Granted { permit, queued, _retry: retry }));
     Poll::Pending
 }
 

@@ -3,7 +3,7 @@
 use super::context::{InboundRequest, Session};
 use super::probes::Probe;
 use super::route_probe::RouteProbe;
-use super::{reject, respond};
+use super::{memory, reject, respond};
 use crate::Activator;
 use http::header::EXPECT;
 use http::request::Parts;
@@ -16,6 +16,7 @@ use plumbing::internal::{self, Upload};
 use plumbing::message::flags::HeaderFlags;
 use plumbing::message::reason::Reason;
 use plumbing::message::target::{self, AsItCame};
+use plumbing::message::view::RequestHead;
 use plumbing::message::{head, headers};
 use plumbing::protocol::h1::FastRequest;
 use plumbing::runtime::clock;
@@ -32,7 +33,11 @@ static LOGGED: [HeaderName; 2] = [headers::ORIGINAL_HOST, headers::PROXY_REQUEST
 pub(super) fn fast(activator: Activator, downstream: Arc<Downstream>, request: &FastRequest) -> Session {
     let arrived = Instant::now();
     let telemetry = activator.shared.observed(|observer| observer.begin_fast(request, &downstream, clock::at(arrived)));
-    Session { forwarded: internal::was_forwarded(request), ..Session::new(activator, downstream, telemetry, arrived) }
+    Session {
+        forwarded: internal::was_forwarded(request),
+        head_bytes: memory::own_head_bytes(internal::head_bytes(request) + request.body_bytes()),
+        ..Session::new(activator, downstream, telemetry, arrived)
+    }
 }
 
 /// Prepares a request for the next hop, or responds to it.
@@ -52,7 +57,8 @@ pub(super) fn general(
     let telemetry = start_telemetry(&activator, &downstream, &parts, &incoming);
     let forwarded = flags.have(HeaderFlags::ORIGIN) || parts.version == Version::HTTP_10;
     let session = Session::new(activator, downstream, telemetry, Instant::now());
-    let mut session = Box::new(Session { is_grpc, forwarded, ..session });
+    let head_bytes = memory::own_head_bytes(internal::memory_of_fields(&parts.headers) + parts.target().len());
+    let mut session = Box::new(Session { is_grpc, forwarded, head_bytes, ..session });
 
     if flags.have(HeaderFlags::HOP) && !session.activator.shared.behavior.forward_h2c_upgrade {
         internal::decline_http2(&mut parts.headers);

@@ -2,6 +2,7 @@
 //! stays counted until the last byte, or until an upgraded connection closes.
 
 use super::context::{RequestContext, Session};
+use super::memory;
 use super::upstream::{self, UpstreamResponse};
 use http::{HeaderName, HeaderValue, Response, StatusCode, Version};
 use plumbing::admission::limiter::Permit;
@@ -9,6 +10,7 @@ use plumbing::body::deadline::Deadlines;
 use plumbing::body::{Body, Origin};
 use plumbing::client::Home;
 use plumbing::internal::Upload;
+use plumbing::internal::memory::charge_response;
 use plumbing::message::headers;
 use plumbing::message::reason::LocalReason;
 use plumbing::protocol::h1::{OnUpgrade, Relay, Source, Withheld};
@@ -28,7 +30,10 @@ pub(super) fn respond(
     ctx.session.upload.iter().for_each(Upload::response_began);
     headers::to_client(&mut parts.headers, false, switching);
     guarded.iter().for_each(|guarded| guarded.filter_response(&mut parts.headers));
-    let guard = (permit, ctx.admission.in_flight.take(), guarded);
+    if switching {
+        ctx.admission.memory.iter_mut().for_each(|charge| charge.overdraw(memory::of_tunnel(&ctx.session)));
+    }
+    let guard = (permit, ctx.admission.in_flight.take(), ctx.admission.memory.take(), guarded);
     if let Some(cold_start) = &ctx.cold_start {
         cold_start.responded(&mut parts.headers, &shared.metrics, &ctx.revision, &mut ctx.session.telemetry);
     }
@@ -66,7 +71,7 @@ pub(super) fn relay(
     let (status, received) = (response.status().as_u16(), response.came_at());
     let session = &mut ctx.session;
     session.guarded.iter().for_each(|guarded| guarded.filter_response(&mut response));
-    let guard = (permit, ctx.admission.in_flight.take(), session.guarded.take());
+    let guard = (permit, ctx.admission.in_flight.take(), ctx.admission.memory.take(), session.guarded.take());
     session.telemetry.answered_plain(status, clock::at(received));
     deadlines.answered_at(received);
     let meter = session.telemetry.take().meter(status, |_| drop(guard));
@@ -92,7 +97,10 @@ pub(super) fn local(
 }
 
 /// The last step of every response that is not relayed, the upstream's or our own.
-pub(super) fn finish(session: &mut Session, response: Response<Body>) -> Response<Body> {
+pub(super) fn finish(session: &mut Session, mut response: Response<Body>) -> Response<Body> {
+    if !charge_response(response.body_mut(), &session.downstream) {
+        response = without_body(session, response);
+    }
     let mut response = session.telemetry.take().passes_on(response);
     session.guarded.iter().for_each(|guarded| guarded.filter_response(response.headers_mut()));
     // A route's headers are meant for the app: a `Cache-Control` among them must not make an error cacheable.
@@ -107,4 +115,13 @@ pub(super) fn finish(session: &mut Session, response: Response<Body>) -> Respons
         response = response.map(|body| body.also_metered(*log));
     }
     if session.is_grpc { grpc_status::instead_of(response) } else { response }
+}
+
+/// Stands in for a response of ours whose body there is no memory for. A refusal keeps its meaning without its text.
+#[cold]
+fn without_body(session: &Session, response: Response<Body>) -> Response<Body> {
+    let is_refusal = response.status().is_client_error() || response.status().is_server_error();
+    let mut response = if is_refusal { response } else { memory::refuse(session) };
+    response.headers_mut().remove(http::header::CONTENT_LENGTH);
+    response.map(|_| Body::empty())
 }

@@ -65,19 +65,22 @@ pub(super) fn resume(session: &mut Session, found: &Unverified, head: &mut impl 
     conclude(session, head, destination, passes)
 }
 
-/// Routes a request of ours to an auth server. `None` if that would need authentication in turn.
-pub(super) fn for_auth(session: &mut Session, port: &Arc<PortTable>, head: &mut impl RequestHead) -> Option<Outcome> {
-    let found = match port.find(head, None) {
-        Ok((rule, prefix)) => Unverified { port: port.clone(), rule: rule.clone(), prefix },
-        Err(refusal) => return Some(conclude(session, head, Err(refusal), 0)),
-    };
+/// Routes the auth request of `guarded` by the ingress's own rules, or says why that is not possible.
+pub(super) fn for_auth(
+    session: &mut Session,
+    guarded: &Unverified,
+    head: &mut impl RequestHead,
+) -> Result<Outcome, &'static str> {
+    let port = &guarded.port;
+    let (rule, prefix) = port.find_for_auth(head, &guarded.rule).ok_or("no rule of the same host has its path")?;
+    let found = Unverified { port: port.clone(), rule: rule.clone(), prefix };
     let outcome = match found.rule.guards.as_ref().map(|guards| guard::check(session, guards, head, Sender::Auth)) {
-        Some(Ok(Next::Authenticate)) => return None,
+        Some(Ok(Next::Authenticate)) => return Err("its path needs auth itself"),
         Some(Err(response)) => Err(response),
         _ => resume(session, &found, head),
     };
     session.waiting_page = None;
-    Some(outcome)
+    Ok(outcome)
 }
 
 #[inline(always)]
@@ -125,6 +128,9 @@ fn destination(session: &mut Session, head: &mut impl RequestHead) -> Result<Des
             (session.log, session.forwarded) = (log, session.forwarded || forwarded);
             let (rule, prefix) = port.find(head, session.downstream.server_name())?;
             session.log.iter_mut().for_each(|log| log.field("route", rule.route.name.as_bytes()));
+            if rule.spec().sends_scheme {
+                edge::send_scheme(head);
+            }
             if let Some(guards) = &rule.guards {
                 let next = guard::check(session, guards, head, Sender::Client);
                 if next.map_err(|response| Stop::Guard(Routed::Done(Err(response))))? == Next::Authenticate {
@@ -147,5 +153,5 @@ fn apply(
 ) -> Result<Destination, Box<Refusal>> {
     let (matched, destination) = routing::by_rule(table, port, head, found)?;
     session.matched = Some(matched);
-    destination.ok_or_else(routing::no_backend)
+    destination.ok_or_else(|| routing::no_backend(found.0.spec()))
 }

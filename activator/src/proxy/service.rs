@@ -65,6 +65,10 @@ impl Service for Proxy {
         shared.client_timeouts.get().copied().unwrap_or_default().in_mode(shared.config.compat)
     }
 
+    fn charges_connections(&self) -> bool {
+        true
+    }
+
     fn rules(&self, downstream: &Downstream) -> Option<Rules> {
         let shared = &self.0.shared;
         let fast_path = shared.behavior.fast_path
@@ -106,7 +110,7 @@ fn verify_fast(waiting: Box<(Session, Box<Unverified>)>, request: FastRequest) -
 #[cold]
 fn verify(mut session: Session, found: Box<Unverified>, mut request: Box<InboundRequest>) -> Waiting {
     Box::pin(async move {
-        let verified = auth::verify(&mut session, &found, &mut request.parts).await;
+        let verified = auth::verify(&mut session, &found, &mut request).await;
         let revision = verified.and_then(|()| route::resume(&mut session, &found, &mut request.parts));
         drop(found);
         match after_routing(session, revision, request) {

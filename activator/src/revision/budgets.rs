@@ -1,30 +1,47 @@
-//! The limits on held requests: for all revisions, and each revision's part of them.
+//! The limits on requests and their memory: for all revisions, and each revision's part of them.
 
 use crate::Config;
-use plumbing::internal::{Budget, Reserve, allow_held_bytes};
+use plumbing::internal::{Budget, Reserve, memory};
 use std::sync::Arc;
 
 /// What a revision can hold although others have used up the totals: a page's worth of requests.
-const RESERVED_REQUESTS: Reserve = Reserve { min: 1, max: 64 };
-const RESERVED_BYTES: Reserve = Reserve { min: 8 << 10, max: 1 << 20 };
+const RESERVED_REQUESTS: Reserve = Reserve { min: 1, max: 64, divisor: 4 };
+const RESERVED_BYTES: Reserve = Reserve { min: 8 << 10, max: 1 << 20, divisor: 4 };
 
-pub(crate) struct Budgets {
+/// The limits on held requests of all revisions.
+pub(crate) struct Totals {
     pub(crate) requests: Arc<Budget>,
     /// Heads, buffered bodies and unread input.
     pub(crate) bytes: Arc<Budget>,
 }
 
-impl Budgets {
-    pub(crate) fn total(config: &Config) -> Budgets {
-        allow_held_bytes(config.held_bytes_max);
-        Budgets {
+/// One revision's part. All but `requests` draw on the process's memory limit.
+pub(crate) struct Budgets {
+    pub(crate) requests: Arc<Budget>,
+    /// Heads, buffered bodies and unread input of held requests.
+    pub(crate) bytes: Arc<Budget>,
+    /// The state of held requests.
+    pub(crate) waiting: Arc<Budget>,
+    /// Requests at pods. It has a reserve apart from the held ones, so that a full queue can drain.
+    pub(crate) running: Arc<Budget>,
+}
+
+impl Totals {
+    pub(crate) fn new(config: &Config) -> Totals {
+        memory::allow_held_bytes(config.held_bytes_max);
+        Totals {
             requests: Arc::new(Budget::with_reserve(config.held_max, RESERVED_REQUESTS)),
-            bytes: Arc::new(Budget::with_reserve(config.held_bytes_max, RESERVED_BYTES)),
+            bytes: Arc::new(Budget::of_memory(config.held_bytes_max, RESERVED_BYTES)),
         }
     }
 
     /// One revision's part. Its limiter bounds its number of requests.
     pub(crate) fn part(&self, config: &Config) -> Budgets {
-        Budgets { requests: self.requests.part(usize::MAX), bytes: self.bytes.part(config.held_bytes_per_revision_max) }
+        Budgets {
+            requests: self.requests.part(usize::MAX),
+            bytes: self.bytes.part(config.held_bytes_per_revision_max),
+            waiting: Arc::new(Budget::of_memory(usize::MAX, Reserve::NONE)),
+            running: Arc::new(Budget::of_memory(usize::MAX, Reserve::NONE)),
+        }
     }
 }

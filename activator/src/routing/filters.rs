@@ -1,7 +1,7 @@
 //! What a matched rule does to a request and its response.
 
 use super::rules::LiveRule;
-use super::{matching, path};
+use super::{matching, path, variables};
 use http::HeaderValue;
 use http::uri::Scheme;
 use plumbing::internal::is_same_name;
@@ -80,10 +80,16 @@ pub(super) fn location(
     prefix: usize,
     port: &Port,
 ) -> Option<HeaderValue> {
-    let scheme = redirect.scheme.clone().unwrap_or(if port.tls { Scheme::HTTPS } else { Scheme::HTTP });
+    // A load balancer that has ended TLS has the client at the scheme's default port.
+    let is_offloaded = !port.tls && variables::is_https(head);
+    let scheme = redirect.scheme.clone().unwrap_or(if port.tls || is_offloaded { Scheme::HTTPS } else { Scheme::HTTP });
     let host = bare_host(redirect.host.as_ref().map_or(head.host(), |host| host.as_str()));
     let default_port = if scheme == Scheme::HTTPS { 443 } else { 80 };
-    let port = redirect.port.unwrap_or(if redirect.scheme.is_some() { default_port } else { port.public_port });
+    let port = redirect.port.unwrap_or(if redirect.scheme.is_some() || is_offloaded {
+        default_port
+    } else {
+        port.public_port
+    });
     let port = if port == default_port { String::new() } else { format!(":{port}") };
     let rewritten = redirect.path.as_ref().map(|rewrite| path::rewrite(rewrite, head.path_and_query(), prefix));
     let target = rewritten.as_deref().unwrap_or(head.target());

@@ -3,9 +3,9 @@
 use super::certificates::Certificates;
 use super::hosts::HostMap;
 use super::matching::{self, Found};
-use super::path;
 use super::rules::{LiveRule, RuleIndex};
-use crate::guards::Registry;
+use super::{no_route, path};
+use crate::guards::{LiveGuards, Registry};
 use http::StatusCode;
 use plumbing::message::head::bare_host;
 use plumbing::message::reason::Reason;
@@ -62,6 +62,27 @@ impl PortTable {
         self.certificates.get(server_name.trim_end_matches('.'))
     }
 
+    /// True if the request could come here over TLS, and would then meet the same guards.
+    pub(crate) fn serves_encrypted(&self, head: &mut impl RequestHead, guards: &LiveGuards) -> bool {
+        if !self.spec.tls || self.certificate(&bare_host(head.host())).is_none() {
+            return false;
+        }
+        let found = self.find(head, None).ok().and_then(|(rule, _)| rule.guards.as_deref());
+        found.is_some_and(|found| std::ptr::eq(found, guards))
+    }
+
+    /// [`PortTable::find`] for the auth request of the rule `guarded`. A wildcard or default backend
+    /// that the host falls back on may respond 200 to anything, so only the host's own rules count.
+    pub(crate) fn find_for_auth(&self, head: &mut impl RequestHead, guarded: &LiveRule) -> Option<Found<'_>> {
+        let found = self.find(head, None).ok()?;
+        let host = bare_host(head.host());
+        let host = host.trim_end_matches('.');
+        let listener = self.listeners.covering(host).next()?;
+        let distance = |rule| listener.covering(host).position(|rules| rules.contains(rule));
+        let is_own = !found.0.spec().is_default && distance(found.0)? <= distance(guarded)?;
+        is_own.then_some(found)
+    }
+
     /// [`PortTable::find`] for a request that another port has passed on, under `host` if given.
     pub(super) fn find_passed(
         &self,
@@ -79,14 +100,13 @@ impl PortTable {
         head: &mut impl RequestHead,
         server_name: Option<&str>,
     ) -> Result<Found<'_>, Box<Refusal>> {
-        let not_found = || Box::new(Refusal::because(Reason::NoRoute, "no route matches this request"));
         let (path, _) = head.path_and_query();
         if !path.starts_with('/') {
-            return Err(not_found());
+            return Err(no_route());
         }
         let host = bare_host(head.host());
         let host = host.trim_end_matches('.');
-        let listener = self.listeners.covering(host).next().ok_or_else(not_found)?;
+        let listener = self.listeners.covering(host).next().ok_or_else(no_route)?;
         // Browsers reuse a connection for all hosts in its certificate; 421 makes them open another.
         if let Some(name) = server_name.map(|name| name.trim_end_matches('.')).filter(|name| *name != host)
             && (!self.listeners.covering(name).next().is_some_and(|other| std::ptr::eq(other, listener))
@@ -96,10 +116,10 @@ impl PortTable {
             return Err(Box::new(refusal.with_status(StatusCode::MISDIRECTED_REQUEST)));
         }
         if path::is_plain(path) && !(self.matches_headers && listener.covering(host).any(RuleIndex::has_spellings)) {
-            return matching::find(listener, host, head, path).ok_or_else(not_found);
+            return matching::find(listener, host, head, path).ok_or_else(no_route);
         }
         let host = host.to_owned();
-        matching::normalize_and_find(listener, &host, head)?.ok_or_else(not_found)
+        matching::normalize_and_find(listener, &host, head)?.ok_or_else(no_route)
     }
 }
 

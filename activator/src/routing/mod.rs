@@ -22,6 +22,7 @@ use plumbing::message::reason::Reason;
 use plumbing::message::view::RequestHead;
 use plumbing::server::refuse::Refusal;
 use routes::Target;
+use routes::internal::Rule;
 use std::sync::Arc;
 use table::Contents;
 
@@ -79,8 +80,15 @@ pub(crate) fn probe_hash(port: &PortTable, head: &mut impl RequestHead) -> Optio
     port.find_passed(head, None).ok()??.0.route.probe_hash.clone()
 }
 
+fn no_route() -> Box<Refusal> {
+    Box::new(Refusal::because(Reason::NoRoute, "no route matches this request"))
+}
+
 /// The Gateway API prescribes 500 for the share of a backend that does not exist.
-pub(crate) fn no_backend() -> Box<Refusal> {
+pub(crate) fn no_backend(rule: &Rule) -> Box<Refusal> {
+    if rule.is_default && rule.backends.is_empty() {
+        return no_route();
+    }
     let refusal = Refusal::because(Reason::NoRoute, "the route's backend does not exist");
     Box::new(refusal.with_status(StatusCode::INTERNAL_SERVER_ERROR))
 }

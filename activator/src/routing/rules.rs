@@ -3,6 +3,7 @@
 use super::path;
 use super::split::Split;
 use crate::guards::{LiveGuards, Registry};
+use http::Method;
 use http::header::{HOST, HeaderName};
 use plumbing::internal::is_same_name;
 use plumbing::message::view::RequestHead;
@@ -24,7 +25,7 @@ pub(crate) struct LiveRule {
 impl LiveRule {
     pub(super) fn all_of(route: &Arc<Route>, registry: &mut Registry) -> Vec<Arc<LiveRule>> {
         let mut live = |index, rule: &Rule| {
-            let guards = rule.guards.as_ref().map(|guards| registry.get(guards));
+            let guards = rule.guards.as_ref().map(|guards| registry.get(&route.name, guards));
             LiveRule { route: route.clone(), guards, index, split: Split::new(rule.backends.len()) }
         };
         route.rules.iter().enumerate().map(|(index, rule)| Arc::new(live(index, rule))).collect()
@@ -64,7 +65,7 @@ impl Entry {
 
     /// Smaller is better.
     fn precedence(&self) -> impl Ord {
-        (sort_key(self.prefix.as_bytes()), Reverse(self.specificity()))
+        (sort_key(self.prefix.as_bytes()), self.rule.spec().is_default, Reverse(self.specificity()))
     }
 
     /// Whether it has an exact path and a method, and how many headers and parameters.
@@ -82,8 +83,28 @@ impl Entry {
 
     /// The precedence where paths are patterns, as in ingress-nginx: the longest text first. Smaller is better.
     fn rank(&self) -> impl Ord {
-        let (text, specificity) = (self.conditions().map_or("/", Match::path_text), self.specificity());
-        (Reverse((specificity.0, text.len(), text, specificity)), self.order)
+        let text = self.conditions().map_or("/", Match::path_text);
+        let specificity = self.specificity();
+        let is_written = !self.rule.spec().is_default;
+        (Reverse((specificity.0 && is_written, text.len(), text, is_written, specificity)), self.order)
+    }
+
+    /// `tail` is what follows the entry's prefix in the path.
+    #[inline]
+    fn holds(&self, head: &impl RequestHead, tail: &[u8]) -> bool {
+        self.conditions().is_none_or(|all| {
+            all.method.as_ref().is_none_or(|method| method == head.method() || self.is_preflight_of(method, head))
+                && hold(all, head, tail)
+        })
+    }
+
+    /// A rule for one method must also get the preflights that ask for it. Its guards respond to them.
+    #[cold]
+    fn is_preflight_of(&self, method: &Method, head: &impl RequestHead) -> bool {
+        head.method() == Method::OPTIONS
+            && self.rule.spec().guards.as_ref().is_some_and(|guards| guards.cors.is_some())
+            && head.header("origin").is_some()
+            && head.header("access-control-request-method") == Some(method.as_str().as_bytes())
     }
 }
 
@@ -127,6 +148,10 @@ impl RuleIndex {
         RuleIndex { entries: entries.into(), patterns, headers }
     }
 
+    pub(super) fn contains(&self, rule: &LiveRule) -> bool {
+        self.entries.iter().chain(&self.patterns).any(|entry| std::ptr::eq(&*entry.rule, rule))
+    }
+
     pub(super) fn has_spellings(&self) -> bool {
         !self.headers.is_empty()
     }
@@ -157,7 +182,7 @@ impl RuleIndex {
         let mut better = self.patterns.iter().take_while(|entry| literal.as_ref().is_none_or(|it| entry.rank() < *it));
         better.find(|entry| {
             let matches = |all: &Match| all.path_pattern().is_some_and(|pattern| pattern.is_match(path.as_bytes()));
-            entry.conditions().is_some_and(|all| matches(all) && hold(all, head, b""))
+            entry.conditions().is_some_and(matches) && entry.holds(head, b"")
         })
     }
 
@@ -168,7 +193,7 @@ impl RuleIndex {
             let (prefix, tail) = path.as_bytes().split_at(length);
             rest = &rest[rest.partition_point(|entry| sort_key(entry.prefix.as_bytes()) < sort_key(prefix))..];
             let mut candidates = rest.iter().take_while(|entry| entry.prefix.as_bytes() == prefix);
-            if let Some(entry) = candidates.find(|entry| entry.conditions().is_none_or(|all| hold(all, head, tail))) {
+            if let Some(entry) = candidates.find(|entry| entry.holds(head, tail)) {
                 return Some((entry, length));
             }
             rest = &rest[rest.partition_point(|entry| entry.prefix.len() >= length)..];
@@ -176,19 +201,17 @@ impl RuleIndex {
     }
 }
 
-/// `tail` is what follows the match's prefix in the path.
+/// Whether the conditions hold, apart from the method. `tail` is what follows the match's prefix in the path.
 fn hold(conditions: &Match, head: &impl RequestHead, tail: &[u8]) -> bool {
     let path = match conditions.path {
         PathMatch::Exact(_) => tail.is_empty(),
         PathMatch::Prefix(_) => matches!(tail, [] | [b'/', ..]),
         PathMatch::StartsWith(_) => true,
     };
-    path && conditions.method.as_ref().is_none_or(|method| method == head.method())
-        && conditions.headers.iter().all(|(name, value)| match name == HOST {
-            true => value == head.host(),
-            false => head.header_values(name.as_str()).any(|sent| value == sent),
-        })
-        && conditions.query.iter().all(|(name, value)| parameter(head, name).is_some_and(|sent| sent == **value))
+    path && conditions.headers.iter().all(|(name, value)| match name == HOST {
+        true => value == head.host(),
+        false => head.header_values(name.as_str()).any(|sent| value == sent),
+    }) && conditions.query.iter().all(|(name, value)| parameter(head, name).is_some_and(|sent| sent == **value))
         && conditions.patterns.iter().all(|(subject, pattern)| match subject {
             // The caller has the path's key.
             Subject::Path => true,
@@ -207,7 +230,7 @@ fn parameter<'h>(head: &'h impl RequestHead, name: &str) -> Option<Cow<'h, str>>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use http::{Method, Request};
+    use http::Request;
 
     fn random_path(random: &mut fastrand::Rng) -> String {
         path::key(&String::from_iter((0..random.usize(1..4)).map(|_| random.choice(["/a", "/b", "/ab", "/"]).unwrap())))

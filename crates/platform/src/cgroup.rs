@@ -187,7 +187,16 @@ pub fn problem(reason: &str, message: String) -> Problems {
 
 /// The size of the machine's swap.
 pub fn swap_bytes() -> u64 {
+    meminfo("SwapTotal:")
+}
+
+/// The size of the machine's memory.
+pub fn machine_bytes() -> usize {
+    meminfo("MemTotal:").try_into().unwrap_or(usize::MAX)
+}
+
+fn meminfo(key: &str) -> u64 {
     let info = fs::read_to_string("/proc/meminfo").unwrap_or_default();
-    let total = info.lines().find_map(|line| line.strip_prefix("SwapTotal:")?.trim().strip_suffix(" kB")?.parse().ok());
+    let total = info.lines().find_map(|line| line.strip_prefix(key)?.trim().strip_suffix(" kB")?.parse().ok());
     total.map_or(0, |kibibytes: u64| kibibytes << 10)
 }

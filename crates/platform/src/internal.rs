@@ -17,7 +17,8 @@ pub struct Platform {
 }
 
 pub mod cgroup {
-    pub use crate::cgroup::{Cgroup, Reclaimed, problem, swap_bytes};
+    pub use crate::cgroup::{Cgroup, Reclaimed, machine_bytes, problem, swap_bytes};
+    pub use crate::process::cgroups::memory_limit;
 }
 
 pub mod file {

@@ -1,7 +1,7 @@
 //! What the workspace's other crates need of this one beyond its public API. It may change in any release.
 
 pub use crate::admission::budget::{Budget, Charge, Reserve};
-pub use crate::admission::memory::{allow_held_bytes, of_fields as memory_of_fields};
+pub use crate::admission::memory::of_fields as memory_of_fields;
 pub use crate::body::held::HeldMemory;
 pub use crate::body::upload::Upload;
 pub use crate::client::simple::{SimpleClient, read_body};
@@ -14,6 +14,18 @@ pub use crate::server::blocked_write::{BlockedWrite, Progress};
 pub use crate::server::client_timeouts::{BODY_TIMEOUT, ClientTimeouts, SEND_TIMEOUT, body_timeout_response};
 pub use crate::server::newer_reason::refusal_with_code;
 
+/// The process's limit on the memory that clients can make it hold.
+pub mod memory {
+    pub use crate::admission::memory::{TLS_BYTES, allow_held_bytes, limit, set_limit, used};
+
+    /// Charges the body of a response that we generated. False if it was dropped for lack of memory.
+    /// A connection pays for one such response itself.
+    #[inline]
+    pub fn charge_response(body: &mut super::Body, client: &super::Downstream) -> bool {
+        !client.has_several_requests() || body.charge_if_in_memory()
+    }
+}
+
 /// The accept loop and the drain of the listeners that are off the request path.
 pub mod accept {
     pub use crate::server::accept::{Limits, drive, next, serve};
@@ -23,6 +35,7 @@ use crate::body::replay::{Filled, PrefixBudget, ReplayBody};
 use crate::body::{Body, BodyError};
 use crate::message::flags::HeaderFlags;
 use crate::message::headers;
+use crate::message::trust::Ranges;
 use crate::net::peer::Sockets;
 use crate::protocol::h1::{FastRequest, Rules};
 use crate::server::downstream::Downstream;
@@ -78,6 +91,30 @@ pub fn to_sidecar(
 #[inline]
 pub fn was_forwarded(request: &FastRequest) -> bool {
     request.was_forwarded()
+}
+
+/// An address as a header's value.
+#[inline]
+pub fn address_value(address: std::net::IpAddr) -> Option<http::HeaderValue> {
+    headers::peer_line(address)
+}
+
+/// The size of the head as it will go upstream.
+#[inline]
+pub fn head_bytes(request: &FastRequest) -> usize {
+    request.head_bytes()
+}
+
+/// True if a PROXY protocol header has said that the client used TLS to reach the load balancer.
+#[inline]
+pub fn had_tls_at_balancer(client: &Downstream) -> bool {
+    client.had_tls_at_balancer
+}
+
+/// True if any client on the internet would be among the ranges, however they are written.
+#[inline]
+pub fn covers_everybody(ranges: &Ranges) -> bool {
+    ranges.covers_everybody()
 }
 
 /// True if the peer is a process of our own user on this machine. Makes system calls.

@@ -1,5 +1,6 @@
 //! Host patterns.
 
+use std::fmt;
 use std::net::Ipv6Addr;
 use std::str::FromStr;
 use std::sync::Arc;
@@ -44,6 +45,29 @@ impl FromStr for Host {
             return Err(format!("{text:?} is not a host name such as example.com or *.example.com"));
         }
         Ok(domain.map_or_else(|| Host::Exact(name.into()), |domain| Host::Subdomains(domain.into())))
+    }
+}
+
+impl fmt::Display for Host {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Host::Exact(name) => f.write_str(name),
+            Host::OneLabel(domain) | Host::Subdomains(domain) => write!(f, "*.{domain}"),
+            Host::Any => f.write_str("*"),
+        }
+    }
+}
+
+/// True if every name of `inner` is also one of `outer`.
+pub fn covers(outer: &Host, inner: &Host) -> bool {
+    match (outer, inner) {
+        (Host::Any, _) => true,
+        (Host::OneLabel(domain), Host::Exact(name)) => name.split_once('.').is_some_and(|(_, rest)| rest == &**domain),
+        (Host::Subdomains(domain), Host::OneLabel(name) | Host::Subdomains(name)) if domain == name => true,
+        (Host::Subdomains(domain), Host::Exact(name) | Host::OneLabel(name) | Host::Subdomains(name)) => {
+            name.strip_suffix(&**domain).is_some_and(|labels| labels.ends_with('.'))
+        }
+        _ => outer == inner,
     }
 }
 

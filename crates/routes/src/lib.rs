@@ -7,6 +7,7 @@
 mod config;
 mod guards;
 mod host;
+mod overlap;
 mod pattern;
 mod released;
 mod rule;
@@ -30,6 +31,8 @@ pub mod internal {
     pub use crate::guards::{
         AuthServer, BasicAuth, ExternalAuth, FixedResponse, Guards, HttpsRedirect, Ranges, RateLimit, UserSource,
     };
+    pub use crate::host::covers as covers_host;
+    pub use crate::overlap::{Overlap, Placed, overlaps, unserved_auth_paths};
     pub use crate::pattern::{Pattern, Subject};
     pub use crate::released::{export, import};
     pub use crate::rule::{Match, Rewrite, Route, Rule};

@@ -44,20 +44,14 @@ impl Pattern {
         Pattern::new(text, text)
     }
 
+    /// Matches `expression` at the start of a value in its own case, but ranks like `text`.
+    pub fn ranked_as(text: &str, expression: &str) -> Result<Pattern, String> {
+        Pattern::new(text, &format!("^{expression}"))
+    }
+
     /// Stands in for a path or pattern that is invalid. It has the same rank, and matches at least the same paths.
     pub fn covering(text: &str) -> Pattern {
-        let start = text.trim_start_matches('^');
-        let is_literal = |next: char| next.is_ascii_alphanumeric() || "/-_~".contains(next);
-        let mut end = start.find(|next| !is_literal(next)).unwrap_or(start.len()).min(256);
-        if start[end..].starts_with(['?', '*', '{']) {
-            end = end.saturating_sub(1);
-        }
-        let mut depth = 0;
-        let has_alternatives = start.bytes().any(|byte| {
-            depth += i32::from(byte == b'(') - i32::from(byte == b')');
-            byte == b'|' && depth <= 0
-        });
-        let prefix = if has_alternatives || !start.starts_with('/') { "" } else { &start[..end] };
+        let prefix = literal_start(text);
         let regex = Regex::new(&format!("(?i-u)^{prefix}")).expect("the prefix is short and has only literals");
         Pattern { text: text.into(), regex }
     }
@@ -95,6 +89,22 @@ impl Pattern {
     pub fn captures<'v>(&self, value: &'v [u8]) -> Option<Captures<'v>> {
         self.regex.captures(value)
     }
+}
+
+/// What every path starts with that the regular expression matches.
+pub(crate) fn literal_start(text: &str) -> &str {
+    let start = text.trim_start_matches('^');
+    let is_literal = |next: char| next.is_ascii_alphanumeric() || "/-_~".contains(next);
+    let mut end = start.find(|next| !is_literal(next)).unwrap_or(start.len()).min(256);
+    if start[end..].starts_with(['?', '*', '{']) {
+        end = end.saturating_sub(1);
+    }
+    let mut depth = 0;
+    let has_alternatives = start.bytes().any(|byte| {
+        depth += i32::from(byte == b'(') - i32::from(byte == b')');
+        byte == b'|' && depth <= 0
+    });
+    if has_alternatives || !start.starts_with('/') { "" } else { &start[..end] }
 }
 
 impl PartialEq for Pattern {

@@ -48,10 +48,15 @@ pub struct Rule {
     pub read_timeout: Option<Duration>,
     /// Limits a wait for the backend to take more of the request body.
     pub send_timeout: Option<Duration>,
-    /// Run before all else. Rules that share the `Arc` share its limits.
+    /// Run before all else. A route's rules share the counts of their limits.
     pub guards: Option<Arc<Guards>>,
     /// Applied before the filters.
     pub rewrite: Option<Arc<Rewrite>>,
+    /// It takes what the rules that users wrote leave, as a default backend does. It loses to any
+    /// other rule for the same path, never serves an auth request, and without backends gives 404.
+    pub is_default: bool,
+    /// The app gets `X-Scheme` and `X-Forwarded-Scheme`, as from ingress-nginx.
+    pub sends_scheme: bool,
 }
 
 /// A new target, made of the request's parts and of the groups of a pattern.
@@ -103,6 +108,11 @@ impl Match {
         self.path_pattern().map_or(self.path.text(), Pattern::text)
     }
 
+    /// True if its condition on the path holds for a path in normal form.
+    pub fn covers(&self, path: &str) -> bool {
+        self.path.covers(path) && self.path_pattern().is_none_or(|pattern| pattern.is_match(path.as_bytes()))
+    }
+
     /// The headers that it looks at.
     pub fn header_names(&self) -> impl Iterator<Item = &HeaderName> {
         let patterns = self.patterns.iter().filter_map(|(subject, _)| match subject {
@@ -135,6 +145,17 @@ impl PathMatch {
     pub fn text(&self) -> &str {
         let (PathMatch::Exact(text) | PathMatch::Prefix(text) | PathMatch::StartsWith(text)) = self;
         text
+    }
+
+    fn covers(&self, path: &str) -> bool {
+        match self {
+            PathMatch::Exact(text) => path == &**text,
+            PathMatch::StartsWith(text) => path.starts_with(&**text),
+            PathMatch::Prefix(text) => {
+                let rest = path.strip_prefix(text.trim_end_matches('/'));
+                rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+            }
+        }
     }
 }
 
@@ -237,6 +258,11 @@ impl Rule {
     /// Refuses what matches, so that no other rule serves it without its access check.
     pub fn closed(matches: Vec<Match>) -> Rule {
         Rule { matches, guards: Some(Guards::closed()), ..Rule::default() }
+    }
+
+    /// True if its guards keep some clients out altogether.
+    pub fn controls_access(&self) -> bool {
+        self.guards.as_ref().is_some_and(|guards| guards.controls_access())
     }
 
     /// Checks what the types do not. Platforms publish only rules that pass.

@@ -2,6 +2,7 @@
 
 use super::setting_flags::SettingFlags;
 use crate::cli::duration;
+use activator::internal::parse_memory_limit;
 use clap::{Args, ValueEnum};
 use plumbing::client::AppProtocol;
 use plumbing::internal::head_limit;
@@ -55,6 +56,9 @@ pub(crate) struct InstanceFlags {
     /// Memory limit for all held requests
     #[arg(long, value_name = "MIB", default_value_t = 64, help_heading = "Requests")]
     pub(crate) held_mib_all_max: usize,
+    /// Memory limit for all connections and requests [default: 11/16 of the cgroup's limit, or of a quarter of the machine]
+    #[arg(long = "memory-mib-max", value_name = "MIB", env = "ZEROSCALE_MEMORY_MIB_MAX", value_parser = parse_memory_limit, help_heading = "Requests")]
+    pub(crate) memory_limit: Option<usize>,
     /// Largest request head
     #[arg(long = "head-kib-max", value_name = "KIB", default_value = "1024", env = "ZEROSCALE_HEAD_KIB_MAX", value_parser = head_limit, help_heading = "Requests")]
     pub(crate) head_bytes_max: usize,

@@ -1,6 +1,7 @@
 //! Reads all files into one [`Manifest`]: Knative Services, lists of them, and `ingress` documents.
 
 use super::annotations::{GUARDS, HOSTS, OF_REQUESTS, Own, PORT, WORKER};
+use super::guards::{self, Checks};
 use super::ignored;
 use super::revision::{self, Defaults};
 use super::template::{self, Template};
@@ -8,7 +9,7 @@ use super::traffic::{self, Target};
 use super::triggers::{self, Sources, Triggers};
 use super::yaml::{self, Errors, Field};
 use crate::settings::NAME_MAX;
-use routes::internal::{Guards, GuardsSpec, UserSource, Users};
+use routes::internal::Guards;
 use routes::{Certificate, Host, ServiceRules};
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
@@ -61,12 +62,19 @@ struct Reader<'a> {
     manifest: Manifest,
     defaults: &'a Defaults,
     sources: Sources<'a>,
-    /// The certificate, key and htpasswd files that were named.
+    /// The certificate and key files that were named.
     other_files: Vec<PathBuf>,
 }
 
-/// The manifest or its errors, and the further files that it depends on.
-pub(super) fn read(files: &[PathBuf], defaults: &Defaults) -> (Result<Manifest, Vec<String>>, Vec<PathBuf>) {
+/// One version of the files.
+pub(super) struct Edit {
+    pub(super) manifest: Result<Manifest, Vec<String>>,
+    /// The guards of the Services that could be read, even if the manifest is invalid.
+    pub(super) guards: Checks,
+}
+
+/// What the files say, and the certificate and key files that this depends on.
+pub(super) fn read(files: &[PathBuf], defaults: &Defaults) -> (Edit, Vec<PathBuf>) {
     let errors = Errors::default();
     let trees: Vec<_> =
         files.iter().map(|file| yaml::read(file).map_err(|error| errors.add(error)).unwrap_or_default()).collect();
@@ -83,7 +91,7 @@ pub(super) fn read(files: &[PathBuf], defaults: &Defaults) -> (Result<Manifest, 
     others.into_iter().for_each(|(document, _)| reader.note_if_unused(document));
     let Reader { manifest, other_files, .. } = reader;
     manifest.check_conflicts(&errors);
-    (errors.or(manifest), other_files)
+    (Edit { guards: manifest.guards(), manifest: errors.or(manifest) }, other_files)
 }
 
 /// The items of a list, or the document itself.
@@ -162,6 +170,8 @@ impl Reader<'_> {
         let mut templates = earlier.map(|earlier| earlier.templates).unwrap_or_default();
         templates.push((revision, Arc::new(template)));
         let saved_as = document.get("status").get("latestCreatedRevisionName").text();
+        let annotations = [metadata.get("annotations"), self::metadata(&field).get("annotations")];
+        let guards = guards::read(&own.get(GUARDS), folder);
         let service = Service {
             place,
             templates,
@@ -171,26 +181,9 @@ impl Reader<'_> {
             rules: Some(own.rules()).filter(|rules| *rules != ServiceRules::default()).map(Arc::new),
             worker,
             triggers: triggers.map(Arc::new),
-            guards: self.guards(&own.get(GUARDS), folder),
+            guards: if annotations.iter().any(guards::are_mistyped) { Some(Guards::closed()) } else { guards },
         };
         self.manifest.services.insert(name, service);
-    }
-
-    fn guards(&mut self, field: &Field<'_>, folder: &Path) -> Option<Arc<Guards>> {
-        let spec: Option<GuardsSpec> = field.embedded(|field| field.clone().required().typed(|_, _| None));
-        let guards = Arc::new(spec?.resolve().map_err(|error| field.error(error)).ok()?);
-        Some(guards.with_users(|source| {
-            let UserSource::File(path) = source else {
-                return field.invalid("basicAuth.secret: there are Secrets only on Kubernetes; set file");
-            };
-            let path = folder.join(path);
-            self.other_files.push(path.clone());
-            let users = yaml::bytes(&path).and_then(|bytes| Users::parse(&input::file::unicode(&bytes)?));
-            users
-                .map(Arc::new)
-                .map_err(|error| field.error(format_args!("basicAuth.file: {}: {error}", path.display())))
-                .ok()
-        }))
     }
 
     fn listener(&mut self, listener: Field<'_>, folder: &Path) {
@@ -227,6 +220,10 @@ impl Manifest {
     /// The services that are not workers.
     pub(super) fn servers(&self) -> impl Iterator<Item = (&String, &Service)> {
         self.services.iter().filter(|(_, service)| !service.worker)
+    }
+
+    pub(super) fn guards(&self) -> Checks {
+        self.services.iter().filter_map(|(name, service)| Some((name.clone(), service.guards.clone()?))).collect()
     }
 
     fn check_conflicts(&self, errors: &Errors) {

@@ -4,8 +4,9 @@
 //! that no route names stays until its last request has ended, so the autoscaler still serves its queue.
 //! Where two revisions cannot run together, the traffic moves first and is held.
 
+use super::guards::{self, Checks};
 use super::ledger::{self, Ledger, Traffic};
-use super::manifest::Manifest;
+use super::manifest::{Edit, Manifest};
 use super::ports::Ports;
 use super::revision::{self, Defaults};
 use super::triggers::Triggers;
@@ -108,16 +109,19 @@ impl Rollout {
         }
     }
 
-    pub(super) async fn run(mut self, mut edits: mpsc::Receiver<Result<Manifest, Vec<String>>>) {
+    pub(super) async fn run(mut self, mut edits: mpsc::Receiver<Edit>) {
         loop {
             tokio::select! {
                 Some(edit) = edits.recv() => {
-                    let applied = match edit {
+                    let applied = match edit.manifest {
                         Ok(manifest) => self.apply(manifest).await,
                         Err(errors) => Err(errors),
                     };
                     self.rejected = applied.err().unwrap_or_default();
                     self.rejected.iter().for_each(|error| error!("{error}; the running services are unchanged"));
+                    if !self.rejected.is_empty() {
+                        self.restrict(edit.guards).await;
+                    }
                     self.describe();
                 }
                 Some(ended) = self.starts.join_next_with_id() => {
@@ -158,6 +162,25 @@ impl Rollout {
         traffic.into_iter().for_each(|(service, shares)| self.shift(service, shares));
         self.publish();
         Ok(())
+    }
+
+    /// Applies the access checks of a refused edit, and the password files as they are now.
+    async fn restrict(&mut self, refused: Checks) {
+        let running = self.manifest.guards();
+        let checks = tokio::task::spawn_blocking(|| guards::after_refusal(running, refused)).await.unwrap_or_default();
+        for (name, guards) in checks {
+            let Some(service) = self.manifest.services.get_mut(&name) else { continue };
+            if service.guards.as_ref() == Some(&guards) {
+                continue;
+            }
+            if guards.refuses_all() {
+                error!(service = name, "its guards cannot be carried out, so its requests get 503");
+            } else {
+                warn!(service = name, "its guards have changed, although the rest of the edit is refused");
+            }
+            service.guards = Some(guards);
+        }
+        self.publish();
     }
 
     async fn save(&mut self) {

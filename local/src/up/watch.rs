@@ -1,9 +1,11 @@
 //! Reads the files again when they change, and on SIGHUP.
 
-use super::manifest::{self, Manifest};
+use super::guards;
+use super::manifest::{self, Edit};
 use super::revision::Defaults;
 use crate::instance::overview::Overview;
 use platform::file::Watch;
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 use tokio::signal::unix::Signal;
@@ -18,19 +20,25 @@ pub(super) struct Files {
     paths: Vec<PathBuf>,
     defaults: Defaults,
     watch: Watch,
+    /// All that were ever named, because a refused edit leaves earlier ones in use.
+    password_files: BTreeSet<PathBuf>,
 }
 
 impl Files {
     pub(super) fn new(paths: Vec<PathBuf>, defaults: Defaults) -> Files {
-        Files { watch: Watch::on(paths.clone()), paths, defaults }
+        Files { watch: Watch::on(paths.clone()), paths, defaults, password_files: BTreeSet::new() }
     }
 
-    pub(super) async fn read(&mut self) -> Result<Manifest, Vec<String>> {
+    pub(super) async fn read(&mut self) -> Edit {
         let (paths, defaults) = (self.paths.clone(), self.defaults.clone());
         let read = tokio::task::spawn_blocking(move || manifest::read(&paths, &defaults)).await;
-        let (manifest, other_files) = read.map_err(|error| vec![error.to_string()])?;
-        self.watch.set(self.paths.iter().cloned().chain(other_files).collect());
-        manifest
+        let (edit, other_files) = match read {
+            Ok(read) => read,
+            Err(error) => return Edit { manifest: Err(vec![error.to_string()]), guards: Default::default() },
+        };
+        self.password_files.extend(edit.guards.values().filter_map(|guards| guards::password_file(guards)).cloned());
+        self.watch.set(self.paths.iter().chain(&self.password_files).cloned().chain(other_files).collect());
+        edit
     }
 
     /// Sends each new version to `edits`. `overview` tells which services run.
@@ -38,10 +46,10 @@ impl Files {
         mut self,
         overview: watch::Receiver<Overview>,
         mut hangup: Signal,
-        edits: mpsc::Sender<Result<Manifest, Vec<String>>>,
+        edits: mpsc::Sender<Edit>,
     ) {
-        let removes = |edit: &Result<Manifest, _>| {
-            edit.as_ref()
+        let removes = |edit: &Edit| {
+            (edit.manifest.as_ref())
                 .is_ok_and(|new| overview.borrow().services.keys().any(|name| !new.services.contains_key(name)))
         };
         loop {

@@ -114,7 +114,7 @@ impl Follower {
             _ if FileVersion::of(&self.source.path) != version => again = true,
             Ok(world) => self.apply(world).await,
             Err(Fault::Unfinished(_)) if since.elapsed() < UNFINISHED_MAX => again = true,
-            Err(fault) => self.reject(&version, fault),
+            Err(fault) => self.reject(&version, fault).await,
         }
         self.last = Some(LastRead { version, since, again });
     }
@@ -158,11 +158,24 @@ impl Follower {
         });
     }
 
-    fn reject(&mut self, version: &Option<FileVersion>, fault: Fault) {
+    /// A mistake elsewhere in the file must not keep a route open that the same edit restricts.
+    async fn restrict_routes(&mut self) {
+        if self.routes.is_closed() {
+            return;
+        }
+        let path = self.source.path.clone();
+        if let Ok(Ok(section)) = tokio::task::spawn_blocking(move || read::ingress(&read::text(&path)?)).await {
+            self.ingress.restrict(&section);
+            self.publish_routes().await;
+        }
+    }
+
+    async fn reject(&mut self, version: &Option<FileVersion>, fault: Fault) {
         if self.reported.as_ref() == Some(version) {
             return;
         }
         self.reported = Some(version.clone());
+        self.restrict_routes().await;
         let fault = fault.to_string();
         let file = self.source.path.display();
         let kept = self.history.version();

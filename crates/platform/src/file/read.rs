@@ -1,5 +1,6 @@
 //! Reads and parses a file, and detects one that is only half written.
 
+use crate::file::ingress::Section;
 use crate::file::resolve::{self, World};
 use crate::file::schema;
 use input::internal::Dialect;
@@ -35,11 +36,16 @@ pub(super) fn world(path: &Path) -> Result<World, Fault> {
     let has_ingress = file.ingress.is_some();
     let mut world = resolve::world(file).map_err(Fault::Bad)?;
     if has_ingress {
-        // Its entries are parsed without their types, where a header value `on` would become `true`.
-        let file = Dialect::StrictBooleans.typed::<schema::IngressFile>(&text);
-        world.ingress = file.map_err(|error| Fault::Bad(error.into()))?.ingress;
+        world.ingress = ingress(&text)?;
     }
     Ok(world)
+}
+
+/// The `ingress` section alone, whatever else is wrong with the file.
+pub(super) fn ingress(text: &str) -> Result<Section, Fault> {
+    // Its entries are parsed without their types, where a header value `on` would become `true`.
+    let file = Dialect::StrictBooleans.typed::<schema::IngressFile>(text);
+    Ok(file.map_err(|error| Fault::Bad(error.into()))?.ingress)
 }
 
 /// The text of a file that is completely written.

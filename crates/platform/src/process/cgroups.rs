@@ -1,7 +1,7 @@
 //! Gives pods memory cgroups of their own, below that of `zeroscale`.
 
 use super::inspect::Tree;
-use crate::cgroup::Cgroup;
+use crate::cgroup::{Cgroup, machine_bytes};
 use rustix::fs::{Access, access};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -34,6 +34,15 @@ impl Drop for PodCgroup {
 pub(super) fn parent() -> Result<&'static Path, String> {
     static PARENT: OnceLock<Result<PathBuf, String>> = OnceLock::new();
     PARENT.get_or_init(|| prepare().inspect(|parent| remove_stale(parent))).as_deref().map_err(Clone::clone)
+}
+
+/// The lowest memory limit of this process's cgroup and of those above it, in bytes.
+pub fn memory_limit() -> Option<usize> {
+    let own = locate(&read("/proc/self/cgroup"), &read("/proc/self/mountinfo"))?;
+    let files =
+        own.ancestors().flat_map(|cgroup| ["memory.max", "memory.limit_in_bytes"].map(|name| cgroup.join(name)));
+    // Without a limit, v2 has the word `max` and v1 a huge number.
+    files.filter_map(|file| read(file).trim().parse().ok()).filter(|bytes| *bytes < machine_bytes()).min()
 }
 
 fn read(path: impl AsRef<Path>) -> String {

@@ -5,7 +5,7 @@
 //! caller starts a sidecar for each `SidecarRequest`.
 
 mod backoff;
-mod cgroups;
+pub(crate) mod cgroups;
 pub(crate) mod config;
 pub(crate) mod control;
 mod describe;

@@ -1,5 +1,6 @@
 //! A shared limit on bytes or requests, divided among parts.
 
+use super::memory::PROCESS;
 use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -9,8 +10,16 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 pub struct Budget {
     used: AtomicUsize,
     max: AtomicUsize,
-    parent: Option<Arc<Budget>>,
+    parent: Parent,
     reserve: Reserve,
+}
+
+/// The budget that a budget's usage also counts against.
+#[derive(Debug)]
+enum Parent {
+    None,
+    Process,
+    Other(Arc<Budget>),
 }
 
 /// What each part of a budget may hold although the other parts have used it up.
@@ -23,27 +32,46 @@ pub struct Reserve {
     pub min: usize,
     /// Granted while few parts draw on their reserves.
     pub max: usize,
+    /// A part may hold what is left of the quarter, divided by this.
+    pub divisor: usize,
+}
+
+impl Reserve {
+    pub const NONE: Reserve = Reserve { min: 0, max: 0, divisor: 1 };
 }
 
 impl Budget {
     /// Without reserves.
     pub const fn new(max: usize) -> Budget {
-        Budget::with_reserve(max, Reserve { min: 0, max: 0 })
+        Budget::with_reserve(max, Reserve::NONE)
     }
 
     /// With a reserve for each of its parts.
     pub const fn with_reserve(max: usize, reserve: Reserve) -> Budget {
-        Budget { used: AtomicUsize::new(0), max: AtomicUsize::new(max), parent: None, reserve }
+        Budget { used: AtomicUsize::new(0), max: AtomicUsize::new(max), parent: Parent::None, reserve }
+    }
+
+    /// A budget of bytes that draws on the process's memory limit.
+    pub const fn of_memory(max: usize, reserve: Reserve) -> Budget {
+        Budget { used: AtomicUsize::new(0), max: AtomicUsize::new(max), parent: Parent::Process, reserve }
     }
 
     /// A budget whose usage also counts against this one.
     pub fn part(self: &Arc<Self>, max: usize) -> Arc<Budget> {
-        Arc::new(Budget { parent: Some(self.clone()), ..Budget::new(max) })
+        Arc::new(Budget { parent: Parent::Other(self.clone()), ..Budget::new(max) })
     }
 
     /// What its charges hold.
     pub fn used(&self) -> usize {
         self.used.load(Relaxed)
+    }
+
+    pub(super) fn max(&self) -> usize {
+        self.max.load(Relaxed)
+    }
+
+    pub(super) fn set_max(&self, max: usize) {
+        self.max.store(max, Relaxed);
     }
 
     pub(super) fn raise_to(&self, max: usize) {
@@ -54,29 +82,51 @@ impl Budget {
         self.take_for(amount, usize::MAX)
     }
 
-    /// `of_part` is what the requesting part would then hold.
+    fn parent(&self) -> Option<&Budget> {
+        match &self.parent {
+            Parent::None => None,
+            Parent::Process => Some(&PROCESS),
+            Parent::Other(parent) => Some(parent),
+        }
+    }
+
+    /// `of_part` is what the innermost part would then hold, which decides about its reserve at every level.
     fn take_for(&self, amount: usize, of_part: usize) -> bool {
-        let (used, max) = (self.used.fetch_add(amount, Relaxed).saturating_add(amount), self.max.load(Relaxed));
+        let used = self.used.fetch_add(amount, Relaxed).saturating_add(amount);
+        let max = self.max();
         let fits = used <= max || of_part <= self.reserve.at(used - max, max);
-        if fits && self.parent.as_ref().is_none_or(|parent| parent.take_for(amount, used)) {
+        if fits && self.parent().is_none_or(|parent| parent.take_for(amount, of_part.min(used))) {
             return true;
         }
         self.used.fetch_sub(amount, Relaxed);
         false
     }
 
+    fn overdraw(&self, amount: usize) {
+        self.used.fetch_add(amount, Relaxed);
+        if let Some(parent) = self.parent() {
+            parent.overdraw(amount);
+        }
+    }
+
     pub(crate) fn give(&self, amount: usize) {
         self.used.fetch_sub(amount, Relaxed);
-        if let Some(parent) = &self.parent {
+        if let Some(parent) = self.parent() {
             parent.give(amount);
         }
+    }
+
+    /// What it and its parents have left, without reserves.
+    pub(super) fn available(&self) -> usize {
+        let own = self.max().saturating_sub(self.used());
+        self.parent().map_or(own, |parent| own.min(parent.available()))
     }
 }
 
 impl Reserve {
     /// The reserve while a budget of `max` is exceeded by `excess`.
     fn at(self, excess: usize, max: usize) -> usize {
-        ((max / 4).saturating_sub(excess) / 4).clamp(self.min, self.max).min(max)
+        ((max / 4).saturating_sub(excess) / self.divisor).clamp(self.min, self.max).min(max)
     }
 }
 
@@ -105,13 +155,14 @@ impl<B: Deref<Target = Budget>> Charge<B> {
         true
     }
 
-    pub(super) fn amount(&self) -> usize {
-        self.amount
+    /// Holds `amount` more, even if that does not fit: the memory is in use already.
+    pub fn overdraw(&mut self, amount: usize) {
+        self.budget.overdraw(amount);
+        self.amount += amount;
     }
 
-    /// What the other charges leave of the budget.
-    pub(super) fn available(&self) -> usize {
-        (self.budget.max.load(Relaxed) + self.amount).saturating_sub(self.budget.used())
+    pub(super) fn amount(&self) -> usize {
+        self.amount
     }
 }
 
@@ -145,7 +196,7 @@ mod tests {
 
     #[test]
     fn every_part_gets_a_reserve_and_their_sum_is_bounded() {
-        let whole = Arc::new(Budget::with_reserve(20_000, Reserve { min: 1, max: 64 }));
+        let whole = Arc::new(Budget::with_reserve(20_000, Reserve { min: 1, max: 64, divisor: 4 }));
         let charges: Vec<_> = (0..1000).map(|_| exhaust(&whole)).collect();
         let amounts: Vec<_> = charges.iter().map(Charge::amount).collect();
         assert_eq!(amounts[0], 20_000);
@@ -155,6 +206,15 @@ mod tests {
 
     #[test]
     fn an_empty_budget_has_no_reserve() {
-        assert_eq!(exhaust(&Arc::new(Budget::with_reserve(0, Reserve { min: 1, max: 64 }))).amount(), 0);
+        let reserve = Reserve { min: 1, max: 64, divisor: 4 };
+        assert_eq!(exhaust(&Arc::new(Budget::with_reserve(0, reserve))).amount(), 0);
+    }
+
+    #[test]
+    fn a_part_gets_its_reserve_at_every_level_whatever_its_siblings_hold() {
+        let whole = Arc::new(Budget::with_reserve(1000, Reserve { min: 0, max: 10, divisor: 4 }));
+        let group = whole.part(usize::MAX);
+        let (first, second) = (exhaust(&group), exhaust(&group));
+        assert_eq!((first.amount(), second.amount()), (1000, 10));
     }
 }

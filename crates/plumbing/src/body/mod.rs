@@ -7,6 +7,7 @@ pub mod meter;
 pub mod replay;
 pub(crate) mod upload;
 
+use crate::admission::memory;
 use crate::body::deadline::Deadlines;
 use crate::body::incoming::Incoming;
 use crate::body::meter::{Ended, Meter, Metered};
@@ -121,6 +122,16 @@ impl Body {
     /// True for the body of a response that we generated.
     pub(crate) fn is_in_memory(&self) -> bool {
         matches!(self.kind, Kind::Full(_))
+    }
+
+    /// Charges the body of a response that we generated to the process's memory. Without memory
+    /// the content is dropped, and the result is false.
+    #[inline]
+    pub(crate) fn charge_if_in_memory(&mut self) -> bool {
+        let Kind::Full(Some(bytes)) = &mut self.kind else { return true };
+        let paid = memory::own_response(std::mem::take(bytes));
+        self.kind = paid.map_or(Kind::Empty, |paid| Kind::Full(Some(paid)));
+        self.is_in_memory()
     }
 
     pub fn empty() -> Body {

@@ -7,17 +7,31 @@ use std::str::FromStr;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ranges {
     ranges: Vec<(u128, u8)>,
+    covers_everybody: bool,
 }
 
+/// All of IPv4 as [`bits`] maps it, and IPv6's global unicast addresses.
+const INTERNET: [(u128, u8); 2] = [(0xffff << 32, 96), (0x2000 << 112, 3)];
+
 impl Ranges {
+    fn new(ranges: Vec<(u128, u8)>) -> Ranges {
+        let covers_everybody = INTERNET.iter().any(|family| cover(&ranges, *family));
+        Ranges { ranges, covers_everybody }
+    }
+
+    /// True if they cover all clients of one address family, so that they tell no proxy from a stranger.
+    pub(crate) fn covers_everybody(&self) -> bool {
+        self.covers_everybody
+    }
+
     /// Matches no address, not even loopback.
     pub fn nobody() -> Ranges {
-        Ranges { ranges: Vec::new() }
+        Ranges::new(Vec::new())
     }
 
     /// Matches every address.
     pub fn everybody() -> Ranges {
-        Ranges { ranges: vec![(0, 0)] }
+        Ranges::new(vec![(0, 0)])
     }
 
     /// This machine, by its loopback addresses.
@@ -40,6 +54,24 @@ fn bits(address: IpAddr) -> u128 {
     }
 }
 
+/// True if the ranges together leave no gap in `whole`.
+fn cover(ranges: &[(u128, u8)], whole: (u128, u8)) -> bool {
+    let bounds = |(address, length): (u128, u8)| (address & mask(length), address | !mask(length));
+    let mut sorted: Vec<_> = ranges.iter().copied().map(bounds).collect();
+    sorted.sort_unstable();
+    let (mut uncovered, end) = bounds(whole);
+    for (first, last) in sorted {
+        if first > uncovered {
+            return false;
+        }
+        if last >= end {
+            return true;
+        }
+        uncovered = uncovered.max(last + 1);
+    }
+    false
+}
+
 fn mask(length: u8) -> u128 {
     if length == 0 { 0 } else { u128::MAX << (128 - u32::from(length.min(128))) }
 }
@@ -51,7 +83,7 @@ impl FromStr for Ranges {
     fn from_str(text: &str) -> Result<Ranges, String> {
         let parts = text.split(',').map(str::trim).filter(|part| !part.is_empty());
         let ranges = parts.map(parse_range).collect::<Result<_, _>>()?;
-        Ok(Ranges { ranges })
+        Ok(Ranges::new(ranges))
     }
 }
 
@@ -109,6 +141,27 @@ mod tests {
         assert!(!Ranges::nobody().contains("127.0.0.1".parse().unwrap()));
         assert!(Ranges::everybody().contains("8.8.8.8".parse().unwrap()));
         assert!(Ranges::loopback().contains("127.3.2.1".parse().unwrap()));
+    }
+
+    #[test]
+    fn ranges_that_cover_everybody_are_recognized_in_any_spelling() {
+        let covers = |text: &str| text.parse::<Ranges>().unwrap().covers_everybody();
+        for text in [
+            "::/0",
+            "0.0.0.0/0",
+            "10.1.2.3/0",
+            "fd00::/8, 0.0.0.0/0",
+            "128.0.0.0/1, 10.0.0.0/8, 0.0.0.0/1",
+            "0.0.0.0/1, 192.0.0.0/2, 128.0.0.0/2",
+            "::ffff:0:0/96",
+            "::/1, 8000::/1",
+            "2000::/4, 3000::/4",
+        ] {
+            assert!(covers(text), "{text}");
+        }
+        for text in ["", "0.0.0.0/32", "0.0.0.0/1, 192.0.0.0/2", "10.0.0.0/8, fc00::/7, 2001:db8::/32"] {
+            assert!(!covers(text), "{text}");
+        }
     }
 
     #[test]

@@ -15,6 +15,8 @@ pub struct Downstream {
     /// Descriptors are scarce: respond with `fd_limit` and close.
     pub fds_scarce: bool,
     pub tls: bool,
+    /// A PROXY protocol header has said that the client used TLS.
+    pub(crate) had_tls_at_balancer: bool,
     local: Option<SocketAddr>,
     /// Requests in progress.
     requests: AtomicU32,
@@ -38,6 +40,7 @@ impl Downstream {
             worker,
             fds_scarce,
             tls,
+            had_tls_at_balancer: false,
             local,
             requests: AtomicU32::new(0),
             begun: AtomicU32::new(0),
@@ -88,6 +91,10 @@ impl Downstream {
 
     pub(crate) fn is_busy(&self) -> bool {
         self.requests.load(Ordering::Relaxed) > 0
+    }
+
+    pub(crate) fn has_several_requests(&self) -> bool {
+        self.requests.load(Ordering::Relaxed) > 1
     }
 
     /// The peer's IP address, with IPv4-mapped addresses converted to IPv4.

@@ -89,6 +89,14 @@ impl Cors {
         self
     }
 
+    /// True if all of a response's headers are exposed, which takes their names: browsers read `*`
+    /// literally if credentials are sent.
+    pub fn exposes_all_by_name(&self) -> bool {
+        let has_star =
+            |names: &HeaderValue| names.as_bytes().split(|byte| *byte == b',').any(|it| it.trim_ascii() == b"*");
+        self.credentials && self.origins != AllowedOrigins::Star && self.expose_headers.as_ref().is_some_and(has_star)
+    }
+
     /// The headers for a response to `origin`. A preflight also has the method and headers that it asks for.
     pub fn headers(&self, origin: Option<&[u8]>, preflight: Option<[&[u8]; 2]>) -> Vec<(HeaderName, HeaderValue)> {
         let value = |bytes| HeaderValue::from_bytes(bytes).ok().filter(|value| !value.is_empty());
@@ -100,7 +108,9 @@ impl Cors {
         let Some(origin) = origin else { return Vec::new() };
         let mut headers = vec![(ACCESS_CONTROL_ALLOW_ORIGIN, origin)];
         headers.extend(self.credentials.then(|| (ACCESS_CONTROL_ALLOW_CREDENTIALS, HeaderValue::from_static("true"))));
-        headers.extend(self.expose_headers.clone().map(|names| (ACCESS_CONTROL_EXPOSE_HEADERS, names)));
+        if !self.exposes_all_by_name() {
+            headers.extend(self.expose_headers.clone().map(|names| (ACCESS_CONTROL_EXPOSE_HEADERS, names)));
+        }
         let Some([method, names]) = preflight else { return headers };
         for (name, allowed, asked) in [
             (ACCESS_CONTROL_ALLOW_METHODS, &self.methods, method),

@@ -31,6 +31,10 @@ pub struct Guards {
     pub rate_limits: Vec<RateLimit>,
     /// Requests of one client that are in progress.
     pub max_connections: Option<u32>,
+    /// The position of the rule that has set its own rate limit, which then counts apart from the route's.
+    pub rate_owner: Option<usize>,
+    /// The same for `max_connections`.
+    pub connections_owner: Option<usize>,
     /// Clients that neither limit applies to.
     pub unlimited: Option<Ranges>,
     /// For requests beyond either limit. Default: 429.
@@ -52,6 +56,11 @@ impl Guards {
     pub fn controls_access(&self) -> bool {
         let has_auth = self.basic_auth.is_some() || self.external_auth.is_some();
         self.closed || has_auth || self.allow.is_some() || self.deny.is_some() || !self.responses.is_empty()
+    }
+
+    /// True if an access check cannot be carried out.
+    pub fn refuses_all(&self) -> bool {
+        self.closed || self.basic_auth.as_ref().is_some_and(|auth| auth.users.is_none())
     }
 
     /// With the users of its basic auth. If `load` has none, requests are refused.
@@ -96,10 +105,12 @@ pub enum HttpsRedirect {
     Always,
     /// Those whose host has a certificate here.
     WithCertificate,
+    /// None, not even those that would be asked for a password which they could send over TLS.
+    Never,
 }
 
 /// A limit for each client.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq, Hash)]
 pub struct RateLimit {
     pub requests: u32,
     pub period: Duration,

@@ -122,7 +122,11 @@ impl GuardsSpec {
         Ok(Guards {
             allow: at("allow", self.allow.as_ref().map(Ranges::new).transpose())?,
             deny: at("deny", self.deny.filter(|list| !list.0.is_empty()).as_ref().map(Ranges::new).transpose())?,
-            https_redirect: self.https_redirect.filter(|on| on.0.0).map(|_| HttpsRedirect::Always),
+            https_redirect: match self.https_redirect {
+                Some(Text(Switch(true))) => Some(HttpsRedirect::Always),
+                Some(Text(Switch(false))) if self.basic_auth.is_some() => Some(HttpsRedirect::Never),
+                _ => None,
+            },
             rate_limits: Vec::from_iter(self.rate_limit.map(RateSpec::resolve).transpose()?),
             max_connections: self.max_connections.map(|count| count.0.get()),
             responses: responses.into_iter().enumerate().map(response).collect::<Result<_, _>>()?,

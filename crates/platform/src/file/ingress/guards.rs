@@ -17,33 +17,40 @@ pub(super) struct Inherited {
 impl Inherited {
     pub(super) fn new(value: Option<Value>) -> Result<Inherited, String> {
         let fields = value.as_ref().and_then(Value::as_object).cloned().unwrap_or_default();
-        Ok(Inherited { guards: Inherited { fields: Map::new(), guards: None }.with(value)?, fields })
+        let guards = value.map(|value| read(mapping(value)?)).transpose()?;
+        Ok(Inherited { guards: guards.and_then(unless_empty), fields })
     }
 
-    /// Each field of a rule's `own` replaces the route's, and `false` removes it.
-    pub(super) fn with(&self, own: Option<Value>) -> Result<Option<Arc<Guards>>, String> {
-        let value = match own {
-            None => return Ok(self.guards.clone()),
-            Some(Value::Object(own)) => {
-                let merged: Map<_, _> = self.fields.clone().into_iter().chain(own).collect();
-                Value::Object(merged.into_iter().filter(|(_, value)| *value != false).collect())
-            }
-            Some(_) => return Err("guards: must be a mapping, such as {allow: [10.0.0.0/8]}".into()),
-        };
-        let guards = GuardsSpec::read(value).map_err(|error| format!("guards.{error}"))?;
-        if guards.basic_auth.as_ref().is_some_and(|auth| !matches!(auth.source, UserSource::File(_))) {
-            return Err("guards.basicAuth.secret: there are Secrets only on Kubernetes; set file".into());
-        }
-        Ok((guards != Guards::default()).then(|| Arc::new(guards)))
+    /// The guards of the rule at `position`. Each field of its `own` replaces the route's.
+    pub(super) fn with(&self, own: Option<Value>, position: usize) -> Result<Option<Arc<Guards>>, String> {
+        let Some(own) = own.map(mapping).transpose()? else { return Ok(self.guards.clone()) };
+        let owner = |field| own.get(field).is_some_and(|value| *value != false).then_some(position);
+        let rate_owner = owner("rateLimit");
+        let connections_owner = owner("maxConnections");
+        let guards = read(self.fields.clone().into_iter().chain(own).collect())?;
+        Ok(unless_empty(Guards { rate_owner, connections_owner, ..guards }))
     }
 }
 
-/// True for a field of an invalid entry that may have been meant to keep clients out.
-pub(super) fn may_control_access(key: &str, value: &Value) -> bool {
-    let is_harmless =
-        |key: &String| ["cors", "httpsRedirect", "maxBodySize", "maxConnections", "rateLimit"].contains(&&**key);
-    (key == "guards" || input::closest(key, ["guards"]).is_some())
-        && value.as_object().is_none_or(|fields| !fields.keys().all(is_harmless))
+fn mapping(value: Value) -> Result<Map<String, Value>, String> {
+    match value {
+        Value::Object(fields) => Ok(fields),
+        _ => Err("guards: must be a mapping, such as {allow: [10.0.0.0/8]}".into()),
+    }
+}
+
+/// `false` removes a field, except where it is a value of its own.
+fn read(mut fields: Map<String, Value>) -> Result<Guards, String> {
+    fields.retain(|name, value| *value != false || name == "httpsRedirect");
+    let guards = GuardsSpec::read(Value::Object(fields)).map_err(|error| format!("guards.{error}"))?;
+    if guards.basic_auth.as_ref().is_some_and(|auth| !matches!(auth.source, UserSource::File(_))) {
+        return Err("guards.basicAuth.secret: there are Secrets only on Kubernetes; set file".into());
+    }
+    Ok(guards)
+}
+
+fn unless_empty(guards: Guards) -> Option<Arc<Guards>> {
+    (guards != Guards::default()).then(|| Arc::new(guards))
 }
 
 /// The htpasswd files as they were last read.

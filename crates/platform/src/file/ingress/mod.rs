@@ -1,15 +1,18 @@
 //! The `ingress` section of the snapshot file. Each entry is read on its own: an
-//! invalid one is logged and keeps its last valid version, and the others apply.
+//! invalid one is logged and keeps its last valid version or is closed, and the others apply.
 
+mod closed;
+mod conflicts;
 mod guards;
+mod own_hosts;
 mod route;
 
 use super::schema::{Address, or_default};
 use guards::UserFiles;
 use policy::revision::RevisionId;
 use policy::world::{Protocol, Routes};
-use routes::internal::{Listener, Port, Route, RouteConfig, Rule, Text, UserSource};
-use routes::{Backend, Certificate, Filters, Host, ServiceRules, Target, Upstream};
+use routes::internal::{Listener, Port, Route, RouteConfig, Text, UserSource};
+use routes::{Certificate, Host, ServiceRules, Target, Upstream};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -95,22 +98,36 @@ impl Ingress {
     /// Applies a new version of the file. `revisions` has every revision, with its rules.
     pub(super) fn update(&mut self, section: Section, hosts: &Routes, revisions: BTreeMap<RevisionId, ServiceRules>) {
         let mut problems = BTreeSet::new();
-        merge(&mut self.listeners, section.listeners, ("listeners", "port"), Ok, |_, _, _| None, &mut problems);
+        merge(
+            &mut self.listeners,
+            section.listeners,
+            ("listeners", "port"),
+            |spec, _| Ok(spec),
+            |_, _, _| None,
+            &mut problems,
+        );
         merge(
             &mut self.upstreams,
             section.upstreams,
             ("upstreams", "name"),
-            UpstreamSpec::resolve,
+            |spec, _| UpstreamSpec::resolve(spec),
             |_, _, _| None,
             &mut problems,
         );
-        merge(&mut self.routes, section.routes, ("routes", "name"), route::RouteSpec::resolve, stand_in, &mut problems);
+        merge(
+            &mut self.routes,
+            section.routes,
+            ("routes", "name"),
+            route::RouteSpec::resolve,
+            closed::stand_in,
+            &mut problems,
+        );
         self.config.upstreams =
             self.upstreams.iter().map(|(name, upstream)| (name.as_str().into(), upstream.clone())).collect();
         self.hosts.clone_from(hosts);
-        self.set_ports();
+        self.set_ports(&mut problems);
         self.check_references(&revisions, &mut problems);
-        self.check_duplicates(&mut problems);
+        conflicts::find(&self.config, &mut problems);
         let with_rules = revisions.into_iter().filter(|(_, rules)| *rules != ServiceRules::default());
         self.config.services = with_rules.map(|(id, rules)| (id, Arc::new(rules))).collect();
         self.config.version = 1;
@@ -120,18 +137,34 @@ impl Ingress {
         self.problems = problems;
     }
 
+    /// For a file that is refused as a whole: closes the routes whose access checks it would change.
+    pub(super) fn restrict(&mut self, section: &Section) {
+        for (index, entry) in section.routes.iter().enumerate() {
+            let name = entry_name(entry, "name", index);
+            let position = self.routes.iter().position(|(other, _)| *other == name);
+            let last = position.map(|position| &self.routes[position].1);
+            let Some(closed) = closed::stand_in(&name, entry, last) else { continue };
+            tracing::error!(route = name, "the route is closed until the file with its new access checks is valid");
+            match position {
+                Some(position) => self.routes[position].1 = closed,
+                None => self.routes.insert(0, (name, closed)),
+            }
+        }
+        self.set_ports(&mut BTreeSet::new());
+    }
+
     pub(super) fn has_files(&self) -> bool {
         self.config.ports.values().any(|port| port.tls) || !self.users.is_empty()
     }
 
-    fn set_ports(&mut self) {
+    fn set_ports(&mut self, problems: &mut BTreeSet<String>) {
         let served = self.routes.iter().map(|(name, entry)| {
             let new = entry.route.with_users(|source| self.users.get(source));
             (name.clone(), self.served.get(name).filter(|old| **old == new).cloned().unwrap_or(new))
         });
         self.served = served.collect();
         self.config.ports =
-            self.listeners.iter().map(|(_, spec)| (spec.port.0.get(), Arc::new(self.port(spec)))).collect();
+            self.listeners.iter().map(|(_, spec)| (spec.port.0.get(), Arc::new(self.port(spec, problems)))).collect();
     }
 
     /// The configuration, with the certificate and htpasswd files as they are now. Paths are relative to `folder`.
@@ -142,7 +175,7 @@ impl Ingress {
             _ => None,
         });
         if self.users.read(folder, files.collect()).await {
-            self.set_ports();
+            self.set_ports(&mut BTreeSet::new());
         }
         for (_, listener) in &self.listeners {
             let mut certificates = Vec::new();
@@ -162,14 +195,14 @@ impl Ingress {
         &self.config
     }
 
-    /// The revisions' own `hosts` and `fallback` come after the routes.
-    fn port(&self, spec: &ListenerSpec) -> Port {
-        let (mut routes, hosts) = (Vec::new(), &self.hosts);
-        for (name, entry) in self.routes.iter().filter(|(_, entry)| entry.is_on(spec.port.0.get())) {
-            routes.extend(entry.hosts.0.iter().map(|host| (host.clone(), self.served[name].clone())));
+    fn port(&self, spec: &ListenerSpec, problems: &mut BTreeSet<String>) -> Port {
+        let number = spec.port.0.get();
+        let listed: Vec<_> = self.routes.iter().map(|(name, entry)| (entry, &self.served[name])).collect();
+        let mut routes = Vec::new();
+        for (entry, route) in listed.iter().filter(|(entry, _)| entry.is_on(number)) {
+            routes.extend(entry.hosts.0.iter().map(|host| (host.clone(), Arc::clone(route))));
         }
-        routes.extend(hosts.hosts.iter().map(|(host, id)| (Host::Exact(host.clone()), all_to(id))));
-        routes.extend(hosts.fallback.iter().map(|id| (Host::Any, all_to(id))));
+        routes.extend(own_hosts::routes(&self.hosts, &listed, number, problems));
         Port {
             public_port: spec.public_port.as_ref().unwrap_or(&spec.port).0.get(),
             tls: spec.certificates.is_some(),
@@ -193,28 +226,6 @@ impl Ingress {
             }
         }
     }
-
-    #[allow(clippy::mutable_key_type, reason = "a pattern is hashed by its text, not by its cache")]
-    fn check_duplicates(&self, problems: &mut BTreeSet<String>) {
-        for listener in self.config.ports.values().flat_map(|port| &port.listeners) {
-            let mut owners = HashMap::new();
-            for (host, route) in &listener.routes {
-                for conditions in route.rules.iter().flat_map(|rule| &rule.matches) {
-                    let (name, owner) = (&route.name, *owners.entry((host, conditions)).or_insert(&route.name));
-                    if owner != name {
-                        problems.insert(format!("routes[{name}]: route {owner} has the same match and comes first"));
-                    }
-                }
-            }
-        }
-    }
-}
-
-/// An invalid route keeps its last version, unless that would serve it without its guards.
-fn stand_in(name: &str, entry: &Value, last: Option<&route::Attached>) -> Option<route::Attached> {
-    let is_guarded =
-        |rule: &Rule| rule.guards.as_ref().is_some_and(|guards| guards.controls_access() && !guards.closed);
-    route::RouteSpec::closed(name, entry).filter(|_| !last.is_some_and(|last| last.route.rules.iter().any(is_guarded)))
 }
 
 /// Replaces `entries` with those in `values`. An unchanged entry keeps its old
@@ -223,20 +234,18 @@ fn merge<S: DeserializeOwned, T: PartialEq>(
     entries: &mut Entries<T>,
     values: Vec<Value>,
     (list, key): (&str, &str),
-    resolve: impl Fn(S) -> Result<T, String>,
+    resolve: impl Fn(S, &Value) -> Result<T, String>,
     stand_in: fn(&str, &Value, Option<&T>) -> Option<T>,
     problems: &mut BTreeSet<String>,
 ) {
     let (mut previous, mut seen) = (HashMap::<_, _>::from_iter(entries.drain(..)), HashSet::new());
     for (index, value) in values.into_iter().enumerate() {
-        let name = match &value[key] {
-            Value::Null => format!("#{index}"),
-            other => other.as_str().map_or_else(|| other.to_string(), str::to_owned),
-        };
+        let name = entry_name(&value, key, index);
         let parsed = match seen.insert(name.clone()) {
-            true => serde_path_to_error::deserialize(&value).map_err(|error| error.to_string()).and_then(&resolve),
+            true => serde_path_to_error::deserialize(&value).map_err(|error| error.to_string()),
             false => Err(format!("{key}: an earlier entry has the same one")),
         };
+        let parsed = parsed.and_then(|spec| resolve(spec, &value));
         let new = parsed.map_err(|error| problems.insert(format!("{list}[{name}]: {error}"))).ok();
         let new = new.or_else(|| stand_in(&name, &value, previous.get(&name)));
         let kept = previous.remove(&name).filter(|old| new.as_ref().is_none_or(|new| new == old));
@@ -244,13 +253,12 @@ fn merge<S: DeserializeOwned, T: PartialEq>(
     }
 }
 
-fn all_to(revision: &RevisionId) -> Arc<Route> {
-    let backends = vec![Backend { target: Target::Revision(revision.clone()), weight: 1, filters: Filters::default() }];
-    Arc::new(Route {
-        name: revision.to_string().into(),
-        rules: vec![Rule { backends, ..Rule::default() }],
-        probe_hash: None,
-    })
+/// What identifies an entry: its field `key`, or else its position.
+fn entry_name(value: &Value, key: &str, index: usize) -> String {
+    match &value[key] {
+        Value::Null => format!("#{index}"),
+        other => other.as_str().map_or_else(|| other.to_string(), str::to_owned),
+    }
 }
 
 /// An unreadable file counts as empty, which the activator reports.

@@ -1,7 +1,8 @@
 //! One entry of `ingress.routes`. Values are checked while they are deserialized,
 //! so that an error carries its field's path.
 
-use super::guards::{self, Inherited};
+use super::closed;
+use super::guards::Inherited;
 use crate::file::resolve;
 use crate::file::schema::or_default;
 use http::uri::{Authority, Scheme};
@@ -22,6 +23,8 @@ pub(super) struct Attached {
     /// Empty for all ports.
     pub(super) ports: Vec<u16>,
     pub(super) route: Arc<Route>,
+    /// See [`closed::access`].
+    pub(super) access: Value,
 }
 
 impl Attached {
@@ -159,35 +162,22 @@ struct BackendSpec {
 }
 
 impl RouteSpec {
-    pub(super) fn resolve(self) -> Result<Attached, String> {
+    /// `entry` is what it was deserialized from.
+    pub(super) fn resolve(self, entry: &Value) -> Result<Attached, String> {
         let guards = Inherited::new(self.guards)?;
+        let rules = self.rules.into_iter().enumerate().collect();
         let route = Route {
             name: self.name.0.into(),
-            rules: each("rules", Some(self.rules), |rule| rule.resolve(&guards))?,
+            rules: each("rules", Some(rules), |(position, rule)| rule.resolve(&guards, position))?,
             probe_hash: None,
         };
         let ports = self.ports.into_iter().flatten().map(|port| port.0).collect();
-        Ok(Attached { hosts: self.hosts, ports, route: Arc::new(route) })
-    }
-
-    /// Stands in for an invalid entry with an access check, so that no other route serves its requests unguarded.
-    /// What cannot be read of its hosts, ports and matches counts as all.
-    pub(super) fn closed(name: &str, entry: &Value) -> Option<Attached> {
-        let rules = entry["rules"].as_array().map_or(std::slice::from_ref(&entry["rules"]), Vec::as_slice);
-        let mut fields = rules.iter().chain([entry]).filter_map(Value::as_object).flatten();
-        fields.find(|(key, value)| guards::may_control_access(key, value))?;
-        let close = |rule: &Value| {
-            let specs = Option::<Vec<MatchSpec>>::deserialize(&rule["matches"]).unwrap_or_default();
-            Rule::closed(each("", specs, MatchSpec::resolve).unwrap_or_default())
-        };
-        let route = Route { name: name.into(), rules: rules.iter().map(close).collect(), probe_hash: None };
-        let ports = Vec::<Text<u16>>::deserialize(&entry["ports"]).into_iter().flatten().map(|port| port.0).collect();
-        Some(Attached { hosts: Hosts::deserialize(&entry["hosts"]).unwrap_or_default(), ports, route: Arc::new(route) })
+        Ok(Attached { hosts: self.hosts, ports, route: Arc::new(route), access: closed::access(entry) })
     }
 }
 
 impl RuleSpec {
-    fn resolve(self, inherited: &Inherited) -> Result<Rule, String> {
+    fn resolve(self, inherited: &Inherited, position: usize) -> Result<Rule, String> {
         let (rewrite, timeouts) = (self.rewrite.unwrap_or_default(), self.timeouts.unwrap_or_default());
         let timeout = |field: &str, text: Option<Text>| {
             text.map(|text| policy::duration::parse(&text.0))
@@ -204,7 +194,7 @@ impl RuleSpec {
         };
         let rule = Rule {
             rewrite: rewrite.target.map(target).transpose().map_err(|error| format!("rewrite.target: {error}"))?,
-            guards: inherited.with(self.guards)?,
+            guards: inherited.with(self.guards, position)?,
             matches: if matches.is_empty() { vec![Match::default()] } else { matches },
             filters: Filters {
                 host: rewrite.host.map(|host| host.0),
@@ -221,12 +211,18 @@ impl RuleSpec {
             backend_timeout: timeout("backend", timeouts.backend)?,
             read_timeout: timeout("read", timeouts.read)?,
             send_timeout: timeout("send", timeouts.send)?,
+            ..Rule::default()
         };
         if rule.redirect.is_some() != rule.backends.is_empty() {
             return Err("backends: set either backends or redirect".into());
         }
         rule.validate().map(|()| rule)
     }
+}
+
+/// A rule's `matches`; `None` if they are invalid.
+pub(super) fn matches(value: &Value) -> Option<Vec<Match>> {
+    each("", Deserialize::deserialize(value).ok()?, MatchSpec::resolve).ok()
 }
 
 impl MatchSpec {

@@ -2,6 +2,7 @@
 
 pub mod keepalive;
 
+use crate::admission::memory;
 use bytes::BufMut;
 use rustix::net::{RecvFlags, SendFlags, Shutdown};
 use std::io::{self, IoSlice};
@@ -105,6 +106,17 @@ pub(crate) fn limit_unsent(listener: &impl AsFd) {
     let _ = socket2::SockRef::from(listener).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
 }
 
+/// Limits what rustls keeps for a peer that is not reading, like the other buffers of a transfer.
+fn with_bounded_output(stream: &mut TlsStream<TcpStream>) -> Pin<&mut TlsStream<TcpStream>> {
+    const RUSTLS_DEFAULT_BYTES: usize = 64 << 10;
+    let limit = memory::transfer_limit().unwrap_or(RUSTLS_DEFAULT_BYTES);
+    match stream {
+        TlsStream::Server(server) => server.get_mut().1.set_buffer_limit(Some(limit)),
+        TlsStream::Client(client) => client.get_mut().1.set_buffer_limit(Some(limit)),
+    }
+    Pin::new(stream)
+}
+
 /// Tries to write `length` bytes without polling for readiness. `None` if the socket is full;
 /// pending if the task must yield.
 fn poll_at_once(
@@ -153,7 +165,7 @@ impl AsyncWrite for Socket {
                     None => Pin::new(socket).poll_write(cx, buf),
                 }
             }
-            Socket::Tls(stream) => Pin::new(stream).poll_write(cx, buf),
+            Socket::Tls(stream) => with_bounded_output(stream).poll_write(cx, buf),
         }
     }
 
@@ -170,7 +182,7 @@ impl AsyncWrite for Socket {
                     None => Pin::new(socket).poll_write_vectored(cx, bufs),
                 }
             }
-            Socket::Tls(stream) => Pin::new(stream).poll_write_vectored(cx, bufs),
+            Socket::Tls(stream) => with_bounded_output(stream).poll_write_vectored(cx, bufs),
         }
     }
 

@@ -22,6 +22,7 @@ pub mod internal {
 pub use pem::certified_key;
 pub use rustls::sign::CertifiedKey;
 
+use crate::admission::memory;
 use crate::runtime::wheel::Wheel;
 use current::Current;
 use rustls::crypto::{CryptoProvider, ring};
@@ -30,8 +31,10 @@ use rustls::version::{TLS12, TLS13};
 use rustls::{ServerConfig, SupportedProtocolVersion};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::Poll;
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
@@ -209,7 +212,18 @@ impl Acceptor {
         if let Some(current) = &self.shared.current {
             current.look();
         }
-        self.shared.tls.accept(stream).await
+        let mut accepting = self.shared.tls.accept(stream);
+        let mut memory = memory::Handshake::new();
+        std::future::poll_fn(|cx| {
+            // rustls does not say how much it has buffered, so the input is counted before it is read.
+            let unread = accepting.get_ref().and_then(|stream| rustix::io::ioctl_fionread(stream).ok());
+            let polled = Pin::new(&mut accepting).poll(cx);
+            if polled.is_pending() && !memory.receive(unread.unwrap_or(0) as usize) {
+                return Poll::Ready(Err(io::Error::new(ErrorKind::OutOfMemory, "no memory for the TLS handshake")));
+            }
+            polled
+        })
+        .await
     }
 
     /// The number of handshakes in progress.

@@ -306,6 +306,9 @@ impl<G> Waiting<'_, G> {
         let idle = state.inbox.bytes.is_empty();
         if !idle {
             state.inbox.shrink();
+            if HeadCharge::renew_stalled(&mut self.charge, state.inbox.bytes.len()).is_err() {
+                return Poll::Ready(Next::Refused(malformed::no_memory(is_head_only(&state.inbox.bytes))));
+            }
         }
         drop(state);
         if idle && self.since.is_none() {
@@ -334,7 +337,7 @@ impl<G> Waiting<'_, G> {
             return Some(Next::Fast(found, state.begin_fast()));
         }
         let input = &mut state.inbox.bytes;
-        let head_only = input[empty_lines(input)..].starts_with(b"HEAD ");
+        let head_only = is_head_only(input);
         let head = match request::head(input, &mut self.scan, settings.head_bytes_max) {
             Ok(head) => head,
             Err(what) => return Some(Next::Refused(what.encoded(head_only))),
@@ -346,6 +349,10 @@ impl<G> Waiting<'_, G> {
         head.charge = self.charge.take();
         Some(Next::Request(head))
     }
+}
+
+fn is_head_only(input: &[u8]) -> bool {
+    input[empty_lines(input)..].starts_with(b"HEAD ")
 }
 
 /// A fast request, if one is there.

@@ -4,6 +4,7 @@
 mod by_hyper;
 mod idle;
 
+use crate::admission::memory;
 use crate::body::Body;
 use crate::body::incoming::Incoming;
 use crate::message::trust::Ranges;
@@ -99,7 +100,7 @@ impl Default for Settings {
     }
 }
 
-/// The pause before accepting again when descriptors have run out.
+/// The pause before accepting again when descriptors or memory have run out.
 const FULL_PAUSE: Duration = Duration::from_millis(20);
 
 /// Connections accepted from the backlog once the drain has begun.
@@ -107,6 +108,9 @@ const BACKLOG_MAX: usize = 4096;
 
 /// How long a connection with no request may outlast the close.
 const SILENT_MAX: Duration = Duration::from_millis(500);
+
+/// How long a connection may take to send its request while memory is scarce.
+const SURPLUS_LINGER: Duration = Duration::from_secs(2);
 
 /// How long one may outlast its last response.
 const LAST_RESPONSE_MAX: Duration = Duration::from_secs(5);
@@ -129,6 +133,13 @@ pub trait Service: Clone + Send + Sync + 'static {
     #[doc(hidden)]
     fn client_timeouts(&self) -> ClientTimeouts {
         ClientTimeouts::OFF
+    }
+
+    /// True if its connections draw on the process's memory limit. A sidecar's do not, because
+    /// inside `zeroscale` they carry requests that have been admitted already.
+    #[doc(hidden)]
+    fn charges_connections(&self) -> bool {
+        false
     }
 
     /// How to rewrite this connection's fast requests; `None` disables the fast path.
@@ -209,7 +220,7 @@ async fn accept_loop<S: Service>(port: Port, workers: Workers, settings: Setting
     // Whether the runtime's readiness is left over from the previous connection.
     let mut is_stale = false;
     loop {
-        if workers.fds().room() == Room::Full {
+        if workers.fds().room() == Room::Full || served.memory_room() == Room::Full {
             tokio::select! {
                 () = tokio::time::sleep(FULL_PAUSE) => continue,
                 () = &mut draining => return,
@@ -286,6 +297,12 @@ struct Served<S> {
     open: WakerSet,
 }
 
+impl<S: Service> Served<S> {
+    fn memory_room(&self) -> Room {
+        if self.service.charges_connections() { memory::Connection::room() } else { Room::Free }
+    }
+}
+
 fn dispatch<S: Service>(socket: OwnedFd, peer: SocketAddr, workers: &Workers, served: &Arc<Served<S>>) {
     let worker = workers.least_busy();
     let stream = std::net::TcpStream::from(socket);
@@ -309,6 +326,7 @@ fn dispatch<S: Service>(socket: OwnedFd, peer: SocketAddr, workers: &Workers, se
 async fn proxied_connection<S: Service>(stream: std::net::TcpStream, mut downstream: Downstream, port: Arc<Served<S>>) {
     let header = async {
         let _fd = downstream.worker.fds().take(1);
+        let _memory = port.service.charges_connections().then(|| memory::Connection::new(false));
         let mut stream = TcpStream::from_std(stream)?;
         let client =
             tokio::time::timeout(port.settings.head_timeout, proxy_protocol::read_client(&mut stream)).await??;
@@ -316,7 +334,10 @@ async fn proxied_connection<S: Service>(stream: std::net::TcpStream, mut downstr
     };
     match Box::pin(header).await {
         Ok((stream, client)) => {
-            downstream.peer = client.unwrap_or(downstream.peer);
+            if let Some(client) = client {
+                downstream.peer = client.address;
+                downstream.had_tls_at_balancer = client.used_tls;
+            }
             connection(stream, Arc::new(downstream), port).await;
         }
         Err(error) => tracing::debug!(peer = %downstream.peer, %error, "invalid PROXY protocol header"),
@@ -332,11 +353,13 @@ fn connection<S: Service>(
     let fd = downstream.worker.fds().take(1);
     // Counted before the task runs, or a burst of connections would all go to one worker.
     let count = downstream.worker.count_connection();
+    let memory = port.service.charges_connections().then(|| memory::Connection::new(downstream.tls));
     async move {
-        let _guards = (&fd, &count);
+        let _guards = (&fd, &count, &memory);
+        let is_surplus = port.memory_room() != Room::Free;
         // Updated below, before each poll of the connection.
-        let drained = AtomicBool::new(false);
-        let requests = Requests { port: &port, downstream: &downstream, drained: &drained };
+        let drained = AtomicBool::new(is_surplus);
+        let requests = Requests { port: &port, downstream: &downstream, drained: &drained, is_surplus };
         let idle = port.idle_timeout.map(|timeout| Box::new(IdleTimer::new(timeout)));
         let mut ending = Ending { registration: Registration::new(&port.open), idle, late: None };
         let mut part: Part<'_> = Box::pin(requests.http1(stream));
@@ -413,7 +436,7 @@ impl<'c> Ending<'c> {
         };
         let over = late.stages.as_mut().poll(cx);
         if drained.load(Ordering::Relaxed) && late.drain_timeout.is_none() {
-            late.drain_timeout = Some(DrainTimeout::new(&requests.downstream.worker, port.linger));
+            late.drain_timeout = Some(DrainTimeout::new(&requests.downstream.worker, requests.drain_linger()));
         }
         over
     }
@@ -437,6 +460,15 @@ struct Requests<'c, S> {
     downstream: &'c Arc<Downstream>,
     /// The connection is draining.
     drained: &'c AtomicBool,
+    /// It came while memory was scarce, and drains from the start: its request is served, but it cannot stay idle.
+    is_surplus: bool,
+}
+
+impl<S> Requests<'_, S> {
+    /// How long the connection may wait for a request while it drains.
+    fn drain_linger(&self) -> Duration {
+        if self.is_surplus { self.port.linger.max(SURPLUS_LINGER) } else { self.port.linger }
+    }
 }
 
 impl<S: Service> Requests<'_, S> {
@@ -516,6 +548,10 @@ impl<S: Service> Requests<'_, S> {
     }
 
     async fn http2(&self, socket: Upgraded) -> Next {
+        let _memory = self.port.service.charges_connections().then(memory::Connection::http2);
+        if self.port.memory_room() != Room::Free {
+            self.drained.store(true, Ordering::Relaxed);
+        }
         let settings = &self.port.settings;
         let limits = http2::Limits {
             streams_max: settings.h2_streams_max,
@@ -562,7 +598,7 @@ impl Future for Queued<'_> {
 
 impl<S: Service> h1::Handler<Body> for &Requests<'_, S> {
     fn linger(&self) -> Duration {
-        self.port.linger
+        self.drain_linger()
     }
 
     fn whole(&self, request: Request<h1::Incoming>) -> impl Future<Output = Response<Body>> {

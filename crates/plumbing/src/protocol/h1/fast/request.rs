@@ -191,6 +191,10 @@ impl FastRequest {
         self.rewritten.body.iter().map(BytesMut::len).sum()
     }
 
+    pub(crate) fn head_bytes(&self) -> usize {
+        self.rewritten.head.len()
+    }
+
     /// A sender of 1xx responses.
     pub fn interim(&self) -> Interim {
         Interim::new(self.link.clone(), self.turn)

@@ -1,0 +1,50 @@
+//! Chooses the limit on the memory that clients can make the process hold.
+
+use crate::Config;
+
+/// Without a limit from the cgroup or the user. It fits a process of 256 MiB.
+const DEFAULT_BYTES: usize = 176 << 20;
+/// The lowest limit that a user may set.
+const MIB_MIN: usize = 16;
+
+/// Reads a limit in MiB, and returns it in bytes.
+///
+/// # Errors
+/// If it is no number, or too low.
+pub fn parse(text: &str) -> Result<usize, String> {
+    match text.trim().parse::<usize>() {
+        Ok(mib) if mib >= MIB_MIN => Ok(mib.saturating_mul(1 << 20)),
+        _ => Err(format!("`{text}` is not a number of MiB from {MIB_MIN} up")),
+    }
+}
+
+/// The limit if the user has set none. `available` is what the whole process may take, if that is known.
+pub fn default(config: &Config, available: Option<usize>) -> usize {
+    // The rest is for the program, its routes, the kernel's sockets and what the allocator keeps.
+    let derived = available.map_or(DEFAULT_BYTES, |bytes| bytes / 16 * 11);
+    // Whoever has raised the limit on held bytes must not lose it to this default.
+    let usual = Config::new("", config.trust.clone()).held_bytes_max;
+    let for_held = if config.held_bytes_max > usual { config.held_bytes_max.saturating_mul(2) } else { 0 };
+    derived.max(for_held).max(MIB_MIN << 20)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use plumbing::message::trust::Trust;
+
+    #[test]
+    fn the_default_follows_the_cgroup_and_a_raised_limit_on_held_bytes() {
+        let mut config = Config::new("a", Trust::nobody());
+        let mib = |config: &Config, available: Option<usize>| default(config, available.map(|it| it << 20)) >> 20;
+        assert_eq!([None, Some(256), Some(1024), Some(64)].map(|it| mib(&config, it)), [176, 176, 704, 44]);
+        config.held_bytes_max = 512 << 20;
+        assert_eq!(mib(&config, None), 1024);
+    }
+
+    #[test]
+    fn a_limit_that_could_serve_nothing_is_refused() {
+        assert_eq!(parse(" 64 "), Ok(64 << 20));
+        assert!(["", "0", "15", "1Gi", "-1"].iter().all(|text| parse(text).is_err()));
+    }
+}
