@@ -3,7 +3,7 @@
 use crate::error::Error;
 use crate::yaml::Node;
 use serde::de::DeserializeOwned;
-use serde_saphyr::{MessageFormatter, NonFiniteFloatPolicy, UserMessageFormatter};
+use serde_saphyr::{DuplicateKeyPolicy, MessageFormatter, NonFiniteFloatPolicy, UserMessageFormatter};
 
 /// Kubernetes' `managedFields`, the deepest part of a saved Service, needs about half of it.
 const DEPTH_MAX: usize = 32;
@@ -19,7 +19,7 @@ pub enum Dialect {
     Plain,
     /// `on` and `yes` are text, also where no type is expected.
     StrictBooleans,
-    /// `0644` is octal, and a document may be large.
+    /// `0644` is octal, a document may be large, and of a repeated key the last counts.
     Kubectl,
     /// The bounds that `up` and the simulator document.
     Bounded,
@@ -77,6 +77,7 @@ impl Dialect {
         if self == Dialect::Kubectl {
             // One list may have all of a cluster's objects of a kind.
             options.budget = serde_saphyr::budget! { max_nodes: 4_000_000, max_events: 8_000_000 };
+            options.duplicate_keys = DuplicateKeyPolicy::LastWins;
         }
         options
     }

@@ -41,6 +41,8 @@ pub(crate) const INJECTED_ANNOTATION: &str = "zeroscale.dev/injected";
 pub(crate) const SIDECAR_PORT_NAME: &str = "zeroscale";
 /// Annotation of a ScaledService, and of a Knative Metric's status: the learned request duration and start time.
 pub(crate) const PROFILE_ANNOTATION: &str = "zeroscale.dev/profile";
+/// On an Ingress, HTTPRoute or GRPCRoute: its guards.
+pub(crate) const GUARDS_ANNOTATION: &str = "zeroscale.dev/guards";
 /// Annotation of a dozing pod: its original requests, and how far the doze has come.
 pub(crate) const DOZE_ANNOTATION: &str = "zeroscale.dev/doze";
 /// The service account of the node agents.

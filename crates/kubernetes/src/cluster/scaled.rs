@@ -7,7 +7,7 @@ use crate::api::{
     AddedStatus, AppAddress, Binding, Condition, Labels, Pause, RequestPath, Route, ScaledServiceSpec, ServiceRef,
     Settings, Stored, StoredStatus, TargetRef,
 };
-use crate::names::PROFILE_ANNOTATION;
+use crate::names::{GUARDS_ANNOTATION, PROFILE_ANNOTATION};
 use kube::ResourceExt;
 use kube::core::{Expression, SelectorExt};
 use policy::internal::backlog::Profile;
@@ -30,6 +30,8 @@ pub(crate) struct Scaled {
     /// The `Active` condition, if it names a failure that the pods themselves do not show.
     pub(crate) failure: Option<Condition>,
     pub(crate) profile: Profile,
+    /// It has the annotation for guards, which only routes can have.
+    pub(crate) has_guards: bool,
     selector: Vec<Expression>,
 }
 
@@ -39,6 +41,7 @@ impl Entry for Scaled {
     fn new(name: Name, object: Stored, _: Option<&Scaled>) -> Scaled {
         let deleting = object.metadata.deletion_timestamp.is_some();
         let profile = object.annotations().get(PROFILE_ANNOTATION).map(|text| Profile::parse(text));
+        let has_guards = object.annotations().contains_key(GUARDS_ANNOTATION);
         let pause = object.spec.added.pause(object.annotations());
         let StoredStatus { fields: status, mut added } = object.status.unwrap_or_default();
         // Releases that knew only loopback have left a binding without this field.
@@ -54,6 +57,7 @@ impl Entry for Scaled {
         };
         let mut scaled = Scaled {
             profile: profile.unwrap_or_default(),
+            has_guards,
             name,
             uid: object.metadata.uid.unwrap_or_default().into(),
             deleting,

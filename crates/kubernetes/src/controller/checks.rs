@@ -6,6 +6,8 @@ use super::plan::Inputs;
 use crate::api::{self, Invalid, Labels, Route, ScaledPort};
 use crate::cluster::pod::PodInfo;
 use crate::cluster::selector::selects;
+use crate::ingress::annotations::own;
+use crate::names::GUARDS_ANNOTATION;
 use std::sync::Arc;
 
 /// The reason of a Service that leads to other pods. It is handed back if it was taken over.
@@ -94,8 +96,20 @@ pub(super) fn warnings(inputs: &Inputs<'_>) -> Vec<Warning> {
         let problem = "also selects the pods, but wakes nothing and is not counted; list it in spec.additionalPorts";
         ("OtherService", format!("Service {} {problem}", other.name.name))
     }));
+    warnings.extend(misplaced_guards(inputs));
     warnings.dedup();
     of_policies(inputs).chain(warnings).collect()
+}
+
+fn misplaced_guards(inputs: &Inputs<'_>) -> impl Iterator<Item = Warning> {
+    let own = inputs.scaled.has_guards.then(|| own::ignored_on("the ScaledService", GUARDS_ANNOTATION));
+    let of_services = inputs.services.iter().filter_map(|service| {
+        Some(own::ignored_on(
+            format_args!("Service {}", service.info.name.name),
+            service.info.misplaced_guards.as_ref()?,
+        ))
+    });
+    own.into_iter().chain(of_services).map(|problem| (problem.reason, problem.message))
 }
 
 fn of_policies(inputs: &Inputs<'_>) -> impl Iterator<Item = Warning> {

@@ -4,6 +4,7 @@ use crate::api::{Labels, Stored};
 use crate::cluster::Name;
 use crate::cluster::cache::{Entry, Key};
 use crate::cluster::selector;
+use crate::ingress::annotations::own;
 use crate::names;
 use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
@@ -48,6 +49,8 @@ pub(crate) struct ServiceInfo {
     pub(super) is_of_argo_rollouts: bool,
     /// What shows that a cloud load balancer sends to its endpoints.
     pub(super) pod_targets: Option<&'static str>,
+    /// An annotation that asks for guards, which only routes can have.
+    pub(super) misplaced_guards: Option<Box<str>>,
 }
 
 impl Entry for ServiceInfo {
@@ -73,6 +76,7 @@ impl Entry for ServiceInfo {
         let by_default = (is_aws && !has(POD_TARGETS[1].0, "instance")).then_some("loadBalancerClass");
         ServiceInfo {
             name,
+            misplaced_guards: own::misplaced(annotations).map(Box::from),
             saved_selector: saved,
             is_of_argo_rollouts: has("argo-rollouts.argoproj.io/managed-by-rollouts", "")
                 || meant.as_ref().is_some_and(|selector| selector.contains_key("rollouts-pod-template-hash")),

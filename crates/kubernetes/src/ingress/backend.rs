@@ -1,5 +1,6 @@
 //! Resolves a route's backends to revisions or to plain upstreams.
 
+use super::annotations::own;
 use super::objects::{EndpointsInfo, PortInfo, ServiceInfo};
 use super::sources::{Id, Kind, Lookup};
 use super::{Problem, Translation};
@@ -81,6 +82,13 @@ impl BackendRef {
         })
     }
 
+    /// The warning for guards on the Service, where `up` reads them and Kubernetes does not.
+    fn misplaced_guards(&self, from: &Id, lookup: &Lookup<'_>) -> Option<Problem> {
+        let service = lookup.sources.services.get(&self.service)?;
+        let key = service.misplaced_guards.as_ref().filter(|_| from.name.namespace == self.service.namespace)?;
+        Some(own::ignored_on(Kind::Service.id(&self.service), key))
+    }
+
     /// Kept apart from the routes, so that a change of pods recompiles none of them.
     pub(super) fn upstream(&self, lookup: &mut Lookup<'_>) -> Upstream {
         let Some(service) = lookup.service(&self.service) else {
@@ -155,8 +163,12 @@ impl Template {
         Ok(())
     }
 
+    pub(super) fn rules(&self) -> &[Rule] {
+        &self.route.rules
+    }
+
     pub(super) fn controls_access(&self) -> bool {
-        self.route.rules.iter().flat_map(|rule| &rule.guards).any(|guards| guards.controls_access())
+        self.rules().iter().any(Rule::controls_access)
     }
 
     /// Returns the route to serve, and adds its upstreams and problems to `into`.
@@ -169,6 +181,7 @@ impl Template {
                 into.unresolved.push(problem.at(field));
                 Target::Unresolved
             });
+            into.warnings.extend(parsed.iter().filter_map(|parsed| parsed.misplaced_guards(from, lookup)));
             match target {
                 Target::Upstream(_) => into.served.upstreams.extend(parsed.clone()),
                 other => Arc::make_mut(&mut route).rules[rule].backends[backend].target = other,

@@ -1,24 +1,29 @@
 //! The problems that show only between objects.
 
 use super::canary::Usage;
-use super::hosts::{self, Hosts};
+use super::defaults::Defaults;
+use super::hosts::Hosts;
 use super::sources::{Id, Kind};
-use super::{Options, Problem, Translation};
+use super::{ListenerId, Options, Problem, Translation};
 use crate::cluster::cache::Key;
 use routes::PathMatch;
-use routes::internal::Match;
+use routes::internal::{Match, Overlap, Placed, overlaps, unserved_auth_paths};
 use std::collections::HashMap;
 
 type Found = HashMap<Id, Vec<Problem>>;
 
 /// `routes` are by precedence.
 pub(super) fn find(routes: &[(&Id, &Translation)], options: Options) -> Found {
-    let (hosts, mut found) = (Hosts::new(routes, options), Found::new());
-    shadowed(routes, &hosts, &mut found);
+    let hosts = Hosts::new(routes, options);
+    let defaults = hosts.defaults();
+    let mut found = Found::new();
+    shadowed(routes, &hosts, &defaults, &mut found);
     idle_canaries(routes, &mut found);
     for (id, route) in routes {
-        hosts.problems(id, route).into_iter().for_each(|problem| add(&mut found, id, problem));
+        let problems = hosts.problems(id, route).into_iter().chain(defaults.problems(id, route));
+        problems.chain(hosts.missing_certificate(route)).for_each(|problem| add(&mut found, id, problem));
     }
+    incomplete_checks(routes, &hosts, &mut found);
     found
 }
 
@@ -28,12 +33,15 @@ fn add(found: &mut Found, id: &Id, problem: Problem) {
 }
 
 /// Each object's first match that never wins, because an equal one takes precedence.
-fn shadowed(routes: &[(&Id, &Translation)], hosts: &Hosts<'_>, found: &mut Found) {
+fn shadowed(routes: &[(&Id, &Translation)], hosts: &Hosts<'_>, defaults: &Defaults<'_>, found: &mut Found) {
     let (everything, mut winners) = ([Match::default()], HashMap::new());
     for &(id, route) in routes {
         let places = route.served.placements.iter().filter(|at| hosts.reserved_by(id, &at.host).is_none());
-        for (number, (at, rule)) in places.flat_map(|at| at.route.rules.iter().map(move |rule| (at, rule))).enumerate()
-        {
+        let places = places.filter(|at| !defaults.is_overruled(id, at));
+        let rules = places.flat_map(|at| at.route.rules.iter().map(move |rule| (at, rule)));
+        // Nobody wrote the other defaults.
+        let rules = rules.filter(|(at, rule)| !rule.is_default || at.listener == ListenerId::DefaultBackend);
+        for (number, (at, rule)) in rules.enumerate() {
             for condition in if rule.matches.is_empty() { &everything[..] } else { &rule.matches } {
                 let Match { path, method, headers, query, patterns } = condition;
                 let text = if let PathMatch::Prefix(text) = path { text.trim_end_matches('/') } else { path.text() };
@@ -53,12 +61,33 @@ fn shadowed(routes: &[(&Id, &Translation)], hosts: &Hosts<'_>, found: &mut Found
                     && !(winner.0 == id && id.kind == Kind::KnativeIngress)
                     && !found.contains_key(id)
                 {
-                    let (host, path) = (hosts::text(&at.host), condition.path_text());
-                    let message = format!("an equal match for {host}{path} in {} takes precedence", winner.0);
+                    let path = condition.path_text();
+                    let message = format!("an equal match for {}{path} in {} takes precedence", at.host, winner.0);
                     add(found, id, Problem::new("RouteConflict", message));
                 }
             }
         }
+    }
+}
+
+/// The access checks that another route leads around, or whose auth request nothing serves.
+fn incomplete_checks(routes: &[(&Id, &Translation)], hosts: &Hosts<'_>, found: &mut Found) {
+    let mut all = Vec::new();
+    for &(id, route) in routes {
+        let places = route.served.placements.iter().filter(|at| hosts.reserved_by(id, &at.host).is_none());
+        all.extend(places.map(|at| {
+            let port = if id.kind == Kind::Ingress { &ListenerId::Ingress } else { &at.listener };
+            Placed { port, host: &at.host, route: &at.route, source: id }
+        }));
+    }
+    for Overlap { guarded, open, path } in overlaps(&all) {
+        let message =
+            format!("{} serves {}{path} from the same backend without an access check", open.source, open.host);
+        add(found, guarded.source, Problem::new("UnguardedPath", message));
+    }
+    for (guarded, path) in unserved_auth_paths(&all) {
+        let message = format!("no rule for {} serves the auth request to {path}; requests get 503", guarded.host);
+        add(found, guarded.source, Problem::new("NoAuthRoute", message));
     }
 }
 

@@ -2,9 +2,10 @@
 //!
 //! A host is owned by the namespace of the oldest Ingress with a rule that covers it.
 
+use super::defaults::Defaults;
 use super::sources::{Id, Kind};
 use super::{ListenerId, Options, Placement, Problem, Translation};
-use routes::internal::{Listener, Route};
+use routes::internal::{Listener, Route, covers_host};
 use routes::{Certificate, Host};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -28,14 +29,6 @@ fn covering(host: &Host) -> impl Iterator<Item = Host> {
 
 fn namespace(id: &Id) -> &str {
     &id.name.namespace
-}
-
-pub(super) fn text(host: &Host) -> String {
-    match host {
-        Host::Exact(name) => name.to_string(),
-        Host::OneLabel(domain) | Host::Subdomains(domain) => format!("*.{domain}"),
-        Host::Any => "*".to_owned(),
-    }
 }
 
 impl<'a> Hosts<'a> {
@@ -103,27 +96,38 @@ impl<'a> Hosts<'a> {
         owner.filter(|owner| namespace(owner) != namespace(id))
     }
 
+    pub(super) fn defaults(&self) -> Defaults<'a> {
+        let all = self.ingresses.iter().flat_map(|(id, it)| it.served.placements.iter().map(|place| (*id, *it, place)));
+        Defaults::new(all.filter(|(id, _, place)| self.reserved_by(id, &place.host).is_none()).collect())
+    }
+
+    /// The warning for a host under `tls` that no Ingress names a Secret for.
+    pub(super) fn missing_certificate(&self, route: &Translation) -> Option<Problem> {
+        let has_secret = |host: &Host| {
+            let mut listed = self.ingresses.iter().flat_map(|(_, other)| &other.served.tls_hosts);
+            listed.any(|(other, has_secret)| *has_secret && covers_host(other, host))
+        };
+        let (host, _) = route.served.tls_hosts.iter().find(|(host, is_named)| !is_named && !has_secret(host))?;
+        let text = format!("spec.tls: no Ingress names a Secret for {host}, and there is no default certificate");
+        Some(Problem::new("NoCertificate", format!("{text}; its TLS handshakes fail")))
+    }
+
     /// For the shared ports. A reserved host has a listener of its own, so that not even another
     /// namespace's wildcard gets the requests which its rules leave.
     pub(super) fn listeners(&self) -> Vec<Listener> {
-        let on = |listener: ListenerId| {
-            let all =
-                self.ingresses.iter().flat_map(|(id, route)| route.served.placements.iter().map(move |it| (*id, it)));
-            all.filter(move |(id, place)| place.listener == listener && self.reserved_by(id, &place.host).is_none())
-        };
-        let places = || on(ListenerId::Ingress).chain(on(ListenerId::DefaultBackend));
-        let entry = |place: &Placement| (place.host.clone(), place.route.clone());
+        let all = self.defaults().routes();
+        let entry = |(_, host, route): &(&Id, &Host, Arc<Route>)| (Host::clone(host), route.clone());
         if !self.options.reserves_hosts {
-            return vec![Listener { host: Host::Any, routes: places().map(|(_, place)| entry(place)).collect() }];
+            return vec![Listener { host: Host::Any, routes: all.iter().map(entry).collect() }];
         }
         let mut own = HashMap::<_, Vec<(Host, Arc<Route>)>>::new();
-        places().for_each(|(id, place)| own.entry((namespace(id), place.host.clone())).or_default().push(entry(place)));
+        all.iter().for_each(|route| own.entry((namespace(route.0), route.1.clone())).or_default().push(entry(route)));
         let reserved = self.rules.keys().filter_map(|host| {
             let owner = namespace(self.owner(host)?);
             let routes = covering(host).chain([Host::Any]).filter_map(|host| own.get(&(owner, host))).flatten();
             Some(Listener { host: Host::clone(host), routes: routes.cloned().collect() })
         });
-        let routes = places().filter(|(_, place)| self.owner(&place.host).is_none()).map(|(_, place)| entry(place));
+        let routes = all.iter().filter(|(_, host, _)| self.owner(host).is_none()).map(entry);
         reserved.chain([Listener { host: Host::Any, routes: routes.collect() }]).collect()
     }
 
@@ -131,9 +135,8 @@ impl<'a> Hosts<'a> {
     pub(super) fn problems(&self, id: &Id, route: &Translation) -> Vec<Problem> {
         let mut messages = Vec::new();
         for Placement { host, .. } in &route.served.placements {
-            let message = |owner| {
-                format!("{} is reserved for the namespace of {owner}; its rules here are not served", text(host))
-            };
+            let message =
+                |owner| format!("{host} is reserved for the namespace of {owner}; its rules here are not served");
             messages.extend(self.reserved_by(id, host).map(message));
         }
         for (host, pair) in route.served.certificates.iter().filter(|_| id.kind == Kind::Ingress) {
@@ -144,8 +147,7 @@ impl<'a> Hosts<'a> {
                 |own: &Host| covering(own).nth(1).as_ref() == Some(host) && self.provider(own) == Some(namespace(id));
             if !is_copy && !route.served.placements.iter().any(|place| is_used(&place.host)) {
                 messages.push(format!(
-                    "{} has the certificate of namespace {provider}; Secret {} is not used for it",
-                    text(host),
+                    "{host} has the certificate of namespace {provider}; Secret {} is not used for it",
                     pair.name
                 ));
             }

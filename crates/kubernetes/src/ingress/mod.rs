@@ -9,17 +9,18 @@
 //! | read an Ingress's annotations | `annotations` |
 //! | resolve one object's references, without I/O | `networking`, `canary`, `gateway`, `knative`, `backend` |
 //! | redo only what a change affects | `table` |
-//! | decide between objects | `hosts`, `conflicts` |
+//! | decide between objects | `hosts`, `defaults`, `conflicts` |
 //! | judge Ingresses without a cluster | `check` |
 //! | hand the result to the activator | `publish`, `dns` |
 //!
 //! Another kind of route needs a cache in `sources` and a function that returns a `Translation`.
 
-mod annotations;
+pub(crate) mod annotations;
 mod backend;
 mod canary;
 pub(crate) mod check;
 mod conflicts;
+mod defaults;
 mod dns;
 pub(crate) mod forbidden;
 pub(crate) mod gateway;
@@ -121,6 +122,8 @@ pub(crate) struct Translation {
     pub(crate) invalid: Vec<Problem>,
     /// References that lead nowhere.
     pub(crate) unresolved: Vec<Problem>,
+    /// What is served, but not as its author may expect. They become Events, and no condition.
+    pub(crate) warnings: Vec<Problem>,
     /// Set for an Ingress that takes part in a canary.
     canaries: Option<Box<canary::Usage>>,
     /// The keys under which other Ingresses read this one.
@@ -133,7 +136,11 @@ struct Served {
     placements: Vec<Placement>,
     /// For the shared HTTPS port.
     certificates: Vec<(Host, Arc<Certificate>)>,
+    /// The hosts under an Ingress's `tls`, and whether their entry names a Secret.
+    tls_hosts: Vec<(Host, bool)>,
     upstreams: Vec<Arc<BackendRef>>,
+    /// It is an Ingress with only a default backend.
+    is_catch_all: bool,
 }
 
 /// A route on one listener, for one host.
@@ -150,6 +157,8 @@ pub(crate) enum ListenerId {
     Ingress,
     /// The same ports, after every rule.
     DefaultBackend,
+    /// The same, for an Ingress without a default backend that keeps its hosts' unmatched requests.
+    Unmatched,
     /// By its index in the Gateway's spec.
     Gateway(Name, usize),
     /// A port of the KIngresses.

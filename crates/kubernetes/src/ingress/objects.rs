@@ -1,5 +1,6 @@
 //! What is kept of the objects that routes refer to.
 
+use super::annotations::own;
 use super::gateway::api::{GrantSpec, Object};
 use super::sources::{Id, Kind};
 use crate::cluster::Name;
@@ -22,6 +23,8 @@ pub(crate) struct ServiceInfo {
     pub(crate) ports: Box<[PortInfo]>,
     pub(super) external_name: Option<Arc<str>>,
     pub(super) prefers_ipv6: bool,
+    /// An annotation that asks for guards.
+    pub(super) misplaced_guards: Option<Box<str>>,
     /// Set if the Service leads to the activators' ingress ports.
     pub(crate) entrance: Option<Box<Entrance>>,
 }
@@ -50,6 +53,7 @@ impl Entry for ServiceInfo {
 
     fn new(name: Name, service: Service, _: Option<&ServiceInfo>) -> ServiceInfo {
         let is_gateway = service.annotations().contains_key(names::GATEWAY_ANNOTATION);
+        let misplaced_guards = own::misplaced(service.annotations()).map(Box::from);
         let spec = service.spec.unwrap_or_default();
         let ports = spec.ports.iter().flatten().filter(|port| matches!(port.protocol.as_deref(), None | Some("TCP")));
         let ports = ports.map(|port| PortInfo {
@@ -74,6 +78,7 @@ impl Entry for ServiceInfo {
             ports: ports.collect(),
             external_name: spec.external_name.as_deref().filter(|_| is_type("ExternalName")).map(Arc::from),
             prefers_ipv6: spec.ip_families.iter().flatten().next().is_some_and(|family| family == "IPv6"),
+            misplaced_guards,
             entrance,
         }
     }

@@ -188,6 +188,10 @@ pub(super) fn host_key(host: &Host) -> Key {
     Key::new((Kind::Ingress, host))
 }
 
+pub(super) fn ingresses_key(host: &Host) -> Key {
+    Key::new((Kind::Ingress, host, "all"))
+}
+
 fn pending_key() -> Key {
     Key::new(Kind::Secret)
 }
@@ -207,7 +211,9 @@ impl<'a> Lookup<'a> {
         Lookup { sources, local, read: Vec::new(), secrets: Vec::new(), awaited: Vec::new() }
     }
 
-    pub(super) fn finish<T>(self, value: T) -> Tracked<T> {
+    pub(super) fn finish<T>(mut self, value: T) -> Tracked<T> {
+        self.read.sort_unstable();
+        self.read.dedup();
         Tracked { value, read: self.read.into(), secrets: self.secrets.into() }
     }
 
@@ -220,6 +226,12 @@ impl<'a> Lookup<'a> {
     pub(super) fn influences(&mut self, host: &Host) -> Vec<Arc<IngressInfo>> {
         self.read.push(host_key(host));
         self.sources.ingresses.find(host_key(host))
+    }
+
+    /// All Ingresses with a rule or a default backend for just this host.
+    pub(super) fn ingresses(&mut self, host: &Host) -> Vec<Arc<IngressInfo>> {
+        self.read.push(ingresses_key(host));
+        self.sources.ingresses.find(ingresses_key(host))
     }
 
     /// Starts or keeps the watch of a Secret with users. `None` until it has been read.

@@ -67,7 +67,7 @@ impl Table {
     fn update_route(&mut self, id: &Id, mut lookup: Lookup<'_>, update: &mut Update) {
         let (sources, gateway) = (lookup.sources, |name: &Name| self.gateway(name));
         let new = match id.kind {
-            Kind::Ingress => sources.ingresses.get(&id.name).map(|ingress| ingress.translate(id, &mut lookup)),
+            Kind::Ingress => sources.ingresses.get(&id.name).map(|ingress| ingress.translate(&mut lookup)),
             Kind::HttpRoute => sources.http_routes.get(&id.name).map(|route| route.translate(id, gateway, &mut lookup)),
             Kind::GrpcRoute => sources.grpc_routes.get(&id.name).map(|route| route.translate(id, gateway, &mut lookup)),
             Kind::KnativeIngress => sources.knative.get(&id.name).map(|route| route.translate(id, &mut lookup)),

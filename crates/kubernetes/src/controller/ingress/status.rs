@@ -109,6 +109,7 @@ pub(super) fn gateway(
         "listeners": entries.collect::<Value>(),
     });
     let problems = listeners.iter().flat_map(|listener| listener.rejected.iter().chain(&listener.unresolved));
+    let problems = problems.chain(&gateway.source.warning);
     Report { origin: origin.clone(), status, problems: problems.cloned().chain(service_error).collect() }
 }
 
@@ -122,6 +123,7 @@ fn unprogrammed(gateway: &Gateway, listener: &Listener) -> Option<Problem> {
 
 pub(super) fn route(route: &Translation, conflict: &[Problem]) -> Report {
     let origin = &route.origin;
+    let shadowed = conflict.iter().find(|problem| problem.reason == "RouteConflict");
     let parents = route.parents.iter().map(|(parent, accepted)| {
         let mut conditions = vec![
             unless(origin, "Accepted", accepted.as_ref().err()),
@@ -129,7 +131,7 @@ pub(super) fn route(route: &Translation, conflict: &[Problem]) -> Report {
         ];
         // The API prescribes how the first message begins.
         for (kind, prefix, problem) in
-            [("PartiallyInvalid", "Dropped Rule ", route.invalid.first()), (SHADOWED, "", conflict.first())]
+            [("PartiallyInvalid", "Dropped Rule ", route.invalid.first()), (SHADOWED, "", shadowed)]
         {
             if let (Ok(()), Some(Problem { reason, message })) = (accepted, problem) {
                 conditions.push(condition(origin, kind, true, reason, &format!("{prefix}{message}")));
@@ -156,7 +158,7 @@ pub(super) fn ingress(ingress: &Translation, conflict: &[Problem], addresses: &[
 
 fn problems(route: &Translation, conflict: &[Problem]) -> Vec<Problem> {
     let rejections = route.parents.iter().filter_map(|(_, accepted)| accepted.as_ref().err());
-    rejections.chain(&route.invalid).chain(&route.unresolved).chain(conflict).cloned().collect()
+    rejections.chain(&route.invalid).chain(&route.unresolved).chain(conflict).chain(&route.warnings).cloned().collect()
 }
 
 /// A condition that is true unless there is a problem.

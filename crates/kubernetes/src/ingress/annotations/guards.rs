@@ -45,7 +45,11 @@ pub(super) fn read(reader: &mut Reader<'_>, namespace: &str) -> Guards {
         reader.close("satisfy", "only `all` is supported");
     }
     // ingress-nginx redirects by default. We do so unasked only where credentials would go in the clear.
-    let with_certificate = reader.flag("ssl-redirect").unwrap_or(auths > 0).then_some(HttpsRedirect::WithCertificate);
+    let with_certificate = match reader.flag("ssl-redirect") {
+        Some(true) => Some(HttpsRedirect::WithCertificate),
+        Some(false) => guards.basic_auth.is_some().then_some(HttpsRedirect::Never),
+        None => (auths > 0).then_some(HttpsRedirect::WithCertificate),
+    };
     let always = reader.flag("force-ssl-redirect").filter(|on| *on).map(|_| HttpsRedirect::Always);
     Guards { https_redirect: always.or(with_certificate), ..guards }
 }
@@ -59,7 +63,7 @@ fn rate_limits(reader: &mut Reader<'_>) -> Vec<RateLimit> {
     [("limit-rps", 1), ("limit-rpm", 60)].into_iter().filter_map(limit).collect()
 }
 
-/// `None` if the origins are invalid, since the default would allow all.
+/// `None` if no origin is valid, since the default would allow all.
 fn cors(reader: &mut Reader<'_>) -> Option<Cors> {
     let mut list = |name, default| {
         let parse = |text: &str| Cors::list(&List::of(text));
@@ -69,7 +73,13 @@ fn cors(reader: &mut Reader<'_>) -> Option<Cors> {
     let expose_headers = list("cors-expose-headers", "");
     let credentials = reader.flag("cors-allow-credentials").unwrap_or(true);
     let max_age = reader.count("cors-max-age").unwrap_or(CORS_MAX_AGE);
-    let origins = AllowedOrigins::new(&List::of(reader.text("cors-allow-origin").unwrap_or("*")), Wildcard::OneLabel);
+    let List(mut origins) = List::of(reader.text("cors-allow-origin").unwrap_or("*"));
+    // As in ingress-nginx, an invalid entry leaves the others in force.
+    origins.retain(|origin| {
+        let alone = AllowedOrigins::new(&List(vec![origin.clone()]), Wildcard::OneLabel);
+        alone.map_err(|error| reader.ignore("cors-allow-origin", &error)).is_ok()
+    });
+    let origins = AllowedOrigins::new(&List(origins), Wildcard::OneLabel);
     let origins = origins.map_err(|error| reader.ignore("enable-cors", &format!("cors-allow-origin: {error}"))).ok()?;
     Some(Cors { origins, methods, headers, expose_headers, credentials, max_age })
 }

@@ -2,8 +2,9 @@
 //! may control access closes the routes if it cannot be carried out.
 
 mod guards;
-pub(super) mod own;
+pub(crate) mod own;
 mod reader;
+mod snippets;
 #[cfg(test)]
 mod tests;
 mod unsupported;
@@ -20,6 +21,9 @@ use std::time::Duration;
 /// ingress-nginx leaves such paths without auth and redirect, so that certificates can be issued.
 const ACME: &str = "/.well-known/acme-challenge";
 
+/// ingress-nginx raises a smaller total to this.
+const WEIGHT_TOTAL_MIN: u32 = 100;
+
 #[derive(Default, PartialEq)]
 pub(super) struct Annotations {
     /// It has some of ingress-nginx's, so its paths mean what they mean there.
@@ -27,7 +31,7 @@ pub(super) struct Annotations {
     pub(super) guards: Option<Arc<Guards>>,
     /// Other Ingresses' rules for its hosts are closed too.
     pub(super) closes_hosts: bool,
-    pub(super) use_regex: bool,
+    use_regex: bool,
     rewrite_target: Option<String>,
     redirect: Option<Arc<Rewrite>>,
     read_timeout: Option<Duration>,
@@ -61,7 +65,7 @@ impl Annotations {
         let rewrite_target = reader.vital("rewrite-target", |text| Rewrite::new(None, text).map(|_| text.to_owned()));
         let mut read = Annotations {
             is_nginx,
-            use_regex: reader.flag("use-regex") == Some(true) || rewrite_target.is_some(),
+            use_regex: reader.flag("use-regex") == Some(true),
             rewrite_target,
             redirect: redirect(reader, "temporal", StatusCode::FOUND)
                 .or_else(|| redirect(reader, "permanent", StatusCode::MOVED_PERMANENTLY)),
@@ -71,6 +75,7 @@ impl Annotations {
             canary: canary(reader),
             ..Annotations::default()
         };
+        reader.problems.extend(own::unknown(all));
         read.closes_hosts = unsupported::report(reader, all);
         read.problems = std::mem::take(&mut reader.problems);
         // Only so many become Events.
@@ -96,25 +101,70 @@ impl Annotations {
         // As in ingress-nginx, a path that equals its target is left alone. A default backend has no pattern.
         let target = self.rewrite_target.as_ref().filter(|target| *target != path && pattern.is_some());
         let rewrite = target.and_then(|target| Rewrite::new(pattern.cloned(), target).ok().map(Arc::new));
-        let (read_timeout, send_timeout) = (self.read_timeout, self.send_timeout);
-        Rule { guards, rewrite: self.redirect.clone().or(rewrite), read_timeout, send_timeout, ..Rule::default() }
+        Rule {
+            guards,
+            rewrite: self.redirect.clone().or(rewrite),
+            read_timeout: self.read_timeout,
+            send_timeout: self.send_timeout,
+            sends_scheme: self.is_nginx,
+            ..Rule::default()
+        }
+    }
+
+    /// True if they make a regular expression of this path. In ingress-nginx that makes one of every path of its host.
+    pub(super) fn asks_for_regex(&self, path: &str) -> bool {
+        self.use_regex || self.rewrite_target.as_ref().is_some_and(|target| target != path)
+    }
+
+    /// True if they can do so for some path.
+    pub(super) fn may_ask_for_regex(&self) -> bool {
+        self.use_regex || self.rewrite_target.is_some()
+    }
+
+    /// True if its hosts' unmatched requests stay there, rather than going to a wildcard or another default backend.
+    pub(super) fn keeps_hosts(&self) -> bool {
+        self.canary.is_none() && (self.is_nginx || self.controls_access())
     }
 
     pub(super) fn controls_access(&self) -> bool {
         self.guards.as_ref().is_some_and(|guards| guards.controls_access())
     }
 
+    /// True if a canary has an access check that its main Ingress lacks.
+    pub(super) fn checks_more_than(&self, main: &Annotations) -> bool {
+        let Some(own) = &self.guards else { return false };
+        let main = main.guards.as_deref().cloned().unwrap_or_default();
+        let is_covered = (main.closed || !own.closed)
+            && agrees(&own.allow, &main.allow)
+            && agrees(&own.deny, &main.deny)
+            && agrees(&own.basic_auth, &main.basic_auth)
+            && agrees(&own.external_auth, &main.external_auth)
+            && own.responses.iter().all(|response| main.responses.contains(response));
+        !is_covered
+    }
+
     /// True if a canary's annotations ask for nothing that its main Ingress does not do.
     pub(super) fn adds_nothing_to(&self, main: &Annotations) -> bool {
-        fn agrees<T: PartialEq>(own: &Option<T>, main: &Option<T>) -> bool {
-            own.is_none() || own == main
-        }
-        agrees(&self.guards, &main.guards)
+        let main_guards = main.guards.as_deref().cloned().unwrap_or_default();
+        let adds_no_guard = self.guards.as_ref().is_none_or(|own| {
+            agrees(&own.https_redirect, &main_guards.https_redirect)
+                && own.rate_limits.iter().all(|limit| main_guards.rate_limits.contains(limit))
+                && agrees(&own.max_connections, &main_guards.max_connections)
+                && agrees(&own.unlimited, &main_guards.unlimited)
+                && agrees(&own.cors, &main_guards.cors)
+                && agrees(&own.max_body_bytes, &main_guards.max_body_bytes)
+        });
+        adds_no_guard
+            && !self.checks_more_than(main)
             && agrees(&self.rewrite_target, &main.rewrite_target)
             && agrees(&self.redirect, &main.redirect)
             && agrees(&self.read_timeout, &main.read_timeout)
             && agrees(&self.send_timeout, &main.send_timeout)
     }
+}
+
+fn agrees<T: PartialEq>(own: &Option<T>, main: &Option<T>) -> bool {
+    own.is_none() || own == main
 }
 
 /// Fails with the guard that both set.
@@ -174,7 +224,11 @@ fn canary(reader: &mut Reader<'_>) -> Option<Canary> {
     if is_canary == Ok(false) {
         return None;
     }
-    let total = reader.count("canary-weight-total").filter(|total| *total > 0).unwrap_or(100);
+    let total = reader.count("canary-weight-total").unwrap_or(WEIGHT_TOTAL_MIN);
+    if total < WEIGHT_TOTAL_MIN {
+        reader.ignore("canary-weight-total", &format!("{total} is less than {WEIGHT_TOTAL_MIN}"));
+    }
+    let total = total.max(WEIGHT_TOTAL_MIN);
     let weight = reader.count("canary-weight").unwrap_or(0).min(total);
     let mut canary = Canary::new(weight, total);
     if let Some(name) = reader.optional("canary-by-header", |name| parse(name, "a header name")) {

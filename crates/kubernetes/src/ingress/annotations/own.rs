@@ -1,25 +1,57 @@
 //! `zeroscale.dev/guards`, on an Ingress or a Gateway API route.
 
+use super::reader::PREFIX;
+use super::unsupported;
 use crate::ingress::Problem;
+use crate::names::GUARDS_ANNOTATION as GUARDS;
 use input::internal::{Errors, Field};
 use input::yaml::{Node, Value};
 use routes::internal::{Guards, GuardsSpec, UserSource};
 use std::collections::BTreeMap;
 use std::path::Path;
 
-const GUARDS: &str = "zeroscale.dev/guards";
+/// The fields of the guards that keep clients out, as the name of an annotation might spell them.
+const ACCESS_FIELDS: [&str; 3] = ["allow", "guards", "responses"];
 
 /// The default without the annotation.
 pub(in crate::ingress) fn guards(annotations: &BTreeMap<String, String>, namespace: &str) -> Result<Guards, Problem> {
-    let is_misspelled = |key: &&String| {
-        *key != GUARDS
-            && key.strip_prefix("zeroscale.dev/").is_some_and(|name| input::closest(name, ["guards"]).is_some())
-    };
-    if let Some(key) = annotations.keys().find(is_misspelled) {
-        return Err(Problem::closing(key, format_args!("unknown annotation; did you mean {GUARDS}?")));
+    if let Some(key) = annotations.keys().find(|key| *key != GUARDS && may_control_access(key)) {
+        return Err(Problem::closing(key, format_args!("unknown annotation; access checks go under {GUARDS}")));
     }
     let Some(text) = annotations.get(GUARDS) else { return Ok(Guards::default()) };
     read(text).and_then(|guards| in_namespace(guards, namespace)).map_err(|error| Problem::closing(GUARDS, error))
+}
+
+fn may_control_access(key: &str) -> bool {
+    key.strip_prefix("zeroscale.dev/").is_some_and(|name| {
+        ACCESS_FIELDS.contains(&name)
+            || input::closest(name, ACCESS_FIELDS).is_some()
+            || unsupported::controls_access(name)
+    })
+}
+
+/// The warning for a route's other annotations with our prefix, none of which has a meaning.
+pub(in crate::ingress) fn unknown(annotations: &BTreeMap<String, String>) -> Option<Problem> {
+    let key = annotations.keys().find(|key| key.starts_with("zeroscale.dev/") && !may_control_access(key))?;
+    Some(Problem::new("AnnotationIgnored", format!("{key}: no effect; a route has only {GUARDS}")))
+}
+
+/// The first annotation that asks for guards, ours or ingress-nginx's, for an object that cannot have them.
+pub(crate) fn misplaced(annotations: &BTreeMap<String, String>) -> Option<&str> {
+    annotations.keys().find(|key| may_control_access(key)).map(String::as_str).or_else(|| of_nginx(annotations))
+}
+
+/// The first of ingress-nginx's annotations that keeps clients out.
+pub(in crate::ingress) fn of_nginx(annotations: &BTreeMap<String, String>) -> Option<&str> {
+    let is_check = |name: &str, value: &str| unsupported::controls_access(name) && !unsupported::is_off(name, value);
+    let found = annotations.iter().find(|(key, value)| key.strip_prefix(PREFIX).is_some_and(|it| is_check(it, value)));
+    found.map(|(key, _)| key.as_str())
+}
+
+/// The warning for the annotation `key` on an object that it is not read from.
+pub(crate) fn ignored_on(object: impl std::fmt::Display, key: &str) -> Problem {
+    let places = if key.starts_with(PREFIX) { "an Ingress" } else { "an Ingress, HTTPRoute or GRPCRoute" };
+    Problem::new("GuardsIgnored", format!("{key} on {object} keeps nobody out; it is read only on {places}"))
 }
 
 fn read(text: &str) -> Result<Guards, String> {

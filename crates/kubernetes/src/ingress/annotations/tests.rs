@@ -28,12 +28,19 @@ fn ingress(name: &str, age: u32, url: &str, annotations: &str) -> Value {
 fn add(shop: &mut Publisher, ingress: Value) {
     let name = ["namespace", "name"].map(|field| ingress["metadata"][field].as_str().unwrap()).join("/");
     put(shop, Kind::Service, &name, json!({"spec": {"ports": [{"port": 80}]}}));
+    put(shop, Kind::EndpointSlice, &name, slice(&name, true));
     put(shop, Kind::Ingress, &name, ingress);
+}
+
+fn slice(service: &str, is_ready: bool) -> Value {
+    let labels = json!({"kubernetes.io/service-name": service.split('/').nth(1)});
+    let endpoints = json!([{"addresses": ["10.0.0.1"], "conditions": {"ready": is_ready}}]);
+    json!({"metadata": {"labels": labels}, "ports": [{"port": 80}], "endpoints": endpoints})
 }
 
 fn rules(shop: &Publisher, name: &str) -> Vec<Rule> {
     let routes = shop.config.ports[&8080].listeners[0].routes.iter().filter(|(_, route)| route.name.ends_with(name));
-    routes.flat_map(|(_, route)| route.rules.clone()).collect()
+    routes.flat_map(|(_, route)| route.rules.clone()).filter(|rule| !rule.is_default).collect()
 }
 
 fn rule(path: &str, annotations: &str) -> Rule {
@@ -84,6 +91,12 @@ fn an_access_check_that_cannot_be_carried_out_closes_its_routes_and_is_named() {
         "traefik.ingress.kubernetes.io/router.middlewares=auth@file",
         "nginx.org/basic-auth-secret=users",
         "zeroscale.dev/guard=allow: 10.0.0.1",
+        "zeroscale.dev/allow=10.0.0.0/8",
+        "zeroscale.dev/basic-auth=users",
+        "configuration-snippet=proxy_set_header X-Real-IP $remote_addr; deny all;",
+        "configuration-snippet=proxy_set_header X-Real-IP $http_x_client;",
+        "configuration-snippet=proxy_set_header Authorization \"\";",
+        "auth-url=http://a/\nauth-snippet=proxy_set_header Host $host;",
         "zeroscale.dev/guards=",
         "zeroscale.dev/guards={allow: [",
         "zeroscale.dev/guards=basicAuth: {file: /etc/passwd}",
@@ -105,6 +118,10 @@ fn any_other_annotation_is_carried_out_or_warned_of() {
         ("cors-allow-origin=https://a", true),
         ("enable-cors=true\ncors-allow-origin=a", true),
         ("canary-weight=5", true),
+        ("canary=true\ncanary-weight-total=10", true),
+        ("zeroscale.dev/sleep-after=1m", true),
+        ("auth-url=http://a/\nauth-snippet=proxy_set_header X-Forwarded-Host $http_host;", false),
+        ("configuration-snippet=proxy_set_header Connection \"Upgrade\"; proxy_http_version 1.1; # WebSockets", false),
         ("auth-url=http://a/\nauth-cache-key=$remote_user", true),
         ("enable-modsecurity=false\nssl-passthrough=False\nproxy-buffering=off\nconfiguration-snippet=", false),
         ("auth-tls-secret=shop/ca\nauth-tls-verify-client=off", false),
@@ -154,14 +171,109 @@ fn a_guarded_path_covers_all_that_it_covers_in_ingress_nginx() {
 
     let mut shop = shop();
     add(&mut shop, ingress("shop/admin", 0, "h/admin", allow));
-    let covers_capitals =
-        |shop: &Publisher| rules(shop, "admin")[0].matches[0].path_pattern().is_some_and(|it| it.is_match(b"/ADMIN"));
-    add(&mut shop, ingress("other/web", 0, "h/(.*)", "rewrite-target=/$1"));
-    assert!(!covers_capitals(&shop));
-    add(&mut shop, ingress("shop/web", 0, "h/(.*)", "rewrite-target=/$1"));
-    assert!(covers_capitals(&shop));
-    put(&mut shop, Kind::Ingress, "shop/web", Value::Null);
-    assert!(!covers_capitals(&shop));
+    add(&mut shop, ingress("shop/open", 0, "h/admin/open", "proxy-body-size=1m"));
+    let covers = |shop: &Publisher, name, path| rules(shop, name)[0].matches.iter().any(|it| it.covers(path));
+    for namespace in ["shop", "other"] {
+        let name = format!("{namespace}/web");
+        add(&mut shop, ingress(&name, 0, "h/(.*)", "rewrite-target=/$1"));
+        assert!(covers(&shop, "admin", "/ADMIN") && covers(&shop, "open", "/admin/open/x"));
+        assert!(!covers(&shop, "open", "/admin/opener") && !covers(&shop, "open", "/admin/OPEN"));
+        put(&mut shop, Kind::Ingress, &name, Value::Null);
+        assert!(!covers(&shop, "admin", "/ADMIN") && !covers(&shop, "open", "/admin/opener"));
+    }
+    put(&mut shop, Kind::Ingress, "shop/admin", Value::Null);
+    assert!(covers(&shop, "open", "/admin/opener"), "without a check, the path is a prefix of the text");
+}
+
+#[test]
+fn check_says_what_differs_and_what_leads_around_an_access_check() {
+    let allow = "whitelist-source-range=192.0.2.1";
+    let with = |mut ingress: Value, patch: Value| {
+        json_patch::merge(&mut ingress, &patch);
+        ingress
+    };
+    let web = || ingress("shop/web", 5, "h/", allow);
+    let backend = json!({"service": {"name": "web", "port": {"number": 80}}});
+    let to_web = |name, url| {
+        let mut ingress = ingress(name, 0, url, "");
+        ingress["spec"]["rules"][0]["http"]["paths"][0]["backend"] = backend.clone();
+        ingress
+    };
+    let guarded =
+        |kind| json!({"kind": kind, "metadata": {"name": "x", "annotations": {"zeroscale.dev/guards": "{}"}}});
+    let default_backend = json!({"spec": {"defaultBackend": backend}});
+    let no_paths = json!({"spec": {"rules": [{"host": "h"}]}});
+    let tls = json!({"spec": {"tls": [{"hosts": ["h"]}]}});
+    let mut without_type = web();
+    without_type["spec"]["rules"][0]["http"]["paths"][0].as_object_mut().unwrap().remove("pathType");
+    let basic = "auth-type=basic\nauth-secret=users\nssl-redirect=false";
+    for (objects, reason) in [
+        (vec![web(), to_web("shop/inner", "inner/")], "UnguardedPath"),
+        (vec![web(), to_web("shop/health", "h/healthz")], ""),
+        (vec![ingress("shop/web", 5, "h/admin", "auth-url=https://$host/oauth2/auth")], "NoAuthRoute"),
+        (vec![ingress("shop/web", 5, "h/", "auth-url=/oauth2/auth"), ingress("auth/proxy", 0, "h/oauth2", "")], ""),
+        (
+            vec![ingress("shop/web", 5, "h/admin", allow), ingress("other/web", 0, "h/x", "use-regex=true")],
+            "PathDiffers",
+        ),
+        (vec![ingress("shop/web", 5, "h/", "rewrite-target=/"), ingress("shop/api", 0, "h/api", allow)], ""),
+        (vec![with(ingress("shop/web", 0, "h/", ""), default_backend.clone())], "NoHost"),
+        (vec![with(web(), default_backend.clone())], ""),
+        (vec![web(), with(ingress("shop/new", 0, "h/a", "limit-rps=1"), default_backend)], "RouteConflict"),
+        (vec![web(), with(ingress("shop/new", 0, "h/", "permanent-redirect=https://b"), no_paths)], "RouteConflict"),
+        (vec![with(web(), tls.clone())], "NoCertificate"),
+        (vec![with(ingress("shop/web", 0, "h/", basic), tls)], "ClearTextPassword"),
+        (vec![without_type], "Invalid"),
+        (vec![web(), guarded("Service")], "GuardsIgnored"),
+        (vec![web(), guarded("Gateway")], "GuardsIgnored"),
+        (vec![web(), guarded("ScaledService")], "GuardsIgnored"),
+        (vec![web(), guarded("HTTPRoute")], ""),
+    ] {
+        let text = check(&objects).text;
+        let is_clean = text.lines().all(|line| line.contains("served as written"))
+            && text.ends_with("0 with warnings, 0 refused\n");
+        assert!(if reason.is_empty() { is_clean } else { text.contains(&format!("{reason}: ")) }, "{reason}: {text}");
+    }
+}
+
+#[test]
+fn guards_on_a_service_or_a_gateway_get_a_warning() {
+    let mut shop = shop();
+    let metadata = json!({"annotations": {"zeroscale.dev/guards": "allow: 192.0.2.1"}});
+    put(&mut shop, Kind::Service, "shop/web", json!({"metadata": metadata, "spec": {"ports": [{"port": 80}]}}));
+    let (_, route) = shop.table.routes().next().unwrap();
+    assert!(route.warnings[0].message.contains("on Service shop/web keeps nobody out"), "{:?}", route.warnings);
+    let spec = json!({"gatewayClassName": "ours", "listeners": []});
+    put(&mut shop, Kind::Gateway, "shop/edge", json!({"metadata": metadata, "spec": spec}));
+    assert!(shop.table.gateways().all(|(_, gateway)| gateway.source.warning.is_some()));
+}
+
+#[test]
+fn a_host_under_tls_redirects_before_it_asks_for_a_password_even_without_its_certificate() {
+    for auth in ["auth-type=basic\nauth-secret=users", "zeroscale.dev/guards=basicAuth: {secret: users}"] {
+        for (tls, is_own) in [(json!({"hosts": ["h"]}), true), (json!({"secretName": "absent"}), false)] {
+            let mut shop = shop();
+            let mut both = [ingress("shop/web", 0, "h/", auth), ingress("shop/api", 0, "h/api", "")];
+            add(&mut shop, both[0].clone());
+            let redirect = |shop: &Publisher| rules(shop, "web")[0].guards.as_ref().unwrap().https_redirect;
+            assert_ne!(redirect(&shop), Some(HttpsRedirect::Always));
+            both[usize::from(!is_own)]["spec"]["tls"] = json!([tls]);
+            both.into_iter().for_each(|ingress| add(&mut shop, ingress));
+            assert_eq!(redirect(&shop), Some(HttpsRedirect::Always), "{auth}");
+        }
+    }
+}
+
+#[test]
+fn a_host_without_paths_gets_its_redirect_and_an_invalid_origin_leaves_the_others() {
+    let mut shop = shop();
+    let mut bare = ingress("shop/old", 0, "h/", "permanent-redirect=https://new.example/");
+    bare["spec"]["rules"] = json!([{"host": "h"}]);
+    add(&mut shop, bare);
+    let (host, route) = &shop.config.ports[&8080].listeners[0].routes[0];
+    assert!(*host == Host::Exact("h".into()) && route.rules[0].rewrite.as_ref().unwrap().redirect.is_some());
+    let cors = guards("enable-cors=true\ncors-allow-origin=example.com, https://a").cors.unwrap();
+    assert!(!cors.headers(Some(b"https://a"), None).is_empty() && cors.headers(Some(b"https://b"), None).is_empty());
 }
 
 #[test]
@@ -199,6 +311,14 @@ fn a_canary_shares_the_main_rule_and_its_guards_whichever_is_older() {
         assert!(cookie.is_match(b"a=1; new=always") && !cookie.is_match(b"renew=always"));
         assert_eq!(shop.table.conflicts(Options::default()).len(), 1);
         assert!(shop.config.upstreams.contains_key("shop/new:80"));
+
+        for (is_ready, count) in [(false, 1), (true, 5)] {
+            put(&mut shop, Kind::EndpointSlice, "shop/new", slice("shop/new", is_ready));
+            assert_eq!(rules(&shop, "web").len(), count, "a canary without pods gets nothing");
+        }
+        add(&mut shop, ingress("shop/web", 5, "h/a", "auth-url=http://a\nproxy-body-size=1m"));
+        add(&mut shop, ingress("shop/new", age, "h/a", &format!("{canary}\nauth-url=http://a")));
+        assert_eq!((rules(&shop, "web").len(), shop.table.conflicts(Options::default()).len()), (5, 1));
 
         add(&mut shop, ingress("shop/new", age, "h/a", &format!("{canary}\nwhitelist-source-range=192.0.2.1")));
         assert_eq!(Vec::from_iter(rules(&shop, "web").iter().map(shares)), ["web*1"]);

@@ -1,6 +1,7 @@
 //! What becomes of an annotation that we do not carry out.
 
 use super::reader::{PREFIX, Reader, flag};
+use super::snippets;
 use crate::ingress::Problem;
 use std::collections::BTreeMap;
 
@@ -76,6 +77,7 @@ pub(super) fn report(reader: &mut Reader<'_>, annotations: &BTreeMap<String, Str
     if unread.get("auth-tls-verify-client") == Some(&"off") {
         unread.retain(|name, _| !name.starts_with("auth-tls-"));
     }
+    unread.retain(|name, value| !snippets::changes_nothing(name, value));
     let (mut ignored, mut closes_hosts) = (Vec::new(), false);
     for (name, _) in unread.into_iter().filter(|entry| !AS_WE_DO.contains(entry) && !is_off(entry.0, entry.1)) {
         if !controls_access(name) {
@@ -106,13 +108,13 @@ pub(super) fn report(reader: &mut Reader<'_>, annotations: &BTreeMap<String, Str
     closes_hosts
 }
 
-fn controls_access(name: &str) -> bool {
+pub(super) fn controls_access(name: &str) -> bool {
     let name = name.to_ascii_lowercase().replace('_', "-");
     ACCESS.iter().any(|part| name.contains(part)) && !HARMLESS.iter().any(|part| name.contains(part))
 }
 
 /// True for a feature that is switched off, and so needs no support.
-fn is_off(name: &str, value: &str) -> bool {
+pub(super) fn is_off(name: &str, value: &str) -> bool {
     let is_switch = name.starts_with("enable-") && name != "enable-access-log" || name.ends_with("ssl-passthrough");
     value.is_empty() || is_switch && flag(value) == Ok(false) || name == "auth-type" && value == "none"
 }

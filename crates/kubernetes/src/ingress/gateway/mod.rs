@@ -8,6 +8,7 @@ pub(crate) mod api;
 pub(super) mod route;
 mod rule;
 
+use super::annotations::own;
 use super::sources::{Id, Kind, Lookup};
 use super::{Origin, Problem};
 use crate::cluster::Name;
@@ -44,14 +45,18 @@ impl Entry for ClassInfo {
 pub(crate) struct GatewayInfo {
     pub(crate) origin: Origin,
     pub(crate) spec: GatewaySpec,
+    /// For an annotation that asks for guards.
+    pub(crate) warning: Option<Problem>,
 }
 
 impl Entry for GatewayInfo {
     type Object = Object<GatewaySpec>;
     const OPTIONAL: bool = true;
 
-    fn new(_: Name, gateway: Self::Object, _: Option<&GatewayInfo>) -> GatewayInfo {
-        GatewayInfo { origin: Origin::new(&gateway.metadata, gateway.status), spec: gateway.spec }
+    fn new(name: Name, gateway: Self::Object, _: Option<&GatewayInfo>) -> GatewayInfo {
+        let misplaced = gateway.metadata.annotations.as_ref().and_then(own::misplaced);
+        let warning = misplaced.map(|key| own::ignored_on(Kind::Gateway.id(&name), key));
+        GatewayInfo { origin: Origin::new(&gateway.metadata, gateway.status), spec: gateway.spec, warning }
     }
 }
 

@@ -4,13 +4,14 @@ use super::api::{Object, Reference, RouteSpec};
 use super::{Gateway, Listener, rule};
 use crate::cluster::Name;
 use crate::cluster::cache::Entry;
+use crate::ingress::annotations::own;
 use crate::ingress::backend::Template;
 use crate::ingress::sources::{Id, Kind, Lookup};
-use crate::ingress::{ListenerId, Origin, Placement, Problem, Served, Translation, annotations, users};
+use crate::ingress::{ListenerId, Origin, Placement, Problem, Served, Translation, users};
 use crate::names;
 use kube::core::{Selector, SelectorExt};
 use routes::Host;
-use routes::internal::Guards;
+use routes::internal::{Guards, covers_host};
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,6 +23,7 @@ pub(in crate::ingress) struct RouteInfo {
     hosts: Box<[Host]>,
     template: Template,
     invalid: Vec<Problem>,
+    warnings: Box<[Problem]>,
     /// Set if no part of it can be served.
     rejected: Option<Problem>,
 }
@@ -34,7 +36,9 @@ impl Entry for RouteInfo {
         let Object { kind, metadata, spec, status } = route;
         let id = if kind == Kind::GrpcRoute.name() { Kind::GrpcRoute } else { Kind::HttpRoute }.id(&name);
         let (mut template, mut invalid) = (Template::new(&id), Vec::new());
-        let guards = annotations::own::guards(&metadata.annotations.clone().unwrap_or_default(), &name.namespace);
+        let annotations = metadata.annotations.clone().unwrap_or_default();
+        let misplaced = own::of_nginx(&annotations).map(|key| own::ignored_on(&id, key));
+        let guards = own::guards(&annotations, &name.namespace);
         let (guards, closing) = match guards {
             Ok(guards) => ((guards != Guards::default()).then(|| Arc::new(guards)), None),
             Err(problem) => (Some(Guards::closed()), Some(problem)),
@@ -64,6 +68,7 @@ impl Entry for RouteInfo {
             // After a status write, the activator still holds the previous copy.
             template: previous.map(|old| &old.template).filter(|old| **old == template).cloned().unwrap_or(template),
             invalid: closing.into_iter().chain(invalid).collect(),
+            warnings: misplaced.into_iter().chain(own::unknown(&annotations)).collect(),
         }
     }
 }
@@ -92,6 +97,7 @@ impl RouteInfo {
         }
         result.parents.shrink_to_fit();
         result.invalid.clone_from(&self.invalid);
+        result.warnings = self.warnings.to_vec();
         let route = self.template.resolve(id, lookup, &mut result);
         let route = route.with_users(|source| users::read(source, id, lookup, &mut result.invalid));
         if places.is_empty() {
@@ -159,11 +165,5 @@ fn allows(listener: &Listener, gateway: &Name, route: &Id, lookup: &mut Lookup<'
 
 /// The narrower of two patterns, if one contains the other.
 fn intersection(a: &Host, b: &Host) -> Option<Host> {
-    let contains = |outer: &Host, inner: &Host| match (outer, inner) {
-        (Host::Subdomains(domain), Host::Exact(name) | Host::Subdomains(name)) if outer != inner => {
-            name.strip_suffix(&**domain).is_some_and(|labels| labels.ends_with('.'))
-        }
-        _ => *outer == Host::Any || outer == inner,
-    };
-    [(a, b), (b, a)].into_iter().find(|(outer, inner)| contains(outer, inner)).map(|(_, inner)| inner.clone())
+    [(a, b), (b, a)].into_iter().find(|(outer, inner)| covers_host(outer, inner)).map(|(_, inner)| inner.clone())
 }

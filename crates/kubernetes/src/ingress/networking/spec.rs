@@ -7,26 +7,60 @@ use crate::ingress::backend::{BackendRef, Parsed, Template};
 use crate::ingress::sources::Id;
 use crate::ingress::{ListenerId, Problem};
 use k8s_openapi::api::networking::v1::{HTTPIngressPath, IngressBackend, IngressRule, IngressSpec};
-use routes::internal::{Guards, Match, Pattern, Rule};
+use routes::internal::{Guards, Match, Pattern, Rule, covers_host};
 use routes::{Filters, Host, PathMatch};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 #[derive(Default, PartialEq)]
 pub(super) struct Spec {
-    pub(super) routes: Vec<(ListenerId, Vec<Host>, Template)>,
+    pub(super) routes: Vec<HostRules>,
     /// Each entry's hosts and Secret.
     pub(super) tls: Vec<(Vec<Host>, Option<Name>)>,
     pub(super) invalid: Vec<Problem>,
 }
 
+/// The paths of one entry of `rules`, or what takes the requests that they leave.
+#[derive(PartialEq)]
+pub(super) struct HostRules {
+    pub(super) listener: ListenerId,
+    pub(super) hosts: Vec<Host>,
+    pub(super) template: Template,
+    /// For each of the paths, which a regular expression no longer shows.
+    pub(super) types: Box<[PathType]>,
+}
+
+/// ingress-nginx reads `ImplementationSpecific` as `Prefix`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) enum PathType {
+    Exact,
+    Prefix,
+}
+
 impl Spec {
     pub(super) fn hosts(&self) -> impl Iterator<Item = &Host> {
-        self.routes.iter().flat_map(|(_, hosts, _)| hosts)
+        self.routes.iter().flat_map(|rules| &rules.hosts)
     }
 
-    pub(super) fn at<'s>(&'s self, listener: &ListenerId, host: &Host) -> impl Iterator<Item = &'s Template> {
-        self.routes.iter().filter(move |(own, hosts, _)| own == listener && hosts.contains(host)).map(|route| &route.2)
+    pub(super) fn at<'s>(&'s self, listener: &ListenerId, host: &Host) -> impl Iterator<Item = &'s HostRules> {
+        self.routes.iter().filter(move |rules| rules.listener == *listener && rules.hosts.contains(host))
+    }
+
+    /// The host's paths, as they were written.
+    pub(super) fn paths<'s>(&'s self, host: &Host) -> impl Iterator<Item = (&'s str, PathType)> {
+        self.at(&ListenerId::Ingress, host).flat_map(|rules| {
+            let texts = rules.template.rules().iter().map(|rule| rule.matches[0].path_text());
+            texts.zip(rules.types.iter().copied())
+        })
+    }
+
+    /// True if it has a default backend and no rules.
+    pub(super) fn is_catch_all(&self) -> bool {
+        self.routes.iter().all(|rules| rules.listener == ListenerId::DefaultBackend)
+    }
+
+    pub(super) fn lists_under_tls(&self, host: &Host) -> bool {
+        self.tls.iter().flat_map(|(hosts, _)| hosts).any(|listed| covers_host(listed, host))
     }
 }
 
@@ -35,7 +69,7 @@ pub(super) struct Parser<'a> {
     annotations: &'a Annotations,
     /// The annotations' guards, with their users.
     guards: Option<Arc<Guards>>,
-    /// Another Ingress makes the paths of these hosts regular expressions.
+    /// An Ingress of the namespace makes the paths of these hosts regular expressions.
     regex_hosts: &'a BTreeSet<Host>,
     spec: Spec,
 }
@@ -66,14 +100,33 @@ impl<'a> Parser<'a> {
             let secret = tls.secret_name.as_deref().map(|name| Name::new(self.id.name.namespace.clone(), name));
             self.spec.tls.push((hosts, secret));
         }
-        if let Some(backend) = &source.default_backend {
-            let mut template = Template::new(self.id);
-            self.add_path(&mut template, "spec.defaultBackend", Ok(Match::default()), "/", backend);
-            named.insert(Host::Any);
-            self.spec.routes.push((ListenerId::DefaultBackend, named.into_iter().collect(), template));
-        }
+        self.add_default(source.default_backend.as_ref(), named);
         self.spec.routes.shrink_to_fit();
         self.spec
+    }
+
+    /// Adds what takes the requests that no path of the `named` hosts matches.
+    fn add_default(&mut self, to: Option<&IngressBackend>, mut named: BTreeSet<Host>) {
+        let mut backends = Vec::new();
+        let listener = if let Some(to) = to {
+            let backend = backend(self.id, to, self.annotations.is_grpc);
+            backends.push(("spec.defaultBackend".to_owned(), backend, 1, Filters::default()));
+            // ingress-nginx gives other hosts only to an Ingress without rules.
+            if !self.annotations.is_nginx {
+                named.insert(Host::Any);
+            }
+            ListenerId::DefaultBackend
+        } else {
+            named.retain(|host| *host != Host::Any && self.annotations.keeps_hosts());
+            ListenerId::Unmatched
+        };
+        let rule = self.annotations.rule("/", None, self.guards.as_ref());
+        let rule = Rule { matches: vec![Match::default()], is_default: true, ..rule };
+        let mut template = Template::new(self.id);
+        if !named.is_empty() && template.push(rule, backends).is_ok() {
+            let hosts = named.into_iter().collect();
+            self.spec.routes.push(HostRules { listener, hosts, template, types: [].into() });
+        }
     }
 
     /// Returns the rule's host, if it is valid.
@@ -85,25 +138,30 @@ impl<'a> Parser<'a> {
             self.spec.invalid.push(Problem::new("NoHost", text).at(field));
         }
         let mut template = Template::new(self.id);
+        let mut types = Vec::new();
         for (index, path) in rule.http.iter().flat_map(|http| &http.paths).enumerate() {
-            let (field, text) = (
-                format!("{field}.http.paths[{index}]"),
-                path.path.as_deref().filter(|it| !it.is_empty()).unwrap_or("/"),
-            );
+            let field = format!("{field}.http.paths[{index}]");
+            let text = path.path.as_deref().filter(|it| !it.is_empty()).unwrap_or("/");
             let conditions = self.conditions(&field, &host, path, text);
             self.add_path(&mut template, &field, conditions, text, &path.backend);
+            // An invalid path adds no rule.
+            types.resize(
+                template.rules().len(),
+                if path.path_type == "Exact" { PathType::Exact } else { PathType::Prefix },
+            );
         }
-        self.spec.routes.push((ListenerId::Ingress, vec![host.clone()], template));
+        let hosts = vec![host.clone()];
+        self.spec.routes.push(HostRules { listener: ListenerId::Ingress, hosts, template, types: types.into() });
         Some(host)
     }
 
     fn conditions(&mut self, field: &str, host: &Host, path: &HTTPIngressPath, text: &str) -> Result<Match, String> {
-        let Annotations { is_nginx, use_regex, canary, .. } = self.annotations;
+        let Annotations { is_nginx, canary, .. } = self.annotations;
         if canary.is_some() {
             // Only its text is compared with the main Ingress's.
             return Ok(Match::of_pattern(Pattern::covering(text)));
         }
-        if *use_regex || *is_nginx && self.regex_hosts.contains(host) {
+        if self.annotations.asks_for_regex(text) || *is_nginx && self.regex_hosts.contains(host) {
             return Pattern::start(text).map(Match::of_pattern).map_err(|error| format!("path: {error}"));
         }
         if text.contains(['*', '(', '[', '|']) {
