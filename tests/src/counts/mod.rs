@@ -29,7 +29,7 @@ pub async fn count(workload: &Workload, programs: &Path, profiles: &Path) -> any
     let counting = async {
         let app = traffic::start_app(workload).await;
         let proxy = workload.proxy.start(programs, app, &profiles.join(workload.name)).await?;
-        let mut client = Client::connect(workload, proxy.address).await?;
+        let mut client = Client::connect(workload, &proxy).await?;
         client.send(WARM_UP).await?;
         proxy.count(client.send(COUNTED)).await
     };

@@ -3,6 +3,8 @@
 use crate::replay::cases::env::BASE;
 use crate::support::*;
 use anyhow::{Context, ensure};
+use rcgen::{CertifiedKey, KeyPair};
+use serde_json::json;
 use std::fs::File;
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
@@ -17,11 +19,17 @@ pub(super) enum Proxy {
     /// With the request log, and with tracing that samples nothing.
     LoggingSidecar,
     Activator,
+    /// The activator with a route on a TLS port.
+    TlsIngress,
+    /// The activator with a route that has an allow list, limits and basic auth.
+    GuardedIngress,
 }
 
 /// Kills the proxy when dropped.
 pub(super) struct Running {
     pub(super) address: SocketAddr,
+    /// What it presents over TLS.
+    pub(super) certificate: rcgen::Certificate,
     process: Process,
     profile: PathBuf,
 }
@@ -33,10 +41,17 @@ impl Proxy {
         let mut command = Command::new("valgrind");
         command.args(["--tool=callgrind", "--instr-atstart=no", &format!("--callgrind-out-file={}", stem.display())]);
         command.env_clear().env("ZEROSCALE_BIND", "127.0.0.1");
-        if self == Proxy::Activator {
-            configure_activator(command.arg(programs.join("activator")), address, app, &stem.with_extension("yaml"))?;
-        } else {
+        let pair = rcgen::generate_simple_self_signed(["shop.example".to_owned()])?;
+        if matches!(self, Proxy::Sidecar | Proxy::LoggingSidecar) {
             configure_sidecar(command.arg(programs.join("queue-proxy")), address, app, self == Proxy::LoggingSidecar);
+        } else {
+            let file = stem.with_extension("yaml");
+            let ingress = self.ingress(address, stem, &pair)?;
+            let port = if ingress.is_empty() { address.port() } else { 0 };
+            configure_activator(command.arg(programs.join("activator")), port, &file);
+            let revision = "name: default/shop, hosts: [shop.example], fallback: true, containerConcurrency: 100";
+            let pods = format!("pods: [{{name: p, address: '{app}'}}]");
+            std::fs::write(file, format!("revisions:\n- {{{revision}, {pods}}}\n{ingress}...\n"))?;
         }
         let log = stem.with_extension("log");
         let output = File::create(&log)?;
@@ -45,7 +60,36 @@ impl Proxy {
         let connected =
             poll(12 * TIMEOUT, async || TcpStream::connect(address), |stream| stream.is_ok() || !process.is_running());
         ensure!(connected.await?.is_ok(), "the proxy exited: {}", std::fs::read_to_string(&log)?);
-        Ok(Running { address, process, profile: stem.with_extension("1") })
+        Ok(Running { address, certificate: pair.cert, process, profile: stem.with_extension("1") })
+    }
+
+    /// The snapshot file's `ingress` section, if it has one. Writes the files that this names.
+    fn ingress(self, address: SocketAddr, stem: &Path, pair: &CertifiedKey<KeyPair>) -> std::io::Result<String> {
+        let write = |extension, text: &str| {
+            let path = std::path::absolute(stem.with_extension(extension))?;
+            std::fs::write(&path, text).map(|()| path)
+        };
+        let mut listener = json!({"port": address.port()});
+        let mut route =
+            json!({"name": "shop", "hosts": "shop.example", "rules": [{"backends": [{"revision": "default/shop"}]}]});
+        match self {
+            Proxy::TlsIngress => {
+                let certificate = write("crt", &pair.cert.pem())?;
+                let key = write("key", &pair.signing_key.serialize_pem())?;
+                listener["certificates"] = json!([{"certificate": certificate, "key": key}]);
+            }
+            Proxy::GuardedIngress => {
+                route["guards"] = json!({
+                    "allow": "127.0.0.0/8",
+                    "rateLimit": {"requests": 100_000},
+                    "maxConnections": 100,
+                    "maxBodySize": "8m",
+                    "basicAuth": {"file": write("users", "ann:{PLAIN}secret")?},
+                });
+            }
+            _ => return Ok(String::new()),
+        }
+        Ok(format!("ingress: {}\n", json!({"listeners": [listener], "routes": [route]})))
     }
 }
 
@@ -65,12 +109,7 @@ fn configure_sidecar(command: &mut Command, address: SocketAddr, app: SocketAddr
 }
 
 /// The app stands in for the pod, so probing is off.
-fn configure_activator(
-    command: &mut Command,
-    address: SocketAddr,
-    app: SocketAddr,
-    file: &Path,
-) -> std::io::Result<()> {
+fn configure_activator(command: &mut Command, port: u16, file: &Path) {
     command.envs([
         ("METRICS_PROMETHEUS_PORT", "0"),
         ("OBSERVABILITY_CONFIG", &format!(r#"{{"metrics":{PROMETHEUS}}}"#)),
@@ -81,14 +120,12 @@ fn configure_activator(
         ("ZEROSCALE_AUTOSCALER", "127.0.0.1:1"),
         ("ZEROSCALE_HTTP2_PORT", "0"),
         ("ZEROSCALE_HTTPS_PORT", "0"),
-        ("ZEROSCALE_HTTP_PORT", &address.port().to_string()),
+        ("ZEROSCALE_HTTP_PORT", &port.to_string()),
         ("ZEROSCALE_LOG_LEVEL", "error"),
         ("ZEROSCALE_MESH", "disabled"),
         ("ZEROSCALE_PLATFORM", &format!("file:{}", file.display())),
         ("ZEROSCALE_WORKERS", "1"),
     ]);
-    let revision = "name: default/shop, hosts: [shop.example], fallback: true, containerConcurrency: 100";
-    std::fs::write(file, format!("revisions:\n- {{{revision}, pods: [{{name: p, address: '{app}'}}]}}\n...\n"))
 }
 
 impl Running {

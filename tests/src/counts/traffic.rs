@@ -1,14 +1,16 @@
 //! The client and the app on either side of the counted proxy. Each message is
 //! written in one piece, so that the proxy always needs the same number of reads.
 
+use super::proxy::Running;
 use super::workload::{Payload, Transport, Workload};
 use crate::support::wire::dual::{self, Reply};
-use crate::support::wire::h2c;
+use crate::support::wire::{h2c, tls};
 use crate::support::*;
 use anyhow::ensure;
 use std::net::SocketAddr;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio_rustls::client::TlsStream;
 
 const TARGET: &str = "/catalogue/shoes?size=44";
 const CHUNK_BYTES: usize = 256;
@@ -32,10 +34,12 @@ pub(super) enum Client {
     KeepAlive(TcpStream, String),
     ConnectionPerRequest(SocketAddr, String),
     Http2(h2c::Client),
+    Tls(Box<TlsStream<TcpStream>>, String),
 }
 
 impl Client {
-    pub(super) async fn connect(workload: &Workload, proxy: SocketAddr) -> anyhow::Result<Client> {
+    pub(super) async fn connect(workload: &Workload, running: &Running) -> anyhow::Result<Client> {
+        let proxy = running.address;
         let method = if matches!(workload.request, Payload::None) { "GET" } else { "POST" };
         let headers: String = workload.headers.iter().flat_map(|(name, value)| [*name, ": ", *value, "\r\n"]).collect();
         let request =
@@ -44,6 +48,11 @@ impl Client {
             Transport::KeepAlive => Client::KeepAlive(TcpStream::connect(proxy).await?, request),
             Transport::ConnectionPerRequest => Client::ConnectionPerRequest(proxy, request),
             Transport::Http2 => Client::Http2(h2c::Client::open(proxy).await?),
+            Transport::Tls => {
+                let stream = TcpStream::connect(proxy).await?;
+                let handshake = tls::connector(running.certificate.der()).connect("shop.example".try_into()?, stream);
+                Client::Tls(Box::new(handshake.await?), request)
+            }
         })
     }
 
@@ -52,6 +61,7 @@ impl Client {
         for _ in 0..count {
             match self {
                 Client::KeepAlive(stream, request) => exchange(stream, request).await?,
+                Client::Tls(stream, request) => exchange(stream, request).await?,
                 Client::ConnectionPerRequest(proxy, request) => {
                     exchange(&mut TcpStream::connect(*proxy).await?, request).await?;
                 }
@@ -65,7 +75,7 @@ impl Client {
     }
 }
 
-async fn exchange(stream: &mut TcpStream, request: &str) -> anyhow::Result<()> {
+async fn exchange(stream: &mut (impl AsyncRead + AsyncWrite + Unpin), request: &str) -> anyhow::Result<()> {
     stream.write_all(request.as_bytes()).await?;
     let response = read_message(stream).await?;
     ensure!(response.starts_with("HTTP/1.1 200 "), "{response}");
@@ -83,7 +93,7 @@ fn message(head: &str, payload: Payload) -> String {
     }
 }
 
-async fn read_message(stream: &mut TcpStream) -> anyhow::Result<String> {
+async fn read_message(stream: &mut (impl AsyncRead + Unpin)) -> anyhow::Result<String> {
     let mut bytes = Vec::with_capacity(16 << 10);
     while !is_complete(str::from_utf8(&bytes)?) {
         ensure!(stream.read_buf(&mut bytes).await? > 0, "the proxy closed the connection");

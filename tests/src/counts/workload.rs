@@ -18,6 +18,8 @@ pub(super) enum Transport {
     KeepAlive,
     ConnectionPerRequest,
     Http2,
+    /// HTTP/1.1 on one TLS connection.
+    Tls,
 }
 
 /// A body's framing and size in bytes.
@@ -65,7 +67,12 @@ pub const WORKLOADS: &[Workload] = &[
     Workload { name: "activator-get-chunked", proxy: Proxy::Activator, ..GET_CHUNKED },
     Workload { name: "activator-post-chunked", proxy: Proxy::Activator, ..POST_CHUNKED },
     Workload { name: "activator-http2", proxy: Proxy::Activator, ..HTTP2 },
+    Workload { name: "ingress-tls", proxy: Proxy::TlsIngress, transport: Transport::Tls, ..GET },
+    Workload { name: "ingress-guarded", proxy: Proxy::GuardedIngress, headers: &SIGNED_IN, ..GET },
 ];
+
+/// The password is `secret`.
+const SIGNED_IN: [(&str, &str); 2] = [BROWSER[0], ("authorization", "Basic YW5uOnNlY3JldA==")];
 
 /// Headers of a request that has passed an ingress and the activator.
 const PROXIED: [(&str, &str); 6] = [

@@ -13,7 +13,7 @@ use tests::support::*;
 /// Of `sésame:1`, made by Apache's `htpasswd -B`.
 const HASH: &str = "$2y$05$AIHsmM/07p8/9H0KKYyjrOoPChO7CzgRzMLU6MJnIL/8ikOZ4uIHe";
 
-fn basic(credentials: &str) -> String {
+pub(crate) fn basic(credentials: &str) -> String {
     format!("Basic {}", STANDARD.encode(credentials))
 }
 

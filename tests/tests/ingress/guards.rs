@@ -99,7 +99,7 @@ async fn requests_beyond_a_limit_wake_no_other_backend() {
 }
 
 /// A server that always responds with this status.
-async fn always(status: u16) -> std::net::SocketAddr {
+pub(crate) async fn always(status: u16) -> std::net::SocketAddr {
     wire::dual::app(move |_| async move {
         let mut reply = wire::dual::Reply::ok("");
         *reply.head.status_mut() = status.try_into().unwrap();
@@ -274,11 +274,57 @@ async fn an_invalid_access_check_never_leaves_its_route_open() {
         ("guard: {allow: 192.0.2.0/24}", "503 route_closed"),
         ("guards: null", "503 route_closed"),
         ("guards: {allow: 192.0.2.0/24}", "403 address_denied"),
-        ("guards: {alow: 127.0.0.0/8}", "403 address_denied"),
+        ("guards: {allow: 192.0.2.0/24}, typo: 1", "403 address_denied"),
+        ("guards: {alow: 127.0.0.0/8}", "503 route_closed"),
+        ("guards: {allow: 127.0.0.0/8}", "b"),
+        ("guards: {allow: 127.0.0.0/8, maxBodySize: big}", "b"),
+        ("guards: {allow: 192.0.2.0/33}", "503 route_closed"),
+        ("guards: {allow: 127.0.0.0/8}", "b"),
+        ("guards: {allow: 192.0.2.0/24}, typo: 1", "503 route_closed"),
+        ("guards: {responses: [{pathPrefix: /.*, status: 404}]}", "b"),
+        ("guards: {responses: [{pathPrefix: /.*, status: 404}], allow: 192.0.2.0/33}", "503 route_closed"),
+        ("guards: {}", "b"),
+        ("allow: 192.0.2.0/24", "503 route_closed"),
     ] {
         file.routes.splice(1.., [route(fields)]);
         ingress.apply(&file).await;
         assert_eq!(ingress.send("GET h/", &[]).await.source(), source, "{fields}");
         assert_eq!(ingress.send("GET other/", &[]).await.source(), "a");
+    }
+}
+
+#[tokio::test]
+async fn a_rule_shares_the_routes_counts_unless_it_sets_that_limit() {
+    let rule =
+        |path: &str, guards: &str| format!("{{matches: [{{path: /{path}}}], {guards} backends: [{{upstream: a}}]}}");
+    let own = "guards: {rateLimit: {requests: 2, per: 1h}},";
+    let rules = [rule("", ""), rule("upload", "guards: {maxBodySize: 1g},"), rule("login", own), rule("signup", own)];
+    let route = format!("{{name: n, {own} rules: [{}]}}", rules.join(", "));
+    let ingress = Ingress::start(&File::with(&[&route]).await, &[]).await;
+    let mut statuses = Vec::new();
+    for path in ["", "upload", "upload", "", "login", "login", "login", "signup"] {
+        statuses.push(ingress.send(&format!("GET h/{path}"), &[]).await.status);
+    }
+    assert_eq!(statuses, [200, 200, 429, 429, 200, 200, 429, 200]);
+}
+
+#[tokio::test]
+async fn a_rule_for_one_method_gets_its_preflights_and_exposes_headers_by_name() {
+    let cors = "cors: {allowOrigins: '*', allowMethods: put, exposeHeaders: '*', allowCredentials: true}";
+    let route = format!(
+        "{{name: n, guards: {{{cors}}}, rules: [{{matches: [{{method: PUT}}], backends: [{{upstream: a}}]}}]}}"
+    );
+    let ingress = Ingress::start(&File::with(&[&route]).await, &[]).await;
+    let asking = |method| [("origin", "https://o"), ("access-control-request-method", method)];
+    for (headers, source) in [
+        (&asking("PUT")[..], "204 cors_preflight"),
+        (&asking("DELETE"), "404 no_route"),
+        (&asking("PUT")[1..], "404 no_route"),
+    ] {
+        assert!(ingress.send_each_way("OPTIONS h/", headers).await.iter().all(|it| it.source() == source), "{source}");
+    }
+    for response in ingress.send_each_way("PUT h/", &[("origin", "https://o")]).await {
+        let exposed = response.header("access-control-expose-headers");
+        assert!(exposed.contains("x-app") && !exposed.contains('*'), "{exposed}");
     }
 }

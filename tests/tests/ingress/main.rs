@@ -1,9 +1,13 @@
 //! The activator program as an ingress, on the file platform.
 
 mod auth;
+mod bypass;
+mod client;
 mod edge;
+mod floods;
 mod guards;
 mod memory;
+mod nginx;
 mod paths;
 mod patterns;
 mod reload;

@@ -3,58 +3,17 @@
 //! `ZEROSCALE_TEST_FULL=1` sends 10,000 requests of each shape and judges the time of a refusal.
 //! `ZEROSCALE_TEST_CGROUP` names a cgroup to put the activator in.
 
-use crate::support::{File, Ingress, echo, pod, revision, upstream};
+use crate::auth::basic;
+use crate::floods::{self, Shape, http1, http2_readers, is_full_size, open, padded, upload};
+use crate::guards::{always, guarded};
+use crate::support::{File, Ingress, echo, encode, pod, revision, upstream};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
-use tests::support::local::processes::{cpu_time, peak_resident_bytes, resident_bytes};
-use tests::support::wire::frames::{self, END_STREAM, GET, PREFACE, fields, frame, kind};
-use tests::support::wire::h1;
+use tests::support::local::processes::{peak_resident_bytes, resident_bytes};
+use tests::support::wire::{h1, tls};
 use tests::support::*;
 use tokio::io::AsyncWriteExt;
-use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
-
-const STREAMS: u32 = 250;
-
-fn is_full_size() -> bool {
-    std::env::var_os("ZEROSCALE_TEST_FULL").is_some()
-}
-
-/// What each connection sends, and how many requests that is.
-struct Shape {
-    name: &'static str,
-    bytes: Vec<u8>,
-    requests: usize,
-}
-
-fn http1(name: &'static str, text: String) -> Shape {
-    Shape { name, bytes: text.into_bytes(), requests: 1 }
-}
-
-/// `stream` gives the frames of each stream.
-fn http2(name: &'static str, window: u32, stream: impl Fn(u32) -> Vec<u8>) -> Shape {
-    let settings = frame(kind::SETTINGS, 0, 0, &[&[0, 4], &window.to_be_bytes()[..]].concat());
-    let streams = (0..STREAMS).flat_map(|number| stream(2 * number + 1));
-    Shape {
-        name,
-        bytes: [PREFACE, &settings].concat().into_iter().chain(streams).collect(),
-        requests: STREAMS as usize,
-    }
-}
-
-fn head(method: &str, host: &str, path: &str) -> Vec<u8> {
-    fields(&[(":method", method), GET[1], (":authority", host), (":path", path)])
-}
-
-/// Sends what the socket takes before it would block for long.
-async fn open(to: SocketAddr, bytes: &[u8]) -> TcpStream {
-    let socket = TcpSocket::new_v4().unwrap();
-    // The kernel's memory is not what is measured, and the machine may have little.
-    socket.set_recv_buffer_size(4096).unwrap();
-    let mut client = socket.connect(to).await.unwrap();
-    let _ = timeout(Duration::from_secs(2), client.write_all(bytes)).await;
-    client
-}
 
 /// `fills_budget`: the requests wait, and together exceed the budget for that.
 async fn flood(shape: Shape, fills_budget: bool) {
@@ -75,23 +34,14 @@ async fn flood(shape: Shape, fills_budget: bool) {
     };
     let ingress = Ingress::start(&file, &[("ZEROSCALE_WORKERS", "2"), ("ZEROSCALE_INGRESS_HEADER_TIMEOUT", "0")]).await;
     let pid = ingress.process.pid();
-    if let Some(cgroup) = std::env::var_os("ZEROSCALE_TEST_CGROUP") {
-        std::fs::write(std::path::Path::new(&cgroup).join("cgroup.procs"), pid.to_string()).unwrap();
-    }
+    floods::confine(&ingress);
     let (before, mut clients) = (resident_bytes(pid).unwrap(), Vec::new());
     // A stalled HTTP/1 reader takes two descriptors, of which a process may have only 20,000.
     let most = if shape.name.starts_with("stalled HTTP/1") { 8500 } else { usize::MAX };
     for _ in 0..requests.min(most) / shape.requests {
         clients.push(open(ingress.http, &shape.bytes).await);
     }
-    // The activator has caught up once it stops working.
-    let mut busy = cpu_time(pid);
-    loop {
-        tokio::time::sleep(Duration::from_millis(300)).await;
-        if std::mem::replace(&mut busy, cpu_time(pid)) + Duration::from_millis(150) > busy {
-            break;
-        }
-    }
+    floods::caught_up(&ingress).await;
     let mut took = Duration::ZERO;
     if fills_budget {
         // Larger than any gap that the flood may have left.
@@ -101,10 +51,7 @@ async fn flood(shape: Shape, fills_budget: bool) {
         took = began.elapsed();
         assert_eq!(response.summary(), "503 held_bytes_full", "{}", shape.name);
     }
-    let mut waiting = h1::Conn::over(send(ingress.http, "GET / HTTP/1.1\r\nhost: other\r\n\r\n").await);
-    file.revisions[2] = revision("other", "hosts: [other]", &[pod(echo("other").await, 0).await]);
-    ingress.apply(&file).await;
-    assert_eq!(waiting.response().await.unwrap().status, 200, "{}", shape.name);
+    assert_eq!(wake_other(&ingress, &mut file).await, 200, "{}", shape.name);
     let (peak, of_sidecar) =
         (peak_resident_bytes(pid).expect("it runs"), peak_resident_bytes(sidecar.pid()).expect("it runs"));
     println!("{}: peak {} MiB, sidecar {} MiB, refused in {took:?}", shape.name, peak >> 20, of_sidecar >> 20);
@@ -112,12 +59,212 @@ async fn flood(shape: Shape, fills_budget: bool) {
     assert!(!is_full_size() || took < Duration::from_millis(100), "{}: refused in {took:?}", shape.name);
 }
 
-fn padded(bytes: usize) -> String {
-    format!("GET / HTTP/1.1\r\nhost: cold\r\nx-pad: {}\r\n\r\n", "a".repeat(bytes))
+/// Sends a request to the sleeping revision `other`, and then gives that a pod.
+async fn wake_other(ingress: &Ingress, file: &mut File) -> u16 {
+    let mut waiting = h1::Conn::over(send(ingress.http, &encode("GET other/", &[])).await);
+    file.revisions.retain(|revision| !revision.contains("default/other"));
+    file.revisions.push(revision("other", "hosts: [other]", &[pod(echo("other").await, 0).await]));
+    ingress.apply(file).await;
+    waiting.response().await.unwrap().status
 }
 
-fn upload(bytes: usize) -> String {
-    format!("PUT / HTTP/1.1\r\nhost: cold\r\ncontent-length: 999999\r\n\r\n{}", "a".repeat(bytes))
+/// A server that accepts connections and never responds.
+async fn silent() -> SocketAddr {
+    listen(|mut stream| async move { _ = tokio::io::copy(&mut stream, &mut tokio::io::sink()).await }).await
+}
+
+fn external_auth(host: &str, server: SocketAddr) -> String {
+    guarded(host, &format!("{{externalAuth: {{url: 'http://{server}/auth'}}}}"), "upstream: b")
+}
+
+const AUTH_ROUTES: usize = 20;
+
+/// Each shape with its number of connections at full size, and whether it needs the TLS port.
+fn all_shapes() -> Vec<(Shape, usize, bool)> {
+    let large = |host: &str| http1("stalled HTTP/1 readers", encode(&format!("GET {host}/large"), &[]));
+    let guess = encode("POST locked/", &[("authorization", &basic("ann:wrong")), ("content-length", "90000")]);
+    // A ClientHello of 65,000 bytes, of which three records of four arrive.
+    let record = |start: &[u8]| [&[22, 3, 1, 0x40, 0], start, &vec![0; 0x4000 - start.len()][..]].concat();
+    let hello = [record(&[1, 0, 0xfd, 0xe8]), record(&[]), record(&[])].concat();
+    let mut shapes = vec![
+        (http1("large heads", padded(200_000)), 300, false),
+        (http1("unfinished heads", padded(200_000).trim_end().into()), 300, false),
+        (http1("small unfinished heads", padded(7000).trim_end().into()), 1000, false),
+        (floods::indexed_headers(), 4, false),
+        (http1("pipelined input", padded(1) + &"a".repeat(90_000)), 300, false),
+        (large("plain"), 1000, false),
+        (large("plain"), 500, true),
+        (http2_readers("stalled HTTP/2 readers", "plain", "/large"), 12, false),
+        (http2_readers("stalled HTTP/2 readers of a sidecar", "warm", "/large"), 12, false),
+        (http2_readers("unread fixed responses", "fixed", "/"), 80, false),
+        (http1("uploads to a stalled app", upload("stuck", 900_000)), 300, false),
+        (http1("tunnels", encode("GET plain/tunnel", &[("connection", "upgrade"), ("upgrade", "echo")])), 500, false),
+        (http1("wrong passwords", guess + &"a".repeat(60_000)), 1000, false),
+        (Shape { name: "unfinished handshakes", bytes: hello, requests: 1 }, 1000, false),
+    ];
+    for number in 0..4 {
+        let host = format!("cold{number}");
+        shapes.push((http1("HTTP/1 uploads", upload(&host, 90_000)), 500, false));
+        shapes.push((floods::http2_uploads(&host), 4, false));
+    }
+    for number in 0..AUTH_ROUTES {
+        let target = if number % 4 == 0 { format!("/?q={}", "a".repeat(6000)) } else { "/".into() };
+        let cookie = format!("s={}", "a".repeat(if number % 4 == 0 { 1 } else { 4000 }));
+        shapes.push((floods::auth_waits(&format!("auth{number}"), &target, &cookie), 4, false));
+    }
+    shapes
+}
+
+/// At full size the limit is the default one, for a cgroup of 256 MiB. Otherwise it is a quarter of that, like the flood.
+async fn flood_with_all_shapes(order: impl FnOnce(&mut Vec<usize>)) {
+    let _cpu = cpu::reserve();
+    plumbing::net::fds::raise().unwrap();
+    let (divisor, limit) = if is_full_size() { (1, "") } else { (4, "44") };
+    let app = crate::stalls::app().await;
+    let stuck = listen(|stream| async move { (std::future::pending::<()>().await, stream).0 }).await;
+    let sidecar = SidecarProcess::start(app, &[("CONTAINER_CONCURRENCY", "0"), ("ZEROSCALE_APP_PROTOCOL", "http1")]);
+    let mut file = File {
+        listeners: vec!["{port: SECOND, certificates: [{certificate: pair.crt, key: pair.key}]}".into()],
+        upstreams: vec![upstream("a", &[app]), upstream("b", &[app]), upstream("stuck", &[stuck])],
+        routes: vec![
+            guarded("plain", "{}", "upstream: a"),
+            guarded("stuck", "{}", "upstream: stuck"),
+            guarded(
+                "fixed",
+                &format!("{{responses: [{{pathPrefix: /, body: {}}}]}}", "a".repeat(16_000)),
+                "upstream: a",
+            ),
+            guarded("locked", "{basicAuth: {file: users}}", "upstream: a"),
+            external_auth("healthy", always(200).await),
+        ],
+        revisions: vec![revision("warm", "hosts: [warm]", &[sidecar.main])],
+    };
+    for name in ["other", "cold", "cold0", "cold1", "cold2", "cold3"] {
+        file.revisions.push(revision(name, &format!("hosts: [{name}]"), &[]));
+    }
+    for number in 0..AUTH_ROUTES {
+        file.routes.push(external_auth(&format!("auth{number}"), silent().await));
+    }
+    let variables =
+        [("ZEROSCALE_WORKERS", "2"), ("ZEROSCALE_INGRESS_HEADER_TIMEOUT", "0"), ("ZEROSCALE_MEMORY_MIB_MAX", limit)];
+    let ingress = Ingress::start(&File::default(), &variables).await;
+    let connector = tls::connector(ingress.issue("pair", "plain").der());
+    let slow_hash = "ann:$2y$10$AIHsmM/07p8/9H0KKYyjrOoPChO7CzgRzMLU6MJnIL/8ikOZ4uIHe";
+    write_atomically(&ingress.files.snapshots.with_file_name("users"), slow_hash);
+    ingress.apply(&file).await;
+    floods::confine(&ingress);
+    let pid = ingress.process.pid();
+    let before = resident_bytes(pid).unwrap();
+
+    let shapes = all_shapes();
+    let counts = shapes.iter().map(|(_, connections, _)| connections / divisor).enumerate();
+    let mut turns: Vec<_> = counts.flat_map(|(index, count)| std::iter::repeat_n(index, count)).collect();
+    order(&mut turns);
+    let mut clients = tokio::task::JoinSet::new();
+    for index in turns {
+        let (shape, _, is_tls) = &shapes[index];
+        let to = if *is_tls || shape.bytes[0] == 22 { ingress.second } else { ingress.http };
+        let mut client = open(to, b"").await;
+        let (bytes, connector) = (shape.bytes.clone(), is_tls.then(|| connector.clone()));
+        clients.spawn(async move {
+            let _ = match connector {
+                Some(connector) => {
+                    connector.connect("plain".try_into().unwrap(), &mut client).await?.write_all(&bytes).await
+                }
+                None => client.write_all(&bytes).await,
+            };
+            drop(bytes);
+            std::future::pending::<std::io::Result<()>>().await
+        });
+    }
+    floods::caught_up(&ingress).await;
+
+    let used = ingress.metric("zeroscale_activator_memory_bytes").await as u64;
+    assert_eq!(wake_other(&ingress, &mut file).await, 200, "with {} KiB charged", used >> 10);
+    let healthy = ingress.send("GET healthy/", &[]).await;
+    assert_eq!(healthy.status, 200, "another auth server, with {} KiB charged: {healthy:?}", used >> 10);
+    let peak = peak_resident_bytes(pid).expect("it runs");
+    println!("all shapes: peak {} MiB, from {} MiB; {} MiB charged", peak >> 20, before >> 20, used >> 20);
+    assert!(peak - before < (220 << 20) / divisor as u64, "grew by {} MiB", (peak - before) >> 20);
+    let refusals = ingress.metric(r#"zeroscale_activator_refusals_total{reason="auth_unavailable""#).await;
+    assert!(refusals > 0.0, "the flood did not reach the limit");
+}
+
+#[tokio::test]
+async fn all_shapes_at_once() {
+    flood_with_all_shapes(|turns| fastrand::Rng::with_seed(1).shuffle(turns)).await;
+}
+
+#[tokio::test]
+async fn all_shapes_in_turn() {
+    flood_with_all_shapes(|_| {}).await;
+}
+
+#[tokio::test]
+async fn all_shapes_with_auth_first() {
+    flood_with_all_shapes(|turns| turns.reverse()).await;
+}
+
+#[tokio::test]
+async fn a_slow_auth_server_takes_one_part_of_the_memory_for_all_its_routes() {
+    let _cpu = cpu::reserve();
+    let server = silent().await;
+    let mut file = File::with(&[crate::support::ALL_TO_A, &external_auth("healthy", always(200).await)]).await;
+    file.routes.extend((0..AUTH_ROUTES).map(|number| external_auth(&format!("auth{number}"), server)));
+    let ingress = Ingress::start(&file, &[("ZEROSCALE_MEMORY_MIB_MAX", "32")]).await;
+    let mut clients = Vec::new();
+    for number in 0..AUTH_ROUTES {
+        clients.push(open(ingress.http, &floods::auth_waits(&format!("auth{number}"), "/", "a").bytes).await);
+    }
+    floods::caught_up(&ingress).await;
+    assert_eq!(ingress.send("GET auth0/", &[("cookie", "a")]).await.source(), "503 auth_unavailable");
+    let used = ingress.metric("zeroscale_activator_memory_bytes").await / f64::from(1 << 20);
+    assert!((7.0..12.0).contains(&used), "{used} MiB");
+    for host in ["healthy", "open"] {
+        assert!(ingress.send_each_way(&format!("GET {host}/"), &[]).await.iter().all(|it| it.status == 200), "{host}");
+    }
+}
+
+#[tokio::test]
+async fn a_queue_that_is_too_long_to_run_at_once_runs_in_batches() {
+    let _cpu = cpu::reserve();
+    plumbing::net::fds::raise().unwrap();
+    let mut file = File { revisions: vec![revision("r", "hosts: [r]", &[])], ..File::default() };
+    let ingress = Ingress::start(&file, &[("ZEROSCALE_MEMORY_MIB_MAX", "16")]).await;
+    let mut clients = Vec::new();
+    for _ in 0..2000 {
+        clients.push(h1::Conn::over(send(ingress.http, &encode("GET r/", &[])).await));
+    }
+    ingress.until(async || ingress.metric("zeroscale_activator_held_requests").await == 2000.0).await;
+    file.revisions[0] = revision("r", "hosts: [r]", &[pod(echo("r").await, 0).await]);
+    ingress.apply(&file).await;
+    for mut client in clients {
+        assert_eq!(client.response().await.unwrap().status, 200);
+    }
+}
+
+#[tokio::test]
+async fn idle_connections_cannot_use_up_the_limit() {
+    let _cpu = cpu::reserve();
+    plumbing::net::fds::raise().unwrap();
+    let file = File::with(&[crate::support::ALL_TO_A]).await;
+    let ingress = Ingress::start(&file, &[("ZEROSCALE_MEMORY_MIB_MAX", "16")]).await;
+    let mut clients = Vec::new();
+    // With these, connections take nearly three fifths of the limit.
+    for _ in 0..690 {
+        clients.push(wire::frames::open(ingress.http, &[]).await.unwrap());
+    }
+    for _ in 0..500 {
+        let mut late = h1::Conn::over(send(ingress.http, &encode("GET h/", &[])).await);
+        let response = late.response().await.unwrap();
+        assert_eq!(response.status, 200);
+        if response.field("connection") == "close" {
+            let mut silent = send(ingress.http, "").await;
+            return assert!(read_to_end(&mut silent).await.1);
+        }
+        clients.push(late.stream);
+    }
+    panic!("every connection may stay open");
 }
 
 #[tokio::test]
@@ -132,18 +279,12 @@ async fn unfinished_heads() {
 
 #[tokio::test]
 async fn indexed_http2_headers() {
-    let shape = http2("indexed headers", 65_535, |stream| {
-        // The first stream puts a long header into the table, and the others repeat its index.
-        let mut pad = if stream == 1 { fields(&[("x-pad", &"a".repeat(4000))]) } else { vec![0xbe; 250] };
-        pad[0] |= if stream == 1 { 0x40 } else { 0 };
-        frames::head(stream, END_STREAM, &[head("GET", "cold", "/"), pad].concat())
-    });
-    flood(shape, true).await;
+    flood(floods::indexed_headers(), true).await;
 }
 
 #[tokio::test]
 async fn http1_uploads() {
-    flood(http1("HTTP/1 uploads", upload(90_000)), true).await;
+    flood(http1("HTTP/1 uploads", upload("cold", 90_000)), true).await;
 }
 
 #[tokio::test]
@@ -160,11 +301,7 @@ async fn pipelined_input() {
 
 #[tokio::test]
 async fn http2_uploads() {
-    let shape = http2("HTTP/2 uploads", 65_535, |stream| {
-        let data = frame(kind::DATA, 0, stream, &[0; 16_000]).repeat(4);
-        [frames::head(stream, 0, &head("PUT", "cold", "/")), data].concat()
-    });
-    flood(shape, true).await;
+    flood(floods::http2_uploads("cold"), true).await;
 }
 
 #[tokio::test]
@@ -177,7 +314,7 @@ async fn stalled_http2_readers() {
     for (name, host) in
         [("stalled HTTP/2 readers, HTTP/1 upstream", "plain"), ("stalled HTTP/2 readers, sidecar", "warm")]
     {
-        flood(http2(name, 0, |stream| frames::head(stream, END_STREAM, &head("GET", host, "/large"))), false).await;
+        flood(http2_readers(name, host, "/large"), false).await;
     }
 }
 

@@ -124,10 +124,14 @@ impl From<h1::Response> for Response {
     }
 }
 
+/// A loopback address for one test, so that no other takes its ports before its server does.
+pub(crate) fn own_address() -> Ipv4Addr {
+    Ipv4Addr::new(127, fastrand::u8(100..200), fastrand::u8(..), fastrand::u8(1..255))
+}
+
 impl Ingress {
     pub(crate) async fn start(file: &File, variables: &[(&str, &str)]) -> Ingress {
-        // An address of its own, so that no other test takes the ports before the activator does.
-        let ip = Ipv4Addr::new(127, fastrand::u8(100..200), fastrand::u8(..), fastrand::u8(1..255));
+        let ip = own_address();
         // Below the range from which the kernel assigns the activator's other ports.
         let [http, second] = [1997, 1998].map(|port| SocketAddr::from((ip, port)));
         let (files, bind) = (PlatformFiles::default(), ip.to_string());
@@ -153,6 +157,14 @@ impl Ingress {
             h1::fetch(self.http, request.as_bytes()).await.is_ok_and(|response| response.status == 303)
         })
         .await;
+    }
+
+    /// Writes a certificate for `host` as `NAME.crt`, and its key as `NAME.key`. Returns the certificate.
+    pub(crate) fn issue(&self, name: &str, host: &str) -> rcgen::Certificate {
+        let pair = rcgen::generate_simple_self_signed([host.to_owned()]).unwrap();
+        write_atomically(&self.files.folder.path().join(format!("{name}.crt")), &pair.cert.pem());
+        write_atomically(&self.files.folder.path().join(format!("{name}.key")), &pair.signing_key.serialize_pem());
+        pair.cert
     }
 
     pub(crate) async fn until(&self, holds: impl AsyncFn() -> bool) {

@@ -5,10 +5,7 @@ use tests::support::*;
 
 /// Writes `NAME.crt` and `NAME.key`, and the certificate again as `trusted`.
 fn issue(ingress: &Ingress, name: &str, host: &str, trusted: &str) {
-    let (pair, folder) = (rcgen::generate_simple_self_signed([host.to_owned()]).unwrap(), ingress.files.folder.path());
-    write_atomically(&folder.join(trusted), &pair.cert.pem());
-    write_atomically(&folder.join(format!("{name}.crt")), &pair.cert.pem());
-    write_atomically(&folder.join(format!("{name}.key")), &pair.signing_key.serialize_pem());
+    write_atomically(&ingress.files.folder.path().join(trusted), &ingress.issue(name, host).pem());
 }
 
 /// The body and the HTTP version, if the server presents the `trusted` certificate.

@@ -4,6 +4,7 @@ pub mod dual;
 pub mod frames;
 pub mod h1;
 pub mod h2c;
+pub mod tls;
 
 use std::time::Duration;
 

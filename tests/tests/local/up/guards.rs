@@ -61,3 +61,50 @@ fn check_judges_a_list_of_ingresses_from_a_file_or_a_pipe() {
         }
     }
 }
+
+#[tokio::test]
+async fn an_edit_that_is_refused_still_takes_access_away() {
+    let guarded = |key: &str, guards: &str| {
+        let mut service = service("a", &python("serve(listen(), lambda _: (200, 'a'))"));
+        service["metadata"]["annotations"] = json!({format!("zeroscale.dev/{key}"): guards});
+        service.to_string()
+    };
+    let (valid, users) = (guarded("guards", "{basicAuth: {file: users}, allow: 127.0.0.0/8}"), "ann:{PLAIN}one\n");
+    let file = File::with(&valid);
+    let save_users = |text: &str| write_atomically(&file.folder.path().join("users"), text);
+    save_users(users);
+    let instance = file.up("").await;
+    let becomes = async |summary: &str, case: &str| {
+        let request = b"GET / HTTP/1.1\r\nhost: a.localhost\r\nauthorization: Basic YW5uOm9uZQ==\r\n\r\n";
+        let fetch = async || wire::h1::fetch(instance.address, request).await.unwrap().summary();
+        poll(3 * TIMEOUT, fetch, |got| got.trim() == summary).await.expect(case);
+    };
+    let with_other_error = |text: &str| format!("{text}\n---\n{{kind: Servise}}");
+    for (edit, new_users, summary) in [
+        (valid.clone(), "", "503 route_closed"),
+        (valid.clone(), "not a hash", "503 route_closed"),
+        (valid.replace("/8", "/33"), users, "503 route_closed"),
+        (guarded("guard", "allow: 192.0.2.1"), users, "503 route_closed"),
+        (with_other_error(&valid.replace("127.", "10.")), users, "403 address_denied"),
+        ("{ not YAML".to_owned(), "bob:{PLAIN}two\n", "401 unauthorized"),
+    ] {
+        becomes("200", &edit).await;
+        file.save(&edit);
+        save_users(new_users);
+        becomes(summary, &edit).await;
+        save_users(users);
+        file.save(&valid);
+    }
+    becomes("200", "the last edit is undone").await;
+}
+
+#[test]
+fn check_takes_the_last_of_a_repeated_annotation_as_helm_does() {
+    let text = "apiVersion: networking.k8s.io/v1\nkind: Ingress\nmetadata:\n  name: web\n  annotations:\n\
+        \x20   nginx.ingress.kubernetes.io/denylist-source-range: nobody\n\
+        \x20   nginx.ingress.kubernetes.io/denylist-source-range: 192.0.2.1\n\
+        spec: {defaultBackend: {service: {name: web, port: {number: 80}}}}\n";
+    let file = File::with(text);
+    let output = zeroscale(["check", file.path.to_str().unwrap()]).unwrap().output().unwrap();
+    assert!(String::from_utf8(output.stdout).unwrap().contains("web: served as written"));
+}
