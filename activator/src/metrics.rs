@@ -1,8 +1,9 @@
 //! The activator's metric names, and their handles made once.
 
-use http::StatusCode;
+use http::{Response, StatusCode};
 use metrics::{Counter, Gauge, Histogram, counter, gauge, histogram};
-use plumbing::internal::memory;
+use plumbing::body::Body;
+use plumbing::internal::{memory, refusal_with_code};
 use plumbing::message::reason::{LocalReason, Reason};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -151,8 +152,10 @@ impl Metrics {
         self.refusals[reason as usize].increment(1);
     }
 
-    pub(crate) fn refused_with(&self, code: Code) {
+    /// Counts a refusal, and builds its response.
+    pub(crate) fn refuse_with(&self, code: Code, text: &'static str) -> Response<Body> {
         self.coded[code as usize].increment(1);
+        refusal_with_code(code.name(), code.status(), text)
     }
 }
 

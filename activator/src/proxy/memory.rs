@@ -2,7 +2,6 @@
 //! of floods: see `docs/design/connections.md`.
 
 use super::context::{InboundRequest, Session};
-use super::reject;
 use crate::metrics::Code;
 use crate::revision::Revision;
 use http::Response;
@@ -60,7 +59,8 @@ pub(super) fn of_auth(request: &InboundRequest, calls_server: bool) -> usize {
 
 #[cold]
 pub(super) fn refuse(session: &Session) -> Response<Body> {
-    let mut response = reject::coded(session, Code::MemoryFull, "no memory is left for this service's requests");
+    let text = "no memory is left for this service's requests";
+    let mut response = session.activator.shared.metrics.refuse_with(Code::MemoryFull, text);
     response.headers_mut().insert(RETRY_AFTER, 1.into());
     response
 }

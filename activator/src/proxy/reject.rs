@@ -8,7 +8,7 @@ use crate::revision::Revision;
 use http::header::CONNECTION;
 use http::{HeaderValue, Response, StatusCode};
 use plumbing::body::Body;
-use plumbing::internal::{BODY_TIMEOUT, Upload, body_timeout_response, refusal_with_code};
+use plumbing::internal::{BODY_TIMEOUT, Upload, body_timeout_response};
 use plumbing::message::reason::Reason;
 use plumbing::server::refuse::Refusal;
 use std::borrow::Cow;
@@ -52,8 +52,7 @@ pub(super) fn response(activator: &Activator, revision: Option<&Revision>, mut r
 /// Counts a refusal that has no [`Reason`], and builds its response.
 #[cold]
 pub(super) fn coded(session: &Session, code: Code, text: &'static str) -> Response<Body> {
-    session.activator.shared.metrics.refused_with(code);
-    refusal_with_code(code.name(), code.status(), text)
+    session.activator.shared.metrics.refuse_with(code, text)
 }
 
 /// Closes the connection, so that the rest of the body need not be read.
