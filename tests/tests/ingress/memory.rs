@@ -116,7 +116,8 @@ fn all_shapes() -> Vec<(Shape, usize, bool)> {
 }
 
 /// At full size the limit is the default one, for a cgroup of 256 MiB. Otherwise it is a quarter of that, like the flood.
-async fn flood_with_all_shapes(order: impl FnOnce(&mut Vec<usize>)) {
+/// Some requests must be refused with `reason`.
+async fn flood_to_the_limit(shapes: &[(Shape, usize, bool)], reason: &str, order: impl FnOnce(&mut Vec<usize>)) {
     let _cpu = cpu::reserve();
     plumbing::net::fds::raise().unwrap();
     let (divisor, limit) = if is_full_size() { (1, "") } else { (4, "44") };
@@ -156,7 +157,6 @@ async fn flood_with_all_shapes(order: impl FnOnce(&mut Vec<usize>)) {
     let pid = ingress.process.pid();
     let before = resident_bytes(pid).unwrap();
 
-    let shapes = all_shapes();
     let counts = shapes.iter().map(|(_, connections, _)| connections / divisor).enumerate();
     let mut turns: Vec<_> = counts.flat_map(|(index, count)| std::iter::repeat_n(index, count)).collect();
     order(&mut turns);
@@ -184,25 +184,36 @@ async fn flood_with_all_shapes(order: impl FnOnce(&mut Vec<usize>)) {
     let healthy = ingress.send("GET healthy/", &[]).await;
     assert_eq!(healthy.status, 200, "another auth server, with {} KiB charged: {healthy:?}", used >> 10);
     let peak = peak_resident_bytes(pid).expect("it runs");
-    println!("all shapes: peak {} MiB, from {} MiB; {} MiB charged", peak >> 20, before >> 20, used >> 20);
+    println!("peak {} MiB, from {} MiB; {} MiB charged", peak >> 20, before >> 20, used >> 20);
     assert!(peak - before < (220 << 20) / divisor as u64, "grew by {} MiB", (peak - before) >> 20);
-    let refusals = ingress.metric(r#"zeroscale_activator_refusals_total{reason="auth_unavailable""#).await;
+    let refusals = ingress.metric(&format!(r#"zeroscale_activator_refusals_total{{reason="{reason}""#)).await;
     assert!(refusals > 0.0, "the flood did not reach the limit");
 }
 
 #[tokio::test]
 async fn all_shapes_at_once() {
-    flood_with_all_shapes(|turns| fastrand::Rng::with_seed(1).shuffle(turns)).await;
+    flood_to_the_limit(&all_shapes(), "auth_unavailable", |turns| fastrand::Rng::with_seed(1).shuffle(turns)).await;
 }
 
 #[tokio::test]
 async fn all_shapes_in_turn() {
-    flood_with_all_shapes(|_| {}).await;
+    flood_to_the_limit(&all_shapes(), "auth_unavailable", |_| {}).await;
 }
 
 #[tokio::test]
 async fn all_shapes_with_auth_first() {
-    flood_with_all_shapes(|turns| turns.reverse()).await;
+    flood_to_the_limit(&all_shapes(), "auth_unavailable", |turns| turns.reverse()).await;
+}
+
+#[tokio::test]
+async fn uploads_to_a_stalled_app() {
+    flood_to_the_limit(&[(http1("uploads", upload("stuck", 200_000)), 6000, false)], "memory_full", |_| {}).await;
+}
+
+#[tokio::test]
+async fn pipelined_input_for_a_stalled_app() {
+    let bytes = encode("GET stuck/", &[]) + &"a".repeat(90_000);
+    flood_to_the_limit(&[(http1("pipelined input", bytes), 6000, false)], "memory_full", |_| {}).await;
 }
 
 #[tokio::test]
@@ -265,6 +276,23 @@ async fn idle_connections_cannot_use_up_the_limit() {
         clients.push(late.stream);
     }
     panic!("every connection may stay open");
+}
+
+#[tokio::test]
+async fn http2_connections_pay_for_the_streams_that_they_once_had() {
+    let _cpu = cpu::reserve();
+    let fixed = format!("{{responses: [{{pathPrefix: /, body: {}}}]}}", "a".repeat(16_000));
+    let file = File::with(&[&guarded("fixed", &fixed, "upstream: a")]).await;
+    let ingress = Ingress::start(&file, &[("ZEROSCALE_WORKERS", "2"), ("ZEROSCALE_MEMORY_MIB_MAX", "44")]).await;
+    let pid = ingress.process.pid();
+    let (before, mut clients) = (resident_bytes(pid).unwrap(), Vec::new());
+    let shape = http2_readers("unread fixed responses", "fixed", "/");
+    for _ in 0..700 {
+        clients.push(open(ingress.http, &shape.bytes).await);
+    }
+    floods::caught_up(&ingress).await;
+    let growth = peak_resident_bytes(pid).expect("it runs") - before;
+    assert!(growth < 55 << 20, "grew by {} MiB", growth >> 20);
 }
 
 #[tokio::test]

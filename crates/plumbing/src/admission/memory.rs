@@ -36,6 +36,13 @@ const HTTP2_BYTES: usize = 12 << 10;
 /// The state of an HTTP/2 stream whose response waits for the client's window.
 const STREAM_BYTES: usize = 3 << 10;
 
+/// What a connection keeps for each stream that was open at the same time as the others.
+const STREAM_SLOT_BYTES: usize = 512;
+/// The slots that [`HTTP2_BYTES`] covers.
+const FREE_STREAM_SLOTS: usize = 16;
+/// The buffer that a head was read into, and the one for the input after it.
+const READ_AHEAD_BYTES: usize = 48 << 10;
+
 /// The largest maximum with which a budget's sums cannot overflow.
 const UNLIMITED: usize = usize::MAX / 16;
 
@@ -101,6 +108,39 @@ impl Connection {
         } else {
             Room::Free
         }
+    }
+}
+
+/// Pays for the stream tables of a client's HTTP/2 connection, which stay at their largest size.
+pub(crate) struct StreamSlots(Charge<&'static Budget>);
+
+impl StreamSlots {
+    pub(crate) fn new() -> StreamSlots {
+        StreamSlots(Charge::new(&CONNECTIONS))
+    }
+
+    /// Pays for `slots` in all. False if the process cannot hold them.
+    #[inline]
+    pub(crate) fn cover(&mut self, slots: usize) -> bool {
+        let bytes = slots.saturating_sub(FREE_STREAM_SLOTS) * STREAM_SLOT_BYTES;
+        bytes <= self.0.amount() || self.0.resize(bytes)
+    }
+}
+
+/// Pays for HTTP/1 input that was read before anything asked for it. It has no fields, because every connection has
+/// room for one.
+pub(crate) struct ReadAhead(());
+
+impl ReadAhead {
+    /// `None` if there is no memory.
+    pub(crate) fn new() -> Option<ReadAhead> {
+        PROCESS.take(READ_AHEAD_BYTES).then(|| ReadAhead(()))
+    }
+}
+
+impl Drop for ReadAhead {
+    fn drop(&mut self) {
+        PROCESS.give(READ_AHEAD_BYTES);
     }
 }
 

@@ -41,12 +41,15 @@ pub(super) fn ingresses(random: &mut Rng) -> Vec<Ingress> {
 
 fn ingress(random: &mut Rng) -> Ingress {
     let rules: Vec<_> = (0..pick(random, &[0, 1, 1, 1, 1, 1, 1, 1, 1, 2])).map(|_| rule(random)).collect();
+    // ingress-nginx treats a target that equals the path specially.
+    let first_path = rules.first().and_then(|(_, paths)| paths.first()).map(|(path, _)| *path);
+    let same_as_path = first_path.filter(|path| PATHS.contains(path) && random.bool());
     Ingress {
         namespace: pick(random, &NAMESPACES),
         has_auth: random.u8(..5) < 2,
         has_body_size: random.bool(),
         use_regex: random.u8(..10) == 0,
-        rewrite_target: (random.u8(..5) == 0).then(|| pick(random, &TARGETS)),
+        rewrite_target: (random.u8(..5) == 0).then(|| same_as_path.unwrap_or_else(|| pick(random, &TARGETS))),
         has_default_backend: rules.is_empty() || random.u8(..8) == 0,
         rules,
     }

@@ -2,6 +2,7 @@
 
 use super::buffers;
 use super::limits::{BUFFER_BYTES, HELD_READ_BYTES};
+use crate::admission::memory::ReadAhead;
 use crate::net::socket::Socket;
 use bytes::{BufMut, BytesMut};
 use std::future::Future;
@@ -23,7 +24,11 @@ pub(super) struct Inbox {
     held_read: u16,
     /// Nothing was read since [`Inbox::shrink`].
     is_shrunk: bool,
+    read_ahead: Option<ReadAhead>,
 }
+
+/// The unread input that a request's own charge covers.
+const FREE_UNREAD_BYTES: usize = 4 << 10;
 
 impl Inbox {
     /// Reads once; 0 at the end. The buffer is borrowed only when there is
@@ -65,6 +70,20 @@ impl Inbox {
         self.class > 0
     }
 
+    /// Keeps the reads small while nothing consumes the input, and pays for what has piled up. False if there is no
+    /// memory to read more.
+    #[inline]
+    pub(super) fn may_read_ahead(&mut self) -> bool {
+        self.class = 0;
+        if self.bytes.len() <= FREE_UNREAD_BYTES || self.is_held() {
+            return true;
+        }
+        if self.read_ahead.is_none() {
+            self.read_ahead = ReadAhead::new();
+        }
+        self.read_ahead.is_some()
+    }
+
     /// Returns the size of the next read.
     #[inline]
     fn reserve_read(&mut self) -> usize {
@@ -93,6 +112,8 @@ impl Inbox {
             self.limit_reads(Some(0));
         }
         self.shrink();
+        // The queue pays for the bytes of a held request.
+        self.read_ahead = None;
         self.bytes.len()
     }
 
@@ -108,6 +129,7 @@ impl Inbox {
         if self.bytes.is_empty() {
             buffers::give(std::mem::take(&mut self.bytes));
             self.bytes = buffers::take(self.class);
+            self.read_ahead = None;
         } else {
             // An unfinished head or line: it has to stay in one piece.
             self.bytes.reserve(BUFFER_BYTES[self.class].max(self.bytes.len()));
@@ -116,8 +138,9 @@ impl Inbox {
 
     /// Returns an empty buffer to the pool.
     fn release(&mut self) {
-        if self.bytes.is_empty() && self.bytes.capacity() > 0 {
+        if self.bytes.is_empty() {
             buffers::give(std::mem::take(&mut self.bytes));
+            self.read_ahead = None;
         }
     }
 

@@ -321,9 +321,10 @@ impl State {
             // The body's reader is applying backpressure. Leave input in the socket, for larger
             // reads later.
             let busy = self.reader.is_none() && self.body_polled && !self.decoder.is_done();
+            let is_unpaid = self.reader.is_none() && !busy && !self.inbox.may_read_ahead();
             let ahead =
                 if self.inbox.is_held() && self.reader.is_none() { HELD_READ_BYTES } else { READ_AHEAD_BYTES_MAX };
-            if busy || self.inbox.bytes.len() >= ahead {
+            if busy || is_unpaid || self.inbox.bytes.len() >= ahead {
                 return Poll::Ready(Seen::Doubt(Doubt::Backlog { ended: false }));
             }
             if self.poll_fill(cx).is_pending() {

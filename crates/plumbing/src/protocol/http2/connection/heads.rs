@@ -116,7 +116,8 @@ impl Connection {
             return self.idle_frame();
         }
         self.last_theirs = id;
-        if self.ids.len() >= self.limits.streams_max as usize {
+        let slots = self.streams.len() - self.free.len() + 1;
+        if self.ids.len() >= self.limits.streams_max as usize || !self.slots_charge.cover(slots) {
             self.say_reset(id, Reason::REFUSED_STREAM);
             return self.idle_frame();
         }

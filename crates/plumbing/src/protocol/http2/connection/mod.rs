@@ -19,7 +19,7 @@ use super::message::RequestHead;
 use super::outbox::Outbox;
 use super::reason::{Error, Reason};
 use super::{RESPONSE_WINDOW_BYTES, RESPONSE_WINDOW_BYTES_MIN, STREAM_ERRORS_MAX, UNREAD_WINDOW_BYTES, WINDOW_BYTES};
-use crate::admission::memory::Unread;
+use crate::admission::memory::{StreamSlots, Unread};
 pub(super) use receive::Piece;
 use std::collections::{HashMap, VecDeque};
 use std::task::{Context, Waker};
@@ -108,6 +108,7 @@ pub(super) struct Connection {
     replies_bytes: usize,
     streams: Vec<Stream>,
     free: Vec<Key>,
+    slots_charge: StreamSlots,
     ids: HashMap<u32, Key, foldhash::fast::RandomState>,
     /// A direct-mapped cache of recent streams, which get most frames.
     recent: [Key; RECENT],
@@ -183,6 +184,7 @@ impl Connection {
             replies_bytes: 0,
             streams: Vec::new(),
             free: Vec::new(),
+            slots_charge: StreamSlots::new(),
             ids: HashMap::default(),
             recent: [0; RECENT],
             new: VecDeque::new(),
