@@ -107,6 +107,12 @@ pub(crate) fn knative_name(setting: &Setting) -> &'static str {
     [of_config, of_annotation].into_iter().find(|name| !name.is_empty()).unwrap_or(setting.name)
 }
 
+/// Formats with at most two decimals and no trailing zeros.
+pub(crate) fn number(number: f64) -> String {
+    let rounded = (number * 100.0).round() / 100.0;
+    if rounded == 0.0 { "0".to_owned() } else { rounded.to_string() }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

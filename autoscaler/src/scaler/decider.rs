@@ -127,7 +127,7 @@ impl Decider {
         let (ready, mut backlog) = (ready(&view), Backlog::new(&spec.windows));
         backlog.set_pods(&[], &view.pods);
         let dozing = doze::resumed(&view).map(|activity| ZeroState::restore(activity, Path::Activator, config.compat));
-        Decider {
+        let mut decider = Decider {
             serial: 0,
             collection: Collection::new(&spec.windows, silence(&view, config.silence), config.compat),
             silence: config.silence,
@@ -154,6 +154,23 @@ impl Decider {
             evaluations: None,
             view,
             id,
+        };
+        // Reaching an initial scale keeps one pod for a stable window already.
+        let pods = ready + starting(&decider.view);
+        if dozing.is_none() && (pods > 1 || decider.view.spec.scale.initial_scale == 0) {
+            decider.hold_pods(now);
+        }
+        decider
+    }
+
+    /// Keeps the ready and the starting pods for a stable window, as a panic does. Reporters reconnect one
+    /// by one, so the first decisions after a restart would take a busy revision for idle.
+    fn hold_pods(&mut self, now: Moment) {
+        let pods = i32::try_from(ready(&self.view) + starting(&self.view)).unwrap_or(i32::MAX);
+        if self.compat == Compat::Better && pods > 0 {
+            let saved = self.memory.save();
+            let held = SavedMemory { panic_since: Some(now), max_panic_pods: saved.max_panic_pods.max(pods), ..saved };
+            self.memory = Memory::restore(self.memory.delay(), &held, self.compat);
         }
     }
 
@@ -170,6 +187,10 @@ impl Decider {
             self.memory = Memory::restore(spec.scale.scale_down_delay, &saved.memory, self.compat);
             self.status = saved.status;
             self.ordered = saved.ordered;
+            // The saved state may be older than the order for these pods.
+            if starting(&self.view) > 0 {
+                self.hold_pods(now);
+            }
         }
     }
 

@@ -79,6 +79,36 @@ fn a_takeover_keeps_ready_and_starting_pods_for_one_stable_window() {
 }
 
 #[test]
+fn a_restart_without_state_keeps_ready_and_starting_pods_for_one_stable_window() {
+    for (ready, starting, held) in [(0, 1, 0.0), (1, 0, 0.0), (0, 20, 0.0), (0, 20, 5.0), (3, 20, 0.0), (3, 20, 9.0)] {
+        let mut spec = ServiceSpec { container_concurrency: 1, ..ServiceSpec::named("shop") };
+        spec.scale.initial_scale = 0;
+        spec.bounds.max_scale = 0;
+        let pod = |number| {
+            let state = if number < ready { PodState::Ready } else { PodState::Starting };
+            Pod::new(format!("shop-{number}").into(), ([127, 0, 0, 1], 1).into(), state, at(-5))
+        };
+        let pods = ready + starting;
+        let view = ServiceView { pods: (0..pods).map(pod).collect(), ..ServiceView::new(Arc::new(spec), at(-5)) };
+        let autoscaler = Autoscaler::new(Config::default());
+        autoscaler.apply(&Snapshot { revisions: [(id(), Arc::new(view))].into(), ..Snapshot::default() }, at(0));
+        let mut orders = Vec::new();
+        for second in 0..60 {
+            // A sidecar reports before the activator has reconnected.
+            let mut stats = vec![(id(), stat("shop-0", 0.0))];
+            if second >= 3 {
+                stats.push((id(), Stat { request_count: 0.0, ..stat("activator", held) }));
+            }
+            orders.extend(autoscaler.record_stats(&StatBatch { at: at(second), stats, poke: false }, at(second)));
+            autoscaler.tick();
+            autoscaler.evaluate_due(usize::MAX, at(second), |order| orders.push(order));
+        }
+        let fewest = orders.iter().map(|order| order.wanted).min();
+        assert_eq!(fewest, Some(pods), "{ready} ready, {starting} starting, {held} held");
+    }
+}
+
+#[test]
 fn a_burst_at_zero_needs_no_tick_unless_strict() {
     for (compat, expected) in [(Compat::Better, 6), (Compat::Strict, 1)] {
         let (autoscaler, recorder) = take_over(compat, Active::No(Idle::NoTraffic), 0, 0);

@@ -9,6 +9,7 @@ pub mod internal;
 pub mod load;
 pub mod model;
 mod plan;
+mod random;
 mod released;
 mod report;
 pub mod scenario;

@@ -2,8 +2,9 @@
 
 use crate::Simulation;
 use crate::load::{Demand, Load};
-use crate::scenario::{Hpa, NodeGroup, Pods, Policy, Requests, Setup};
+use crate::scenario::{Durations, Hpa, NodeGroup, Pods, Policy, Requests, Setup, Variation};
 use autoscaler::Autoscaler;
+use policy::internal::backlog::Profile;
 use policy::moment::Moment;
 use policy::revision::RevisionSpec;
 use policy::world::Order;
@@ -37,7 +38,17 @@ impl Scenario {
     /// # Errors
     /// A message that names the line and the key.
     pub fn parse(yaml: &str) -> Result<Scenario, String> {
-        let Setup { load, demand, requests, policy, service, pods, hpa, nodes, .. } = Setup::parse(yaml)?;
+        let Setup { load, demand, requests, policy, service, pods, hpa, nodes, variation, learned, .. } =
+            Setup::parse(yaml)?;
+        let unsupported = [
+            ("request-duration", variation.durations != Durations::Same),
+            ("pod-start", variation.starts.is_some()),
+            ("first-pod-start", variation.first_start.is_some()),
+            ("profile", learned != Profile::default()),
+        ];
+        if let Some((key, _)) = unsupported.iter().find(|(_, is_set)| *is_set) {
+            return Err(format!("scenario: {key}: a `Scenario` cannot hold this value; use `Plan`"));
+        }
         Ok(Scenario { load, demand, requests, policy, revision: (&*service).into(), pods, hpa, nodes })
     }
 }
@@ -58,6 +69,8 @@ impl<'a> Simulation<'a> {
             nodes,
             start_cpu: 0,
             doze_cost: 1.0,
+            variation: Variation::default(),
+            learned: Profile::default(),
         }))
     }
 }

@@ -54,6 +54,21 @@ fn the_same_input_gives_the_same_bytes() {
 }
 
 #[test]
+fn each_request_of_a_trace_keeps_its_own_duration() {
+    let folder = Folder::new();
+    let longest_wait = |rows: &str, more: &str| {
+        folder.write("t.csv", format!("time,path,duration_ms\n{rows}2026-05-04T09:31:00Z,/,10\n"));
+        let flags = "--set policy=fixed --set replicas=1 --set container-concurrency=1";
+        folder.runs(&format!("--trace t.csv {flags}{more}"))[0]["wait_max_seconds"].as_f64().unwrap()
+    };
+    let long_first = "2026-05-04T09:30:00.6Z,/,10\n2026-05-04T09:30:00.2Z,/,30000\n";
+    let long_last = "2026-05-04T09:30:00.6Z,/,30000\n2026-05-04T09:30:00.2Z,/,10\n";
+    assert_eq!(longest_wait(long_first, ""), 29.5);
+    assert_eq!(longest_wait(long_last, ""), 0.0);
+    assert_eq!(longest_wait(long_last, " --set request-duration=2s"), 1.5);
+}
+
+#[test]
 fn sweeps_run_every_combination() {
     let runs = Folder::new().runs("s.yaml --sweep min-scale=0,1 --sweep load.scale=1,2");
     let figures: Vec<_> =

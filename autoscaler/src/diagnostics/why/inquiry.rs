@@ -1,5 +1,6 @@
 //! Builds the explanation for one revision from a copy of its scaler state.
 
+use super::backlog::BacklogReport;
 use super::settings::{self, what};
 use super::{Change, Changes, Decision, Explanation, Inputs, Limit, Load, Refused, Why, Window};
 use crate::diagnostics::doze::DozeReport;
@@ -78,10 +79,19 @@ impl Inquiry {
         let mut records = self.history.newest_first();
         let (newest, before) = (records.next(), records.next());
         let gone = newest.is_some_and(|newest| now.since(newest.last) > down_after(beat));
-        // The forecast varies request load alone, so signals would make it wrong.
-        let changes = if self.signals.is_none() { self.changes(beat, now) } else { None };
+        // The forecast varies request load alone, and holds it constant, which neither signals nor a queue do.
+        // At `max-scale` a queue cannot change the count.
+        let max_scale = self.view.spec.bounds.max_scale;
+        let is_at_max = max_scale > 0 && self.ordered == Some(max_scale.unsigned_abs());
+        let is_predictable = self.signals.is_none() && (is_at_max || !self.backlog.has_queue());
+        let changes = if is_predictable { self.changes(beat, now) } else { None };
         let why = Why { inputs: Some(self.inputs(now)), undecided: gone, changes, ..self.head(now, now) };
-        Explanation { doze: DozeReport::of(&self.view, now), ..self.with_decisions(why, [before, newest, None]) }
+        let backlog = self.backlog.sizing.map(BacklogReport::new);
+        Explanation {
+            backlog,
+            doze: DozeReport::of(&self.view, now),
+            ..self.with_decisions(why, [before, newest, None])
+        }
     }
 
     /// Explains the decision in effect at a past time.
@@ -103,7 +113,7 @@ impl Inquiry {
         // Only the present profile is known.
         let profile = Some(self.backlog.profile().to_string()).filter(|text| !text.is_empty() && why.inputs.is_some());
         let why = Why { decision, before, after, ..why };
-        Explanation { why, signals, signals_before, signals_after, profile, doze: None }
+        Explanation { why, signals, signals_before, signals_after, profile, backlog: None, doze: None }
     }
 
     fn head(&self, at: Moment, now: Moment) -> Why {

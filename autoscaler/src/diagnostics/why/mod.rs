@@ -3,6 +3,7 @@
 //! | job | module |
 //! | --- | --- |
 //! | building the explanation, for now or a past time | `inquiry` |
+//! | the sum behind the pods for a backlog | `backlog` |
 //! | the setting behind each limit | `settings` |
 //! | suggestions for a mistyped name | `near` |
 //! | parsing and formatting times | [`time`] |
@@ -13,6 +14,7 @@
 //! decisions.
 
 pub mod api;
+mod backlog;
 pub(crate) mod inquiry;
 mod near;
 mod settings;
@@ -24,6 +26,7 @@ pub(crate) mod tests;
 
 use super::doze::DozeReport;
 use super::signals::SignalsReport;
+use backlog::BacklogReport;
 pub(crate) use near::near;
 use policy::moment::Moment;
 use serde::{Deserialize, Serialize};
@@ -51,6 +54,9 @@ pub struct Explanation {
     /// The learned request duration and start time, as `request=100ms,start=2s`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) profile: Option<String>,
+    /// Set while the windows hold a backlog; `None` for a past time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) backlog: Option<BacklogReport>,
     /// Set while a pod dozes; `None` for a past time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) doze: Option<DozeReport>,
@@ -58,7 +64,15 @@ pub struct Explanation {
 
 impl From<Why> for Explanation {
     fn from(why: Why) -> Explanation {
-        Explanation { why, signals: None, signals_before: None, signals_after: None, profile: None, doze: None }
+        Explanation {
+            why,
+            signals: None,
+            signals_before: None,
+            signals_after: None,
+            profile: None,
+            backlog: None,
+            doze: None,
+        }
     }
 }
 
@@ -83,7 +97,8 @@ pub struct Why {
     pub decision: Option<Decision>,
     /// True if the autoscaler was not running at that time; `decision` is then its last earlier one.
     pub undecided: bool,
-    /// The forecast; `None` for a past time, and for a revision with signals.
+    /// The forecast; `None` for a past time, for a revision with signals, and while requests wait below
+    /// `max-scale`.
     pub changes: Option<Changes>,
     /// The decision before `decision`.
     pub before: Option<Decision>,

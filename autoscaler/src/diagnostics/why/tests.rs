@@ -194,6 +194,26 @@ fn the_forecast_names_the_limit_at_either_bound() {
 }
 
 #[test]
+fn a_backlog_shows_its_sum_and_gets_no_forecast() {
+    let mut spec = spec(10, Metric::Concurrency);
+    spec.bounds.max_scale = 0;
+    let mut rig = Rig::new(&spec);
+    (0..100).for_each(|_| rig.feed(2.0, 20.0));
+    let text = |rig: &Rig| {
+        let now = second(rig.second) + Duration::from_millis(500);
+        super::words::explain(&rig.autoscaler.explanations("shop", None, now).unwrap(), &jiff::tz::TimeZone::UTC)
+    };
+    assert!(text(&rig).contains("what if") && !text(&rig).contains("backlog"), "{}", text(&rig));
+    rig.feed(110.0, 200.0);
+    rig.feed(210.0, 200.0);
+    let text = text(&rig);
+    for part in ["rate 200/s x duration 100 ms = 20 slots", "queue 200, and", "to drain it in 1.5 s", "work: 5 pods"] {
+        assert!(text.contains(part), "{part:?} is not in\n{text}");
+    }
+    assert!(!text.contains("what if"), "{text}");
+}
+
+#[test]
 fn inputs_are_the_windows_second_by_second() {
     let loads: Vec<f64> = (0..20).map(f64::from).collect();
     let why = Rig::fed(&spec(0, Metric::Concurrency), &loads).why();

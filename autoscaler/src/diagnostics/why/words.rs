@@ -3,7 +3,7 @@
 use super::time::clock;
 use super::{Change, Changes, Decision, Explanation, Inputs, Limit, Load, Setting, Why, Window};
 use crate::diagnostics::signals::SignalsReport;
-use crate::diagnostics::text::{self, Calculation, Rows, pods};
+use crate::diagnostics::text::{self, Calculation, Rows, number, pods};
 use jiff::tz::TimeZone;
 use policy::internal::backlog::Profile;
 use std::fmt::Write;
@@ -85,10 +85,13 @@ impl Block<'_> {
             self.rows
                 .add("dozing", &format!("since {}: {}", self.clock(self.why.now - doze.for_seconds), doze.summary));
         }
-        if let Some(Profile { request, start }) = self.whole.profile.as_deref().map(Profile::parse) {
-            let times = [("a request takes", request), ("a pod starts in", start)];
+        if let Some(Profile { request, start, longest }) = self.whole.profile.as_deref().map(Profile::parse) {
+            let times = [("a request takes", request), ("at times", longest), ("a pod starts in", start)];
             let known = times.into_iter().filter_map(|(what, time)| Some(format!("{what} {:?}", time?)));
             self.rows.add("learned", &Vec::from_iter(known).join(", "));
+        }
+        if let Some(backlog) = &self.whole.backlog {
+            self.rows.add("backlog", &backlog.lines().join("\n"));
         }
         let limits: String = decision.limits.iter().map(limit).collect();
         self.rows.add("limits", if limits.is_empty() { "none applied" } else { &limits });
@@ -228,12 +231,6 @@ fn limit(limit: &Limit) -> String {
         let _ = writeln!(lines, "  {name} = {value}\n  set by: {}", places.collect::<Vec<_>>().join(", "));
     }
     lines
-}
-
-/// Formats with at most two decimals and no trailing zeros.
-fn number(number: f64) -> String {
-    let rounded = (number * 100.0).round() / 100.0;
-    if rounded == 0.0 { "0".to_owned() } else { rounded.to_string() }
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use policy::active::{Active, Activity};
 use policy::collect::{Collection, SavedCollection};
 use policy::compat::Compat;
 use policy::decider::Status;
-use policy::internal::backlog::{Backlog, Current, Estimate, Work};
+use policy::internal::backlog::{Backlog, Check, Current, Estimate, UnderBacklog, Work};
 use policy::moment::Moment;
 use policy::reporters::{Reporters, SavedReporter, SavedReporters};
 use policy::revision::Aggregation;
@@ -90,8 +90,17 @@ struct Reporter {
 struct Queue {
     /// Past request-seconds and requests, new ones, and the requests in flight.
     estimate: [Number; 5],
-    /// The same of the backlog, and its request duration.
+    /// The same of the backlog, and its request duration or 0.
     during: Option<[Number; 3]>,
+    /// The expected duration, and the request-seconds and requests since. Release 0.2.0 lacks these four fields.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    check: Option<[Number; 3]>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    contradicted_for: Option<Number>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    earlier_peak: Option<Number>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    longest: Option<Number>,
     pods_report: bool,
     start: Option<Number>,
     starting_since: Option<i64>,
@@ -284,7 +293,7 @@ impl Reporter {
 impl Queue {
     fn of(backlog: &Backlog) -> Queue {
         let Backlog {
-            estimate: Estimate { past, new, in_flight, backlog: during },
+            estimate: Estimate { past, new, in_flight, longest, backlog: during },
             pods_report,
             start,
             starting_since,
@@ -293,12 +302,18 @@ impl Queue {
             current,
             burst_reported,
             last,
+            earlier_peak,
             needed,
             recent,
+            sizing: _,
         } = backlog;
         Queue {
             estimate: [past.seconds, past.requests, new.seconds, new.requests, *in_flight].map(Number),
-            during: during.map(|(work, duration)| [work.seconds, work.requests, duration].map(Number)),
+            during: during.map(|it| [it.work.seconds, it.work.requests, it.duration.unwrap_or(0.0)].map(Number)),
+            check: during.map(|it| [it.check.expected, it.check.work.seconds, it.check.work.requests].map(Number)),
+            contradicted_for: during.and_then(|it| it.contradicted_for).map(Number),
+            earlier_peak: earlier_peak.map(Number),
+            longest: longest.map(Number),
             pods_report: *pods_report,
             start: start.map(Number),
             starting_since: starting_since.map(Moment::unix_nanos),
@@ -316,12 +331,23 @@ impl Queue {
         let seconds =
             [Some(self.ready.1), self.evaluated, self.current.map(|current| current.0), self.burst_reported, self.last];
         seconds.into_iter().flatten().try_for_each(|at| second("backlog", at).map(drop))?;
-        let backlog = self
-            .during
-            .map(|[seconds, requests, duration]| (Work { seconds: seconds.0, requests: requests.0 }, duration.0));
+        let check = self.check.map(|[expected, seconds, requests]| Check {
+            expected: expected.0,
+            work: Work { seconds: seconds.0, requests: requests.0 },
+        });
+        let backlog = self.during.map(|[seconds, requests, duration]| {
+            let duration = (duration.0 > 0.0).then_some(duration.0);
+            UnderBacklog {
+                work: Work { seconds: seconds.0, requests: requests.0 },
+                duration,
+                check: check.unwrap_or(Check::new(duration)),
+                contradicted_for: self.contradicted_for.map(|seconds| seconds.0),
+            }
+        });
+        let longest = self.longest.map(|longest| longest.0);
         let work = |at: usize| Work { seconds: self.estimate[at].0, requests: self.estimate[at + 1].0 };
         Ok(Backlog {
-            estimate: Estimate { past: work(0), new: work(2), in_flight: self.estimate[4].0, backlog },
+            estimate: Estimate { past: work(0), new: work(2), in_flight: self.estimate[4].0, longest, backlog },
             pods_report: self.pods_report,
             start: self.start.map(|start| start.0),
             starting_since: self.starting_since.map(Moment::from_unix_nanos),
@@ -330,8 +356,10 @@ impl Queue {
             current: self.current.map(|(first, peak, has_paused)| Current { first, peak: peak.0, has_paused }),
             burst_reported: self.burst_reported,
             last: self.last,
+            earlier_peak: self.earlier_peak.map(|peak| peak.0),
             needed: empty.needed.with_values(&candidates("needed", self.needed)?),
             recent: empty.recent.with_values(&candidates("recent", self.recent)?),
+            sizing: None,
         })
     }
 }

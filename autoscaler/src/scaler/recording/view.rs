@@ -58,6 +58,8 @@ struct Spec {
     progress_deadline: Nanos,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     doze: Option<Nanos>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    wait_limit: Option<Nanos>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -202,6 +204,7 @@ impl Spec {
             retention: bounds.retention.into(),
             progress_deadline: bounds.progress_deadline.into(),
             doze: (!spec.doze.is_zero()).then(|| spec.doze.into()),
+            wait_limit: spec.wait_limit.map(Nanos::from),
         }
     }
 
@@ -242,6 +245,7 @@ impl Spec {
                 progress_deadline: self.progress_deadline.into(),
             },
             doze: self.doze.map(Duration::from).unwrap_or_default(),
+            wait_limit: self.wait_limit.map(Duration::from),
             // No decision reads the other settings.
             ..ServiceSpec::named("")
         }
@@ -349,6 +353,7 @@ mod tests {
             retention: Nanos(u64::MAX),
             progress_deadline: second,
             doze: Some(second),
+            wait_limit: Some(second),
         };
         let path = Some(RecordedPath { direct: true, since: 7 });
         let mut view = View { spec: Some(spec), path, ..View::default() }.view().unwrap();

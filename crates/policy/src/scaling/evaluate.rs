@@ -10,7 +10,7 @@ use crate::moment::Moment;
 use crate::overload::WishBounds;
 use crate::revision::{Bounds, ScaleSpec};
 use crate::scale::{self, Decision, Memory, Observed, Ready, Undecided};
-use crate::scaling::backlog::Backlog;
+use crate::scaling::backlog::{Backlog, Size};
 use crate::scaling::doze;
 use crate::signal::{Demand, Requests, Signals, Situation};
 use crate::zero::{ZeroInput, ZeroState, ZeroVerdict};
@@ -66,9 +66,9 @@ pub fn evaluate(
     compat: Compat,
     now: Moment,
 ) -> Evaluation {
-    let (observed, least) = observe(spec, inputs, &mut state, compat, now);
+    let (observed, size) = observe(spec, inputs, &mut state, compat, now);
     let overrides = Overrides { floor: inputs.floor, ceiling: None };
-    let decision = scale::decide_at_least(least, &spec.scale, &observed, &overrides, state.memory, now);
+    let decision = scale::decide_at_least(size, &spec.scale, &observed, &overrides, state.memory, now);
     conclude(decision, spec, (&spec.scale, spec.bounds), inputs, state, now)
 }
 
@@ -85,7 +85,7 @@ pub fn evaluate_with_signals(
 ) -> (Evaluation, Demand) {
     const NO_LOAD: Load = Load::Average { stable: 0.0, panic: 0.0 };
     let requests = signals.spec.requests;
-    let (mut observed, least) = observe(spec, inputs, &mut state, Compat::Better, now);
+    let (mut observed, size) = observe(spec, inputs, &mut state, Compat::Better, now);
     let reported = matches!(observed.load, Load::Average { stable, panic } if stable.is_finite() && panic.is_finite());
     if !reported {
         observed.load = NO_LOAD;
@@ -96,7 +96,7 @@ pub fn evaluate_with_signals(
     if requests != Requests::Scale {
         scale.panic_threshold = f64::INFINITY;
     }
-    let mut decision = scale::decide_at_least(least, &scale, &observed, &Overrides::NONE, state.memory, now);
+    let mut decision = scale::decide_at_least(size, &scale, &observed, &Overrides::NONE, state.memory, now);
     let max_pods = match requests {
         Requests::Scale => i32::MAX,
         Requests::Wake => 1,
@@ -128,14 +128,14 @@ pub fn evaluate_with_signals(
     (conclude(decision, spec, (&scale, bounds), inputs, state, now), demand)
 }
 
-/// Also returns the least pods for a panic.
+/// Also returns the least pods for a backlog.
 fn observe(
     spec: &ServiceSpec,
     inputs: &ScaleInputs,
     state: &mut ScalerState<'_>,
     compat: Compat,
     now: Moment,
-) -> (Observed, i32) {
+) -> (Observed, Size) {
     let ScalerState { collection, backlog, status, .. } = state;
     let (starting, size) = match compat {
         Compat::Strict => (0, None),
@@ -148,7 +148,7 @@ fn observe(
         load => load,
     };
     let bounds = size.map(|size| WishBounds { stable: size.most, panic: size.most });
-    (Observed { load, ready: Ready::Pods(inputs.ready), starting, bounds }, size.map_or(0, |size| size.least))
+    (Observed { load, ready: Ready::Pods(inputs.ready), starting, bounds }, size.unwrap_or_default())
 }
 
 /// Applies the bounds and scale-to-zero to a decision.

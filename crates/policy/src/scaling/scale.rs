@@ -10,6 +10,7 @@ use crate::limit::{LimitKind, Overrides, Steps};
 use crate::moment::Moment;
 use crate::overload::WishBounds;
 use crate::revision::ScaleSpec;
+use crate::scaling::backlog::Size;
 use crate::steady::Steady;
 use crate::window::DelayWindow;
 use std::time::Duration;
@@ -248,12 +249,12 @@ pub fn decide(
     memory: &mut Memory,
     now: Moment,
 ) -> Result<Decision, Undecided> {
-    decide_at_least(0, spec, seen, overrides, memory, now)
+    decide_at_least(Size::default(), spec, seen, overrides, memory, now)
 }
 
 /// Like [`decide`], but a panic orders at least the pods that a backlog needs.
 pub(crate) fn decide_at_least(
-    least: i32,
+    size: Size,
     spec: &ScaleSpec,
     seen: &Observed,
     overrides: &Overrides,
@@ -274,8 +275,10 @@ pub(crate) fn decide_at_least(
     let rates = Rates::new(spec, pods, if better { ready.saturating_add(seen.starting) } else { ready });
     let in_panic = memory.panic_since.is_some();
     // Up to the panic's own floor, that floor is the reason for the count.
-    let least = if in_panic && least > memory.max_panic_pods { least } else { 0 };
-    let by_stable = rates.limit(wish_stable, bounds.map(|bounds| (0, bounds.stable)), spec, memory.compat);
+    let least = if in_panic && size.least > memory.max_panic_pods { size.least } else { 0 };
+    let least_if_stable = if size.is_urgent && !in_panic { size.least } else { 0 };
+    let by_stable =
+        rates.limit(wish_stable, bounds.map(|bounds| (least_if_stable, bounds.stable)), spec, memory.compat);
     let by_panic = rates.limit(wish_panic, bounds.map(|bounds| (least, bounds.panic)), spec, memory.compat);
     let held = memory.after_panic.filter(|_| !in_panic).and_then(|held| after_panic(held, &by_stable, &by_panic));
     memory.after_panic = held;
@@ -285,8 +288,8 @@ pub(crate) fn decide_at_least(
     let mut desired = pods;
     if in_panic {
         // Pods that were ordered to drain a backlog are not kept for the panic.
-        let kept = bounds.map_or(i32::MAX, |bounds| bounds.panic);
-        memory.max_panic_pods = memory.max_panic_pods.min(kept).max(desired);
+        let most = bounds.map_or(i32::MAX, |bounds| bounds.panic);
+        memory.max_panic_pods = memory.max_panic_pods.min(most).max(desired);
         desired = steps.change(LimitKind::PanicFloor, desired, memory.max_panic_pods);
     } else if let Some(held) = held {
         desired = steps.change(LimitKind::AfterPanic, desired, held);

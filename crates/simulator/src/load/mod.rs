@@ -12,6 +12,7 @@ pub(crate) use unit::Unit;
 use crate::scenario::document::Document;
 use crate::scenario::values;
 use crate::text;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The longest run: 31 days.
@@ -37,6 +38,15 @@ pub struct Load {
     pub restarts: Vec<usize>,
 }
 
+/// A request of a trace.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct Sample {
+    /// The second of the run in which it arrives.
+    pub(crate) second: u32,
+    /// In seconds.
+    pub(crate) duration: f32,
+}
+
 /// The load as the user gave it. All runs of a sweep share it.
 #[derive(Debug)]
 pub(crate) struct Profile {
@@ -46,13 +56,15 @@ pub(crate) struct Profile {
     /// What a recording has measured.
     pub(crate) request_duration: Option<Duration>,
     pub(crate) pod_start: Option<Duration>,
+    /// The requests whose duration is known, in order of arrival.
+    pub(crate) durations: Arc<[Sample]>,
     /// How the input was interpreted.
     pub(crate) notes: Vec<String>,
 }
 
 impl Profile {
     fn new(values: Vec<f64>, unit: Unit) -> Profile {
-        Profile { values, unit, request_duration: None, pod_start: None, notes: Vec::new() }
+        Profile { values, unit, request_duration: None, pod_start: None, durations: Arc::default(), notes: Vec::new() }
     }
 
     /// Adds up the trace and the shapes. `fallback` is the unit of shapes alone, unless the scenario names one.

@@ -2,8 +2,9 @@
 
 use super::events::{EventKind, Events};
 use super::nodes::Nodes;
+use super::times::StartTimes;
 use super::{BEGINS, STEPS, State, elapsed, steps};
-use crate::scenario::{self, NodeGroup, PODS_MAX};
+use crate::scenario::{PODS_MAX, Setup};
 use policy::moment::Moment;
 use policy::world::PodName;
 use std::collections::{HashMap, HashSet};
@@ -49,8 +50,7 @@ pub(super) struct Counts {
 pub(super) struct Cluster {
     /// The current time.
     pub(super) step: u64,
-    /// Steps that a pod needs to start if it is bound now.
-    pub(super) pod_start: u64,
+    pub(super) starts: StartTimes,
     pod_stop: u64,
     /// The oldest first.
     pub(super) pods: Vec<Pod>,
@@ -71,14 +71,21 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    pub(super) fn new(pods: &scenario::Pods, group: Option<NodeGroup>) -> Cluster {
-        let nodes = group.map(|group| Nodes::new(group, pods.cpu_request));
+    pub(super) fn new(scenario: &Setup) -> Cluster {
+        let pods = &scenario.pods;
+        let nodes = scenario.nodes.map(|group| Nodes::new(group, pods.cpu_request));
         let mut cluster = Cluster { pod_stop: steps(pods.stop.as_secs_f64()), nodes, ..Cluster::default() };
         cluster.scale(pods.initial, &[]);
         for pod in &mut cluster.pods {
             pod.started = (BEGINS - INITIAL_AGE, BEGINS - INITIAL_AGE);
         }
-        Cluster { events: Events::default(), scale_changes: 0, pod_starts: 0, ..cluster }
+        Cluster {
+            starts: StartTimes::new(scenario),
+            events: Events::default(),
+            scale_changes: 0,
+            pod_starts: 0,
+            ..cluster
+        }
     }
 
     pub(super) fn now(&self) -> Moment {
@@ -207,8 +214,8 @@ impl Cluster {
                 pod.node = Some(node);
                 self.events.push(self.step, EventKind::PodBound(pod.number, node));
             }
-            (pod.phase, pod.until) = (Phase::Starting, self.step + self.pod_start);
-            pod.started = (now, now + elapsed(self.pod_start));
+            (pod.phase, pod.until) = (Phase::Starting, self.starts.ready_at(self.step));
+            pod.started = (now, now + elapsed(pod.until - self.step));
             self.pod_starts += 1;
         }
     }

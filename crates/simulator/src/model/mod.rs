@@ -5,12 +5,15 @@
 
 mod cluster;
 pub(crate) mod events;
+#[cfg(test)]
+mod fallback_tests;
 mod hpa;
 mod nodes;
 mod outcome;
 mod queue;
 #[cfg(test)]
 mod tests;
+mod times;
 mod traffic;
 #[cfg(test)]
 mod wake_tests;
@@ -73,8 +76,8 @@ impl<'a> Simulation<'a> {
         Simulation {
             step: 0,
             scaler,
-            cluster: Cluster::new(&scenario.pods, scenario.nodes),
-            traffic: Traffic::new(scenario.requests),
+            cluster: Cluster::new(&scenario),
+            traffic: Traffic::new(&scenario),
             meter: Meter::new(scenario.clone()),
             totals: Totals::default(),
             dozing_steps: 0,
@@ -97,7 +100,7 @@ impl<'a> Simulation<'a> {
         let second_begins = step.is_multiple_of(STEPS);
         cluster.step = *step;
         if second_begins {
-            cluster.pod_start = steps(second.start);
+            cluster.starts.usual = steps(second.start);
             let ended = traffic.take_second();
             meter.add(&ended, second.offered, cluster.counts.ready);
             if let Scaler::Zeroscale(zeroscale) = scaler {

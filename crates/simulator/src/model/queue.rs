@@ -7,10 +7,20 @@ pub(super) const EPSILON: f64 = 1e-6;
 
 #[derive(Debug, Default)]
 pub(super) struct Queue {
-    /// The step of arrival and the amount, which may be a fraction of a request.
-    batches: VecDeque<(u64, f64)>,
+    batches: VecDeque<Batch>,
     len: f64,
     waits: Waits,
+}
+
+/// Requests that arrived together and take the same time.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Batch {
+    /// The step of arrival.
+    pub(super) arrived: u64,
+    /// It may be a fraction of a request.
+    pub(super) amount: f64,
+    /// In steps.
+    pub(super) duration: f64,
 }
 
 /// What became of the requests.
@@ -27,33 +37,39 @@ impl Queue {
         self.len
     }
 
-    pub(super) fn push(&mut self, step: u64, amount: f64) {
-        self.waits.arrived += amount;
-        if amount > 0.0 {
-            self.batches.push_back((step, amount));
-            self.len += amount;
+    pub(super) fn oldest(&self) -> Option<Batch> {
+        self.batches.front().copied()
+    }
+
+    pub(super) fn push(&mut self, batch: Batch) {
+        self.waits.arrived += batch.amount;
+        if batch.amount > 0.0 {
+            self.batches.push_back(batch);
+            self.len += batch.amount;
         }
     }
 
-    /// Returns requests that have lost their pod.
-    pub(super) fn put_back(&mut self, step: u64, amount: f64) {
-        self.batches.push_front((self.batches.front().map_or(step, |(oldest, _)| *oldest), amount));
-        self.len += amount;
+    /// Returns requests that have lost their pod. They count as old as the oldest.
+    pub(super) fn put_back(&mut self, batch: Batch) {
+        self.batches.push_front(Batch { arrived: self.oldest().unwrap_or(batch).arrived, ..batch });
+        self.len += batch.amount;
     }
 
     /// Ends the wait of the oldest requests.
     pub(super) fn pop(&mut self, step: u64, mut amount: f64) {
-        while let Some((arrived, left)) = self.batches.front_mut() {
-            let taken = left.min(amount);
+        while let Some(batch) = self.batches.front_mut() {
+            let taken = batch.amount.min(amount);
             if taken > EPSILON {
-                let waited = (step - *arrived) as usize;
+                let waited = (step - batch.arrived) as usize;
                 if self.waits.histogram.len() <= waited {
                     self.waits.histogram.resize(waited + 1, 0.0);
                 }
                 self.waits.histogram[waited] += taken;
             }
-            (*left, self.len, amount) = (*left - taken, self.len - taken, amount - taken);
-            if *left > EPSILON {
+            batch.amount -= taken;
+            self.len -= taken;
+            amount -= taken;
+            if batch.amount > EPSILON {
                 return;
             }
             self.batches.pop_front();
@@ -63,14 +79,19 @@ impl Queue {
 
     /// Rejects the requests that have waited `limit` steps, and the newest ones beyond `held_max`.
     pub(super) fn reject(&mut self, step: u64, limit: u64, held_max: f64) {
-        while let Some(&(_, amount)) = self.batches.front().filter(|(arrived, _)| step - arrived >= limit) {
-            self.waits.rejected += amount;
-            self.pop(step, amount);
+        while let Some(batch) = self.oldest().filter(|batch| step - batch.arrived >= limit) {
+            self.waits.rejected += batch.amount;
+            self.pop(step, batch.amount);
         }
-        if let Some((_, newest)) = self.batches.back_mut() {
-            let excess = (self.len - held_max).clamp(0.0, *newest);
-            (*newest, self.len, self.waits.rejected) =
-                (*newest - excess, self.len - excess, self.waits.rejected + excess);
+        while let Some(newest) = self.batches.back_mut() {
+            let excess = (self.len - held_max).clamp(0.0, newest.amount);
+            newest.amount -= excess;
+            self.len -= excess;
+            self.waits.rejected += excess;
+            if newest.amount > 0.0 {
+                return;
+            }
+            self.batches.pop_back();
         }
     }
 

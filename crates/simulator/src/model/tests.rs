@@ -43,6 +43,59 @@ fn the_mean_wait_agrees_with_queueing_theory() {
     assert_ne!(run(&format!("{yaml}\nseed: 1")).summary, summary);
 }
 
+/// With any durations, the mean wait is λE[s²] / 2(1 − ρ).
+#[test]
+fn the_mean_wait_of_varying_durations_agrees_with_queueing_theory() {
+    for (durations, mean_square) in [("90% 500ms + 10% 5.5s", 3.25), ("1ms..2s", 4.0 / 3.0)] {
+        let yaml = format!(
+            "duration: 8h\npolicy: fixed\nreplicas: 1\ncontainer-concurrency: 1\nrequest-duration: {durations}\n\
+             arrivals: poisson\nload: {{unit: rps, constant: 0.5}}"
+        );
+        let wait = run(&yaml).summary.wait_mean_seconds;
+        assert!((wait / (mean_square / 2.0) - 1.0).abs() < 0.15, "{durations}: {wait} s");
+    }
+}
+
+#[test]
+fn varying_durations_keep_the_concurrency_at_any_rate() {
+    for durations in ["90% 5ms + 10% 200ms", "p50=20ms p99=200ms", "1s..3s"] {
+        for clients in ["open", "closed"] {
+            let yaml = format!(
+                "duration: 200\ninitial-pods: 5\nrequest-duration: {durations}\nclients: {clients}\nload: {{constant: 315}}"
+            );
+            assert_eq!(run(&yaml).timeline.last().unwrap().ready, 5, "{yaml}");
+        }
+    }
+}
+
+#[test]
+fn open_connections_hold_their_slots_to_the_end() {
+    let yaml = "duration: 2h\npolicy: fixed\nreplicas: 2\ncontainer-concurrency: 10\nrequest-duration: open\n\
+        load: {unit: rps, steps: {0: 1, 20: 0, 110m: 1, 111m: 0}}";
+    let Summary { requests, rejected_requests, .. } = run(yaml).summary;
+    assert_eq!((requests, rejected_requests), (80.0, 60.0));
+}
+
+#[test]
+fn starts_vary_and_all_wait_for_a_slow_first_one() {
+    let ready = |settings: &str| {
+        let yaml =
+            format!("duration: 1m\npolicy: fixed\nreplicas: 100\ninitial-pods: 0\n{settings}\nload: {{constant: 0}}");
+        Vec::from_iter(run(&yaml).timeline.iter().map(|state| state.ready))
+    };
+    let varied = ready("pod-start: 10s..20s");
+    assert!(varied[9] == 0 && (35..=65).contains(&varied[14]) && varied[20] == 100, "{varied:?}");
+    assert_eq!(ready("pod-start: 1s\nfirst-pod-start: 45s")[44..46], [0, 100]);
+}
+
+#[test]
+fn initial_pods_stay_for_the_load_that_is_there() {
+    for pods in 1..4 {
+        let yaml = format!("duration: 50\ninitial-pods: {pods}\npod-start: 60s\nload: {{unit: rps, constant: 12}}");
+        assert!(run(&yaml).timeline.iter().all(|state| state.ready == pods), "{pods} pods");
+    }
+}
+
 #[test]
 fn requests_beyond_the_wait_limit_or_the_queue_are_rejected() {
     let yaml = "duration: 100s\npolicy: fixed\nreplicas: 0\nload: {unit: rps, steps: {0: 10, 10: 0}}\n";

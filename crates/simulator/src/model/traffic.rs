@@ -1,11 +1,12 @@
-//! Requests as amounts per step: how many arrive, wait and are served. The cost of a step does not
-//! depend on the request rate.
+//! Requests as amounts per step: how many arrive, wait and are served. The cost of a step is bounded at
+//! any request rate.
 
-use super::queue::Queue;
+use super::queue::{Batch, EPSILON, Queue};
+use super::times::RequestTimes;
 use super::{STEP_SECONDS, STEPS, steps};
-use crate::scenario::{Arrivals, Clients, Requests};
-use std::collections::VecDeque;
-use std::f64::consts::TAU;
+use crate::random::Random;
+use crate::scenario::{Arrivals, Clients, Requests, Setup};
+use std::collections::BTreeMap;
 
 /// A fluid below this many requests has drained.
 const DRAINED: f64 = 0.01;
@@ -27,32 +28,35 @@ pub(super) struct Sums {
 #[derive(Debug)]
 pub(super) struct Traffic {
     requests: Requests,
-    /// A request's duration and the wait limit, in steps.
+    /// The mean duration and the wait limit, in steps.
     duration: f64,
     wait_limit: u64,
+    times: RequestTimes,
     pub(super) queue: Queue,
     /// Requests at pods, and the steps at which they end.
     served: f64,
-    ending: VecDeque<(u64, f64)>,
+    ending: BTreeMap<u64, f64>,
     /// The load that must still accumulate before the next whole request.
     until_next: f64,
-    random: fastrand::Rng,
+    random: Random,
     /// The current second so far.
     pub(super) sums: Sums,
 }
 
 impl Traffic {
-    pub(super) fn new(requests: Requests) -> Traffic {
+    pub(super) fn new(scenario: &Setup) -> Traffic {
+        let requests = scenario.requests;
         let seed = if let Arrivals::Poisson(seed) = requests.arrivals { seed } else { 0 };
         Traffic {
             requests,
             duration: requests.duration * STEPS as f64,
             wait_limit: steps(requests.wait_limit.as_secs_f64()),
+            times: RequestTimes::new(scenario),
             queue: Queue::default(),
             served: 0.0,
-            ending: VecDeque::new(),
+            ending: BTreeMap::new(),
             until_next: 0.5,
-            random: fastrand::Rng::with_seed(seed),
+            random: Random::new(seed),
             sums: Sums::default(),
         }
     }
@@ -78,28 +82,13 @@ impl Traffic {
         } else {
             self.end_requests(step);
         }
-        // A request shorter than a step holds its slot for only a part of it.
-        let share = self.duration.min(1.0);
-        let free = (slots - self.served).max(0.0) / share;
-        let (arrived, started, abandoned) = match self.requests.clients {
-            Clients::Open => {
-                let arrived = self.arrivals(offered / self.duration);
-                (arrived, free.min(self.queue.len() + arrived), 0.0)
-            }
-            Clients::Closed => {
-                let unserved = (offered - self.served).max(0.0);
-                let started = free.min(unserved / share);
-                let change = started + (unserved - started * share) - self.queue.len();
-                (change.max(0.0), started, (-change).max(0.0))
-            }
+        let free = (slots - self.served).max(0.0);
+        let (arrived, started) = match self.requests.clients {
+            Clients::Open => (self.arrive(step, offered), self.start_waiting(step, free)),
+            Clients::Closed => self.serve_clients(step, offered, free),
         };
-        self.queue.push(step, arrived);
-        self.queue.pop(step, started + abandoned);
         self.queue.reject(step, self.wait_limit, self.requests.held_max);
-        self.served += started * share;
-        if !is_fluid && started > 0.0 {
-            self.begin_requests(step, started);
-        } else if is_fluid && offered == 0.0 && self.inside() < DRAINED {
+        if is_fluid && offered == 0.0 && self.inside() < DRAINED {
             self.served = 0.0;
             self.queue.pop(step, f64::INFINITY);
         }
@@ -117,25 +106,75 @@ impl Traffic {
         if served >= self.served {
             self.queue.pop(step, served - self.served);
         } else {
-            self.queue.put_back(step, self.served - served);
+            self.queue.put_back(Batch { arrived: step, amount: self.served - served, duration: self.duration });
         }
         self.served = served;
     }
 
-    /// Splits the requests between the two steps around their end, which keeps their mean duration.
-    fn begin_requests(&mut self, step: u64, amount: f64) {
-        let (end, late) = (step + self.duration as u64, self.duration.fract());
+    /// Queues a step's arrivals and returns their number.
+    fn arrive(&mut self, step: u64, offered: f64) -> f64 {
+        let arrived = self.arrivals(offered / self.duration);
+        let group = self.times.group(arrived).unwrap_or(arrived);
+        let mut left = arrived;
+        while left > 0.0 {
+            let amount = group.min(left);
+            self.queue.push(Batch { arrived: step, amount, duration: self.times.next(step, amount) });
+            left -= amount;
+        }
+        arrived
+    }
+
+    /// Gives the free slots to the oldest requests, and returns how many started.
+    fn start_waiting(&mut self, step: u64, mut free: f64) -> f64 {
+        let mut started = 0.0;
+        while free > EPSILON
+            && let Some(Batch { amount, duration, .. }) = self.queue.oldest()
+        {
+            let amount = amount.min(free / slot_share(duration));
+            self.queue.pop(step, amount);
+            free -= self.begin_requests(step, amount, duration);
+            started += amount;
+        }
+        started
+    }
+
+    /// Gives the free slots to clients that send one request after the other. Returns the requests
+    /// that arrived, and those that started.
+    fn serve_clients(&mut self, step: u64, clients: f64, free: f64) -> (f64, f64) {
+        let unserved = (clients - self.served).max(0.0);
+        let admitted = free.min(unserved);
+        let group = self.times.group(admitted);
+        let (mut left, mut started) = (admitted, 0.0);
+        while left > EPSILON {
+            let duration = self.times.next(step, group.unwrap_or(left));
+            let fitting = left / slot_share(duration);
+            let amount = group.map_or(fitting, |group| group.min(fitting));
+            left -= self.begin_requests(step, amount, duration);
+            started += amount;
+        }
+        let change = started + (unserved - admitted) - self.queue.len();
+        let (arrived, abandoned) = (change.max(0.0), (-change).max(0.0));
+        self.queue.push(Batch { arrived: step, amount: arrived, duration: self.duration });
+        self.queue.pop(step, started + abandoned);
+        (arrived, started)
+    }
+
+    /// Returns the slots that the requests take in this step. They are split between the two steps
+    /// around their end, which keeps their mean duration.
+    fn begin_requests(&mut self, step: u64, amount: f64, duration: f64) -> f64 {
+        let (end, late) = (step + duration as u64, duration.fract());
         for (end, amount) in [(end, amount * (1.0 - late)), (end + 1, amount * late)] {
-            match self.ending.back_mut() {
-                Some((last, sum)) if *last == end => *sum += amount,
-                _ if end > step && amount > 0.0 => self.ending.push_back((end, amount)),
-                _ => {}
+            if end > step && amount > 0.0 && self.requests.arrivals != Arrivals::Fluid {
+                *self.ending.entry(end).or_default() += amount;
             }
         }
+        let slots = amount * slot_share(duration);
+        self.served += slots;
+        slots
     }
 
     fn end_requests(&mut self, step: u64) {
-        if let Some((_, amount)) = self.ending.pop_front_if(|(end, _)| *end <= step) {
+        if let Some(amount) = self.ending.remove(&step) {
             self.served = if self.ending.is_empty() { 0.0 } else { (self.served - amount).max(0.0) };
         }
     }
@@ -149,23 +188,21 @@ impl Traffic {
                 self.until_next += arrived - mean;
                 arrived
             }
-            Arrivals::Poisson(_) if mean > POISSON_MAX => {
-                let normal = (2.0 * self.exponential()).sqrt() * (TAU * self.random.f64()).cos();
-                (mean + normal * mean.sqrt()).round().max(0.0)
-            }
+            Arrivals::Poisson(_) if mean > POISSON_MAX => (mean + self.random.normal() * mean.sqrt()).round().max(0.0),
             Arrivals::Poisson(_) => {
                 let mut arrived = 0.0;
                 self.until_next -= mean;
                 while self.until_next < 0.0 {
-                    self.until_next += self.exponential();
+                    self.until_next += self.random.exponential();
                     arrived += 1.0;
                 }
                 arrived
             }
         }
     }
+}
 
-    fn exponential(&mut self) -> f64 {
-        -(1.0 - self.random.f64()).ln()
-    }
+/// A request shorter than a step holds its slot for only a part of it.
+fn slot_share(duration: f64) -> f64 {
+    duration.min(1.0)
 }

@@ -25,11 +25,18 @@ fn a_backlog_gets_the_pods_that_its_work_needs() {
     for (kind, settings, steps, most, last, waiting) in [
         ("slow start", app(10, "100ms", "15s"), known("240s: 200"), 10, 3, 1.3),
         ("no history", app(10, "100ms", "2s"), "0s: 0, 240s: 200".into(), 10, 3, 1.3),
-        ("slow start without history", app(10, "100ms", "15s"), "0s: 0, 241s: 200".into(), 10, 3, 1.3),
+        ("slow start without history", app(10, "100ms", "15s"), "0s: 0, 241s: 200".into(), 60, 3, 1.3),
         ("no limit", app(0, "50ms", "15s"), known("240s: 500"), 2, 1, 1.3),
         ("rps", app(10, "20ms", "15s") + ", metric: rps", known("240s: 500"), 4, 4, 1.3),
         ("step while awake", app(10, "100ms", "15s"), "0s: 1, 240s: 400".into(), 18, 6, 1.3),
-        ("burst that the ready pod clears", app(10, "100ms", "15s"), "0s: 1, 240s: 300, 242s: 1".into(), 1, 1, 1.3),
+        (
+            "burst that the ready pod clears",
+            app(10, "100ms", "15s") + ", initial-pods: 1, profile: {start: 15s}",
+            "0s: 1, 240s: 300, 242s: 1".into(),
+            1,
+            1,
+            1.3,
+        ),
         ("long jobs", app(1, "60s", "5s"), "0s: 1, 1s: 0, 280s: 20, 282s: 0".into(), 58, 58, 1.3),
         ("long jobs without history", app(1, "100s", "5s"), "0s: 0, 240s: 20, 242s: 0".into(), 58, 58, 1.6),
         ("closed loop", closed(app(10, "100ms", "15s")), "0s: 1, 70s: 0, 240s: 100".into(), 15, 15, 1.3),
@@ -65,7 +72,19 @@ fn a_wake_up_with_history_stays_within_four_times_the_need() {
 }
 
 #[test]
-fn pods_for_a_backlog_go_when_it_has_drained_or_its_arrivals_have_stopped() {
+fn a_start_of_a_minute_stays_within_four_times_the_need() {
+    for (limit, rate) in [(1, 1), (1, 20), (4, 10), (10, 3), (10, 100)] {
+        for history in ["0s: 0", "0s: 0.1, 70s: 0"] {
+            let need = (f64::from(rate * 2) / (0.7 * f64::from(limit))).ceil() as u32;
+            let peak =
+                run(&app(limit, "2s", "60s"), &format!("{history}, 200s: {rate}"), "zeroscale").summary.peak_pods;
+            assert!(peak <= 4 * need, "limit {limit}, {rate} a second after {history}: {peak} pods for {need}");
+        }
+    }
+}
+
+#[test]
+fn pods_for_a_backlog_go_when_it_has_drained_but_for_those_that_its_arrivals_needed() {
     let wanted = |start, steps: &str| {
         let outcome = run(&app(10, "100ms", start), &format!("{HISTORY}, {steps}"), "zeroscale");
         Vec::from_iter(outcome.timeline.iter().map(|state| (state.wanted, state.ready)))
@@ -73,7 +92,8 @@ fn pods_for_a_backlog_go_when_it_has_drained_or_its_arrivals_have_stopped() {
     let drained = wanted("15s", "240s: 200");
     assert_eq!((drained[250].0, drained[272].0), (9, 4));
     let spike = wanted("30s", "150s: 1, 240s: 400, 246s: 1");
-    assert!(spike[245].0 > 10 && spike[240..].iter().all(|(_, ready)| *ready <= 3), "{:?}", &spike[240..]);
+    // 400 requests/s need 6 pods, which stay in case the spike comes back.
+    assert!(spike[245].0 > 10 && spike[240..].iter().all(|(_, ready)| *ready <= 8), "{:?}", &spike[240..]);
 }
 
 #[test]

@@ -232,6 +232,7 @@ impl Zeroscale {
         let view = ServiceView {
             pods: cluster.pods.iter().map(pod).collect(),
             path: self.path,
+            profile: self.scenario.learned,
             ..ServiceView::new(self.scenario.service.clone(), self.path_since)
         };
         let revisions = BTreeMap::from([(self.id.clone(), Arc::new(view))]);

@@ -10,20 +10,24 @@ const MINUTE: usize = 60;
 /// not depend on the policy, so that an overshoot does not pass for a saving.
 pub(super) fn pods(scenario: &Setup) -> u32 {
     let (seconds, scale) = (&scenario.load.seconds, &scenario.service.scale);
+    let open_share = scenario.variation.durations.open_share();
     let (mut sum, mut busiest) = (0.0, 0.0_f64);
+    let (mut open, mut busiest_with_open) = (0.0, 0.0_f64);
+    let span = seconds.len().clamp(1, MINUTE) as f64;
     for (index, second) in seconds.iter().enumerate() {
         sum += second.offered - index.checked_sub(MINUTE).map_or(0.0, |earlier| seconds[earlier].offered);
-        busiest = busiest.max(sum);
+        busiest = busiest.max(sum / span);
+        open += second.offered / scenario.requests.duration * open_share;
+        busiest_with_open = busiest_with_open.max(sum / span + open);
     }
-    let concurrency = busiest / seconds.len().clamp(1, MINUTE) as f64;
-    let millicores = concurrency * scenario.requests.cores * 1000.0;
+    let millicores = busiest * scenario.requests.cores * 1000.0;
     let needed = match (scenario.pods.cpu_target, scale.metric) {
         (Some(ResourceTarget::Utilization(percent)), _) => {
             millicores / (scenario.pods.cpu_request as f64 * f64::from(percent) / 100.0)
         }
         (Some(ResourceTarget::AverageValue(each)), _) => millicores / each as f64,
-        (None, Metric::Rps) => concurrency / scenario.requests.duration / scale.target,
-        (None, Metric::Concurrency) => concurrency / scale.target,
+        (None, Metric::Rps) => busiest / scenario.requests.duration / scale.target,
+        (None, Metric::Concurrency) => busiest_with_open / scale.target,
     };
     let most = Some(scenario.service.bounds.max_scale.unsigned_abs()).filter(|most| *most > 0).unwrap_or(u32::MAX);
     // The sum has rounding errors.

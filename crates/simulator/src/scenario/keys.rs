@@ -1,13 +1,13 @@
 //! The keys of a scenario. `*` stands for a time or a list index.
 
-use policy::internal::settings::{ALL, Setting, WAIT_LIMIT};
+use policy::internal::settings::{ALL, Setting};
 use std::sync::LazyLock;
 
 static KEYS: LazyLock<Vec<&str>> = LazyLock::new(|| settings().map(|it| it.name).chain(OWN.iter().copied()).collect());
 
 /// The settings of a service that the model has a use for.
 pub(super) fn settings() -> impl Iterator<Item = &'static &'static Setting> {
-    ALL.iter().filter(|setting| setting.decides || ***setting == WAIT_LIMIT)
+    ALL.iter().filter(|setting| setting.decides)
 }
 
 const OWN: &[&str] = &[
@@ -21,6 +21,7 @@ const OWN: &[&str] = &[
     // The app.
     "initial-pods",
     "pod-start",
+    "first-pod-start",
     "pod-start-cpu",
     "pod-stop",
     "doze-cost",
@@ -30,6 +31,8 @@ const OWN: &[&str] = &[
     "clients",
     "arrivals",
     "seed",
+    "profile.request",
+    "profile.start",
     "load.unit",
     "load.scale",
     "load.constant",

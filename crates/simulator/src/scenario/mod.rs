@@ -1,5 +1,6 @@
 //! The settings of one run, and how they are read from a scenario file.
 
+mod distribution;
 pub(crate) mod document;
 mod keys;
 pub(crate) mod manifest;
@@ -10,12 +11,14 @@ mod tests;
 pub(crate) mod values;
 
 pub use crate::released::Scenario;
+pub(crate) use distribution::Distribution;
 
-use crate::load::{Demand, Load};
+use crate::load::{Demand, Load, Sample};
 use policy::collect::Silence;
 use policy::compat::Compat;
 use policy::hpa;
 use policy::internal::ServiceSpec;
+use policy::internal::backlog::Profile;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -46,6 +49,41 @@ pub(crate) struct Setup {
     pub(crate) start_cpu: i64,
     /// What a dozing pod costs, as a share of a running one.
     pub(crate) doze_cost: f64,
+    pub(crate) variation: Variation,
+    /// What the autoscaler has learned before the run.
+    pub(crate) learned: Profile,
+}
+
+/// How requests and starts differ from their means.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Variation {
+    pub(crate) durations: Durations,
+    /// `None` if the load's seconds give the start time.
+    pub(crate) starts: Option<Distribution>,
+    /// The time that the first pod takes, if it differs.
+    pub(crate) first_start: Option<Duration>,
+    pub(crate) seed: u64,
+}
+
+/// Where each request's duration comes from.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) enum Durations {
+    /// All take [`Requests::duration`].
+    #[default]
+    Same,
+    Drawn(Distribution),
+    /// Never empty.
+    Traced(Arc<[Sample]>),
+}
+
+impl Durations {
+    /// The share of the requests that are connections which stay open.
+    pub(crate) fn open_share(&self) -> f64 {
+        match self {
+            Durations::Drawn(distribution) => distribution.open_share(),
+            Durations::Same | Durations::Traced(_) => 0.0,
+        }
+    }
 }
 
 /// What decides the number of pods.

@@ -2,9 +2,11 @@
 
 use super::document::Document;
 use super::values::{self, choice, count, cpu, duration, whole_seconds};
-use super::{Arrivals, Clients, NodeGroup, PODS_MAX, Pods, Policy, Requests, Setup, scaling};
+use super::{
+    Arrivals, Clients, Distribution, Durations, NodeGroup, PODS_MAX, Pods, Policy, Requests, Setup, Variation, scaling,
+};
 use crate::load::{Demand, Load, Profile, Second};
-use policy::internal::ServiceSpec;
+use policy::internal::{ServiceSpec, backlog};
 use std::time::Duration;
 
 const NODES_MAX: u32 = 5000;
@@ -31,7 +33,12 @@ impl Setup {
     pub(crate) fn read(document: &Document, profile: &Profile) -> Result<Setup, String> {
         let demand = profile.unit.demand();
         let scaling::Scaling { policy, revision, cpu_target, hpa } = scaling::read(document)?;
-        let requests = requests(document, profile, &revision, cpu_target.is_some())?;
+        let seed = document.or("seed", 0, count(0, u32::MAX))?.into();
+        let (requests, durations) = requests(document, profile, &revision, seed)?;
+        if cpu_target.is_some() && demand != Demand::Cpu && !document.has("cpu-per-request") {
+            let problem = "missing; `metric: cpu` needs the CPU time of a request, such as 20ms, or a load in cores";
+            return Err(document.error("cpu-per-request", problem));
+        }
         let at_least = revision.bounds.min_scale.unsigned_abs();
         let initial = match policy {
             Policy::Zeroscale { .. } => at_least,
@@ -45,8 +52,8 @@ impl Setup {
             cpu_request: document.or("cpu-request", 1000, cpu(1, CPU_MAX))?,
             cpu_target,
         };
-        let start = profile.pod_start.unwrap_or(2 * SECOND);
-        let start = document.or("pod-start", start, duration(Duration::ZERO, HOUR))?.as_secs_f64();
+        let starts = starts(document, profile)?;
+        let start = starts.mean();
         let factor = document.or("load.scale", 1.0, values::number(0.0, 1e6))? * requests.concurrency_per(demand);
         let load = Load {
             name: document.or("name", String::new(), values::text)?,
@@ -59,39 +66,92 @@ impl Setup {
             return Err(document.error("pod-start-cpu", "needs nodes.cpu, which the starting pods share"));
         }
         let doze_cost = document.or("doze-cost", DOZE_COST, values::fraction)?;
-        Ok(Setup { load, demand, requests, policy, service: revision.into(), pods, hpa, nodes, start_cpu, doze_cost })
+        let variation = Variation {
+            durations,
+            starts: starts.varies().then_some(starts),
+            first_start: document.get("first-pod-start", duration(Duration::ZERO, HOUR))?,
+            seed,
+        };
+        let learned = backlog::Profile {
+            request: document.get("profile.request", duration(Duration::from_micros(1), DAY))?,
+            start: document.get("profile.start", duration(Duration::from_micros(1), DAY))?,
+            ..backlog::Profile::default()
+        };
+        let service = revision.into();
+        Ok(Setup {
+            load,
+            demand,
+            requests,
+            policy,
+            service,
+            pods,
+            hpa,
+            nodes,
+            start_cpu,
+            doze_cost,
+            variation,
+            learned,
+        })
     }
+}
+
+fn starts(document: &Document, profile: &Profile) -> Result<Distribution, String> {
+    let default = Distribution::fixed(profile.pod_start.unwrap_or(2 * SECOND));
+    let starts = document.or("pod-start", default, Distribution::parser(Duration::ZERO, HOUR))?;
+    if starts.open_share() > 0.0 {
+        return Err(document.error("pod-start", "`open` is only for request-duration"));
+    }
+    Ok(starts)
 }
 
 fn requests(
     document: &Document,
     profile: &Profile,
     service: &ServiceSpec,
-    scales_on_cpu: bool,
-) -> Result<Requests, String> {
+    seed: u64,
+) -> Result<(Requests, Durations), String> {
     let demand = profile.unit.demand();
-    let at_pod = profile.request_duration.unwrap_or(100 * MILLISECOND);
-    let at_pod = document.or("request-duration", at_pod, duration(MILLISECOND, HOUR))?;
-    let cpu_time = document.get("cpu-per-request", duration(Duration::from_micros(1), DAY))?;
-    if scales_on_cpu && demand != Demand::Cpu && cpu_time.is_none() {
-        let problem = "missing; `metric: cpu` needs the CPU time of a request, such as 20ms, or a load in cores";
-        return Err(document.error("cpu-per-request", problem));
-    }
     let clients =
         document.or("clients", Clients::Open, choice(&[("open", Clients::Open), ("closed", Clients::Closed)]))?;
     if clients == Clients::Closed && demand != Demand::Concurrency {
         return Err(document.error("clients", "`closed` needs a load whose unit is concurrency"));
     }
-    let poisson = Arrivals::Poisson(document.or("seed", 0, count(0, u32::MAX))?.into());
-    let arrivals = [("even", Arrivals::Even), ("poisson", poisson), ("fluid", Arrivals::Fluid)];
-    Ok(Requests {
-        duration: at_pod.as_secs_f64(),
-        cores: cpu_time.unwrap_or(at_pod).div_duration_f64(at_pod),
+    let arrivals = [("even", Arrivals::Even), ("poisson", Arrivals::Poisson(seed)), ("fluid", Arrivals::Fluid)];
+    let arrivals = document.or("arrivals", Arrivals::Even, choice(&arrivals))?;
+    let (mean, durations) = durations(document, profile, arrivals)?;
+    let cpu_time = document.get("cpu-per-request", duration(Duration::from_micros(1), DAY))?;
+    let requests = Requests {
+        duration: mean,
+        cores: cpu_time.map_or(1.0, |time| time.as_secs_f64() / mean),
         clients,
-        arrivals: document.or("arrivals", Arrivals::Even, choice(&arrivals))?,
+        arrivals,
         wait_limit: service.wait_limit.unwrap_or(DAY),
         held_max: document.or("held-max", 10_000, count(0, u32::MAX))?.into(),
-    })
+    };
+    Ok((requests, durations))
+}
+
+/// The requests' mean duration in seconds, and where each gets its own.
+fn durations(document: &Document, profile: &Profile, arrivals: Arrivals) -> Result<(f64, Durations), String> {
+    const KEY: &str = "request-duration";
+    let Some(given) = document.get(KEY, Distribution::parser(MILLISECOND, HOUR))? else {
+        let mean = profile.request_duration.unwrap_or(100 * MILLISECOND).as_secs_f64();
+        let is_traced = !profile.durations.is_empty() && arrivals != Arrivals::Fluid;
+        return Ok((mean, if is_traced { Durations::Traced(profile.durations.clone()) } else { Durations::Same }));
+    };
+    if !given.varies() {
+        return Ok((given.mean(), Durations::Same));
+    }
+    if arrivals == Arrivals::Fluid {
+        return Err(document.error(KEY, "must be a single time with `arrivals: fluid`, which has its own distribution"));
+    }
+    if given.open_share() > 0.0 && profile.unit.demand() != Demand::Rps {
+        return Err(document.error(KEY, "`open` needs a load that counts requests, such as `unit: rps`"));
+    }
+    if given.open_share() > 0.0 && document.has("cpu-per-request") {
+        return Err(document.error(KEY, "`open` cannot be combined with cpu-per-request"));
+    }
+    Ok((given.mean().max(MILLISECOND.as_secs_f64()), Durations::Drawn(given)))
 }
 
 fn nodes(document: &Document, pods: &Pods) -> Result<NodeGroup, String> {

@@ -27,6 +27,14 @@ fn shapes_add_up_and_rates_become_concurrency() {
 }
 
 #[test]
+fn the_released_scenario_refuses_what_it_cannot_hold() {
+    for setting in ["request-duration: 1s..2s", "pod-start: 1s..2s", "first-pod-start: 9s", "profile: {start: 1s}"] {
+        let error = Scenario::parse(&format!("{BASE}{setting}")).unwrap_err();
+        assert!(error.contains(setting.split(':').next().unwrap()), "{error}");
+    }
+}
+
+#[test]
 fn errors_name_the_line_and_the_key() {
     for (yaml, expected) in [
         ("windw: 6s", "scenario:3: windw: unknown key; did you mean `window`?"),
@@ -44,6 +52,11 @@ fn errors_name_the_line_and_the_key() {
         ("load.ramp:\n  soon: 1", "scenario:4: load.ramp.soon: `soon` is not a duration"),
         ("min-scale: 1\nminScale: 2", "scenario:4: min-scale: already set at scenario:3"),
         ("---\nmin-scale: 1", "scenario:4: a scenario is a single YAML document"),
+        ("request-duration: 50% 1s", "scenario:3: request-duration: the shares add up to 50%"),
+        ("request-duration: open", "scenario:3: request-duration: `open` needs a load that counts requests"),
+        ("request-duration: 1s..2s\narrivals: fluid", "scenario:3: request-duration: must be a single time"),
+        ("pod-start: open", "scenario:3: pod-start: `open` is only for request-duration"),
+        ("profile: {request: 0s}", "scenario:3: profile.request: `0s` is not between"),
         ("metric: cpu\nload.unit: rps", "scenario: cpu-per-request: missing"),
     ] {
         let error = Setup::parse(&format!("{BASE}{yaml}")).unwrap_err();

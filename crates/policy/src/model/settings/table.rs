@@ -208,7 +208,7 @@ table! {
         set: |spec, value| spec.stop_timeout = value.duration(),
     }
     WAIT_LIMIT {
-        name: "wait-limit", resource: "timeouts.wait", heading: "Requests", shared: true, decides: false,
+        name: "wait-limit", resource: "timeouts.wait", heading: "Requests", shared: true,
         help: "Longest time that a request is held waiting for a pod",
         // With a snapshot file, the activator's own limit applies.
         kind: Duration, range: STEP..=ANY, default: Text("300s"), except: &[(File, "0s")],

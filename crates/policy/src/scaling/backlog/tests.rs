@@ -9,7 +9,8 @@ fn at(second: i64) -> Moment {
 
 #[test]
 fn a_profile_survives_as_text_and_nonsense_is_ignored() {
-    let profile = Profile { request: Some(Duration::from_micros(1500)), start: Some(Duration::from_secs(95)) };
+    let profile =
+        Profile { request: Some(Duration::from_micros(1500)), start: Some(Duration::from_secs(95)), longest: None };
     assert_eq!(
         (profile.to_string(), Profile::parse(&profile.to_string())),
         ("request=1.5ms,start=1m35s".into(), profile)
@@ -25,6 +26,20 @@ fn a_profile_survives_as_text_and_nonsense_is_ignored() {
 }
 
 #[test]
+fn the_longest_duration_is_stored_until_it_has_faded() {
+    let stored = Profile::parse("request=100ms,start=2s,longest=20s");
+    let mut backlog = Backlog::new(&ServiceSpec::named("").windows);
+    backlog.assume(stored);
+    assert_eq!(backlog.profile().to_string(), "request=100ms,start=2s,longest=20s");
+    assert!(stored.supersedes(Profile::parse("request=100ms,start=2s")));
+    backlog.estimate.update(3.0 * 86_400.0, 0.0);
+    assert_eq!(backlog.profile().longest, Some(Duration::from_secs(10)));
+    backlog.estimate.update(30.0 * 86_400.0, 0.0);
+    assert!(backlog.profile().supersedes(stored));
+    assert_eq!(backlog.profile().or(stored).to_string(), "request=100ms,start=2s");
+}
+
+#[test]
 fn the_start_time_is_learned_from_pods_that_become_ready() {
     let pod = |state, since| [Pod::new("a".into(), ([127, 0, 0, 1], 1).into(), state, at(since))];
     let mut backlog = Backlog::new(&ServiceSpec::named("").windows);
@@ -32,6 +47,11 @@ fn the_start_time_is_learned_from_pods_that_become_ready() {
     assert_eq!(backlog.profile().start, None);
     backlog.set_pods(&pod(PodState::Starting, 10), &pod(PodState::Ready, 25));
     assert_eq!(backlog.profile().start, Some(Duration::from_secs(15)));
+    // A slower start counts by half, and a quicker one at once.
+    for (took, expected) in [(45, 30), (1, 1)] {
+        backlog.set_pods(&pod(PodState::Starting, 100), &pod(PodState::Ready, 100 + took));
+        assert_eq!(backlog.profile().start, Some(Duration::from_secs(expected)));
+    }
 }
 
 #[test]
@@ -40,10 +60,10 @@ fn young_requests_do_not_shorten_the_duration_during_a_backlog_and_old_ones_leng
     estimate.set_backlog(true);
     let durations = [100.0, 0.0, 0.0, 0.0].map(|began| {
         estimate.note(100.0, began);
-        estimate.update(1.0);
+        estimate.update(1.0, 100.0);
         estimate.duration().unwrap()
     });
-    assert_eq!(durations, [3.0, 3.0, 3.0, 8.0]);
+    assert_eq!(durations, [3.0, 3.0, 3.0, 4.0]);
 }
 
 #[test]

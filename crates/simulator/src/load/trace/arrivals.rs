@@ -1,7 +1,8 @@
 //! Counts single requests by the second in which they arrived. They may come in any order, and the
-//! memory depends only on the time that they span.
+//! counts take memory only for the time that they span.
 
 use super::Error;
+use super::durations::Durations;
 use crate::load::{Profile, SECONDS_MAX, Unit};
 use crate::text;
 use std::collections::VecDeque;
@@ -12,8 +13,7 @@ pub(super) struct Arrivals {
     /// The Unix time of the first count.
     first: i64,
     counts: VecDeque<u32>,
-    /// The sum and the number of the known durations.
-    durations: (f64, u64),
+    durations: Durations,
 }
 
 impl Arrivals {
@@ -34,7 +34,7 @@ impl Arrivals {
         let count = &mut self.counts[(second - first) as usize];
         *count = count.saturating_add(1);
         if let Some(duration) = duration {
-            self.durations = (self.durations.0 + duration, self.durations.1 + 1);
+            self.durations.add(at, duration);
         }
         Ok(())
     }
@@ -51,16 +51,21 @@ impl Arrivals {
         let total: u64 = self.counts.iter().copied().map(u64::from).sum();
         let span = text::duration(Duration::from_secs(self.counts.len() as u64));
         let mut notes = vec![format!("Read {total} requests from {source}, over {span}.")];
-        let (sum, known) = self.durations;
         // The model's range, in whole milliseconds.
         let mean =
-            (known > 0).then(|| Duration::from_millis((sum / known as f64 * 1e3).round().clamp(1.0, 3.6e6) as u64));
-        notes.extend(
-            mean.map(|mean| {
-                format!("Their mean duration, {}, is the default of request-duration.", text::duration(mean))
-            }),
-        );
+            self.durations.mean().map(|mean| Duration::from_millis((mean * 1e3).round().clamp(1.0, 3.6e6) as u64));
+        if let Some(mean) = mean {
+            let kept = match self.durations.is_sampled() {
+                true => "a random sample stands for them",
+                false => "each keeps its own",
+            };
+            notes.push(format!(
+                "Their mean duration is {}; {kept}, unless request-duration is set.",
+                text::duration(mean)
+            ));
+        }
+        let durations = self.durations.finish(self.first).into();
         let values = self.counts.into_iter().map(f64::from).collect();
-        Ok(Profile { request_duration: mean, notes, ..Profile::new(values, Unit::Rps) })
+        Ok(Profile { request_duration: mean, durations, notes, ..Profile::new(values, Unit::Rps) })
     }
 }

@@ -11,6 +11,7 @@
 mod arrivals;
 mod azure;
 mod csv;
+mod durations;
 mod log;
 mod names;
 mod prometheus;
