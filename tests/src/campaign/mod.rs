@@ -19,11 +19,13 @@ mod leavers;
 mod leaving;
 mod loads;
 mod many_services;
+mod mixed_fidelity;
 mod pod_end;
 mod report;
 mod reuse;
 mod scraping;
 mod simulation;
+mod sizing;
 mod soak;
 mod start_failures;
 mod wake_signal;
@@ -58,6 +60,8 @@ pub const ALL: &[Campaign] = &[
     Campaign { name: "held", about: held::ABOUT, run: held::run },
     Campaign { name: "many-services", about: many_services::ABOUT, run: many_services::run },
     Campaign { name: "loads", about: loads::ABOUT, run: loads::run },
+    Campaign { name: "sizing", about: sizing::ABOUT, run: sizing::run },
+    Campaign { name: "mixed-fidelity", about: mixed_fidelity::ABOUT, run: mixed_fidelity::run },
     Campaign { name: "fidelity", about: fidelity::ABOUT, run: fidelity::run },
     Campaign { name: "leaving", about: leaving::ABOUT, run: leaving::run },
     Campaign { name: "wake-signal", about: wake_signal::ABOUT, run: wake_signal::run },

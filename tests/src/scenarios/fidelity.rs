@@ -75,9 +75,7 @@ async fn compare(shape: &'static str, load: &str, Size { window, .. }: Size) -> 
     let app = TestApp::new(&format!("--open-after {START_MILLIS} --work {REQUEST_MILLIS}"))?;
     let instance =
         Instance::start(&settings.map(|(key, value)| format!("--{key} {value} ")).concat(), &app.command).await?;
-    // Both autoscalers decide in even seconds.
-    let into_period = SystemTime::UNIX_EPOCH.elapsed()?.as_millis() % 2000;
-    let begins = Instant::now() + Duration::from_millis(4000 - into_period as u64);
+    let begins = next_period()?;
     let rates: Vec<f64> =
         scenario.load.seconds.iter().map(|second| second.offered / scenario.requests.duration).collect();
     let observe = async {
@@ -90,6 +88,12 @@ async fn compare(shape: &'static str, load: &str, Size { window, .. }: Size) -> 
     };
     let (real, ()) = tokio::try_join!(observe, send(instance.address, &rates, begins))?;
     Ok(Comparison { shape, simulated, real })
+}
+
+/// A time to begin a load. Both autoscalers decide in even seconds.
+pub(super) fn next_period() -> anyhow::Result<Instant> {
+    let into_period = SystemTime::UNIX_EPOCH.elapsed()?.as_millis() % 2000;
+    Ok(Instant::now() + Duration::from_millis(4000 - into_period as u64))
 }
 
 /// Sends requests at equal intervals, without waiting for responses.

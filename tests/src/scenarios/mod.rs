@@ -7,6 +7,7 @@ pub mod floods;
 pub mod held;
 pub mod leaving;
 pub mod local;
+pub mod mixed_fidelity;
 pub mod pod_end;
 pub mod restart;
 pub mod reuse;

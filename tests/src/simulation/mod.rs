@@ -24,6 +24,7 @@ mod platform;
 mod scaler;
 mod setup;
 mod shadow;
+pub mod sizing;
 mod trace;
 mod world;
 

@@ -4,3 +4,4 @@ mod admission;
 mod command;
 mod loads;
 mod record_replay;
+mod sizing;

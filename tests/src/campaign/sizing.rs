@@ -1,0 +1,43 @@
+//! Generated loads in the default and in strict mode.
+
+use super::{Arguments, Failure, Tally};
+use crate::simulation::sizing::{Comparison, Durations, Profile, Shape, Totals, sweep};
+use std::io::{self, Write};
+
+pub(super) const ABOUT: &str = "generated loads through the simulator, strict and default mode
+    --seed N        (1)
+    --loads N       (1000)
+  Prints the scenario of each load that misses a goal, for `zeroscale simulate`.
+  Checked: no load rejects more requests than in strict mode; 99 % have a mean wait of at most 1.3 times
+  strict mode's plus 0.5 s, and none of over twice plus 0.5 s; together at most 0.6 of its pod-seconds.";
+
+pub(super) fn run(mut arguments: Arguments, out: &mut dyn Write) -> Result<Tally, Failure> {
+    let seed = arguments.take("seed")?.unwrap_or(1);
+    let loads = arguments.take("loads")?.unwrap_or(1000);
+    arguments.finish()?;
+    let all = sweep(seed, loads).map_err(io::Error::other)?;
+    for one in all.iter().filter(|one| one.rejects_more() || !one.waits_little()) {
+        writeln!(out, "{one}")?;
+    }
+    writeln!(out, "{:<12}{:>7}{:>11}{:>8}{:>7}{:>13}", "", "loads", "rejecting", "slower", "twice", "pod-seconds")?;
+    let mut row = |name: String, belongs: &dyn Fn(&&Comparison) -> bool| {
+        let Totals { loads, rejecting, slower, twice, pod_seconds } = Totals::new(all.iter().filter(belongs));
+        writeln!(out, "{name:<12}{loads:>7}{rejecting:>11}{slower:>8}{twice:>7}{pod_seconds:>13.3}")
+    };
+    for shape in Shape::ALL {
+        row(format!("{shape:?}"), &|one| one.load.shape == shape)?;
+    }
+    for durations in Durations::ALL {
+        row(format!("{durations:?}"), &|one| one.load.durations == durations)?;
+    }
+    for profile in Profile::ALL {
+        row(format!("{profile:?}"), &|one| one.load.profile == profile)?;
+    }
+    row("All".to_owned(), &|_| true)?;
+    let mut tally = Tally::default();
+    for (goal, is_met) in Totals::new(all.iter()).goals() {
+        writeln!(out, "{}: {goal}", if is_met { "met" } else { "FAILED" })?;
+        tally.count(is_met);
+    }
+    Ok(tally)
+}
