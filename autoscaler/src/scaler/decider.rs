@@ -187,9 +187,12 @@ impl Decider {
             self.memory = Memory::restore(spec.scale.scale_down_delay, &saved.memory, self.compat);
             self.status = saved.status;
             self.ordered = saved.ordered;
-            // The saved state may be older than the order for these pods.
-            if starting(&self.view) > 0 {
+            // The saved state may be older than the order for these pods. Until there are stats, its count would stand.
+            if self.compat == Compat::Better && starting(&self.view) > 0 {
                 self.hold_pods(now);
+                let pods = ready(&self.view) + starting(&self.view);
+                self.ordered = self.ordered.max(Some(pods));
+                self.status.desired = self.status.desired.max(self.memory.max_panic_pods());
             }
         }
     }

@@ -79,8 +79,8 @@ fn a_takeover_keeps_ready_and_starting_pods_for_one_stable_window() {
 }
 
 #[test]
-fn a_restart_without_state_keeps_ready_and_starting_pods_for_one_stable_window() {
-    for (ready, starting, held) in [(0, 1, 0.0), (1, 0, 0.0), (0, 20, 0.0), (0, 20, 5.0), (3, 20, 0.0), (3, 20, 9.0)] {
+fn a_restart_keeps_ready_and_starting_pods_for_one_stable_window() {
+    let snapshot = |ready: u32, starting: u32| {
         let mut spec = ServiceSpec { container_concurrency: 1, ..ServiceSpec::named("shop") };
         spec.scale.initial_scale = 0;
         spec.bounds.max_scale = 0;
@@ -88,10 +88,27 @@ fn a_restart_without_state_keeps_ready_and_starting_pods_for_one_stable_window()
             let state = if number < ready { PodState::Ready } else { PodState::Starting };
             Pod::new(format!("shop-{number}").into(), ([127, 0, 0, 1], 1).into(), state, at(-5))
         };
-        let pods = ready + starting;
-        let view = ServiceView { pods: (0..pods).map(pod).collect(), ..ServiceView::new(Arc::new(spec), at(-5)) };
+        let pods = (0..ready + starting).map(pod).collect();
+        let view = ServiceView { pods, ..ServiceView::new(Arc::new(spec), at(-5)) };
+        Snapshot { revisions: [(id(), Arc::new(view))].into(), ..Snapshot::default() }
+    };
+    for (ready, starting, held, has_state) in [
+        (0, 1, 0.0, false),
+        (1, 0, 0.0, false),
+        (0, 20, 0.0, false),
+        (0, 20, 5.0, false),
+        (3, 20, 9.0, false),
+        (0, 20, 5.0, true),
+        (3, 20, 0.0, true),
+    ] {
         let autoscaler = Autoscaler::new(Config::default());
-        autoscaler.apply(&Snapshot { revisions: [(id(), Arc::new(view))].into(), ..Snapshot::default() }, at(0));
+        if has_state {
+            // It was saved before the pods were ordered.
+            let earlier = Autoscaler::new(Config::default());
+            earlier.apply(&snapshot(0, 0), at(-9));
+            autoscaler.restore(earlier.save(at(-8)));
+        }
+        autoscaler.apply(&snapshot(ready, starting), at(0));
         let mut orders = Vec::new();
         for second in 0..60 {
             // A sidecar reports before the activator has reconnected.
@@ -104,7 +121,7 @@ fn a_restart_without_state_keeps_ready_and_starting_pods_for_one_stable_window()
             autoscaler.evaluate_due(usize::MAX, at(second), |order| orders.push(order));
         }
         let fewest = orders.iter().map(|order| order.wanted).min();
-        assert_eq!(fewest, Some(pods), "{ready} ready, {starting} starting, {held} held");
+        assert_eq!(fewest, Some(ready + starting), "{ready} ready, {starting} starting, {held} held, {has_state}");
     }
 }
 

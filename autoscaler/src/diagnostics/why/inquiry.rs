@@ -16,7 +16,7 @@ use policy::collect::Collection;
 use policy::compat::Compat;
 use policy::decider::Status;
 use policy::internal::ServiceView;
-use policy::internal::backlog::Backlog;
+use policy::internal::backlog::{Backlog, has_queue};
 use policy::internal::forecast::{self, Beat, Course, Edge, When, forecast};
 use policy::internal::settings::DOZE;
 use policy::limit::LimitKind;
@@ -83,7 +83,8 @@ impl Inquiry {
         // At `max-scale` a queue cannot change the count.
         let max_scale = self.view.spec.bounds.max_scale;
         let is_at_max = max_scale > 0 && self.ordered == Some(max_scale.unsigned_abs());
-        let is_predictable = self.signals.is_none() && (is_at_max || !self.backlog.has_queue());
+        let has_queue = has_queue(&self.view.spec, ready(&self.view), &self.collection, now);
+        let is_predictable = self.signals.is_none() && (is_at_max || !has_queue);
         let changes = if is_predictable { self.changes(beat, now) } else { None };
         let why = Why { inputs: Some(self.inputs(now)), undecided: gone, changes, ..self.head(now, now) };
         let backlog = self.backlog.sizing.map(BacklogReport::new);

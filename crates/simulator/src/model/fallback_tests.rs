@@ -138,15 +138,3 @@ fn one_request_wakes_one_pod_and_two_wake_more() {
         assert!(peak(1) == 1 && peak(2) > 1, "{settings}: {} and {} pods", peak(1), peak(2));
     }
 }
-
-#[test]
-fn a_restart_cancels_no_starting_pod() {
-    for mut random in cases(20) {
-        let settings =
-            "duration: 30, container-concurrency: 1, pod-start: 30s, request-duration: 20s, profile: {request: 20s}";
-        let mut setup = setup(settings, &format!("steps: {{1: {}, 2: 0}}", random.u32(1..50)), "zeroscale");
-        setup.load.restarts = vec![random.usize(2..20)];
-        let wanted = wanted(&run(setup));
-        assert!(wanted.is_sorted(), "{wanted:?}");
-    }
-}

@@ -11,6 +11,8 @@ use crate::scenario::{Distribution, Durations, Setup};
 const GROUPS_MAX: f64 = 32.0;
 /// The shortest duration of a request, in seconds.
 const DURATION_MIN: f64 = 0.001;
+/// The longest, which outlasts every run.
+const DURATION_MAX: f64 = SECONDS_MAX as f64;
 const DURATION_STREAM: usize = 0;
 const START_STREAM: usize = 1;
 
@@ -39,11 +41,11 @@ impl RequestTimes {
         (self.durations != Durations::Same).then(|| (requests / GROUPS_MAX).ceil().max(1.0))
     }
 
-    /// The duration of the next `requests`, in steps. An open connection outlasts every run.
+    /// The duration of the next `requests`, in steps.
     pub(super) fn next(&mut self, step: u64, requests: f64) -> f64 {
         let seconds = match &self.durations {
             Durations::Same => self.mean,
-            Durations::Drawn(distribution) => distribution.draw(&mut self.random).unwrap_or(SECONDS_MAX as f64),
+            Durations::Drawn(distribution) => distribution.draw(&mut self.random).unwrap_or(DURATION_MAX),
             Durations::Traced(samples) => {
                 let second = step / STEPS;
                 let before = if self.given.0 == second { self.given.1 } else { 0.0 };
@@ -51,7 +53,7 @@ impl RequestTimes {
                 traced(samples, second, before as usize)
             }
         };
-        seconds.max(DURATION_MIN) * STEPS as f64
+        seconds.clamp(DURATION_MIN, DURATION_MAX) * STEPS as f64
     }
 }
 

@@ -183,11 +183,6 @@ impl Backlog {
         self.start = profile.start.map(|time| time.as_secs_f64()).or(self.start);
     }
 
-    /// Whether requests waited at the last evaluation.
-    pub fn has_queue(&self) -> bool {
-        self.current.is_some()
-    }
-
     /// Learns the start time from pods that have become ready.
     pub fn set_pods(&mut self, before: &[Pod], after: &[Pod]) {
         let starting =
@@ -349,6 +344,12 @@ impl Backlog {
             }
         }
     }
+}
+
+/// Whether the last reports in a settled `load` exceed the slots of the `ready` pods.
+pub fn has_queue(spec: &ServiceSpec, ready: u32, load: &Collection, now: Moment) -> bool {
+    let seconds = Seconds { load, spec };
+    seconds.in_flight(now.unix_seconds()) > seconds.slots(ready)
 }
 
 fn whole(pods: f64) -> i32 {

@@ -1,5 +1,6 @@
 //! What is learned of a service: how long a request takes at a pod, and how long a pod takes to start.
 
+use super::estimate::TOLERANCE;
 use crate::duration;
 use std::fmt;
 use std::time::Duration;
@@ -29,7 +30,9 @@ impl Profile {
 
     /// Whether it is worth a write in place of `stored`: it knows more, or a time is off by over a half.
     pub fn supersedes(self, stored: Profile) -> bool {
-        let longest = |profile: Profile| profile.request.and(profile.longest).or(profile.request);
+        // Without one, the longest is at the bound from which it is stored, so crossing that causes no write.
+        let longest =
+            |profile: Profile| profile.request.map(|request| profile.longest.unwrap_or(request.mul_f64(TOLERANCE)));
         let pairs = [(self.request, stored.request), (self.start, stored.start), (longest(self), longest(stored))];
         pairs.into_iter().any(|times| match times {
             (Some(new), Some(old)) => new.max(old) > new.min(old).mul_f64(1.5),

@@ -32,6 +32,7 @@ fn the_longest_duration_is_stored_until_it_has_faded() {
     backlog.assume(stored);
     assert_eq!(backlog.profile().to_string(), "request=100ms,start=2s,longest=20s");
     assert!(stored.supersedes(Profile::parse("request=100ms,start=2s")));
+    assert!(!Profile::parse("request=100ms,longest=210ms").supersedes(Profile::parse("request=110ms")));
     backlog.estimate.update(3.0 * 86_400.0, 0.0);
     assert_eq!(backlog.profile().longest, Some(Duration::from_secs(10)));
     backlog.estimate.update(30.0 * 86_400.0, 0.0);
