@@ -63,9 +63,10 @@ fn each_request_of_a_trace_keeps_its_own_duration() {
     };
     let long_first = "2026-05-04T09:30:00.6Z,/,10\n2026-05-04T09:30:00.2Z,/,30000\n";
     let long_last = "2026-05-04T09:30:00.6Z,/,30000\n2026-05-04T09:30:00.2Z,/,10\n";
-    assert_eq!(longest_wait(long_first, ""), 29.5);
+    // The two requests arrive 11 steps of 50 ms apart.
+    assert_eq!(longest_wait(long_first, ""), 29.45);
     assert_eq!(longest_wait(long_last, ""), 0.0);
-    assert_eq!(longest_wait(long_last, " --set request-duration=2s"), 1.5);
+    assert_eq!(longest_wait(long_last, " --set request-duration=2s"), 1.45);
 }
 
 #[test]
@@ -166,11 +167,14 @@ fn a_recording_gives_its_requests_and_their_duration() {
     folder.write("recording/000001.jsonl", &recording[..recording.len() - 20]);
 
     let run = folder.runs("--trace recording --set container-concurrency=10").remove(0);
-    let recorded = loads::run(&load, &setting, Compat::Better).pod_seconds;
-    assert!(
-        run["requests"] == 4000.0 && (run["pod_seconds"].as_f64().unwrap() / recorded - 1.0).abs() < 0.2,
-        "{run} {recorded}"
-    );
+    let same = "{duration: 200, container-concurrency: 10, request-duration: 500ms, load: {unit: rps, steps: {0: 40, 100: 0}}}";
+    folder.write("same.yaml", same);
+    let expected = folder.runs("same.yaml").remove(0);
+    assert_eq!(run["requests"], 4000.0);
+    for figure in ["pod_seconds", "wait_seconds"] {
+        let ratio = run[figure].as_f64().unwrap() / expected[figure].as_f64().unwrap();
+        assert!((ratio - 1.0).abs() < 0.01, "{figure}: {run} against {expected}");
+    }
     let error = String::from_utf8(folder.run("--trace recording --service blog").stderr).unwrap();
     assert!(error.contains("the recording has `default/load`"), "{error}");
 }
