@@ -8,7 +8,7 @@ mod real;
 
 use crate::support::{Response, echo, encode, own_address};
 use activator::{Activator, Config, Sockets};
-use generate::{INGRESSES_MAX, Ingress};
+use generate::{INGRESSES_MAX, Ingress, PathType};
 use model::{Outcome, Servers};
 use plumbing::message::trust::Trust;
 use plumbing::net::fds::Budget;
@@ -121,6 +121,31 @@ async fn no_request_that_ingress_nginx_guards_reaches_an_app() {
     println!("{all} requests, {guarded} guarded, {same} with the same outcome");
     // Refusing everything would be safe too. The rest is mostly where a host without annotations falls to another.
     assert!(guarded > all / 4 && same > all * 8 / 10, "{all} requests, {guarded} guarded, {same} the same");
+}
+
+#[tokio::test]
+async fn an_open_path_takes_nothing_from_an_older_guarded_one_with_the_same_text() {
+    let ours = Ours::start().await;
+    let types = [PathType::Exact, PathType::Prefix, PathType::ImplementationSpecific];
+    let ingress =
+        |text, kind| Ingress { namespace: "shop", rules: vec![("a.x", vec![(text, kind)])], ..Ingress::default() };
+    for text in ["/admin", "/admin/"] {
+        for (guarded, open) in types.iter().flat_map(|guarded| types.map(|open| (*guarded, open))) {
+            for has_body_size in [false, true] {
+                let set = [
+                    Ingress { has_auth: true, ..ingress(text, guarded) },
+                    Ingress { has_body_size, ..ingress(text, open) },
+                ];
+                let servers = Servers::new(&set).expect("nginx accepts it");
+                let mut connection = ours.serve(&set).await;
+                for path in ["/admin", "/admin/", "/admin/x"] {
+                    let (_, is_guarded) = servers.choose("a.x", path);
+                    let got = outcome(&mut connection, "a.x", path).await;
+                    assert!(!(is_guarded && matches!(got, Outcome::Served(_))), "{path} is {got:?} with {set:?}");
+                }
+            }
+        }
+    }
 }
 
 #[tokio::test]

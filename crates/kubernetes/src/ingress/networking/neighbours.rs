@@ -3,7 +3,7 @@
 use super::IngressInfo;
 use super::spec::PathType;
 use crate::ingress::ListenerId;
-use crate::ingress::sources::{Id, Lookup};
+use crate::ingress::sources::Lookup;
 use routes::Host;
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -60,8 +60,14 @@ impl<'a> Neighbours<'a> {
     }
 
     /// The older Ingress that has the same path, for which ingress-nginx drops ours.
-    pub(super) fn taken_by(&self, path: (&str, PathType)) -> Option<&Id> {
-        self.older_with(self.own, path).map(|older| &older.id)
+    pub(super) fn taken_by(&self, path: (&str, PathType)) -> Option<&IngressInfo> {
+        self.older_with(self.own, path).map(|older| &**older)
+    }
+
+    /// True if an Ingress with an access check has this path.
+    pub(super) fn is_guarded(&self, path: (&str, PathType)) -> bool {
+        let mut guarded = self.all.iter().filter(|peer| peer.annotations().controls_access());
+        guarded.any(|peer| peer.paths(self.host).any(|other| other == path))
     }
 
     fn is_taken(&self, ingress: &IngressInfo, path: (&str, PathType)) -> bool {

@@ -69,16 +69,27 @@ impl<'a> Fitter<'a> {
     fn open(&mut self, rule: &Rule, kind: PathType) -> Vec<Match> {
         let written = rule.matches[0].clone();
         let text = rule.matches[0].path_text();
+        // Equal paths can become different matches, of which ours might rank higher.
+        if let Some(older) = self.host.taken_by((text, kind))
+            && (self.is_ambiguous || older.annotations().controls_access())
+        {
+            let message = format!("an equal path {text} in {} takes precedence", older.id);
+            self.problems.push(Problem::new("RouteConflict", message));
+            return Vec::new();
+        }
         if !self.is_ambiguous {
             if written.path_pattern().is_none() && text != "/" {
                 self.note_difference(text, "matches it as it is written");
             }
+            if kind == PathType::Prefix
+                && text != "/"
+                && text.ends_with('/')
+                && self.host.is_guarded((text, PathType::Exact))
+            {
+                // The prefix `/admin/` would also take `/admin`, which is redirected to the guarded path.
+                return vec![Match { path: PathMatch::StartsWith(text.into()), ..written }];
+            }
             return vec![if self.host.has_check() { by_segments(written) } else { written }];
-        }
-        if let Some(older) = self.host.taken_by((text, kind)) {
-            self.problems
-                .push(Problem::new("RouteConflict", format!("an equal path {text} in {older} takes precedence")));
-            return Vec::new();
         }
         if text == "/" && kind == PathType::Exact {
             let message = "an Exact path / never matches on a host with regular expressions; write /$ with use-regex";
