@@ -95,10 +95,11 @@ pub(crate) fn confine(ingress: &Ingress) {
 /// Waits until the activator has caught up, which shows in that it stops working.
 pub(crate) async fn caught_up(ingress: &Ingress) {
     let pid = ingress.process.pid();
-    let mut busy = cpu_time(pid);
     loop {
+        let before = cpu_time(pid);
+        // The interval over which its CPU use is measured.
         tokio::time::sleep(Duration::from_millis(300)).await;
-        if std::mem::replace(&mut busy, cpu_time(pid)) + Duration::from_millis(150) > busy {
+        if cpu_time(pid) < before + Duration::from_millis(150) {
             break;
         }
     }

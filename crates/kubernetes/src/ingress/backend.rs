@@ -84,8 +84,11 @@ impl BackendRef {
 
     /// The warning for guards on the Service, where `up` reads them and Kubernetes does not.
     fn misplaced_guards(&self, from: &Id, lookup: &Lookup<'_>) -> Option<Problem> {
+        if from.name.namespace != self.service.namespace {
+            return None;
+        }
         let service = lookup.sources.services.get(&self.service)?;
-        let key = service.misplaced_guards.as_ref().filter(|_| from.name.namespace == self.service.namespace)?;
+        let key = service.misplaced_guards.as_ref()?;
         Some(own::ignored_on(Kind::Service.id(&self.service), key))
     }
 

@@ -72,7 +72,8 @@ impl<'a> Defaults<'a> {
         for place @ Placement { listener, host, route } in &ingress.served.placements {
             let is_root = |rule: &Rule| rule.matches[0].path_text() == "/" && rule.matches[0].covers("/any");
             let loses_root = *host == Host::Any && *listener == ListenerId::Ingress && route.rules.iter().any(is_root);
-            if let Some((other, ..)) = self.prevailing.get(host).filter(|_| loses_root || self.is_overruled(id, place))
+            if let Some((other, ..)) = self.prevailing.get(host)
+                && (loses_root || self.is_overruled(id, place))
             {
                 messages.push(format!("the requests for {host} that match no longer path go to {other}"));
             }
