@@ -18,6 +18,8 @@ const HELP: &[(&str, &str)] = &[
     ("zeroscale_activator_local_responses_total", "Redirects, static responses and waiting pages, by reason."),
     ("zeroscale_activator_held_requests", "Requests waiting for a pod."),
     ("zeroscale_activator_in_flight_requests", "Requests in progress at pods."),
+    ("zeroscale_activator_memory_bytes", "What connections and requests draw on the memory limit."),
+    ("zeroscale_activator_memory_limit_bytes", "The memory limit for connections and requests."),
     ("zeroscale_activator_refusals_total", "Requests that the activator rejected, by reason."),
     ("zeroscale_activator_reports_dropped_total", "Reports dropped while the autoscaler was unreachable."),
     ("zeroscale_activator_stats_connected", "Autoscaler replicas with a connected stats stream."),
