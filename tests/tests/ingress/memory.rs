@@ -153,6 +153,8 @@ async fn flood_to_the_limit(shapes: &[(Shape, usize, bool)], reason: &str, order
     let slow_hash = "ann:$2y$10$AIHsmM/07p8/9H0KKYyjrOoPChO7CzgRzMLU6MJnIL/8ikOZ4uIHe";
     write_atomically(&ingress.files.snapshots.with_file_name("users"), slow_hash);
     ingress.apply(&file).await;
+    // The new port may open after the first one has its routes.
+    ingress.until(async || tokio::net::TcpStream::connect(ingress.second).await.is_ok()).await;
     floods::confine(&ingress);
     let pid = ingress.process.pid();
     let before = resident_bytes(pid).unwrap();

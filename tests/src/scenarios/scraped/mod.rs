@@ -56,7 +56,8 @@ pub async fn run(settings: Settings) -> Result<Report> {
     observer.all_are_known().await?;
     let warm = resident_bytes(autoscaler.pid()).unwrap_or_default();
     let (began, before, cpu) = (Instant::now(), pods.asked_well(), cpu_time(autoscaler.pid()));
-    for (load, wanted) in [(1.0, 2), (2.0, 3), (3.0, 5)] {
+    // A load of 1 is a single request, for which one pod is enough.
+    for (load, wanted) in [(2.0, 3), (3.0, 5), (4.0, 6)] {
         pods.carry(load);
         let took = observer.all_want(wanted).await?;
         report.time(format!("all follow a change to {load}"), took, FOLLOWED_MAX);

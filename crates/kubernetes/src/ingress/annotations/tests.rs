@@ -118,7 +118,6 @@ fn any_other_annotation_is_carried_out_or_warned_of() {
         ("cors-allow-origin=https://a", true),
         ("enable-cors=true\ncors-allow-origin=a", true),
         ("canary-weight=5", true),
-        ("canary=true\ncanary-weight-total=10", true),
         ("zeroscale.dev/sleep-after=1m", true),
         ("auth-url=http://a/\nauth-snippet=proxy_set_header X-Forwarded-Host $http_host;", false),
         ("configuration-snippet=proxy_set_header Connection \"Upgrade\"; proxy_http_version 1.1; # WebSockets", false),
@@ -134,6 +133,8 @@ fn any_other_annotation_is_carried_out_or_warned_of() {
         let name = annotations.lines().last().unwrap().split('=').next().unwrap();
         assert_eq!((text.contains("AnnotationIgnored"), text.contains(name)), (is_warned, is_warned), "{text}");
     }
+    let text = check(&[ingress("shop/web", 0, "h/", "canary=true\ncanary-weight-total=10")]).text;
+    assert!(text.contains("AnnotationIgnored") && text.contains("canary-weight-total"), "{text}");
 }
 
 #[test]
@@ -199,6 +200,7 @@ fn check_says_what_differs_and_what_leads_around_an_access_check() {
         ingress["spec"]["rules"][0]["http"]["paths"][0]["backend"] = backend.clone();
         ingress
     };
+    let service = json!({"apiVersion": "v1", "kind": "Service", "metadata": {"namespace": "shop", "name": "web"}, "spec": {"ports": [{"port": 80}]}});
     let guarded =
         |kind| json!({"kind": kind, "metadata": {"name": "x", "annotations": {"zeroscale.dev/guards": "{}"}}});
     let default_backend = json!({"spec": {"defaultBackend": backend}});
@@ -208,8 +210,8 @@ fn check_says_what_differs_and_what_leads_around_an_access_check() {
     without_type["spec"]["rules"][0]["http"]["paths"][0].as_object_mut().unwrap().remove("pathType");
     let basic = "auth-type=basic\nauth-secret=users\nssl-redirect=false";
     for (objects, reason) in [
-        (vec![web(), to_web("shop/inner", "inner/")], "UnguardedPath"),
-        (vec![web(), to_web("shop/health", "h/healthz")], ""),
+        (vec![web(), to_web("shop/inner", "inner/"), service.clone()], "UnguardedPath"),
+        (vec![web(), to_web("shop/health", "h/healthz"), service], ""),
         (vec![ingress("shop/web", 5, "h/admin", "auth-url=https://$host/oauth2/auth")], "NoAuthRoute"),
         (vec![ingress("shop/web", 5, "h/", "auth-url=/oauth2/auth"), ingress("auth/proxy", 0, "h/oauth2", "")], ""),
         (
@@ -294,12 +296,17 @@ fn a_canary_shares_the_main_rule_and_its_guards_whichever_is_older() {
         };
         Vec::from_iter(rule.backends.iter().map(share)).join(" ").replace("shop/", "").replace(":80", "")
     };
+    // The shop's HTTPRoute leads to the same Service without a check, which is reported too.
+    let with_conflicts = |shop: &Publisher| {
+        let all = shop.table.conflicts(Options::default());
+        all.values().filter(|problems| problems.iter().any(|problem| problem.reason != "UnguardedPath")).count()
+    };
     let canary = "canary=true\ncanary-weight=5\ncanary-by-header=X-New\ncanary-by-cookie=new";
     for age in [0, 9] {
         let mut shop = shop();
         add(&mut shop, ingress("shop/new", age, "h/a", canary));
         add(&mut shop, ingress("thief/new", 20, "h/a", canary));
-        assert_eq!((rules(&shop, "new").len(), shop.table.conflicts(Options::default()).len()), (0, 2));
+        assert_eq!((rules(&shop, "new").len(), with_conflicts(&shop)), (0, 2));
         add(&mut shop, ingress("shop/web", 5, "h/a", "auth-url=http://a"));
         let all = rules(&shop, "web");
         assert_eq!(
@@ -309,7 +316,7 @@ fn a_canary_shares_the_main_rule_and_its_guards_whichever_is_older() {
         assert!(all.iter().all(|rule| rule.guards.as_ref().unwrap().external_auth.is_some()));
         let cookie = &all[2].matches[0].patterns[0].1;
         assert!(cookie.is_match(b"a=1; new=always") && !cookie.is_match(b"renew=always"));
-        assert_eq!(shop.table.conflicts(Options::default()).len(), 1);
+        assert_eq!(with_conflicts(&shop), 1);
         assert!(shop.config.upstreams.contains_key("shop/new:80"));
 
         for (is_ready, count) in [(false, 1), (true, 5)] {
@@ -318,11 +325,11 @@ fn a_canary_shares_the_main_rule_and_its_guards_whichever_is_older() {
         }
         add(&mut shop, ingress("shop/web", 5, "h/a", "auth-url=http://a\nproxy-body-size=1m"));
         add(&mut shop, ingress("shop/new", age, "h/a", &format!("{canary}\nauth-url=http://a")));
-        assert_eq!((rules(&shop, "web").len(), shop.table.conflicts(Options::default()).len()), (5, 1));
+        assert_eq!((rules(&shop, "web").len(), with_conflicts(&shop)), (5, 1));
 
         add(&mut shop, ingress("shop/new", age, "h/a", &format!("{canary}\nwhitelist-source-range=192.0.2.1")));
         assert_eq!(Vec::from_iter(rules(&shop, "web").iter().map(shares)), ["web*1"]);
-        assert_eq!(shop.table.conflicts(Options::default()).len(), 2);
+        assert_eq!(with_conflicts(&shop), 2);
     }
 }
 
