@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 use std::io::Write;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 /// `None` for files that are meant for `up`.
@@ -10,6 +10,10 @@ pub(crate) fn check(files: &[PathBuf]) -> Option<ExitCode> {
     let is_piped = files.iter().any(|file| file == "-");
     // `up` refuses what is not a regular file. Opening a FIFO would block.
     if files.iter().any(|file| file != "-" && !file.is_file()) {
+        return None;
+    }
+    // A cluster's objects have far wider bounds than the files of `up`, which would then be refused slowly.
+    if !is_piped && !files.iter().any(|file| mentions_ingress(file)) {
         return None;
     }
     let mut objects = Vec::new();
@@ -40,6 +44,14 @@ pub(crate) fn check(files: &[PathBuf]) -> Option<ExitCode> {
     // A closed pipe does not change the verdict.
     let _ = std::io::stdout().write_all(report.text.as_bytes());
     Some(if report.is_any_refused { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+}
+
+fn mentions_ingress(file: &Path) -> bool {
+    let Ok(bytes) = crate::inject::read_bytes(file) else { return false };
+    match input::file::unicode(&bytes) {
+        Ok(text) => text.contains("Ingress"),
+        Err(_) => String::from_utf8_lossy(&bytes).contains("Ingress"),
+    }
 }
 
 fn is_ingress(object: &Value) -> bool {
