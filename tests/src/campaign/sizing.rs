@@ -1,19 +1,20 @@
 //! Generated loads in the default and in strict mode.
 
 use super::{Arguments, Failure, Tally};
-use crate::simulation::sizing::{Comparison, Durations, Profile, Shape, Totals, sweep};
+use crate::simulation::sizing::{Comparison, Durations, Profile, Shape, Totals, goals, sweep};
 use std::io::{self, Write};
 
 pub(super) const ABOUT: &str = "generated loads through the simulator, strict and default mode
     --seed N        (1)
-    --loads N       (1000)
+    --loads N       (1300)
   Prints the scenario of each load that misses a goal, for `zeroscale simulate`.
   Checked: no load rejects more requests than in strict mode; 99 % have a mean wait of at most 1.3 times
-  strict mode's plus 0.5 s, and none of over twice plus 0.5 s; together at most 0.6 of its pod-seconds.";
+  strict mode's plus 0.5 s, and none of over twice plus 0.5 s; together at most 0.6 of its pod-seconds.
+  The waiting of bursts that come later than a stable window is only reported.";
 
 pub(super) fn run(mut arguments: Arguments, out: &mut dyn Write) -> Result<Tally, Failure> {
     let seed = arguments.take("seed")?.unwrap_or(1);
-    let loads = arguments.take("loads")?.unwrap_or(1000);
+    let loads = arguments.take("loads")?.unwrap_or(1300);
     arguments.finish()?;
     let all = sweep(seed, loads).map_err(io::Error::other)?;
     for one in all.iter().filter(|one| one.rejects_more() || !one.waits_little()) {
@@ -35,7 +36,7 @@ pub(super) fn run(mut arguments: Arguments, out: &mut dyn Write) -> Result<Tally
     }
     row("All".to_owned(), &|_| true)?;
     let mut tally = Tally::default();
-    for (goal, is_met) in Totals::new(all.iter()).goals() {
+    for (goal, is_met) in goals(&all) {
         writeln!(out, "{}: {goal}", if is_met { "met" } else { "FAILED" })?;
         tally.count(is_met);
     }

@@ -22,6 +22,8 @@ pub enum Shape {
     Batch,
     /// A batch every 10 to 55 s, which is within the stable window.
     Bursts,
+    /// A batch every 56 to 120 s. Each mode removes its pods about when the next one comes.
+    LateBursts,
 }
 
 /// How the requests' durations vary.
@@ -141,16 +143,21 @@ impl Totals {
             pod_seconds: sum(|one| one.ours.pod_seconds) / sum(|one| one.strict.pod_seconds),
         }
     }
+}
 
-    /// Each goal, and whether it is met.
-    pub fn goals(&self) -> [(&'static str, bool); 4] {
-        [
-            ("no load rejects more requests", self.rejecting == 0),
-            ("99 % wait little longer", (self.loads - self.slower) as f64 >= WAITS_LITTLE_MIN * self.loads as f64),
-            ("none waits twice as long", self.twice == 0),
-            ("at most 0.6 of the pod-seconds", self.pod_seconds <= POD_SECONDS_MAX),
-        ]
-    }
+/// Each goal, and whether the loads meet it.
+///
+/// The goals for waiting leave out [`Shape::LateBursts`]. The default mode scales down a few seconds before strict
+/// mode does, and a period that ends within those seconds costs it a start for each burst.
+pub fn goals(loads: &[Comparison]) -> [(&'static str, bool); 4] {
+    let all = Totals::new(loads.iter());
+    let timely = Totals::new(loads.iter().filter(|one| one.load.shape != Shape::LateBursts));
+    [
+        ("no load rejects more requests", all.rejecting == 0),
+        ("99 % wait little longer", (timely.loads - timely.slower) as f64 >= WAITS_LITTLE_MIN * timely.loads as f64),
+        ("none waits twice as long", timely.twice == 0),
+        ("at most 0.6 of the pod-seconds", all.pod_seconds <= POD_SECONDS_MAX),
+    ]
 }
 
 impl Load {
@@ -199,7 +206,7 @@ impl Profile {
 
 impl Shape {
     /// Every kind.
-    pub const ALL: [Shape; 4] = [Shape::WakeUp, Shape::Step, Shape::Batch, Shape::Bursts];
+    pub const ALL: [Shape; 5] = [Shape::WakeUp, Shape::Step, Shape::Batch, Shape::Bursts, Shape::LateBursts];
 
     fn generate(self, draw: &mut Draw, rate: f64) -> String {
         let from = draw.between(1, 4);
@@ -208,16 +215,16 @@ impl Shape {
         match self {
             Shape::WakeUp => format!("steps: {{{from}: {rate:.2}, {}: 0}}", from + 180),
             Shape::Step => {
-                // A lower rate would let the service sleep before the step.
-                let before = (rate / spread(draw, 2.0, 20.0)).max(0.1);
+                let before = (rate / spread(draw, 2.0, 20.0)).max(0.01);
                 format!("steps: {{1: {before:.2}, {}: {rate:.2}}}", from + 140)
             }
             Shape::Batch => {
                 let before = draw.of(&[0.0, 0.1]);
                 format!("steps: {{1: {before}, {}: {burst:.1}, {}: 0}}", from + 140, from + 140 + seconds)
             }
-            Shape::Bursts => {
-                format!("bursts: {{value: {burst:.1}, from: {from}, every: {}, for: {seconds}}}", draw.between(10, 55))
+            Shape::Bursts | Shape::LateBursts => {
+                let period = if self == Shape::Bursts { draw.between(10, 55) } else { draw.between(56, 120) };
+                format!("bursts: {{value: {burst:.1}, from: {from}, every: {period}, for: {seconds}}}")
             }
         }
     }
