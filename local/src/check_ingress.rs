@@ -47,7 +47,7 @@ pub(crate) fn check(files: &[PathBuf]) -> Option<ExitCode> {
 }
 
 fn mentions_ingress(file: &Path) -> bool {
-    let Ok(bytes) = crate::inject::read_bytes(file) else { return false };
+    let Ok(bytes) = input::file::read(file, crate::inject::FILE_MIB_MAX) else { return false };
     match input::file::unicode(&bytes) {
         Ok(text) => text.contains("Ingress"),
         Err(_) => String::from_utf8_lossy(&bytes).contains("Ingress"),

@@ -6,7 +6,7 @@ use kubernetes::inject::{Injector, manifests};
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 
-const FILE_MIB_MAX: u64 = 16;
+pub(crate) const FILE_MIB_MAX: u64 = 16;
 
 #[derive(Debug, Args)]
 pub(crate) struct InjectFlags {
@@ -48,15 +48,10 @@ pub(crate) fn inject(flags: InjectFlags) -> anyhow::Result<()> {
 }
 
 pub(crate) fn read(file: &Path) -> anyhow::Result<Vec<serde_json::Value>> {
-    manifests::parse(&read_bytes(file)?).map_err(anyhow::Error::msg)
-}
-
-pub(crate) fn read_bytes(file: &Path) -> anyhow::Result<Vec<u8>> {
     let source: Box<dyn Read> =
         if file == "-" { Box::new(std::io::stdin()) } else { Box::new(std::fs::File::open(file)?) };
-    let mut limited = source.take((FILE_MIB_MAX << 20) + 1);
-    let mut bytes = Vec::new();
+    let (mut limited, mut bytes) = (source.take((FILE_MIB_MAX << 20) + 1), Vec::new());
     limited.read_to_end(&mut bytes)?;
     ensure!(limited.limit() > 0, "larger than {FILE_MIB_MAX} MiB");
-    Ok(bytes)
+    manifests::parse(&bytes).map_err(anyhow::Error::msg)
 }
