@@ -34,6 +34,7 @@ pub(super) fn run(mut arguments: Arguments, out: &mut dyn Write) -> Result<Tally
     for profile in Profile::ALL {
         row(format!("{profile:?}"), &|one| one.load.profile == profile)?;
     }
+    row("All but late".to_owned(), &|one| one.has_waiting_goals())?;
     row("All".to_owned(), &|_| true)?;
     let mut tally = Tally::default();
     for (goal, is_met) in goals(&all) {

@@ -104,6 +104,11 @@ impl Comparison {
         Ok(Comparison { ours: run("zeroscale")?.summary, strict: run("knative")?.summary, load })
     }
 
+    /// Whether the [`goals`] for waiting apply to this load.
+    pub fn has_waiting_goals(&self) -> bool {
+        self.load.shape != Shape::LateBursts
+    }
+
     /// Whether the default mode rejects more requests.
     pub fn rejects_more(&self) -> bool {
         self.ours.rejected_requests > self.strict.rejected_requests
@@ -151,7 +156,7 @@ impl Totals {
 /// mode does, and a period that ends within those seconds costs it a start for each burst.
 pub fn goals(loads: &[Comparison]) -> [(&'static str, bool); 4] {
     let all = Totals::new(loads.iter());
-    let timely = Totals::new(loads.iter().filter(|one| one.load.shape != Shape::LateBursts));
+    let timely = Totals::new(loads.iter().filter(|one| one.has_waiting_goals()));
     [
         ("no load rejects more requests", all.rejecting == 0),
         ("99 % wait little longer", (timely.loads - timely.slower) as f64 >= WAITS_LITTLE_MIN * timely.loads as f64),
