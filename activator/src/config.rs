@@ -57,7 +57,8 @@ pub struct Cluster {
 impl Cluster {
     /// With Knative's defaults.
     pub fn new(domain: impl Into<Arc<str>>, address: impl Into<Arc<str>>) -> Cluster {
-        let (domain, address) = (domain.into(), address.into());
+        let domain = domain.into();
+        let address = address.into();
         Cluster { domain, address, probing: probing::Settings::default() }
     }
 }

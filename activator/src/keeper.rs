@@ -59,7 +59,8 @@ async fn respond(
         Entry::Occupied(entry) => &*entry.into_mut(),
         Entry::Vacant(entry) => entry.insert(listen(address)?.into_std()?),
     };
-    let (fds, mut space) = ([socket.as_fd()], [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))]);
+    let fds = [socket.as_fd()];
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut control = SendAncillaryBuffer::new(&mut space);
     control.push(SendAncillaryMessage::ScmRights(&fds));
     net::sendmsg(&stream, &[IoSlice::new(b"\n")], &mut control, net::SendFlags::NOSIGNAL)?;

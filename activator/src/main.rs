@@ -233,11 +233,15 @@ async fn start(settings: &mut Settings, listeners: Listeners, mode: Mode) -> Res
         Mode::Knative(options) => Some(on_knative::connect(options.clone(), settings).await?),
         _ => None,
     };
-    let (who, compat) = (settings.identity.clone(), settings.config.compat);
+    let who = settings.identity.clone();
+    let compat = settings.config.compat;
     let setup = Setup { component: Component::Activator, who, compat, app: None };
     let telemetry = Sending::start(settings.observe.clone(), setup);
     settings.config.observer = telemetry.observer.clone();
-    let (requests, link, side_ports, workers) = (Shutdown::new(), Shutdown::new(), Shutdown::new(), Shutdown::new());
+    let requests = Shutdown::new();
+    let link = Shutdown::new();
+    let side_ports = Shutdown::new();
+    let workers = Shutdown::new();
     let budget = fds::raise().map_or_else(|_| Budget::unlimited(), |(_, budget)| budget);
     let threads =
         Workers::start(settings.workers, &workers, &budget, settings.http1).map_err(|error| error.to_string())?;
@@ -266,7 +270,8 @@ async fn start(settings: &mut Settings, listeners: Listeners, mode: Mode) -> Res
         .and_then(|address| address.map(|address| open("metrics", "METRICS_PROMETHEUS_PORT", address)).transpose());
     let page = page.inspect_err(|error| tracing::error!(error, "the metrics port stays closed")).unwrap_or_default();
     if let Some(listener) = page {
-        let (activator, contact) = (activator.clone(), member.as_ref().map(|member| member.contact.clone()));
+        let activator = activator.clone();
+        let contact = member.as_ref().map(|member| member.contact.clone());
         critical::spawn(
             "metrics port",
             side::serve(listener, side_ports.clone(), move |request| {
@@ -277,7 +282,8 @@ async fn start(settings: &mut Settings, listeners: Listeners, mode: Mode) -> Res
             }),
         );
     }
-    let (mut snapshots, links) = (world.clone(), Links { world, workers: threads });
+    let mut snapshots = world.clone();
+    let links = Links { world, workers: threads };
     let run = activator::internal::run(activator.clone(), Sockets { serving }, links, requests.clone());
     let serving = critical::spawn("serving", async move {
         let _ = timeout(FIRST_SNAPSHOT_WAIT, snapshots.wait_for(|snapshot| snapshot.version > 0)).await;
@@ -321,7 +327,8 @@ fn join_files(
     let profiling = open("profiling", "PROFILING_PORT", ports.address(ports.profiling))?;
     tokio::spawn(side::serve(profiling, side_ports.clone(), |_| async { side::not_found() }));
     let linked = report(settings, stats, link);
-    let (Platform::File(path), stop) = (&settings.platform, workers.clone());
+    let Platform::File(path) = &settings.platform;
+    let stop = workers.clone();
     let (snapshots, routes) =
         platform::internal::file::follow(file::Source { path: path.clone(), now: clock::now }, async move {
             stop.stopping().await

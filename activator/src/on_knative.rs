@@ -126,7 +126,8 @@ async fn reload(
     mut network: watch::Receiver<Network>,
     mut observability: watch::Receiver<observe::Config>,
 ) {
-    let (first, mesh) = (&settings.observe, network.borrow().mesh);
+    let first = &settings.observe;
+    let mesh = network.borrow().mesh;
     loop {
         tokio::select! {
             Ok(()) = network.changed() => if network.borrow().mesh != mesh {

@@ -63,7 +63,8 @@ pub(crate) fn join(
     activator::internal::serve_routes(activator, routes, settings.ports.bind);
     activator::internal::restrict_auth_servers(activator, auth_server_refusal(cluster.clone()));
     let reporting = report(cluster.autoscalers(), source, token_file, reach, link.clone());
-    let (contact, pod) = (contact(&cluster), settings.config.pod_name.to_string());
+    let contact = contact(&cluster);
+    let pod = settings.config.pod_name.to_string();
     let member = Some(Member { contact, unlisted: Box::pin(await_unlisted(cluster, pod)) });
     Ok(Joined { world, serving: Vec::new(), linked: critical::spawn("stats link", reporting), member })
 }
@@ -111,8 +112,10 @@ async fn report(
 }
 
 fn connect(replica: IpAddr, token_file: &Path, link: &Shutdown) -> (StatSink, watch::Receiver<bool>) {
-    let ((sink, source), (connected, state)) = (stats::link(), watch::channel(false));
-    let (address, dropped) = (SocketAddr::new(replica, STATS_PORT).to_string(), connected.clone());
+    let (sink, source) = stats::link();
+    let (connected, state) = watch::channel(false);
+    let address = SocketAddr::new(replica, STATS_PORT).to_string();
+    let dropped = connected.clone();
     let end = async move { dropped.closed().await };
     link.spawn(grpc::run_with_token(address, Some(token_file.to_owned()), source, connected, end));
     (sink, state)

@@ -53,7 +53,8 @@ impl Ports {
             revision.removed.clone(),
             None,
         );
-        let (revision, process) = (revision.clone(), self.process.clone());
+        let revision = revision.clone();
+        let process = self.process.clone();
         self.process.spawn(async move {
             let connections = serving.await;
             let retired = async {
@@ -75,13 +76,15 @@ impl Ports {
     /// Opens and closes additional ports to match `snapshot`, which the table must reflect already.
     pub(crate) fn set_additional(&mut self, snapshot: &Snapshot) {
         let Some(&bind) = self.activator.shared.own_ports.get() else { return };
-        let (mut old, table) = (std::mem::take(&mut self.additional), self.activator.shared.table.load());
+        let mut old = std::mem::take(&mut self.additional);
+        let table = self.activator.shared.table.load();
         for (id, view) in snapshot.revisions.iter().filter(|(_, view)| !view.additional_ports.is_empty()) {
             let Some(revision) = table.revisions.get(id) else { continue };
             for number in view.additional_ports.iter().map(|port| port.number) {
                 let open = old.extract_if(number..=number, |_, (owner, _)| Arc::ptr_eq(owner, revision)).next();
                 let removed = open.map(|(_, (_, removed))| removed).unwrap_or_else(|| {
-                    let (removed, process) = (CancellationToken::new(), self.process.clone());
+                    let removed = CancellationToken::new();
+                    let process = self.process.clone();
                     let listener = Listener::Additional(revision.clone(), number);
                     let serving = self.serve((bind, number).into(), listener, removed.clone(), None);
                     self.process.spawn(async move { finish(&serving.await, &process).await });
@@ -99,7 +102,8 @@ impl Ports {
         let mut old = std::mem::take(&mut self.ingress);
         for (&port, &routes::internal::Port { tls, .. }) in config.ports.iter().map(|(port, spec)| (port, &**spec)) {
             let removed = old.remove(&(port, tls)).unwrap_or_else(|| {
-                let (removed, process) = (CancellationToken::new(), self.process.clone());
+                let removed = CancellationToken::new();
+                let process = self.process.clone();
                 let provided = self.activator.shared.provided.lock().remove(&port);
                 let internal = provided.as_ref().is_some_and(|(_, internal)| *internal);
                 let serving =
@@ -127,7 +131,8 @@ impl Ports {
         provided: Option<(TcpListener, bool)>,
     ) -> impl Future<Output = Shutdown> + use<> {
         let shared = Arc::new(Scope { all: self.activator.shared.all.clone(), listener });
-        let (mut settings, mut settle) = (shared.config.serve.clone(), REMOVED_SETTLE);
+        let mut settings = shared.config.serve.clone();
+        let mut settle = REMOVED_SETTLE;
         if shared.is_ingress() {
             (settings.head_timeout, settle) = (shared.ingress().header_timeout, Duration::ZERO);
         }
@@ -135,7 +140,9 @@ impl Ports {
         let outlasts = (internal == Some(true)).then(|| self.public.clone());
         // Bound here, so that the port is open when the activator reports ready.
         let mut bound = bind(&shared, address, socket);
-        let (workers, process, connections) = (self.workers.clone(), self.process.clone(), Shutdown::new());
+        let workers = self.workers.clone();
+        let process = self.process.clone();
+        let connections = Shutdown::new();
         async move {
             let port = loop {
                 match bound {

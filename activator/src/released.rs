@@ -38,7 +38,8 @@ impl Activator {
 
 /// Serves until `shutdown` drains and the last request has ended, or until it stops.
 pub async fn run(activator: Activator, sockets: Sockets, Links { world, workers }: Links, shutdown: Shutdown) {
-    let (shared, mut converter) = (activator.shared.clone(), Converter::default());
+    let shared = activator.shared.clone();
+    let mut converter = Converter::default();
     let (routes, bind) = activator.shared.released.routes.get().cloned().unzip();
     let (world, routes) =
         bridge::mirror(world, routes.unwrap_or_else(|| watch::channel(Arc::default()).1), move |snapshot| {

@@ -131,7 +131,8 @@ impl Writer {
     }
 
     fn start_revision(&mut self, id: &RevisionId, view: &ServiceView) -> Arc<Revision> {
-        let (config, budget) = (&self.activator.shared.config, &self.activator.shared.probe_budget);
+        let config = &self.activator.shared.config;
+        let budget = &self.activator.shared.probe_budget;
         let readiness =
             config.cluster.as_ref().map(|cluster| Box::new(Readiness::new(cluster, config.compat, id, budget)));
         let mut revision = self.create(id.clone(), view, readiness);
@@ -145,7 +146,8 @@ impl Writer {
     }
 
     fn create(&mut self, id: RevisionId, view: &ServiceView, readiness: Option<Box<Readiness>>) -> Revision {
-        let (shared, config) = (&self.activator.shared, &self.activator.shared.config);
+        let shared = &self.activator.shared;
+        let config = &self.activator.shared.config;
         let held = (config.held_per_revision_max, shared.budgets.part(config));
         self.next_number += 1;
         Revision::new(id, view, self.next_number, held, &shared.retirement, readiness, shared.metrics.clone())

@@ -85,7 +85,8 @@ impl Events {
 impl Activator {
     /// The requests, rejections and cold starts of each revision.
     pub fn traffic(&self) -> Vec<Traffic> {
-        let (now, revisions) = (clock::now(), self.shared.table.all());
+        let now = clock::now();
+        let revisions = self.shared.table.all();
         let traffic = revisions.iter().map(|revision| {
             let load = revision.load();
             Traffic {

@@ -58,7 +58,8 @@ pub fn profile(autoscaler: &Autoscaler, revision: &RevisionId) -> Profile {
 
 pub fn write_profiles(autoscaler: &Autoscaler, to: &mut impl Write) -> io::Result<()> {
     let profiles = {
-        let (deciders, mut profiles) = (autoscaler.deciders.lock(), autoscaler.profiles.lock());
+        let deciders = autoscaler.deciders.lock();
+        let mut profiles = autoscaler.profiles.lock();
         profiles.update(&deciders);
         profiles.clone()
     };

@@ -93,7 +93,8 @@ pub(crate) fn to_decisions(
     if alone {
         return (Sinks { direct: local.clone(), forwarded: local }, stats);
     }
-    let ((direct, of_all), (forwarded, of_replicas)) = (stats::link(), stats::link());
+    let (direct, of_all) = stats::link();
+    let (forwarded, of_replicas) = stats::link();
     let links = forward::Links { direct: of_all, forwarded: of_replicas, local };
     critical::spawn("stats forwarding", forward::run(links, owned.clone(), shutdown.clone()));
     (Sinks { direct, forwarded }, stats)

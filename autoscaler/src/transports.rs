@@ -80,8 +80,11 @@ fn owners(env: &mut Env, compat: Compat) -> Owners {
     // Knative requires these variables even for a single replica, so strict mode does too.
     let strict = compat == Compat::Strict;
     let mut name = |name: &str| if strict { env.required(name) } else { env.text(name) };
-    let (pod, _, namespace) = (name("POD_NAME"), name("POD_IP"), env.text("SYSTEM_NAMESPACE"));
-    let (service, domain) = (env.text("STATEFUL_SERVICE_NAME"), env.text("CLUSTER_DOMAIN"));
+    let pod = name("POD_NAME");
+    let _ = name("POD_IP");
+    let namespace = env.text("SYSTEM_NAMESPACE");
+    let service = env.text("STATEFUL_SERVICE_NAME");
+    let domain = env.text("CLUSTER_DOMAIN");
     let Some(ordinal) = env.own_form::<usize>("STATEFUL_CONTROLLER_ORDINAL", "ordinal").filter(|_| !service.is_empty())
     else {
         return Owners::default();

@@ -136,7 +136,9 @@ async fn serve(listener: UnixListener, source: Arc<Source>, actions: Option<Acti
     while let Ok(permit) = free.clone().acquire_owned().await
         && let Some((stream, _)) = accept::next(&shutdown, || listener.accept()).await
     {
-        let (source, actions, ending) = (source.clone(), actions.clone(), shutdown.clone());
+        let source = source.clone();
+        let actions = actions.clone();
+        let ending = shutdown.clone();
         shutdown.spawn(async move {
             connection(stream, source, actions.as_ref(), &ending).await;
             drop(permit);
@@ -209,7 +211,9 @@ async fn answer(source: &Source, method: &Method, uri: &Uri) -> Response<Full<By
 
 /// Runs on the blocking pool, because the forecast is slow and this thread makes scaling decisions.
 async fn why(source: &Source, uri: &Uri) -> Response<Full<Bytes>> {
-    let (autoscaler, uri, now) = (source.autoscaler().clone(), uri.clone(), clock::now());
+    let autoscaler = source.autoscaler().clone();
+    let uri = uri.clone();
+    let now = clock::now();
     let asked = move || api::answer(&autoscaler, uri.path(), uri.query(), now);
     match tokio::task::spawn_blocking(asked).await {
         Ok(Some(answer)) => {

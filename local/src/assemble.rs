@@ -94,7 +94,8 @@ pub(crate) fn start(
     let links = process::Links { sidecars, holding: held, now: clock::now };
     let mut config = process::Config::new(settings.services.clone(), settings.routes.clone(), guard);
     config.max_pods = settings.max_pods;
-    let (logs, known) = (Arc::<Mutex<Logs>>::default(), Arc::<OnceLock<Control>>::default());
+    let logs = Arc::<Mutex<Logs>>::default();
+    let known = Arc::<OnceLock<Control>>::default();
     config.output.sink = keeping(config.output.sink, logs.clone(), known.clone());
     let (Platform { world, orders, ended }, pods) =
         process::start(config, links, platform_stop.clone()).context("cannot start the process platform")?;

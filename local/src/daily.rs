@@ -53,7 +53,8 @@ async fn find(admin: Option<&str>, path: &str, name: Option<&str>) -> anyhow::Re
         Some(admin) => vec![Port::parse(admin)],
         None => folder::sockets()?.into_iter().map(Port::Socket).collect(),
     };
-    let (mut found, mut running) = (Vec::new(), false);
+    let mut found = Vec::new();
+    let mut running = false;
     for (reply, port) in client::get_all(ports.clone(), path, TIMEOUT).await.into_iter().zip(ports) {
         running |= !matches!(reply, Reply::Gone);
         match reply {
@@ -116,7 +117,8 @@ fn print(pages: &[(Port, Page)]) -> io::Result<()> {
     }
     let mut lines: Vec<&Entry> = pages.iter().flat_map(|(_, page)| &page.lines).collect();
     lines.sort_by_key(|line| line.unix_millis);
-    let (mut out, zone) = (io::BufWriter::new(io::stdout().lock()), jiff::tz::TimeZone::system());
+    let mut out = io::BufWriter::new(io::stdout().lock());
+    let zone = jiff::tz::TimeZone::system();
     for line in lines {
         let time = jiff::Timestamp::from_millisecond(line.unix_millis).unwrap_or_default().to_zoned(zone.clone());
         writeln!(out, "{} {} | {}", time.strftime("%b %d %H:%M:%S"), printable(&line.pod), printable(&line.text))?;

@@ -53,7 +53,8 @@ fn template_field(setting: &Setting) -> &'static str {
 }
 
 fn up(values: &Values) -> ServiceSpec {
-    let (mut template, mut rest) = (json!({"spec": {"containers": [{"command": ["true"]}]}}), Values::new());
+    let mut template = json!({"spec": {"containers": [{"command": ["true"]}]}});
+    let mut rest = Values::new();
     for (setting, text) in values {
         match (setting.annotation, template_field(setting)) {
             ("", "") => rest.push((setting, text.clone())),
@@ -61,7 +62,8 @@ fn up(values: &Values) -> ServiceSpec {
             (key, _) => template["metadata"]["annotations"][key] = text.as_str().into(),
         }
     }
-    let (api, name) = ("serving.knative.dev/v1", json!({"name": "shop"}));
+    let api = "serving.knative.dev/v1";
+    let name = json!({"name": "shop"});
     let file =
         written(&json!({"apiVersion": api, "kind": "Service", "metadata": name, "spec": {"template": template}}));
     let line = ["zeroscale", "up", file.path().to_str().unwrap()].map(String::from).into_iter().chain(flags(&rest));
@@ -127,12 +129,14 @@ fn the_same_values_give_the_same_settings_in_every_front_end() {
             values.retain(|(setting, _)| takes(setting) && setting.name != left_out);
             let mut given = Given::default();
             values.iter().for_each(|(setting, text)| given.read(setting, text));
-            let ((expected, problems), actual) = (given.resolve("shop", platform), resolve(&values));
+            let (expected, problems) = given.resolve("shop", platform);
+            let actual = resolve(&values);
             assert_eq!(problems, []);
             // Knative's resolver writes "no activation scale" as 0.
             let differs = |it: &Setting| name == "up" && values.is_empty() && *it == settings::ACTIVATION_SCALE;
             for setting in ALL.iter().filter(|setting| !differs(setting)) {
-                let (actual, expected) = (setting.of(&actual).0, setting.of(&expected).0);
+                let actual = setting.of(&actual).0;
+                let expected = setting.of(&expected).0;
                 assert!((actual - expected).abs() < 1e-9, "{name}: {} is {actual}, not {expected}", setting.name);
             }
         }
@@ -145,7 +149,8 @@ fn the_manual_shows_the_table_of_settings() {
     let code = |prefix: &str, text: &str| if text.is_empty() { String::new() } else { format!("`{prefix}{text}`") };
     let mut tables = "| Setting | Meaning | Values | Default |\n| --- | --- | --- | --- |\n".to_owned();
     for setting in ALL {
-        let (usual, mut default) = (setting.default_text(Platform::Kubernetes), String::new());
+        let usual = setting.default_text(Platform::Kubernetes);
+        let mut default = String::new();
         let others = [
             (Platform::Local, setting.heading, "locally"),
             (Platform::File, setting.file, "in a file"),

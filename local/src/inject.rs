@@ -50,7 +50,8 @@ pub(crate) fn inject(flags: InjectFlags) -> anyhow::Result<()> {
 pub(crate) fn read(file: &Path) -> anyhow::Result<Vec<serde_json::Value>> {
     let source: Box<dyn Read> =
         if file == "-" { Box::new(std::io::stdin()) } else { Box::new(std::fs::File::open(file)?) };
-    let (mut limited, mut bytes) = (source.take((FILE_MIB_MAX << 20) + 1), Vec::new());
+    let mut limited = source.take((FILE_MIB_MAX << 20) + 1);
+    let mut bytes = Vec::new();
     limited.read_to_end(&mut bytes)?;
     ensure!(limited.limit() > 0, "larger than {FILE_MIB_MAX} MiB");
     manifests::parse(&bytes).map_err(anyhow::Error::msg)

@@ -57,7 +57,8 @@ impl Sidecars {
             Some(Protocol::H2c) => AppProtocol::H2c,
         };
         let drain = CancellationToken::new();
-        let (shutdown, (mut closed, ended)) = (Shutdown::with_drain(drain.clone()), oneshot::channel());
+        let shutdown = Shutdown::with_drain(drain.clone());
+        let (mut closed, ended) = oneshot::channel();
         let worker = self.workers.least_busy().clone();
         let served = serve_pod(config, options, listener, worker.clone(), self.stats.clone(), shutdown.clone());
         worker.spawn(async move {

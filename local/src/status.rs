@@ -72,7 +72,8 @@ pub(crate) fn has(instance: &Instance, name: &str) -> bool {
 
 /// Splits replies into instances and errors, ignoring stale sockets.
 fn partition(replies: Vec<Reply>) -> (Vec<Instance>, Vec<String>) {
-    let (mut running, mut errors) = (Vec::new(), Vec::new());
+    let mut running = Vec::new();
+    let mut errors = Vec::new();
     for reply in replies {
         match reply {
             Reply::Response(StatusCode::OK, body) => match serde_json::from_slice(&body) {

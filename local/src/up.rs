@@ -128,7 +128,8 @@ pub(crate) fn main(flags: &UpFlags) -> ExitCode {
 }
 
 async fn serve(flags: &UpFlags, settings: Settings) -> anyhow::Result<ExitCode> {
-    let (signals, hangup) = (Signals::new()?.without_hangup(), signal(SignalKind::hangup())?);
+    let signals = Signals::new()?.without_hangup();
+    let hangup = signal(SignalKind::hangup())?;
     let mut sockets = Sockets::inherit()?;
     let mut env = Env::new(std::env::vars_os());
     let mut ingress = IngressSettings::read(&mut env);
@@ -142,7 +143,8 @@ async fn serve(flags: &UpFlags, settings: Settings) -> anyhow::Result<ExitCode> 
         Err(errors) => return Ok(fail(&errors)),
     };
     let address = sockets.reserve(flags.instance.listen)?;
-    let (state, ledger) = (State::open(flags.state()), Ledger::load(flags.state().as_deref()));
+    let state = State::open(flags.state());
+    let ledger = Ledger::load(flags.state().as_deref());
     let mut instance = Instance::start(settings, None, state.clone())?;
     instance.components.address = address;
     instance.components.activator.configure_ingress(ingress);

@@ -57,7 +57,9 @@ pub(crate) fn main(flags: &WhyFlags) -> ExitCode {
 
 /// Splits replies into explanations and errors. An unknown service is an error only if no instance has it.
 fn partition(replies: Vec<Reply>) -> (Vec<Explanation>, Vec<String>) {
-    let (mut answers, mut errors, mut unknown) = (Vec::new(), Vec::new(), Vec::new());
+    let mut answers = Vec::new();
+    let mut errors = Vec::new();
+    let mut unknown = Vec::new();
     for reply in replies {
         match reply {
             Reply::Response(code, body) if code.is_success() => match serde_json::from_slice::<Explanations>(&body) {

@@ -55,7 +55,8 @@ impl Activators {
             return Some(Activators { name, lists: false, token_file: options.token_file.clone() });
         }
         let host = format!("activator-service.{}.svc", options.knative_namespace.as_ref()?);
-        let (name, token_file) = (Target { host, port: KNATIVE_LIST_PORT }, Some(KNATIVE_TOKEN.into()));
+        let name = Target { host, port: KNATIVE_LIST_PORT };
+        let token_file = Some(KNATIVE_TOKEN.into());
         (compat == Compat::Better && Path::new(KNATIVE_TOKEN).exists()).then_some(Activators {
             name,
             lists: true,
@@ -73,7 +74,8 @@ impl Activators {
     async fn list(&self, service: SocketAddr, worker: &Worker) -> Result<BTreeSet<SocketAddr>, String> {
         let request = Request::get("/activators").header(HOST, &self.name.host).body(Body::empty());
         let sent = worker.pool().send(service, request.map_err(|error| error.to_string())?, SendOptions::default());
-        let (mut body, mut text) = (sent.await.map_err(|error| error.into_reason().1)?.into_body(), Vec::new());
+        let mut body = sent.await.map_err(|error| error.into_reason().1)?.into_body();
+        let mut text = Vec::new();
         while let Some(frame) = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await {
             text.extend(frame.map_err(|error| error.to_string())?.into_data().unwrap_or_default());
             if text.len() > LIST_BYTES_MAX {

@@ -71,7 +71,8 @@ mod tests {
     #[tokio::test]
     async fn the_first_open_address_is_chosen_and_an_earlier_one_replaces_it() {
         let fallback = TcpListener::bind("127.0.28.3:0").await.unwrap();
-        let (last, port) = (fallback.local_addr().unwrap(), fallback.local_addr().unwrap().port());
+        let last = fallback.local_addr().unwrap();
+        let port = fallback.local_addr().unwrap().port();
         let first = SocketAddr::from(([127, 0, 28, 1], port));
         let closed = IpAddr::from([127, 0, 28, 2]);
         assert!(!AppAddress::new(first, &[closed]).find().await);

@@ -98,7 +98,8 @@ impl Schedule {
         match self {
             Schedule::Second(ticks) => drop(ticks.tick().await),
             Schedule::InPod { previous, next, alarm } => {
-                let (due, now) = (next(*previous), clock::now());
+                let due = next(*previous);
+                let now = clock::now();
                 alarm.after(due.since(now)).await;
                 // Reports missed during a stall are skipped.
                 *previous = if now.since(due) > REPORT_PERIOD { now } else { due };

@@ -112,7 +112,8 @@ fn our_own_settings_are_read() {
     );
     assert!(settings.config.trust == Trust::everybody(), "strict mode believes everybody");
     let mut cluster = Cluster::new("c.example", "10.0.0.7");
-    let (every, answer_max) = (Duration::from_secs(1), Duration::from_secs(2));
+    let every = Duration::from_secs(1);
+    let answer_max = Duration::from_secs(2);
     cluster.probing =
         probing::Settings { mesh: MeshMode::Enabled, passthrough: true, every, answer_max, ..cluster.probing };
     assert_eq!(settings.config.cluster, Some(cluster));

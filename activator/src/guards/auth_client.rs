@@ -48,7 +48,8 @@ impl AuthClient {
         filter: Option<&AddressFilter>,
         namespace: &Arc<str>,
     ) -> Result<Response<Incoming>, String> {
-        let (filter, namespace) = (filter.cloned(), namespace.clone());
+        let filter = filter.cloned();
+        let namespace = namespace.clone();
         let refusal = move |ip| filter.as_ref().and_then(|filter| filter(&namespace, ip));
         // The connector does not ask the resolver about an address.
         let literal = request.uri().host().and_then(|host| host.trim_matches(['[', ']']).parse().ok());

@@ -140,7 +140,8 @@ mod tests {
 
     #[test]
     fn a_flood_gets_its_burst_and_then_its_rate() {
-        let (table, rates) = (Rates::default(), [rate(10, 1, 50)]);
+        let table = Rates::default();
+        let rates = [rate(10, 1, 50)];
         let each_second = (0..4).map(|second| admitted(&table, &rates, 1, table.began + Duration::from_secs(second)));
         assert_eq!(Vec::from_iter(each_second), [50, 10, 10, 10]);
     }
@@ -154,7 +155,8 @@ mod tests {
 
     #[test]
     fn a_full_table_refuses_no_new_client_and_remembers_who_floods() {
-        let (table, rates) = (Rates::default(), [rate(1, 3600, 3)]);
+        let table = Rates::default();
+        let rates = [rate(1, 3600, 3)];
         assert_eq!(admitted(&table, &rates, 0, table.began), 3);
         for client in 1..=2 * (SETS * BUCKETS_PER_SET) as u128 {
             assert!(table.count(&rates, client, table.began).is_ok());

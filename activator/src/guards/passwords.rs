@@ -145,7 +145,8 @@ mod tests {
             (|number| ("other", number as u128, "ann".into()), WAITING_PER_ROUTE_MAX),
         ];
         for (guesser, bound) in guessers {
-            let (hasher, verified) = (Hasher::default(), Verified::default());
+            let hasher = Hasher::default();
+            let verified = Verified::default();
             let users = Arc::new(Users::parse("ann:{PLAIN}right").unwrap());
             let finished = Mutex::new(Vec::new());
             let attempt = async |(route, client, user): (&str, u128, String), password: &str| {

@@ -32,7 +32,9 @@ pub(super) struct AccessLog {
 impl AccessLog {
     pub(super) fn begin(head: &impl RequestHead, request_id: &[u8], tls: bool, arrived: Instant) -> Box<AccessLog> {
         let line = Vec::with_capacity(512);
-        let (pod, status, ended) = (None, CLIENT_GONE, None);
+        let pod = None;
+        let status = CLIENT_GONE;
+        let ended = None;
         let mut log = Box::new(AccessLog { line, arrived, pod, status, bytes: 0, ended, stalled: false });
         log.start_with_time();
         log.field("request_id", request_id);
@@ -126,7 +128,8 @@ impl Drop for AccessLog {
             Ended::Limit(reason) => self.field("aborted", reason.code().as_bytes()),
             Ended::Left => self.field("aborted", Reason::ClientGone.code().as_bytes()),
         }
-        let (mut number, duration) = (itoa::Buffer::new(), at - self.arrived);
+        let mut number = itoa::Buffer::new();
+        let duration = at - self.arrived;
         self.push([",\"status\":", number.format(self.status)]);
         self.push([",\"bytes\":", number.format(self.bytes)]);
         self.push([",\"duration_ms\":", number.format(duration.as_millis() as u64)]);

@@ -53,7 +53,8 @@ fn request_slot(
     revision: &Arc<Revision>,
     head: &impl RequestHead,
 ) -> Result<Admission, Refusal> {
-    let (shared, arrived) = (&session.activator.shared, clock::at(session.arrived));
+    let shared = &session.activator.shared;
+    let arrived = clock::at(session.arrived);
     if revision.plain.is_some() {
         let slot = Slot::Requested(revision.limiter.ask_at(arrived));
         if slot.must_wait() && revision.is_at_zero() {
@@ -78,7 +79,8 @@ fn request_slot(
 /// Counts the request. The first one after idleness, and a burst that the pods
 /// cannot take, are reported without waiting for the next tick.
 pub(super) fn count(session: &Session, revision: &Arc<Revision>) -> (InFlightGuard, Option<Arc<Wake>>) {
-    let (activator, shared) = (&session.activator, &session.activator.shared);
+    let activator = &session.activator;
+    let shared = &session.activator.shared;
     let Entered { in_flight, poke, starts_wake, wake, burst } = revision.enter();
     if poke {
         shared.tracked.add(revision);

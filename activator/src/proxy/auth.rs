@@ -140,9 +140,10 @@ fn subrequest(session: &Session, auth: &ExternalAuth, head: &Parts) -> Parts {
     NOT_PASSED.iter().for_each(|name| _ = request.headers.remove(name));
     headers::remove_revision(&mut request.headers);
     let scheme = if variables::is_https(head) { "https" } else { "http" };
-    let (url, client) =
-        (format!("{scheme}://{}{}", head.host(), head.target()), client::address(session, head).to_string());
-    let (method, target) = (head.method.as_str(), head.target());
+    let url = format!("{scheme}://{}{}", head.host(), head.target());
+    let client = client::address(session, head).to_string();
+    let method = head.method.as_str();
+    let target = head.target();
     let described = [
         ("x-original-url", url.as_str()),
         ("x-original-uri", target),
@@ -186,7 +187,8 @@ async fn call_own_route(
     found: &Unverified,
     mut parts: Parts,
 ) -> Result<(StatusCode, HeaderMap), String> {
-    let (activator, downstream) = (client.activator.clone(), client.downstream.clone());
+    let activator = client.activator.clone();
+    let downstream = client.downstream.clone();
     let mut session = Session::new(activator, downstream, RequestTelemetry::off(), Instant::now());
     let revision = route::for_auth(&mut session, found, &mut parts)?;
     let response = match admit_routed(session, revision, &parts) {

@@ -9,7 +9,8 @@ use std::net::{IpAddr, SocketAddr};
 /// The client's address: the last in `X-Forwarded-For` that is not a trusted proxy's. If everybody
 /// is trusted, as in Knative, any entry may be forged, and the peer counts.
 pub(super) fn address(session: &Session, head: &impl RequestHead) -> IpAddr {
-    let (peer, shared) = (session.downstream.ip(), &session.activator.shared);
+    let peer = session.downstream.ip();
+    let shared = &session.activator.shared;
     if !shared.is_listed_proxy(peer) {
         return peer;
     }

@@ -61,7 +61,8 @@ async fn attempt(mut ctx: Box<RequestContext>, mut request: FastRequest, permit:
         }
         false => request.to_app(counted),
     }
-    let (worker, retryable) = (&ctx.session.downstream.worker, request.is_retryable());
+    let worker = &ctx.session.downstream.worker;
+    let retryable = request.is_retryable();
     let mut deadlines = request.limits(worker.wheel(), &attempt.timeouts, attempt.since);
     let result = tokio::select! {
         biased;

@@ -50,7 +50,8 @@ pub(super) fn check(
     head: &mut impl RequestHead,
     sender: Sender,
 ) -> Check<Next> {
-    let (spec, client) = (&*guards.spec, client::address(session, head));
+    let spec = &*guards.spec;
+    let client = client::address(session, head);
     if spec.refuses_all() {
         return Err(Box::new(reject::coded(
             session,
@@ -118,7 +119,8 @@ fn redirect_to_https(session: &Session, port: Option<&PortTable>, head: &impl Re
 }
 
 fn limit(session: &mut Session, guards: &LiveGuards, client: IpAddr) -> Check {
-    let (spec, key) = (&guards.spec, client_key(client));
+    let spec = &guards.spec;
+    let key = client_key(client);
     if spec.unlimited.as_ref().is_some_and(|ranges| ranges.contains(client)) {
         return Ok(());
     }

@@ -33,7 +33,8 @@ impl Parked {
         let InboundRequest { idempotent, parts, body, interim, upgrade } = *inbound;
         let request::Parts { method, uri, version, headers, extensions, .. } = parts;
         let path = uri.path_and_query().map_or("", PathAndQuery::as_str);
-        let (scheme, authority) = (uri.scheme_str().unwrap_or(""), uri.authority().map_or("", Authority::as_str));
+        let scheme = uri.scheme_str().unwrap_or("");
+        let authority = uri.authority().map_or("", Authority::as_str);
         let whole = [path, scheme, authority];
         let mut length: usize = whole.iter().map(|part| encoded_len(part.len())).sum();
         for (name, value) in &headers {
@@ -151,7 +152,8 @@ mod tests {
                     .header("authorization", secret.clone())
                     .extension(7_u8)
             };
-            let (before, after) = (inbound(make()), Parked::new(inbound(make())).resume());
+            let before = inbound(make());
+            let after = Parked::new(inbound(make())).resume();
             let seen = |inbound: &InboundRequest| {
                 let parts = &inbound.parts;
                 let fields: Vec<_> =

@@ -90,7 +90,8 @@ pub(super) fn give_up(ctx: &mut RequestContext, refusal: Refusal) -> Response<Bo
 
 fn enqueue(ctx: &mut RequestContext, position: Waiting, holding: Holding) -> Result<Queued, Refusal> {
     ctx.admission.memory = Some(memory::waiting(&ctx.revision));
-    let (revision, downstream) = (&ctx.revision, &ctx.session.downstream);
+    let revision = &ctx.revision;
+    let downstream = &ctx.session.downstream;
     let trial = start_failure(ctx).map(|failure| revision.trial().ok_or(failure)).transpose()?;
     let (mut deadline, reason) = deadline(ctx);
     if trial.is_some() {

@@ -64,7 +64,8 @@ pub(super) fn general(
         internal::decline_http2(&mut parts.headers);
     }
     let upgrade = headers::upgrade_protocol(&parts.headers).and_then(|_| incoming.on_upgrade());
-    let (interim, idempotent) = (incoming.interim(), head::is_idempotent(&parts));
+    let interim = incoming.interim();
+    let idempotent = head::is_idempotent(&parts);
     rewrite_headers(&mut session, &mut parts);
     if let Some(probe) = route_probe {
         parts.extensions.insert(probe);

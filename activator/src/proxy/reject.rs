@@ -90,7 +90,8 @@ mod tests {
     fn text(refusal: Refusal) -> (StatusCode, Bytes) {
         use hyper::body::Body as _;
         let response = as_knative(refusal);
-        let (status, mut body) = (response.status(), response.into_body());
+        let status = response.status();
+        let mut body = response.into_body();
         let mut cx = std::task::Context::from_waker(std::task::Waker::noop());
         let frame = std::pin::Pin::new(&mut body).poll_frame(&mut cx);
         let std::task::Poll::Ready(frame) = frame else { return (status, Bytes::new()) };

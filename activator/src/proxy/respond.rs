@@ -25,7 +25,8 @@ pub(super) fn respond(
     upgrade: Option<OnUpgrade>,
 ) -> Response<Body> {
     let (mut parts, mut body) = response.into_parts();
-    let (shared, guarded) = (&ctx.session.activator.shared, ctx.session.guarded.take());
+    let shared = &ctx.session.activator.shared;
+    let guarded = ctx.session.guarded.take();
     let switching = parts.status == StatusCode::SWITCHING_PROTOCOLS;
     ctx.session.upload.iter().for_each(Upload::response_began);
     headers::to_client(&mut parts.headers, false, switching);
@@ -68,7 +69,8 @@ pub(super) fn relay(
     home: Home,
     mut deadlines: Deadlines,
 ) -> Box<Relay> {
-    let (status, received) = (response.status().as_u16(), response.came_at());
+    let status = response.status().as_u16();
+    let received = response.came_at();
     let session = &mut ctx.session;
     session.guarded.iter().for_each(|guarded| guarded.filter_response(&mut response));
     let guard = (permit, ctx.admission.in_flight.take(), ctx.admission.memory.take(), session.guarded.take());

@@ -71,7 +71,8 @@ pub(super) fn requeue(ctx: &mut RequestContext, permit: Permit, why: Retry) {
     if revision.plain.is_none() {
         admission.in_flight.get_or_insert_with(|| admit::count(session, revision).0);
     }
-    let (pod, worker) = (permit.pod(), &session.downstream.worker);
+    let pod = permit.pod();
+    let worker = &session.downstream.worker;
     let position = permit.hand_back(match why {
         Retry::NotServed(why) => why,
         Retry::PodDied => Back::Doubted,

@@ -60,7 +60,8 @@ pub(super) fn route(session: &mut Session, head: &mut impl RequestHead) -> Route
 }
 
 pub(super) fn resume(session: &mut Session, found: &Unverified, head: &mut impl RequestHead) -> Outcome {
-    let (passes, table) = (loops::passes(head), session.activator.shared.table.load());
+    let passes = loops::passes(head);
+    let table = session.activator.shared.table.load();
     let destination = apply(session, &table, &found.port, head, (&found.rule, found.prefix));
     conclude(session, head, destination, passes)
 }

@@ -71,7 +71,8 @@ pub(super) struct Attempt {
 impl Attempt {
     /// `None` if the pod was removed after the slot was granted.
     pub(super) fn new(ctx: &mut RequestContext, permit: &Permit) -> Option<Attempt> {
-        let (pod, behavior) = (ctx.revision.pods.get(permit.pod())?, &ctx.session.activator.shared.behavior);
+        let pod = ctx.revision.pods.get(permit.pod())?;
+        let behavior = &ctx.session.activator.shared.behavior;
         let nonce = (behavior.retry && pod.condition.is_ours()).then(offer::nonce);
         let since = if behavior.charge_wait { ctx.session.arrived } else { ctx.granted };
         ctx.session.log.iter_mut().for_each(|log| log.pod = Some(pod.clone()));
@@ -120,7 +121,8 @@ impl Attempt {
     }
 
     fn failed(&self, ctx: &RequestContext, error: SendError, replayable: bool) -> AttemptOutcome {
-        let (revision, pod) = (&ctx.revision.id, &self.pod.name);
+        let revision = &ctx.revision.id;
+        let pod = &self.pod.name;
         if let Some(refusal) = error.refusal() {
             return AttemptOutcome::Error(refusal, None);
         }
@@ -154,7 +156,8 @@ pub(super) fn timeouts(ctx: &RequestContext) -> Timeouts {
 
 /// A rule replaces a plain upstream's idle timeout, but can only shorten a revision's.
 fn idle_timeout(ctx: &RequestContext, rule: &Rule, own: Option<Duration>) -> Option<Duration> {
-    let (default, limit) = (of_backend(ctx).idle, own.filter(|timeout| !timeout.is_zero()));
+    let default = of_backend(ctx).idle;
+    let limit = own.filter(|timeout| !timeout.is_zero());
     match ctx.revision.plain {
         Some(_) if own.or(rule.request_timeout).or(rule.backend_timeout).is_some() => limit,
         _ => default.into_iter().chain(limit).min(),
@@ -187,7 +190,8 @@ pub(super) async fn send(
         (attempt.pod, attempt.nonce) = (target.pod.clone(), None);
     }
     let (outgoing, options) = outgoing(ctx, request, &attempt, target);
-    let (worker, pod) = (&ctx.session.downstream.worker, &attempt.pod);
+    let worker = &ctx.session.downstream.worker;
+    let pod = &attempt.pod;
     let mut deadlines = Deadlines::since(worker.wheel(), &attempt.timeouts, attempt.since);
     if let Some(upload) =
         ctx.session.upload.as_ref().filter(|_| ctx.session.activator.shared.behavior.upload_resets_idle)
@@ -214,7 +218,8 @@ fn outgoing(
     attempt: &Attempt,
     additional: Option<&Target>,
 ) -> (Request<Body>, SendOptions) {
-    let (mut parts, pod) = (request.parts.clone(), &attempt.pod);
+    let mut parts = request.parts.clone();
+    let pod = &attempt.pod;
     target::to_pod(&mut parts, pod.address);
     if let Some(nonce) = &attempt.nonce {
         parts.headers.insert(headers::OFFER, nonce.clone());

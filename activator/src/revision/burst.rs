@@ -92,7 +92,8 @@ mod tests {
 
     #[test]
     fn a_burst_is_reported_once_per_new_peak() {
-        let (burst, capacity) = (Burst::default(), Capacity::new(1, 0, &spec(1.0, 0)));
+        let burst = Burst::default();
+        let capacity = Capacity::new(1, 0, &spec(1.0, 0));
         assert!(burst.begins(5, capacity) && !burst.begins(6, capacity), "one task at a time");
         burst.announced(6);
         burst.finish();

@@ -135,7 +135,8 @@ impl Revision {
         let rule = Rule::for_limit(view.spec.container_concurrency);
         let retiring = retirement.clone();
         let limiter = Limiter::new(bounds, rule, Some(Box::new(move |pod| retiring.end(number, pod))));
-        let (spec, identity) = (view.spec.clone(), identity(&id, &view.spec));
+        let spec = view.spec.clone();
+        let identity = identity(&id, &view.spec);
         let state = State {
             timeouts: spec.timeouts,
             path: view.path,
@@ -184,7 +185,8 @@ impl Revision {
             }
             state.path = view.path;
             state.without_room = view.over_limit > 0;
-            let (made, ready) = (view.count(|pod| !pod.is_leaving()), view.count(|pod| pod.takes_requests()));
+            let made = view.count(|pod| !pod.is_leaving());
+            let ready = view.count(|pod| pod.takes_requests());
             state.capacity = Capacity::new(made, ready, &view.spec);
             state.some_ready = ready > 0;
             state.additional_ports.clone_from(&view.additional_ports);

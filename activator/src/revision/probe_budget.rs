@@ -102,7 +102,8 @@ mod tests {
     #[test]
     fn the_pods_of_all_revisions_are_counted_together() {
         let budget = ProbeBudget::new();
-        let (one, two) = (budget.member(), budget.member());
+        let one = budget.member();
+        let two = budget.member();
         assert_eq!((one.set_pods(3), two.set_pods(4), one.set_pods(1)), (3, 7, 5));
         drop(two);
         assert_eq!(one.set_pods(1), 1);
@@ -111,7 +112,9 @@ mod tests {
     #[tokio::test]
     async fn probes_are_bounded_and_each_member_has_a_reserve() {
         let budget = ProbeBudget::new();
-        let (many, few, late) = (budget.member(), budget.member(), budget.member());
+        let many = budget.member();
+        let few = budget.member();
+        let late = budget.member();
         let mut permits: Vec<ProbePermit> = std::iter::from_fn(|| many.try_acquire()).collect();
         assert_eq!(permits.len(), PROBES_MAX + FEW);
         let of_few: Vec<ProbePermit> = std::iter::from_fn(|| few.try_acquire()).collect();

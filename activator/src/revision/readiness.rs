@@ -207,7 +207,8 @@ impl Readiness {
 
     /// Passes the share on if it may have changed.
     fn publish(&self, select: impl Select, state: &mut State, now: Moment) {
-        let (update, place) = (state.watch.update(), state.seat.place(now));
+        let update = state.watch.update();
+        let place = state.seat.place(now);
         if update.is_none() && place == state.place && !state.stale {
             return;
         }
@@ -288,7 +289,8 @@ impl State {
 
 /// The pods to probe, keeping the state of those seen `before`.
 fn read(view: &ServiceView, before: &KnownPods) -> (Listed, KnownPods) {
-    let (mut listed, mut known) = (Listed::default(), KnownPods::new());
+    let mut listed = Listed::default();
+    let mut known = KnownPods::new();
     let asked = view.pods.iter().filter(|pod| !pod.is_leaving() && pod.address.port() != 0);
     for pod in asked {
         let destination = Destination::from(pod.address.to_string());

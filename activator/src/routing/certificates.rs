@@ -24,7 +24,8 @@ struct Parsed {
 
 impl Certificates {
     pub(super) fn new(listed: &[(Host, Arc<Certificate>)], previous: &Certificates) -> Certificates {
-        let (mut pairs, mut by_host) = (Names::default(), HashMap::<&Host, Vec<_>>::new());
+        let mut pairs = Names::default();
+        let mut by_host = HashMap::<&Host, Vec<_>>::new();
         for (host, pair) in listed {
             if let (_, Some(valid)) =
                 pairs.entry(pair.name.clone()).or_insert_with(|| (pair.clone(), previous.load(pair)))

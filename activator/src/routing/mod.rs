@@ -137,7 +137,8 @@ mod tests {
     #[test]
     fn both_headers_together_win_over_the_host() {
         let host = ("host", "other.ns.svc.cluster.local");
-        let (revision, namespace) = (("knative-serving-revision", "rev"), ("knative-serving-namespace", "ns"));
+        let revision = ("knative-serving-revision", "rev");
+        let namespace = ("knative-serving-namespace", "ns");
         assert_eq!(of(&[host, revision, namespace]), "ns/rev");
         for one in [revision, namespace] {
             assert_eq!(of(&[host, one]), "ns/other");

@@ -7,7 +7,9 @@ use std::fmt::Write;
 /// Bytes beside letters and digits that mean the same escaped or not.
 const LITERAL: &[u8] = b"-._~!$&'()*+,=:@";
 const IS_LITERAL: [bool; 256] = {
-    let (mut table, mut byte, mut at) = ([false; 256], 0, 0);
+    let mut table = [false; 256];
+    let mut byte = 0;
+    let mut at = 0;
     while byte < 256 {
         table[byte] = (byte as u8).is_ascii_alphanumeric();
         byte += 1;
@@ -98,7 +100,8 @@ fn push_first<'p>(key: &mut String, path: &'p [u8]) -> &'p [u8] {
 
 /// The form in which paths are compared: one spelling for each character, and no repeated slashes.
 pub(super) fn key(path: &str) -> String {
-    let (mut key, mut rest) = (String::with_capacity(path.len()), path.as_bytes());
+    let mut key = String::with_capacity(path.len());
+    let mut rest = path.as_bytes();
     while !rest.is_empty() {
         rest = push_first(&mut key, rest);
     }
@@ -107,7 +110,8 @@ pub(super) fn key(path: &str) -> String {
 
 /// How many bytes of `path` make the first `length` bytes of its key.
 pub(super) fn length_in_path(path: &str, length: usize) -> usize {
-    let (mut key, mut rest) = (String::new(), path.as_bytes());
+    let mut key = String::new();
+    let mut rest = path.as_bytes();
     while key.len() < length && !rest.is_empty() {
         rest = push_first(&mut key, rest);
     }
@@ -146,7 +150,8 @@ pub(super) fn hides_dot_segment(key: &str) -> bool {
 pub(super) fn other_readings(path: &str, key: &str) -> Vec<String> {
     let mut readings = Vec::new();
     if has_separator(key) {
-        let (decoded, stripped) = (decode_slashes(key), strip_parameters(key));
+        let decoded = decode_slashes(key);
+        let stripped = strip_parameters(key);
         readings.extend([strip_parameters(&decoded), decode_slashes(&stripped), decoded, stripped]);
     }
     if path.starts_with("//") || key.starts_with("/%5C") {
@@ -230,7 +235,8 @@ mod tests {
 
     #[test]
     fn a_plain_path_needs_no_work() {
-        let (mut random, mut plain) = (fastrand::Rng::with_seed(1), 0);
+        let mut random = fastrand::Rng::with_seed(1);
+        let mut plain = 0;
         for _ in 0..20_000 {
             let pieces = (0..4).map(|_| random.choice(["/", ".", "a", "@", "%", "%2F", ";", "\\", "é"]).unwrap());
             let path: String = ["/"].into_iter().chain(pieces).collect();

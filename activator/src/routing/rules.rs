@@ -37,7 +37,8 @@ impl LiveRule {
 
     /// True if it makes no difference to a request which of the two matches.
     pub(super) fn acts_like(&self, other: &LiveRule) -> bool {
-        let (one, other) = (self.spec(), other.spec());
+        let one = self.spec();
+        let other = other.spec();
         (&one.backends, &one.filters, &one.redirect) == (&other.backends, &other.filters, &other.redirect)
             && (&one.guards, &one.rewrite) == (&other.guards, &other.rewrite)
     }
@@ -134,7 +135,8 @@ impl RuleIndex {
                     Some(PathMatch::StartsWith(root)) if &**root == "/" => "",
                     other => other.map_or("", PathMatch::text),
                 };
-                let (prefix, order) = (path::key(&path::normalize(prefix)).into(), (first + index) as u32);
+                let prefix = path::key(&path::normalize(prefix)).into();
+                let order = (first + index) as u32;
                 Entry { prefix, rule: rule.clone(), index: index as u32, order }
             }));
         }
@@ -187,7 +189,8 @@ impl RuleIndex {
     }
 
     fn find_literal(&self, head: &impl RequestHead, path: &str) -> Option<(&Entry, usize)> {
-        let (mut rest, mut length) = (&self.entries[..], path.len());
+        let mut rest = &self.entries[..];
+        let mut length = path.len();
         loop {
             length = length.min(rest.first()?.prefix.len());
             let (prefix, tail) = path.as_bytes().split_at(length);
@@ -238,7 +241,8 @@ mod tests {
 
     /// The specification's precedence, for a GET with `x: 1` and `?q=1`.
     fn rank(conditions: &Match, path: &str) -> Option<impl Ord> {
-        let (exact, text) = (matches!(conditions.path, PathMatch::Exact(_)), conditions.path.text());
+        let exact = matches!(conditions.path, PathMatch::Exact(_));
+        let text = conditions.path.text();
         let prefix = text.trim_end_matches('/');
         let holds = if exact { path == text } else { format!("{path}/").starts_with(&format!("{prefix}/")) }
             && conditions.method != Some(Method::POST)
@@ -251,7 +255,8 @@ mod tests {
 
     #[test]
     fn the_index_agrees_with_trying_every_rule() {
-        let (mut random, mut matched) = (fastrand::Rng::with_seed(1), 0);
+        let mut random = fastrand::Rng::with_seed(1);
+        let mut matched = 0;
         for _ in 0..2000 {
             let rule = |_| {
                 let conditions = Match {

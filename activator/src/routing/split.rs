@@ -16,7 +16,9 @@ impl Split {
         if weights.len() == 1 {
             return weights.position(|weight| weight > 0);
         }
-        let (mut credits, mut total, mut best) = (self.0.lock(), 0, None::<usize>);
+        let mut credits = self.0.lock();
+        let mut total = 0;
+        let mut best = None::<usize>;
         for (index, weight) in weights.map(i64::from).enumerate().filter(|(_, weight)| *weight > 0) {
             credits[index] += weight;
             total += weight;
@@ -36,7 +38,8 @@ mod tests {
         let mut random = fastrand::Rng::with_seed(1);
         for _ in 0..200 {
             let weights: Vec<u32> = (0..random.usize(0..5)).map(|_| random.u32(0..3) * random.u32(1..50)).collect();
-            let (split, total) = (Split::new(weights.len()), weights.iter().sum::<u32>());
+            let split = Split::new(weights.len());
+            let total = weights.iter().sum::<u32>();
             let mut counts = vec![0_u32; weights.len()];
             for sent in 1..=total {
                 counts[split.next(weights.iter().copied()).unwrap()] += 1;

@@ -78,7 +78,9 @@ fn announce(activator: &Activator, revision: &Revision, what: &MeterReport) {
 
 /// Reports a burst, and its growth until that stops.
 pub(crate) fn follow_burst(activator: &Activator, revision: &Arc<Revision>, worker: &Worker) {
-    let (activator, revision, wheel) = (activator.clone(), revision.clone(), worker.wheel().clone());
+    let activator = activator.clone();
+    let revision = revision.clone();
+    let wheel = worker.wheel().clone();
     worker.spawn(async move {
         loop {
             wheel.sleep(BURST_DELAY).await;
@@ -123,7 +125,8 @@ pub(crate) async fn run(activator: Activator) {
 fn tick(activator: &Activator, only_tracked: bool) -> bool {
     let shared = &activator.shared;
     let mut stats = Vec::new();
-    let (mut in_flight, mut waits) = (0, false);
+    let mut in_flight = 0;
+    let mut waits = false;
     let any_tracked = shared.tracked.visit(|revision| {
         let (running, waiting) = revision.level();
         in_flight += running;

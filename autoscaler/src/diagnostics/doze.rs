@@ -23,7 +23,8 @@ impl DozeReport {
         let state = doze::of(view)?;
         let memory = state.memory.map(|(before, after)| (mebibytes(before), mebibytes(after)));
         let (before_mib, after_mib) = memory.unzip();
-        let (for_seconds, summary) = (now.since(state.since).as_secs_f64(), doze::describe(memory, &state.problems));
+        let for_seconds = now.since(state.since).as_secs_f64();
+        let summary = doze::describe(memory, &state.problems);
         Some(DozeReport { for_seconds, before_mib, after_mib, problems: state.problems.clone(), summary })
     }
 }

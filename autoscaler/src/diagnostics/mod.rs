@@ -68,7 +68,8 @@ impl Autoscaler {
         }
         // One query at a time, so that queries use at most one core.
         let _turn = self.why_lock.lock();
-        let (mut explanations, mut refused) = (Vec::new(), None);
+        let mut explanations = Vec::new();
+        let mut refused = None;
         for id in self.named(name)? {
             let (inquiry, beat) = {
                 let deciders = self.deciders.lock();

@@ -44,7 +44,8 @@ impl Autoscaler {
         let reports = deciders.sorted().into_iter().map(|(id, decider)| {
             let shown = if brief && !logs.contains(&*decider.view.spec.service) { 1 } else { DECISIONS_SHOWN };
             let (concurrency, request_rate) = recent_traffic(decider, now).unzip();
-            let (signals, doze) = (decider.signals_report().cloned(), DozeReport::of(&decider.view, now));
+            let signals = decider.signals_report().cloned();
+            let doze = DozeReport::of(&decider.view, now);
             RevisionReport { status: status::of(id, decider, now, shown), request_rate, concurrency, signals, doze }
         });
         reports.collect()

@@ -175,7 +175,9 @@ fn sentence(record: &Record, unit: Metric, limits: &[LimitStatus]) -> String {
         Ok(summary) => {
             let (window, load) =
                 if summary.by_panic_window { ("panic", summary.panic) } else { ("stable", summary.stable) };
-            let (target, needed, in_panic) = (summary.target, summary.needed_pods(load), summary.in_panic);
+            let target = summary.target;
+            let needed = summary.needed_pods(load);
+            let in_panic = summary.in_panic;
             Calculation { metric: metric(unit), window, load: tidy(load), target, needed, in_panic }.to_string()
         }
         Err(reason) => text::no_decision(reason.as_str()),

@@ -94,7 +94,8 @@ impl std::fmt::Display for Calculation<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Calculation { metric, window, load, .. } = self;
         // Rounding hides binary noise such as 2.0999999999999996.
-        let (target, needed) = ((self.target * 1e6).round() / 1e6, pods(self.needed as i64));
+        let target = (self.target * 1e6).round() / 1e6;
+        let needed = pods(self.needed as i64);
         let mode = if self.in_panic { ", panic mode" } else { "" };
         write!(f, "{metric} {load:.2} over the {window} window / target {target} = {needed}{mode}")
     }
@@ -119,7 +120,8 @@ mod tests {
 
     #[test]
     fn values_wrap_at_80_characters_and_keep_their_indentation() {
-        let (fits, too_long) = ("ü".repeat(72), "x".repeat(90));
+        let fits = "ü".repeat(72);
+        let too_long = "x".repeat(90);
         let mut rows = Rows::new(2, 6);
         rows.add("row", &format!("a {fits} b\n  {too_long} c"));
         assert_eq!(rows.finish(), format!("  row a {fits}\n      b\n        {too_long}\n        c\n"));

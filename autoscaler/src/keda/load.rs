@@ -23,7 +23,8 @@ impl Load {
             collect::Load::Average { stable, panic } => Some(if panic_window { panic } else { stable }),
             collect::Load::NoData | collect::Load::NotCollecting => None,
         };
-        let (concurrency, rps) = (average(Metric::Concurrency), average(Metric::Rps));
+        let concurrency = average(Metric::Concurrency);
+        let rps = average(Metric::Rps);
         // An idle activator is silent, but on the direct path every sidecar reports each second.
         let is_silent = decider.collection.windows_of(Metric::Concurrency).0.is_empty(now);
         let reports_are_missing = concurrency.is_none() || (is_silent && decider.view.path == Path::Direct);

@@ -47,7 +47,8 @@ impl Service {
         shutdown: Shutdown,
     ) -> Service {
         let warm = CancellationToken::new();
-        let (mut first, warmed) = (world.clone(), warm.clone());
+        let mut first = world.clone();
+        let warmed = warm.clone();
         tokio::spawn(async move {
             if first.wait_for(|snapshot| snapshot.version > 0).await.is_ok() {
                 sleep(WARM_UP).await;
@@ -174,7 +175,8 @@ impl ExternalScaler for Service {
         let mut sent: Option<(bool, Instant)> = None;
         self.stream(Query::parse(request.get_ref())?, move |service, query| {
             let load = service.load(query)?;
-            let (result, waits) = (load.is_active(), load.is_active() && !load.has_pods);
+            let result = load.is_active();
+            let waits = load.is_active() && !load.has_pods;
             let is_due = sent.is_none_or(|(last, at)| last != result || (waits && at.elapsed() >= REPEAT));
             Ok(is_due.then(|| {
                 sent = Some((result, Instant::now()));

@@ -82,7 +82,8 @@ impl TlsFiles {
 }
 
 fn roots(path: &Path) -> Result<RootCertStore, String> {
-    let (pem, mut roots) = (read(path)?, RootCertStore::empty());
+    let pem = read(path)?;
+    let mut roots = RootCertStore::empty();
     for certificate in CertificateDer::pem_slice_iter(pem.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&pem)) {
         roots.add(certificate.map_err(|error| in_file(path, error))?).map_err(|error| in_file(path, error))?;
     }

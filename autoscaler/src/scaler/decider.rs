@@ -124,7 +124,8 @@ pub(crate) struct Decider {
 impl Decider {
     pub(crate) fn new(id: RevisionId, view: Arc<ServiceView>, config: &Config, now: Moment) -> Decider {
         let spec = &view.spec;
-        let (ready, mut backlog) = (ready(&view), Backlog::new(&spec.windows));
+        let ready = ready(&view);
+        let mut backlog = Backlog::new(&spec.windows);
         backlog.set_pods(&[], &view.pods);
         let dozing = doze::resumed(&view).map(|activity| ZeroState::restore(activity, Path::Activator, config.compat));
         let mut decider = Decider {

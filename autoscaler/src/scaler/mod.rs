@@ -153,7 +153,8 @@ impl Autoscaler {
     /// If the input cannot be read or is not a history.
     pub fn read_history(&self, from: impl BufRead, now: Moment) -> io::Result<usize> {
         let read = history::file::read(from, now, self.config.history_bytes_max)?;
-        let (mut deciders, count) = (self.deciders.lock(), read.len());
+        let mut deciders = self.deciders.lock();
+        let count = read.len();
         deciders.earlier = read;
         deciders.trim_histories();
         Ok(count)

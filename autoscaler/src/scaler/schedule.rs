@@ -60,7 +60,8 @@ impl Schedule {
             pods,
         };
         let pods = i32::try_from(pods).map_err(|_| format!("{pods} pods are too many"))?;
-        let (from, to) = (parse("from", from)?, parse("to", to)?);
+        let from = parse("from", from)?;
+        let to = parse("to", to)?;
         Ok(Schedule { revision, from, to, pods, written: written.into(), known: None })
     }
 

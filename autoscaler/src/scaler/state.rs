@@ -151,14 +151,16 @@ pub fn read(path: &Path) -> io::Result<BTreeMap<RevisionId, Saved>> {
 
 /// Writes the state and history files periodically, and a last time when `shutdown` stops.
 pub async fn keep(autoscaler: Autoscaler, path: PathBuf, shutdown: Shutdown) {
-    let (mut failing, mut last) = (false, false);
+    let mut failing = false;
+    let mut last = false;
     let mut history_due = Instant::now();
     while !last {
         tokio::select! {
             () = tokio::time::sleep(EVERY) => {}
             () = shutdown.stopping() => last = true,
         }
-        let (autoscaler, target) = (autoscaler.clone(), path.clone());
+        let autoscaler = autoscaler.clone();
+        let target = path.clone();
         let with_history = last || Instant::now() >= history_due;
         let written = tokio::task::spawn_blocking(move || {
             write(&target, |to| to.write_all(text(&autoscaler.save(clock::now()))?.as_bytes()))?;

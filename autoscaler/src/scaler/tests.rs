@@ -146,7 +146,8 @@ fn a_pod_dozes_however_late_its_first_stats_come() {
         spec.scale.initial_scale = 0;
         let pods = vec![Pod::new("shop-0".into(), ([127, 0, 0, 1], 1).into(), PodState::Ready, at(0))];
         let view = Arc::new(ServiceView { pods, ..ServiceView::new(Arc::new(spec), at(0)) });
-        let (autoscaler, mut last) = (Autoscaler::new(Config::default()), None);
+        let autoscaler = Autoscaler::new(Config::default());
+        let mut last = None;
         autoscaler.apply(&Snapshot { revisions: [(id(), view)].into(), ..Snapshot::default() }, at(0));
         for second in 0..400 {
             if second >= first_stats {

@@ -73,7 +73,8 @@ mod tests {
 
     #[test]
     fn samples_are_bounded_and_an_idle_service_has_two() {
-        let (mut idle, mut busy) = (History::default(), History::default());
+        let mut idle = History::default();
+        let mut busy = History::default();
         for tenth in 0..20_000u16 {
             idle.add(f64::from(tenth) / 10.0, pods(0.0));
             busy.add(f64::from(tenth) / 10.0, pods(f32::from(tenth)));

@@ -83,7 +83,8 @@ pub(crate) struct Details<'a> {
 
 impl Service {
     pub(crate) fn row<'a>(&'a self, id: &'a str) -> Row<'a> {
-        let (lead, known) = (self.lead(), !self.is_lost);
+        let lead = self.lead();
+        let known = !self.is_lost;
         let (in_flight, in_flight_is_average) = self.in_flight();
         Row {
             id,
@@ -156,7 +157,8 @@ impl Service {
 
     fn state(&self) -> State {
         let any = |holds: fn(&Revision) -> bool| self.revisions.iter().any(|revision| holds(revision));
-        let (wanted, ready) = (self.wanted().unwrap_or(self.ready()), self.ready());
+        let wanted = self.wanted().unwrap_or(self.ready());
+        let ready = self.ready();
         let is_held = self.traffic.iter().any(|traffic| traffic.held > 0);
         match ready {
             _ if self.is_lost => State::Unknown,

@@ -120,7 +120,8 @@ mod tests {
         type Texts = BTreeMap<String, Option<String>>;
         let scalars = "0x1F|1.10|007|no|~|NULL|''|.nan|-.inf|1e999|1_0|&a 0o7|!!str 1.0|123456789012345678901234567890";
         for text in scalars.split('|').map(|scalar| format!("ü: {scalar} # note")) {
-            let (trees, errors) = (Dialect::Secret.trees(&text).unwrap(), Errors::default());
+            let trees = Dialect::Secret.trees(&text).unwrap();
+            let errors = Errors::default();
             let texts = Field::root(&trees[0], "".as_ref(), &errors).typed::<Texts>(|_, _| None);
             assert_eq!(texts, Some(Dialect::Plain.typed(&text).unwrap()), "{text}");
         }

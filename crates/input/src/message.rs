@@ -14,7 +14,8 @@ pub fn printable(text: &str) -> String {
 
 /// The known name that `name` is probably a misspelling of.
 pub fn closest<'k>(name: &str, known: impl IntoIterator<Item = &'k str>) -> Option<&'k str> {
-    let (name, edits_max) = (name.to_lowercase(), 3.min(name.len() / 2));
+    let edits_max = 3.min(name.len() / 2);
+    let name = name.to_lowercase();
     // The length check keeps a huge name from costing quadratic time.
     let candidates = known.into_iter().filter(|known| known.len().abs_diff(name.len()) <= edits_max);
     let (edits, closest) = candidates.map(|known| (strsim::osa_distance(&name, &known.to_lowercase()), known)).min()?;

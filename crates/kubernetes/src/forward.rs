@@ -92,7 +92,8 @@ async fn installation(client: &Client, given: Option<&str>) -> Result<Vec<Lease>
             return Ok(found);
         }
     }
-    let (namespaces, error) = (candidates.join(" or "), first_error.unwrap_or_default());
+    let namespaces = candidates.join(" or ");
+    let error = first_error.unwrap_or_default();
     Err(format!("cannot find the autoscaler in namespace {namespaces} (see --system-namespace): {error}"))
 }
 

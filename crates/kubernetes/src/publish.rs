@@ -52,7 +52,8 @@ impl Publisher {
     async fn run(mut self, world: watch::Sender<Arc<Snapshot>>) {
         let began = Instant::now();
         self.cluster.synced().await;
-        let (changes, mut activators) = (self.cluster.subscribe(), self.cluster.activators.subscribe());
+        let changes = self.cluster.subscribe();
+        let mut activators = self.cluster.activators.subscribe();
         let mut recheck = interval(RECHECK);
         recheck.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {

@@ -49,7 +49,8 @@ pub mod snapshots {
 
     /// Starts publishing in `tasks`.
     pub fn start(cluster: Arc<Cluster>, reader: Reader, tasks: &mut JoinSet<()>) -> Snapshots {
-        let ((ports, published), mut converter) = (watch::channel(Arc::default()), Converter::default());
+        let (ports, published) = watch::channel(Arc::default());
+        let mut converter = Converter::default();
         let current = internal::publish_snapshots(cluster, reader, tasks);
         let (world, _) = bridge::mirror(current, watch::channel(()).1, move |snapshot| {
             ports.send_replace(Arc::new(frontends(snapshot)));

@@ -102,7 +102,8 @@ impl Observer {
             .zip(lines.clone())
             .map(|((template, probes), lines)| RequestLog::new(template, setup.who, component, compat, probes, lines));
         let metrics = (config.metrics != MetricsConfig::Off).then(|| {
-            let (app, dropped) = (setup.app.clone(), dropped.clone());
+            let app = setup.app.clone();
+            let dropped = dropped.clone();
             let setup = MetricsSetup { component, compat, resource: resource.clone(), app, dropped };
             Arc::new(Metrics::new(setup))
         });
@@ -146,7 +147,8 @@ impl Observer {
         let Setup { component, who, compat, app } = setup;
         let lines = || log_writer::stdout().clone();
         let log = log.map(|(template, probes)| RequestLog::new(template, who, component, compat, probes, lines()));
-        let (metrics, tracer) = (self.metrics(), self.inner.as_ref().and_then(|inner| inner.tracer.clone()));
+        let metrics = self.metrics();
+        let tracer = self.inner.as_ref().and_then(|inner| inner.tracer.clone());
         let is_on = metrics.is_some() || tracer.is_some() || log.is_some();
         let inner = is_on.then(|| Inner {
             compat,

@@ -102,7 +102,8 @@ impl RequestTelemetry {
         let named_later = labels.is_some() && inner.component == Component::Activator;
         let destination =
             named_later.then(|| Box::new(Destination { host: Some(facts.host().into()), ..Destination::default() }));
-        let (trace, logged) = (trace.map(Box::new), logged.map(Box::new));
+        let trace = trace.map(Box::new);
+        let logged = logged.map(Box::new);
         let live = Live { trace, logged, destination, ..Live::new(inner, labels, began) };
         RequestTelemetry { live: Some(Box::new(live)) }
     }

@@ -35,7 +35,8 @@ impl Sending {
         };
         let stop = Shutdown::new();
         if observer.sends() {
-            let (observer, over) = (observer.clone(), stop.clone());
+            let observer = observer.clone();
+            let over = stop.clone();
             stop.spawn(async move { observer.run(over.draining(), longest).await });
         }
         Sending { observer, stop }

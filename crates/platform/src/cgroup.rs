@@ -102,7 +102,8 @@ impl Cgroup {
     /// Pages out what it can, on a thread of its own. Dropping the future stops it.
     /// With `may_raise`, a swap limit of 0 is lifted meanwhile.
     pub async fn reclaim(&self, may_raise: bool) -> Reclaimed {
-        let (cgroup, (reply, result)) = (self.clone(), oneshot::channel());
+        let cgroup = self.clone();
+        let (reply, result) = oneshot::channel();
         let work = move || {
             let reclaimed = cgroup.reclaim_while(may_raise, &|| !reply.is_closed());
             let _ = reply.send(reclaimed);
@@ -120,7 +121,8 @@ impl Cgroup {
     }
 
     fn reclaim_while(&self, may_raise: bool, is_wanted: &(dyn Fn() -> bool + Sync)) -> io::Result<Reclaimed> {
-        let (before, anonymous) = (self.usage()?, self.stat(["anon", "total_rss"]));
+        let before = self.usage()?;
+        let anonymous = self.stat(["anon", "total_rss"]);
         let deadline = Instant::now() + TIME_PER_256_MIB.mul_f64((before as f64 / f64::from(256 << 20)).max(1.0));
         let is_denied = self.read(SWAP_MAX).is_ok_and(|most| most == "0");
         if is_denied && may_raise {
@@ -163,7 +165,8 @@ impl Cgroup {
 
     /// Under v1 the only way to reclaim goes on for as long as it frees anything, unless a signal arrives.
     fn force_empty(&self, may_go_on: &(dyn Fn() -> bool + Sync)) -> io::Result<()> {
-        let (writer, (writing, ended)) = (rustix::thread::gettid(), mpsc::channel::<()>());
+        let writer = rustix::thread::gettid();
+        let (writing, ended) = mpsc::channel::<()>();
         let interrupt = move || {
             while ended.recv_timeout(WRITEBACK_PAUSE) == Err(RecvTimeoutError::Timeout) {
                 if !may_go_on() {

@@ -242,7 +242,8 @@ pub enum Target {
 impl Route {
     /// The route with the users of its basic auth. Where `load` has none, requests are refused.
     pub fn with_users(self: &Arc<Route>, mut load: impl FnMut(&UserSource) -> Option<Arc<Users>>) -> Arc<Route> {
-        let (mut route, mut loaded) = (self.clone(), HashMap::new());
+        let mut route = self.clone();
+        let mut loaded = HashMap::new();
         for (index, guards) in self.rules.iter().enumerate().filter_map(|(at, rule)| Some((at, rule.guards.as_ref()?)))
         {
             if guards.basic_auth.is_some() {

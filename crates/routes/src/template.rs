@@ -50,7 +50,9 @@ impl FromStr for Template {
         if !text.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err(format!("{text:?} must be percent-encoded, without blanks"));
         }
-        let (mut pieces, mut rest, mut in_query) = (Vec::new(), text, false);
+        let mut pieces = Vec::new();
+        let mut rest = text;
+        let mut in_query = false;
         while let Some((before, after)) = rest.split_once('$') {
             in_query |= before.contains('?');
             let (name, after) = name(after);

@@ -85,7 +85,8 @@ async fn parameters(
     reference: &AuthenticationRef,
     credentials: &dyn Credentials,
 ) -> Result<BTreeMap<String, String>, String> {
-    let (name, kind) = (&reference.name, reference.kind.as_deref());
+    let name = &reference.name;
+    let kind = reference.kind.as_deref();
     if kind != Some("Secret")
         && let Some(authentication) = credentials.authentication(name).await?
     {

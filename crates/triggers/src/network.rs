@@ -26,7 +26,8 @@ pub(crate) struct Network {
 impl Network {
     /// The allowed addresses of `host`. Callers connect to exactly these, so DNS cannot change in between.
     pub(crate) async fn resolve(&self, host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
-        let (mut allowed, mut obstacle) = (Vec::new(), "the name has no address");
+        let mut allowed = Vec::new();
+        let mut obstacle = "the name has no address";
         for address in lookup_host((unbracketed(host), port)).await? {
             match self.obstacle(address.ip()) {
                 Some(cause) => obstacle = cause,

@@ -94,11 +94,14 @@ pub async fn run_except(
         Vec::new()
     });
     let network = Network { local_addresses: poller.local_addresses, forbidden };
-    let (poller, report) = (Arc::new(poller), Arc::new(report));
+    let poller = Arc::new(poller);
+    let report = Arc::new(report);
     let mut tasks = JoinSet::new();
     for plan in plans {
         let Plan::Poll(poll) = plan else { continue };
-        let (poller, report, network) = (poller.clone(), report.clone(), network.clone());
+        let poller = poller.clone();
+        let report = report.clone();
+        let network = network.clone();
         let task = Task { poller, report, poll: *poll, network, pushed: Notify::new() };
         tasks.spawn(async move { tokio::join!(task.keep_polling(), task.keep_listening()) });
     }
@@ -109,11 +112,13 @@ pub async fn run_except(
 impl Task {
     async fn keep_polling(&self) {
         let Poll { name, metric_type, .. } = &self.poll;
-        let (mut opened, mut failing) = (None, false);
+        let mut opened = None;
+        let mut failing = false;
         loop {
             let started = Instant::now();
             let result = self.read(&mut opened).await;
-            let (service, trigger) = (&self.poller.name, &**name);
+            let service = &self.poller.name;
+            let trigger = &**name;
             match &result {
                 Err(error) if !failing => tracing::warn!(service, trigger, error, "cannot read the trigger"),
                 Ok(_) if failing => tracing::info!(service, trigger, "the trigger has recovered"),
@@ -174,7 +179,8 @@ impl Task {
             match self.listen(&mut delay).await {
                 Ok(()) => delay = RECONNECT_MIN,
                 Err(error) if delay == RECONNECT_MIN => {
-                    let (service, trigger) = (&self.poller.name, &*self.poll.name);
+                    let service = &self.poller.name;
+                    let trigger = &*self.poll.name;
                     tracing::warn!(service, trigger, error, "lost the trigger's push stream; reconnecting");
                 }
                 Err(_) => {}

@@ -94,7 +94,8 @@ impl Clients {
             None => SimpleClient::connect(&self.address.to_string()).await?,
         };
         let response = client.send(Request::get("/")).await?;
-        let (status, headers) = (response.status(), response.headers());
+        let status = response.status();
+        let headers = response.headers();
         let reason = text(headers, &REASON).unwrap_or_default();
         let outcome = Outcome {
             good: status.is_success(),

@@ -53,11 +53,16 @@ impl Screen {
 }
 
 fn run(source: &admin::Source, tally: &Tally, rate_max: f64, stages: &Receiver<Stage>) -> Rates {
-    let (mut output, mut meter, mut points) = (Output::open(), RateMeter::default(), Vec::new());
-    let (started, mut next_point) = (Instant::now(), Duration::ZERO);
-    let (mut stage, mut closed) = (Stage::Idle, false);
+    let mut output = Output::open();
+    let mut meter = RateMeter::default();
+    let mut points = Vec::new();
+    let started = Instant::now();
+    let mut next_point = Duration::ZERO;
+    let mut stage = Stage::Idle;
+    let mut closed = false;
     loop {
-        let (elapsed, counts) = (started.elapsed(), tally.read());
+        let elapsed = started.elapsed();
+        let counts = tally.read();
         let rates = meter.update(elapsed, counts.sent, counts.completed);
         if let Some(revision) = source.instance().revisions.first() {
             if elapsed >= next_point {

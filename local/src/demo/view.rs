@@ -75,7 +75,8 @@ impl Widget for &View<'_> {
 
 impl View<'_> {
     pub(crate) fn plain_line(&self) -> String {
-        let (status, held) = (&self.revision.status, self.revision.held);
+        let status = &self.revision.status;
+        let held = self.revision.held;
         format!(
             "{:4} s  {:6.0}  {:11.0}  {:4}  {held:4}  {:6}  {:5}  {:6}  {}",
             self.elapsed.as_secs(),
@@ -101,9 +102,12 @@ impl View<'_> {
     }
 
     fn details(&self) -> Text<'static> {
-        let (Revision { held, in_flight, .. }, status, counts) = (self.revision, &self.revision.status, self.counts);
+        let Revision { held, in_flight, .. } = self.revision;
+        let status = &self.revision.status;
+        let counts = self.counts;
         let row = |label: &str, value: String| format!(" {label:13}").bold() + value.into();
-        let (completed, lost) = (counts.completed, counts.losses());
+        let completed = counts.completed;
+        let lost = counts.losses();
         let latency = match counts.cold_start {
             _ if completed == 0 => "no responses yet".to_owned(),
             Some(cold_start) => format!("{}; cold start {}", latency(counts), millis(cold_start)),

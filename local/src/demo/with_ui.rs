@@ -46,7 +46,9 @@ async fn repeat(components: &Components, load: Duration) -> anyhow::Result<Infal
         let tally = Arc::new(Tally::new()?);
         let history = show(components, Schedule::new(load, PEAK_RATE), &tally, drop).await?;
         let counts = tally.read();
-        let (completed, lost, latency) = (counts.completed, counts.losses(), view::latency(&counts));
+        let completed = counts.completed;
+        let lost = counts.losses();
+        let latency = view::latency(&counts);
         let line = format!("{completed} completed, {lost} lost; pods 0 -> {} -> 0; {latency}\n", history.peak);
         log_writer::stdout().push(line.as_bytes());
         tokio::time::sleep(PAUSE).await;

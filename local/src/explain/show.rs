@@ -125,7 +125,8 @@ impl Printer {
             let each = if revisions == 1 { "revision" } else { "revisions" };
             self.put(&format!("{decisions} decisions on {revisions} {each}, {differ}{lost}"));
             if !self.as_recorded {
-                let (then, now) = (pod_seconds_recorded.round(), pod_seconds_now.round());
+                let then = pod_seconds_recorded.round();
+                let now = pod_seconds_now.round();
                 self.put(&format!("pods ordered: {then} pod-seconds recorded, {now} now"));
             }
         }

@@ -108,7 +108,8 @@ impl Actions {
     /// Tells the autoscaler that these new revisions have no pod to retain. It would otherwise
     /// report no decision until their retention period has passed.
     pub(crate) fn begin_asleep(&self, revisions: &[RevisionId]) {
-        let (snapshot, now) = (self.world.borrow().clone(), clock::now());
+        let snapshot = self.world.borrow().clone();
+        let now = clock::now();
         autoscaler::internal::apply(&self.autoscaler, &snapshot, now);
         for (id, service) in revisions.iter().filter_map(|id| Some((id, self.pods.app(id)?))) {
             if service.initial == 0 && !service.spec.bounds.retention.is_zero() {
@@ -151,8 +152,11 @@ impl Actions {
 
     fn poke(&self, id: &RevisionId) {
         let stat = |load| {
-            let (average_concurrency, request_count, pod_name) = (load, load, "wake".into());
-            let (average_proxied_concurrency, proxied_request_count) = (0.0, 0.0);
+            let average_concurrency = load;
+            let request_count = load;
+            let pod_name = "wake".into();
+            let average_proxied_concurrency = 0.0;
+            let proxied_request_count = 0.0;
             let stat = Stat {
                 pod_name,
                 average_concurrency,

@@ -80,7 +80,8 @@ impl Logs {
     /// The last `tail` lines after the line numbered `after`, of one service or of all.
     pub(crate) fn page(&self, service: Option<&str>, after: u64, tail: usize) -> Page {
         let chosen = self.services.iter().filter(|(name, _)| service.is_none_or(|service| service == &***name));
-        let (mut lines, mut incomplete) = (Vec::new(), false);
+        let mut lines = Vec::new();
+        let mut incomplete = false;
         for (_, own) in chosen {
             lines.extend(own.entries.iter().rev().take_while(|entry| entry.number > after).take(tail));
             incomplete |= own.dropped > after;
@@ -99,7 +100,8 @@ mod tests {
     #[test]
     fn a_chatty_service_loses_only_its_own_oldest_lines() {
         let mut logs = Logs::default();
-        let (pod, revision) = ("pod".into(), RevisionId::new("default", "r"));
+        let pod = "pod".into();
+        let revision = RevisionId::new("default", "r");
         let line = |text| Line { pod: &pod, revision: &revision, stream: Stream::Stdout, text };
         logs.push("quiet".into(), line("once"));
         let long = "x".repeat(8000);

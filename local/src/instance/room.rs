@@ -24,7 +24,8 @@ const REQUESTS_FADE: Duration = Duration::from_secs(6);
 pub(crate) async fn run(actions: Actions) {
     let mut limits = actions.pods.limits();
     while limits.wait_for(|limits| !limits.is_empty()).await.is_ok() {
-        let (snapshot, limited) = (actions.world.borrow().clone(), limits.borrow().clone());
+        let snapshot = actions.world.borrow().clone();
+        let limited = limits.borrow().clone();
         let view = |id| snapshot.revisions.get(id).filter(|view| staying(view) == 0);
         let stalled: Vec<_> = limited.iter().filter_map(|(id, limit)| Some((id, *limit, view(id)?))).collect();
         if !stalled.is_empty() {
@@ -79,11 +80,13 @@ struct Idle {
 }
 
 fn least_recently_used(actions: &Actions) -> Option<Idle> {
-    let (snapshot, last_used) = (actions.world.borrow().clone(), activator::internal::last_used(&actions.activator));
+    let snapshot = actions.world.borrow().clone();
+    let last_used = activator::internal::last_used(&actions.activator);
     let reports = actions.autoscaler.report("brief").into_iter();
     let reports: BTreeMap<_, _> = reports.map(|report| (report.status.revision.clone(), report)).collect();
     let idle = |id: RevisionId| {
-        let (view, report) = (snapshot.revisions.get(&id)?, reports.get(&id.to_string())?);
+        let view = snapshot.revisions.get(&id)?;
+        let report = reports.get(&id.to_string())?;
         // A pod that is starting has not had its turn yet, unless it keeps failing.
         let pods = if view.trouble.is_some() { staying(view) } else { view.count(Pod::takes_requests) };
         let since = view.pods.iter().map(|pod| pod.since).min().max(last_used.get(&id).copied());

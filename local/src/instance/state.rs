@@ -113,7 +113,8 @@ impl State {
     }
 
     pub(super) async fn save_history(&self, autoscaler: &Autoscaler) {
-        let (first, second) = (autoscaler.clone(), autoscaler.clone());
+        let first = autoscaler.clone();
+        let second = autoscaler.clone();
         let history = self.write(HISTORY, move |to| first.write_history(to)).await;
         if let Err(error) = history.and(self.write(PROFILES, move |to| write_profiles(&second, to)).await) {
             tracing::warn!("{error}");

@@ -39,7 +39,8 @@ impl Files {
         if !of(folder)?.is_empty() {
             bail!("{} already contains a recording; choose another --out", folder.display());
         }
-        let (folder, kept) = (folder.to_owned(), VecDeque::new());
+        let folder = folder.to_owned();
+        let kept = VecDeque::new();
         Ok(Files { folder, files_max, kept, file: None, partial_line: Vec::new(), counts: Counts::default() })
     }
 

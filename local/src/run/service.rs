@@ -33,7 +33,8 @@ pub(super) fn with_signals(flags: &RunFlags) -> Result<(Settings, Option<Signals
     let (signals, implied) =
         super::signals::from_flags(flags, &name).map_err(|error| errors.push(error)).unwrap_or_default();
     // The flags take precedence over the triggers file.
-    let (mut given, max) = (Given::default(), flags.app_port.map(|_| 1).or(implied.max));
+    let mut given = Given::default();
+    let max = flags.app_port.map(|_| 1).or(implied.max);
     for (setting, pods) in [(&MIN_SCALE, implied.min), (&MAX_SCALE, max), (&ACTIVATION_SCALE, implied.activation)] {
         pods.into_iter().for_each(|pods| given.set(setting, pods));
     }

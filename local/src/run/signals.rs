@@ -27,7 +27,8 @@ pub(super) fn from_flags(flags: &RunFlags, name: &str) -> Result<(Option<Signals
         signals.scale_on(resource, target);
     }
     for (resource, request) in [(Resource::Cpu, requests.cpu), (Resource::Memory, requests.memory)] {
-        let (needed, name) = (signals.needs_request(resource), resource.as_str());
+        let needed = signals.needs_request(resource);
+        let name = resource.as_str();
         if needed && signals.requests.get(resource).is_none() {
             return Err(format!("--{name}-request: is required for a {name} target in percent"));
         }

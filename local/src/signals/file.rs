@@ -55,7 +55,9 @@ pub(crate) fn read(path: &Path) -> Result<File, String> {
 
 fn parse(text: &str) -> Result<File, String> {
     let documents = Vec::from_iter(Dialect::Secret.trees(text)?.into_iter().map(as_mapping));
-    let (errors, mut found, mut credentials) = (Errors::default(), Vec::new(), LocalCredentials::default());
+    let errors = Errors::default();
+    let mut found = Vec::new();
+    let mut credentials = LocalCredentials::default();
     for document in documents.iter().map(|document| Field::root(document, Path::new(""), &errors)) {
         match document.get("kind").text() {
             Some("ScaledObject") => found.push(File::of_object(&document)),

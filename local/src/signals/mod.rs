@@ -97,7 +97,8 @@ impl Signals {
         spec.resources.iter_mut().for_each(|resource| resource.container = None);
 
         let report = {
-            let (autoscaler, revision) = (autoscaler.clone(), revision.clone());
+            let autoscaler = autoscaler.clone();
+            let revision = revision.clone();
             move |reading| autoscaler.observe(&revision, &reading, clock::now())
         };
         let mut tasks = JoinSet::new();

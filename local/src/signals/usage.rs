@@ -52,7 +52,8 @@ impl Sampler {
             let view = self.world.borrow_and_update().revisions.get(&self.revision).cloned();
             let pods: Vec<_> = view.iter().flat_map(|view| &view.pods).map(|pod| self.describe(pod)).collect();
             let at_zero = pods.is_empty();
-            let (processes, memory) = (self.pods.processes(&self.revision), self.memory);
+            let processes = self.pods.processes(&self.revision);
+            let memory = self.memory;
             let advanced = tokio::task::spawn_blocking(move || advance(histories, processes, memory)).await;
             histories = advanced.unwrap_or_default();
             let metrics = histories.iter().filter_map(|((pod, _), history)| metrics(pod, history)).collect();
@@ -114,7 +115,8 @@ fn proportional_size(process: &Process) -> Option<u64> {
 /// Waits for a full history. After a scale-up, the old pods' averages then no longer include the load
 /// that the new pod has taken over.
 fn metrics(pod: &PodName, history: &VecDeque<Counters>) -> Option<PodMetrics> {
-    let (first, last) = (history.front()?, history.get(PERIODS)?);
+    let first = history.front()?;
+    let last = history.get(PERIODS)?;
     let window = last.at.since(first.at);
     // The sum drops when a process leaves the tree without being waited for.
     let steps = history.iter().zip(history.iter().skip(1));

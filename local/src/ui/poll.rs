@@ -36,7 +36,8 @@ impl fmt::Display for Endpoint {
 }
 
 pub(super) async fn run(endpoint: Endpoint, dashboard: Dashboard) {
-    let (name, mut connection) = (endpoint.to_string(), None);
+    let name = endpoint.to_string();
+    let mut connection = None;
     let in_cluster = matches!(endpoint, Endpoint::Admin(Port::Cluster(..)) | Endpoint::Activator { .. });
     loop {
         let began = Instant::now();

@@ -46,7 +46,8 @@ pub(super) fn note(field: &Field<'_>, effect: &str) -> Option<String> {
 }
 
 pub(super) fn of_metadata(metadata: &Field<'_>) -> Vec<String> {
-    let (labels, annotations) = (metadata.get("labels"), metadata.get("annotations"));
+    let labels = metadata.get("labels");
+    let annotations = metadata.get("annotations");
     let noted = labels.entries().chain(annotations.entries()).filter_map(|(key, field)| {
         let (_, effect) = METADATA.iter().find(|(start, _)| key.starts_with(start)).filter(|it| !it.1.is_empty())?;
         let is_open = *effect == NO_ISOLATION && matches!(field.text(), Some("all" | "false"));

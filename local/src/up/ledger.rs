@@ -69,7 +69,9 @@ impl Ledger {
         manifest: &Manifest,
         running: &BTreeSet<String>,
     ) -> Result<(Ledger, Traffic), Vec<String>> {
-        let (mut next, mut traffic, errors) = (self.clone(), Traffic::new(), Errors::default());
+        let mut next = self.clone();
+        let mut traffic = Traffic::new();
+        let errors = Errors::default();
         let mut removed = 0;
         next.services.retain(|name, lineage| {
             if manifest.services.contains_key(name) || lineage.is_running(running) {
@@ -86,7 +88,8 @@ impl Ledger {
                 generation: if self.is_incomplete { restart(service) } else { 0 },
                 revisions: Vec::new(),
             });
-            let (generation, is_running) = (lineage.generation, lineage.is_running(running));
+            let generation = lineage.generation;
+            let is_running = lineage.is_running(running);
             let latest = lineage.add(name, service, running, &mut taken, &errors);
             // Unless the service runs, the state may be older than the file, or gone.
             let unsure = (lineage.generation != generation && !is_running).then_some(latest.as_str());

@@ -105,7 +105,8 @@ fn unlisted(document: Field<'_>) -> Vec<Field<'_>> {
 impl Reader<'_> {
     /// Returns false for a document of another kind.
     fn document(&mut self, document: &Field<'_>, folder: &Path) -> bool {
-        let (kind, version) = (document.get("kind"), document.get("apiVersion"));
+        let kind = document.get("kind");
+        let version = document.get("apiVersion");
         match (kind.text(), version.text()) {
             (None, None) if document.get("ingress").exists() => {
                 let listeners = document.clone().only("ingress").get("ingress").only("listeners").get("listeners");
@@ -125,7 +126,8 @@ impl Reader<'_> {
     }
 
     fn note_if_unused(&mut self, document: &Field<'_>) {
-        let (kind, group) = (document.get("kind"), document.get("apiVersion").text().unwrap_or_default());
+        let kind = document.get("kind");
+        let group = document.get("apiVersion").text().unwrap_or_default();
         let is_used = match kind.text() {
             Some("Secret" | "TriggerAuthentication") => self.sources.are_used(),
             _ => triggers::target(document).is_some_and(|name| self.manifest.services.contains_key(name)),
@@ -136,7 +138,8 @@ impl Reader<'_> {
 
     fn service(&mut self, document: &Field<'_>, folder: &Path) {
         let document = document.clone().only("apiVersion kind metadata spec status");
-        let (metadata, spec) = (metadata(&document), document.get("spec").only("template traffic"));
+        let metadata = metadata(&document);
+        let spec = document.get("spec").only("template traffic");
         let field = spec.get("template").required().only("metadata spec");
         let own = Own::new(metadata.get("annotations"), self::metadata(&field).get("annotations"));
         let notes = &mut self.manifest.notes;
@@ -191,7 +194,8 @@ impl Reader<'_> {
         let list = listener.get("certificates");
         let certificates = list.items().into_iter().filter_map(|entry| self.certificate(entry, folder)).flatten();
         let certificates = Some(certificates.collect()).filter(|_| list.exists());
-        let (field, public_port) = (listener.get("port").required(), port(&listener.get("publicPort")));
+        let field = listener.get("port").required();
+        let public_port = port(&listener.get("publicPort"));
         let Some(port) = port(&field) else { return };
         let listener = Listener { place: field.place(), public_port, certificates };
         if self.manifest.listeners.insert(port, listener).is_some() {
@@ -228,7 +232,8 @@ impl Manifest {
 
     fn check_conflicts(&self, errors: &Errors) {
         let mut ports: BTreeSet<u16> = self.listeners.keys().copied().collect();
-        let (mut owners, mut url_bytes) = (BTreeMap::new(), 0);
+        let mut owners = BTreeMap::new();
+        let mut url_bytes = 0;
         for (name, service) in self.servers() {
             if let Some((port, place)) = service.port.as_ref().filter(|(port, _)| !ports.insert(*port)) {
                 errors.add(format_args!("{place}: another service or listener has port {port}"));

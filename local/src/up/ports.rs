@@ -104,7 +104,8 @@ impl Ports {
         let mut config = RouteConfig { version, ..RouteConfig::default() };
         let mut by_host = Vec::new();
         for ((name, service), shares) in manifest.servers().filter_map(|it| Some((it, traffic.get(it.0)?))) {
-            let (weights, guards) = (shares.iter().map(|share| (share, share.percent)), service.guards.as_ref());
+            let weights = shares.iter().map(|share| (share, share.percent));
+            let guards = service.guards.as_ref();
             let split = route(name, weights.clone(), guards);
             let hosts = service.hosts.iter().cloned().chain([local_host(name, None)]);
             by_host.extend(hosts.map(|host| (host, split.clone())));

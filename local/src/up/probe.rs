@@ -73,7 +73,8 @@ pub(super) fn read(probe: Field<'_>) -> Probe {
             value.map(|value| String::from_utf8_lossy(value.as_bytes()).into()).unwrap_or_default(),
         ))
     };
-    let (exec, grpc) = (probe.get("exec").only("command"), probe.get("grpc").only("port service"));
+    let exec = probe.get("exec").only("command");
+    let grpc = probe.get("grpc").only("port service");
     let command = yaml::texts(&exec.get("command"));
     if exec.exists() && command.first().is_none_or(String::is_empty) {
         exec.get("command").error("must start with a program");

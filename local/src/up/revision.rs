@@ -127,7 +127,9 @@ pub(super) fn signals(
 }
 
 fn spec(service: &str, template: &Template, defaults: &Defaults, error: &mut dyn FnMut(&str, String)) -> ServiceSpec {
-    let (mut annotations, limit, resource) = (template.annotations.clone(), template.concurrency, resource(template));
+    let mut annotations = template.annotations.clone();
+    let limit = template.concurrency;
+    let resource = resource(template);
     if resource.is_some() {
         // It is not a number of requests.
         annotations.remove(keys::TARGET.name);
@@ -200,7 +202,8 @@ fn paths(text: &str) -> Vec<String> {
 /// For a template that has passed [`check`].
 pub(super) fn resolve(service: &str, revision: &str, template: &Template, defaults: &Defaults) -> App {
     let spec = spec(service, template, defaults, &mut |_, _| {});
-    let (probe, usual) = (&template.probe, Probing::default());
+    let probe = &template.probe;
+    let usual = Probing::default();
     let attempt = |probe: &Probe| seconds(probe.timeout).unwrap_or(defaults.readiness_timeout);
     let start = template.start.clone().unwrap_or_default();
     App {

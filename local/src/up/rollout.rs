@@ -198,7 +198,8 @@ impl Rollout {
     async fn add_revisions(&mut self, traffic: &Traffic) {
         let mut added = Vec::new();
         for (name, shares) in traffic {
-            let (replaces, served) = (self.replaced(name, shares), with_traffic(shares));
+            let replaces = self.replaced(name, shares);
+            let served = with_traffic(shares);
             let triggers = self.manifest.services.get(name).and_then(|service| service.triggers.clone());
             for Share { revision, .. } in shares {
                 let Some(template) = self.ledger.template(name, revision) else { continue };
@@ -263,7 +264,8 @@ impl Rollout {
             Some(_) => self.switch(service.clone(), shares.clone()),
             None => info!(service, revisions = waiting_for.join(", "), "traffic will move once these are ready"),
         }
-        let (actions, ids) = (self.actions.clone(), waiting_for.iter().map(|name| revision::id(name)).collect());
+        let actions = self.actions.clone();
+        let ids = waiting_for.iter().map(|name| revision::id(name)).collect();
         let start = self.starts.spawn(async move { actions.each(Action::Wake, ids).await });
         self.pending.insert(service, Pending { shares, waiting_for, previous, start });
     }

@@ -83,7 +83,8 @@ pub(super) fn read(template: &Field<'_>, own: &Own<'_>, folder: &Path, notes: &m
     let directory = container.get("workingDir").text().filter(|path| !(local.exists() && path.starts_with('/')));
     let worker = yaml::boolean(&own.get(annotations::WORKER)).unwrap_or(false);
     let (h2c, container_port, ports) = port(&container, worker);
-    let (readiness, startup) = (container.get("readinessProbe"), container.get("startupProbe"));
+    let readiness = container.get("readinessProbe");
+    let startup = container.get("startupProbe");
     let mut has_startup = startup.exists() && !worker;
     if !worker {
         probe::obstacle(&readiness, &ports).into_iter().for_each(|(field, problem)| field.error(problem));
@@ -174,7 +175,8 @@ fn port<'a>(container: &Field<'a>, worker: bool) -> (Option<bool>, Option<u16>, 
     if port.get("protocol").text().is_some_and(|protocol| !protocol.eq_ignore_ascii_case("TCP")) {
         port.get("protocol").error("must be TCP");
     }
-    let (number, name) = (port.get("containerPort"), port.get("name"));
+    let number = port.get("containerPort");
+    let name = port.get("name");
     let declared = number.parse::<u16>("a port number").filter(|number| *number > 0);
     let h2c = match name.text() {
         None | Some("") => None,

@@ -23,7 +23,8 @@ pub(super) fn read(list: &Field<'_>, saved_as: Option<&str>) -> Vec<Target> {
     let mut tags = BTreeSet::new();
     let mut targets = Vec::new();
     for entry in entries.into_iter().map(|entry| entry.only("revisionName latestRevision percent tag url")) {
-        let (name, latest) = (entry.get("revisionName"), entry.get("latestRevision"));
+        let name = entry.get("revisionName");
+        let latest = entry.get("latestRevision");
         if yaml::boolean(&latest) == Some(name.exists()) {
             latest.error("set either `latestRevision: true` or revisionName");
         }

@@ -30,7 +30,8 @@ impl Files {
     }
 
     pub(super) async fn read(&mut self) -> Edit {
-        let (paths, defaults) = (self.paths.clone(), self.defaults.clone());
+        let paths = self.paths.clone();
+        let defaults = self.defaults.clone();
         let read = tokio::task::spawn_blocking(move || manifest::read(&paths, &defaults)).await;
         let (edit, other_files) = match read {
             Ok(read) => read,

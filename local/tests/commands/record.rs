@@ -40,7 +40,8 @@ impl Load {
     fn of(clients: usize, address: &str) -> Load {
         let over = Arc::new(AtomicBool::new(false));
         let client = |_| {
-            let (over, address) = (over.clone(), address.to_owned());
+            let over = over.clone();
+            let address = address.to_owned();
             std::thread::spawn(move || {
                 while !over.load(Ordering::Relaxed) {
                     if let Ok(stream) = TcpStream::connect(&address) {

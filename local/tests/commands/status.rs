@@ -15,7 +15,8 @@ fn status(world: &World, arguments: &[&str]) -> (Option<i32>, String, String) {
 #[test]
 fn status_shows_each_instance_and_finds_one_by_name() {
     let world = World::new();
-    let (shop, blog) = (run(&world, "shop"), run(&world, "blog"));
+    let shop = run(&world, "shop");
+    let blog = run(&world, "blog");
     assert_eq!(get(TcpStream::connect(&shop.address).unwrap(), "GET", "/").0, 200);
 
     let (code, shown, faults) = status(&world, &[]);

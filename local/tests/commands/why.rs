@@ -22,7 +22,8 @@ fn json(world: &World, arguments: &[&str]) -> serde_json::Value {
 #[test]
 fn why_tells_what_stands_and_what_stood() {
     let world = World::new();
-    let (shop, blog) = (run(&world, "shop"), run(&world, "blog"));
+    let shop = run(&world, "shop");
+    let blog = run(&world, "blog");
     // The first decision of all: nothing is wanted.
     until("it has decided", || json(&world, &["shop"])[0]["decision"]["wanted"] == 0);
     let at_zero = json(&world, &["shop"]);

@@ -181,7 +181,9 @@ impl Line<'_> {
     }
 
     pub(super) fn end(self) -> String {
-        let (out, fields, end) = (self.out, self.fields, &self.form.config.line_end);
+        let out = self.out;
+        let fields = self.fields;
+        let end = &self.form.config.line_end;
         let mut line = String::with_capacity(out.len() + fields.len() + 8);
         let _ = match (self.form.config.console, fields.is_empty(), out.is_empty()) {
             (true, true, _) => write!(line, "{out}{end}"),

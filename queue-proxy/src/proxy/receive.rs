@@ -43,7 +43,8 @@ pub(super) fn receive<'a>(
     downstream: &'a Downstream,
     request: Request<Incoming>,
 ) -> (RequestContext<'a>, InboundRequest, Expected) {
-    let (config, now) = (&sidecar.config, Instant::now());
+    let config = &sidecar.config;
+    let now = Instant::now();
     let moment = clock::at(now);
     let (mut parts, body) = request.into_parts();
     let trust = match &sidecar.options.peer_secret {
@@ -73,7 +74,8 @@ pub(super) fn receive<'a>(
     let is_uncounted = head.kubelet_probe && (sidecar.settings.exempt_kubelet_probes || is_warm_up());
     let offer = head.offer.take().filter(|_| sidecar.settings.offers).map(Box::new);
     leave_timeouts_to_activator(downstream, offer.is_some());
-    let (interim, (body, upload)) = (body.interim(), Upload::watch(body, &parts.headers, downstream));
+    let interim = body.interim();
+    let (body, upload) = Upload::watch(body, &parts.headers, downstream);
     let deadlines = deadlines(sidecar, downstream, now, upload.as_ref());
     let ctx = RequestContext { sidecar, downstream, slot: Slot::default(), deadlines, telemetry, offer, now, moment };
     if head.probe.is_none() {

@@ -28,7 +28,8 @@ pub(super) struct Expected {
 }
 
 pub(super) fn respond(mut ctx: RequestContext<'_>, expected: Expected, response: Response<Received>) -> Response<Body> {
-    let (sidecar, now) = (ctx.sidecar, Instant::now());
+    let sidecar = ctx.sidecar;
+    let now = Instant::now();
     let (mut parts, mut body) = response.into_parts();
     let flags = HeaderFlags::of(&parts.headers);
     if flags.have(HeaderFlags::ANSWER) && sidecar.settings.leases {
@@ -69,7 +70,8 @@ pub(super) fn respond(mut ctx: RequestContext<'_>, expected: Expected, response:
 #[inline]
 pub(super) fn relay(ctx: RequestContext<'_>, response: Source, home: Home) -> Box<Relay> {
     let RequestContext { slot, mut deadlines, mut telemetry, .. } = ctx;
-    let (status, now) = (response.status().as_u16(), response.came_at());
+    let status = response.status().as_u16();
+    let now = response.came_at();
     telemetry.answered_at(status, clock::at(now));
     deadlines.answered_at(now);
     Box::new(Relay::new(response, home, deadlines, telemetry.meter(status, |at| slot.release(at))))

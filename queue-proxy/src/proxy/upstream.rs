@@ -67,8 +67,10 @@ async fn send_detached(
     options: SendOptions,
     mut deadlines: Deadlines,
 ) -> Outcome {
-    let (sidecar, worker) = (ctx.sidecar.clone(), &ctx.downstream.worker);
-    let (pool, slot) = (worker.pool().clone(), std::mem::take(&mut ctx.slot));
+    let sidecar = ctx.sidecar.clone();
+    let worker = &ctx.downstream.worker;
+    let pool = worker.pool().clone();
+    let slot = std::mem::take(&mut ctx.slot);
     let (done, finished) = oneshot::channel();
     worker.spawn(ctx.sidecar.closing.track(async move {
         let outcome = tokio::select! {

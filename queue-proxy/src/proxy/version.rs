@@ -142,7 +142,8 @@ async fn try_http1(
     body: Body,
     options: SendOptions,
 ) -> Result<Response<Received>, SendError> {
-    let (app, evidence) = (sidecar.app.get(), &sidecar.app_version.evidence);
+    let app = sidecar.app.get();
+    let evidence = &sidecar.app_version.evidence;
     let body = ReplayBody::for_retry(body, UNPROVEN_BYTES_MAX);
     let retry = SendOptions {
         repeatable: options.repeatable,

@@ -67,7 +67,8 @@ impl Prober {
             return true;
         }
         let check = || {
-            let (prober, wheel) = (self.clone(), worker.wheel().clone());
+            let prober = self.clone();
+            let wheel = worker.wheel().clone();
             async move { prober.check(&wheel).await }
         };
         self.share.run(worker, end, check).await

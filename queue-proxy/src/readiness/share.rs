@@ -37,7 +37,8 @@ impl Share {
         let (tell, result) = watch::channel(None);
         *running = Some(result.clone());
         drop(running);
-        let (check, end) = (check(), end.clone());
+        let check = check();
+        let end = end.clone();
         let done = Done(self.clone());
         worker.spawn(async move {
             let passed = tokio::select! { passed = check => passed, () = end.draining() => false };

@@ -85,7 +85,8 @@ pub async fn run_with_token(
         uplink.record_failure(&error);
         let jitter = 0.5 + fastrand::f64() / 2.0;
         let pause = |longest| pause(failures, longest).mul_f64(jitter);
-        let (with_stats, quiet) = (pause(PAUSE_MAX), pause(PAUSE_QUIET_MAX));
+        let with_stats = pause(PAUSE_MAX);
+        let quiet = pause(PAUSE_QUIET_MAX);
         failures = failures.saturating_add(1);
         tokio::select! {
             () = uplink.wait(with_stats, quiet) => {}
@@ -135,7 +136,8 @@ enum Ended {
 impl Uplink {
     /// Connects, and reports until failure or shutdown.
     async fn connection(&mut self, mut end: Pin<&mut impl Future<Output = ()>>) -> Ended {
-        let (receiver, token_file) = (self.receiver.clone(), self.token_file.clone());
+        let receiver = self.receiver.clone();
+        let token_file = self.token_file.clone();
         let mut opened = pin!(Call::open(&receiver, token_file.as_deref()));
         let mut closing = None;
         let opened = loop {

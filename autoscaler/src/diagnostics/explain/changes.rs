@@ -108,7 +108,8 @@ where
 
 pub(super) fn span(text: &str, bounds: RangeInclusive<Duration>) -> Result<Duration, String> {
     let span = duration::parse(text)?;
-    let (least, most) = (duration::text(*bounds.start()), duration::text(*bounds.end()));
+    let least = duration::text(*bounds.start());
+    let most = duration::text(*bounds.end());
     bounds.contains(&span).then_some(span).ok_or_else(|| format!("`{text}` is not between {least} and {most}"))
 }
 

@@ -173,7 +173,9 @@ impl Replay {
                 decider.apply(&Input::View(&self.changes.view(seen)), now)
             }
             RecordedInput::Stat(pushed) => {
-                let (at, urgent, stat) = (Moment::from_unix_nanos(pushed.at), pushed.urgent, pushed.stat.stat());
+                let at = Moment::from_unix_nanos(pushed.at);
+                let urgent = pushed.urgent;
+                let stat = pushed.stat.stat();
                 decider.apply(&Input::Stat { at, stat: &stat, urgent }, now)
             }
             RecordedInput::Scraped(round) => {

@@ -56,7 +56,8 @@ impl LoadDecision {
             true => ("panic", self.panic.0, self.wish_panic.0),
             false => ("stable", self.stable.0, self.wish_stable.0),
         };
-        let (metric, load) = (status::metric(metric), status::tidy(load));
+        let metric = status::metric(metric);
+        let load = status::tidy(load);
         Calculation { metric, window, load, target: self.target.0, needed, in_panic: self.in_panic }
     }
 }

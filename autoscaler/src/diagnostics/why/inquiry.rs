@@ -77,7 +77,8 @@ impl Inquiry {
     /// Explains the current decision, with a forecast.
     pub(crate) fn now(&self, beat: Beat, now: Moment) -> Explanation {
         let mut records = self.history.newest_first();
-        let (newest, before) = (records.next(), records.next());
+        let newest = records.next();
+        let before = records.next();
         let gone = newest.is_some_and(|newest| now.since(newest.last) > down_after(beat));
         // The forecast varies request load alone, and holds it constant, which neither signals nor a queue do.
         // At `max-scale` a queue cannot change the count.
@@ -140,7 +141,8 @@ impl Inquiry {
     }
 
     fn inputs(&self, now: Moment) -> Inputs {
-        let (view, scale) = (&self.view, &self.view.spec.scale);
+        let view = &self.view;
+        let scale = &self.view.spec.scale;
         let (stable, panic) = self.collection.windows_of(scale.metric);
         let window = |of: &policy::window::Window, length: Duration| Window {
             seconds: length.as_secs(),
@@ -271,12 +273,14 @@ fn change_of(change: &forecast::Change, unit: &str) -> Change {
 
 /// Describes a threshold by whichever of its two bounds has fewer digits.
 fn above(edge: Edge) -> String {
-    let (does, does_not) = (short(edge.does), short(edge.does_not));
+    let does = short(edge.does);
+    let does_not = short(edge.does_not);
     if does.len() < does_not.len() { format!("of {does} or more") } else { format!("above {does_not}") }
 }
 
 fn below(edge: Edge) -> String {
-    let (does, does_not) = (short(edge.does), short(edge.does_not));
+    let does = short(edge.does);
+    let does_not = short(edge.does_not);
     if does.len() < does_not.len() { format!("of {does} or less") } else { format!("below {does_not}") }
 }
 

@@ -76,7 +76,8 @@ pub(super) fn spelled(setting: &table::Setting, ours: &table::Setting, spec: &Se
         ("ScaledService spec.", ours.resource),
     ];
     let places = places.iter().filter(|(_, place)| !place.is_empty()).map(|(kind, place)| format!("{kind}{place}"));
-    let (name, value) = (knative_name(setting).to_owned(), setting.text(setting.of(spec)));
+    let name = knative_name(setting).to_owned();
+    let value = setting.text(setting.of(spec));
     Setting { name, value, places: places.collect() }
 }
 

@@ -53,7 +53,8 @@ impl Rig {
     }
 
     fn follow(&mut self) {
-        let (address, since) = (([127, 0, 0, 1], 1).into(), second(BEGAN));
+        let address = ([127, 0, 0, 1], 1).into();
+        let since = second(BEGAN);
         let pod = |number: u32| Pod::new(format!("shop-00001-{number}").into(), address, PodState::Ready, since);
         let view =
             ServiceView { pods: (0..self.pods).map(pod).collect(), ..ServiceView::new(self.spec.clone(), since) };
@@ -122,7 +123,8 @@ fn forecast_thresholds_are_accurate_to_one_percent() {
         for (limit, metric) in [(0, Metric::Concurrency), (10, Metric::Concurrency), (0, Metric::Rps)] {
             let spec = spec(limit, metric);
             let rig = || Rig::fed(&spec, loads);
-            let (why, pods) = (rig().why(), rig().pods);
+            let why = rig().why();
+            let pods = rig().pods;
             let changes = why.changes.as_ref().unwrap();
             assert_eq!(why.decision.as_ref().unwrap().wanted, Some(pods));
             let describe =

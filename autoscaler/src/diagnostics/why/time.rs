@@ -63,8 +63,10 @@ pub(super) fn clock(seconds: f64, now: f64, zone: &TimeZone) -> String {
     let zoned = |seconds: f64| {
         Timestamp::from_millisecond((seconds * 1000.0) as i64).unwrap_or_default().to_zoned(zone.clone())
     };
-    let (at, now) = (zoned(seconds), zoned(now));
-    let (day, time) = (at.date(), at.time());
+    let at = zoned(seconds);
+    let now = zoned(now);
+    let day = at.date();
+    let time = at.time();
     let time = format!("{:02}:{:02}:{:02}", time.hour(), time.minute(), time.second());
     if day == now.date() { time } else { format!("{day} {time}") }
 }

@@ -100,7 +100,8 @@ impl Block<'_> {
     }
 
     fn load(&mut self, load: &Load) {
-        let (inputs, target) = (self.why.inputs.as_ref(), number(load.target));
+        let inputs = self.why.inputs.as_ref();
+        let target = number(load.target);
         let share = inputs.map(|now| format!(" ({:.0}% of {})", now.target / now.total * 100.0, number(now.total)));
         self.rows.add("target", &format!("{} {target} per pod{}", self.why.metric, share.unwrap_or_default()));
         if let Some(inputs) = inputs {

@@ -44,7 +44,8 @@ impl Budget {
 /// The largest size per history that keeps the total within `max`. Smaller histories are unaffected.
 fn level(mut bytes: Vec<usize>, max: usize) -> usize {
     bytes.sort_unstable();
-    let (mut left, mut others) = (max, bytes.len());
+    let mut left = max;
+    let mut others = bytes.len();
     for bytes in bytes {
         let each = left / others;
         if bytes > each {

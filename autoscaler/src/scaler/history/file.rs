@@ -43,7 +43,8 @@ impl Row {
     fn of(record: &Record) -> Row {
         let Record { at, last, times, ordered, path, want, summary, reasons: _ } = record;
         let summary = summary.as_ref().map_err(|why| why.as_str().to_owned()).map(|summary| {
-            let (stable, panic) = (summary.stable_range, summary.panic_range);
+            let stable = summary.stable_range;
+            let panic = summary.panic_range;
             SummaryRow(
                 summary.desired,
                 summary.excess_burst_capacity,
@@ -142,7 +143,8 @@ pub(crate) fn read(mut from: impl BufRead, now: Moment, bytes_max: usize) -> io:
         }
         None => return Err(io::Error::other("not a history file")),
     }
-    let (mut all, mut used) = (BTreeMap::new(), 0);
+    let mut all = BTreeMap::new();
+    let mut used = 0;
     while used <= bytes_max && next(&mut line)? {
         let Ok(Line { revision, records, mut signals }) = serde_json::from_slice(&line) else { continue };
         let Some((namespace, name)) = revision.split_once('/') else { continue };

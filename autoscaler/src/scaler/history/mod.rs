@@ -76,7 +76,8 @@ pub(crate) struct Summary {
 impl Summary {
     fn of(decision: &Decision) -> Summary {
         let why = &decision.why;
-        let (stable, panic) = (why.stable as f32, why.panic as f32);
+        let stable = why.stable as f32;
+        let panic = why.panic as f32;
         Summary {
             desired: decision.desired,
             excess_burst_capacity: decision.excess_burst_capacity,

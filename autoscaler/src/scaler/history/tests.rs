@@ -137,7 +137,9 @@ fn any(draw: &mut Draw) -> Result<Decision, Undecided> {
 fn a_history_stays_within_its_size_limit() {
     assert!(size_of::<Record>() <= 128);
     for seed in 0..8 {
-        let (mut draw, mut history, mut most) = (Draw(seed), History::default(), 0);
+        let mut draw = Draw(seed);
+        let mut history = History::default();
+        let mut most = 0;
         for at in 0..6000 {
             add(&mut history, at, &any(&mut draw), draw.below(9) as u32);
             assert!(history.bytes() <= BYTES_MAX, "{seed} {at}: {}", history.bytes());
@@ -182,7 +184,8 @@ fn the_budget_holds_by_trimming_the_longest_histories() {
             let bytes: usize = all.iter().map(History::bytes).sum();
             assert!(bytes <= MOST, "{seed} {at}: {bytes}");
         }
-        let (least, most) = (all[36].bytes(), all[0].bytes());
+        let least = all[36].bytes();
+        let most = all[0].bytes();
         assert!(least > 0 && most <= MOST / 8, "{least} {most}");
     }
 }
@@ -221,7 +224,8 @@ fn the_file_round_trips_and_invalid_lines_are_skipped() {
         all.insert(RevisionId::new("default", name), history);
     }
     let read = |text: &[u8], now, most| file::read(text, second(now), most);
-    let (written, now) = (text(&all), 2000);
+    let written = text(&all);
+    let now = 2000;
     let back = read(&written, now, 1 << 20).unwrap();
     assert_eq!(back.len(), 2);
     for (id, history) in &all {

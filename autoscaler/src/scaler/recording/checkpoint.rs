@@ -249,7 +249,8 @@ impl Buckets {
         if buckets.len() > BUCKETS_MAX {
             return Err(format!("`buckets`: too many entries ({})", buckets.len()));
         }
-        let (first, last) = (first.map(|at| second("first", at)), last.map(|at| second("last", at)));
+        let first = first.map(|at| second("first", at));
+        let last = last.map(|at| second("last", at));
         let buckets = buckets.into_iter().map(|number| number.0).collect();
         Ok(SavedWindow { first: first.transpose()?, last: last.transpose()?, total: total.0, buckets })
     }

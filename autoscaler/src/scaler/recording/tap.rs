@@ -59,7 +59,8 @@ impl Tap {
         }
         let (lines, recording) = stream::pair();
         let head = Head::of(config, ask.services, now);
-        let (file_bytes, numbers) = (ask.file_bytes, HashMap::new());
+        let file_bytes = ask.file_bytes;
+        let numbers = HashMap::new();
         let mut recorder = Recorder { lines, head, file_bytes, written: None, numbers, next: 0, lost: 0 };
         recorder.write_preamble(now);
         recorders.all.push(recorder);

@@ -89,7 +89,8 @@ impl RecordedUsage {
     }
 
     pub(super) fn usage(self) -> Arc<Usage> {
-        let (moment, quantities) = (Moment::from_unix_nanos, |(cpu, memory)| Quantities { cpu, memory });
+        let moment = Moment::from_unix_nanos;
+        let quantities = |(cpu, memory)| Quantities { cpu, memory };
         let container =
             |RecordedContainer(name, kind, requests)| Container { name, kind, requests: quantities(requests) };
         let used = |(name, usage)| ContainerUsage { name, usage: quantities(usage) };

@@ -111,7 +111,8 @@ impl View {
     }
 
     pub(crate) fn change(old: &ServiceView, new: &ServiceView) -> View {
-        let (spec, path) = (Spec::of(&new.spec), RecordedPath::of(new));
+        let spec = Spec::of(&new.spec);
+        let path = RecordedPath::of(new);
         let (gone, pods) = pods_changed(old, new);
         View {
             spec: (spec != Spec::of(&old.spec)).then_some(spec),

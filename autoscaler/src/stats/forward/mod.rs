@@ -65,7 +65,8 @@ pub async fn run(links: Links, owners: watch::Receiver<Arc<Owners>>, shutdown: S
         let elsewhere = keep_own(batch, &table, &local);
         for (bucket, mut items) in elsewhere {
             if !at_once {
-                let (all, now) = (items.len(), clock::now());
+                let all = items.len();
+                let now = clock::now();
                 items.retain(|item| now.since(item.at) <= AGE_MAX);
                 count_drops("age", all - items.len());
             }

@@ -112,7 +112,8 @@ pub(crate) async fn accept(
         connections: gauge!(CONNECTIONS),
         streams: gauge!(STREAMS),
     };
-    let (connections, streams) = (AtomicUsize::new(0), AtomicUsize::new(0));
+    let connections = AtomicUsize::new(0);
+    let streams = AtomicUsize::new(0);
     let shared = Arc::new(Shared {
         intake,
         access,

@@ -146,7 +146,8 @@ mod tests {
         let mut reading = BatchReader::new(rows);
         for (index, [revision, pod]) in names.iter().enumerate() {
             let numbers = Numbers { average_concurrency: index as f64, ..Numbers::default() };
-            let (name, pod_name) = (revision.as_bytes(), pod.as_bytes());
+            let name = revision.as_bytes();
+            let pod_name = pod.as_bytes();
             reading.read(&Entry { namespace: b"ns", name, pod_name, stat: None }, interner);
             reading.read(&Entry { namespace: b"ns", name, pod_name, stat: Some(numbers) }, interner);
         }
@@ -165,7 +166,8 @@ mod tests {
 
     #[test]
     fn any_batch_is_read_right_after_any_other() {
-        let (mut interner, mut rows) = (Interner::default(), Rows::default());
+        let mut interner = Interner::default();
+        let mut rows = Rows::default();
         let mut pods: Vec<u32> = (0..200).collect();
         let mut seed = 0x2545_f491_u32;
         let mut random = |below: usize| {
@@ -181,7 +183,8 @@ mod tests {
                     1 => pods.insert(random(pods.len()), random(300) as u32),
                     2 => pods.rotate_left(random(12)),
                     _ => {
-                        let (one, other) = (random(pods.len()), random(pods.len()));
+                        let one = random(pods.len());
+                        let other = random(pods.len());
                         pods.swap(one, other);
                     }
                 }
@@ -195,7 +198,8 @@ mod tests {
 
     #[test]
     fn cached_indexes_survive_insertions_and_removals() {
-        let (mut interner, mut rows) = (Interner::default(), Rows::default());
+        let mut interner = Interner::default();
+        let mut rows = Rows::default();
         rows = read(rows, &(0..100).collect::<Vec<_>>(), &mut interner);
         rows.rows.iter_mut().zip(0..).for_each(|(row, n)| row.reporter = Some(n));
         // Remove some pods and add others.

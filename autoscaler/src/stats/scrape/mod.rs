@@ -241,7 +241,8 @@ impl Scraper {
         let mut late = 0;
         while let Some((kind, waiting)) = self.queues.next(is_open, &mut late) {
             let destination = self.destination(&waiting);
-            let (client, completed_tx) = (self.client.clone(), self.completed_tx.clone());
+            let client = self.client.clone();
+            let completed_tx = self.completed_tx.clone();
             self.client.worker.spawn(async move {
                 let result = client.scrape(destination).await;
                 let _ = completed_tx.send(Completed { waiting, kind, result });

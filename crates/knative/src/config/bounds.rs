@@ -98,14 +98,16 @@ fn rates(config: &AutoscalerConfig) -> Result<(), String> {
 fn windows(config: &AutoscalerConfig, spans: &Spans) -> Result<(), String> {
     let window = spans.stable_window;
     let nanos = |span: Duration| i64::try_from(span.as_nanos()).unwrap_or(i64::MAX);
-    let (shortest, longest) = (nanos(WINDOW_SHORTEST), nanos(WINDOW_LONGEST));
+    let shortest = nanos(WINDOW_SHORTEST);
+    let longest = nanos(WINDOW_LONGEST);
     refuse_if(window < shortest || window > longest, || {
         let [window, shortest, longest] = [window, shortest, longest].map(show_duration);
         format!("stable-window = {window}, must be in [{shortest}; {longest}] range")
     })?;
     whole_seconds("stable-window", window)?;
     let share = config.panic_window_percentage;
-    let (least, most) = (*PANIC_WINDOW_PERCENTAGE.start(), *PANIC_WINDOW_PERCENTAGE.end());
+    let least = *PANIC_WINDOW_PERCENTAGE.start();
+    let most = *PANIC_WINDOW_PERCENTAGE.end();
     refuse_if(share < least || share > most, || {
         format!("panic-window-percentage = {}, must be in [{least}, {most}] interval", show_float(share))
     })

@@ -56,7 +56,8 @@ fn nanos(text: &str) -> Result<u64, ParseError<'_>> {
     if text.is_empty() {
         return Err(ParseError::Invalid);
     }
-    let (mut rest, mut sum) = (text, 0_u64);
+    let mut rest = text;
+    let mut sum = 0_u64;
     while !rest.is_empty() {
         let (whole, after) = digits(rest);
         let (fraction, after) = match after.strip_prefix('.') {

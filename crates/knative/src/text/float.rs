@@ -78,7 +78,8 @@ fn hexadecimal(text: &str) -> Option<f64> {
         return None;
     }
     // Keeps 64 bits. The lowest is a sticky bit for the dropped digits, so that rounding is correct.
-    let (mut bits, mut scale) = (0_u64, -4 * i64::try_from(fraction.len()).ok()?);
+    let mut bits = 0_u64;
+    let mut scale = -4 * i64::try_from(fraction.len()).ok()?;
     for digit in whole.chars().chain(fraction.chars()) {
         let digit = u64::from(digit.to_digit(16)?);
         if bits >> 60 == 0 {

@@ -35,7 +35,9 @@ pub fn show_duration(nanos: i64) -> String {
         return format!("{sign}{}{}{name}", span / unit, fraction(span % unit, unit));
     }
     let seconds = span / SECOND;
-    let (hours, minutes, last) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
+    let hours = seconds / 3600;
+    let minutes = seconds / 60 % 60;
+    let last = seconds % 60;
     let last = format!("{last}{}s", fraction(span % SECOND, SECOND));
     match (hours, minutes) {
         (0, 0) => format!("{sign}{last}"),

@@ -200,7 +200,8 @@ mod tests {
 
     #[test]
     fn fields_and_kedas_annotations_pause() {
-        let (current, at) = (Ok(Some(Pause::Current)), |replicas| Ok(Some(Pause::At(replicas))));
+        let current = Ok(Some(Pause::Current));
+        let at = |replicas| Ok(Some(Pause::At(replicas)));
         for (spec, annotations, expected) in [
             (json!({}), json!({KEDA_PAUSED: "false"}), Ok(None)),
             (json!({"paused": true}), json!({KEDA_PAUSED: "false"}), current),

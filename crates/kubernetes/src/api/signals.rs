@@ -84,7 +84,8 @@ mod tests {
     fn the_metric_decides_what_requests_do() {
         let target = "{type: AverageValue, averageValue: 0.07}";
         let more = format!("metrics: [{{type: Resource, resource: {{name: cpu, target: {target}}}}}]");
-        let (percent, value) = (ResourceTarget::Utilization, ResourceTarget::AverageValue);
+        let percent = ResourceTarget::Utilization;
+        let value = ResourceTarget::AverageValue;
         for (yaml, requests, targets) in [
             ("service: {name: web}, scaling: {metric: cpu}".to_owned(), Requests::Wake, vec![percent(80)]),
             (format!("service: {{name: web}}, scaling: {{{more}}}"), Requests::Scale, vec![value(70)]),

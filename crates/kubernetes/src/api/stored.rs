@@ -45,7 +45,8 @@ impl TryFrom<Value> for StoredSpec {
     type Error = serde_json::Error;
 
     fn try_from(spec: Value) -> Result<StoredSpec, serde_json::Error> {
-        let (fields, mut given) = (ScaledServiceSpec::deserialize(&spec)?, Given::default());
+        let fields = ScaledServiceSpec::deserialize(&spec)?;
+        let mut given = Given::default();
         // A target for CPU or memory belongs to the signals, and concurrency still decides the request path.
         let by_resource = matches!(fields.scaling.metric, super::Metric::Cpu | super::Metric::Memory);
         for setting in settings::ALL.iter().filter(|setting| !setting.resource.is_empty()) {
@@ -76,7 +77,8 @@ pub(super) fn add_settings(spec: &mut Schema) {
         }},
     });
     for setting in settings::ALL.iter().filter(|setting| !setting.resource.is_empty()) {
-        let (least, most) = (*setting.range.start(), setting.range.end().min(1e9));
+        let least = *setting.range.start();
+        let most = setting.range.end().min(1e9);
         let Value::Object(mut row) = (match setting.kind {
             Kind::Count => json!({"type": "integer", "minimum": least, "maximum": most}),
             Kind::Number | Kind::Percent => json!({"type": "number", "minimum": least, "maximum": most}),

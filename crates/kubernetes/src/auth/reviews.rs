@@ -71,9 +71,12 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn floods_of_bad_tokens_cost_one_review_a_second_each_and_keep_nobody_out() {
-        let (reviews, count, mut floods) = (Arc::new(Reviews::new()), Arc::new(AtomicUsize::new(0)), JoinSet::new());
+        let reviews = Arc::new(Reviews::new());
+        let count = Arc::new(AtomicUsize::new(0));
+        let mut floods = JoinSet::new();
         for number in (0..100).flat_map(|number| [number; 8]) {
-            let (reviews, count) = (reviews.clone(), count.clone());
+            let reviews = reviews.clone();
+            let count = count.clone();
             floods.spawn(async move {
                 loop {
                     if let Some(_turn) = reviews.turn(address(number), false).await {

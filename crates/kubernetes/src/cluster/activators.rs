@@ -65,7 +65,8 @@ impl Activators {
 /// After TERM, waits until the leader has taken this activator out of all slices. Returns
 /// false if there is nothing to wait for, as when only its container is restarted.
 pub async fn await_unlisted(cluster: Arc<Cluster>, pod: String) -> bool {
-    let (name, mut changes) = (Name::new(cluster.namespace.as_str(), pod), cluster.own_objects.subscribe());
+    let name = Name::new(cluster.namespace.as_str(), pod);
+    let mut changes = cluster.own_objects.subscribe();
     let is = |state: fn(&PodInfo) -> bool| cluster.pods.get(&name).is_some_and(|pod| state(&pod));
     let is_routed = |name: &Name| cluster.scaled.get(name).is_some_and(|scaled| scaled.route().is_some());
     // After an uninstall there is no leader.

@@ -168,7 +168,8 @@ impl<T: Entry> Cache<T> {
             match event {
                 Ok(Event::Init) => unlisted = self.names().into_iter().collect(),
                 Ok(Event::InitApply(decoded) | Event::Apply(decoded)) => {
-                    let (name, uid) = (name_of(&decoded), Key::new(&decoded.meta().uid));
+                    let name = name_of(&decoded);
+                    let uid = Key::new(&decoded.meta().uid);
                     let is_leaving = matches!(decoded, Decoded::Undecodable { deleting: true, .. });
                     unlisted.remove(&name);
                     if let Some(object) = decoded.or_skip(kind) {

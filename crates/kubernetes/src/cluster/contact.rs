@@ -31,7 +31,8 @@ pub(super) async fn follow(client: &Client, contact: &watch::Sender<bool>) {
 pub(super) fn restarting(client: Client, contact: watch::Receiver<bool>) -> Client {
     let namespace = client.default_namespace().to_owned();
     let service = tower::service_fn(move |request: Request<Body>| {
-        let (client, mut contact) = (client.clone(), contact.clone());
+        let client = client.clone();
+        let mut contact = contact.clone();
         contact.mark_unchanged();
         // An overloaded server can seem lost too, and would never finish a list that was restarted each time.
         let is_watch = super::transport::is_watch(&request);

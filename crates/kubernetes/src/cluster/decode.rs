@@ -156,7 +156,8 @@ pub(crate) fn without_managed_fields(json: &[u8]) -> String {
     let all = items.into_iter().flatten().chain(admitted).filter_map(|object| object.metadata).chain(metadata);
     let mut fields: Vec<&str> = all.filter_map(|metadata| metadata.managed_fields).map(RawValue::get).collect();
     fields.sort_unstable_by_key(|field| field.as_ptr());
-    let (mut kept, mut from) = (String::with_capacity(json.len()), 0);
+    let mut kept = String::with_capacity(json.len());
+    let mut from = 0;
     for field in fields {
         let start = field.as_ptr().addr() - json.as_ptr().addr();
         kept.extend([&json[from..start], "null"]);
@@ -182,7 +183,8 @@ mod tests {
 
     #[test]
     fn the_log_names_each_object_once_a_period_and_only_a_few() {
-        let (mut logged, now) = (Logged(Vec::new()), Instant::now());
+        let mut logged = Logged(Vec::new());
+        let now = Instant::now();
         assert_eq!((0..100).filter(|_| logged.admit(Key::new(0), now)).count(), 1);
         assert_eq!((0..100).filter(|object| logged.admit(Key::new(object), now)).count(), LOG_LINES_MAX - 1);
         assert!(logged.admit(Key::new(0), now + LOG_PERIOD));

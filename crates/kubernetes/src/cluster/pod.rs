@@ -65,7 +65,9 @@ impl Entry for PodInfo {
     type Object = Pod;
 
     fn new(name: Name, pod: Pod, previous: Option<&PodInfo>) -> PodInfo {
-        let (meta, mut spec, status) = (pod.metadata, pod.spec.unwrap_or_default(), pod.status.unwrap_or_default());
+        let meta = pod.metadata;
+        let mut spec = pod.spec.unwrap_or_default();
+        let status = pod.status.unwrap_or_default();
         let doze = Dozing::new(&meta, &spec, &status).map(Box::new);
         for container in &mut spec.containers {
             if let Some(original) = doze.as_ref().and_then(|doze| doze.record.original.get(&container.name)) {

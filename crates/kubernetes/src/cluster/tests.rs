@@ -61,7 +61,8 @@ fn bytes(json: &str) -> Vec<u8> {
 
 /// Follows the pods, and sends the name of each that changes.
 fn follow(client: Client) -> (Arc<Cache<PodInfo>>, mpsc::UnboundedReceiver<Name>) {
-    let (cache, (sender, changes)) = (Arc::<Cache<PodInfo>>::default(), mpsc::unbounded_channel());
+    let cache = Arc::<Cache<PodInfo>>::default();
+    let (sender, changes) = mpsc::unbounded_channel();
     let watched = cache.clone();
     tokio::spawn(async move { watched.watch(client, |pod| sender.send(pod.name.clone()).unwrap()).await });
     (cache, changes)
@@ -176,7 +177,8 @@ async fn a_refused_service_is_looked_at_when_its_target_gets_a_pod_or_its_rival_
 
 #[tokio::test]
 async fn a_watch_that_began_before_an_outage_ends_when_contact_returns() {
-    let ((listener, client), contact) = (server(CALL_DEADLINE).await, tokio::sync::watch::Sender::new(true));
+    let (listener, client) = server(CALL_DEADLINE).await;
+    let contact = tokio::sync::watch::Sender::new(true);
     let client = super::contact::restarting(client, contact.subscribe());
     let request = http::Request::get("/api/v1/pods?watch=true").body(kube::client::Body::empty()).unwrap();
     let (response, _open) = tokio::join!(client.send(request), respond(&listener, 200, b"{}\n"));

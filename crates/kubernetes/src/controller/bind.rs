@@ -103,7 +103,8 @@ fn check_selector(
     service: &ServiceInfo,
     (is_main, is_bound): (bool, bool),
 ) -> Result<(), Invalid> {
-    let (target, name) = (&scaled.spec.scale_target_ref, &service.name.name);
+    let target = &scaled.spec.scale_target_ref;
+    let name = &service.name.name;
     let Some((selector, workload)) = service.meant_selector.as_ref().zip(context.workload(&scaled.name, target)) else {
         return Ok(());
     };
@@ -124,7 +125,8 @@ fn check_selector(
 
 /// What the spec asks for, and the workload's current replicas.
 pub(super) async fn resolve(context: &Context, scaled: &Scaled) -> Result<(Resolved, i64), Error> {
-    let (ports, target) = (check(context, scaled)?, &scaled.spec.scale_target_ref);
+    let ports = check(context, scaled)?;
+    let target = &scaled.spec.scale_target_ref;
     let previous = scaled.binding.as_ref().filter(|binding| binding.target == *target);
     let resource = match previous {
         Some(binding) => binding.resource.clone(),
@@ -144,7 +146,8 @@ pub(super) async fn resolve(context: &Context, scaled: &Scaled) -> Result<(Resol
 
 /// The name of the target's kind in API paths.
 async fn discover(context: &Context, target: &TargetRef) -> Result<String, Error> {
-    let (client, TargetRef { api_version, kind, .. }) = (&context.cluster.client, target);
+    let client = &context.cluster.client;
+    let TargetRef { api_version, kind, .. } = target;
     let listed = match api_version.contains('/') {
         true => client.list_api_group_resources(api_version).await,
         false => client.list_core_api_resources(api_version).await,
@@ -218,7 +221,8 @@ fn claim(context: &Context, scaled: &Scaled, wanted: Vec<(String, ScaledPort)>) 
         let activator_port = number.ok_or_else(|| Invalid::new("TooManyServices", SERVICE, full()))?;
         routes.push(Route { service, port, activator_port });
     }
-    let (now, ports) = (Instant::now(), routes.iter().map(|route| Key::new(route.activator_port)));
+    let now = Instant::now();
+    let ports = routes.iter().map(|route| Key::new(route.activator_port));
     for key in keys.into_iter().map(|(key, _)| key).chain(ports).filter(|key| !holds(scaled, *key)) {
         claims.retain(|_, (_, at)| now - *at < CLAIM_LIFETIME);
         claims.insert(key, (scaled.name.clone(), now));

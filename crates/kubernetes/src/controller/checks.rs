@@ -117,7 +117,8 @@ fn of_policies(inputs: &Inputs<'_>) -> impl Iterator<Item = Warning> {
     let bypassed = "a NetworkPolicy restricts the callers, but the activators admit all of theirs; \
                     set the chart values networkPolicy.enabled and networkPolicy.perService";
     let egress = access.blocked_egress.as_ref().zip(inputs.scaled.route()).map(|(policy, route)| {
-        let (name, port) = (&policy.name, route.activator_port);
+        let name = &policy.name;
+        let port = route.activator_port;
         format!("NetworkPolicy {name} lets its pods call this workload, but not the activators on port {port}")
     });
     let is_bypassed = access.is_restricted() && inputs.copies_policies == Ok(false);
@@ -130,7 +131,9 @@ fn of_policies(inputs: &Inputs<'_>) -> impl Iterator<Item = Warning> {
 }
 
 fn of_service(service: &ServiceInfo, routes: &[&Route], may_sleep: bool) -> Vec<Warning> {
-    let (name, spec, mut warnings) = (&service.name.name, &service.spec, Vec::new());
+    let name = &service.name.name;
+    let spec = &service.spec;
+    let mut warnings = Vec::new();
     let policies = [
         ("externalTrafficPolicy", &spec.external_traffic_policy),
         ("internalTrafficPolicy", &spec.internal_traffic_policy),

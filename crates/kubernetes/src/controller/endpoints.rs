@@ -55,21 +55,26 @@ fn desired(inputs: &Inputs<'_>, service: &ServiceInfo) -> Endpoints {
     for pod in inputs.routed_pods().iter().filter(|pod| pod.is_serving()).take(ADDRESSES_MAX) {
         let Some(ip) = pod.ips.iter().find(|ip| ip.is_ipv6() == is_ipv6) else { continue };
         let numbers = service.ports().map(|port| pod.app_port(&ScaledPort::from(port).target_port)).collect();
-        let (node_name, target_ref) = (pod.node.clone(), Some(slices::reference(pod)));
+        let node_name = pod.node.clone();
+        let target_ref = Some(slices::reference(pod));
         let address = EndpointAddress { ip: ip.to_string(), node_name, target_ref, hostname: None };
         by_numbers.entry(numbers).or_default().push(address);
     }
     let subsets = by_numbers.into_iter().map(|(numbers, addresses)| {
         let ports = service.ports().zip(numbers).filter_map(|(port, number)| {
-            let (name, protocol, app_protocol) = (port.name.clone(), port.protocol.clone(), port.app_protocol.clone());
+            let name = port.name.clone();
+            let protocol = port.protocol.clone();
+            let app_protocol = port.app_protocol.clone();
             Some(EndpointPort { name, port: number?.into(), protocol, app_protocol })
         });
         EndpointSubset { addresses: Some(addresses), ports: Some(ports.collect()), not_ready_addresses: None }
     });
-    let (subsets, mut labels): (Vec<_>, _) = (subsets.collect(), service.labels.clone());
+    let subsets: Vec<_> = subsets.collect();
+    let mut labels = service.labels.clone();
     labels.insert(HASH_LABEL.to_owned(), workload::hash(&(&subsets, &service.labels, &service.uid)));
     labels.insert(SKIP_MIRROR_LABEL.to_owned(), "true".to_owned());
-    let (name, owner_references) = (Some(service.name.name.to_string()), Some(vec![service.as_owner()]));
+    let name = Some(service.name.name.to_string());
+    let owner_references = Some(vec![service.as_owner()]);
     let metadata = ObjectMeta { name, labels: Some(labels), owner_references, ..ObjectMeta::default() };
     Endpoints { metadata, subsets: Some(subsets) }
 }

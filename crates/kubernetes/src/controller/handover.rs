@@ -160,7 +160,8 @@ fn release(inputs: &Inputs<'_>, binding: &Binding, services: &[&Routed], plan: &
 
 /// Restores at least one replica, because nothing would wake the workload again, unless KEDA scales it.
 fn restore_replicas(inputs: &Inputs<'_>, binding: &Binding) -> Option<Write> {
-    let (current, original) = (inputs.replicas?, binding.original_replicas.max(1));
+    let current = inputs.replicas?;
+    let original = binding.original_replicas.max(1);
     let is_scaled_elsewhere = inputs.scaled.spec.is_scaled_by_keda() || (inputs.has_hpa && current > 0);
     (current != original && !is_scaled_elsewhere).then_some(Write::Replicas(original))
 }

@@ -28,7 +28,9 @@ pub(super) async fn campaign(context: &Context, identity: &str) {
     set_leading(context, false);
     context.synced().await;
     let report = |holder: Option<&str>| set_leading(context, holder == Some(identity));
-    let (candidate, never, mut earliest) = (candidate(context, identity), Notify::new(), Duration::ZERO);
+    let candidate = candidate(context, identity);
+    let never = Notify::new();
+    let mut earliest = Duration::ZERO;
     let has_standby =
         || context.cluster.replicas(AUTOSCALER).iter().any(|it| it.is_serving() && *it.name.name != *identity);
     loop {

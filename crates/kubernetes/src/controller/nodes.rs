@@ -122,7 +122,8 @@ pub(super) fn plan(inputs: &Inputs<'_>) -> Plan {
 pub(super) fn problem(inputs: &Inputs<'_>) -> Option<String> {
     let counts = |it: &&Stranded| it.cause != Cause::Suspect && !(it.pod.terminating && is_replaceable(&it.pod));
     let stranded = inputs.stranded.iter().find(counts)?;
-    let (pod, next) = (&stranded.pod, obstacle(inputs, stranded).unwrap_or("it is being replaced"));
+    let pod = &stranded.pod;
+    let next = obstacle(inputs, stranded).unwrap_or("it is being replaced");
     Some(format!("node {} of pod {} is unreachable; {next}", node_of(pod), pod.name.name))
 }
 

@@ -57,7 +57,8 @@ impl Entry for ServiceInfo {
     type Object = Service;
 
     fn new(name: Name, service: Service, _: Option<&ServiceInfo>) -> ServiceInfo {
-        let (annotations, spec) = (service.annotations(), service.spec.clone().unwrap_or_default());
+        let annotations = service.annotations();
+        let spec = service.spec.clone().unwrap_or_default();
         let saved =
             annotations.get(names::SELECTOR_ANNOTATION).and_then(|json| serde_json::from_str::<Labels>(json).ok());
         let is_applied = |selector: &Labels| {
@@ -113,7 +114,8 @@ impl ServiceInfo {
     }
 
     pub(super) fn as_owner(&self) -> OwnerReference {
-        let (name, uid) = (self.name.name.to_string(), self.uid.clone());
+        let name = self.name.name.to_string();
+        let uid = self.uid.clone();
         OwnerReference { api_version: "v1".to_owned(), kind: "Service".to_owned(), name, uid, ..Default::default() }
     }
 

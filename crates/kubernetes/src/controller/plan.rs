@@ -196,7 +196,8 @@ impl Plan {
 
 /// Points the Services at the activators or the pods.
 pub(super) fn route(inputs: &Inputs<'_>) -> Plan {
-    let (Inputs { scaled, progress, .. }, mut plan) = (inputs, Plan::default());
+    let Inputs { scaled, progress, .. } = inputs;
+    let mut plan = Plan::default();
     if scaled.route().is_none() {
         return plan;
     }
@@ -223,7 +224,8 @@ pub(super) fn route(inputs: &Inputs<'_>) -> Plan {
     let ordered = progress.order.as_ref().map_or(unchanged, |order| order.path);
     // Not left to the next order: KEDA, a pause or a user who scales by hand may already be removing the pods.
     let is_pinned = scaled.spec.is_scaled_by_keda() || matches!(scaled.pause, Some(Pause::Current | Pause::At(0)));
-    let (pods, mut takeover) = (inputs.routed_pods(), Vec::new());
+    let pods = inputs.routed_pods();
+    let mut takeover = Vec::new();
     let path = slices::path(if is_pinned { Path::Activator } else { ordered }, inputs, &pods);
     for service @ Routed { info, slices, .. } in inputs.services.iter().filter(|service| service.info.has_cluster_ip())
     {

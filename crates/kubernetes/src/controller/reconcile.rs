@@ -73,7 +73,8 @@ pub(super) async fn sweep(object: &Stored, context: &Context) -> kube::Result<bo
 
 fn read_caches<'a>(context: &Context, object: &'a Stored, scaled: &'a Scaled, invalid: Option<Invalid>) -> Inputs<'a> {
     let target = scaled.binding.as_ref().map(|binding| &binding.target);
-    let (pods, workload) = (context.cluster.pods_of(scaled), target.and_then(|it| context.workload(&scaled.name, it)));
+    let pods = context.cluster.pods_of(scaled);
+    let workload = target.and_then(|it| context.workload(&scaled.name, it));
     let names: BTreeSet<&str> = scaled.routes().map(|route| route.service.as_str()).collect();
     let services = names.iter().filter_map(|name| context.service(&scaled.name, name)).map(|info| Routed {
         slices: context.slices.find(info.key()),
@@ -85,8 +86,8 @@ fn read_caches<'a>(context: &Context, object: &'a Stored, scaled: &'a Scaled, in
     other_services.retain(|service| !names.is_empty() && !names.contains(&*service.name.name));
     let main = scaled.route().and_then(|route| context.service(&scaled.name, &route.service));
     let behind = main.map(|service| context.pods_behind(&service)).unwrap_or_default();
-    let (activators, denied) =
-        (context.activators(), context.denied_copies.lock().get(&scaled.name.namespace).cloned());
+    let activators = context.activators();
+    let denied = context.denied_copies.lock().get(&scaled.name.namespace).cloned();
     Inputs {
         object,
         scaled,
@@ -140,7 +141,8 @@ async fn hand_over(context: &Context, inputs: &mut Inputs<'_>) -> kube::Result<P
 
 /// Only a Deployment has a condition for it. Other controllers publish an Event.
 async fn replica_failure(context: &Context, inputs: &Inputs<'_>) -> Option<String> {
-    let (name, target) = (&inputs.scaled.name, &inputs.scaled.binding.as_ref()?.target);
+    let name = &inputs.scaled.name;
+    let target = &inputs.scaled.binding.as_ref()?.target;
     let of_deployment = inputs.workload.as_ref().and_then(|workload| workload.replica_failure.clone());
     let of_deployment = of_deployment.filter(|_| inputs.replicas != Some(0));
     let since = context.progress(name, |progress| {

@@ -17,7 +17,8 @@ pub(super) const SHRUNK_COST: &str = "-2147483647";
 
 /// The replicas to have, and the cause in a word. `None` before the autoscaler's first order.
 pub(super) fn wanted(inputs: &Inputs<'_>) -> Option<(i64, &'static str)> {
-    let (current, order) = (inputs.replicas?, inputs.progress.order.as_ref());
+    let current = inputs.replicas?;
+    let order = inputs.progress.order.as_ref();
     let (ordered, reason) = match inputs.scaled.pause {
         // An HPA that came later owns the replicas, but it never scales from zero.
         _ if inputs.has_hpa && current > 0 => return Some((current, "hpa")),
@@ -74,7 +75,8 @@ pub(super) fn tried_template(inputs: &Inputs<'_>) -> Option<TriedTemplate> {
 /// Writes the wanted replicas. The autoscaler decides that a service is idle, but the step
 /// to zero is taken here, where it is known whether requests really reach an activator.
 pub(super) fn plan(inputs: &Inputs<'_>) -> Plan {
-    let (Inputs { scaled, progress, .. }, mut plan) = (inputs, Plan::default());
+    let Inputs { scaled, progress, .. } = inputs;
+    let mut plan = Plan::default();
     let Some((current, (wanted, _))) = inputs.replicas.zip(wanted(inputs)) else { return plan };
     if scaled.spec.is_scaled_by_keda() {
         return plan;

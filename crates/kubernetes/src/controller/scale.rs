@@ -21,7 +21,9 @@ pub(super) async fn take_orders(context: Arc<Context>, mut orders: mpsc::Receive
     let wakes = Arc::new(Semaphore::new(WAKES_MAX));
     while let Some(order) = orders.recv().await {
         let Some(scaled) = context.cluster.scaled.get(&order.revision) else { continue };
-        let (wanted, path, doze) = (order.wanted, order.path, order.doze);
+        let wanted = order.wanted;
+        let path = order.path;
+        let doze = order.doze;
         let previous = context.progress(&scaled.name, |progress| progress.order.replace(order));
         if previous.as_ref().is_some_and(|previous| previous.doze) != doze {
             context.cluster.notify(&scaled.name);

@@ -39,7 +39,9 @@ pub(super) fn desired(
     path: RequestPath,
     pods: &[Arc<PodInfo>],
 ) -> Vec<EndpointSlice> {
-    let (Routed { info, .. }, scaled, mut slices) = (service, inputs.scaled, Vec::new());
+    let Routed { info, .. } = service;
+    let scaled = inputs.scaled;
+    let mut slices = Vec::new();
     let living = || pods.iter().filter(|pod| pod.is_serving() || (pod.terminating && !pod.node_is_down));
     for port in info.ports() {
         let ScaledPort { name, target_port, .. } = port.into();
@@ -115,7 +117,9 @@ fn metadata(service: &ServiceInfo, name: Option<String>) -> ObjectMeta {
 
 fn endpoint(pod: &PodInfo, family: &str, is_ready: bool) -> Option<Endpoint> {
     let address = pod.ips.iter().find(|ip| ip.is_ipv6() == (family == "IPv6"))?;
-    let (ready, serving, terminating) = (Some(is_ready), Some(is_ready || pod.ready), Some(!is_ready));
+    let ready = Some(is_ready);
+    let serving = Some(is_ready || pod.ready);
+    let terminating = Some(!is_ready);
     Some(Endpoint {
         addresses: vec![address.to_string()],
         conditions: Some(EndpointConditions { ready, serving, terminating }),

@@ -40,7 +40,8 @@ pub(super) fn plan(
     let denied = inputs.copies_policies.as_ref().err().filter(|_| inputs.scaled.route().is_some());
     let mut invalid = inputs.invalid.clone().or(denied.map(|error| Invalid::new("WriteDenied", "spec", error)));
     let is_unavailable = invalid.as_ref().is_some_and(|invalid| invalid.reason == bind::UNAVAILABLE);
-    let (path, mut next) = (routing.as_ref().map_or(inputs.scaled.path, |plan| plan.path), None);
+    let path = routing.as_ref().map_or(inputs.scaled.path, |plan| plan.path);
+    let mut next = None;
     match routing.and(scaling) {
         Ok(plan) => next = plan.recheck_after,
         Err(error) if matches!(code(&error), Some(400 | 403 | 422)) => {
@@ -81,7 +82,8 @@ fn writes(old: &Status, new: Status) -> Vec<Write> {
         return Vec::new();
     }
     let mut writes = vec![Write::Status(new.clone().into())];
-    let (old, new) = (&old.fields, new.fields);
+    let old = &old.fields;
+    let new = new.fields;
     if let Some(decision) = new.last_decision.filter(|decision| old.last_decision.as_ref() != Some(decision)) {
         let note = format!("Desired replicas: {} ({})", decision.desired_replicas, decision.reason);
         writes.push(publish(EventType::Normal, "Scaled", &note));
@@ -110,7 +112,8 @@ pub(super) fn publish(type_: EventType, reason: &str, note: &str) -> Write {
 
 pub(super) fn event(type_: EventType, reason: &str, action: &str, note: &str) -> Event {
     let cut = |text: &str, bytes| text[..text.floor_char_boundary(bytes)].to_owned();
-    let (action, note) = (cut(action, ACTION_BYTES_MAX), Some(cut(note, NOTE_BYTES_MAX)));
+    let action = cut(action, ACTION_BYTES_MAX);
+    let note = Some(cut(note, NOTE_BYTES_MAX));
     Event { type_, reason: reason.to_owned(), note, action, secondary: None }
 }
 
@@ -133,14 +136,16 @@ fn doze(Dozing { record, requests, .. }: &Dozing) -> DozeStatus {
     let amounts = [CPU, MEMORY].into_iter().map(|resource| (resource, record.given_back(requests, resource)));
     let given_back =
         amounts.filter(|it| it.1 > 0).map(|(name, amount)| (name.to_owned(), resources::text(name, amount)));
-    let (since, problems) = (format!("{:.0}", record.since.0), record.problems.clone());
+    let since = format!("{:.0}", record.since.0);
+    let problems = record.problems.clone();
     DozeStatus { since, before_mib, after_mib, given_back: given_back.collect(), problems }
 }
 
 fn build(inputs: &Inputs<'_>, ready: State, path: Option<RequestPath>, old: &Status) -> Status {
     let time = format!("{:.0}", inputs.time);
     let observed_generation = inputs.object.metadata.generation.unwrap_or_default();
-    let (old, scaled) = (&old.fields, inputs.scaled);
+    let old = &old.fields;
+    let scaled = inputs.scaled;
     let restricted = inputs.services.iter().filter(|_| inputs.access.is_restricted());
     let added = match scaled.binding {
         None => scaled.status.clone(),

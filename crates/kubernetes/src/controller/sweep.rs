@@ -56,7 +56,8 @@ pub(super) async fn follow(context: Arc<Context>) {
         *context.listed.lock() = Some(Listed { activators: listed.clone(), due });
         context.schedule_all(due);
         let _ = changes.changed().await;
-        let (latest, mut pause) = (Instant::now() + SETTLE_MAX, settle(&listed, &changes.borrow_and_update()));
+        let latest = Instant::now() + SETTLE_MAX;
+        let mut pause = settle(&listed, &changes.borrow_and_update());
         while !pause.is_zero() && timeout_at(latest.min(Instant::now() + pause), changes.changed()).await.is_ok() {
             pause = settle(&listed, &changes.borrow_and_update());
         }

@@ -42,7 +42,8 @@ type Dues = watch::Sender<BTreeSet<Due>>;
 
 /// Runs until a pass panics.
 pub(super) async fn run(context: Arc<Context>) {
-    let (slots, mut tasks) = (Arc::new(Slots::new()), JoinSet::new());
+    let slots = Arc::new(Slots::new());
+    let mut tasks = JoinSet::new();
     let mut workers = HashMap::<Name, (Dues, AbortHandle)>::new();
     loop {
         tokio::select! {
@@ -75,7 +76,9 @@ pub(super) async fn run(context: Arc<Context>) {
 }
 
 async fn work(context: Arc<Context>, name: Name, dues: Dues, slots: Arc<Slots>) {
-    let (mut failing, mut was_slow, mut changes) = (Failing::default(), false, dues.subscribe());
+    let mut failing = Failing::default();
+    let mut was_slow = false;
+    let mut changes = dues.subscribe();
     let mut next = Instant::now() + RESYNC;
     let leading = || context.objects.get(&name).filter(|_| context.is_leading());
     loop {
@@ -181,7 +184,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn passes_that_hang_delay_a_proven_service_not_at_all_and_a_new_one_briefly() {
-        let (slots, began) = (Arc::new(Slots::new()), Instant::now());
+        let slots = Arc::new(Slots::new());
+        let began = Instant::now();
         let mut hanging = JoinSet::new();
         for slots in std::iter::repeat_n(slots.clone(), CONCURRENCY) {
             hanging.spawn(async move { holding(slots.for_pass(false).await, sleep(PASS_DEADLINE)).await.1 });

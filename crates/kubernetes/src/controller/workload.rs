@@ -46,8 +46,10 @@ impl Entry for WorkloadInfo {
     const OPTIONAL: bool = true;
 
     fn new(name: Name, object: DynamicObject, previous: Option<&WorkloadInfo>) -> WorkloadInfo {
-        let (spec, status) = (&object.data["spec"], &object.data["status"]);
-        let (template, strategy) = (hash(&spec["template"]), &spec["updateStrategy"]);
+        let spec = &object.data["spec"];
+        let status = &object.data["status"];
+        let template = hash(&spec["template"]);
+        let strategy = &spec["updateStrategy"];
         let surge = &spec["strategy"]["rollingUpdate"]["maxSurge"];
         let count = |key: &str| status[key].as_i64().unwrap_or(0);
         let is_manual = spec["paused"] == true

@@ -41,7 +41,8 @@ pub struct Options {
 impl Options {
     /// From the environment; errors are collected in `env`.
     pub fn read(env: &mut Env) -> Options {
-        let (node, root) = (env.required("NODE_NAME"), env.required("ZEROSCALE_DOZE_CGROUP_ROOT").into());
+        let node = env.required("NODE_NAME");
+        let root = env.required("ZEROSCALE_DOZE_CGROUP_ROOT").into();
         Options { node, root, overrides_no_swap: env.flag("ZEROSCALE_DOZE_OVERRIDE_NO_SWAP") }
     }
 }
@@ -107,7 +108,8 @@ pub async fn run(options: Options) -> Result<(), String> {
         return Err(format!("ZEROSCALE_DOZE_CGROUP_ROOT: {} has no memory cgroups", options.root.display()));
     }
     found.iter().for_each(Cgroup::restore_swap_limit);
-    let (selector, changed) = (format!("spec.nodeName={}", options.node), Notify::new());
+    let selector = format!("spec.nodeName={}", options.node);
+    let changed = Notify::new();
     let turns = Arc::new(Semaphore::new(RECLAIMS_MAX));
     let agent = Arc::new(Agent { options, pods: Cache::default(), work: Mutex::default(), turns });
     let serving = agent.clone();
@@ -136,10 +138,13 @@ impl Agent {
         for pod in new {
             let find = |(name, id): (&String, &String)| Some((name.clone(), cgroups::find(&tree, &pod.uid, id)?));
             let cgroups: BTreeMap<_, _> = pod.containers.iter().filter_map(find).collect();
-            let (result, mut task) = (Arc::<Mutex<Report>>::default(), JoinSet::new());
+            let result = Arc::<Mutex<Report>>::default();
+            let mut task = JoinSet::new();
             if let Some(reclaimed) = pod.reclaim.clone() {
                 let all = cgroups.values().cloned().collect();
-                let (turns, may_raise, result) = (self.turns.clone(), self.options.overrides_no_swap, result.clone());
+                let turns = self.turns.clone();
+                let may_raise = self.options.overrides_no_swap;
+                let result = result.clone();
                 task.spawn(async move {
                     let _turn = turns.acquire().await;
                     *result.lock() = Report { reclaimed: Some(reclaimed), ..reclaim(all, may_raise).await };
@@ -182,7 +187,8 @@ async fn reclaim(cgroups: Vec<Cgroup>, may_raise: bool) -> Report {
     let mut report = Report { is_paged_out: true, ..Report::default() };
     for cgroup in cgroups {
         let reclaimed = cgroup.reclaim(may_raise).await;
-        let (path, after) = (cgroup.path().display(), cgroup.usage().unwrap_or(0));
+        let path = cgroup.path().display();
+        let after = cgroup.usage().unwrap_or(0);
         tracing::info!(cgroup = %path, before = reclaimed.before, after, "reclaimed");
         report.before += reclaimed.before;
         report.is_paged_out &= reclaimed.is_paged_out;

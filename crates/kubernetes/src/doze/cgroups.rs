@@ -9,7 +9,8 @@ const DEPTH_MAX: usize = 12;
 /// Every directory below the tree's root. Under v1 only the memory controller's count.
 pub(super) fn all(root: &Path) -> Vec<PathBuf> {
     let of_v1 = Some(root.join("memory")).filter(|path| path.join("memory.usage_in_bytes").exists());
-    let (mut all, mut level) = (Vec::new(), vec![of_v1.unwrap_or_else(|| root.to_owned())]);
+    let mut all = Vec::new();
+    let mut level = vec![of_v1.unwrap_or_else(|| root.to_owned())];
     for _ in 0..DEPTH_MAX {
         let entries = level.iter().flat_map(std::fs::read_dir).flatten().flatten();
         level = entries.filter(|it| it.file_type().is_ok_and(|kind| kind.is_dir())).map(|it| it.path()).collect();
@@ -27,7 +28,8 @@ fn is_of(path: &Path, uid: &str, id: &str) -> bool {
     fn name(path: Option<&Path>) -> &str {
         path.and_then(Path::file_name).and_then(|name| name.to_str()).unwrap_or_default()
     }
-    let (own, id) = (name(Some(path)), id.rsplit("://").next().unwrap_or(id));
+    let own = name(Some(path));
+    let id = id.rsplit("://").next().unwrap_or(id);
     let is_container = own.trim_end_matches(".scope").rsplit(['-', ':']).next() == Some(id) && !own.contains("conmon");
     let is_in_pod = |name: &str| name.replace('_', "-").contains(&format!("pod{uid}"));
     is_container && !id.is_empty() && (is_in_pod(name(path.parent())) || is_in_pod(own))

@@ -63,9 +63,15 @@ pub(crate) struct Record {
 
 impl Record {
     pub(crate) fn new(uid: String, original: Requests, now: MicroTime) -> Record {
-        let (lowered, problems, reclaim) = (Requests::new(), Problems::new(), Some(now.clone()));
-        let (repeated, memory, swap, woke) = (None, None, None, None);
-        let (evicted, replace) = (false, false);
+        let lowered = Requests::new();
+        let problems = Problems::new();
+        let reclaim = Some(now.clone());
+        let repeated = None;
+        let memory = None;
+        let swap = None;
+        let woke = None;
+        let evicted = false;
+        let replace = false;
         Record { uid, since: now, original, lowered, reclaim, repeated, memory, swap, problems, evicted, woke, replace }
     }
 
@@ -117,7 +123,8 @@ pub(crate) enum Resize {
 
 impl Dozing {
     pub(crate) fn new(meta: &ObjectMeta, spec: &PodSpec, status: &PodStatus) -> Option<Dozing> {
-        let (record, requests) = (Record::read(meta)?, requests(spec));
+        let record = Record::read(meta)?;
+        let requests = requests(spec);
         let condition = |kind| status.conditions.iter().flatten().find(|it| it.type_ == kind && it.status == "True");
         // The kubelet's allocation is exact, whereas the runtime rounds the CPU request.
         let allocated = status.container_statuses.iter().flatten().filter_map(|it| {

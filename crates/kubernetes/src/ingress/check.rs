@@ -136,7 +136,8 @@ fn decode(object: &Value) -> Result<Ingress, String> {
 }
 
 fn report(problems: BTreeMap<Name, Vec<Problem>>, classes: &BTreeSet<String>, of_others: Vec<Problem>) -> Report {
-    let (mut lines, mut counts) = (Vec::new(), [0; 3]);
+    let mut lines = Vec::new();
+    let mut counts = [0; 3];
     for (name, mut problems) in problems {
         problems.dedup();
         let level = problems.iter().map(|it| 1 + usize::from(REFUSING.contains(&it.reason))).max().unwrap_or(0);

@@ -34,7 +34,8 @@ fn add(found: &mut Found, id: &Id, problem: Problem) {
 
 /// Each object's first match that never wins, because an equal one takes precedence.
 fn shadowed(routes: &[(&Id, &Translation)], hosts: &Hosts<'_>, defaults: &Defaults<'_>, found: &mut Found) {
-    let (everything, mut winners) = ([Match::default()], HashMap::new());
+    let everything = [Match::default()];
+    let mut winners = HashMap::new();
     for &(id, route) in routes {
         let places = route.served.placements.iter().filter(|at| hosts.reserved_by(id, &at.host).is_none());
         let places = places.filter(|at| !defaults.is_overruled(id, at));

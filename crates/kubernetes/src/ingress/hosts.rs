@@ -35,7 +35,8 @@ impl<'a> Hosts<'a> {
     /// `routes` are by precedence.
     pub(super) fn new(routes: &[(&'a Id, &'a Translation)], options: Options) -> Hosts<'a> {
         let ingresses: Vec<_> = routes.iter().copied().filter(|(id, _)| id.kind == Kind::Ingress).collect();
-        let (mut rules, mut certificates) = (BTreeMap::new(), HashMap::<_, Vec<_>>::new());
+        let mut rules = BTreeMap::new();
+        let mut certificates = HashMap::<_, Vec<_>>::new();
         for (age, (id, Translation { served, .. })) in ingresses.iter().copied().enumerate() {
             for place in
                 served.placements.iter().filter(|it| it.listener == ListenerId::Ingress && it.host != Host::Any)

@@ -117,7 +117,8 @@ impl Entry for EndpointsInfo {
 
     fn new(name: Name, slice: EndpointSlice, _: Option<&EndpointsInfo>) -> EndpointsInfo {
         let label = |key| slice.labels().get(key).map_or("", String::as_str);
-        let (mut ready, mut draining) = (Vec::new(), Vec::new());
+        let mut ready = Vec::new();
+        let mut draining = Vec::new();
         // The API server does not check an FQDN slice for loopback or link-local addresses.
         for endpoint in slice.endpoints.iter().filter(|_| slice.address_type != "FQDN") {
             let address = endpoint.addresses.first().and_then(|address| address.parse::<IpAddr>().ok());

@@ -69,7 +69,8 @@ impl Publisher {
             self.sources.synced().await;
         }
         let _ = world.wait_for(|world| world.version > 0).await;
-        let (changes, mut pending) = (cluster.subscribe(), HashSet::new());
+        let changes = cluster.subscribe();
+        let mut pending = HashSet::new();
         let mut own_objects = cluster.own_objects.subscribe();
         let mut refresh = interval(dns::REFRESH);
         refresh.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -111,9 +111,11 @@ pub(crate) struct Sources {
 impl Sources {
     /// Starts the watches in `tasks`.
     pub(crate) fn watch(cluster: &Cluster, options: Options, tasks: &mut JoinSet<()>) -> Arc<Sources> {
-        let (namespace, users) = (cluster.namespace.as_str().into(), UserSecrets::new(cluster.watch_client.clone()));
+        let namespace = cluster.namespace.as_str().into();
+        let users = UserSecrets::new(cluster.watch_client.clone());
         let sources = Arc::new(Sources { namespace, options, users, ..Sources::default() });
-        let (this, client) = (sources.clone(), cluster.watch_client.clone());
+        let this = sources.clone();
+        let client = cluster.watch_client.clone();
         tasks.spawn(async move {
             let custom = |kind: Kind| (kind, kind.resource());
             tokio::select! {

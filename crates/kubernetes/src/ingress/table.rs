@@ -54,7 +54,8 @@ impl Table {
     }
 
     fn update_gateway(&mut self, name: &Name, mut lookup: Lookup<'_>, update: &mut Update) {
-        let (old, new) = (self.gateways.remove(name).and_then(|old| old.value), gateway::translate(name, &mut lookup));
+        let old = self.gateways.remove(name).and_then(|old| old.value);
+        let new = gateway::translate(name, &mut lookup);
         if old.as_ref().map(|old| &old.listeners) != new.as_ref().map(|new| &new.listeners) {
             update.keys.insert(Kind::Gateway.key(name));
             update.rerouted = true;
@@ -65,7 +66,8 @@ impl Table {
     }
 
     fn update_route(&mut self, id: &Id, mut lookup: Lookup<'_>, update: &mut Update) {
-        let (sources, gateway) = (lookup.sources, |name: &Name| self.gateway(name));
+        let sources = lookup.sources;
+        let gateway = |name: &Name| self.gateway(name);
         let new = match id.kind {
             Kind::Ingress => sources.ingresses.get(&id.name).map(|ingress| ingress.translate(&mut lookup)),
             Kind::HttpRoute => sources.http_routes.get(&id.name).map(|route| route.translate(id, gateway, &mut lookup)),
@@ -121,15 +123,16 @@ impl Table {
     }
 
     pub(super) fn ports(&self, options: Options) -> BTreeMap<u16, Port> {
-        let (routes, mut placed) = (self.by_precedence(), HashMap::<ListenerId, Vec<_>>::new());
+        let routes = self.by_precedence();
+        let mut placed = HashMap::<ListenerId, Vec<_>>::new();
         for place in routes.iter().filter(|(id, _)| id.kind != Kind::Ingress).flat_map(|(_, it)| &it.served.placements)
         {
             placed.entry(place.listener.clone()).or_default().push((place.host.clone(), place.route.clone()));
         }
         let mut take = |listener| placed.remove(&listener).unwrap_or_default();
         let hosts = Hosts::new(&routes, options);
-        let (http, certificates) =
-            (Port { public_port: 80, listeners: hosts.listeners(), ..Port::default() }, hosts.certificates());
+        let http = Port { public_port: 80, listeners: hosts.listeners(), ..Port::default() };
+        let certificates = hosts.certificates();
         let listeners = if certificates.is_empty() { Vec::new() } else { http.listeners.clone() };
         let https = Port { public_port: 443, tls: true, certificates, listeners };
         let mut ports = BTreeMap::from([(INGRESS_HTTP_PORT, http), (INGRESS_HTTPS_PORT, https)]);
@@ -137,7 +140,8 @@ impl Table {
             let mut own = BTreeMap::<u16, Port>::new();
             for (index, listener) in gateway.listeners.iter().enumerate() {
                 let Some(number) = listener.activator_port else { continue };
-                let (port, host) = (own.entry(number).or_default(), listener.host.clone());
+                let port = own.entry(number).or_default();
+                let host = listener.host.clone();
                 (port.public_port, port.tls) = (listener.port, listener.tls);
                 port.certificates.extend(listener.certificates.iter().map(|pair| (host.clone(), pair.clone())));
                 port.listeners.push(Listener { host, routes: take(ListenerId::Gateway(name.clone(), index)) });

@@ -20,7 +20,8 @@ pub(super) fn put(publisher: &mut Publisher, kind: Kind, path: &str, object: Val
         let entry = object.map(|object| T::new(name.clone(), object, cache.get(&name).as_deref()));
         cache.set(&name, entry, |name, entry| all.changed(kind, name, entry));
     }
-    let (all, change) = (&publisher.sources, (kind, name(path), object));
+    let all = &publisher.sources;
+    let change = (kind, name(path), object);
     match kind {
         Kind::GatewayClass => set(all, &all.classes, change),
         Kind::Gateway => set(all, &all.gateways, change),
@@ -84,7 +85,8 @@ fn endpoints(publisher: &Publisher) -> String {
 #[test]
 fn a_change_replaces_only_what_depends_on_it() {
     let mut shop = shop();
-    let (before, first) = (shop.config.clone(), served(&shop).remove(0));
+    let before = shop.config.clone();
+    let first = served(&shop).remove(0);
     let mut with_status = to_web();
     with_status["status"] = json!({"parents": [{"controllerName": "zeroscale.dev/gateway"}]});
     put(&mut shop, Kind::HttpRoute, "shop/web", with_status);
@@ -106,7 +108,8 @@ fn a_change_replaces_only_what_depends_on_it() {
 
 #[test]
 fn a_released_service_stays_a_revision_until_kubernetes_lists_its_pods() {
-    let (mut shop, revision) = (shop(), name("shop/scaled"));
+    let mut shop = shop();
+    let revision = name("shop/scaled");
     let binding = json!({
         "target": {"name": "web"}, "resource": "deployments", "selector": "app=web", "originalReplicas": 1,
         "service": "web", "port": {"name": "", "targetPort": 8080}, "activatorPort": 20000,

@@ -81,7 +81,8 @@ impl UserSecrets {
 }
 
 async fn follow(cache: Arc<Cache<SecretUsers>>, client: Client, name: Name, changes: Arc<Changes<Id>>) {
-    let (api, fields) = (Api::namespaced(client, &name.namespace), format!("metadata.name={}", name.name));
+    let api = Api::namespaced(client, &name.namespace);
+    let fields = format!("metadata.name={}", name.name);
     let changed = || changes.add(&Kind::Secret.id(&name));
     tokio::join!(cache.follow_selected(api, Kind::Secret.name(), Some(&fields), |_, _| changed()), async {
         // That it does not exist is news too.

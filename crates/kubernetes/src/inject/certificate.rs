@@ -41,7 +41,8 @@ struct Certificate {
 
 impl Certificate {
     fn issue(namespace: &str) -> Result<Certificate, rcgen::Error> {
-        let (key, now) = (rcgen::KeyPair::generate()?, SystemTime::now());
+        let key = rcgen::KeyPair::generate()?;
+        let now = SystemTime::now();
         let mut params = rcgen::CertificateParams::new([format!("{WEBHOOK}.{namespace}.svc")])?;
         // Backdated, because the API server's clock may be behind.
         (params.not_before, params.not_after) = ((now - DAY).into(), (now + DAY * VALID_DAYS).into());

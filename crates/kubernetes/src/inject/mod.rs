@@ -120,7 +120,8 @@ impl Injector {
             let items = pod["spec"][key].as_array().into_iter().flatten();
             items.filter(|item| !(is_injected(pod) && item["name"] == ours)).cloned().collect()
         };
-        let (mut containers, mut volumes) = (list("containers", names::SIDECAR), list("volumes", TOKEN_VOLUME));
+        let mut containers = list("containers", names::SIDECAR);
+        let mut volumes = list("volumes", TOKEN_VOLUME);
         for container in containers.iter_mut().filter(|_| is_injected(pod)) {
             if container["lifecycle"]["preStop"]["httpGet"]["path"] == DRAIN_PATH {
                 json_patch::merge(container, &json!({"lifecycle": {"preStop": null}}));

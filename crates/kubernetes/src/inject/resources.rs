@@ -51,7 +51,8 @@ impl Entry for QuotaInfo {
     const OPTIONAL: bool = true;
 
     fn new(name: Name, quota: ResourceQuota, _: Option<&QuotaInfo>) -> QuotaInfo {
-        let (spec, used) = (quota.spec.unwrap_or_default(), quota.status.unwrap_or_default().used);
+        let spec = quota.spec.unwrap_or_default();
+        let used = quota.status.unwrap_or_default().used;
         let is_scoped = spec.scope_selector.is_some() || spec.scopes.is_some_and(|scopes| !scopes.is_empty());
         let left = spec.hard.iter().flatten().map(|(key, hard)| {
             let left = thousandths(&hard.0).map(|hard| hard.saturating_sub(amount(&used, key).unwrap_or(0)));

@@ -50,7 +50,8 @@ pub(crate) struct Webhook {
 type Mutation = Option<(Value, Option<String>)>;
 
 pub(crate) async fn serve(listener: TcpListener, webhook: Webhook, ready: CancellationToken) {
-    let (context, webhook) = (webhook.context.clone(), Arc::new(webhook));
+    let context = webhook.context.clone();
+    let webhook = Arc::new(webhook);
     context.synced().await;
     let tls = watch::Sender::<Option<TlsAcceptor>>::new(None);
     let rotating = certificate::maintain(&context.cluster, |acceptor| {
@@ -59,7 +60,8 @@ pub(crate) async fn serve(listener: TcpListener, webhook: Webhook, ready: Cancel
     });
     let never = Shutdown::new();
     let serving = accept::serve(listener, LIMITS, &never, |stream, _| {
-        let (acceptor, webhook) = (tls.borrow().clone(), webhook.clone());
+        let acceptor = tls.borrow().clone();
+        let webhook = webhook.clone();
         async move {
             let Some(acceptor) = acceptor else { return };
             let Ok(stream) = acceptor.accept(stream).await else { return };
@@ -110,7 +112,8 @@ impl Webhook {
     }
 
     fn pod(&self, name: Name, object: &Value) -> Result<Mutation, BoxError> {
-        let (context, pod) = (&self.context, PodInfo::new(name, decode(object)?, None));
+        let context = &self.context;
+        let pod = PodInfo::new(name, decode(object)?, None);
         let bound = context.cluster.services_of(&pod).find_map(|scaled| Some((scaled.route()?.port.clone(), scaled)));
         // A workload that is applied with its ScaledService creates pods before the two are bound.
         let unbound = || {
@@ -137,12 +140,14 @@ impl Webhook {
     }
 
     fn inject(&self, pod: &Value, scaled: &Scaled, port: &ScaledPort) -> Result<Value, String> {
-        let (context, namespace) = (&self.context, Key::label(&scaled.name.namespace, None));
+        let context = &self.context;
+        let namespace = Key::label(&scaled.name.namespace, None);
         let list = |key: &str| pod["spec"][key].as_array().cloned().unwrap_or_default();
         let fitted = || {
             let helpers = list("initContainers").into_iter().filter(|container| container["restartPolicy"] == "Always");
             let running: Vec<_> = list("containers").into_iter().chain(helpers).collect();
-            let (ranges, quotas) = (context.limit_ranges.find(namespace), context.quotas.find(namespace));
+            let ranges = context.limit_ranges.find(namespace);
+            let quotas = context.quotas.find(namespace);
             let original = scaled.binding.as_ref().map_or(1, |binding| binding.original_replicas);
             let usual = original.max(scaled.settings.revision.bounds.min_scale.into());
             let live = context.cluster.pods_of(scaled).iter().filter(|pod| !pod.terminating).count() as i64;
@@ -156,7 +161,8 @@ impl Webhook {
         let targets = ports.map(|port| ScaledPort::from(port).target_port).collect();
         let mut secrets = Secrets::random()?;
         secrets.peer.take_if(|_| context.cluster.replicas(ACTIVATOR).iter().any(|activator| !activator.has_gate));
-        let (service, settings) = (&scaled.name.name, &scaled.settings);
+        let service = &scaled.name.name;
+        let settings = &scaled.settings;
         let mut injected =
             self.injector.inject(pod, &Injection { service, settings, port, targets, resources, secrets })?;
         if let Some(changes) = &context.options.security_context {
@@ -178,8 +184,8 @@ impl Webhook {
         let is_managed =
             users.iter().any(|scaled| !scaled.deleting && scaled.held_keys().any(|key| key == service.key()));
         let Some(patch) = adopt::patch(&service).filter(|_| is_managed) else { return Ok(None) };
-        let (mut mutated, saved) =
-            (object.clone(), |it: &Value| it["metadata"]["annotations"][SELECTOR_ANNOTATION].clone());
+        let mut mutated = object.clone();
+        let saved = |it: &Value| it["metadata"]["annotations"][SELECTOR_ANNOTATION].clone();
         json_patch::merge(&mut mutated, &patch);
         let selector = saved(&mutated);
         let warning = (saved(object).is_string() && saved(object) != selector).then(|| {

@@ -41,7 +41,8 @@ impl ConfigMaps {
     /// Starts the watch, and resolves once the first list is complete.
     pub(crate) async fn start(clients: &Clients, tasks: &mut JoinSet<()>) -> Arc<ConfigMaps> {
         let maps = Arc::new(ConfigMaps::new(clients.namespace.clone()));
-        let (watched, api) = (maps.clone(), Api::namespaced(clients.watch_client.clone(), &clients.namespace));
+        let watched = maps.clone();
+        let api = Api::namespaced(clients.watch_client.clone(), &clients.namespace);
         tasks.spawn(async move { watched.cache.follow(api, "ConfigMap", |name, _| watched.changed(name)).await });
         maps.cache.synced().await;
         maps

@@ -73,7 +73,8 @@ mod tests {
         let selected = |pairs: &[(&str, &str)]| {
             is_selected(|name| pairs.iter().find(|(key, _)| *key == name).map(|(_, value)| (*value).to_owned()))
         };
-        let (namespace, pod) = (("SYSTEM_NAMESPACE", "knative-serving"), ("KUBERNETES_SERVICE_HOST", "10.96.0.1"));
+        let namespace = ("SYSTEM_NAMESPACE", "knative-serving");
+        let pod = ("KUBERNETES_SERVICE_HOST", "10.96.0.1");
         assert!(selected(&[namespace, pod]));
         assert!(selected(&[("ZEROSCALE_PLATFORM", "knative")]));
         assert!(!selected(&[namespace]));

@@ -42,7 +42,8 @@ impl Server {
     fn candidate(&self, identity: &str, outage: Range<u64>, status: Option<u16>) -> Candidate {
         let server = self.clone();
         let service = tower::service_fn(move |request: Request<Body>| {
-            let (server, is_down) = (server.clone(), outage.contains(&server.began.elapsed().as_secs()));
+            let server = server.clone();
+            let is_down = outage.contains(&server.began.elapsed().as_secs());
             async move {
                 sleep(Duration::from_millis(10)).await;
                 let (head, body) = request.into_parts();
@@ -70,7 +71,8 @@ impl Server {
         let report = |holder: Option<&str>| {
             let leads = holder == Some(candidate.identity.as_str());
             if was_leading.replace(leads) != leads {
-                let (change, at) = (if leads { "leads" } else { "stops" }, self.began.elapsed().as_secs());
+                let change = if leads { "leads" } else { "stops" };
+                let at = self.began.elapsed().as_secs();
                 self.log.lock().push(format!("{} {change} at {at}", candidate.identity));
             }
         };
@@ -89,7 +91,8 @@ async fn a_leader_steps_down_at_the_renew_deadline_and_before_another_takes_over
         (3..99, None, "a leads at 0, a stops at 6, b leads at 7"),
     ] {
         let server = Server::new(Value::Null);
-        let (a, b) = (server.candidate("a", outage.clone(), status), server.candidate("b", 0..1, Some(500)));
+        let a = server.candidate("a", outage.clone(), status);
+        let b = server.candidate("b", 0..1, Some(500));
         tokio::join!(server.compete(&a, 20), server.compete(&b, 20));
         assert_eq!(server.log.lock().join(", "), expected, "{outage:?} {status:?}");
     }

@@ -53,7 +53,8 @@ impl InNamespace {
             return Err(Error::Other(format!("`{name:.64}` is not a valid name of {resource}")));
         }
         let failed = |error: &dyn std::fmt::Display| Error::Other(format!("cannot read {resource}/{name}: {error}"));
-        let (namespace, prefix) = (&self.namespace, if api.contains('/') { "apis" } else { "api" });
+        let namespace = &self.namespace;
+        let prefix = if api.contains('/') { "apis" } else { "api" };
         let request = Request::new(format!("/{prefix}/{api}/namespaces/{namespace}/{resource}"));
         let request = request.get(name, &GetParams::default()).map_err(|error| failed(&error))?;
         match self.client.request(request).await {

@@ -104,7 +104,8 @@ impl Sources {
     /// A service's health, and whether it covers all signals. `None` if nothing is polled.
     pub(crate) fn health(&self, name: &Name) -> Option<(Health, bool)> {
         let service = self.running.lock().get(name)?.service.clone();
-        let (health, spec) = (service.health.lock().clone(), &service.signals.spec);
+        let health = service.health.lock().clone();
+        let spec = &service.signals.spec;
         let is_complete = health.len() == spec.triggers.len() + usize::from(!spec.resources.is_empty());
         Some((health, is_complete))
     }
@@ -122,7 +123,8 @@ fn holding(binding: &Binding) -> SignalSpec {
 
 impl Service {
     async fn poll_triggers(self: Arc<Self>) {
-        let (client, namespace) = (self.cluster.client.clone(), self.name.namespace.clone());
+        let client = self.cluster.client.clone();
+        let namespace = self.name.namespace.clone();
         let poller = Poller {
             namespace: namespace.to_string(),
             name: self.name.name.to_string(),

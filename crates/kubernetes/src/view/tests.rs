@@ -41,7 +41,8 @@ fn waiting(reason: &str) -> Value {
 #[test]
 fn an_announcement_counts_until_the_api_says_otherwise() {
     use PodState::{Ready, Starting, Terminating};
-    let (scaled, none) = (scaled(), "127.0.0.1:0");
+    let scaled = scaled();
+    let none = "127.0.0.1:0";
     let bare = json!({"spec": {"containers": [{"name": "app"}]}});
     for (changes, phase, address) in [
         (vec![json!({})], Ready, "10.0.0.1:8012"),
@@ -75,7 +76,8 @@ fn a_pod_on_a_node_that_is_down_is_not_starting_but_activators_still_probe_it() 
     let conditions = json!([{"type": "Ready", "status": "False"}, {"type": "ContainersReady", "status": "True"}]);
     let pods = &[pod(&[status("10.0.0.1", "True"), json!({"status": {"conditions": conditions}})])];
     let seen = [false, true].map(|probes| {
-        let (scaled, announced) = (&scaled(), &|_: &PodInfo| None);
+        let scaled = &scaled();
+        let announced = &|_: &PodInfo| None;
         let inputs = Inputs { scaled, pods, activators: &[], announced, trouble: None, paused: false, probes };
         inputs.view(None, Moment::default()).pods.remove(0)
     });
@@ -89,7 +91,8 @@ fn requests_are_rejected_only_when_no_pod_can_start() {
         let pods: Vec<_> = pods.iter().map(|change| pod(std::slice::from_ref(change))).collect();
         stall(&pods, Duration::from_secs(60), "2026-01-01T00:01:01Z".parse().unwrap())
     };
-    let (failing, creating) = (waiting("ErrImagePull"), waiting("ContainerCreating"));
+    let failing = waiting("ErrImagePull");
+    let creating = waiting("ContainerCreating");
     let pending = json!({"status": {"conditions": [{"type": "PodScheduled", "status": "False"}]}});
     let late = json!({"status": {"startTime": "2026-01-01T00:00:00Z"}});
     let cause = "container app cannot start: ImagePullBackOff".to_owned();

@@ -156,7 +156,8 @@ impl<'a> Variables<'a> {
     pub(super) fn listener(&mut self, host: String, port: u16) -> Listener {
         let host = self.get("METRICS_PROMETHEUS_HOST").unwrap_or(host);
         let port = self.number("METRICS_PROMETHEUS_PORT").unwrap_or(port);
-        let (certificate, key) = (self.get(TLS_CERT), self.get(TLS_KEY));
+        let certificate = self.get(TLS_CERT);
+        let key = self.get(TLS_KEY);
         if certificate.is_some() != key.is_some() {
             let (given, missing) = if key.is_some() { (TLS_KEY, TLS_CERT) } else { (TLS_CERT, TLS_KEY) };
             self.errors.push(format!("{missing}: is needed beside {given}"));

@@ -118,7 +118,8 @@ fn the_queue_depth_is_current_unless_strict() {
         let taken = taken.clone();
         metrics(compat, Some(Box::new(move || taken.load(Ordering::Relaxed))))
     };
-    let (better, strict) = (depth(Compat::Better), depth(Compat::Strict));
+    let better = depth(Compat::Better);
+    let strict = depth(Compat::Strict);
     assert!(!page(&strict).contains("kn_serving_queue_depth"), "nothing has started yet");
     serve(&better, &[HOST], 200);
     serve(&strict, &[HOST], 200);

@@ -61,7 +61,8 @@ fn connector(protocol: Protocol, signal: Signal) -> Result<Connector, SendError>
     let file = |suffix| {
         exporter_variable(|name| std::env::var(name).ok(), &signal, suffix).map(|(_, path)| PathBuf::from(path))
     };
-    let (certificate, key) = (file("CLIENT_CERTIFICATE"), file("CLIENT_KEY"));
+    let certificate = file("CLIENT_CERTIFICATE");
+    let key = file("CLIENT_KEY");
     if certificate.is_some() != key.is_some() {
         let error = "OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE and OTEL_EXPORTER_OTLP_CLIENT_KEY must be set together";
         return Err(SendError::Permanent(error.to_owned()));

@@ -110,7 +110,8 @@ impl Exporter {
             Err(error) => {
                 self.dropped.add_export();
                 if !std::mem::replace(&mut state.failing, true) {
-                    let (signal, collector) = (self.signal.name(), self.export.endpoint.authority());
+                    let signal = self.signal.name();
+                    let collector = self.export.endpoint.authority();
                     tracing::warn!(signal, collector, error, "the collector does not take telemetry");
                 }
                 false

@@ -39,9 +39,11 @@ impl Collector {
         let count = Arc::new(AtomicUsize::new(0));
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                let (send, count) = (send.clone(), count.clone());
+                let send = send.clone();
+                let count = count.clone();
                 let service = service_fn(move |request: Request<hyper::body::Incoming>| {
-                    let (send, count) = (send.clone(), count.clone());
+                    let send = send.clone();
+                    let count = count.clone();
                     async move {
                         let (parts, body) = request.into_parts();
                         let message = body.collect().await.unwrap().to_bytes();
@@ -234,8 +236,10 @@ fn check_spans(message: &Bytes) {
     let message = ExportTraceServiceRequest::decode(message.clone()).unwrap();
     let spans: Vec<_> = message.resource_spans[0].scope_spans.iter().flat_map(|scope| &scope.spans).collect();
     let find = |name: &str| *spans.iter().find(|span| span.name == name).unwrap();
-    let (server, proxy) = (find("GET"), find("kn.queueproxy.proxy"));
-    let (wait, client) = (find("kn.queueproxy.wait"), find("HTTP GET"));
+    let server = find("GET");
+    let proxy = find("kn.queueproxy.proxy");
+    let wait = find("kn.queueproxy.wait");
+    let client = find("HTTP GET");
     assert_eq!([server.kind, proxy.kind, wait.kind, client.kind], [2, 1, 1, 3]);
     assert_eq!(server.parent_span_id, [0xb7, 0xad, 0x6b, 0x71, 0x69, 0x20, 0x33, 0x31]);
     assert_eq!(proxy.parent_span_id, server.span_id);

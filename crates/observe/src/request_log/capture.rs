@@ -86,7 +86,8 @@ impl Captured {
     /// The peer as `IP:PORT`. `Display` takes several times as long.
     pub(super) fn remote_addr(&self) -> String {
         let SocketAddr::V4(peer) = self.peer else { return self.peer.to_string() };
-        let (mut text, mut digits) = (String::with_capacity(21), itoa::Buffer::new());
+        let mut text = String::with_capacity(21);
+        let mut digits = itoa::Buffer::new();
         for (octet, separator) in peer.ip().octets().into_iter().zip(['.', '.', '.', ':']) {
             text.push_str(digits.format(octet));
             text.push(separator);

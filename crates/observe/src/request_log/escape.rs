@@ -27,7 +27,8 @@ pub(super) fn js(out: &mut String, text: &str, compat: Compat) {
 
 /// The ASCII bytes that `js` leaves alone.
 const JS_SAFE: [bool; 256] = {
-    let (mut safe, mut byte) = ([false; 256], b' ');
+    let mut safe = [false; 256];
+    let mut byte = b' ';
     while byte.is_ascii() {
         safe[byte as usize] = !matches!(byte, b'\\' | b'"' | b'\'' | b'<' | b'>' | b'&' | b'=');
         byte += 1;

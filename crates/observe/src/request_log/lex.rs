@@ -116,7 +116,8 @@ fn action_end(action: &str) -> Result<End<'_>, String> {
             Some(_) => {}
             None if matches!(c, '"' | '\'' | '`') => quote = Some(c),
             None if action[at..].starts_with(RIGHT) => {
-                let (inside, after) = (&action[..at], &action[at + RIGHT.len()..]);
+                let inside = &action[..at];
+                let after = &action[at + RIGHT.len()..];
                 let trimmed = inside.strip_suffix('-').filter(|inside| inside.ends_with(is_space));
                 return Ok((Some(trimmed.unwrap_or(inside)), after, trimmed.is_some()));
             }

@@ -163,7 +163,8 @@ impl Template {
             return;
         }
         line.clear();
-        let (method, code) = (entry.request.method.as_str(), entry.code);
+        let method = entry.request.method.as_str();
+        let code = entry.code;
         let _ = write!(line, "Invalid request log template: method: {method}, response code: {code}, latency: ");
         super::go_text::float(line, entry.seconds);
         line.push_str(", url: ");

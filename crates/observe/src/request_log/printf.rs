@@ -39,7 +39,7 @@ pub(super) fn verbs(format: &str) -> Result<usize, String> {
 
 /// Formats `args[1..]` with the format `args[0]`.
 pub(super) fn format(args: &[Value<'_>]) -> Done<String> {
-    let (Some(Value::Text(format)), values) = (args.first(), args.get(1..).unwrap_or_default()) else {
+    let [Value::Text(format), values @ ..] = args else {
         return Err(Failed);
     };
     let mut values = values.iter();

@@ -305,7 +305,8 @@ impl<'a> Run<'a> {
     }
 
     fn get(&self, object: Object, name: &'a str, arg: Option<&Value<'a>>) -> Done<Value<'a>> {
-        let (entry, request) = (self.entry, self.entry.request);
+        let entry = self.entry;
+        let request = self.entry.request;
         let text = |text: &'a str| Value::Text(Cow::Borrowed(text));
         Ok(match (object, name) {
             (Object::Root, "Request") => Value::Object(Object::Request),

@@ -81,7 +81,8 @@ mod tests {
     #[test]
     fn a_share_goes_by_the_id_and_by_the_parent_first() {
         let half = Sampler::rate(0.5);
-        let (low, high) = ([0x10; 16], [0xf0; 16]);
+        let low = [0x10; 16];
+        let high = [0xf0; 16];
         assert!(half.decides(None, &low) && !half.decides(None, &high));
         assert!(half.decides(Some(&parent("01")), &high));
         assert!(!half.decides(Some(&parent("00")), &low));

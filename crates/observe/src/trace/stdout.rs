@@ -40,7 +40,8 @@ pub(crate) fn line(span: &Span, resource: &[(String, String)]) -> String {
     let resource = resource.iter().map(|(name, value)| (name.as_str(), Attribute::Text(value.clone())));
     write_attributes(&mut out, resource);
     for key in ["InstrumentationScope", "InstrumentationLibrary"] {
-        let (name, version) = (span.scope.name(), span.scope.version());
+        let name = span.scope.name();
+        let version = span.scope.version();
         let scope = format!("{{\"Name\":\"{name}\",\"Version\":\"{version}\",\"SchemaURL\":\"\",\"Attributes\":null}}");
         let _ = write!(out, ",\"{key}\":{scope}");
     }

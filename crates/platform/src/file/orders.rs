@@ -147,7 +147,8 @@ impl OrderWriter {
         let earlier = earlier.into_iter().map(|of| (of.revision, (of.wanted, of.path, Cow::from(of.reason))));
         let contents: Contents = earlier.collect();
         let known = contents.iter().map(|(id, wanted)| (id.clone(), wanted.clone())).collect();
-        let (not_before, contents) = (Instant::now(), Some(contents));
+        let not_before = Instant::now();
+        let contents = Some(contents);
         OrderWriter { path, known, changed: HashMap::new(), differs: false, contents, not_before, failing: false }
     }
 
@@ -185,7 +186,8 @@ impl OrderWriter {
 
     fn write(&mut self) -> Option<JoinHandle<Written>> {
         let mut contents = self.contents.take()?;
-        let (changed, path) = (std::mem::take(&mut self.changed), self.path.clone());
+        let changed = std::mem::take(&mut self.changed);
+        let path = self.path.clone();
         self.differs = false;
         Some(tokio::task::spawn_blocking(move || {
             let began = Instant::now();

@@ -99,7 +99,8 @@ fn route(revision: &schema::Revision, id: &RevisionId, routes: &mut Routes, faul
 }
 
 fn view(revision: schema::Revision, id: &RevisionId, faults: &mut Faults) -> View {
-    let (spec, network) = (spec(&revision, id, faults), network(&revision, faults));
+    let spec = spec(&revision, id, faults);
+    let network = network(&revision, faults);
     let pods = revision.pods.into_iter().map(|pod| Pod {
         start_took: faults.span("startTook", pod.start_took.as_deref()),
         name: pod.name.into(),

@@ -248,7 +248,8 @@ fn ordinary_spellings_mean_the_same() {
     }
     assert_eq!(read("revisions:\n- name: a/b\n  pods:\n...\n"), read(r#"{"revisions": [{"name": "a/b"}]}"#));
     assert!(read("revisions:\n...\n").revisions.is_empty());
-    let (expected, windows) = (read(ONE), format!("\u{feff}{}", ONE.replace('\n', "\r\n")));
+    let expected = read(ONE);
+    let windows = format!("\u{feff}{}", ONE.replace('\n', "\r\n"));
     std::fs::write(file.path(), Vec::from_iter(windows.encode_utf16().flat_map(u16::to_le_bytes))).unwrap();
     assert_eq!(read::world(file.path()), Ok(expected));
 }

@@ -68,7 +68,8 @@ fn prepare() -> Result<PathBuf, String> {
     if enable().is_ok() {
         return Ok(own);
     }
-    let (members, ours) = (read(own.join("cgroup.procs")), Tree::of(Some(std::process::id())).pids);
+    let members = read(own.join("cgroup.procs"));
+    let ours = Tree::of(Some(std::process::id())).pids;
     if members.lines().all(|pid| pid.parse().is_ok_and(|pid| ours.contains(&pid))) {
         let leaf = own.join("zeroscale");
         let moved = fs::create_dir_all(&leaf).map(|()| {
@@ -93,8 +94,11 @@ fn locate(cgroups: &str, mounts: &str) -> Option<PathBuf> {
     let (_, own) = of_v1.or_else(|| entries().find(|(controllers, _)| controllers.is_empty()))?;
     mounts.lines().find_map(|line| {
         let (place, source) = line.split_once(" - ")?;
-        let (mut place, mut source) = (place.split(' ').skip(3), source.split(' '));
-        let (root, point, kind) = (place.next()?, place.next()?, source.next()?);
+        let mut place = place.split(' ').skip(3);
+        let mut source = source.split(' ');
+        let root = place.next()?;
+        let point = place.next()?;
+        let kind = source.next()?;
         let is_ours = if of_v1.is_some() { kind == "cgroup" && has_memory(source.nth(1)?) } else { kind == "cgroup2" };
         Path::new(own).strip_prefix(root).ok().filter(|_| is_ours).map(|below| Path::new(point).join(below))
     })
@@ -119,14 +123,16 @@ mod tests {
     #[ignore = "needs root and swap, and keeps a core busy"]
     async fn the_reclaim_of_a_busy_app_ends_and_leaves_its_swap_limit_as_it_was() {
         let pod = PodCgroup::create("test").unwrap();
-        let (cgroup, limit) = (&pod.0, pod.0.path().join("memory.swap.max"));
+        let cgroup = &pod.0;
+        let limit = pod.0.path().join("memory.swap.max");
         let script = "echo 0 >cgroup.procs && exec dd if=/dev/zero of=/dev/null bs=64M";
         let mut app = std::process::Command::new("sh").args(["-c", script]).current_dir(cgroup.path()).spawn().unwrap();
         while cgroup.usage().unwrap() < 64 << 20 {
             assert_eq!(app.try_wait().unwrap(), None);
         }
         let has_limit = fs::write(&limit, "0").is_ok();
-        let (denied, raised) = (cgroup.reclaim(false).await, cgroup.reclaim(true).await);
+        let denied = cgroup.reclaim(false).await;
+        let raised = cgroup.reclaim(true).await;
         let after = read(&limit);
         app.kill().and_then(|()| app.wait()).unwrap();
         assert_eq!(denied.problems.values().any(|it| it.contains("memory.swap.max is 0")), has_limit, "{denied:?}");

@@ -38,7 +38,8 @@ pub(super) async fn follow(
     cgroup: Option<&Result<PodCgroup, String>>,
     addresses: (SocketAddr, SocketAddr),
 ) -> Infallible {
-    let (mut ordered, ready_since) = (pod.doze.clone(), Instant::now());
+    let mut ordered = pod.doze.clone();
+    let ready_since = Instant::now();
     let Some(cgroup) = cgroup else { return pending().await };
     // An error means that the reconciler is gone, which stops the pod.
     while ordered.wait_for(|dozes| *dozes).await.is_ok() {
@@ -88,7 +89,8 @@ async fn doze(pod: &PodTask, cgroup: &Result<PodCgroup, String>, (app, sidecar):
             state.memory = Some((before, usage));
             continue;
         }
-        let (before, allowance) = (state.memory.map_or(before, |(first, _)| first), doze::allowance(usage));
+        let before = state.memory.map_or(before, |(first, _)| first);
+        let allowance = doze::allowance(usage);
         state.memory = Some((before, usage));
         report(&state).await;
         if !is_paged_out {

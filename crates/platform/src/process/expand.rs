@@ -14,7 +14,8 @@ pub(super) fn expand(text: &OsStr, environment: &[(OsString, OsString)]) -> OsSt
         let own = environment.iter().rfind(|(known, _)| known.as_bytes() == name).map(|(_, value)| value.clone());
         own.or_else(|| std::env::var_os(OsStr::from_bytes(name)))
     };
-    let (mut rest, mut whole) = (text.as_bytes(), Vec::new());
+    let mut rest = text.as_bytes();
+    let mut whole = Vec::new();
     while !rest.is_empty() && whole.len() <= BYTES_MAX {
         let closing = rest.starts_with(b"$(").then(|| rest.iter().position(|byte| *byte == b')')).flatten();
         let (taken, tail) = rest.split_at(closing.map_or(1 + usize::from(rest.starts_with(b"$$")), |at| at + 1));

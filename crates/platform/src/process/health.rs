@@ -32,7 +32,8 @@ pub(super) struct Watched {
 /// Reports changes of readiness, and returns when the pod has been unready for too long.
 pub(super) async fn watch(pod: &PodTask, watched: Watched) {
     let Watched { app, sidecar, start_took, mut owner, exec } = watched;
-    let (probing, start_timeout) = (pod.probing(), pod.app.start_timeout);
+    let probing = pod.probing();
+    let start_timeout = pod.app.start_timeout;
     let mut last_passed = Instant::now();
     let mut unready_since: Option<Instant> = None;
     loop {

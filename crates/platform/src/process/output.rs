@@ -68,7 +68,8 @@ impl fmt::Debug for Output {
 }
 
 fn log(line: Line<'_>) {
-    let (pod, text) = (line.pod, line.text);
+    let pod = line.pod;
+    let text = line.text;
     match line.stream {
         Stream::Stdout => tracing::info!(target: "app", %pod, stream = "stdout", "{text}"),
         Stream::Stderr => tracing::info!(target: "app", %pod, stream = "stderr", "{text}"),

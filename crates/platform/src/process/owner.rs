@@ -42,7 +42,8 @@ impl Owner {
         let Some((inode, user)) = listener(address).filter(|(inode, _)| self.known != Some(*inode)) else {
             return Ok(());
         };
-        let (pod, pid) = (self.pod.clone(), self.pid);
+        let pod = self.pod.clone();
+        let pid = self.pid;
         if !inspect::has_socket(pid, inode) && !Tree::of(Some(pid)).has_socket(inode) {
             // This reads the descriptors of every process.
             let search = tokio::task::spawn_blocking(move || stranger(&pod, pid, inode, user));

@@ -177,7 +177,8 @@ impl PodTask {
         if passed.app.port() != app.port() {
             self.report(PodEvent::Pinned(passed.app.port())).await;
         }
-        let (ready_since, sidecar) = (Instant::now(), sidecar.insert(given));
+        let ready_since = Instant::now();
+        let sidecar = sidecar.insert(given);
         let exec = launched.exec.clone();
         let watched = Watched { app: passed.app, sidecar: sidecar.address, start_took: took, owner, exec };
         let run_end = self.while_ready(launched, sidecar, watched).await;
@@ -186,7 +187,9 @@ impl PodTask {
 
     /// Like [`PodTask::serve`], for a worker.
     async fn work(&self, launched: &mut Launched) -> (RunEnd, Option<Duration>) {
-        let (mut desired, started, since) = (self.desired.clone(), launched.process.started(), launched.since);
+        let mut desired = self.desired.clone();
+        let started = launched.process.started();
+        let since = launched.since;
         let ready = async {
             let pid = started.await;
             // After a crash the worker must stay up briefly, or each attempt would clear the failure.
@@ -216,7 +219,9 @@ impl PodTask {
 
     /// Waits concurrently for the probes to pass and for the sidecar to start.
     async fn start_up(&self, launched: &mut Launched, app: SocketAddr) -> Result<Started, RunEnd> {
-        let (since, exec, started) = (launched.since, launched.exec.clone(), launched.process.started());
+        let since = launched.since;
+        let exec = launched.exec.clone();
+        let started = launched.process.started();
         let progress = Mutex::new(Progress::default());
         let probed = async {
             let pid = started.await;
@@ -249,7 +254,8 @@ impl PodTask {
 
     /// Waits for the startup probe, and then for the readiness probe.
     async fn probe(&self, app: SocketAddr, pid: Option<u32>, exec: &Exec, progress: &Mutex<Progress>) -> Passed {
-        let (crowd, waits) = (&self.shared.crowd, pid.filter(|_| self.shared.config.wait_for_forwarders));
+        let crowd = &self.shared.crowd;
+        let waits = pid.filter(|_| self.shared.config.wait_for_forwarders);
         let missed = |miss| progress.lock().miss = Some(miss);
         let mut container_port = self.app.container_port.zip(pid).map(|(port, pid)| ContainerPort::new(port, pid));
         let mut readiness = Probe { app, check: &self.app.readiness, attempt: self.probing().attempt, exec };
@@ -312,7 +318,8 @@ impl PodTask {
             return;
         }
         launched.finish_output().await;
-        let (command, stderr_suffix) = (&launched.command, launched.stderr_suffix());
+        let command = &launched.command;
+        let stderr_suffix = launched.stderr_suffix();
         let exit = describe::exit(exit);
         let busy = self
             .app
@@ -363,7 +370,8 @@ impl PodTask {
 
     pub(super) async fn report(&self, event: PodEvent) {
         // Sending fails only if the reconciler is gone, which stops all pods.
-        let (revision, pod) = (self.app.revision.clone(), Arc::clone(&self.name));
+        let revision = self.app.revision.clone();
+        let pod = Arc::clone(&self.name);
         let _ = self.reports.send(Report { revision, pod, event }).await;
     }
 }

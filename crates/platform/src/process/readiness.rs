@@ -47,7 +47,8 @@ pub(super) async fn until_passed(
     let pause = Pause::new();
     let mut open_since = None;
     loop {
-        let (mut app, mut outcome) = (probe.app, probe.once().await);
+        let mut app = probe.app;
+        let mut outcome = probe.once().await;
         if matches!(outcome, Err(Miss::Refused)) && app.is_ipv4() {
             app.set_ip(Ipv6Addr::LOCALHOST.into());
             outcome = Probe { app, ..probe }.once().await;

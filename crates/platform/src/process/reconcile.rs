@@ -192,7 +192,8 @@ impl Reconciler {
 
     fn put(&mut self, mut app: App) {
         app.replaces.retain(|id| self.revisions.contains_key(id));
-        let (id, app) = (app.revision.clone(), Arc::new(app));
+        let id = app.revision.clone();
+        let app = Arc::new(app);
         self.shared.registry.lock().apps.insert(id.clone(), app.clone());
         if let Some(revision) = self.revisions.get_mut(&id) {
             (revision.predecessors, revision.app, revision.removed) = (app.replaces.clone(), app, false);

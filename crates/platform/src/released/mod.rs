@@ -22,7 +22,8 @@ pub struct Platform {
 
 impl From<crate::internal::Platform> for Platform {
     fn from(platform: crate::internal::Platform) -> Platform {
-        let (world, orders) = (bridge::export(platform.world), bridge::relay(platform.orders, Into::into));
+        let world = bridge::export(platform.world);
+        let orders = bridge::relay(platform.orders, Into::into);
         Platform { world, orders, ended: platform.ended }
     }
 }

@@ -176,7 +176,8 @@ pub fn start_controlled(
         let extras = extras.remove(&service.revision).unwrap_or_default();
         app(service, extras, probing, &fixed_ports)
     };
-    let (apps, sidecar_timeout) = (services.into_iter().map(app).collect(), seat_timeout);
+    let apps = services.into_iter().map(app).collect();
+    let sidecar_timeout = seat_timeout;
     let config = current::Config {
         apps,
         routes,
@@ -197,7 +198,8 @@ pub fn start_controlled(
     });
     let links = current::Links { sidecars, holding: links.holding, now: links.now };
     let (platform, current) = current::start(config, links, shutdown)?;
-    let (published, platform) = (platform.world.clone(), Platform::from(platform));
+    let published = platform.world.clone();
+    let platform = Platform::from(platform);
     let control = Control { current, probing, fixed_ports, published, converted: platform.world.clone() };
     Ok((platform, control))
 }
@@ -214,7 +216,8 @@ pub enum Readiness {
 fn app(service: Service, extras: Extras, probing: Probing, fixed_ports: &BTreeMap<RevisionId, u16>) -> App {
     let Service { revision, spec, command, cwd, env, readiness, start_timeout, stop_timeout, initial } = service;
     let Extras { worker, expand, probe_headers, protocol, .. } = extras;
-    let (fixed_port, probing) = (fixed_ports.get(&revision).copied(), extras.probing.unwrap_or(probing));
+    let fixed_port = fixed_ports.get(&revision).copied();
+    let probing = extras.probing.unwrap_or(probing);
     let base = App::new(revision, ServiceSpec { stop_timeout, protocol, ..(&*spec).into() }, command);
     let readiness = match readiness {
         Readiness::Tcp => Check::Tcp,
@@ -242,7 +245,8 @@ impl Control {
             Check::Http { path, headers } => (Readiness::Http(path), headers),
             _ => (Readiness::Tcp, Vec::new()),
         };
-        let (spec, stop_timeout) = (Arc::new((&*app.spec).into()), app.spec.stop_timeout);
+        let spec = Arc::new((&*app.spec).into());
+        let stop_timeout = app.spec.stop_timeout;
         let service = Service { revision, spec, command, cwd, env, readiness, start_timeout, stop_timeout, initial };
         let probing = Some(app.probing).filter(|own| *own != self.probing);
         Some((service.into(), Extras { worker, expand, probing, probe_headers, protocol: app.spec.protocol }.into()))

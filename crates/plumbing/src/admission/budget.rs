@@ -214,7 +214,8 @@ mod tests {
     fn a_part_gets_its_reserve_at_every_level_whatever_its_siblings_hold() {
         let whole = Arc::new(Budget::with_reserve(1000, Reserve { min: 0, max: 10, divisor: 4 }));
         let group = whole.part(usize::MAX);
-        let (first, second) = (exhaust(&group), exhaust(&group));
+        let first = exhaust(&group);
+        let second = exhaust(&group);
         assert_eq!((first.amount(), second.amount()), (1000, 10));
     }
 }

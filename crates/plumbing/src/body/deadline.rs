@@ -85,7 +85,8 @@ impl Deadlines {
 
     #[cold]
     fn follow_upload(&mut self) {
-        let (Some(upload), now) = (&self.upload, Instant::now()) else { return };
+        let Some(upload) = &self.upload else { return };
+        let now = Instant::now();
         if let Some(timeout) = upload.next_timeout() {
             (self.sending, self.idle, self.last_write) = (false, timeout, now);
             return;

@@ -157,7 +157,8 @@ impl ReplayBody {
             return Poll::Ready(Ok(Filled::NoMemory));
         }
         // Copied and joined, because each frame would pin a read buffer and may hold a single byte.
-        let (mut read, had_trailers) = (Vec::new(), state.trailers.is_some());
+        let mut read = Vec::new();
+        let had_trailers = state.trailers.is_some();
         let filled = loop {
             let wanted = bytes_max.saturating_sub(state.kept_bytes + read.len());
             if state.ended || wanted == 0 {
@@ -341,14 +342,16 @@ mod tests {
         let budget = PrefixBudget::new(10);
         let cx = &mut Context::from_waker(std::task::Waker::noop());
         let body = || ReplayBody::whole(Bytes::from_static(b"8 bytes."), &budget);
-        let (first, second) = (body(), body());
+        let first = body();
+        let second = body();
         let filled = |kept: &ReplayBody, cx: &mut Context<'_>| match kept.poll_fill(cx) {
             Poll::Ready(Ok(filled)) => filled,
             _ => panic!("all of it is here"),
         };
         assert_eq!((filled(&first, cx), filled(&second, cx)), (Filled::Whole, Filled::NoMemory));
         assert!(second.can_be_sent_again() && second.fits_prefix() && budget.used() == 8);
-        let (mut view, mut read) = (second.view(), Vec::new());
+        let mut view = second.view();
+        let mut read = Vec::new();
         while let Poll::Ready(Some(Ok(frame))) = view.poll_frame(cx) {
             read.extend_from_slice(&frame.into_data().unwrap());
         }

@@ -138,7 +138,8 @@ impl Watched {
     /// The timer runs only while this is polled, so it never cuts an upload that we are holding back.
     pub(super) fn poll_frame(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
         let polled = Pin::new(&mut self.incoming).poll_frame(cx);
-        let (mut state, now) = (self.upload.0.lock(), Instant::now());
+        let mut state = self.upload.0.lock();
+        let now = Instant::now();
         if let Poll::Ready(frame) = polled {
             self.reads += 1;
             state.last_read = Some(now);

@@ -73,7 +73,8 @@ impl ByHyper {
                 Err(failed) => failed,
             };
             let error = failed.error();
-            let (text, at) = (error.to_string(), place(error));
+            let text = error.to_string();
+            let at = place(error);
             match (failed.take_message(), copy) {
                 (Some(unsent), _) if reused || again => request = unsent,
                 (Some(_), _) => return Err(SendError::NotSent { error: text }),

@@ -159,7 +159,8 @@ impl Http2 {
     ) -> Result<Multiplexed, String> {
         let (socket, fd) = self.connector.open(address, patience, tls).await?;
         let driver = Driver::of_server(socket, STREAMS_PER_CONNECTION, ANSWER_HEAD_BYTES_MAX);
-        let (link, state) = (driver.link().clone(), Arc::new(State::default()));
+        let link = driver.link().clone();
+        let state = Arc::new(State::default());
         tokio::spawn(drive(driver, state.clone(), self.servers.clone(), address, fd));
         let connection = Multiplexed { link, state };
         let mut servers = self.servers.lock();

@@ -45,7 +45,9 @@ impl Http2 {
         }
         let body = ReplayBody::for_retry(body, RETRY_BYTES_MAX);
         let mut may_outlive_server = !send_options.patience.is_zero() && send_options.repeatable && body.is_none();
-        let (mut first_refusal, mut pause, mut retirements) = (None, PAUSE, 0);
+        let mut first_refusal = None;
+        let mut pause = PAUSE;
+        let mut retirements = 0;
         let mut may_retry_refusal = || first_refusal.get_or_insert_with(Instant::now).elapsed() < REFUSALS_TIMEOUT;
         loop {
             let (link, stream) = self.link(address, send_options.patience, &parts.extensions).await?;

@@ -16,7 +16,8 @@ pub fn add(fields: &mut HeaderMap, compat: Compat) {
     if fields.get(FORWARDED).is_some_and(|value| !value.is_empty()) {
         return;
     }
-    let (host, proto) = (text(fields, &HOST), text(fields, &PROTO));
+    let host = text(fields, &HOST);
+    let proto = text(fields, &PROTO);
     let mut line = Vec::with_capacity(LINE_BYTES_USUAL);
     let written = match compat {
         // Only the first line, without a trailing comma.

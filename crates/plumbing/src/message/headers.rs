@@ -88,7 +88,8 @@ const HOP_BY_HOP: [HeaderName; 9] = [
 
 /// Removes the headers that this peer is not trusted to set. Returns the flags from before the removal.
 pub fn receive(fields: &mut HeaderMap, peer: IpAddr, trust: &Trust) -> HeaderFlags {
-    let (internal, origin) = (!trust.peers.contains(peer), !trust.proxies.contains(peer));
+    let internal = !trust.peers.contains(peer);
+    let origin = !trust.proxies.contains(peer);
     let marks = HeaderFlags::of(fields);
     if internal && marks.have(HeaderFlags::INTERNAL) {
         for name in &INTERNAL {

@@ -24,7 +24,8 @@ impl AsItCame {
         if parts.extensions.is_empty() {
             return;
         }
-        let (target, charge) = (parts.extensions.remove::<AsItCame>(), parts.extensions.remove::<HeadCharge>());
+        let target = parts.extensions.remove::<AsItCame>();
+        let charge = parts.extensions.remove::<HeadCharge>();
         parts.extensions.clear();
         if let Some(target) = target {
             parts.extensions.insert(target);

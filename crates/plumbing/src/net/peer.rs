@@ -56,7 +56,8 @@ impl Sockets {
     }
 
     fn look_up<T>(&self, peer: SocketAddr, local: SocketAddr, read: impl FnOnce(&[u8]) -> Option<T>) -> Option<T> {
-        let (peer, local) = (canonical(peer), canonical(local));
+        let peer = canonical(peer);
+        let local = canonical(local);
         if !peer.ip().is_loopback() {
             return None;
         }
@@ -153,7 +154,8 @@ mod tests {
         for host in ["127.0.0.1:0", "[::1]:0"] {
             let (mut client, server) = pair(host);
             let sockets = Sockets::default();
-            let (peer, local) = (server.peer_addr().unwrap(), server.local_addr().unwrap());
+            let peer = server.peer_addr().unwrap();
+            let local = server.local_addr().unwrap();
             client.set_nonblocking(true).unwrap();
             while client.write(&[0; 65536]).is_ok() {}
             assert_eq!(sockets.guess(peer, local), Guess::Here, "{host}: it waits for room");

@@ -22,7 +22,8 @@ pub(crate) struct Client {
 
 /// Consumes the header and nothing after it. Returns `None` for the load balancer's own connections.
 pub(crate) async fn read_client(stream: &mut TcpStream) -> io::Result<Option<Client>> {
-    let (mut buffer, mut consumed) = (vec![0; HEADER_MAX], 0);
+    let mut buffer = vec![0; HEADER_MAX];
+    let mut consumed = 0;
     while consumed < HEADER_MAX {
         let available = consumed + stream.peek(&mut buffer[consumed..]).await?;
         // The family of a LOCAL header is to be ignored, but the parser would require its addresses.

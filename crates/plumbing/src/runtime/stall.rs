@@ -43,7 +43,8 @@ mod tests {
 
     /// When a timer of 10 s expires, given the progress at each second.
     async fn expiry(progress: impl Fn(u64) -> Option<u64>) -> u64 {
-        let (wheel, began) = (Wheel::new(), Instant::now());
+        let wheel = Wheel::new();
+        let began = Instant::now();
         tokio::spawn(wheel.clone().drive());
         let mut timer = StallTimer::new(&wheel, Duration::from_secs(10), progress(0));
         std::future::poll_fn(|cx| timer.poll(cx, || progress(began.elapsed().as_secs()))).await;

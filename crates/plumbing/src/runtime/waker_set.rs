@@ -127,7 +127,8 @@ mod tests {
 
     #[test]
     fn registered_tasks_are_woken_once_and_late_ones_see_the_event() {
-        let (woken, all) = (Arc::<Woken>::default(), WakerSet::default());
+        let woken = Arc::<Woken>::default();
+        let all = WakerSet::default();
         let waker = Waker::from(woken.clone());
         let mut waiting: Vec<Registration<'_>> = (0..100).map(|_| Registration::new(&all)).collect();
         for _ in 0..2 {

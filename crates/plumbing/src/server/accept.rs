@@ -34,13 +34,15 @@ pub async fn serve<F>(
     F: Future + Send + 'static,
 {
     // Each open connection holds a clone of `open`.
-    let (open, peers) = (Arc::new(()), Quota::new(limits.per_peer));
+    let open = Arc::new(());
+    let peers = Quota::new(limits.per_peer);
     while let Some((stream, peer)) = next(shutdown, || listener.accept()).await {
         if Arc::strong_count(&open) <= limits.connections
             && let Some(permit) = peers.acquire(peer.ip())
         {
             let _ = stream.set_nodelay(true);
-            let (permits, served) = ((open.clone(), permit), connection(stream, peer));
+            let permits = (open.clone(), permit);
+            let served = connection(stream, peer);
             shutdown.spawn(async move {
                 let _ = tokio::time::timeout(limits.lifetime, served).await;
                 drop(permits);

@@ -34,7 +34,8 @@ where
     let mut builder = http1::Builder::new();
     builder.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT).max_buf_size(HEAD_BYTES_MAX);
     accept::serve(listener, LIMITS, &shutdown, |stream, peer| {
-        let (handler, shutdown) = (handler.clone(), shutdown.clone());
+        let handler = handler.clone();
+        let shutdown = shutdown.clone();
         let service = service_fn(move |mut request: Request<Incoming>| {
             request.extensions_mut().insert(peer);
             let response = handler(request);

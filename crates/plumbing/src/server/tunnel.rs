@@ -52,9 +52,11 @@ pub fn open_expecting(
     tunnels: &Shutdown,
     guard: Guard,
 ) {
-    let (wheel, over) = (worker.wheel().clone(), tunnels.clone());
+    let wheel = worker.wheel().clone();
+    let over = tunnels.clone();
     if is_websocket {
-        let (draining, timed_out) = (over.clone(), CancellationToken::new());
+        let draining = over.clone();
+        let timed_out = CancellationToken::new();
         let expired = timed_out.clone().cancelled_owned();
         let leave = async move {
             tokio::select! { () = draining.draining() => {}, () = expired => {} }
@@ -93,7 +95,8 @@ async fn relay<P>(
 {
     let _guard = guard;
     let Ok(client) = client.await else { return };
-    let (last_byte, pod_has_sent) = (Mutex::new(Instant::now()), AtomicBool::new(false));
+    let last_byte = Mutex::new(Instant::now());
+    let pod_has_sent = AtomicBool::new(false);
     // All traffic crosses the client's side, so watching that is enough.
     let mut client = Watched { side: client, last_byte: limits.idle.map(|_| &last_byte), written: &pod_has_sent };
     let mute = async {

@@ -46,7 +46,8 @@ impl Worker {
             tokio::select! { () = driver => {}, () = stop.stopping() => {} }
         });
         let pool = Pool::new(wheel.clone(), fds.clone(), http1);
-        let (sweeper, stop) = (critical::watch("connection pool", pool.clone().sweep()), shutdown.clone());
+        let sweeper = critical::watch("connection pool", pool.clone().sweep());
+        let stop = shutdown.clone();
         tokio::spawn(async move {
             tokio::select! { () = sweeper => {}, () = stop.stopping() => {} }
         });
@@ -132,7 +133,8 @@ impl Workers {
         for index in 0..count.max(1) {
             let runtime = Builder::new_current_thread().enable_all().build()?;
             let (send, receive) = std::sync::mpsc::sync_channel(1);
-            let (shutdown, fds) = (shutdown.clone(), fds.clone());
+            let shutdown = shutdown.clone();
+            let fds = fds.clone();
             std::thread::Builder::new().name(format!("worker-{index}")).spawn(move || {
                 runtime.block_on(async move {
                     let _ = send.send(Worker::with(&shutdown, fds, http1));

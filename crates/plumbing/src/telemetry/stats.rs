@@ -97,7 +97,8 @@ mod tests {
         }
         assert_eq!(source.dropped(), 5);
         drop(sink);
-        let (mut pokes, mut reports) = (0, 0);
+        let mut pokes = 0;
+        let mut reports = 0;
         while let Some(batch) = source.next().await {
             if batch.poke { pokes += 1 } else { reports += 1 }
         }

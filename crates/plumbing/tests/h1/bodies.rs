@@ -285,7 +285,8 @@ async fn a_connection_ends_with_its_last_answer_whoever_still_holds_its_request(
     let (over, mut told) = tokio::sync::mpsc::unbounded_channel();
     let keeping = kept.clone();
     let server = server(move |request: Request<Incoming>| {
-        let (keeping, over) = (keeping.clone(), over.clone());
+        let keeping = keeping.clone();
+        let over = over.clone();
         async move {
             if request.uri() == "/keep" {
                 *keeping.lock().unwrap() = Some(request.into_body());

@@ -127,7 +127,8 @@ async fn broken_answers_are_errors() {
 #[tokio::test]
 async fn requests_are_framed_as_their_bodies_are() {
     let address = scripted(|mut raw: Raw| async move {
-        let (head, mut body) = (raw.until("\r\n\r\n").await, String::new());
+        let head = raw.until("\r\n\r\n").await;
+        let mut body = String::new();
         if head.contains("chunked") {
             body = raw.until("\r\n\r\n").await;
         } else if let Some((_, length)) = head.split_once("Content-Length: ") {

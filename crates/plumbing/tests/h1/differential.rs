@@ -73,7 +73,8 @@ const BODIES: [&str; 5] = ["", "hello", "abc", "5\r\nhello\r\n0\r\n\r\n", "2;e\r
 
 #[tokio::test]
 async fn valid_requests_look_the_same_to_a_handler() {
-    let (ours, theirs) = (server(describe).await.address, hypers().await);
+    let ours = server(describe).await.address;
+    let theirs = hypers().await;
     for head in HEADS {
         for body in BODIES {
             let end = if head.ends_with("\r\n") { "\r\n" } else { "\n" };
@@ -87,9 +88,11 @@ async fn valid_requests_look_the_same_to_a_handler() {
 
 #[tokio::test]
 async fn what_hyper_refuses_we_refuse_and_what_both_serve_looks_the_same() {
-    let (ours, theirs) = (server(describe).await.address, hypers().await);
+    let ours = server(describe).await.address;
+    let theirs = hypers().await;
     let mut random = fastrand::Rng::with_seed(11);
-    let (mut served, mut stricter) = (0, Vec::new());
+    let mut served = 0;
+    let mut stricter = Vec::new();
     for _ in 0..150 {
         let head = HEADS[random.usize(..HEADS.len())];
         let end = if head.ends_with("\r\n") { "\r\n" } else { "\n" };
@@ -102,7 +105,8 @@ async fn what_hyper_refuses_we_refuse_and_what_both_serve_looks_the_same() {
                 _ => drop(said.remove(at)),
             }
         }
-        let (first_theirs, first_ours) = (answers(theirs, &said).await, answers(ours, &said).await);
+        let first_theirs = answers(theirs, &said).await;
+        let first_ours = answers(ours, &said).await;
         let shown = said.escape_ascii();
         match (first_ours.first().map(String::as_str), first_theirs.first().map(String::as_str)) {
             (Some(us), Some(them)) if us.starts_with("200") && them.starts_with("200") => {

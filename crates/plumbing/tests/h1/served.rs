@@ -115,12 +115,16 @@ where
     let address = listener.local_addr().unwrap();
     let (drain, draining) = watch::channel(false);
     let (end, ended) = mpsc::unbounded_channel();
-    let (wheel, gone) = (wheel(), Arc::new(gone));
+    let wheel = wheel();
+    let gone = Arc::new(gone);
     tokio::spawn(async move {
         while let Ok((socket, _)) = listener.accept().await {
             socket.set_nodelay(true).unwrap();
-            let (mut draining, handler, end) = (draining.clone(), handler.clone(), end.clone());
-            let (wheel, gone) = (wheel.clone(), gone.clone());
+            let mut draining = draining.clone();
+            let handler = handler.clone();
+            let end = end.clone();
+            let wheel = wheel.clone();
+            let gone = gone.clone();
             tokio::spawn(async move {
                 let conditions = Conditions {
                     settings: &settings,

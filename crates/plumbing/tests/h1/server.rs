@@ -161,7 +161,8 @@ async fn draining_ends_idle_connections_and_finishes_what_is_served() {
         echo(request).await
     })
     .await;
-    let (mut fresh, mut idle) = (Raw::connect(server.address).await, Raw::connect(server.address).await);
+    let mut fresh = Raw::connect(server.address).await;
+    let mut idle = Raw::connect(server.address).await;
     idle.say("GET /1 HTTP/1.1\r\nHost: h\r\n\r\n").await;
     idle.until("GET /1 HTTP/1.1 ").await;
     let mut busy = Raw::connect(server.address).await;

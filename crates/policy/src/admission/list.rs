@@ -176,7 +176,8 @@ impl List {
     pub fn unlink<T>(&mut self, arena: &mut Arena<T>, key: Key) {
         let Some(node) = arena.node_mut(key) else { return };
         debug_assert!(node.linked, "an entry is unlinked once");
-        let (prev, next) = (node.prev, node.next);
+        let prev = node.prev;
+        let next = node.next;
         (node.prev, node.next, node.linked) = (NONE, NONE, false);
         match prev {
             NONE => self.head = next,
@@ -215,7 +216,8 @@ mod tests {
 
     #[test]
     fn entries_leave_in_the_order_in_which_they_came() {
-        let (mut arena, mut list) = (Arena::default(), List::default());
+        let mut arena = Arena::default();
+        let mut list = List::default();
         for n in 0..5 {
             let key = arena.insert(n);
             list.push_back(&mut arena, key);
@@ -226,7 +228,8 @@ mod tests {
 
     #[test]
     fn an_entry_can_leave_from_any_place_and_its_key_goes_stale() {
-        let (mut arena, mut list) = (Arena::default(), List::default());
+        let mut arena = Arena::default();
+        let mut list = List::default();
         let keys: Vec<Key> = (0..5)
             .map(|n| {
                 let key = arena.insert(n);

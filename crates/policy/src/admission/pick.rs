@@ -61,7 +61,8 @@ fn least_of_two(pods: &[Candidate], draw: u64) -> Option<usize> {
         _ => {
             let first = (draw as u32) as usize % free;
             let step = 1 + (draw >> 32) as usize % (free - 1);
-            let (a, b) = (nth(first)?, nth((first + step) % free)?);
+            let a = nth(first)?;
+            let b = nth((first + step) % free)?;
             Some(if pods[b].in_flight < pods[a].in_flight { b } else { a })
         }
     }

@@ -31,7 +31,8 @@ fn child(revision: &str, suffix: &str) -> String {
 pub fn is_pod_of(pod: &str, revision: &str) -> bool {
     const RANDOM: usize = 5;
     let Some(base) = pod.get(..pod.len().saturating_sub(RANDOM)) else { return false };
-    let (prefix, is_cut) = (child(revision, "-deployment") + "-", pod.len() == LONGEST);
+    let prefix = child(revision, "-deployment") + "-";
+    let is_cut = pod.len() == LONGEST;
     match base.strip_prefix(&prefix) {
         Some(hash) => hash.strip_suffix('-').or(is_cut.then_some(hash)).is_some_and(|hash| !hash.contains('-')),
         None => is_cut && prefix.starts_with(base),
@@ -50,7 +51,8 @@ mod tests {
     #[test]
     fn a_long_name_is_truncated_and_ends_in_its_digest() {
         assert_eq!(private_service("rev"), "rev-private");
-        let (fits, long) = ("a".repeat(55), "a".repeat(56));
+        let fits = "a".repeat(55);
+        let long = "a".repeat(56);
         assert_eq!(private_service(&fits), format!("{fits}-private"));
         let name = private_service(&long);
         assert_eq!((name.len(), &name[..23], &name[55..]), (63, &long[..23], "-private"));

@@ -196,9 +196,12 @@ impl Pass<'_> {
             self.warn(Reason::FailedComputeMetricsReplicas, "the metrics give no count".to_owned());
             return None;
         };
-        let (Spec { min, max, behavior, .. }, current) = (*self.spec, scale.replicas);
-        let (Controller { recommendations, events, .. }, now) = (&mut *self.state, self.now);
-        let (proposed, down) = (proposed.max(0), self.settings.downscale_window);
+        let Spec { min, max, behavior, .. } = *self.spec;
+        let current = scale.replicas;
+        let Controller { recommendations, events, .. } = &mut *self.state;
+        let now = self.now;
+        let proposed = proposed.max(0);
+        let down = self.settings.downscale_window;
         let (stabilized, (limited, limit)) = if let Some(behavior) = behavior {
             let stabilized = recommendations.stabilize(current, proposed, behavior.up_window(), down, now);
             (stabilized, events.limit(behavior, current, stabilized, min, max, now))
@@ -226,7 +229,8 @@ impl Pass<'_> {
         }
         let found = highest(self.spec.metrics, scale, &self.settings, self.now);
         found.errors().for_each(|error| self.warn(error.reason, error.message.clone()));
-        let (status, now) = (&mut self.state.status, self.now);
+        let status = &mut self.state.status;
+        let now = self.now;
         match (found.winner, found.errors().next()) {
             (Some((index, _)), _) => {
                 status.set(ScalingActive, true, Reason::ValidMetricFound, self.spec.metrics[index].describe(), now);

@@ -179,7 +179,8 @@ impl Pod {
     /// # Errors
     /// If a container that counts has no request, or the named one does not exist.
     pub fn request(&self, resource: Resource, container: Option<&str>) -> Result<i64, String> {
-        let (pod, name) = (&self.name, resource.as_str());
+        let pod = &self.name;
+        let name = resource.as_str();
         let mut running = self.containers.iter().filter(|container| container.kind != ContainerKind::Init);
         let request = |of: &Container| {
             of.requests.get(resource).ok_or_else(|| format!("container {} of pod {pod} has no {name} request", of.name))

@@ -125,7 +125,9 @@ impl Calculator<'_> {
                 (replicas, value)
             }
             TotalTarget::AverageValue(target) => {
-                let (value, target, pods) = (value as f64, target as f64, self.scale.status_replicas);
+                let value = value as f64;
+                let target = target as f64;
+                let pods = self.scale.status_replicas;
                 let holds = self.settings.tolerates(value / (target * f64::from(pods)));
                 let average = if pods == 0 { 0 } else { (value / f64::from(pods)).ceil() as i64 };
                 (if holds { pods } else { (value / target).ceil() as i32 }, average)
@@ -145,7 +147,9 @@ fn measure(values: &Values<'_>, requests: &Values<'_>, target: ResourceTarget) -
             Ok((usage as f64 / target as f64, Proposal { replicas: 0, usage, utilization: None }))
         }
         ResourceTarget::Utilization(target) => {
-            let (mut used, mut requested, mut pods) = (0, 0, 0);
+            let mut used = 0;
+            let mut requested = 0;
+            let mut pods = 0;
             for (value, request) in values.iter().filter_map(|(name, value)| Some((*value, *requests.get(name)?))) {
                 used += i128::from(value);
                 requested += i128::from(request);

@@ -29,7 +29,8 @@ impl Recommendations {
     /// agree. The far end of a window is excluded.
     pub fn stabilize(&mut self, current: i32, proposal: i32, up: Duration, down: Duration, now: Moment) -> i32 {
         let within = |window| self.0.iter().filter(move |(at, _)| *at > now - window).map(|&(_, replicas)| replicas);
-        let (lowest, highest) = (within(up).fold(proposal, i32::min), within(down).fold(proposal, i32::max));
+        let lowest = within(up).fold(proposal, i32::min);
+        let highest = within(down).fold(proposal, i32::max);
         self.store(proposal, up.max(down), now);
         current.clamp(lowest, highest)
     }

@@ -129,7 +129,8 @@ impl Collection {
             stable: Window::restore(spec.stable, saved.aggregation, stable),
             panic: Window::restore(spec.panic, saved.aggregation, panic),
         };
-        let (concurrency, rps) = (pair(stable, panic), pair(rps_stable, rps_panic));
+        let concurrency = pair(stable, panic);
+        let rps = pair(rps_stable, rps_panic);
         Collection { buffer: Buffer::default(), concurrency, rps, silence, compat }
     }
 
@@ -392,7 +393,8 @@ mod tests {
         for (compat, expected) in [(Compat::Better, 3600), (Compat::Strict, 0)] {
             let mut collection = Collection::new(&spec, Silence::Idle, compat);
             let loaded = (0..8000).filter(|second| {
-                let (now, requests) = (Moment::from_unix_millis(second * 1000), f64::from(*second == 4000));
+                let now = Moment::from_unix_millis(second * 1000);
+                let requests = f64::from(*second == 4000);
                 collection.add(now, requests * 1e-4, requests);
                 matches!(collection.load(Metric::Concurrency, now), Load::Average { stable, .. } if stable > 0.0)
             });

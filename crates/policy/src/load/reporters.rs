@@ -281,7 +281,8 @@ impl Reporters {
     /// Fills in for late reporters and returns their number. Skips those for which `is_known`
     /// reports a scrape, and forgets those that are idle or have been silent too long.
     pub fn fill(&mut self, now: Moment, load: &mut Collection, is_known: impl Fn(&str) -> bool) -> u32 {
-        let (mut late, mut place) = (0, 0);
+        let mut late = 0;
+        let mut place = 0;
         while let Some(last) = self.list.get_mut(place) {
             let silent = now.since(last.at);
             if silent < LATE || (silent <= COUNTS_ON && is_known(&last.name)) {
@@ -344,7 +345,8 @@ impl Reporters {
         // A hash table has one control byte per bucket and is at most 7/8 full.
         let by_name =
             self.by_name.as_ref().map_or(0, |by_name| by_name.capacity() * (size_of::<(PodName, usize)>() + 1));
-        let (list, gone) = (self.list.capacity() * size_of::<Reporter>(), self.gone.capacity() * size_of::<Gone>());
+        let list = self.list.capacity() * size_of::<Reporter>();
+        let gone = self.gone.capacity() * size_of::<Gone>();
         list + adjustments + by_name * 8 / 7 + gone
     }
 
@@ -403,7 +405,8 @@ impl Reporters {
 
 impl Reporter {
     fn new(name: &PodName) -> Reporter {
-        let (name, at) = (name.clone(), Moment::MIN);
+        let name = name.clone();
+        let at = Moment::MIN;
         Reporter { name, at, concurrency: 0.0, rps: 0.0, inside: 0.0, pushed: NO_POD, adjustments: None }
     }
 
@@ -471,7 +474,8 @@ mod tests {
     }
 
     fn load() -> Collection {
-        let (stable, panic) = (Duration::from_secs(60), Duration::from_secs(6));
+        let stable = Duration::from_secs(60);
+        let panic = Duration::from_secs(6);
         let windows = WindowSpec { stable, panic, aggregation: Aggregation::Linear };
         Collection::new(&windows, Silence::Unknown, Compat::Better)
     }
@@ -506,7 +510,8 @@ mod tests {
 
     #[test]
     fn a_silent_reporter_is_carried_forward_for_a_bounded_time() {
-        let (mut all, mut load) = (Reporters::default(), load());
+        let mut all = Reporters::default();
+        let mut load = load();
         for second in 1..=100 {
             record(&mut all, ms(second * 1000), &stat("a", 0.0, 0.0), false, &mut load);
             if second <= 20 {
@@ -524,7 +529,8 @@ mod tests {
 
     #[test]
     fn a_late_report_replaces_the_estimate() {
-        let (mut all, mut load) = (Reporters::default(), load());
+        let mut all = Reporters::default();
+        let mut load = load();
         record(&mut all, ms(10_000), &stat("a", 6.0, 0.0), false, &mut load);
         assert_eq!(all.fill(ms(13_100), &mut load, |_| false), 1);
         assert_eq!(load.second(13), Some((6.0, 6.0)));
@@ -538,7 +544,8 @@ mod tests {
 
     #[test]
     fn idle_and_removed_reporters_are_not_carried_forward() {
-        let (mut all, mut load) = (Reporters::default(), load());
+        let mut all = Reporters::default();
+        let mut load = load();
         record(&mut all, ms(10_000), &stat("activator", 0.0, 0.0), false, &mut load);
         record(&mut all, ms(10_000), &stat("p1", 5.0, 0.0), false, &mut load);
         all.forget(&"p1".into(), ms(10_100));
@@ -549,7 +556,8 @@ mod tests {
 
     #[test]
     fn an_announcement_adds_to_the_report_that_omits_it() {
-        let (mut all, mut load) = (Reporters::default(), load());
+        let mut all = Reporters::default();
+        let mut load = load();
         record(&mut all, ms(10_300), &stat("activator", 4.0, 0.0), true, &mut load);
         record(&mut all, ms(11_000), &stat("activator", 0.0, 0.0), false, &mut load);
         assert_eq!(all.fill(ms(13_100), &mut load, |_| false), 1);
@@ -559,10 +567,12 @@ mod tests {
     #[test]
     fn an_announcement_after_a_report_is_not_counted_twice() {
         let mut meter = Meter::new();
-        let (mut all, mut load) = (Reporters::default(), load());
+        let mut all = Reporters::default();
+        let mut load = load();
         let mut report = |at: Moment, measured: MeterReport, urgent: bool| {
             let MeterReport { average_concurrency, request_count, .. } = measured;
-            let (average_proxied_concurrency, proxied_request_count) = (0.0, 0.0);
+            let average_proxied_concurrency = 0.0;
+            let proxied_request_count = 0.0;
             let stat = Stat {
                 pod_name: "activator".into(),
                 average_concurrency,
@@ -588,7 +598,8 @@ mod tests {
 
     #[test]
     fn a_short_announced_request_leaves_no_load() {
-        let (mut all, mut load) = (Reporters::default(), load());
+        let mut all = Reporters::default();
+        let mut load = load();
         record(&mut all, ms(10_900), &stat("activator", 1.0, 0.0), true, &mut load);
         record(&mut all, ms(11_000), &stat("activator", 0.0, 0.0), false, &mut load);
         record(&mut all, ms(12_000), &stat("activator", 0.0, 0.0), false, &mut load);
@@ -597,7 +608,8 @@ mod tests {
 
     #[test]
     fn a_scraped_pod_is_not_filled_in() {
-        let (mut all, mut load) = (Reporters::default(), load());
+        let mut all = Reporters::default();
+        let mut load = load();
         for name in ["p1", "activator"] {
             record(&mut all, ms(10_000), &stat(name, 3.0, 0.0), false, &mut load);
         }
@@ -607,7 +619,8 @@ mod tests {
 
     #[test]
     fn tracked_reporters_are_bounded() {
-        let (mut all, mut load) = (Reporters::default(), load());
+        let mut all = Reporters::default();
+        let mut load = load();
         for n in 0..REPORTERS_MAX + 9 {
             record(&mut all, ms(10_000), &stat(&n.to_string(), 1.0, 0.0), false, &mut load);
         }
@@ -616,7 +629,8 @@ mod tests {
 
     #[test]
     fn a_pod_counts_as_pushing_after_a_recent_push() {
-        let (mut all, mut load) = (Reporters::default(), load());
+        let mut all = Reporters::default();
+        let mut load = load();
         let pods = pods(&[PodState::Ready]);
         let name = &pods[0].name;
         let pod = || Some(name.clone());
@@ -638,7 +652,8 @@ mod tests {
 
     #[test]
     fn the_index_matches_the_list_and_is_freed_when_empty() {
-        let (mut all, mut load) = (Reporters::default(), load());
+        let mut all = Reporters::default();
+        let mut load = load();
         let mut expected = HashMap::new();
         let mut seed = 7_u32;
         for step in 0..4000_u32 {
@@ -665,7 +680,8 @@ mod tests {
     fn starting_pods_are_removed_first_then_the_least_busy() {
         let pods =
             pods(&[PodState::Ready, PodState::Ready, PodState::Starting, PodState::Ready, PodState::Terminating]);
-        let (mut all, mut load) = (Reporters::default(), load());
+        let mut all = Reporters::default();
+        let mut load = load();
         for (name, inside) in [("p0", 3.0), ("p1", 0.0), ("p3", 0.5)] {
             record(&mut all, ms(10_000), &stat(name, inside, inside), false, &mut load);
         }

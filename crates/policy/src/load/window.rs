@@ -139,7 +139,8 @@ impl Window {
 
     /// The value of one second; `None` outside the recorded range, or if buckets are longer than a second.
     pub fn second(&self, index: i64) -> Option<f64> {
-        let (first, last) = (self.first?, self.last?);
+        let first = self.first?;
+        let last = self.last?;
         let within = index >= first && index <= last && last - index < as_index(self.buckets.len());
         (self.granularity == 1 && within).then(|| self.buckets[self.slot(index)])
     }
@@ -170,7 +171,8 @@ impl Window {
             return;
         }
         let empty = self.is_empty(now);
-        let (old, before) = (std::mem::take(&mut self.buckets), std::mem::replace(&mut self.length, length));
+        let old = std::mem::take(&mut self.buckets);
+        let before = std::mem::replace(&mut self.length, length);
         self.total = 0.0;
         self.span = span;
         let Some(last) = self.last.filter(|_| !empty) else {

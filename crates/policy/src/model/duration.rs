@@ -48,7 +48,8 @@ pub fn text(span: Duration) -> String {
         };
         return format!("{}{name}", nanos as f64 / unit as f64);
     }
-    let (hours, minutes) = (span.as_secs() / 3600, span.as_secs() / 60 % 60);
+    let hours = span.as_secs() / 3600;
+    let minutes = span.as_secs() / 60 % 60;
     let seconds = span.as_secs() % 60;
     let fraction = match span.subsec_nanos() {
         0 => String::new(),

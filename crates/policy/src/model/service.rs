@@ -104,7 +104,9 @@ pub struct ServiceView {
 impl ServiceView {
     /// A view without pods, whose requests pass through the activator since `now`.
     pub fn new(spec: Arc<ServiceSpec>, now: Moment) -> ServiceView {
-        let (pods, path, network) = (Vec::new(), Path::Activator, Network::default());
+        let pods = Vec::new();
+        let path = Path::Activator;
+        let network = Network::default();
         ServiceView {
             spec,
             pods,

@@ -66,7 +66,8 @@ fn shared<T: PartialEq>(new: T, old: Option<&Arc<T>>) -> Arc<T> {
 }
 
 fn import(view: &RevisionView, frontend: Option<&Arc<Frontend>>, old: Option<&ServiceView>) -> ServiceView {
-    let (wait_limit, protocol) = (frontend.map(|it| it.wait_limit), frontend.and_then(|it| it.protocol));
+    let wait_limit = frontend.map(|it| it.wait_limit);
+    let protocol = frontend.and_then(|it| it.protocol);
     let has_sidecar = |pod: &Pod| frontend.map(|it| !it.without_sidecar.contains(&pod.name));
     let RevisionView { spec, pods, path, path_since, trouble, without_room, network } = view.clone();
     ServiceView {
@@ -86,8 +87,8 @@ fn import(view: &RevisionView, frontend: Option<&Arc<Frontend>>, old: Option<&Se
 
 fn export(view: &ServiceView, old: Option<&RevisionView>) -> RevisionView {
     let ServiceView { spec, pods, path, path_since, trouble, over_limit, network, .. } = view.clone();
-    let (spec, pods) =
-        (shared(RevisionSpec::from(&*spec), old.map(|old| &old.spec)), pods.iter().map(Pod::from).collect());
+    let spec = shared(RevisionSpec::from(&*spec), old.map(|old| &old.spec));
+    let pods = pods.iter().map(Pod::from).collect();
     RevisionView { spec, pods, path, path_since, trouble, without_room: over_limit, network }
 }
 

@@ -199,7 +199,8 @@ impl Overload {
             // The burst and its queue are both over.
             self.jump = None;
         }
-        let (at, pods) = (Moment::from_unix_millis(second.index.saturating_mul(1000)), pods(load, capacity));
+        let at = Moment::from_unix_millis(second.index.saturating_mul(1000));
+        let pods = pods(load, capacity);
         self.stable.record(at, pods);
         self.panic.record(at, pods);
         self.last = [self.last[1], Some(second)];

@@ -157,7 +157,8 @@ pub enum Room {
 
 /// Applies a node's `cap` to the bytes that its dozing pods give back, longest dozing first.
 pub fn rooms(given_back: &[u64], cap: u64) -> Vec<Room> {
-    let (mut older, mut newer) = (0, given_back.iter().map(|bytes| u128::from(*bytes)).sum::<u128>());
+    let mut older = 0;
+    let mut newer = given_back.iter().map(|bytes| u128::from(*bytes)).sum::<u128>();
     let room = |&bytes: &u64| {
         older += u128::from(bytes);
         let room = match u128::from(cap) {

@@ -92,7 +92,8 @@ pub fn evaluate_with_signals(
     }
     // The signals' pods would count as request load through the scale-down rate, so `behavior`
     // replaces that limit.
-    let (mut scale, mut bounds) = (ScaleSpec { max_scale_down_rate: f64::INFINITY, ..spec.scale }, spec.bounds);
+    let mut scale = ScaleSpec { max_scale_down_rate: f64::INFINITY, ..spec.scale };
+    let mut bounds = spec.bounds;
     if requests != Requests::Scale {
         scale.panic_threshold = f64::INFINITY;
     }

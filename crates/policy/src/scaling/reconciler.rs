@@ -58,7 +58,8 @@ mod tests {
 
     #[test]
     fn only_running_revisions_are_held_and_only_ready_ones_have_a_decision() {
-        let (idle, starting) = (Active::No(Idle::NoTraffic), Active::Starting(Starting::Queued));
+        let idle = Active::No(Idle::NoTraffic);
+        let starting = Active::Starting(Starting::Queued);
         for (active, replicas, ready, expected) in [
             (Active::Yes, 5, 1, (5, 5)),
             (starting, 5, 1, (5, 5)),

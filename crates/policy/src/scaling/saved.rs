@@ -119,7 +119,8 @@ mod tests {
     }
 
     fn empty() -> Collection {
-        let (stable, panic) = (Duration::from_secs(60), Duration::from_secs(6));
+        let stable = Duration::from_secs(60);
+        let panic = Duration::from_secs(6);
         let windows = WindowSpec { stable, panic, aggregation: Aggregation::Linear };
         Collection::new(&windows, Silence::Unknown, Compat::Better)
     }
@@ -141,7 +142,8 @@ mod tests {
         assert_eq!((saved.seconds.len(), saved.silent), (60, 0));
         let mut other = empty();
         saved.put_into(&mut other, second(89), second(110));
-        let (stable, panic) = ((10.0 * 2.0 + 50.0 * 8.0) / 60.0, 8.0);
+        let stable = (10.0 * 2.0 + 50.0 * 8.0) / 60.0;
+        let panic = 8.0;
         match other.load(Metric::Concurrency, second(109)) {
             Load::Average { stable: s, panic: p } => assert!((s - stable).abs() < 1e-5 && p == panic, "{s} {p}"),
             none => panic!("{none:?}"),

@@ -240,7 +240,8 @@ fn lower_bound(input: &ZeroInput<'_>) -> i32 {
 /// Clamps the desired count. If the bounds conflict the minimum wins; in Knative it wins only when
 /// the count is below it.
 fn within_bounds(input: &ZeroInput<'_>, activity: &Activity, compat: Compat, steps: &mut Steps) -> i32 {
-    let (mut least, mut kind) = (lower_bound(input).max(0), LimitKind::MinScale);
+    let mut least = lower_bound(input).max(0);
+    let mut kind = LimitKind::MinScale;
     let initial = input.spec.initial_scale;
     if initial > least.max(1) && !activity.initialized() && input.spec.reachable {
         (least, kind) = (initial, LimitKind::InitialScale);

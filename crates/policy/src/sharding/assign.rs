@@ -94,7 +94,8 @@ impl Share {
             let only = index % pods;
             return Share { from: only, to: only + 1, extra: None };
         }
-        let (each, over) = (pods / activators, pods % activators);
+        let each = pods / activators;
+        let over = pods % activators;
         Share { from: index * each, to: (index + 1) * each, extra: (index < over).then(|| pods - over + index) }
     }
 

@@ -36,7 +36,9 @@ impl<'a> Source<'a> {
             Some(usage) if now.since(usage.at) >= spec.usage_max_age => (State::Stale, None, UNKNOWN),
             Some(UsageState { value: Err(error), .. }) => (State::Failing, Some(error.clone()), UNKNOWN),
             Some(UsageState { value: Ok(read), .. }) => {
-                let (container, pods, usage) = (of.container.as_deref(), &read.pods[..], Ok(&read.metrics[..]));
+                let container = of.container.as_deref();
+                let pods = &read.pods[..];
+                let usage = Ok(&read.metrics[..]);
                 (State::Measured, None, Metric::Resource { resource, container, target, pods, usage })
             }
         };
@@ -45,7 +47,9 @@ impl<'a> Source<'a> {
             (ResourceTarget::AverageValue(milli), Resource::Cpu) => (Unit::Cores, whole(milli)),
             (ResourceTarget::AverageValue(milli), Resource::Memory) => (Unit::Bytes, whole(milli)),
         };
-        let (name, kind, target) = (of.name().into(), resource.as_str().into(), Some(target));
+        let name = of.name().into();
+        let kind = resource.as_str().into();
+        let target = Some(target);
         let shown = SignalDemand { name, kind, state, unit, value: None, target, pods: None, failures: 0, error };
         Source { shown, metric, active: false }
     }

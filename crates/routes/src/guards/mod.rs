@@ -189,7 +189,8 @@ impl ExternalAuth {
             }
         };
         let target = format!("{}{target}", if target.starts_with('/') { "" } else { "/" }).parse()?;
-        let (namespace, response_headers) = (Arc::default(), Vec::new());
+        let namespace = Arc::default();
+        let response_headers = Vec::new();
         Ok(ExternalAuth { server, namespace, target, method: Method::GET, response_headers, sign_in: None })
     }
 
@@ -246,7 +247,8 @@ mod tests {
 
     #[test]
     fn a_search_of_the_ranges_agrees_with_trying_each() {
-        let (mut random, mut inside) = (fastrand::Rng::with_seed(1), 0);
+        let mut random = fastrand::Rng::with_seed(1);
+        let mut inside = 0;
         let address = |random: &mut fastrand::Rng| match random.bool() {
             true => IpAddr::from([random.u8(..) & 0xc3, random.u8(..2), 0, random.u8(..4)]),
             false => IpAddr::from([random.u16(1..) & 0xc003 | 4, 0, 0, 0, 0, 0, 0, random.u16(..4)]),

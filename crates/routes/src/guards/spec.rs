@@ -165,7 +165,8 @@ impl ResponseSpec {
             return Err("pathPrefix: * may only be the last character".into());
         }
         crate::rule::valid_path("pathPrefix", path.text())?;
-        let (status, body) = (self.status.map(|status| status.0), self.body.map(|body| body.0));
+        let status = self.status.map(|status| status.0);
+        let body = self.body.map(|body| body.0);
         let response = StaticResponse { path: "/".into(), status, content_type: self.content_type, body };
         response.validate().map(|()| FixedResponse { path, response })
     }

@@ -101,7 +101,9 @@ impl Cluster {
     /// Creates or deletes pods. Pending pods go first, then those named, then starting ones, then
     /// the youngest.
     pub(super) fn scale(&mut self, wanted: u32, go_first: &[PodName]) {
-        let (before, wanted, now) = (self.wanted, wanted.min(PODS_MAX), self.now());
+        let before = self.wanted;
+        let wanted = wanted.min(PODS_MAX);
+        let now = self.now();
         if wanted == before {
             return;
         }
@@ -109,7 +111,8 @@ impl Cluster {
         (self.wanted, self.peak, self.scale_changes) = (wanted, self.peak.max(wanted), self.scale_changes + 1);
         for _ in before..wanted {
             self.created += 1;
-            let (number, name) = (self.created, format!("pod-{}", self.created).into());
+            let number = self.created;
+            let name = format!("pod-{}", self.created).into();
             self.pods.push(Pod {
                 number,
                 name,
@@ -181,7 +184,8 @@ impl Cluster {
     }
 
     fn update(&mut self) {
-        let (step, now) = (self.step, self.now());
+        let step = self.step;
+        let now = self.now();
         for pod in self.pods.extract_if(.., |pod| pod.phase == Phase::Terminating && pod.until <= step) {
             if let (Some(nodes), Some(node)) = (&mut self.nodes, pod.node) {
                 nodes.release(node);

@@ -29,7 +29,9 @@ fn wanted(outcome: &Outcome) -> Vec<u32> {
 #[test]
 fn pods_that_long_requests_block_get_help_within_seconds_and_in_steps() {
     for mut random in cases(20) {
-        let (start, limit, rate) = (random.usize(5..20), random.u32(1..5), random.u32(40..80));
+        let start = random.usize(5..20);
+        let limit = random.u32(1..5);
+        let rate = random.u32(40..80);
         let long = ["20s", "2m", "open"][random.usize(..3)];
         let settings = format!(
             "duration: 40, container-concurrency: {limit}, pod-start: {start}, profile: {{request: 2ms, start: {start}}}, \
@@ -63,7 +65,8 @@ fn no_request_is_lost_to_a_second_start() {
 #[test]
 fn open_connections_keep_their_pods_without_a_concurrency_limit() {
     for mut random in cases(10) {
-        let (start, rate) = (random.u32(5..20), random.u32(3..10));
+        let start = random.u32(5..20);
+        let rate = random.u32(3..10);
         let settings = format!(
             "duration: 80, target: 10, pod-start: {start}, profile: {{request: 20ms, start: {start}}}, request-duration: open"
         );
@@ -106,7 +109,9 @@ fn one_slow_start_does_not_stop_scaling_out() {
 #[test]
 fn health_checks_do_not_erase_the_memory_of_jobs() {
     for mut random in cases(10) {
-        let (job, jobs, checks_end) = (random.u32(8..40), random.u32(16..60), random.u32(100..300));
+        let job = random.u32(8..40);
+        let jobs = random.u32(16..60);
+        let checks_end = random.u32(100..300);
         let wake = checks_end + 200;
         let settings = format!("duration: {}, container-concurrency: 1, pod-start: 10s", wake + 10);
         let load = format!("steps: {{1: 2, 2: 0, 60: 2, {checks_end}: 0, {wake}: {jobs}, {}: 0}}", wake + 1);

@@ -89,7 +89,8 @@ impl Meter {
     }
 
     fn pod(&self, pod: &cluster::Pod) -> hpa::Pod {
-        let (is_ready, (bound, ready)) = (pod.phase == Phase::Ready, pod.started);
+        let is_ready = pod.phase == Phase::Ready;
+        let (bound, ready) = pod.started;
         let requests = Quantities { cpu: Some(self.scenario.pods.cpu_request), memory: None };
         hpa::Pod {
             name: pod.name.clone(),

@@ -76,7 +76,8 @@ impl Traffic {
         if is_fluid {
             self.spread(step, slots);
         }
-        let (inside_before, served_before) = (self.inside(), self.served);
+        let inside_before = self.inside();
+        let served_before = self.served;
         if is_fluid {
             self.served -= self.served / self.duration.max(1.0);
         } else {
@@ -144,7 +145,8 @@ impl Traffic {
         let unserved = (clients - self.served).max(0.0);
         let admitted = free.min(unserved);
         let group = self.times.group(admitted);
-        let (mut left, mut started) = (admitted, 0.0);
+        let mut left = admitted;
+        let mut started = 0.0;
         while left > EPSILON {
             let duration = self.times.next(step, group.unwrap_or(left));
             let fitting = left / slot_share(duration);
@@ -153,7 +155,8 @@ impl Traffic {
             started += amount;
         }
         let change = started + (unserved - admitted) - self.queue.len();
-        let (arrived, abandoned) = (change.max(0.0), (-change).max(0.0));
+        let arrived = change.max(0.0);
+        let abandoned = (-change).max(0.0);
         self.queue.push(Batch { arrived: step, amount: arrived, duration: self.duration });
         self.queue.pop(step, started + abandoned);
         (arrived, started)
@@ -162,7 +165,8 @@ impl Traffic {
     /// Returns the slots that the requests take in this step. They are split between the two steps
     /// around their end, which keeps their mean duration.
     fn begin_requests(&mut self, step: u64, amount: f64, duration: f64) -> f64 {
-        let (end, late) = (step + duration as u64, duration.fract());
+        let end = step + duration as u64;
+        let late = duration.fract();
         for (end, amount) in [(end, amount * (1.0 - late)), (end + 1, amount * late)] {
             if end > step && amount > 0.0 && self.requests.arrivals != Arrivals::Fluid {
                 *self.ending.entry(end).or_default() += amount;

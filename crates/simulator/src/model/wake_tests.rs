@@ -20,7 +20,8 @@ fn app(limit: u32, request: &str, start: &str) -> String {
 
 #[test]
 fn a_backlog_gets_the_pods_that_its_work_needs() {
-    let (known, closed) = (|rest| format!("{HISTORY}, {rest}"), |settings| format!("{settings}, clients: closed"));
+    let known = |rest| format!("{HISTORY}, {rest}");
+    let closed = |settings| format!("{settings}, clients: closed");
     // The most pods, the pods at the end, and the most waiting relative to Knative's.
     for (kind, settings, steps, most, last, waiting) in [
         ("slow start", app(10, "100ms", "15s"), known("240s: 200"), 10, 3, 1.3),
@@ -44,7 +45,8 @@ fn a_backlog_gets_the_pods_that_its_work_needs() {
         ("closed loop while awake", closed(app(10, "10ms", "5s")), "0s: 2, 240s: 100".into(), 15, 15, 1.3),
     ] {
         let [ours, knative] = ["zeroscale", "knative"].map(|policy| run(&settings, &steps, policy));
-        let (peak, end) = (ours.summary.peak_pods, ours.timeline.last().unwrap().ready);
+        let peak = ours.summary.peak_pods;
+        let end = ours.timeline.last().unwrap().ready;
         let ratio = ours.summary.wait_seconds / knative.summary.wait_seconds;
         assert!(
             peak <= most && end == last && ratio <= waiting,
@@ -59,11 +61,13 @@ fn a_wake_up_with_history_stays_within_four_times_the_need() {
     let mut random = fastrand::Rng::with_seed(1);
     for _ in 0..100 {
         let mut between = |least: f64, most: f64| least * (most / least).powf(random.f64());
-        let (rate, request, start) = (between(1.0, 300.0), between(0.01, 1.0), between(0.5, 25.0));
+        let rate = between(1.0, 300.0);
+        let request = between(0.01, 1.0);
+        let start = between(0.5, 25.0);
         let limit = [0, 1, 2, 4, 10, 50][random.usize(..6)];
         let need = (rate * request / (0.7 * f64::from(if limit == 0 { 100 } else { limit }))).ceil();
-        let (settings, steps) =
-            (app(limit, &request.to_string(), &start.to_string()), format!("{HISTORY}, 270s: {rate}"));
+        let settings = app(limit, &request.to_string(), &start.to_string());
+        let steps = format!("{HISTORY}, 270s: {rate}");
         let summary = run(&settings, &steps, "zeroscale").summary;
         let peak = f64::from(summary.peak_pods);
         assert!(peak <= (4.0 * need).max(need + 3.0), "{settings}, {rate} a second: {peak} pods for a need of {need}");

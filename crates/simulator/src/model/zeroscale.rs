@@ -98,7 +98,8 @@ impl Zeroscale {
     /// Starts or kills the autoscaler, and sends the reports of the second that has ended.
     pub(super) fn begin_second(&mut self, ended: &Sums, inside: f64, cluster: &mut Cluster) {
         self.read_recording();
-        let (second, restarts) = ((cluster.step / STEPS) as usize, self.scenario.load.restarts.clone());
+        let second = (cluster.step / STEPS) as usize;
+        let restarts = self.scenario.load.restarts.clone();
         if second == 0 {
             self.start(cluster);
         }
@@ -136,7 +137,8 @@ impl Zeroscale {
     }
 
     fn report(&mut self, ended: &Sums, inside: f64, cluster: &mut Cluster) {
-        let (activator, proxied) = (&mut self.activator, self.path == Path::Activator);
+        let activator = &mut self.activator;
+        let proxied = self.path == Path::Activator;
         let mut stats = Vec::with_capacity(cluster.counts.ready as usize + 1);
         if activator.tracked {
             let announced = std::mem::take(&mut activator.announced);
@@ -151,7 +153,8 @@ impl Zeroscale {
         let share = 1.0 / f64::from(cluster.counts.ready.max(1));
         let (load, arrived) =
             if proxied { (ended.served, ended.started.max(0.0)) } else { (ended.inside, ended.arrived) };
-        let (load, arrived) = (load * share, arrived * share);
+        let load = load * share;
+        let arrived = arrived * share;
         let ready = cluster.pods.iter().filter(|pod| pod.phase == Phase::Ready);
         stats.extend(ready.map(|pod| (self.id.clone(), stat(&pod.name, load, arrived, proxied))));
         self.send(stats, false, cluster);
@@ -188,8 +191,8 @@ impl Zeroscale {
         if !reports_bursts || scale.metric != Metric::Concurrency || !can_grow || cluster.step < earliest {
             return;
         }
-        let (inside, capacity) =
-            (traffic.inside().round(), burst_threshold(scale, cluster.wanted, cluster.counts.ready));
+        let inside = traffic.inside().round();
+        let capacity = burst_threshold(scale, cluster.wanted, cluster.counts.ready);
         if inside > capacity.max(level) {
             self.activator.burst = (inside, cluster.step + BURST_INTERVAL);
             let beyond = inside - reported.round();

@@ -9,10 +9,13 @@ const MINUTE: usize = 60;
 /// The pods that carry the busiest minute at the target: at least one, and at most `max-scale`. It does
 /// not depend on the policy, so that an overshoot does not pass for a saving.
 pub(super) fn pods(scenario: &Setup) -> u32 {
-    let (seconds, scale) = (&scenario.load.seconds, &scenario.service.scale);
+    let seconds = &scenario.load.seconds;
+    let scale = &scenario.service.scale;
     let open_share = scenario.variation.durations.open_share();
-    let (mut sum, mut busiest) = (0.0, 0.0_f64);
-    let (mut open, mut busiest_with_open) = (0.0, 0.0_f64);
+    let mut sum = 0.0;
+    let mut busiest = 0.0_f64;
+    let mut open = 0.0;
+    let mut busiest_with_open = 0.0_f64;
     let span = seconds.len().clamp(1, MINUTE) as f64;
     for (index, second) in seconds.iter().enumerate() {
         sum += second.offered - index.checked_sub(MINUTE).map_or(0.0, |earlier| seconds[earlier].offered);

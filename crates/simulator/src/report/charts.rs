@@ -36,7 +36,8 @@ fn maxima<T>(seconds: &[T], interval: usize, value: impl Fn(&T) -> f64) -> Vec<f
 
 impl Curves {
     pub(super) fn new(scenario: &Setup, timeline: &[State], longest: usize) -> Curves {
-        let (interval, factor) = (interval(longest), scenario.requests.concurrency_per(scenario.demand));
+        let interval = interval(longest);
+        let factor = scenario.requests.concurrency_per(scenario.demand);
         let count = |count: fn(&State) -> u32| maxima(timeline, interval, |state| count(state).into());
         Curves {
             demand: scenario.demand,

@@ -10,7 +10,9 @@ const STYLE: &str = include_str!("../../assets/report.css");
 const EVENTS_MAX: usize = 500;
 
 pub(super) fn page(report: &Report) -> String {
-    let (name, subtitle, baseline) = (escape(&report.name), report.subtitle(), report.baseline());
+    let name = escape(&report.name);
+    let subtitle = report.subtitle();
+    let baseline = report.baseline();
     let notes: String = report.notes.iter().map(|note| format!("<p class=\"note\">{}</p>\n", escape(note))).collect();
     let resolution = match charts::interval(report.seconds) {
         1 => String::new(),
@@ -19,7 +21,8 @@ pub(super) fn page(report: &Report) -> String {
             text::duration(Duration::from_secs(seconds as u64))
         ),
     };
-    let (summary, details) = (summary(report), report.runs.iter().map(details).collect::<String>());
+    let summary = summary(report);
+    let details = report.runs.iter().map(details).collect::<String>();
     // No text in the data can end the script element.
     let data = charts::data(report).to_string().replace('<', "\\u003c");
     format!(

@@ -69,7 +69,9 @@ impl Report {
     }
 
     pub(crate) fn add(&mut self, label: &str, settings: Vec<(String, String)>, scenario: &Setup, run: Simulation<'_>) {
-        let (dozing_seconds, events, outcome) = (run.dozing_seconds(), run.changes().to_vec(), run.finish());
+        let dozing_seconds = run.dozing_seconds();
+        let events = run.changes().to_vec();
+        let outcome = run.finish();
         let policy = match scenario.policy {
             Policy::Zeroscale { compat: Compat::Better, .. } => "zeroscale",
             Policy::Zeroscale { compat: Compat::Strict, .. } => "knative",

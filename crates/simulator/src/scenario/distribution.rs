@@ -112,7 +112,8 @@ impl Part {
             return Ok(Part::Open);
         }
         if let Some((least, most)) = text.split_once("..") {
-            let (least, most) = (time(least)?, time(most)?);
+            let least = time(least)?;
+            let most = time(most)?;
             if least > most {
                 return Err(format!("{} must begin with the shorter time", quote(text)));
             }
@@ -125,7 +126,8 @@ impl Part {
         let (median, tail) =
             percentiles.ok_or_else(|| format!("{} is not two percentiles such as `p50=100ms p99=5s`", quote(text)))?;
         let percentile = |text: &str| time(text.trim_matches([' ', '=', ':', ',']));
-        let (median, tail) = (percentile(median)?, percentile(tail)?);
+        let median = percentile(median)?;
+        let tail = percentile(tail)?;
         if !(1.0..=SPREAD_MAX).contains(&(tail / median)) {
             return Err(format!("in {}, p99 must be 1 to {SPREAD_MAX} times p50", quote(text)));
         }

@@ -34,7 +34,8 @@ impl Document {
     }
 
     pub(crate) fn of(file: &str, roots: Vec<Node>) -> Result<Document, String> {
-        let (mut document, mut roots) = (Document::new(file), roots.into_iter());
+        let mut document = Document::new(file);
+        let mut roots = roots.into_iter();
         match (roots.next(), roots.next()) {
             (_, Some(second)) => return Err(format!("{file}:{}: a scenario is a single YAML document", second.line)),
             (Some(root @ Node { value: Value::Map(_), .. }), _) => document.flatten("", root)?,

@@ -77,7 +77,8 @@ impl Reader {
 
     fn service(&mut self, service: &Field<'_>) -> Result<(), String> {
         let template = at(service, "spec.template");
-        let (outer, inner) = (at(service, "metadata.annotations"), at(&template, "metadata.annotations"));
+        let outer = at(service, "metadata.annotations");
+        let inner = at(&template, "metadata.annotations");
         let settings = keys::settings().map(|setting| (setting.name, setting.annotation));
         for (key, annotation) in settings.chain([("sleep-after", "zeroscale.dev/sleep-after")]) {
             let old = ANNOTATIONS.iter().find(|known| known.name == annotation).and_then(|known| known.old);

@@ -113,7 +113,8 @@ fn hpa(document: &Document) -> Result<Hpa, String> {
     let span = |key, default| document.or(key, default, duration(Duration::ZERO, DAY));
     let tolerance = document.or("hpa.tolerance", controller.tolerance_up, fraction)?;
     let behavior = || {
-        let (scale_up, scale_down) = (rules(document, "behavior.scale-up")?, rules(document, "behavior.scale-down")?);
+        let scale_up = rules(document, "behavior.scale-up")?;
+        let scale_down = rules(document, "behavior.scale-down")?;
         Ok::<_, String>(Behavior { scale_up, scale_down })
     };
     Ok(Hpa {

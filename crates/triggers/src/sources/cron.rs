@@ -29,7 +29,8 @@ impl Window {
         fields.allow(&["timezone", "start", "end", "desiredReplicas"], &[])?;
         let zone = TimeZone::get(fields.required("timezone")?)
             .map_err(|_| invalid("timezone", "must be an IANA time zone such as Europe/Berlin or UTC"))?;
-        let (start, end) = (words(fields, "start")?, words(fields, "end")?);
+        let start = words(fields, "start")?;
+        let end = words(fields, "end")?;
         if start == end {
             return Err(invalid("end", "must differ from `start`"));
         }
@@ -46,7 +47,8 @@ impl Window {
         let is_past =
             |crontab: &Crontab, after: Timestamp| crontab.find_next(after).is_ok_and(|next| next.timestamp() <= local);
         // The library only searches forwards, so this bisects for the second before the last start.
-        let (mut before, mut start) = (local - LOOK_BACK, local);
+        let mut before = local - LOOK_BACK;
+        let mut start = local;
         if !is_past(&self.start, before) {
             return false;
         }
@@ -137,7 +139,8 @@ mod tests {
 
     /// The days of March 2026, which begins on a Sunday, on which the window is open at this hour.
     fn days(start: &str, end: &str, hour: i64) -> Vec<i64> {
-        let (window, first) = (window("UTC", start, end), "2026-03-01T00:00Z".parse::<Timestamp>().unwrap());
+        let window = window("UTC", start, end);
+        let first = "2026-03-01T00:00Z".parse::<Timestamp>().unwrap();
         (1..=14).filter(|day| window.contains(first + SignedDuration::from_hours((day - 1) * 24 + hour))).collect()
     }
 

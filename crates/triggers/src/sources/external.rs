@@ -76,9 +76,11 @@ impl Settings {
             endpoint = endpoint.origin(Uri::from_parts(origin).map_err(|_| Failure::new("invalid scalerAddress"))?);
         }
         let channel = endpoint.connect_with_connector_lazy(tower::service_fn(move |uri: Uri| {
-            let (tls, network) = (tls.clone(), network.clone());
+            let tls = tls.clone();
+            let network = network.clone();
             async move {
-                let (host, port) = (uri.host().unwrap_or_default(), uri.port_u16().unwrap_or_default());
+                let host = uri.host().unwrap_or_default();
+                let port = uri.port_u16().unwrap_or_default();
                 network.connect(host, port, tls).await.map(TokioIo::new)
             }
         }));

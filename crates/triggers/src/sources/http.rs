@@ -73,7 +73,8 @@ impl Request {
     /// Moves `user:password@` out of the URL and into a header.
     fn take_userinfo(&mut self, key: &str) -> Result<(), Invalid> {
         let decode = |text: &str| percent_encoding::percent_decode_str(text).decode_utf8_lossy().into_owned();
-        let (username, password) = (decode(self.url.username()), decode(self.url.password().unwrap_or_default()));
+        let username = decode(self.url.username());
+        let password = decode(self.url.password().unwrap_or_default());
         if username.is_empty() && password.is_empty() {
             return Ok(());
         }
@@ -94,7 +95,8 @@ impl Request {
             "basic" => self.basic("username", required("username")?, fields.parameter("password")?.unwrap_or_default()),
             "custom" => self.header("customAuthValue", required("customAuthHeader")?, required("customAuthValue")?),
             "apiKey" => {
-                let (key, name) = (required("apiKey")?, fields.parameter("keyParamName")?);
+                let key = required("apiKey")?;
+                let name = fields.parameter("keyParamName")?;
                 match fields.parameter("method")? {
                     None | Some("header") => self.header("apiKey", name.unwrap_or("X-API-KEY"), key),
                     Some("query") => {

@@ -69,7 +69,8 @@ pub(crate) fn run(world: &World, name: &str) -> Running {
     // The reader may hold bytes back only if there were more lines; there are none.
     BufReader::new(child.stdout.as_mut().unwrap()).read_line(&mut line).unwrap();
     let address = line.trim().strip_prefix("zeroscale: listening on http://").unwrap_or_else(|| panic!("{line:?}"));
-    let (address, socket) = (address.to_owned(), world.sockets().join(format!("{}.sock", child.id())));
+    let address = address.to_owned();
+    let socket = world.sockets().join(format!("{}.sock", child.id()));
     Running { child, address, socket }
 }
 

@@ -47,7 +47,8 @@ impl Rig {
         let now = Moment::from_unix_millis(1_000_000);
         let mut spec = spec(0, Metric::Concurrency);
         spec.bounds.max_scale = 20;
-        let (autoscaler, pods) = (Autoscaler::new(config), vec![now - 600 * SECOND; pods]);
+        let autoscaler = Autoscaler::new(config);
+        let pods = vec![now - 600 * SECOND; pods];
         let mut rig =
             Rig { autoscaler, spec, now, pods, requests: 0.0, cores: None, queue: None, recordings: Vec::new() };
         rig.record();

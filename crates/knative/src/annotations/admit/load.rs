@@ -35,7 +35,8 @@ pub(super) fn check(annotations: &Annotations, compat: Compat, refusals: &mut Re
 
 fn share(annotations: &Annotations, key: Key, bounds: &RangeInclusive<f64>, compat: Compat, refusals: &mut Refusals) {
     let Some((key, value, share)) = number(annotations, key, compat, refusals) else { return };
-    let (least, most) = (*bounds.start(), *bounds.end());
+    let least = *bounds.start();
+    let most = *bounds.end();
     if share < least || share > most {
         refusals.out_of_bounds(value, [&show_float(least), &show_float(most)], key);
     }

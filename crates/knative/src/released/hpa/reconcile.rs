@@ -75,7 +75,8 @@ pub fn reconcile(seen: &Seen<'_>, now: Moment, compat: Compat) -> Outcome {
 }
 
 fn step(seen: &Seen<'_>, outcome: &mut Outcome, now: Moment, compat: Compat) -> Result<(), pa::Fault> {
-    let (pa, wish) = (seen.pa, seen.pa.wish());
+    let pa = seen.pa;
+    let wish = seen.pa.wish();
     // The progress deadline does not apply to the HPA class.
     let resolved = resolve(&wish, seen.config, Duration::MAX, compat);
     let wanted = HpaSpec::new(&wish, &resolved.bounds, &pa.spec.target, compat);
@@ -85,7 +86,8 @@ fn step(seen: &Seen<'_>, outcome: &mut Outcome, now: Moment, compat: Compat) -> 
         Some(hpa) if hpa.is.0 != wanted => outcome.writes.push(Write::UpdateHpa(wanted)),
         Some(_) => {}
     }
-    let (target, protocol) = (pa.spec.target.clone(), pa.spec.protocol);
+    let target = pa.spec.target.clone();
+    let protocol = pa.spec.protocol;
     let wanted = SksSpec { path: Path::Direct, num_activators: 0, target, protocol };
     match seen.sks {
         None => outcome.writes.push(Write::CreateSks(wanted)),

@@ -143,7 +143,8 @@ impl Step<'_> {
         let pods = self.seen.private_endpoints;
         let pods = pods.ok_or_else(|| missing("private K8s Service", &self.status.private_service_name))?;
 
-        let (name, spec) = (self.name().to_owned(), &self.seen.sks.spec);
+        let name = self.name().to_owned();
+        let spec = &self.seen.sks.spec;
         let ready_pods = ready_addresses(pods);
         let source = endpoints::source(spec.path, ready_pods, ready_addresses(activators));
         let wanted = endpoints::public(&name, spec, source, pods, activators);

@@ -35,7 +35,8 @@ impl Fixture {
         let selector = BTreeMap::from([("app".to_owned(), "rev".to_owned())]);
         let spec = SksSpec { path, num_activators: 2, target: ObjectRef::default(), protocol: Protocol::Http1 };
         let meta = Meta { name: "rev".into(), generation: 1, ..Meta::default() };
-        let (pods, activators) = (subset(&["10.0.0.1"]), subset(&["10.1.0.1"]));
+        let pods = subset(&["10.0.0.1"]);
+        let activators = subset(&["10.1.0.1"]);
         let behind = if path == Path::Direct { pods.clone() } else { activators.clone() };
         let owned = |is| Existing { is, owned: true };
         Fixture {

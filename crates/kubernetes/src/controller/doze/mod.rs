@@ -57,7 +57,8 @@ struct Task {
 pub(super) async fn run(context: Arc<Context>) {
     context.synced().await;
     let changes = context.cluster.subscribe();
-    let (mut ordered, mut tasks) = (HashSet::<Name>::new(), HashMap::<String, Task>::new());
+    let mut ordered = HashSet::<Name>::new();
+    let mut tasks = HashMap::<String, Task>::new();
     loop {
         ordered.extend(changes.take());
         let progress = || context.progress.lock();

@@ -119,7 +119,8 @@ impl Steps<'_> {
     async fn resize(&self, requests: &Requests) -> kube::Result<()> {
         let Some(fresh) = self.unchanged().await? else { return Ok(()) };
         let containers = requests.iter().map(|(name, it)| json!({"name": name, "resources": {"requests": it}}));
-        let (metadata, containers) = (json!({"resourceVersion": fresh.resource_version()}), Vec::from_iter(containers));
+        let metadata = json!({"resourceVersion": fresh.resource_version()});
+        let containers = Vec::from_iter(containers);
         let patch = Patch::Strategic(json!({"metadata": metadata, "spec": {"containers": containers}}));
         self.api().patch_subresource("resize", &self.pod.name.name, &patch_params(), &patch).await.map(drop)
     }
@@ -173,7 +174,8 @@ impl Steps<'_> {
                 problems
             }
         };
-        let (report, node) = (report.as_ref().ok(), self.pod.node.as_deref().unwrap_or_default());
+        let report = report.as_ref().ok();
+        let node = self.pod.node.as_deref().unwrap_or_default();
         if let Some(again) = report.and_then(|report| plan::after_warm_up(old, report, Timestamp::now())) {
             return self.write(Some(&again)).await;
         }
@@ -217,10 +219,12 @@ impl Steps<'_> {
             "the pod has a deletion cost of its own"
         } else {
             let kind = GroupVersionKind::gvk("autoscaling.k8s.io", "v1", "VerticalPodAutoscaler");
-            let (client, resource) = (self.context.cluster.client.clone(), ApiResource::from_gvk(&kind));
+            let client = self.context.cluster.client.clone();
+            let resource = ApiResource::from_gvk(&kind);
             let api = Api::<DynamicObject>::namespaced_with(client, &scaled.name.namespace, &resource);
             let manages = |vpa: DynamicObject| {
-                let (spec, of) = (&vpa.data["spec"], &vpa.data["spec"]["targetRef"]);
+                let spec = &vpa.data["spec"];
+                let of = &vpa.data["spec"]["targetRef"];
                 of["kind"] == *target.kind && of["name"] == *target.name && spec["updatePolicy"]["updateMode"] != "Off"
             };
             return match found(api.list(&Default::default()).await) {

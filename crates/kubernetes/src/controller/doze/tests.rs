@@ -32,7 +32,8 @@ fn lowered(container: Value, range: Value, report: Option<Report>, cap: u64) -> 
     let mut spec = json!({"containers": [{"name": "app", "resources": {"limits": {"memory": "2Gi"}}}]});
     json_patch::merge(&mut spec["containers"][0], &container);
     let range = LimitRangeInfo::new(Name::new("a", "b"), from_value(json!({"spec": {"limits": range}})).unwrap(), None);
-    let (spec, ranges) = (&from_value(spec).unwrap(), &[Arc::new(range)]);
+    let spec = &from_value(spec).unwrap();
+    let ranges = &[Arc::new(range)];
     Lowering { spec, obstacle: None, ranges, report: report.as_ref(), cap: cap * MIB }.apply(begun())
 }
 
@@ -44,7 +45,8 @@ fn measured() -> Record {
 fn requests_fall_as_far_as_the_measurement_the_namespace_and_the_cap_allow() {
     let restarts = json!({"resizePolicy": [{"resourceName": "memory", "restartPolicy": "RestartContainer"}]});
     let range = json!([{"type": "Container", "min": {"cpu": "50m"}, "maxLimitRequestRatio": {"memory": "4"}}]);
-    let (none, only_cpu) = (|| json!([]), json!({"cpu": "10m"}));
+    let none = || json!([]);
+    let only_cpu = json!({"cpu": "10m"});
     for (container, range, report, cap, expected) in [
         (json!({}), none(), Some(paged_out()), 4096, json!({"cpu": "10m", "memory": "150Mi"})),
         (json!({}), none(), Some(paged_out()), 200, json!({"cpu": "10m", "memory": "824Mi"})),
@@ -62,7 +64,8 @@ fn requests_fall_as_far_as_the_measurement_the_namespace_and_the_cap_allow() {
 #[test]
 fn memory_is_given_back_only_after_the_reclaim_and_within_the_cap() {
     let next = |goal, record: Record, requests, resize| step(goal, Some(&Dozing { record, requests, resize }), at(9));
-    let (full, low) = (|| requests("0.5", "1024Mi"), || requests("10m", "150Mi"));
+    let full = || requests("0.5", "1024Mi");
+    let low = || requests("10m", "150Mi");
     assert_eq!(step(DOZE, None, at(0)), Some(Step::Begin));
     assert_eq!(next(DOZE, begun(), full(), Resize::Done), Some(Step::Measure));
     assert_eq!(next(DOZE, measured(), full(), Resize::Done), Some(Step::Resize(low())));

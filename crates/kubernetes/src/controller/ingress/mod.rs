@@ -36,7 +36,8 @@ const EVENTS_MAX: usize = 8;
 
 pub(super) async fn run(context: Arc<Context>, sources: Arc<Sources>) {
     sources.synced().await;
-    let (mut table, mut term) = (Table::default(), None::<(Instant, Writer)>);
+    let mut table = Table::default();
+    let mut term = None::<(Instant, Writer)>;
     let mut ticks = interval(RETRY);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -164,7 +165,8 @@ fn replace<K: Clone + Eq + std::hash::Hash, V: PartialEq>(old: &mut HashMap<K, V
 
 /// The report without the Events that were already published, or `None` if it changes nothing.
 fn news(warned: &mut HashMap<Id, Key>, id: Id, report: Option<Report>) -> Option<(Id, Report)> {
-    let (last, mut report) = (warned.remove(&id), report?);
+    let last = warned.remove(&id);
+    let mut report = report?;
     if !report.problems.is_empty() {
         let key = Key::new((&report.origin.uid, report.origin.generation, &report.problems));
         warned.insert(id.clone(), key);
@@ -177,13 +179,15 @@ fn news(warned: &mut HashMap<Id, Key>, id: Id, report: Option<Report>) -> Option
 
 /// Reads the object first, because the cache does not hold other controllers' entries.
 async fn write(context: &Context, id: &Id, report: Report) -> kube::Result<()> {
-    let (client, resource) = (context.cluster.client.clone(), id.kind.resource());
+    let client = context.cluster.client.clone();
+    let resource = id.kind.resource();
     let api: Api<DynamicObject> = match &*id.name.namespace {
         "" => Api::all_with(client, &resource),
         namespace => Api::namespaced_with(client, namespace, &resource),
     };
     let Some(object) = found(api.get(&id.name.name).await)? else { return Ok(()) };
-    let (meta, old) = (&object.metadata, &object.data["status"]);
+    let meta = &object.metadata;
+    let old = &object.data["status"];
     // The watch is about to deliver the newer version.
     if (meta.uid.as_deref(), meta.generation) != (Some(&*report.origin.uid), Some(report.origin.generation)) {
         return Ok(());

@@ -50,7 +50,8 @@ impl Services {
         let shared = sources.services.get(&shared_service(sources));
         let model = shared.as_ref().and_then(|shared| shared.entrance.as_ref());
         let model = model.ok_or_else(|| problem(format!("Service {} does not exist", shared_service(sources))))?;
-        let (desired, current) = (manifest(name, gateway, &ports, model), sources.services.get(&gateway.service));
+        let desired = manifest(name, gateway, &ports, model);
+        let current = sources.services.get(&gateway.service);
         let has_ports =
             current.is_some_and(|now| ports.iter().all(|(port, target)| now.target_of(*port) == Some(*target)));
         let written = (ports, Key::new(&desired));
@@ -72,7 +73,8 @@ impl Services {
         let stored = all.iter().filter(|other| other.name != gateway.service).flat_map(|other| &other.ports);
         let written = self.0.iter().filter(|(other, _)| *other != name).flat_map(|(_, (ports, _))| ports.values());
         let mut taken: HashSet<u16> = stored.filter_map(|port| port.target).chain(written.copied()).collect();
-        let (mut ports, mut missing) = (Ports::new(), HashSet::new());
+        let mut ports = Ports::new();
+        let mut missing = HashSet::new();
         for listener in gateway.listeners.iter().filter(|listener| listener.rejected.is_none()) {
             let last = self.0.get(name).and_then(|(ports, _)| ports.get(&listener.port).copied());
             match last.or(listener.activator_port).filter(|port| !taken.contains(port)) {
@@ -94,14 +96,16 @@ impl Services {
 /// It is exposed like `model`, which also owns it, so it goes when the ingress is uninstalled.
 fn manifest(name: &Name, gateway: &Gateway, ports: &Ports, model: &Entrance) -> Value {
     let infrastructure = &gateway.source.spec.infrastructure;
-    let (mut labels, mut annotations) = (infrastructure.labels.clone(), infrastructure.annotations.clone());
+    let mut labels = infrastructure.labels.clone();
+    let mut annotations = infrastructure.annotations.clone();
     annotations.insert(names::GATEWAY_ANNOTATION.to_owned(), name.to_string());
     if name.name.len() <= LABEL_MAX {
         labels.insert("gateway.networking.k8s.io/gateway-name".to_owned(), name.name.to_string());
     }
     let port =
         |(port, target)| json!({"name": format!("port-{port}"), "protocol": "TCP", "port": port, "targetPort": target});
-    let (mut spec, copied) = (json!({"ports": ports.iter().map(port).collect::<Value>()}), json!(model.spec));
+    let mut spec = json!({"ports": ports.iter().map(port).collect::<Value>()});
+    let copied = json!(model.spec);
     for field in
         ["selector", "type", "ipFamilyPolicy", "externalTrafficPolicy", "loadBalancerClass", "loadBalancerSourceRanges"]
     {

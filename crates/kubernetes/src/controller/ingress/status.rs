@@ -69,7 +69,8 @@ pub(super) fn gateway(
     attached: &HashMap<ListenerId, usize>,
     service_error: Option<Problem>,
 ) -> Report {
-    let (origin, listeners) = (&gateway.source.origin, &gateway.listeners);
+    let origin = &gateway.source.origin;
+    let listeners = &gateway.listeners;
     let accepted = match (&gateway.rejected, listeners.iter().find_map(|listener| listener.rejected.as_ref())) {
         (None, Some(problem)) => {
             let any = listeners.iter().any(|listener| listener.rejected.is_none());

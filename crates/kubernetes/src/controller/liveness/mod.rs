@@ -123,7 +123,8 @@ fn observe(
         } else if let Some(at) = context.cluster.heard.get(&pod.name) {
             signs.note(*at);
         }
-        let (silent_for, heard_for) = (now.saturating_duration_since(signs.last), signs.last - signs.since);
+        let silent_for = now.saturating_duration_since(signs.last);
+        let heard_for = signs.last - signs.since;
         Replica { pod, is_activator, silent_for, heard_for, is_stale: signs.is_stale }
     };
     pods.into_iter().map(replica).collect()
@@ -161,7 +162,8 @@ pub(super) fn condition(kind: &str, status: &str, reason: &str, message: &str) -
 
 /// A failure is only logged, since the caller's next round finds the condition missing.
 pub(super) async fn set_conditions(context: &Context, pod: &PodInfo, conditions: Vec<Value>) {
-    let (api, patch) = (context.api::<Pod>(&pod.name), Patch::Strategic(json!({"status": {"conditions": conditions}})));
+    let api = context.api::<Pod>(&pod.name);
+    let patch = Patch::Strategic(json!({"status": {"conditions": conditions}}));
     if let Err(error) = found(api.patch_status(&pod.name.name, &patch_params(), &patch).await) {
         tracing::warn!(pod = %pod.name, error = message(&error), "cannot write a replica's condition");
         sleep(PROBE_EVERY).await;

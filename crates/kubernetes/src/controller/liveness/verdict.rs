@@ -75,7 +75,9 @@ mod tests {
     /// Each replica is `KIND NODE STATE`, and each reporter `NODE STATE`. The leader is on node 1.
     fn verdict(replicas: &str, reporters: &str) -> String {
         let replica = |word: &str| {
-            let (kind, node, state) = (&word[..1], &word[1..2], &word[2..]);
+            let kind = &word[..1];
+            let node = &word[1..2];
+            let state = &word[2..];
             let marked = json!({"status": {"conditions": [{"type": "zeroscale.dev/InService", "status": "False"}]}});
             let mut change = if state.contains('!') { marked } else { json!({}) };
             change["spec"]["nodeName"] = node.into();

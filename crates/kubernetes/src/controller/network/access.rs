@@ -55,7 +55,8 @@ pub(super) fn decide(
     autoscaler: &Subject,
 ) -> Access {
     let mut access = Access { callers: vec![None; workload.targets.len()], ..Access::default() };
-    let (mut closed, mut closing) = (BTreeSet::new(), BTreeSet::new());
+    let mut closed = BTreeSet::new();
+    let mut closing = BTreeSet::new();
     for pod in &workload.pods {
         let applying = || policies.iter().filter(|policy| selects(&policy.pods, &pod.labels));
         let egress = rules_of(applying().map(|policy| &policy.egress));
@@ -147,7 +148,8 @@ fn extend(all: &mut Vec<Peer>, more: impl IntoIterator<Item = Peer>) {
 }
 
 fn advice(policies: &BTreeSet<&str>, ports: &BTreeSet<i64>, activator: &Subject) -> String {
-    let (namespace, pods) = (rules::of_namespace(&activator.namespace), rules::with_labels(labels_of("activator")));
+    let namespace = rules::of_namespace(&activator.namespace);
+    let pods = rules::with_labels(labels_of("activator"));
     let ports: Vec<_> = ports.iter().map(|number| json!({"port": number})).collect();
     let rule = json!({"from": [{"namespaceSelector": namespace, "podSelector": pods}], "ports": ports});
     let names = policies.iter().take(3).copied().collect::<Vec<_>>().join(", ");

@@ -64,8 +64,10 @@ pub(crate) fn are_complete(context: &Context) -> bool {
 }
 
 pub(crate) async fn run(context: Arc<Context>) {
-    let (cluster, default) = (&context.cluster, context.options.callers.as_deref().unwrap_or_default());
-    let (changes, api) = (cluster.subscribe(), Api::namespaced(cluster.watch_client.clone(), &cluster.namespace));
+    let cluster = &context.cluster;
+    let default = context.options.callers.as_deref().unwrap_or_default();
+    let changes = cluster.subscribe();
+    let api = Api::namespaced(cluster.watch_client.clone(), &cluster.namespace);
     let watching = context.copies.follow(api, "NetworkPolicy", |name, _| {
         // No service has an empty name, so this marks just the namespace.
         changes.add(&Name::new(name.name.strip_prefix(PREFIX).unwrap_or_default(), ""));
@@ -73,11 +75,13 @@ pub(crate) async fn run(context: Arc<Context>) {
     let writing = async {
         // Without the tenants' policies, every port would be opened to everybody.
         tokio::join!(context.synced(), context.policies.synced(), context.copies.synced());
-        let (mut all, mut due) = (HashMap::<Arc<str>, BTreeMap<Arc<str>, Ports>>::new(), BTreeSet::new());
+        let mut all = HashMap::<Arc<str>, BTreeMap<Arc<str>, Ports>>::new();
+        let mut due = BTreeSet::new();
         let mut last_owner = None;
         loop {
             for name in changes.take() {
-                let (services, new) = (all.entry(name.namespace.clone()).or_default(), ports(&context, &name));
+                let services = all.entry(name.namespace.clone()).or_default();
+                let new = ports(&context, &name);
                 if services.remove(&name.name) != new || name.name.is_empty() {
                     due.insert(name.namespace);
                 }

@@ -40,7 +40,8 @@ pub(super) fn check(
     service: &ServiceInfo,
     targets: &[&PortRef],
 ) -> Result<(), Invalid> {
-    let (mut pods, target) = (context.pods_behind(service), &scaled.spec.scale_target_ref);
+    let mut pods = context.pods_behind(service);
+    let target = &scaled.spec.scale_target_ref;
     pods.retain(|pod| {
         context.workload(&scaled.name, target).is_none() || pod.workload_key() == Some(scaled.target_key(target))
     });
@@ -66,7 +67,8 @@ fn evaluate(
     };
     let mut known: Vec<_> = pods.iter().filter(|pod| !pod.terminating).map(traits).collect();
     known.dedup();
-    let (is_running, last_pod) = (!known.is_empty(), known.first().or(scaled.status.last_pod.as_ref()).cloned());
+    let is_running = !known.is_empty();
+    let last_pod = known.first().or(scaled.status.last_pod.as_ref()).cloned();
     let template = context.workload(&scaled.name, &scaled.spec.scale_target_ref);
     let template = template.map(|it| PodTraits { labels: it.labels.clone(), ports: it.ports.clone() });
     let needs_pod = last_pod.is_none() && template.is_none();

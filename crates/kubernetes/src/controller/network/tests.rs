@@ -25,7 +25,8 @@ fn ours(component: &str) -> Subject {
 fn decide(specs: &[Value], is_running: bool) -> Access {
     let policies: Vec<_> = specs.iter().map(|spec| entry::<PolicyInfo>("policy", json!({"spec": spec}))).collect();
     let pods = vec![from_value(json!({"labels": {"app": "web"}, "ports": {"http": 8080}})).unwrap()];
-    let (tenant, targets) = (subject("shop", json!({}), "10.0.0.9"), &[&PortRef::Name("http".into())]);
+    let tenant = subject("shop", json!({}), "10.0.0.9");
+    let targets = &[&PortRef::Name("http".into())];
     let workload = Workload { tenant, pods, is_running, uses_sidecar: true, gets_sidecar: true, targets };
     access::decide(&policies, &workload, &ours("activator"), &ours("autoscaler"))
 }
@@ -55,7 +56,8 @@ fn admitted(access: &Access) -> String {
 
 #[test]
 fn the_copy_admits_the_callers_that_the_policy_does() {
-    let (front, all) = (json!({"podSelector": {"matchLabels": {"role": "front"}}}), "front neighbour lookalike");
+    let front = json!({"podSelector": {"matchLabels": {"role": "front"}}});
+    let all = "front neighbour lookalike";
     let other = json!({"namespaceSelector": {"matchExpressions": [{"key": NAMESPACE_LABEL, "operator": "In", "values": ["other"]}]}});
     let block = json!({"ipBlock": {"cidr": "10.0.0.0/24", "except": ["10.0.0.1/32"]}});
     for (rule, expected, pins_path) in [

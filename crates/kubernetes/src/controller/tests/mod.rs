@@ -236,7 +236,8 @@ impl Model {
             }
             return Ok(());
         }
-        let (routing, scaling) = (self.carry_out(inputs, plan::route), self.carry_out(inputs, replicas::plan));
+        let routing = self.carry_out(inputs, plan::route);
+        let scaling = self.carry_out(inputs, replicas::plan);
         let replacing = self.carry_out(inputs, fallback::plan).and(self.carry_out(inputs, super::nodes::plan));
         let writes = status::plan(inputs, routing, replacing.and(scaling))?.writes;
         writes.into_iter().chain(endpoints::writes(inputs)).try_for_each(|write| self.write(write, inputs.now))
@@ -360,7 +361,8 @@ fn check<const N: usize>(cases: [(&str, Model, &str); N]) {
     for (case, model, expected) in cases {
         assert_eq!(model.clone().timeline(), expected, "{case}");
         let state = |end: Model| {
-            let (finalizers, status) = (&end.object["metadata"]["finalizers"], &end.object["status"]);
+            let finalizers = &end.object["metadata"]["finalizers"];
+            let status = &end.object["status"];
             json!([finalizers, status["binding"], status["path"], end.ready(), end.service, end.slices, end.replicas])
         };
         let end = model.clone().run(70);

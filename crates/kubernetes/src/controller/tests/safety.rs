@@ -108,8 +108,8 @@ fn pods_that_may_fail_because_of_their_sidecar_are_replaced_without_one() {
         pod["metadata"] = json!({"annotations": {"zeroscale.dev/injected": null}});
         pod
     };
-    let (unpulled, crashing) =
-        (unready(waiting("ErrImagePull"), running()), unready(running(), waiting("CrashLoopBackOff")));
+    let unpulled = unready(waiting("ErrImagePull"), running());
+    let crashing = unready(running(), waiting("CrashLoopBackOff"));
     let one = |pod: &Value| Model::at(1, Activator).pods(std::slice::from_ref(pod));
     check([
         ("its image", one(&unpulled), "1: -pod web-0"),
@@ -152,7 +152,8 @@ fn a_narrow_selector_is_honoured_and_its_pods_are_kept() {
     let labelled = |key: &str, value: &str| [json!({}), json!({"metadata": {"labels": {key: value}}})];
     let narrow =
         |model: Model, key, value| model.pods(&labelled(key, value)).selector(json!({"app": "web", key: value}));
-    let (primary, ordinal) = (narrow(Model::at(2, Direct), "role", "primary"), "statefulset.kubernetes.io/pod-name");
+    let primary = narrow(Model::at(2, Direct), "role", "primary");
+    let ordinal = "statefulset.kubernetes.io/pod-name";
     check([
         ("by a label", primary.clone(), "0: slice 10.0.0.1"),
         ("idle", primary.clone().order(0, Activator), "0: slice 10.0.1.1, 0: slice (10.0.0.1)"),

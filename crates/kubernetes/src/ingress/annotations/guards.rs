@@ -69,7 +69,8 @@ fn cors(reader: &mut Reader<'_>) -> Option<Cors> {
         let parse = |text: &str| Cors::list(&List::of(text));
         reader.optional(name, parse).or_else(|| parse(default).ok()).flatten()
     };
-    let (methods, headers) = (list("cors-allow-methods", CORS_METHODS), list("cors-allow-headers", CORS_HEADERS));
+    let methods = list("cors-allow-methods", CORS_METHODS);
+    let headers = list("cors-allow-headers", CORS_HEADERS);
     let expose_headers = list("cors-expose-headers", "");
     let credentials = reader.flag("cors-allow-credentials").unwrap_or(true);
     let max_age = reader.count("cors-max-age").unwrap_or(CORS_MAX_AGE);
@@ -86,7 +87,8 @@ fn cors(reader: &mut Reader<'_>) -> Option<Cors> {
 
 fn basic_auth(reader: &mut Reader<'_>, namespace: &str) -> Option<BasicAuth> {
     let kind = reader.unread.remove("auth-type")?;
-    let (layout, realm) = (reader.text("auth-secret-type"), reader.text("auth-realm"));
+    let layout = reader.text("auth-secret-type");
+    let realm = reader.text("auth-realm");
     let secret = reader.text("auth-secret").ok_or_else(|| "it is missing".to_owned());
     let (name, error) = match (kind, secret.and_then(|text| secret_name(text, namespace)), layout) {
         ("basic", Ok(secret), None | Some("auth-file" | "auth-map")) => {

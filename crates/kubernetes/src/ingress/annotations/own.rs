@@ -55,7 +55,8 @@ pub(crate) fn ignored_on(object: impl std::fmt::Display, key: &str) -> Problem {
 }
 
 fn read(text: &str) -> Result<Guards, String> {
-    let (node, errors) = (Node { line: 1, value: Value::Text(text.into()) }, Errors::default());
+    let node = Node { line: 1, value: Value::Text(text.into()) };
+    let errors = Errors::default();
     let value = Field::root(&node, Path::new(""), &errors).embedded(|field| field.typed(|_, _| None));
     let value = errors.or(value).map_err(|_| "it is not valid YAML or JSON")?;
     GuardsSpec::read(value.unwrap_or_default())

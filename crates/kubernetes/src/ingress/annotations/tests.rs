@@ -13,7 +13,8 @@ fn ingress(name: &str, age: u32, url: &str, annotations: &str) -> Value {
         |name: &str| if name.contains('/') { name.to_owned() } else { format!("{}{name}", super::reader::PREFIX) };
     let annotations: Value =
         annotations.lines().filter_map(|line| line.split_once('=')).map(|(name, value)| (key(name), value)).collect();
-    let ((namespace, name), (host, path)) = (name.split_once('/').unwrap(), url.split_at(url.find('/').unwrap()));
+    let (namespace, name) = name.split_once('/').unwrap();
+    let (host, path) = url.split_at(url.find('/').unwrap());
     let backend = json!({"service": {"name": name, "port": {"number": 80}}});
     let paths = json!([{"path": path, "pathType": "ImplementationSpecific", "backend": backend}]);
     let created = format!("{}-01-01T00:00:00Z", 2026 - age);
@@ -399,7 +400,8 @@ fn a_host_keeps_its_certificate_whatever_a_newer_namespace_lists() {
 
 #[test]
 fn a_reserved_host_gets_only_its_owners_rules() {
-    let (mut shop, options) = (shop(), Options { reserves_hosts: true });
+    let mut shop = shop();
+    let options = Options { reserves_hosts: true };
     for (name, age, url) in [
         ("shop/web", 9, "shop.x/a"),
         ("shop/api", 0, "shop.x/b"),

@@ -78,7 +78,8 @@ pub(super) fn report(reader: &mut Reader<'_>, annotations: &BTreeMap<String, Str
         unread.retain(|name, _| !name.starts_with("auth-tls-"));
     }
     unread.retain(|name, value| !snippets::changes_nothing(name, value));
-    let (mut ignored, mut closes_hosts) = (Vec::new(), false);
+    let mut ignored = Vec::new();
+    let mut closes_hosts = false;
     for (name, _) in unread.into_iter().filter(|entry| !AS_WE_DO.contains(entry) && !is_off(entry.0, entry.1)) {
         if !controls_access(name) {
             ignored.push(format!("{PREFIX}{name}"));

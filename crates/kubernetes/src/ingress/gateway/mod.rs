@@ -91,7 +91,8 @@ pub(crate) struct Listener {
 /// `None` unless the Gateway exists and is ours.
 pub(super) fn translate(name: &Name, lookup: &mut Lookup<'_>) -> Option<Gateway> {
     let source = lookup.sources.gateways.get(name)?;
-    let (spec, class) = (&source.spec, Name::new("", source.spec.gateway_class_name.as_str()));
+    let spec = &source.spec;
+    let class = Name::new("", source.spec.gateway_class_name.as_str());
     let class = lookup.depend_on(Kind::GatewayClass, &class).classes.get(&class).filter(|class| class.is_ours)?;
     let rejected = if spec.infrastructure.parameters_ref.is_some() {
         Some(unsupported("InvalidParameters", "spec.infrastructure.parametersRef"))
@@ -103,7 +104,8 @@ pub(super) fn translate(name: &Name, lookup: &mut Lookup<'_>) -> Option<Gateway>
         class.rejected.clone().map(|problem| problem.at("GatewayClass"))
     };
     let service = Name::new(lookup.sources.namespace.clone(), service_name(name));
-    let (found, slices) = (lookup.service(&service), lookup.slices(&service));
+    let found = lookup.service(&service);
+    let slices = lookup.slices(&service);
     let listeners = (0..spec.listeners.len()).map(|index| {
         let mut listener = listener(&Kind::Gateway.id(name), spec, index, lookup);
         if let Some(problem) = &rejected {
@@ -133,9 +135,11 @@ pub(super) fn service_name(gateway: &Name) -> String {
 }
 
 fn listener(gateway: &Id, all: &GatewaySpec, index: usize, lookup: &mut Lookup<'_>) -> Listener {
-    let (spec, field) = (&all.listeners[index], format!("spec.listeners[{index}]"));
+    let spec = &all.listeners[index];
+    let field = format!("spec.listeners[{index}]");
     let is_http = |listener: &api::Listener| matches!(listener.protocol.as_str(), "HTTP" | "HTTPS");
-    let (host, tls) = (spec.hostname.as_deref().unwrap_or("*").parse::<Host>(), spec.protocol == "HTTPS");
+    let host = spec.hostname.as_deref().unwrap_or("*").parse::<Host>();
+    let tls = spec.protocol == "HTTPS";
     let mut on_port = all.listeners.iter().filter(|other| other.port == spec.port && is_http(other));
     let rejected = if !is_http(spec) {
         Some(Problem::new("UnsupportedProtocol", format!("{field}.protocol: must be HTTP or HTTPS")))
@@ -147,7 +151,8 @@ fn listener(gateway: &Id, all: &GatewaySpec, index: usize, lookup: &mut Lookup<'
     } else {
         host.as_ref().err().map(|error| Problem::new("UnsupportedValue", format!("{field}.hostname: {error}")))
     };
-    let (mut certificates, mut unresolved) = (Vec::new(), Vec::new());
+    let mut certificates = Vec::new();
+    let mut unresolved = Vec::new();
     let references = if tls { spec.tls.certificate_refs.as_slice() } else { &[] };
     for (index, reference) in references.iter().enumerate() {
         let secret = Kind::Secret.id(&reference.name_from(&gateway.name));

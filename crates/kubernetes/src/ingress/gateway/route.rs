@@ -35,7 +35,8 @@ impl Entry for RouteInfo {
     fn new(name: Name, route: Self::Object, previous: Option<&RouteInfo>) -> RouteInfo {
         let Object { kind, metadata, spec, status } = route;
         let id = if kind == Kind::GrpcRoute.name() { Kind::GrpcRoute } else { Kind::HttpRoute }.id(&name);
-        let (mut template, mut invalid) = (Template::new(&id), Vec::new());
+        let mut template = Template::new(&id);
+        let mut invalid = Vec::new();
         let annotations = metadata.annotations.clone().unwrap_or_default();
         let misplaced = own::of_nginx(&annotations).map(|key| own::ignored_on(&id, key));
         let guards = own::guards(&annotations, &name.namespace);

@@ -83,7 +83,8 @@ fn backend(route: &Id, reference: &api::Reference) -> Parsed {
 }
 
 fn condition(source: &api::Match) -> Result<Match, String> {
-    let (mut result, mut patterns) = (Match::default(), Vec::new());
+    let mut result = Match::default();
+    let mut patterns = Vec::new();
     if let Some(api::Pair { r#type, value, .. }) = &source.path {
         match r#type.as_deref() {
             None | Some("PathPrefix") => result.path = PathMatch::Prefix(value.as_str().into()),
@@ -123,7 +124,9 @@ fn condition(source: &api::Match) -> Result<Match, String> {
 }
 
 fn grpc_path(source: &Value) -> Result<Match, String> {
-    let (r#type, service, method) = (source["type"].as_str(), source["service"].as_str(), source["method"].as_str());
+    let r#type = source["type"].as_str();
+    let service = source["service"].as_str();
+    let method = source["method"].as_str();
     let path = match (r#type.is_none_or(|it| it == "Exact"), service.map(|name| name.trim_start_matches('.')), method) {
         (true, Some(service), Some(method)) => PathMatch::Exact(format!("/{service}/{method}").into()),
         (true, Some(service), None) => PathMatch::Prefix(format!("/{service}").into()),
@@ -170,7 +173,8 @@ fn cors(source: &api::Cors) -> Result<Option<Cors>, String> {
 }
 
 fn filters<'f>(sources: impl IntoIterator<Item = &'f api::Filter>) -> Result<(Filters, Option<Redirect>), String> {
-    let (mut filters, mut redirect) = (Filters::default(), None);
+    let mut filters = Filters::default();
+    let mut redirect = None;
     for source in sources {
         match source.r#type.as_str() {
             "RequestHeaderModifier" => {

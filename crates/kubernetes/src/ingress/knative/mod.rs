@@ -119,7 +119,8 @@ fn to_https(rule: &Rule) -> Rule {
     if rule.matches.iter().any(|condition| condition.path.text().starts_with(ACME_PATHS)) {
         return rule.clone();
     }
-    let (status, scheme) = (StatusCode::MOVED_PERMANENTLY, Some(Scheme::HTTPS));
+    let status = StatusCode::MOVED_PERMANENTLY;
+    let scheme = Some(Scheme::HTTPS);
     let redirect = Redirect { status, scheme, host: None, port: None, path: None };
     Rule { matches: rule.matches.clone(), redirect: Some(redirect), ..Rule::default() }
 }
@@ -129,7 +130,8 @@ pub(super) fn ports(table: &Table) -> BTreeMap<u16, Port> {
     let mut all = table.by_precedence();
     all.retain(|(id, _)| id.kind == Kind::KnativeIngress);
     let port = |(number, tls): (u16, bool)| {
-        let (mut routes, mut certificates) = (Vec::new(), Vec::new());
+        let mut routes = Vec::new();
+        let mut certificates = Vec::new();
         for (_, Translation { served, .. }) in &all {
             let here = || served.placements.iter().filter(|place| place.listener == ListenerId::Knative(number));
             routes.extend(here().map(|place| (place.host.clone(), place.route.clone())));

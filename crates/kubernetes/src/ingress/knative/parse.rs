@@ -76,7 +76,8 @@ impl Parsed {
 
     fn rule(&mut self, name: &Name, field: &str, rule: &api::Rule) -> Option<HostRule> {
         let local = choice(&format!("{field}.visibility"), &rule.visibility, ["ExternalIP", "ClusterLocal"]);
-        let (public, hosts) = (!self.keep(local)?, self.hosts(field, &rule.hosts));
+        let public = !self.keep(local)?;
+        let hosts = self.hosts(field, &rule.hosts);
         let http = self.keep(rule.http.as_ref().ok_or_else(|| format!("{field}.http: is missing")))?;
         let paths = http.paths.iter().enumerate().filter_map(|(index, source)| {
             let field = format!("{field}.http.paths[{index}]");
@@ -111,7 +112,8 @@ fn path(name: &Name, source: &api::Path) -> Result<(Rule, Vec<Split>), String> {
         filters.host = Some(authority("rewriteHost", source.rewrite_host.as_bytes())?);
     }
     let matches = vec![Match { path: PathMatch::StartsWith(prefix.into()), headers: conditions, ..Match::default() }];
-    let (mut rule, mut splits) = (Rule { matches, filters, ..Rule::default() }, Vec::new());
+    let mut rule = Rule { matches, filters, ..Rule::default() };
+    let mut splits = Vec::new();
     for (index, split) in source.splits.iter().enumerate() {
         if !split.service_namespace.is_empty() && *split.service_namespace != *name.namespace {
             return Err(format!("splits[{index}].serviceNamespace: must be the Ingress's own, {}", name.namespace));

@@ -40,7 +40,8 @@ pub(crate) struct Links {
 /// Watches and publishes until it is dropped.
 pub(crate) async fn run(clients: &Clients, links: &mut Links) {
     let sources = Arc::new(Sources { namespace: clients.namespace.as_str().into(), ..Sources::default() });
-    let (client, kind) = (&clients.watch_client, Kind::KnativeIngress);
+    let client = &clients.watch_client;
+    let kind = Kind::KnativeIngress;
     tokio::select! {
         () = sources.follow(&sources.knative, client, (kind, kind.resource())) => {}
         () = sources.follow(&sources.secrets, client, (Kind::Secret, ())) => {}
@@ -54,7 +55,8 @@ async fn publish(sources: &Arc<Sources>, Links { world, routes, applied, states 
     tokio::join!(sources.knative.synced(), sources.secrets.synced());
     tokio::join!(sources.services.synced(), sources.slices.synced());
     let _ = world.wait_for(|world| world.version > 0).await;
-    let (mut publisher, mut conflicts) = (Publisher::for_knative(sources.clone()), HashMap::new());
+    let mut publisher = Publisher::for_knative(sources.clone());
+    let mut conflicts = HashMap::new();
     let mut refresh = interval(dns::REFRESH);
     refresh.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -89,7 +91,8 @@ async fn publish(sources: &Arc<Sources>, Links { world, routes, applied, states 
 
 impl Publisher {
     pub(super) fn set_revisions(&mut self, world: &Snapshot) {
-        let (known, changes) = (&mut self.local.revisions, &self.sources.changes);
+        let known = &mut self.local.revisions;
+        let changes = &self.sources.changes;
         known
             .extract_if(|name| !world.revisions.contains_key(name))
             .for_each(|old| changes.add(&Kind::Service.id(&old)));

@@ -114,7 +114,8 @@ fn an_invalid_part_is_named_and_the_rest_is_served() {
         (json!({"splits": [{"percent": 30}, {"percent": 30}]}), "paths[0].splits: the percentages add up to 60"),
         (json!({"splits": [{"serviceNamespace": "other"}]}), "paths[0].splits[0].serviceNamespace"),
     ] {
-        let (mut shop, mut path) = (shop(), to("web-1"));
+        let mut shop = shop();
+        let mut path = to("web-1");
         json_patch::merge(&mut path, &change);
         let spec = json!({"rules": [rule("a.example", "ExternalIP", json!([path, to("web-1")]))]});
         let Progress::Rejected(problem) = apply(&mut shop, "shop/web", spec) else { panic!("{change}") };

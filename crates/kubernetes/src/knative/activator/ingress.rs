@@ -21,7 +21,8 @@ pub(super) async fn run(clients: Clients, objects: Arc<Objects>, config: Config,
             let _ = replicas.wait_for(Option::is_some).await;
         }
         tracing::info!(class = names::KNATIVE_INGRESS_CLASS, "serving KIngresses");
-        let (writer, states) = (Writer::new(&clients, &config), links.states.subscribe());
+        let writer = Writer::new(&clients, &config);
+        let states = links.states.subscribe();
         tokio::select! {
             () = publish::run(&clients, &mut links) => {}
             () = writer.run(states, objects.ingress.subscribe()) => {}

@@ -43,11 +43,12 @@ pub(super) struct Objects {
 impl Objects {
     pub(super) fn watch(clients: &Clients, tasks: &mut JoinSet<()>) -> Arc<Objects> {
         let objects = Arc::<Objects>::default();
-        let (this, Clients { watch_client: client, namespace, .. }) = (objects.clone(), clients.clone());
+        let this = objects.clone();
+        let Clients { watch_client: client, namespace, .. } = clients.clone();
         tasks.spawn(async move {
             let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("serving.knative.dev", "v1", "Revision"));
-            let (revisions, system) =
-                (Api::all_with(client.clone(), &resource), Api::namespaced(client.clone(), &namespace));
+            let revisions = Api::all_with(client.clone(), &resource);
+            let system = Api::namespaced(client.clone(), &namespace);
             tokio::select! {
                 () = this.revisions.follow(revisions, "Revision", |name, _| this.changes.add(name)) => {}
                 () = this.endpoints.watch(client.clone(), |endpoints| this.changes.add(&endpoints.revision)) => {}
@@ -105,7 +106,8 @@ impl Entry for RevisionInfo {
             Some(Duration::from_secs(seconds).min(NO_LIMIT))
         };
         let total = timeout("timeoutSeconds").unwrap_or(DEFAULT_TIMEOUT);
-        let (response_start, idle) = (timeout("responseStartTimeoutSeconds"), timeout("idleTimeoutSeconds"));
+        let response_start = timeout("responseStartTimeoutSeconds");
+        let idle = timeout("idleTimeoutSeconds");
         RevisionInfo {
             service: label(&metadata, "serving.knative.dev/service").into(),
             configuration: label(&metadata, "serving.knative.dev/configuration").into(),

@@ -27,7 +27,8 @@ pub async fn start(installation: &Installation, config: Config, tasks: &mut Join
     let certificates = Certificates::start(clients, config.network.clone(), tasks).await;
     let mut world = world::start(objects.clone(), config.address, config.network.clone(), tasks);
     let announcing = config.announcements.then(|| announce::start(installation, objects.clone(), config.bind, tasks));
-    let (routes, states) = (watch::Sender::default(), watch::Sender::default());
+    let routes = watch::Sender::default();
+    let states = watch::Sender::default();
     let replicas = Replicas { objects: objects.clone(), announcing, states: states.subscribe() };
     let mut published = routes.subscribe();
     let links = Links { world: world.clone(), routes, applied: config.routes_applied.clone(), states };

@@ -52,7 +52,9 @@ impl Writer {
         mut states: watch::Receiver<Arc<States>>,
         mut replicas: watch::Receiver<Option<BTreeSet<IpAddr>>>,
     ) {
-        let (mut settled, mut pause, mut failing_since) = (States::new(), RETRY, None::<Instant>);
+        let mut settled = States::new();
+        let mut pause = RETRY;
+        let mut failing_since = None::<Instant>;
         loop {
             let rank = replicas.borrow().iter().flatten().position(|replica| *replica == self.own);
             if let Some(rank @ 1..) = rank {
@@ -159,7 +161,8 @@ mod tests {
                 .map(|new| new["conditions"][2]["status"].clone())
         };
         let problem = || Problem::new("Reason", "text");
-        let (empty, rejected) = (Progress::NoEndpoints(problem()), Progress::Rejected(problem()));
+        let empty = Progress::NoEndpoints(problem());
+        let rejected = Progress::Rejected(problem());
         let mut origin = Origin::default();
         assert_eq!(ready(&origin, &empty), Some(json!("Unknown")));
         origin.status = Some(fingerprint(status(0, &Progress::Served, "system.svc.local", Timestamp::UNIX_EPOCH)));

@@ -71,9 +71,12 @@ impl Certificates {
         tasks: &mut JoinSet<()>,
     ) -> Arc<Certificates> {
         let certificates = Arc::<Certificates>::default();
-        let (client, namespace) = (&clients.watch_client, clients.namespace.as_str());
-        let (secrets, maps) = (Api::namespaced(client.clone(), namespace), Api::namespaced(client.clone(), namespace));
-        let (this, secret) = (certificates.clone(), Name::new(namespace, SECRET));
+        let client = &clients.watch_client;
+        let namespace = clients.namespace.as_str();
+        let secrets = Api::namespaced(client.clone(), namespace);
+        let maps = Api::namespaced(client.clone(), namespace);
+        let this = certificates.clone();
+        let secret = Name::new(namespace, SECRET);
         tasks.spawn(async move {
             tokio::select! {
                 () = this.secrets.follow(secrets, "Secret", |_, _| this.changed.notify_one()) => {}

@@ -41,7 +41,8 @@ impl KeySet {
     /// The algorithm is the key's own; the token's header is not believed.
     fn has_signed(&self, token: &str) -> bool {
         let Some((message, signed)) = token.rsplit_once('.') else { return false };
-        let (message, signed) = (message.as_bytes(), decode(signed));
+        let message = message.as_bytes();
+        let signed = decode(signed);
         self.keys.iter().any(|key| {
             let curve = match key.alg.as_str() {
                 "RS256" => {

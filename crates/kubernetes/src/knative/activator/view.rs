@@ -115,7 +115,9 @@ mod tests {
 
         fn inputs(&self) -> Inputs<'_> {
             let Recorded(revision, private, public, service) = self;
-            let (private, public, service) = (Some(private), Some(public), Some(service));
+            let private = Some(private);
+            let public = Some(public);
+            let service = Some(service);
             let own = [10, 244, 0, 35].into();
             Inputs { revision, private, public, service, announced: None, internal_tls: false, own, ingress: None }
         }

@@ -37,7 +37,8 @@ async fn run(
     sender: watch::Sender<Arc<Snapshot>>,
 ) {
     objects.synced().await;
-    let (mut world, mut ingress) = (Arc::<Snapshot>::default(), objects.ingress.subscribe());
+    let mut world = Arc::<Snapshot>::default();
+    let mut ingress = objects.ingress.subscribe();
     let redo_all = || objects.revisions.names().iter().for_each(|name| objects.changes.add(name));
     let mut recheck = interval(RECHECK);
     recheck.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -70,7 +71,8 @@ async fn run(
 
 fn view(objects: &Objects, name: &Name, own: IpAddr, internal_tls: bool) -> Option<ServiceView> {
     let private_name = Name::new(name.namespace.clone(), private_service(&name.name));
-    let (private, public) = (objects.endpoints.get(&private_name), objects.endpoints.get(name));
+    let private = objects.endpoints.get(&private_name);
+    let public = objects.endpoints.get(name);
     let mut announced = objects.announced.lock();
     if let Some(pods) = announced.get_mut(name) {
         // Once a pod is listed, its removal from the list must count.
@@ -80,7 +82,8 @@ fn view(objects: &Objects, name: &Name, own: IpAddr, internal_tls: bool) -> Opti
             announced.remove(name);
         }
     }
-    let (revision, service) = (objects.revisions.get(name)?, objects.services.get(&private_name));
+    let revision = objects.revisions.get(name)?;
+    let service = objects.services.get(&private_name);
     let ingress = objects.ingress.borrow();
     let inputs = Inputs {
         revision: &revision,

@@ -75,7 +75,8 @@ impl Election {
     pub(super) async fn campaign(&self) {
         let signals: BTreeMap<Arc<str>, Notify> =
             self.buckets.borrow().keys().map(|bucket| (bucket.clone(), Notify::new())).collect();
-        let (holders, clients) = (Cache::<HolderIdentity>::default(), &self.clients);
+        let holders = Cache::<HolderIdentity>::default();
+        let clients = &self.clients;
         let api = Api::namespaced(clients.watch_client.clone(), &clients.namespace);
         tokio::select! {
             () = holders.follow(api, "Lease", |name, _| signals.get(&name.name).into_iter().for_each(Notify::notify_one)) => {}
@@ -113,7 +114,8 @@ impl Election {
 
     /// Points the bucket's Service here after each acquisition. Failures do not delay renewals.
     async fn publish_address(&self, bucket: &str) {
-        let (mut buckets, mut published) = (self.buckets(), false);
+        let mut buckets = self.buckets();
+        let mut published = false;
         loop {
             if buckets.borrow_and_update().get(bucket) != Some(&Holder::Here) {
                 published = false;

@@ -42,7 +42,8 @@ pub(super) struct Plan {
 /// When the ServerlessService or the Metric is invalid.
 pub(super) fn plan(inputs: &Inputs<'_>, now: Moment, compat: Compat) -> Result<Plan, String> {
     let Inputs { family, settings, reported, target, probe_passed, profiles: (learned, written) } = *inputs;
-    let (pa, ready) = (family.pa(), family.ready());
+    let pa = family.pa();
+    let ready = family.ready();
     let sks = family.existing(family.sks.as_deref())?;
     let metric = family.existing(family.metric.as_deref())?;
     let metric_spec = metric.as_ref().map(|metric| Existing { is: metric.is.spec.clone(), owned: metric.owned });

@@ -40,7 +40,8 @@ pub(super) async fn run(
 ) {
     metrics::describe_counter!(ERRORS, "Reconciles that failed and will be retried.");
     metrics::counter!(ERRORS).increment(0);
-    let (changes, mut settings) = (&context.changes, context.settings.clone());
+    let changes = &context.changes;
+    let mut settings = context.settings.clone();
     let all_changed = || context.objects.autoscalers.names().iter().for_each(|name| changes.add(name));
     let mut publisher =
         Publisher { context: context.clone(), world: Arc::default(), workers: JoinSet::new(), running: HashMap::new() };

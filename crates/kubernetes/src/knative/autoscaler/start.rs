@@ -56,7 +56,8 @@ pub async fn start(config: Config, stop: impl Future<Output = ()> + Send + 'stat
     context.objects.synced().await;
 
     let (snapshots, world) = watch::channel(Arc::default());
-    let (buckets, mesh) = (election.buckets(), context.settings.mesh);
+    let buckets = election.buckets();
+    let mesh = context.settings.mesh;
     tasks.spawn(publish::run(context.clone(), buckets.clone(), snapshots));
     let ended = tokio::spawn(async move {
         tokio::select! {

@@ -141,7 +141,8 @@ pub(super) async fn run(context: Arc<Context>, name: Name, inbox: Arc<Inbox>) {
 
 impl Worker {
     async fn reconcile(&mut self) -> kube::Result<Recheck> {
-        let (context, inbox) = (self.context.clone(), self.inbox.clone());
+        let context = self.context.clone();
+        let inbox = self.inbox.clone();
         let mut turn = pin!(context.limits.writers.acquire());
         let mut permit = None;
         let (family, plan) = loop {
@@ -252,7 +253,8 @@ impl Worker {
 
     /// Removes the last pods if a probe reaches an activator and their grace period is over.
     async fn scale_to_zero(&mut self, family: &Family) -> kube::Result<Recheck> {
-        let (context, inbox) = (self.context.clone(), self.inbox.clone());
+        let context = self.context.clone();
+        let inbox = self.inbox.clone();
         let probe = async {
             let _permit = context.limits.probes.acquire().await;
             probe::reaches_activator(family.pa()).await?;

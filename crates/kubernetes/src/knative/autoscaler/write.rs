@@ -21,7 +21,8 @@ pub(super) struct Writer<'a> {
 
 impl Writer<'_> {
     pub(super) async fn apply(&self, write: &Write) -> kube::Result<()> {
-        let (family, pa) = (self.family, self.family.pa());
+        let family = self.family;
+        let pa = self.family.pa();
         match write {
             Write::CreateSks(_) => self.create(SERVERLESS_SERVICE, write.body(pa)).await,
             Write::CreateMetric(_) => self.create(METRIC, write.body(pa)).await,
@@ -67,7 +68,9 @@ impl Writer<'_> {
         let Some(stored) = stored else { return Ok(()) };
         let mut object: DynamicObject = serde_json::from_str(&stored.json).map_err(kube::Error::SerdeError)?;
         object.data[field] = value;
-        let (api, name, params) = (self.api(T::KIND), &self.family.pa().meta.name, post_params());
+        let api = self.api(T::KIND);
+        let name = &self.family.pa().meta.name;
+        let params = post_params();
         if field == "status" {
             api.replace_status(name, &params, &object).await.map(drop)
         } else {

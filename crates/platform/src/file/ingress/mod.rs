@@ -238,7 +238,8 @@ fn merge<S: DeserializeOwned, T: PartialEq>(
     stand_in: fn(&str, &Value, Option<&T>) -> Option<T>,
     problems: &mut BTreeSet<String>,
 ) {
-    let (mut previous, mut seen) = (HashMap::<_, _>::from_iter(entries.drain(..)), HashSet::new());
+    let mut previous = HashMap::<_, _>::from_iter(entries.drain(..));
+    let mut seen = HashSet::new();
     for (index, value) in values.into_iter().enumerate() {
         let name = entry_name(&value, key, index);
         let parsed = match seen.insert(name.clone()) {

@@ -178,7 +178,8 @@ impl RouteSpec {
 
 impl RuleSpec {
     fn resolve(self, inherited: &Inherited, position: usize) -> Result<Rule, String> {
-        let (rewrite, timeouts) = (self.rewrite.unwrap_or_default(), self.timeouts.unwrap_or_default());
+        let rewrite = self.rewrite.unwrap_or_default();
+        let timeouts = self.timeouts.unwrap_or_default();
         let timeout = |field: &str, text: Option<Text>| {
             text.map(|text| policy::duration::parse(&text.0))
                 .transpose()

@@ -113,7 +113,8 @@ impl Children {
     fn scan(&mut self, id: ProcessId, table: &ProcessTable, now: Instant) {
         let members = self.members(id, table);
         let Some(child) = self.by_id.get_mut(&id) else { return };
-        let (main, group) = (child.main, child.group);
+        let main = child.main;
+        let group = child.group;
         let Some(stop) = &mut child.stop else { return };
         // Signals come before giving up, since a guard that was stalled may not have sent any yet.
         for entry in &members {

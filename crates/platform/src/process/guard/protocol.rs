@@ -150,12 +150,14 @@ impl Event {
     /// Returns `None` for a malformed event.
     pub(super) fn decode(bytes: &[u8]) -> Option<Event> {
         let mut from = Reader(bytes);
-        let (kind, id) = (from.number()?, from.number()?);
+        let kind = from.number()?;
+        let id = from.number()?;
         match kind {
             0 => Some(Event::Started(id, from.short()?)),
             1 => Some(Event::Failed(id, String::from_utf8_lossy(&from.text()?).into_owned())),
             2 => {
-                let (kind, value) = (from.number()?, from.short()?.cast_signed());
+                let kind = from.number()?;
+                let value = from.short()?.cast_signed();
                 let exit = match kind {
                     0 => Exit::Code(value),
                     1 => Exit::Signal(value),

@@ -156,7 +156,8 @@ async fn run_sidecars(mut requests: mpsc::Receiver<SeatRequest>, log: Log) {
     while let Some(SeatRequest { app, reply, .. }) = requests.recv().await {
         let shutdown = CancellationToken::new();
         let (closed, ended) = oneshot::channel();
-        let (token, log) = (shutdown.clone(), Arc::clone(&log));
+        let token = shutdown.clone();
+        let log = Arc::clone(&log);
         log.lock().unwrap().push(format!("sidecar: {} opened", app.port()));
         tokio::spawn(async move {
             token.cancelled().await;

@@ -142,7 +142,8 @@ struct GivenRoots {
 
 impl GivenRoots {
     fn new(certificates: Vec<CertificateDer<'static>>) -> Result<GivenRoots, VerifierBuilderError> {
-        let (roots, provider) = (roots(certificates.clone()), ring::default_provider());
+        let roots = roots(certificates.clone());
+        let provider = ring::default_provider();
         let standard = WebPkiServerVerifier::builder_with_provider(roots.into(), provider.into()).build();
         Ok(GivenRoots { certificates, standard: standard? })
     }

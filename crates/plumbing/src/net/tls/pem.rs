@@ -111,7 +111,8 @@ mod tests {
     #[test]
     fn an_error_names_its_cause() {
         let [own, other] = [(); 2].map(|()| rcgen::generate_simple_self_signed(["a.example".to_owned()]).unwrap());
-        let (chain, key) = (own.cert.pem(), own.signing_key.serialize_pem());
+        let chain = own.cert.pem();
+        let key = own.signing_key.serialize_pem();
         let section = |label: &str, body: &str| format!("-----BEGIN {label}-----\n{body}\n-----END {label}-----\n");
         let legacy = section("EC PRIVATE KEY", "Proc-Type: 4,ENCRYPTED\nDEK-Info: AES-128-CBC,00\n\nAAAA");
         let error = |chain: &[u8], key: &[u8]| certified_key(chain, key).unwrap_err();

@@ -23,7 +23,8 @@ struct Made {
 
 fn made() -> Made {
     let rcgen::CertifiedKey { cert, signing_key } = rcgen::generate_simple_self_signed([NAME.to_owned()]).unwrap();
-    let (certificate, key) = (pem("CERTIFICATE", cert.der()), pem("PRIVATE KEY", &signing_key.serialize_der()));
+    let certificate = pem("CERTIFICATE", cert.der());
+    let key = pem("PRIVATE KEY", &signing_key.serialize_der());
     Made { der: cert.der().clone(), certificate, key }
 }
 
@@ -122,7 +123,8 @@ async fn version_and_protocol_are_agreed_on_as_settings_allow() {
     let refused = shake(&newest, &old).await.unwrap_err();
     assert!(refused.to_string().contains("ProtocolVersion"), "{refused}");
     let suite = "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384".to_owned();
-    let (min, cipher_suites) = (Version::Tls12, vec![suite]);
+    let min = Version::Tls12;
+    let cipher_suites = vec![suite];
     let both = Acceptor::new(&Settings { min, cipher_suites, curves: vec!["P-256".to_owned()], ..settings.clone() });
     let both = both.unwrap();
     assert_eq!(shake(&both, &old).await.unwrap().0, Some(ProtocolVersion::TLSv1_2));
@@ -134,7 +136,8 @@ async fn version_and_protocol_are_agreed_on_as_settings_allow() {
 
 #[tokio::test]
 async fn invalid_files_are_reported_at_startup() {
-    let (one, other) = (made(), made());
+    let one = made();
+    let other = made();
     let (folder, settings) = mounted(&Made { key: other.key.clone(), ..made() });
     let fault = |settings: &Settings| Acceptor::new(settings).map(drop).unwrap_err();
     assert!(fault(&settings).contains("do not make a pair"), "{}", fault(&settings));
@@ -152,7 +155,8 @@ async fn invalid_files_are_reported_at_startup() {
 /// which is swapped.
 #[tokio::test]
 async fn a_folder_that_is_swapped_is_noticed_by_the_next_client() {
-    let (one, other) = (made(), made());
+    let one = made();
+    let other = made();
     let folder = TempDir::new().unwrap();
     let at = |name: &str| folder.path().join(name);
     for (version, made) in [("..1", &one), ("..2", &other)] {
@@ -173,7 +177,8 @@ async fn a_folder_that_is_swapped_is_noticed_by_the_next_client() {
 
 #[tokio::test]
 async fn a_broken_pair_leaves_the_old_one_and_is_reported_once() {
-    let (one, other) = (made(), made());
+    let one = made();
+    let other = made();
     let (folder, settings) = mounted(&one);
     let acceptor = Acceptor::new(&settings).unwrap();
     let look = || acceptor.shared.current.as_ref().unwrap().look();
@@ -237,10 +242,13 @@ async fn a_silent_client_is_cut_off_and_gives_its_place_back() {
         ours.push(our_end);
     }
     let mut accept = |acceptor: &Acceptor| {
-        let (acceptor, our_end, wheel) = (acceptor.clone(), ours.remove(0), wheel.clone());
+        let acceptor = acceptor.clone();
+        let our_end = ours.remove(0);
+        let wheel = wheel.clone();
         tokio::spawn(async move { acceptor.accept(our_end, &wheel).await.map(drop).unwrap_err().kind() })
     };
-    let (first, second) = (accept(&acceptor), accept(&acceptor));
+    let first = accept(&acceptor);
+    let second = accept(&acceptor);
     while acceptor.under_way() < 2 {
         tokio::task::yield_now().await;
     }

@@ -55,7 +55,8 @@ impl UpstreamTls {
     pub(crate) async fn connect(&self, stream: TcpStream) -> Result<Socket, String> {
         let connector = self.roots.0.read().clone().ok_or("no certificate authority is known")?;
         let name = |text: &str| ServerName::try_from(text.to_owned()).map_err(|error| format!("{text}: {error}"));
-        let (server_name, identity) = (name(self.server_name)?, name(&self.identity)?);
+        let server_name = name(self.server_name)?;
+        let identity = name(&self.identity)?;
         let stream = connector.connect(server_name, stream).await.map_err(|error| error.to_string())?;
         let leaf = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).ok_or("no certificate")?;
         ParsedCertificate::try_from(leaf)

@@ -12,10 +12,12 @@ pub fn read(env: &mut Env, prefix: &str, folder: &Path, compat: Compat) -> Setti
     tls.min = env.own(&name("MIN_VERSION"), version).unwrap_or(tls.min);
     tls.max = env.own(&name("MAX_VERSION"), version).unwrap_or(tls.max);
     if tls.max < tls.min {
-        let (max, min) = (name("MAX_VERSION"), name("MIN_VERSION"));
+        let max = name("MAX_VERSION");
+        let min = name("MIN_VERSION");
         env.fault(format!("{max}: is below the minimum, which is 1.3 unless {min} says otherwise"));
     }
-    let (suites, curves) = (name("CIPHER_SUITES"), name("CURVE_PREFERENCES"));
+    let suites = name("CIPHER_SUITES");
+    let curves = name("CURVE_PREFERENCES");
     tls.cipher_suites = list(env, &suites);
     tls.curves = list(env, &curves);
     if let Err(fault) = names::suites(&tls.cipher_suites, tls.min, tls.max) {

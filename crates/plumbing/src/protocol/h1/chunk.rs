@@ -180,8 +180,11 @@ mod tests {
 
     /// Decodes input that comes in pieces of `step` bytes.
     fn decode(input: &[u8], step: usize) -> Result<(Vec<u8>, HeaderMap, usize), String> {
-        let (mut chunked, mut buffer) = (Chunked::Size, BytesMut::new());
-        let (mut data, mut trailers, mut fed) = (Vec::new(), HeaderMap::new(), 0);
+        let mut chunked = Chunked::Size;
+        let mut buffer = BytesMut::new();
+        let mut data = Vec::new();
+        let mut trailers = HeaderMap::new();
+        let mut fed = 0;
         loop {
             match chunked.decode(&mut buffer)? {
                 Piece::Data(bytes) => data.extend_from_slice(&bytes),
@@ -264,7 +267,8 @@ mod tests {
 
     #[test]
     fn the_last_data_is_known_to_be_the_last_when_the_end_is_here() {
-        let (mut chunked, mut buffer) = (Chunked::Size, BytesMut::from(&b"2\r\nok\r\n0\r\n\r\n"[..]));
+        let mut chunked = Chunked::Size;
+        let mut buffer = BytesMut::from(&b"2\r\nok\r\n0\r\n\r\n"[..]);
         assert!(matches!(chunked.decode(&mut buffer), Ok(Piece::Data(_))));
         assert!(matches!(chunked, Chunked::Done));
     }

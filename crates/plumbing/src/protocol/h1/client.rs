@@ -54,8 +54,11 @@ where
     }
 
     pub(crate) fn over(socket: Socket) -> Connection<B> {
-        let (inbox, out) = (Inbox::default(), Outbox::default());
-        let (blocked, feed, hold) = (None, None, Hold::No);
+        let inbox = Inbox::default();
+        let out = Outbox::default();
+        let blocked = None;
+        let feed = None;
+        let hold = Hold::No;
         Connection(Box::new(Wire { socket, inbox, out, write_failed: false, spent: false, blocked, feed, hold }))
     }
 

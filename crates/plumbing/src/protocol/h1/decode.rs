@@ -55,7 +55,8 @@ impl Decoder {
             Decoder::Length(left) => *left <= ahead.len() as u64,
             Decoder::UntilClose => true,
             Decoder::Chunked(chunked) => {
-                let (mut chunked, mut ahead) = (chunked.clone(), BytesMut::from(ahead));
+                let mut chunked = chunked.clone();
+                let mut ahead = BytesMut::from(ahead);
                 loop {
                     match chunked.decode(&mut ahead) {
                         Ok(Piece::Data(_)) => {}

@@ -63,7 +63,8 @@ impl Encoder {
 
 pub(super) fn size_line(size: usize, out: &mut Outbox) {
     let mut line = [0; 18];
-    let (mut at, mut left) = (16, size);
+    let mut at = 16;
+    let mut left = size;
     loop {
         at -= 1;
         line[at] = b"0123456789abcdef"[left & 15];
@@ -103,7 +104,9 @@ pub(super) fn field(name: &str, value: &[u8], out: &mut Vec<u8>) {
 }
 
 pub(super) fn number(value: u64, out: &mut Vec<u8>) {
-    let (mut digits, mut at, mut left) = ([0; 20], 20, value);
+    let mut digits = [0; 20];
+    let mut at = 20;
+    let mut left = value;
     loop {
         at -= 1;
         digits[at] = b'0' + (left % 10) as u8;

@@ -287,7 +287,8 @@ pub(super) async fn after<G>(link: &Link, conditions: &Conditions<'_, G>, keep_a
     let (complete, ended, more, reader) = {
         let mut state = link.state();
         let reader = state.finish();
-        let (complete, ended) = (state.decoder.is_done(), state.inbox.ended);
+        let complete = state.decoder.is_done();
+        let ended = state.inbox.ended;
         let more = !(complete && keep_alive && !ended) && state.has_more();
         (complete, ended, more, reader)
     };

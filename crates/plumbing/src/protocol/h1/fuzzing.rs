@@ -75,7 +75,9 @@ pub fn read_answer(pieces: &[&[u8]], method: &Method) -> Read {
         let Some(head) = head else { return Ok(None) };
         let reply::Head { status, fields, decoder, keep_alive, upgrade } = head;
         let length = length(&decoder);
-        let (method, target, version) = (method.clone(), Uri::default(), Version::HTTP_11);
+        let method = method.clone();
+        let target = Uri::default();
+        let version = Version::HTTP_11;
         Ok(Some((Head { method, target, status, version, fields, length, keep_alive, upgrade }, decoder)))
     })
 }

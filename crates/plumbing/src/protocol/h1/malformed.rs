@@ -65,7 +65,9 @@ pub(super) fn no_memory(head_only: bool) -> Vec<u8> {
 fn encode(status: StatusCode, reason: Reason, text: &str, head_only: bool) -> Vec<u8> {
     let plain = if text.is_empty() { "" } else { "Content-Type: text/plain; charset=utf-8\r\n" };
     let retry = if status == StatusCode::SERVICE_UNAVAILABLE { "Retry-After: 1\r\n" } else { "" };
-    let (name, length, body) = (headers::REASON, text.len(), if head_only { "" } else { text });
+    let name = headers::REASON;
+    let length = text.len();
+    let body = if head_only { "" } else { text };
     format!(
         "HTTP/1.1 {} {}\r\n{plain}{name}: {reason}\r\n{retry}Content-Length: {length}\r\nConnection: close\r\n\r\n{body}",
         status.as_str(),

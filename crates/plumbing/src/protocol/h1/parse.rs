@@ -180,8 +180,10 @@ fn spans_within<'i>(
         if part.is_empty() { (0, 0) } else { (start as u32, (start + part.len()) as u32) }
     };
     table.fill(fields.iter().map(|field| (span(field.name.as_bytes()), span(field.value))));
-    let (first, second) = (first.unwrap_or(""), second.unwrap_or(""));
-    let (first, second) = (span(first.as_bytes()), span(second.as_bytes()));
+    let first = first.unwrap_or("");
+    let second = second.unwrap_or("");
+    let first = span(first.as_bytes());
+    let second = span(second.as_bytes());
     Ok(Some(Spans { length, first, second, minor_version: version.unwrap_or(1) }))
 }
 
@@ -198,6 +200,7 @@ fn build(head: &Bytes, spans: &Spans, table: &Table) -> Result<Raw, ParseError> 
             fields.try_append(name, value).map_err(|_| ParseError::TooManyFields)?;
         }
     }
-    let (first, second) = (slice(spans.first), slice(spans.second));
+    let first = slice(spans.first);
+    let second = slice(spans.second);
     Ok(Raw { first, second, minor_version: spans.minor_version, fields, framing })
 }

@@ -55,7 +55,9 @@ pub(super) fn head(
         Err(ParseError::TooManyFields) => return Err(TOO_MANY_FIELDS),
     };
     let status = StatusCode::from_bytes(&raw.first).map_err(|_| "malformed HTTP status code")?;
-    let (mut fields, framing, modern) = (raw.fields, raw.framing, raw.minor_version == 1);
+    let mut fields = raw.fields;
+    let framing = raw.framing;
+    let modern = raw.minor_version == 1;
     let connect = *method == Method::CONNECT && status.is_success();
     let upgrade = status == StatusCode::SWITCHING_PROTOCOLS || connect;
     let mut keep_alive = if modern { !framing.close } else { framing.keep_alive && !framing.close };
@@ -87,7 +89,8 @@ mod tests {
     fn parse(input: &str, method: Method) -> Result<(Head, usize), &'static str> {
         let mut whole: Option<Result<(Head, usize), &str>> = None;
         for step in [input.len(), 1, 2, 7] {
-            let (mut buffer, mut scan) = (BytesMut::new(), Scan::default());
+            let mut buffer = BytesMut::new();
+            let mut scan = Scan::default();
             let mut got = Err("more");
             for piece in input.as_bytes().chunks(step) {
                 buffer.extend_from_slice(piece);

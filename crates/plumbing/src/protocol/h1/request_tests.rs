@@ -2,7 +2,8 @@ use super::*;
 
 /// Parses input in pieces of `step` bytes, and also returns the leftover bytes.
 fn parse(input: &[u8], step: usize) -> Result<(Head, Vec<u8>), Malformed> {
-    let (mut buffer, mut scan) = (BytesMut::new(), Scan::default());
+    let mut buffer = BytesMut::new();
+    let mut scan = Scan::default();
     let mut pieces = input.chunks(step);
     loop {
         if let Some(head) = head(&mut buffer, &mut scan, 1 << 20)? {
@@ -215,10 +216,12 @@ fn random_bytes_never_panic_and_mutated_heads_never_yield_two_requests() {
                 _ => input.truncate(at.max(1)),
             }
         }
-        let (mut buffer, mut scan) = (BytesMut::from(&input[..]), Scan::default());
+        let mut buffer = BytesMut::from(&input[..]);
+        let mut scan = Scan::default();
         let once = head(&mut buffer, &mut scan, 1 << 20).map(|head| head.as_ref().map(show));
         // Split input gives the same outcome, except for errors that only the whole head reveals.
-        let (mut buffer, mut scan) = (BytesMut::new(), Scan::default());
+        let mut buffer = BytesMut::new();
+        let mut scan = Scan::default();
         let mut pieces = Ok(None);
         for byte in &input {
             buffer.extend_from_slice(&[*byte]);

@@ -84,7 +84,8 @@ pub(super) fn write(
     exact: Option<u64>,
     out: &mut Vec<u8>,
 ) {
-    let (status, fields) = (parts.status, &parts.headers);
+    let status = parts.status;
+    let fields = &parts.headers;
     out.extend_from_slice(if traits.version == Version::HTTP_10 { b"HTTP/1.0 " } else { b"HTTP/1.1 " });
     out.extend_from_slice(status.as_str().as_bytes());
     out.push(b' ');

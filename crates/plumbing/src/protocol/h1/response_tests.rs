@@ -18,7 +18,8 @@ fn responses_are_framed_as_method_status_and_version_demand() {
         let response = Response::builder().status(status);
         fields.iter().fold(response, |response, (name, value)| response.header(*name, *value)).body(()).unwrap()
     };
-    let (new, old) = (Version::HTTP_11, Version::HTTP_10);
+    let new = Version::HTTP_11;
+    let old = Version::HTTP_10;
     for (method, version, alive, response, exact, shown) in [
         (Method::GET, new, true, of(200, &[]), Some(2), "HTTP/1.1 200 OK|Content-Length: 2 Length(2) true"),
         (

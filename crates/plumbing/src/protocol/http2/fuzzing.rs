@@ -120,8 +120,10 @@ pub fn check_hpack(blocks: &[&[u8]], step: usize) {
         (decoder.read(block, &mut |line, _| lines.push(line)).is_ok(), lines)
     };
     let dynamic_table: Vec<u8> = (0xbe..0xff).collect();
-    let (mut decoder, mut discarding) = (Decoder::new(), Decoder::new());
-    let (mut encoder, mut next_hop) = (Encoder::new(), Decoder::new());
+    let mut decoder = Decoder::new();
+    let mut discarding = Decoder::new();
+    let mut encoder = Encoder::new();
+    let mut next_hop = Decoder::new();
     for block in blocks {
         let mut discard = Discard::default();
         let discarded = block.chunks(step).try_for_each(|fragment| discard.feed(&mut discarding, fragment));

@@ -43,7 +43,8 @@ struct Seen {
 
 /// Removes connection-specific headers, in one pass when there are none.
 fn look(fields: &mut HeaderMap, to_server: bool) -> Seen {
-    let (mut seen, mut wrong) = (Seen::default(), false);
+    let mut seen = Seen::default();
+    let mut wrong = false;
     for name in fields.keys() {
         match name.as_str() {
             "content-length" => seen.length = true,

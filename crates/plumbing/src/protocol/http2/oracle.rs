@@ -141,7 +141,8 @@ async fn an_h2_client_gets_its_request_echoed() {
             let sender = sender.clone();
             let leaves = draw.u8(..) < 30;
             calls.spawn(async move {
-                let (method, uri) = (request.method().clone(), request.uri().to_string());
+                let method = request.method().clone();
+                let uri = request.uri().to_string();
                 let bare = message.body.is_empty() && message.trailers.is_empty();
                 let (answer, stream) = sender.ready().await.unwrap().send_request(request, bare).unwrap();
                 if leaves {
@@ -214,7 +215,8 @@ async fn an_h2_server_echoes_our_clients_requests() {
         let driving = tokio::spawn(async move { poll_fn(|cx| driver.poll(cx)).await });
         let mut calls = JoinSet::new();
         for number in 0..150 {
-            let (message, link) = (Message::draw(&mut draw), link.clone());
+            let message = Message::draw(&mut draw);
+            let link = link.clone();
             let leaves = draw.u8(..) < 30;
             calls.spawn(async move {
                 let mut request = Request::new(());

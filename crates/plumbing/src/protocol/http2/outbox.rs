@@ -61,7 +61,8 @@ impl Outbox {
 
     /// The first pieces, in order. Returns how many.
     pub(super) fn slices<'b>(&'b self, slices: &mut [IoSlice<'b>; SLICES]) -> usize {
-        let (mut at, mut count) = (self.start, 0);
+        let mut at = self.start;
+        let mut count = 0;
         for (until, piece) in &self.large {
             if *until > at {
                 if count == SLICES {
@@ -144,7 +145,9 @@ mod tests {
     fn all_comes_out_in_order_however_little_is_written_at_a_time() {
         let mut draw = fastrand::Rng::with_seed(3);
         for _ in 0..300 {
-            let (mut outbox, mut all, mut got) = (Outbox::default(), Vec::new(), Vec::new());
+            let mut outbox = Outbox::default();
+            let mut all = Vec::new();
+            let mut got = Vec::new();
             for _ in 0..draw.usize(1..80) {
                 let length = *draw.choice(&[0, 1, 9, 500, COPIED_BYTES_MAX + 1, 9000]).unwrap();
                 let piece: Vec<u8> = (0..length).map(|_| draw.u8(..)).collect();

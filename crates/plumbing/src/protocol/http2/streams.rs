@@ -334,9 +334,11 @@ mod tests {
 
     #[test]
     fn the_task_is_woken_once_and_not_while_it_is_polling() {
-        let (woken, ready_queue) = (Arc::<Woken>::default(), Arc::<ReadyQueue>::default());
+        let woken = Arc::<Woken>::default();
+        let ready_queue = Arc::<ReadyQueue>::default();
         let count = || woken.0.load(Ordering::Relaxed);
-        let (task, mut woken) = (Waker::from(woken.clone()), Vec::new());
+        let task = Waker::from(woken.clone());
+        let mut woken = Vec::new();
         ready_queue.begin_turn(&task);
         ready_queue.ring(1);
         ready_queue.take(&mut woken);
@@ -369,7 +371,8 @@ mod tests {
             let caller = Downstream::anybody();
             let begin = |request: Request<Incoming>| {
                 inside.fetch_add(1, Ordering::SeqCst);
-                let (here, go) = (Inside(inside.clone()), go.clone());
+                let here = Inside(inside.clone());
+                let go = go.clone();
                 let answer = async move {
                     let _here = here;
                     if request.uri().path() == "/wait" {
@@ -389,7 +392,8 @@ mod tests {
 
     #[tokio::test]
     async fn each_stream_responds_when_its_handler_is_ready_and_is_dropped_on_reset() {
-        let (go, inside) = (Arc::<Notify>::default(), Arc::<AtomicUsize>::default());
+        let go = Arc::<Notify>::default();
+        let inside = Arc::<AtomicUsize>::default();
         let (sender, connection) = h2::client::handshake(server(go.clone(), inside.clone()).await).await.unwrap();
         tokio::spawn(connection);
         let is_inside = async |count: usize| {

@@ -180,7 +180,8 @@ mod tests {
 
     /// A sequence of frames, and their boundaries.
     fn stream() -> (Vec<u8>, Vec<usize>) {
-        let (mut bytes, mut ends) = (Vec::new(), vec![0]);
+        let mut bytes = Vec::new();
+        let mut ends = vec![0];
         for _ in 0..fastrand::usize(1..12) {
             // Any but close.
             let opcode = [0, TEXT, 2, 9, 10][fastrand::usize(..5)];
@@ -208,7 +209,8 @@ mod tests {
         for seed in 0..200 {
             fastrand::seed(seed);
             let (bytes, ends) = stream();
-            let (mut frames, mut at) = (Frames::new(), 0);
+            let mut frames = Frames::new();
+            let mut at = 0;
             for piece in cut(&bytes) {
                 frames.pass(piece);
                 at += piece.len();
@@ -288,7 +290,8 @@ mod tests {
             fastrand::seed(seed);
             let length = fastrand::usize(0..400);
             let bytes: Vec<u8> = std::iter::repeat_with(|| fastrand::u8(..)).take(length).collect();
-            let (mut whole, mut pieces) = (Frames::new(), Frames::new());
+            let mut whole = Frames::new();
+            let mut pieces = Frames::new();
             whole.pass(&bytes);
             cut(&bytes).into_iter().for_each(|piece| pieces.pass(piece));
             assert_eq!(format!("{whole:?}"), format!("{pieces:?}"), "seed {seed}");

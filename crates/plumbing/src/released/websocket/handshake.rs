@@ -111,7 +111,8 @@ mod tests {
 
     #[test]
     fn keys_differ_and_have_sixteen_bytes() {
-        let (one, other) = (new_key().unwrap(), new_key().unwrap());
+        let one = new_key().unwrap();
+        let other = new_key().unwrap();
         assert!(one != other && STANDARD.decode(one).unwrap().len() == 16);
     }
 }

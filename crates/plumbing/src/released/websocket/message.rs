@@ -200,7 +200,8 @@ mod tests {
 
     #[test]
     fn masks_differ() {
-        let (writer, mut out) = (Writer::default(), Vec::new());
+        let writer = Writer::default();
+        let mut out = Vec::new();
         writer.put(&mut out, Kind::Ping, b"");
         writer.put(&mut out, Kind::Ping, b"");
         assert!(out.len() == 12 && out[..6] != out[6..]);
@@ -208,7 +209,8 @@ mod tests {
 
     /// All frames in `bytes`, fed in pieces of `chunk`.
     fn heard(bytes: &[u8], chunk: usize) -> Result<Vec<Said>, Broken> {
-        let (mut reader, mut said) = (Reader::default(), Vec::new());
+        let mut reader = Reader::default();
+        let mut said = Vec::new();
         for bytes in bytes.chunks(chunk) {
             reader.feed(bytes);
             while let Some(one) = reader.said()? {

@@ -207,7 +207,8 @@ mod tests {
     }
 
     fn heard(bytes: &[u8], chunk: usize, most: usize) -> Result<Vec<Heard>, Broken> {
-        let (mut reader, mut all) = (Reader::new(most), Vec::new());
+        let mut reader = Reader::new(most);
+        let mut all = Vec::new();
         for bytes in bytes.chunks(chunk) {
             reader.buffer().extend_from_slice(bytes);
             while let Some(one) = reader.heard()? {

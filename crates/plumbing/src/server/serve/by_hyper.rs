@@ -67,7 +67,8 @@ enum Begun {
 
 /// Reads until it is clear which version a client speaks.
 async fn begin(mut socket: Socket, late: Sleep) -> Option<Begun> {
-    let (mut read, mut late) = (BytesMut::new(), pin!(late));
+    let mut read = BytesMut::new();
+    let mut late = pin!(late);
     loop {
         if !H2_PREFACE.starts_with(&read[..read.len().min(H2_PREFACE.len())]) {
             return Some(Begun::Http1(Upgraded::new(socket, read.freeze())));

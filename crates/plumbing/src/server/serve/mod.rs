@@ -515,7 +515,8 @@ impl<S: Service> Requests<'_, S> {
         if self.downstream.worker.http1() == crate::config::http1::Http1::Hyper {
             let Served { settings, shutdown, .. } = self.port;
             let answer = |request| self.answer(request);
-            let (wheel, peer) = (self.downstream.worker.wheel(), self.downstream.peer);
+            let wheel = self.downstream.worker.wheel();
+            let peer = self.downstream.peer;
             let http1 = by_hyper::serve(socket, settings, wheel, shutdown, peer, &answer);
             return Box::pin(http1).await.map_or(Next::None, Next::Http2);
         }

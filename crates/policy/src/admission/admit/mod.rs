@@ -492,7 +492,8 @@ impl Admission {
             let Some(key) = self.queue.pop_front(&mut self.waiters) else { return };
             let Some(waiter) = self.waiters.get_mut(key) else { return };
             waiter.outcome = Outcome::Granted(pod);
-            let (seq, since) = (waiter.seq, waiter.since);
+            let seq = waiter.seq;
+            let since = waiter.since;
             self.take(pod, seq, since);
             woken.push(Ticket(key));
         }

@@ -36,7 +36,8 @@ fn with_pods(capacities: &[Option<u32>]) -> (Admission, Vec<PodKey>) {
 fn a_freed_slot_goes_to_the_oldest_waiter_and_no_newcomer_overtakes() {
     let (mut state, _) = with_pods(&[Some(1)]);
     let slot = go(state.ask(NOW, 0));
-    let (first, second) = (wait(state.ask(NOW, 0)), wait(state.ask(NOW, 0)));
+    let first = wait(state.ask(NOW, 0));
+    let second = wait(state.ask(NOW, 0));
     let mut woken = Vec::new();
     state.release(slot, &mut woken);
     assert_eq!(woken, [first]);
@@ -55,7 +56,8 @@ fn a_freed_slot_goes_to_the_oldest_waiter_and_no_newcomer_overtakes() {
 fn a_waiter_that_leaves_after_being_granted_passes_its_slot_on() {
     let (mut state, _) = with_pods(&[Some(1)]);
     let slot = go(state.ask(NOW, 0));
-    let (first, second) = (wait(state.ask(NOW, 0)), wait(state.ask(NOW, 0)));
+    let first = wait(state.ask(NOW, 0));
+    let second = wait(state.ask(NOW, 0));
     let mut woken = Vec::new();
     state.release(slot, &mut woken);
     woken.clear();
@@ -124,7 +126,8 @@ fn a_request_handed_back_finds_its_old_place_and_not_the_suspended_pod() {
 #[test]
 fn a_pod_filled_by_other_activators_gets_only_its_reported_share() {
     let (mut state, pods) = with_pods(&[Some(3)]);
-    let (one, two) = (go(state.ask(NOW, 0)), go(state.ask(NOW, 0)));
+    let one = go(state.ask(NOW, 0));
+    let two = go(state.ask(NOW, 0));
     let mut woken = Vec::new();
     // The pod accepted only one of the two.
     state.note_full(pods[0]);
@@ -153,7 +156,8 @@ fn a_pod_filled_by_other_activators_gets_only_its_reported_share() {
 #[test]
 fn a_removed_pod_is_dropped_with_its_last_request() {
     let (mut state, pods) = with_pods(&[Some(2)]);
-    let (one, two) = (go(state.ask(NOW, 0)), go(state.ask(NOW, 0)));
+    let one = go(state.ask(NOW, 0));
+    let two = go(state.ask(NOW, 0));
     let ticket = wait(state.ask(NOW, 0));
     assert!(!state.remove_pod(pods[0]));
     assert!(!state.release(one, &mut Vec::new()));
@@ -167,7 +171,8 @@ fn a_removed_pod_is_dropped_with_its_last_request() {
 #[test]
 fn a_restored_pod_keeps_its_requests() {
     let (mut state, pods) = with_pods(&[Some(2)]);
-    let (one, two) = (go(state.ask(NOW, 0)), go(state.ask(NOW, 0)));
+    let one = go(state.ask(NOW, 0));
+    let two = go(state.ask(NOW, 0));
     let first = wait(state.ask(NOW, 0));
     state.suspend_pod(pods[0]);
     let mut woken = Vec::new();
@@ -205,7 +210,8 @@ fn a_removed_pod_is_dropped_when_its_last_slot_is_abandoned() {
 #[test]
 fn a_removed_pod_is_dropped_when_its_last_request_is_handed_back() {
     let (mut state, pods) = with_pods(&[Some(2)]);
-    let (one, two) = (go(state.ask(NOW, 0)), go(state.ask(NOW, 0)));
+    let one = go(state.ask(NOW, 0));
+    let two = go(state.ask(NOW, 0));
     assert!(!state.remove_pod(pods[0]));
     state.hand_back(one, &mut Vec::new());
     assert!(state.holds(pods[0]));
@@ -217,7 +223,8 @@ fn a_removed_pod_is_dropped_when_its_last_request_is_handed_back() {
 fn requests_that_were_handed_back_wait_beyond_the_bounds() {
     let mut state = Admission::new(Bounds { waiting_max: 1, places_max: usize::MAX }, Rule::FirstFree);
     let pod = state.add_pod(Some(2), &mut Vec::new());
-    let (one, two) = (go(state.ask(NOW, 0)), go(state.ask(NOW, 0)));
+    let one = go(state.ask(NOW, 0));
+    let two = go(state.ask(NOW, 0));
     wait(state.ask(NOW, 0));
     state.suspend_pod(pod);
     state.hand_back(one, &mut Vec::new());

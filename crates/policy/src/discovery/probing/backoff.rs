@@ -30,7 +30,8 @@ mod tests {
 
     #[test]
     fn a_pod_is_probed_every_millisecond_at_first_and_the_total_rate_is_bounded() {
-        let (every, ms) = (Duration::from_millis(200), Duration::from_millis);
+        let every = Duration::from_millis(200);
+        let ms = Duration::from_millis;
         let of = |polled_for, polled| shared_step(ms(polled_for), polled, every);
         assert_eq!([of(0, 1), of(1999, 8), of(2000, 0), of(10_000, 1)], [1, 1, 10, 200].map(ms));
         assert_eq!([of(0, 9), of(0, 800), of(0, 100_000), of(2000, 80)], [2, 100, 200, 100].map(ms));

@@ -214,7 +214,8 @@ impl PerPod {
     }
 
     fn on_pod_result(&mut self, name: &Destination, id: ProbeId, result: Answer, now: Moment) {
-        let (by_cluster_ip, trust_probe) = (self.cluster_ip.in_use, self.settings.trust_probe);
+        let by_cluster_ip = self.cluster_ip.in_use;
+        let trust_probe = self.settings.trust_probe;
         let Some(pod) = self.pods.get_mut(name).filter(|pod| pod.open == Some(id)) else { return };
         (pod.open, pod.due, pod.last) = (None, None, Some(result));
         pod.healthy = result == Answer::Passed && (pod.ready || trust_probe);

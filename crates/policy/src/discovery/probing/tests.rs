@@ -83,7 +83,8 @@ fn strict_mode_updates_after_the_round_and_the_default_mode_at_once() {
     for compat in [Compat::Strict, Compat::Better] {
         let mut watch = watch(Settings::default(), compat);
         watch.endpoints(listed(&["a", "b"], &[]), ms(0));
-        let (first, second) = (watch.next_probe(ms(0)).unwrap(), watch.next_probe(ms(0)).unwrap());
+        let first = watch.next_probe(ms(0)).unwrap();
+        let second = watch.next_probe(ms(0)).unwrap();
         assert_eq!((&*first.to, &*second.to, watch.next_probe(ms(0))), ("a", "b", None));
         assert_eq!((first.deadline, watch.wake_at()), (ms(300), Some(ms(300))));
         watch.answered(first.id, Answer::Passed, ms(5));
@@ -272,7 +273,8 @@ fn all_pods_are_probed_before_leaving_the_cluster_ip() {
     let first = watch.next_probe(at).unwrap();
     watch.answered(first.id, Answer::Passed, at);
     assert_eq!(watch.update(), None);
-    let (second, third) = (watch.next_probe(at).unwrap(), watch.next_probe(at).unwrap());
+    let second = watch.next_probe(at).unwrap();
+    let third = watch.next_probe(at).unwrap();
     watch.endpoints(listed(&["a", "b"], &["c"]), at);
     watch.answered(second.id, Answer::Passed, at);
     assert_eq!(watch.update(), by_service(&["a", "b"]), "c is probed again");

@@ -156,7 +156,8 @@ impl Setting {
 
     /// The accepted values, in words.
     pub fn range_text(&self) -> String {
-        let (least, most) = (*self.range.start(), *self.range.end());
+        let least = *self.range.start();
+        let most = *self.range.end();
         match self.kind {
             Kind::Choice(words) => words.join(" or "),
             Kind::Duration if most < table::UNBOUNDED && most % 3600.0 == 0.0 => {

@@ -90,7 +90,8 @@ impl Given {
     /// The settings of a service, and all problems. An unusable value is replaced by the default, so
     /// that a bad edit need not take a running service down. A scale above the maximum is reported but kept.
     pub fn resolve(&self, name: &str, platform: Platform) -> (ServiceSpec, Vec<Problem>) {
-        let (mut spec, mut problems) = (ServiceSpec::blank(name), Vec::new());
+        let mut spec = ServiceSpec::blank(name);
+        let mut problems = Vec::new();
         for setting in ALL {
             let given = self.checked(setting, &mut problems);
             let value = given.or_else(|| setting.derived(&spec)).or_else(|| setting.fixed_default(platform));
@@ -101,7 +102,8 @@ impl Given {
         for (setting, bound) in pairs.into_iter().filter(|(setting, _)| counts_requests || **setting != TARGET) {
             let most = bound.of(&spec);
             if let Some(value) = self.get(setting).filter(|value| most.0 > 0.0 && value.0.min(UNBOUNDED) > most.0) {
-                let (message, is_tolerated) = (setting.text(value), *setting == ACTIVATION_SCALE);
+                let message = setting.text(value);
+                let is_tolerated = *setting == ACTIVATION_SCALE;
                 problems.push(Problem { setting, above: Some((bound, most)), message, is_tolerated });
             }
         }
@@ -133,7 +135,8 @@ pub fn change(old: &ServiceSpec, given: &Given) -> ServiceSpec {
 /// # Errors
 /// If the delay, or the delay and a window that the user chose, are already longer.
 pub fn sleep_after(spec: &mut ServiceSpec, time: Duration, window_is_chosen: bool) -> Result<(), String> {
-    let (windows, delay) = (&mut spec.windows, spec.scale.scale_down_delay);
+    let windows = &mut spec.windows;
+    let delay = spec.scale.scale_down_delay;
     let available = Duration::from_secs(time.saturating_sub(delay).as_secs());
     if available.is_zero() {
         return Err(format!("{time:?} is not longer than the scale-down delay of {delay:?}"));

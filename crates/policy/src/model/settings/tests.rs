@@ -43,7 +43,8 @@ fn a_bad_value_is_reported_and_replaced() {
     ] {
         let (spec, problems) = given(values).resolve("shop", Platform::Local);
         let [problem] = &problems[..] else { panic!("{values}: {problems:?}") };
-        let (said, value) = (problem.message(|bound| bound.name.into()), problem.setting.of(&spec));
+        let said = problem.message(|bound| bound.name.into());
+        let value = problem.setting.of(&spec);
         assert_eq!((&*said, problem.is_tolerated, &*problem.setting.text(value)), (message, is_tolerated, used));
     }
 }

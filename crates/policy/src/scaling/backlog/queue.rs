@@ -173,7 +173,8 @@ impl Queue<'_> {
 
     /// The case of a backlog that ready pods do not shrink, although they keep up with its arrivals.
     fn level_case(&self) -> Option<Case> {
-        let (seconds, second) = (self.seconds, self.second());
+        let seconds = self.seconds;
+        let second = self.second();
         let slots = seconds.slots(self.inputs.ready);
         let in_flight = seconds.reported(second);
         let duration = self.state.estimate.duration();

@@ -59,7 +59,8 @@ impl Seconds<'_> {
     pub(super) fn rate(&self, first: i64, second: i64) -> Rate {
         let [_, median, _] = self.last_three(second);
         let from = (first + BURST_SECONDS).max(second - BACK_MAX);
-        let (mut arrived, mut span) = (0.0, 0.0);
+        let mut arrived = 0.0;
+        let mut span = 0.0;
         for second in (from..second).rev().take_while(|second| self.get(Metric::Rps, *second).is_some()) {
             arrived += self.arrived(second);
             span += 1.0;

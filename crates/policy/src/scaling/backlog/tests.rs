@@ -98,7 +98,8 @@ fn a_restarted_autoscaler_sees_a_backlog_only_beyond_the_ready_pods() {
 
 #[test]
 fn absurd_loads_and_clock_steps_do_not_panic() {
-    let (spec, odd) = (ServiceSpec::named(""), [f64::NAN, f64::INFINITY, -1.0, 0.0, 1e308]);
+    let spec = ServiceSpec::named("");
+    let odd = [f64::NAN, f64::INFINITY, -1.0, 0.0, 1e308];
     for (in_flight, arrived) in odd.into_iter().flat_map(|first| odd.map(|second| (first, second))) {
         let mut backlog = Backlog::new(&spec.windows);
         let mut load = Collection::new(&spec.windows, crate::collect::Silence::Idle, Default::default());

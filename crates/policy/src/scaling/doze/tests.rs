@@ -24,18 +24,23 @@ fn spec(retention: u64, doze: u64) -> ServiceSpec {
 /// The seconds at which the order changes, with its pods and whether they doze. Pods follow orders at once.
 fn changes(spec: &ServiceSpec, activity: Activity, requests: &[i64], lost_at: i64) -> Vec<(i64, u32, bool)> {
     let compat = Compat::Better;
-    let (mut collection, mut backlog) =
-        (Collection::new(&spec.windows, Silence::Idle, compat), Backlog::new(&spec.windows));
-    let (mut memory, mut status) =
-        (Memory::new(&spec.scale, 1, second(0), compat), Status::initial(&spec.scale, compat));
-    let (mut zero, mut ready) = (ZeroState::restore(activity, Path::Activator, compat), 1);
+    let mut collection = Collection::new(&spec.windows, Silence::Idle, compat);
+    let mut backlog = Backlog::new(&spec.windows);
+    let mut memory = Memory::new(&spec.scale, 1, second(0), compat);
+    let mut status = Status::initial(&spec.scale, compat);
+    let mut zero = ZeroState::restore(activity, Path::Activator, compat);
+    let mut ready = 1;
     let mut changes = Vec::new();
     for at in 0..300 {
-        let (now, load) = (second(at), f64::from(requests.contains(&at)));
+        let now = second(at);
+        let load = f64::from(requests.contains(&at));
         collection.add(now, load, load);
         let present = if at == lost_at { 0 } else { ready };
         let inputs = ScaleInputs { ready: present, starting: 0, pods: present > 0, floor: None, in_path_for: None };
-        let (collection, backlog, memory, status) = (&mut collection, &mut backlog, &mut memory, &mut status);
+        let collection = &mut collection;
+        let backlog = &mut backlog;
+        let memory = &mut memory;
+        let status = &mut status;
         let state = ScalerState { collection, backlog, memory, status, zero: &mut zero };
         let verdict = evaluate(spec, &inputs, state, compat, now).verdict;
         ready = verdict.order.unwrap_or(ready);

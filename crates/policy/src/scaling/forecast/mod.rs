@@ -140,7 +140,8 @@ where
 /// The mean request latency in seconds, by Little's law over the stable window.
 fn latency(course: &Course<'_>, now: Moment) -> f64 {
     let sum = |metric| course.collection.windows_of(metric).0.seconds(now).into_iter().flatten().sum::<f64>();
-    let (concurrency, arrived) = (sum(Metric::Concurrency), sum(Metric::Rps));
+    let concurrency = sum(Metric::Concurrency);
+    let arrived = sum(Metric::Rps);
     let mean = concurrency / arrived;
     if mean.is_finite() && mean > 0.0 { mean } else { 1.0 }
 }

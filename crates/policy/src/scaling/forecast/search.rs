@@ -143,7 +143,8 @@ impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Search<'a, F> {
         if let Some(change) = self.changes(never.unwrap_or(0), within, direction) {
             return Some(Change { when: When::Any, seconds: change.0, pods: change.1 });
         }
-        let (mut does, mut does_not) = (always, never.unwrap_or(0));
+        let mut does = always;
+        let mut does_not = never.unwrap_or(0);
         for _ in 0..EDGES_MAX {
             while does.abs_diff(does_not) > 1 {
                 let middle = does.midpoint(does_not);

@@ -28,7 +28,8 @@ pub(super) fn load(step: u32) -> f64 {
 
 /// The highest step whose load is at most `wanted`.
 pub(super) fn step_of(wanted: f64) -> u32 {
-    let (mut low, mut high) = (0, steps());
+    let mut low = 0;
+    let mut high = steps();
     while low < high {
         let middle = (low + high).div_ceil(2);
         if load(middle) <= wanted { low = middle } else { high = middle - 1 }

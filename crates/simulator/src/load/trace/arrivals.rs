@@ -23,7 +23,8 @@ impl Arrivals {
         if self.counts.is_empty() {
             self.first = second;
         }
-        let (first, end) = (self.first.min(second), (self.first + self.counts.len() as i64).max(second + 1));
+        let first = self.first.min(second);
+        let end = (self.first + self.counts.len() as i64).max(second + 1);
         if end - first > SECONDS_MAX as i64 {
             let days = (end - first).unsigned_abs().div_ceil(86_400);
             return Err(Error::at(line, format!("with this row the requests span {days} days; the limit is 31")));

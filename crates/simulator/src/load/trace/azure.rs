@@ -19,7 +19,8 @@ pub(super) fn is_table(head: &str) -> bool {
 }
 
 pub(super) fn read(stream: Stream<'_>, services: &mut Services) -> Result<Profile, Error> {
-    let (mut minutes, mut functions) = (Vec::<f64>::new(), 0);
+    let mut minutes = Vec::<f64>::new();
+    let mut functions = 0;
     stream.lines(|line, text| {
         let mut cells = cells(text);
         let names: Vec<&str> = cells.by_ref().take(NAMES.len()).collect();

@@ -56,7 +56,8 @@ pub(super) fn is_log(head: &str) -> bool {
 }
 
 pub(super) fn read(stream: Stream<'_>, options: &Options, services: &mut Services) -> Result<Profile, Error> {
-    let (mut arrivals, mut skipped) = (Arrivals::default(), None);
+    let mut arrivals = Arrivals::default();
+    let mut skipped = None;
     // Many lines in a row have the same time.
     let mut last = (String::new(), None);
     stream.lines(|line, text| {

@@ -29,7 +29,8 @@ pub(super) struct Words(String);
 
 impl Words {
     pub(super) fn of(name: &str) -> Words {
-        let (mut words, mut previous) = (String::from(" "), ' ');
+        let mut words = String::from(" ");
+        let mut previous = ' ';
         // A series' labels say nothing of its unit.
         for c in name.split(['{', '}']).step_by(2).flat_map(|part| part.chars().chain([' '])) {
             if (!c.is_alphanumeric() || c.is_uppercase() && previous.is_lowercase()) && !words.ends_with(' ') {
@@ -49,7 +50,8 @@ impl Words {
 
 /// What a name suggests. `Err` if it shows that the values are something else, or have been scaled.
 pub(super) fn suggests(name: &str) -> Option<Result<Unit, ()>> {
-    let (words, metric) = (Words::of(name), name.split(['{', '[']).next().unwrap_or_default().trim());
+    let words = Words::of(name);
+    let metric = name.split(['{', '[']).next().unwrap_or_default().trim();
     let after_query = name.rsplit_once(')').filter(|_| words.has("rate,irate")).map_or("", |(_, rest)| rest);
     let is_scaled = name.contains('%') || name.contains('(') && (name.contains('*') || after_query.contains('/'));
     // A histogram of durations also counts its requests.
@@ -78,7 +80,8 @@ pub(super) fn unit(
     let subject = name.map_or_else(|| "the values".to_owned(), quote);
     let doubt = match (written, options.unit, suggested) {
         (Some(written), Some(set), _) if written.demand() != set.demand() => {
-            let (written, set) = (written.description(), set.description());
+            let written = written.description();
+            let set = set.description();
             return Err(Error::new(format!("the values are {written}, but load.unit says {set}")));
         }
         (Some(unit), ..) => return Ok(unit),
@@ -110,7 +113,9 @@ fn contradiction(unit: Unit, name: &str, rows: &[Row]) -> Option<&'static str> {
     let mut known: Vec<(i64, f64)> = rows.iter().filter_map(|row| Some((row.at, row.value?))).collect();
     known.sort_by_key(|(at, _)| *at);
     let count = |holds: fn(&f64, &f64) -> bool| known.windows(2).filter(|pair| holds(&pair[1].1, &pair[0].1)).count();
-    let (steps, rises, falls) = (known.len().saturating_sub(1), count(f64::gt), count(f64::lt));
+    let steps = known.len().saturating_sub(1);
+    let rises = count(f64::gt);
+    let falls = count(f64::lt);
     let is_large = known.iter().any(|(_, value)| *value > PLAIN_CPU_MAX);
     match unit {
         _ if unit.is_cumulative() && (rises <= falls || falls > 1 + steps / 10) => {

@@ -52,7 +52,8 @@ pub(super) fn read(stream: Stream<'_>, options: &Options, services: &mut Service
     }
     let rows = all.iter().map(rows).collect::<Result<Vec<_>, _>>()?;
     let longest = rows.iter().max_by_key(|rows| rows.len()).ok_or_else(|| Error::new("the result has no series"))?;
-    let (name, mut notes) = (metrics.first().copied(), Vec::new());
+    let name = metrics.first().copied();
+    let mut notes = Vec::new();
     let unit = names::unit(name, None, longest, &Options { fallback_unit: None, ..options.clone() }, &mut notes)?;
     let source =
         format!(" in {} series{}", all.len(), name.map(|name| format!(" of {}", quote(name))).unwrap_or_default());

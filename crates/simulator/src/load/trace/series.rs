@@ -58,7 +58,8 @@ pub(super) fn profile(
         }?;
     }
 
-    let (count, every) = (all.iter().map(Vec::len).sum::<usize>(), Duration::from_millis(interval.unsigned_abs()));
+    let count = all.iter().map(Vec::len).sum::<usize>();
+    let every = Duration::from_millis(interval.unsigned_abs());
     notes.insert(
         0,
         format!("Read {count} rows of {}{source}, one every {}.", unit.description(), text::duration(every)),
@@ -105,7 +106,8 @@ impl Seconds {
         if rate > VALUE_MAX {
             return Err(row.error(format!("the load is above {VALUE_MAX}")));
         }
-        let (from, to) = (row.at - self.origin, until - self.origin);
+        let from = row.at - self.origin;
+        let to = until - self.origin;
         for second in from / 1000..=(to - 1) / 1000 {
             let covered = to.min(second * 1000 + 1000) - from.max(second * 1000);
             self.values[second as usize] += rate * (covered as f64 / 1000.0);

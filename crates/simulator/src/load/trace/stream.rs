@@ -71,7 +71,8 @@ impl<'a> Stream<'a> {
 
     /// Calls `take` with the number and the text of each line that is not blank.
     pub(super) fn lines(mut self, mut take: impl FnMut(u64, &str) -> Result<(), Error>) -> Result<(), Error> {
-        let (mut bytes, mut number) = (Vec::new(), 0);
+        let mut bytes = Vec::new();
+        let mut number = 0;
         let is_classic_mac =
             self.reader.fill_buf().is_ok_and(|start| !start.contains(&b'\n') && start.contains(&b'\r'));
         let end = if is_classic_mac { b'\r' } else { b'\n' };

@@ -56,7 +56,8 @@ fn a_name_gives_the_unit() {
 
 #[test]
 fn an_ambiguous_column_is_an_error_that_names_the_flag() {
-    let (uneven, rising) = ([20, 60, 30, 10, 50, 20], [10, 20, 30, 40, 50, 60]);
+    let uneven = [20, 60, 30, 10, 50, 20];
+    let rising = [10, 20, 30, 40, 50, 60];
     let unclear = ["value", "load", "CPUUtilization", "cpu", "cpu %", "error rate", "requests per day", "User Count"];
     let derived = ["rate(requests_total[1m]) * 60", "increase(requests_total[5m])", "duration_ms", "requests_total"];
     let cases = unclear.into_iter().chain(derived).map(|name| (name, uneven));

@@ -71,7 +71,8 @@ fn step(text: &str) -> Option<(Step, &str)> {
     if let Some(rest) = text.strip_prefix('#') {
         return Some((Step::Length, rest));
     }
-    let (mut key, mut chars) = (String::new(), text.chars());
+    let mut key = String::new();
+    let mut chars = text.chars();
     while !chars.as_str().is_empty() && !chars.as_str().starts_with('.') {
         match chars.next()? {
             '\\' => key.push(chars.next()?),

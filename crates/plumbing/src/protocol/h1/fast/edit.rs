@@ -83,7 +83,8 @@ impl Rewritten {
 impl FastRequest {
     /// Names and values as they will go upstream, without the host.
     pub fn headers(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
-        let (head, mut start) = (&self.rewritten.head, self.rewritten.headers_start());
+        let head = &self.rewritten.head;
+        let mut start = self.rewritten.headers_start();
         std::iter::from_fn(move || {
             let (name, value, end) = header_at(head, start)?;
             start = end;

@@ -107,7 +107,8 @@ mod tests {
     fn a_truncated_head_is_incomplete() {
         let head = b"Host: a\r\nX-Empty:\r\nEtag: \"b c\"\r\n\r\n";
         let read = |input| {
-            let (mut lines, mut all) = (Lines::behind(input, 0), Vec::new());
+            let mut lines = Lines::behind(input, 0);
+            let mut all = Vec::new();
             while let Some(Line { name, value }) = lines.next()? {
                 all.push([name, value]);
             }

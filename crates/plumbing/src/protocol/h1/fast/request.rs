@@ -363,8 +363,10 @@ pub(in super::super) fn take(
 /// Returns the rewritten head, the original head's length and the body's length.
 fn read(input: &[u8], rules: &Rules) -> Option<(Box<Rewritten>, usize, usize)> {
     let (method, target, first) = first_line(input)?;
-    let (mut head, mut lines) = (Head::default(), Lines::behind(input, first));
-    let (mut passed_on, mut count) = ([[0_u16; 4]; FIELDS_USUAL], 0);
+    let mut head = Head::default();
+    let mut lines = Lines::behind(input, first);
+    let mut passed_on = [[0_u16; 4]; FIELDS_USUAL];
+    let mut count = 0;
     let head_bytes = loop {
         let from = lines.read;
         let line = lines.next().ok()?;
@@ -392,7 +394,8 @@ fn read(input: &[u8], rules: &Rules) -> Option<(Box<Rewritten>, usize, usize)> {
     for part in [method.as_str().as_bytes(), b" ", target, host.as_bytes()] {
         out.extend_from_slice(part);
     }
-    let (from, named) = (out.len() as u32, head.host?);
+    let from = out.len() as u32;
+    let named = head.host?;
     out.extend_from_slice(head.original_host.unwrap_or(named));
     let host = match head.original_host {
         None => Host::Within(from, out.len() as u32),
@@ -417,7 +420,8 @@ fn read(input: &[u8], rules: &Rules) -> Option<(Box<Rewritten>, usize, usize)> {
     if !to_pod {
         out.extend_from_slice(b"\r\n");
     }
-    let (proxied, offer) = (head.proxied.unwrap_or(false), head.offer);
+    let proxied = head.proxied.unwrap_or(false);
+    let offer = head.offer;
     let rewritten = Rewritten {
         method,
         head: out,

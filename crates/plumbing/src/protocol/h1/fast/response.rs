@@ -86,7 +86,10 @@ fn head(status: StatusCode, mut lines: Lines<'_>) -> Result<Head, Unparsed> {
     out.push(b' ');
     out.extend_from_slice(status.canonical_reason().unwrap_or("").as_bytes());
     out.extend_from_slice(b"\r\n");
-    let (mut keep_alive, mut kept_for, mut has_date, mut body) = (true, None, false, None);
+    let mut keep_alive = true;
+    let mut kept_for = None;
+    let mut has_date = false;
+    let mut body = None;
     while let Some(this) = lines.next()? {
         match field(this.name) {
             Field::Length if body.is_none() => {

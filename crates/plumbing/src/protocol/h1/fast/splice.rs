@@ -96,7 +96,8 @@ mod tests {
         if gone {
             client.shutdown(Shutdown::Both).unwrap();
         }
-        let (rest, mut got) = (piece.give(ours).unwrap(), Vec::new());
+        let rest = piece.give(ours).unwrap();
+        let mut got = Vec::new();
         client.read_to_end(&mut got).unwrap();
         (got, rest.concat())
     }

@@ -210,7 +210,8 @@ fn both_paths_send_the_same_request_to_the_app() {
         assert_eq!([&taken[..], &inbox.bytes].concat(), body.as_bytes());
         // Without a pooled connection, the request continues on the general path.
         let again = general_request::head(&mut BytesMut::from(said), &mut Scan::default(), 1 << 20).unwrap().unwrap();
-        let (length, mut out) = (again.decoder.hint().exact().unwrap(), Vec::new());
+        let length = again.decoder.hint().exact().unwrap();
+        let mut out = Vec::new();
         outgoing::write_head(&again.into_parts(), Encoder::Length(length), &mut out);
         assert_eq!(sorted(&out), sorted(said));
     }
@@ -222,7 +223,8 @@ fn both_paths_send_the_same_forwarding_headers() {
     let names =
         ["X-Forwarded-For", "x-forwarded-for", "X-Forwarded-Host", "x-forwarded-PROTO", "Forwarded", "X-Forwarded-By"];
     let values = ["1.2.3.4", "a,,b", ",", "0:0::1, [::1]:80", "https", "ex.com:8443", "a\"b\\c", "for=x", "", "\u{e4}"];
-    let (mut rng, trust) = (Rng::with_seed(17), Trust::everybody());
+    let mut rng = Rng::with_seed(17);
+    let trust = Trust::everybody();
     let mut plain = 0;
     for _ in 0..10_000 {
         let mut head = "GET / HTTP/1.1\r\nHost: a\r\n".to_owned();
@@ -255,7 +257,8 @@ async fn both_paths_send_the_same_request_to_each_pod() {
         let Some(rewritten) = request::take(&mut inbox, &rules, |_| {}) else { continue };
         plain += 1;
         let mut request = FastRequest::new(rewritten, link.clone(), 0, None);
-        let (named, host) = (request.named(), request.host());
+        let named = request.named();
+        let host = request.host();
         let named = (named.0.to_owned(), named.1.to_owned());
         let bare = crate::message::head::bare_host(host).into_owned();
         if rng.bool() {

@@ -40,7 +40,8 @@ impl Connection {
             Side::Server => stream.growth.grow_request(WINDOW_BYTES - UNREAD_WINDOW_BYTES),
             Side::Client => stream.growth.grow_response(RESPONSE_WINDOW_BYTES - RESPONSE_WINDOW_BYTES_MIN),
         };
-        let (id, more) = (stream.id, std::mem::take(&mut stream.unannounced) + grown);
+        let id = stream.id;
+        let more = std::mem::take(&mut stream.unannounced) + grown;
         stream.whole_window += grown;
         stream.window += i64::from(more);
         if more > 0 {

@@ -50,8 +50,10 @@ impl Connection {
         if head.has(flag::END_HEADERS) {
             return self.head(head.stream, end_stream, bytes);
         }
-        let (received, bytes) = (bytes.len(), bytes.to_vec());
-        let (charge, discard) = (None, None);
+        let received = bytes.len();
+        let bytes = bytes.to_vec();
+        let charge = None;
+        let discard = None;
         self.block = Some(Block { stream: head.stream, end_stream, bytes, frames: 1, received, charge, discard });
         Ok(())
     }
@@ -157,7 +159,8 @@ impl Connection {
     /// flow control would delay it.
     fn reject(&mut self, id: u32, end_stream: bool, lines: &[(&str, &str)], text: &str) {
         let has_body = (1..=self.send_window.min(self.peer.window)).contains(&(text.len() as i64));
-        let (encoder, out) = (&mut self.encoder, self.outbox.small());
+        let encoder = &mut self.encoder;
+        let out = self.outbox.small();
         let start = out.len();
         out.extend_from_slice(&[0; frame::HEAD_BYTES]);
         encoder.begin(out);

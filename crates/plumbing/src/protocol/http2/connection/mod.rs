@@ -417,7 +417,8 @@ impl Connection {
         if !std::mem::replace(&mut stream.open, false) {
             return;
         }
-        let (id, handles) = (stream.id, stream.handles);
+        let id = stream.id;
+        let handles = stream.handles;
         self.ids.remove(&id);
         // The first waiter may have been cancelled.
         self.wakes.extend(self.openers.drain(..));
@@ -448,7 +449,8 @@ impl Connection {
     fn lose(&mut self, key: Key, error: Error) {
         let stream = self.stream(key);
         stream.give_up(error);
-        let (reader, writer) = (stream.reader.take(), stream.writer.take());
+        let reader = stream.reader.take();
+        let writer = stream.writer.take();
         if std::mem::take(&mut stream.queued) {
             self.blocked.retain(|queued| *queued != key);
         }
@@ -502,7 +504,8 @@ impl Connection {
         let side = self.side;
         let stream = self.stream(key);
         stream.handles -= 1;
-        let (open, left) = (stream.open, stream.handles > 0);
+        let open = stream.open;
+        let left = stream.handles > 0;
         // Dropping a response also cancels its request body.
         let unwanted = reads && side == Side::Client && !stream.got_end;
         let responded = side == Side::Server && stream.sent_end;

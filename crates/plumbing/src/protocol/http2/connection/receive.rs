@@ -92,7 +92,8 @@ impl Connection {
                     payload.extend_from_slice(&bytes[..count]);
                     bytes = &bytes[count..];
                     if payload.len() == head.length {
-                        let (head, payload) = (*head, std::mem::take(payload));
+                        let head = *head;
+                        let payload = std::mem::take(payload);
                         self.reading = Reading::next();
                         self.frame(head, &payload)?;
                     }
@@ -339,7 +340,8 @@ impl Connection {
         if !(is_request && stream.awaits_end())
             && let Some(piece) = stream.take()
         {
-            let (count, read) = (piece.len() as u32, stream.is_read());
+            let count = piece.len() as u32;
+            let read = stream.is_read();
             self.unannounced += count;
             self.credit_stream(key, count);
             self.update_window();

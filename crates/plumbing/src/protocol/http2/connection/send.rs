@@ -248,7 +248,8 @@ impl Connection {
 
     /// Sends one frame. Returns false if no more can be sent.
     fn send_some(&mut self, key: Key) -> bool {
-        let (send_window, full) = (self.send_window, self.is_outbox_full());
+        let send_window = self.send_window;
+        let full = self.is_outbox_full();
         let most = self.peer.frame_bytes_max;
         let stream = &mut self.streams[key as usize];
         if !stream.is_pending() || !stream.open {
@@ -295,7 +296,8 @@ impl Connection {
     }
 
     fn write_block(&mut self, id: u32, end: bool, lines: impl FnOnce(&mut Encoder, &mut Vec<u8>)) {
-        let (encoder, out) = (&mut self.encoder, self.outbox.small());
+        let encoder = &mut self.encoder;
+        let out = self.outbox.small();
         let start = out.len();
         out.extend_from_slice(&[0; HEAD_BYTES]);
         encoder.begin(out);

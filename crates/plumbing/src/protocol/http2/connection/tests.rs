@@ -61,7 +61,8 @@ impl Peer {
 
     fn written(&mut self) -> Vec<(Head, Vec<u8>)> {
         let all = self.bytes();
-        let (mut rest, mut frames) = (&all[..], Vec::new());
+        let mut rest = &all[..];
+        let mut frames = Vec::new();
         while let Some((head, after)) = rest.split_first_chunk::<HEAD_BYTES>() {
             let head = Head::read(head);
             let (payload, after) = after.split_at(head.length);
@@ -97,7 +98,8 @@ impl Peer {
 }
 
 fn block(lines: &[(&str, &str)]) -> Vec<u8> {
-    let (mut encoder, mut block) = (Encoder::new(), Vec::new());
+    let mut encoder = Encoder::new();
+    let mut block = Vec::new();
     lines.iter().for_each(|(name, value)| encoder.line(&mut block, name, value.as_bytes()));
     block
 }
@@ -347,7 +349,9 @@ fn split_bodies_arrive_complete_and_their_window_is_returned() {
     peer.send_head(1, flag::END_HEADERS, POST);
     let key = peer.accept();
     let mut draw = fastrand::Rng::with_seed(9);
-    let (mut sent, mut got, mut send_window) = (Vec::new(), Vec::new(), i64::from(UNREAD_WINDOW_BYTES));
+    let mut sent = Vec::new();
+    let mut got = Vec::new();
+    let mut send_window = i64::from(UNREAD_WINDOW_BYTES);
     while sent.len() < 5 << 20 {
         let length = *draw.choice(&[1, 100, 5000, 16_384]).unwrap();
         let piece: Vec<u8> = (0..length).map(|_| draw.u8(..)).collect();
@@ -652,7 +656,8 @@ fn an_end_that_was_announced_serves_what_had_begun() {
     assert!(peer.ours.is_over() && peer.ours.end().is_none());
     // A client also learns from GOAWAY which of its streams are served.
     let mut peer = Peer::server();
-    let (first, second) = (open(&mut peer, "GET", false), open(&mut peer, "GET", false));
+    let first = open(&mut peer, "GET", false);
+    let second = open(&mut peer, "GET", false);
     peer.written();
     peer.send(kind::GOAWAY, 0, 0, &[0, 0, 0, 1, 0, 0, 0, 0]);
     assert!(matches!(peer.ours.poll_response(second, &cx()), Poll::Ready(Err(Error::GoneAway(_)))));

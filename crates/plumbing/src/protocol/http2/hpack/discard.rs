@@ -96,7 +96,9 @@ mod tests {
             for (name, value) in [(&long[..], &b"\x01v"[..]), (b"\x01n", &long), (&long, &long)] {
                 let block = [b"\x40\x01a\x01b\xbe", &kind[..], name, value, b"\x40\x01c\x01d"].concat();
                 for step in [1, 7, block.len()] {
-                    let (mut read, mut skipped, mut discard) = (Decoder::new(), Decoder::new(), Discard::default());
+                    let mut read = Decoder::new();
+                    let mut skipped = Decoder::new();
+                    let mut discard = Discard::default();
                     read.read(&block, &mut |_, _| {}).unwrap();
                     block.chunks(step).for_each(|fragment| discard.feed(&mut skipped, fragment).unwrap());
                     assert!(discard.is_complete());

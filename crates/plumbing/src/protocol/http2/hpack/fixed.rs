@@ -119,8 +119,10 @@ static NUMBERS: [u8; SLOTS] = {
 };
 
 const fn slot(name: &[u8]) -> usize {
-    let (length, last) = (name.len(), name[name.len() - 1] as usize);
-    let (first, middle) = (name[0] as usize, name[name.len() / 2] as usize);
+    let length = name.len();
+    let last = name[name.len() - 1] as usize;
+    let first = name[0] as usize;
+    let middle = name[name.len() / 2] as usize;
     (length * 29 + first * 7 + middle * 3 + last * 13) % SLOTS
 }
 

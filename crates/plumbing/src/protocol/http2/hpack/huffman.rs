@@ -48,7 +48,9 @@ impl Code {
             count: [0; BITS_MAX + 1],
             ordered: [0; 257],
         };
-        let (mut length, mut next, mut placed) = (1, 0_u32, 0);
+        let mut length = 1;
+        let mut next = 0_u32;
+        let mut placed = 0;
         while length <= BITS_MAX {
             next <<= 1;
             code.first[length] = next;
@@ -58,7 +60,8 @@ impl Code {
                 if LENGTHS[byte] as usize == length {
                     if length <= SHORT_BITS {
                         let rest = SHORT_BITS - length;
-                        let (from, many) = ((next as usize) << rest, 1 << rest);
+                        let from = (next as usize) << rest;
+                        let many = 1 << rest;
                         let mut at = 0;
                         while at < many {
                             code.short[from + at] = (byte as u8, length as u8);
@@ -84,7 +87,9 @@ impl Code {
 pub(super) fn decode(coded: &[u8], out: &mut Vec<u8>) -> Option<()> {
     out.reserve(coded.len() * 8 / 5 + 1);
     // The next bits are the most significant.
-    let (mut bits, mut have, mut at) = (0_u64, 0_usize, 0);
+    let mut bits = 0_u64;
+    let mut have = 0_usize;
+    let mut at = 0;
     loop {
         while have <= 56 && at < coded.len() {
             bits |= u64::from(coded[at]) << (56 - have);

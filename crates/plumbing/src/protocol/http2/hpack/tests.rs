@@ -12,7 +12,8 @@ fn bytes(hex: &str) -> Vec<u8> {
 
 /// Decodes a block into text, with the sum of its sizes.
 fn read(decoder: &mut Decoder, block: &[u8]) -> Option<(Vec<(String, String)>, usize)> {
-    let (mut lines, mut total) = (Vec::new(), 0);
+    let mut lines = Vec::new();
+    let mut total = 0;
     let take = |line: Line, size: usize| {
         total += size;
         lines.push(text(&line));
@@ -95,7 +96,8 @@ fn single_lines_of_appendix_c() {
 fn responses_of_appendix_c_are_decoded_with_eviction() {
     let date = ("date", "Mon, 21 Oct 2013 20:13:21 GMT");
     let later = ("date", "Mon, 21 Oct 2013 20:13:22 GMT");
-    let (private, location) = (("cache-control", "private"), ("location", "https://www.example.com"));
+    let private = ("cache-control", "private");
+    let location = ("location", "https://www.example.com");
     let cookie = ("set-cookie", "foo=ASDJKHQKBZXOQWEOPIUAXQWEOIU; max-age=3600; version=1");
     let first = &[(":status", "302"), private, date, location];
     let second = &[(":status", "307"), private, date, location];
@@ -166,12 +168,14 @@ fn what_is_written_is_read_and_what_comes_again_is_short() {
     let mut draw = fastrand::Rng::with_seed(11);
     let names = ["accept", "x-request-id", "user-agent", "grpc-timeout", "date", "cookie", "x", "te"];
     for _ in 0..200 {
-        let (mut encoder, mut decoder) = (Encoder::new(), Decoder::new());
+        let mut encoder = Encoder::new();
+        let mut decoder = Decoder::new();
         for _ in 0..draw.usize(1..60) {
             if draw.u8(..) < 20 {
                 encoder.resize(*draw.choice(&[0, 40, 100, 4096, 100_000]).unwrap());
             }
-            let (mut block, mut wanted) = (Vec::new(), Vec::new());
+            let mut block = Vec::new();
+            let mut wanted = Vec::new();
             encoder.begin(&mut block);
             for _ in 0..draw.usize(0..20) {
                 let name = *draw.choice(&names).unwrap();
@@ -201,7 +205,9 @@ fn what_is_written_is_read_and_what_comes_again_is_short() {
 fn a_secret_is_never_put_in_a_table() {
     let mut secret = HeaderValue::from_static("hush");
     secret.set_sensitive(true);
-    let (mut encoder, mut decoder, mut block) = (Encoder::new(), Decoder::new(), Vec::new());
+    let mut encoder = Encoder::new();
+    let mut decoder = Decoder::new();
+    let mut block = Vec::new();
     for _ in 0..3 {
         encoder.field(&mut block, "x-key", &secret);
         encoder.field(&mut block, "authorization", &HeaderValue::from_static("Bearer hush"));

@@ -31,7 +31,8 @@ pub(super) fn are_rows(layout: &Layout) -> bool {
     let others: Vec<usize> =
         (0..first.len()).filter(|index| !layout.time.contains(index) && !first[*index].is_empty()).collect();
     let is_of_request = |index: &usize| {
-        let (name, words) = (layout.name(*index), Words::of(layout.name(*index)));
+        let name = layout.name(*index);
+        let words = Words::of(layout.name(*index));
         let is_known = [DESCRIBE, MEASURE, DURATIONS].iter().any(|phrases| words.has(phrases));
         // A nameless column under a header is a row index.
         let is_index = name.is_empty() && layout.header.is_some();
@@ -75,7 +76,8 @@ impl Durations {
         let mut others = (0..layout.width()).filter(|index| !layout.time.contains(index));
         let named = others.find(|index| Words::of(layout.name(*index)).has(DURATIONS));
         let Some(index) = of_jmeter.or(named) else { return Ok(None) };
-        let (name, words) = (layout.name(index), Words::of(layout.name(index)));
+        let name = layout.name(index);
+        let words = Words::of(layout.name(index));
         let cells: Vec<_> =
             layout.sample.iter().map(|row| Cell { line: row.line, text: row.cell(index).into() }).collect();
         let has_suffixes = cells.iter().all(|cell| !cell.text.ends_with(|c: char| c.is_ascii_digit()));
@@ -123,7 +125,8 @@ pub(super) fn read(
     services: &mut Services,
 ) -> Result<Profile, Error> {
     let name = layout.name(*layout.time.first().ok_or_else(|| Error::new("found no column of times"))?);
-    let (durations, time_is_end) = (Durations::find(layout, options)?, Words::of(name).has("end,finished,completed"));
+    let durations = Durations::find(layout, options)?;
+    let time_is_end = Words::of(name).has("end,finished,completed");
     let names: Vec<usize> = SERVICES.iter().filter_map(|name| layout.column(name)).collect();
     let formats = Format::of(if is_azure(layout) { "seconds" } else { name }, &sample_times(layout));
     let mut readings: Vec<_> = formats.into_iter().map(|format| (format, Arrivals::default())).collect();
@@ -134,7 +137,8 @@ pub(super) fn read(
         }
         let duration = durations.map(|column| column.of(record)).transpose()?.flatten();
         let before = duration.filter(|_| time_is_end).map_or(0, |seconds| (seconds * 1e3) as i64);
-        let (cell, mut outcome) = (layout.time_of(record), Ok(()));
+        let cell = layout.time_of(record);
+        let mut outcome = Ok(());
         readings.retain_mut(|(format, arrivals)| {
             outcome = format.parse(&cell).and_then(|mut at| {
                 if *format == Format::Clock {
@@ -158,7 +162,8 @@ fn each_row(
     mut take: impl FnMut(&Record) -> Result<(), Error>,
 ) -> Result<(), Error> {
     let mut reader = table::reader(stream.reader.take(LINE_BYTES_MAX), layout.delimiter);
-    let (mut cells, mut above) = (csv::ByteRecord::new(), layout.above);
+    let mut cells = csv::ByteRecord::new();
+    let mut above = layout.above;
     while reader.read_byte_record(&mut cells).map_err(std::io::Error::from)? {
         let line = cells.position().map_or(0, csv::Position::line);
         // A quote that is never closed takes the following rows for its text.

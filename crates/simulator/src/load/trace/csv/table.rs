@@ -79,9 +79,11 @@ impl Layout {
 
 impl Table {
     pub(super) fn read(text: &str, layout: &Layout, column: Option<&str>) -> Result<Table, Error> {
-        let (width, time) = (layout.width(), &layout.time);
+        let width = layout.width();
+        let time = &layout.time;
         let value = value_column(layout.header.as_ref(), &layout.sample, time, column)?;
-        let (mut times, mut values) = (Vec::new(), Vec::new());
+        let mut times = Vec::new();
+        let mut values = Vec::new();
         for record in records(text, layout.delimiter).skip(layout.above).filter(|record| !layout.skips(record)) {
             let line = record.line;
             if record.cells.iter().skip(width).any(|cell| !cell.is_empty()) {
@@ -117,7 +119,9 @@ impl Record {
 
     /// Series may be named by numbers, as in `Time,200,500`, so one number does not make a data row.
     fn is_data(&self) -> bool {
-        let (mut stamps, mut numbers, mut words) = (0, 0, 0);
+        let mut stamps = 0;
+        let mut numbers = 0;
+        let mut words = 0;
         for cell in self.filled() {
             match cell {
                 _ if times::is_timestamp(cell) => stamps += 1,

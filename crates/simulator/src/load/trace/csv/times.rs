@@ -142,7 +142,8 @@ fn across_midnight(mut times: Vec<i64>) -> Vec<i64> {
 /// Milliseconds per unit of a numeric column: Unix time, a spreadsheet's days, or elapsed time.
 fn numeric_unit(name: &str, cells: &[Cell]) -> f64 {
     let value = |index: usize| cells.get(index).and_then(|cell| number(numbers::split(&cell.text).0));
-    let (first, words) = (value(0).unwrap_or(0.0), words(name));
+    let first = value(0).unwrap_or(0.0);
+    let words = words(name);
     let step = value(1).map(|second| (second - first).abs());
     match words.iter().rev().find_map(|word| unit(word)) {
         Some(millis) => millis as f64,
