@@ -1,6 +1,6 @@
 //! Finds the paths that the workspace's code names, in imports or inline.
 //!
-//! It reads tokens, so comments and strings do not count. It does not follow re-exports.
+//! It reads tokens, so comments and strings do not count. Re-exports are listed, and not followed.
 
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
 use std::fs;
@@ -14,10 +14,14 @@ pub(crate) struct Reference {
     pub(crate) from: String,
     /// The path, with `crate`, `self`, `super` and child modules resolved.
     pub(crate) to: String,
+    /// The path that a `pub use` gives it.
+    pub(crate) re_exported_as: Option<String>,
 }
 
 #[derive(Default)]
 pub(crate) struct Sources {
+    /// The modules that have a file of their own.
+    pub(crate) files: Vec<String>,
     pub(crate) references: Vec<Reference>,
     /// Paths that exist only for compatibility: the items of `released.rs`, and hidden re-exports.
     pub(crate) released: Vec<String>,
@@ -50,6 +54,7 @@ impl Sources {
             };
             if path.extension().is_some_and(|extension| extension == "rs") {
                 self.read_module(fs::read_to_string(&path).unwrap().parse().unwrap(), &module);
+                self.files.push(module);
             } else if entry.file_type().unwrap().is_dir() && name != "target" && !name.starts_with('.') {
                 self.read_folder(&path, &module);
             }
@@ -78,6 +83,11 @@ impl Sources {
                     self.read_module(body.stream(), &format!("{module}::{name}"));
                     tail
                 }
+                (_, [TokenTree::Group(_), keyword, tail @ ..] | [keyword, tail @ ..], _)
+                    if is(first, "pub") && is(keyword, "use") =>
+                {
+                    self.read_re_exports(tail, module, children)
+                }
                 // `pub(in path)` is a visibility, not a use.
                 (_, [TokenTree::Group(_), tail @ ..], _) if is(first, "pub") => tail,
                 (TokenTree::Group(group), ..) => {
@@ -87,13 +97,27 @@ impl Sources {
                 (TokenTree::Ident(_), [a, b, ..], _) if is(a, ":") && is(b, ":") => {
                     for (path, _) in take_paths(&mut rest, Vec::new()) {
                         let to = resolve(&path, module, children);
-                        self.references.push(Reference { from: module.to_owned(), to });
+                        self.references.push(Reference { from: module.to_owned(), to, re_exported_as: None });
                     }
                     rest
                 }
                 _ => tail,
             };
         }
+    }
+
+    fn read_re_exports<'a>(
+        &mut self,
+        mut tokens: &'a [TokenTree],
+        module: &str,
+        children: &[String],
+    ) -> &'a [TokenTree] {
+        for (path, name) in take_paths(&mut tokens, Vec::new()) {
+            let to = resolve(&path, module, children);
+            let re_exported_as = Some(format!("{module}::{name}"));
+            self.references.push(Reference { from: module.to_owned(), to, re_exported_as });
+        }
+        tokens
     }
 
     fn read_released<'a>(&mut self, mut tokens: &'a [TokenTree], module: &str) -> &'a [TokenTree] {
