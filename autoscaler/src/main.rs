@@ -2,11 +2,12 @@
 //!
 //! | job | module |
 //! | --- | --- |
-//! | environment and flags | [`settings`], [`transports`] |
+//! | environment and flags | [`flags`], [`settings`], [`transports`] |
 //! | connecting to a platform | [`on_files`], `on_kubernetes`, `on_knative` |
 //! | health, status, metrics | [`admin`] |
 
 mod admin;
+mod flags;
 mod on_files;
 #[cfg(feature = "kube")]
 mod on_knative;
@@ -113,7 +114,7 @@ async fn serve(settings: Settings) -> Result<ExitCode, String> {
     };
     let written = critical::spawn("platform", platform);
     if let Some((address, served)) = settings.keda {
-        let listener = open("KEDA", settings::KEDA, address)?;
+        let listener = open("KEDA", flags::KEDA, address)?;
         critical::spawn(
             "KEDA port",
             autoscaler::internal::serve_keda(listener, autoscaler.clone(), world, served, shutdown.clone()),
@@ -153,7 +154,7 @@ async fn serve(settings: Settings) -> Result<ExitCode, String> {
 
 fn open(name: &str, variable: &str, address: SocketAddr) -> Result<TcpListener, String> {
     let fault = |error: std::io::Error| {
-        format!("cannot listen on {address} ({name}): {error}; set {}", settings::spellings(variable))
+        format!("cannot listen on {address} ({name}): {error}; set {}", flags::spellings(variable))
     };
     let listener = listen::listen(address).map_err(fault)?;
     let address = listener.local_addr().map_err(fault)?;

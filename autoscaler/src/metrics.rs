@@ -5,6 +5,8 @@ use policy::collect::Dropped;
 
 /// Stats dropped for invalid values, by reason.
 pub(crate) const DROPPED: &str = "zeroscale_autoscaler_stat_drops_total";
+/// Rejected messages and connections, by limit.
+pub(crate) const REFUSED: &str = "zeroscale_autoscaler_stat_refusals_total";
 
 /// Exports the counters of rejected stats at zero. Prometheus sees no increase
 /// in a series that first appears at one.
@@ -13,7 +15,7 @@ pub(crate) fn register() {
         counter!(DROPPED, "why" => why.as_str()).increment(0);
     }
     for bound in ["bytes", "connections", "malformed", "queue", "rate", "silence", "streams", "text"] {
-        counter!(crate::stats::grpc::REFUSED, "bound" => bound).increment(0);
+        counter!(REFUSED, "bound" => bound).increment(0);
     }
 }
 

@@ -1,7 +1,8 @@
 //! The program's wiring for the file platform.
 
 use crate::admin;
-use crate::settings::{self, Settings};
+use crate::flags;
+use crate::settings::Settings;
 use crate::{Running, open, transports};
 use autoscaler::Autoscaler;
 use autoscaler::internal::{Intake, Links, serve_stats};
@@ -35,12 +36,12 @@ pub(crate) fn start(
     shutdown: &Shutdown,
     platform_stop: CancellationToken,
 ) -> Result<Running, String> {
-    let reports = open("stats", settings::STATS, settings.stats)?;
+    let reports = open("stats", flags::STATS, settings.stats)?;
     let websockets = open("websockets", transports::WEBSOCKET, settings.transports.websocket)?;
     let profiling = open("profiling", "PROFILING_PORT", settings.transports.profiling)?;
-    let admin = open("admin", settings::ADMIN, settings.admin)?;
+    let admin = open("admin", flags::ADMIN, settings.admin)?;
     let diagnostics =
-        settings.diagnostics.map(|address| open("diagnostics", settings::DIAGNOSTICS, address)).transpose()?;
+        settings.diagnostics.map(|address| open("diagnostics", flags::DIAGNOSTICS, address)).transpose()?;
 
     let snapshots = follow(
         file::Source { path: options.snapshots.clone(), now: clock::now },

@@ -3,7 +3,8 @@
 //! Stats come by WebSocket and by scraping. The gRPC port stays closed: Knative's Service does not
 //! expose it, and Knative sets the sidecars' environment.
 
-use crate::settings::{self, Settings};
+use crate::flags;
+use crate::settings::Settings;
 use crate::{Running, admin, on_files, open, transports};
 use autoscaler::Autoscaler;
 use autoscaler::internal::Links;
@@ -68,9 +69,9 @@ pub(crate) async fn start(
 ) -> Result<Running, String> {
     let websockets = open("websockets", transports::WEBSOCKET, settings.transports.websocket)?;
     let profiling = open("profiling", "PROFILING_PORT", settings.transports.profiling)?;
-    let public = open("admin", settings::ADMIN, settings.admin)?;
+    let public = open("admin", flags::ADMIN, settings.admin)?;
     let loopback = (Ipv4Addr::LOCALHOST, DIAGNOSTICS_PORT).into();
-    let private = open("diagnostics", settings::DIAGNOSTICS, settings.diagnostics.unwrap_or(loopback))?;
+    let private = open("diagnostics", flags::DIAGNOSTICS, settings.diagnostics.unwrap_or(loopback))?;
 
     let compat = settings.config.compat;
     let config = platform::Config { pod: options.pod.clone(), ip: options.ip, compat };
@@ -81,7 +82,7 @@ pub(crate) async fn start(
 
     let autoscaler = Autoscaler::new(settings.config.clone()).with_reconciler(platform.reconciler);
     let learner = autoscaler.clone();
-    let _ = platform.profiles.set(Box::new(move |revision| autoscaler::internal::profile(&learner, revision)));
+    let _ = platform.profiles.set(Box::new(move |revision| learner.profile(revision)));
     let owners = follow_owners(platform.buckets);
     let (sinks, stats) = on_files::to_decisions(false, &owners, shutdown);
     let (orders, unused) = mpsc::channel::<policy::internal::Order>(ORDERS_MAX);

@@ -4,7 +4,8 @@
 //! stays closed, and no pod is scraped.
 
 use crate::admin;
-use crate::settings::{self, Settings};
+use crate::flags;
+use crate::settings::Settings;
 use crate::{Running, open};
 use autoscaler::internal::{Intake, Links, serve_stats};
 use autoscaler::stats::grpc::Access;
@@ -89,11 +90,11 @@ pub(crate) fn start(
 ) -> Result<Running, String> {
     let mut tasks = JoinSet::new();
     let cluster = Cluster::connect(&mut tasks)?;
-    let reports = open("stats", settings::STATS, settings.stats)?;
-    let public = open("admin", settings::ADMIN, settings.admin)?;
+    let reports = open("stats", flags::STATS, settings.stats)?;
+    let public = open("admin", flags::ADMIN, settings.admin)?;
     let loopback = (Ipv4Addr::LOCALHOST, DIAGNOSTICS_PORT).into();
-    let private = open("diagnostics", settings::DIAGNOSTICS, settings.diagnostics.unwrap_or(loopback))?;
-    let webhook = open("webhook", settings::ADMIN, SocketAddr::new(settings.admin.ip(), WEBHOOK_PORT))?;
+    let private = open("diagnostics", flags::DIAGNOSTICS, settings.diagnostics.unwrap_or(loopback))?;
+    let webhook = open("webhook", flags::ADMIN, SocketAddr::new(settings.admin.ip(), WEBHOOK_PORT))?;
     let access = Access::Tokens(Authenticator::start(cluster.clone(), &mut tasks));
     let ready = CancellationToken::new();
     // Nothing reports for an idle pod without a sidecar.

@@ -23,26 +23,21 @@ pub struct Links {
     pub stats: StatSource,
 }
 
-#[derive(Default)]
-pub(crate) struct Inputs(Mutex<Converter>);
-
 /// Runs the decision loop until `shutdown` stops.
 pub async fn run(autoscaler: Autoscaler, Links { world, orders, stats }: Links, shutdown: Shutdown) {
-    let released = autoscaler.released.clone();
-    let (world, _) = bridge::mirror(world, watch::channel(()).1, move |snapshot| released.import(snapshot));
+    let converter = autoscaler.converter.clone();
+    let (world, _) = bridge::mirror(world, watch::channel(()).1, move |snapshot| import(&converter, snapshot));
     internal::run(autoscaler, internal::Links { world, orders, stats }, shutdown).await;
 }
 
-impl Inputs {
-    fn import(&self, snapshot: &Snapshot) -> policy::internal::Snapshot {
-        self.0.lock().import(snapshot, &Frontends::new())
-    }
+fn import(converter: &Mutex<Converter>, snapshot: &Snapshot) -> policy::internal::Snapshot {
+    converter.lock().import(snapshot, &Frontends::new())
 }
 
 impl Autoscaler {
     /// Adds and removes revisions to match a snapshot. New ones are due immediately.
     pub fn follow(&self, snapshot: &Snapshot, now: Moment) {
-        self.apply(&self.released.import(snapshot), now);
+        self.apply(&import(&self.converter, snapshot), now);
     }
 
     /// Records stats, and returns the orders that pokes among them caused.

@@ -1,5 +1,10 @@
 //! Reads settings from flags and environment variables. A flag overrides its variable.
 
+use crate::flags::{
+    self, ADMIN, COMPAT, CONNECTIONS, DIAGNOSTICS, HISTORY, KEDA, KEDA_CERT, KEDA_CLIENT_CA, KEDA_KEY, KEDA_STREAMS,
+    LOG_FORMAT, LOG_LEVEL, MESSAGE_BYTES, ORDERS, PLATFORM, RATE, Request, SCHEDULES, SNAPSHOTS, STATE, STATS, STREAMS,
+    TICK,
+};
 use crate::transports::{self, Transports};
 use autoscaler::keda::{self, Tls, TlsFiles};
 use autoscaler::scaler::schedule;
@@ -11,76 +16,9 @@ use plumbing::config::errors::ConfigErrors;
 use plumbing::telemetry::Format;
 use policy::compat::Compat;
 use std::ffi::OsString;
-use std::fmt::Write;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-
-const PLATFORM: &str = "ZEROSCALE_PLATFORM";
-const SNAPSHOTS: &str = "ZEROSCALE_SNAPSHOT_FILE";
-const ORDERS: &str = "ZEROSCALE_ORDER_FILE";
-const SCHEDULES: &str = "ZEROSCALE_SCHEDULE_FILE";
-const STATE: &str = "ZEROSCALE_STATE_FILE";
-const HISTORY: &str = "ZEROSCALE_HISTORY_MIB_MAX";
-pub(crate) const STATS: &str = "ZEROSCALE_STATS_LISTEN";
-pub(crate) const ADMIN: &str = "ZEROSCALE_ADMIN_LISTEN";
-pub(crate) const DIAGNOSTICS: &str = "ZEROSCALE_DIAGNOSTICS_LISTEN";
-const TICK: &str = "ZEROSCALE_TICK";
-const CONNECTIONS: &str = "ZEROSCALE_STATS_CONNECTIONS_MAX";
-const STREAMS: &str = "ZEROSCALE_STATS_STREAMS_MAX";
-const MESSAGE_BYTES: &str = "ZEROSCALE_STATS_MESSAGE_BYTES_MAX";
-const RATE: &str = "ZEROSCALE_STATS_RATE_MAX";
-pub(crate) const KEDA: &str = "ZEROSCALE_KEDA_LISTEN";
-const KEDA_CERT: &str = "ZEROSCALE_KEDA_TLS_CERT";
-const KEDA_KEY: &str = "ZEROSCALE_KEDA_TLS_KEY";
-const KEDA_CLIENT_CA: &str = "ZEROSCALE_KEDA_TLS_CLIENT_CA";
-const KEDA_STREAMS: &str = "ZEROSCALE_KEDA_STREAMS_MAX";
-const COMPAT: &str = "ZEROSCALE_COMPAT";
-const LOG_FORMAT: &str = "ZEROSCALE_LOG_FORMAT";
-const LOG_LEVEL: &str = "ZEROSCALE_LOG_LEVEL";
-
-/// Each flag with its value's name, its variable and its help text.
-const FLAGS: &[(&str, &str, &str, &str)] = &[
-    ("--platform", "NAME", PLATFORM, "file, kubernetes or knative [default: file; knative in its Deployment]"),
-    ("--snapshots", "FILE", SNAPSHOTS, "File platform: read revisions and pods from this file (required)"),
-    ("--orders", "FILE", ORDERS, "File platform: write the wanted scale to this file (required)"),
-    ("--stats-listen", "ADDR", STATS, "Address for stats over gRPC [default: [::]:8081]"),
-    (
-        "--websocket-listen",
-        "ADDR",
-        transports::WEBSOCKET,
-        "Address for WebSocket stats and kubelet probes [default: [::]:8080]",
-    ),
-    ("--admin-listen", "ADDR", ADMIN, "Address for health, metrics, status, why and record [default: [::]:9090]"),
-    ("--diagnostics-listen", "ADDR", DIAGNOSTICS, "Serve status, why and record here instead of on the admin address"),
-    ("--tick", "DURATION", TICK, "Interval between decisions for each revision [default: 2s]"),
-    ("--stats-connections-max", "N", CONNECTIONS, "Maximum stats connections [default: 1000]"),
-    ("--stats-streams-max", "N", STREAMS, "Maximum gRPC stats streams [default: 200]"),
-    ("--stats-message-bytes-max", "N", MESSAGE_BYTES, "Maximum size of a gRPC message [default: 1048576]"),
-    ("--stats-rate-max", "N", RATE, "Maximum messages per second on one connection [default: 5000]"),
-    (
-        "--websocket-message-bytes-max",
-        "N",
-        transports::MESSAGE_BYTES,
-        "Maximum size of a WebSocket message [default: 16777216]",
-    ),
-    ("--websocket-silence-max", "DURATION", transports::SILENCE, "WebSocket idle timeout [default: 60s]"),
-    ("--scrape-port", "PORT", transports::SCRAPE, "Pod port to scrape; 0 disables scraping [default: 9090]"),
-    ("--scrape-max", "N", transports::SCRAPE_MAX, "Maximum concurrent scrapes [default: 512]"),
-    ("--mesh-mode", "MODE", transports::MESH, "Service mesh mode: auto, enabled or disabled [default: auto]"),
-    ("--buckets", "N", transports::BUCKETS, "Number of replicas that share the revisions [default: 1]"),
-    ("--keda-listen", "ADDR", KEDA, "Serve KEDA's external scaler at this address [default: off]"),
-    ("--keda-tls-cert", "FILE", KEDA_CERT, "Serve KEDA over TLS with this PEM certificate"),
-    ("--keda-tls-key", "FILE", KEDA_KEY, "The PEM key of that certificate"),
-    ("--keda-tls-client-ca", "FILE", KEDA_CLIENT_CA, "Require a client certificate from one of these authorities"),
-    ("--keda-streams-max", "N", KEDA_STREAMS, "Maximum open streams of KEDA [default: 30000]"),
-    ("--state", "FILE", STATE, "Keep windows and decision history across restarts"),
-    ("--history-mib-max", "MIB", HISTORY, "Size limit of the history of all revisions [default: 64]"),
-    ("--schedules", "FILE", SCHEDULES, "Schedules that raise the minimum scale at set times"),
-    ("--compat", "MODE", COMPAT, "Knative compatibility mode: better or strict [default: better]"),
-    ("--log-format", "FORMAT", LOG_FORMAT, "Log format: text or json [default: text]"),
-    ("--log-level", "LEVEL", LOG_LEVEL, "Log level: error, warn, info, debug or trace [default: info]"),
-];
 
 #[derive(Debug)]
 pub(crate) enum Action {
@@ -125,41 +63,23 @@ pub(crate) fn read(
     arguments: impl Iterator<Item = OsString>,
     variables: impl Iterator<Item = (OsString, OsString)>,
 ) -> Result<Action, ConfigErrors> {
-    let mut given: Vec<(OsString, OsString)> = variables.collect();
-    let mut flag_errors = Vec::new();
-    let mut arguments = arguments.map(|argument| argument.to_string_lossy().into_owned());
-    while let Some(argument) = arguments.next() {
-        if argument == "--help" || argument == "-h" {
-            return Ok(Action::Help(help()));
-        }
-        if argument == "--version" || argument == "-V" {
-            return Ok(Action::Help(format!("autoscaler {}\n", env!("CARGO_PKG_VERSION"))));
-        }
+    match flags::parse(arguments.collect()) {
+        Request::Print(text) => Ok(Action::Help(text)),
         #[cfg(feature = "kube")]
-        if argument == "--await-release" {
-            return Ok(Action::AwaitRelease);
-        } else if argument == "--doze-agent" {
-            let mut env = Env::new(given);
+        Request::AwaitRelease => Ok(Action::AwaitRelease),
+        #[cfg(feature = "kube")]
+        Request::DozeAgent => {
+            let mut env = Env::new(variables);
             let options = kubernetes::internal::DozeAgentOptions::read(&mut env);
-            return env.finish(Action::DozeAgent(options));
+            env.finish(Action::DozeAgent(options))
         }
-        let (name, value) = match argument.split_once('=') {
-            Some((name, value)) => (name.to_owned(), Some(value.to_owned())),
-            None => (argument, None),
-        };
-        match FLAGS.iter().find(|(flag, ..)| *flag == name) {
-            None => flag_errors.push(format!("{name}: unknown flag; see --help")),
-            Some((_, _, variable, _)) => match value.or_else(|| arguments.next()) {
-                // The last one wins.
-                Some(value) => given.push((variable.into(), value.into())),
-                None => flag_errors.push(format!("{name}: a value is required")),
-            },
+        Request::Run { variables: overrides, errors } => {
+            let mut env = Env::new(variables.chain(overrides));
+            errors.into_iter().for_each(|error| env.fault(error));
+            let settings = settings(&mut env);
+            env.finish(Action::Run(Box::new(settings))).map_err(flags::name_in)
         }
     }
-    let mut env = Env::new(given);
-    flag_errors.into_iter().for_each(|fault| env.fault(fault));
-    let settings = settings(&mut env);
-    env.finish(settings).map(|settings| Action::Run(Box::new(settings))).map_err(with_flags)
 }
 
 fn settings(env: &mut Env) -> Settings {
@@ -283,38 +203,6 @@ fn compat(text: &str) -> Result<Compat, String> {
         "strict" => Ok(Compat::Strict),
         _ => Err(format!("`{text}` is neither better nor strict")),
     }
-}
-
-/// A variable's name, after its flag if it has one.
-pub(crate) fn spellings(variable: &str) -> String {
-    match FLAGS.iter().find(|(_, _, name, _)| *name == variable) {
-        Some((flag, ..)) => format!("{flag} or {variable}"),
-        None => variable.to_owned(),
-    }
-}
-
-/// Adds the flag to each error that starts with a variable's name.
-fn with_flags(errors: ConfigErrors) -> ConfigErrors {
-    let mut named = ConfigErrors::new();
-    for line in errors.lines() {
-        match FLAGS.iter().find(|(_, _, variable, _)| line.split(':').next() == Some(variable)) {
-            Some((flag, ..)) => named.add(format!("{line} ({flag})")),
-            None => named.add(line),
-        }
-    }
-    named
-}
-
-fn help() -> String {
-    let mut text = String::from(
-        "autoscaler: decides how many pods each revision should have\n\n\
-         Usage: autoscaler [OPTIONS]\n       autoscaler [--help | --version | --await-release | --doze-agent]\n\n\
-         Options override the environment variables beside them:\n\n",
-    );
-    for (flag, value, variable, description) in FLAGS {
-        let _ = writeln!(text, "  {:<36}{variable}\n      {description}", format!("{flag} {value}"));
-    }
-    text + "\nSee docs/reference/autoscaler.md for all settings.\n"
 }
 
 #[cfg(test)]

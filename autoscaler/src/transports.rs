@@ -1,6 +1,7 @@
 //! Settings for Knative's stats transports: the WebSocket server, scraping, and forwarding
 //! between replicas.
 
+use crate::flags::{BUCKETS, MESH, SCRAPE, SCRAPE_MAX, SILENCE, WEBSOCKET, WEBSOCKET_MESSAGE_BYTES};
 use autoscaler::stats::forward::{Owner, Owners};
 use autoscaler::stats::scrape;
 use autoscaler::stats::websocket::Limits;
@@ -10,14 +11,7 @@ use policy::mesh::MeshMode;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
-pub(crate) const WEBSOCKET: &str = "ZEROSCALE_WEBSOCKET_LISTEN";
-pub(crate) const MESSAGE_BYTES: &str = "ZEROSCALE_WEBSOCKET_MESSAGE_BYTES_MAX";
-pub(crate) const SILENCE: &str = "ZEROSCALE_WEBSOCKET_SILENCE_MAX";
-pub(crate) const SCRAPE: &str = "ZEROSCALE_SCRAPE_PORT";
-pub(crate) const SCRAPE_MAX: &str = "ZEROSCALE_SCRAPE_MAX";
-pub(crate) const MESH: &str = "ZEROSCALE_MESH_MODE";
-pub(crate) const ADDRESSABLE: &str = "ZEROSCALE_POD_ADDRESSABILITY";
-pub(crate) const BUCKETS: &str = "ZEROSCALE_BUCKETS";
+const ADDRESSABLE: &str = "ZEROSCALE_POD_ADDRESSABILITY";
 const PROFILING: &str = "PROFILING_PORT";
 
 /// Knative's values.
@@ -42,7 +36,7 @@ pub(crate) fn read(env: &mut Env, compat: Compat, (connections, rate): (usize, u
     let everywhere = SocketAddr::from((Ipv6Addr::UNSPECIFIED, WEBSOCKET_PORT));
     let websocket = env.listen_address(WEBSOCKET).unwrap_or(everywhere);
     let mut limits = Limits { connections, rate, ..Limits::default() };
-    if let Some(most) = env.own(MESSAGE_BYTES, positive) {
+    if let Some(most) = env.own(WEBSOCKET_MESSAGE_BYTES, positive) {
         limits.message_bytes = most;
     }
     if let Some(most) = env.duration(SILENCE) {
@@ -167,7 +161,7 @@ mod tests {
 
     #[test]
     fn errors_name_their_variables() {
-        let odd = [(WEBSOCKET, "x"), (MESSAGE_BYTES, "0"), (SCRAPE, "-1"), (MESH, "maybe"), (BUCKETS, "11")];
+        let odd = [(WEBSOCKET, "x"), (WEBSOCKET_MESSAGE_BYTES, "0"), (SCRAPE, "-1"), (MESH, "maybe"), (BUCKETS, "11")];
         let faults = given(Compat::Better, &[&SET[..5], &odd].concat()).unwrap_err();
         for (name, _) in odd {
             assert!(faults.contains(name), "{name}: {faults}");

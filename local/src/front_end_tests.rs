@@ -106,7 +106,7 @@ fn explain(values: &Values) -> ServiceSpec {
     for (setting, text) in values {
         changes.set(&format!("{}={text}", if **setting == settings::TARGET { "total" } else { setting.name })).unwrap();
     }
-    autoscaler::internal::changed(&changes, &ServiceSpec::named("shop"))
+    changes.spec(&ServiceSpec::named("shop"))
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use crate::EXIT_USAGE;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use input::printable;
-use simulator::Input;
+use simulator::{Input, Plan};
 use std::cell::Cell;
 use std::io::{ErrorKind, Write};
 use std::path::PathBuf;
@@ -78,7 +78,7 @@ fn simulate(flags: &SimulateFlags) -> Result<(), String> {
     if output.is_some() && flags.scenario.iter().chain(&flags.trace).any(|path| path.canonicalize().ok() == output) {
         return Err("--html: the report would overwrite an input file".to_owned());
     }
-    let plan = with_progress("reading", |progress| simulator::internal::read_plan(&input(flags), progress))?;
+    let plan = with_progress("reading", |progress| Plan::read_with(&input(flags), progress))?;
     let report = with_progress("simulating", |progress| plan.run(|seconds| progress(seconds, Some(plan.seconds()))))?;
     let text = if flags.json { report.json(flags.events) } else { report.text(flags.events) };
     report.notes().iter().for_each(|note| report!("{note}"));

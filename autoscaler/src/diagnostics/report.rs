@@ -32,6 +32,14 @@ pub struct RevisionReport {
     pub(crate) doze: Option<DozeReport>,
 }
 
+impl RevisionReport {
+    /// Set while the revision's last pod dozes.
+    #[doc(hidden)]
+    pub fn doze(&self) -> Option<&DozeReport> {
+        self.doze.as_ref()
+    }
+}
+
 impl Autoscaler {
     /// All revisions, sorted by name. With `brief` in the URL `query`, only the services named by
     /// `log=NAME` have more than their newest decision.

@@ -262,7 +262,7 @@ impl Decider {
             self.backlog.resize(&view.spec.windows);
         }
         if view.pods != self.view.pods {
-            policy::internal::set_pods(&mut self.reporters, &self.view.pods, &view.pods, now);
+            self.reporters.set_pods(&self.view.pods, &view.pods, now);
             self.backlog.set_pods(&self.view.pods, &view.pods);
         }
         self.collection.set_silence(silence(view, self.silence));
@@ -334,8 +334,7 @@ impl Decider {
         if urgent && recorded.is_ok() {
             self.early.add(at, stat, self.view.spec.scale.metric);
             self.backlog.burst_reported = Some(at.unix_seconds());
-        } else if recorded.is_ok() && self.compat == Compat::Better && policy::internal::is_pod(&self.reporters, &heard)
-        {
+        } else if recorded.is_ok() && self.compat == Compat::Better && self.reporters.is_pod(&heard) {
             self.backlog.pod_reported(stat, &self.view.spec, 1);
         }
         self.note(recorded);
@@ -489,7 +488,7 @@ impl Decider {
         match staying.saturating_sub(wanted as usize) {
             0 => Vec::new(),
             _ if self.compat == Compat::Strict => Vec::new(),
-            excess => policy::internal::surplus(&self.reporters, &view.pods, excess, now),
+            excess => self.reporters.surplus(&view.pods, excess, now),
         }
     }
 

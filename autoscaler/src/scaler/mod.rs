@@ -33,7 +33,8 @@ use parking_lot::Mutex;
 use plumbing::runtime::clock;
 use policy::active::{Active, Activity, Idle};
 use policy::compat::Compat;
-use policy::internal::{Order, Snapshot};
+use policy::internal::backlog::Profile;
+use policy::internal::{Converter, Order, Snapshot};
 use policy::moment::Moment;
 use policy::reconciler::{Reconciler, Takeover};
 use policy::revision::RevisionId;
@@ -43,7 +44,7 @@ use policy::stat::StatBatch;
 use policy::world::Path;
 use recording::tap::Tap;
 use std::collections::BTreeMap;
-use std::io::{self, BufRead, Write};
+use std::io::{self, BufRead, Read, Write};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, mpsc, watch};
@@ -70,7 +71,8 @@ pub struct Autoscaler {
     /// Serializes `why` queries.
     pub(crate) why_lock: Arc<Mutex<()>>,
     work_due: Arc<Notify>,
-    pub(crate) released: Arc<crate::released::Inputs>,
+    /// Converts the snapshots that callers of the released API pass.
+    pub(crate) converter: Arc<Mutex<Converter>>,
 }
 
 impl Autoscaler {
@@ -88,7 +90,7 @@ impl Autoscaler {
             tap: Arc::default(),
             why_lock: Arc::default(),
             work_due: Arc::default(),
-            released: Arc::default(),
+            converter: Arc::default(),
         }
     }
 
@@ -160,6 +162,30 @@ impl Autoscaler {
         Ok(count)
     }
 
+    /// What has been learned of a revision.
+    #[doc(hidden)]
+    pub fn profile(&self, revision: &RevisionId) -> Profile {
+        self.deciders.lock().get(revision).map(|decider| decider.backlog.profile()).unwrap_or_default()
+    }
+
+    #[doc(hidden)]
+    pub fn write_profiles(&self, to: &mut impl Write) -> io::Result<()> {
+        let profiles = {
+            let deciders = self.deciders.lock();
+            let mut profiles = self.profiles.lock();
+            profiles.update(&deciders);
+            profiles.clone()
+        };
+        profiles.write(to)
+    }
+
+    /// Reads what [`Autoscaler::write_profiles`] wrote. Call it before the first snapshot.
+    #[doc(hidden)]
+    pub fn read_profiles(&self, from: impl Read) -> io::Result<()> {
+        *self.profiles.lock() = profiles::Profiles::read(from)?;
+        Ok(())
+    }
+
     /// Ends all recordings after their buffered lines, and rejects new ones.
     pub fn end_recordings(&self) {
         self.tap.end(clock::now());
@@ -212,7 +238,8 @@ impl Autoscaler {
     ///
     /// [`run`] calls this method and the following ones; a simulation calls them with its own
     /// clock.
-    pub(crate) fn apply(&self, snapshot: &Snapshot, now: Moment) {
+    #[doc(hidden)]
+    pub fn apply(&self, snapshot: &Snapshot, now: Moment) {
         let owners = self.owners.as_ref().map(|owners| owners.borrow().clone());
         let is_here = |id: &RevisionId| owners.as_ref().is_none_or(|owners| owners.are_here(id));
         let mut deciders = self.deciders.lock();
@@ -267,7 +294,9 @@ impl Autoscaler {
         let kept = bounds.retention.saturating_add(old.view.spec.doze).max(bounds.grace);
         let activity = Activity::restore(Active::No(Idle::NoTraffic), now - kept, true);
         new.take_over(&Takeover { activity, path: Path::Activator, replicas: 0 }, now);
-        (new.serial, new.decisions, new.history) = (old.serial, old.decisions, std::mem::take(&mut old.history));
+        new.serial = old.serial;
+        new.decisions = old.decisions;
+        new.history = std::mem::take(&mut old.history);
         new.backlog.assume(old.backlog.profile());
         (new.signals, new.evaluations) = (old.release_signals(), old.evaluations.take());
         *old = new;
@@ -276,7 +305,8 @@ impl Autoscaler {
     }
 
     /// Records stats, and returns the orders that pokes among them caused.
-    pub(crate) fn record_stats(&self, batch: &StatBatch, now: Moment) -> Vec<Order> {
+    #[doc(hidden)]
+    pub fn record_stats(&self, batch: &StatBatch, now: Moment) -> Vec<Order> {
         let mut deciders = self.deciders.lock();
         let mut orders = Vec::new();
         for (id, stat) in &batch.stats {
@@ -342,6 +372,14 @@ impl Autoscaler {
                 self.work_due.notify_one();
             }
         }
+    }
+
+    /// Evaluates every revision that is due, and returns the orders.
+    #[doc(hidden)]
+    pub fn evaluate_all_due(&self, now: Moment) -> Vec<Order> {
+        let mut orders = Vec::new();
+        self.evaluate_due(usize::MAX, now, |order| orders.push(order));
+        orders
     }
 
     /// Evaluates up to `most` due revisions.

@@ -5,7 +5,6 @@
 //! limit writing it to 5% of the time.
 
 use super::Autoscaler;
-use crate::internal::{read_profiles, write_profiles};
 use plumbing::runtime::clock;
 use plumbing::runtime::shutdown::Shutdown;
 use policy::active::{Active, Activity};
@@ -167,7 +166,7 @@ pub async fn keep(autoscaler: Autoscaler, path: PathBuf, shutdown: Shutdown) {
             let began = Instant::now();
             if with_history {
                 write(&history_of(&target), |to| autoscaler.write_history(to))?;
-                write(&with_end(&target, PROFILES), |to| write_profiles(&autoscaler, to))?;
+                write(&with_end(&target, PROFILES), |to| autoscaler.write_profiles(to))?;
             }
             Ok::<_, io::Error>(began.elapsed())
         });
@@ -199,7 +198,7 @@ pub fn restore(autoscaler: &Autoscaler, path: &Path) {
         Err(error) => tracing::warn!(file = %path.display(), %error, "invalid state file; starting without it"),
     }
     let profiles = with_end(path, PROFILES);
-    let read = File::open(&profiles).and_then(|file| read_profiles(autoscaler, file));
+    let read = File::open(&profiles).and_then(|file| autoscaler.read_profiles(file));
     if let Some(error) = read.err().filter(|error| error.kind() != io::ErrorKind::NotFound) {
         tracing::warn!(file = %profiles.display(), %error, "invalid profiles file; starting without it");
     }

@@ -61,7 +61,9 @@ impl Plan {
         Plan::read_with(input, &|_, _| {})
     }
 
-    pub(crate) fn read_with(input: &Input, progress: &dyn Fn(u64, Option<u64>)) -> Result<Plan, String> {
+    /// [`Plan::read`]. `progress` gets the bytes of the trace that have been read, and their total if it is known.
+    #[doc(hidden)]
+    pub fn read_with(input: &Input, progress: &dyn Fn(u64, Option<u64>)) -> Result<Plan, String> {
         let (mut document, notes) =
             input.scenario.as_deref().map(|path| settings(path, input)).transpose()?.unwrap_or_default();
         let replaced_unit = if input.trace.is_some() { remove_load(&mut document)? } else { None };

@@ -77,5 +77,5 @@ impl<'a> Simulation<'a> {
 
 /// Evaluates every revision that is due.
 pub fn due(autoscaler: &Autoscaler, now: Moment) -> Vec<Order> {
-    autoscaler::internal::evaluate_due(autoscaler, now).into_iter().map(Order::from).collect()
+    autoscaler.evaluate_all_due(now).into_iter().map(Order::from).collect()
 }

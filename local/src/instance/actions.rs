@@ -110,7 +110,7 @@ impl Actions {
     pub(crate) fn begin_asleep(&self, revisions: &[RevisionId]) {
         let snapshot = self.world.borrow().clone();
         let now = clock::now();
-        autoscaler::internal::apply(&self.autoscaler, &snapshot, now);
+        self.autoscaler.apply(&snapshot, now);
         for (id, service) in revisions.iter().filter_map(|id| Some((id, self.pods.app(id)?))) {
             if service.initial == 0 && !service.spec.bounds.retention.is_zero() {
                 self.autoscaler.reset(id, now);

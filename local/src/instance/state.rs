@@ -4,7 +4,6 @@
 use super::flags::InstanceFlags;
 use crate::settings::Settings;
 use autoscaler::Autoscaler;
-use autoscaler::internal::{read_profiles, write_profiles};
 use parking_lot::Mutex;
 use plumbing::runtime::clock;
 use std::convert::Infallible;
@@ -100,7 +99,7 @@ impl State {
     /// Call it before the autoscaler sees its first snapshot.
     pub(super) fn restore_history(&self, autoscaler: &Autoscaler) {
         self.read(HISTORY, |file| autoscaler.read_history(BufReader::new(file), clock::now()).map(drop));
-        self.read(PROFILES, |file| read_profiles(autoscaler, file));
+        self.read(PROFILES, |file| autoscaler.read_profiles(file));
     }
 
     fn read(&self, name: &str, take: impl FnOnce(File) -> io::Result<()>) {
@@ -116,7 +115,7 @@ impl State {
         let first = autoscaler.clone();
         let second = autoscaler.clone();
         let history = self.write(HISTORY, move |to| first.write_history(to)).await;
-        if let Err(error) = history.and(self.write(PROFILES, move |to| write_profiles(&second, to)).await) {
+        if let Err(error) = history.and(self.write(PROFILES, move |to| second.write_profiles(to)).await) {
             tracing::warn!("{error}");
         }
     }

@@ -42,7 +42,7 @@ fn block(revision: &Revision, requests: Option<&str>, route: Option<&ServiceRout
     }
     rows.add("pods", &revision.pod_counts());
     status.pods.iter().for_each(|of| rows.add("", &pod(of)));
-    if let Some(doze) = autoscaler::internal::doze(revision) {
+    if let Some(doze) = revision.doze() {
         rows.add("dozing", &format!("for {}: {}", span(doze.for_seconds), doze.summary));
     }
     rows.add("mode", &status.mode);

@@ -4,7 +4,7 @@ use super::row::{Miss, Verdict, differs, int, list, same};
 use super::{Options, Tally};
 use policy::hpa::ConditionKind;
 use serde_json::{Map, Value, json};
-use simulator::internal::{Change, changes};
+use simulator::internal::Change;
 use simulator::model::{EventKind, HpaSync, STEPS};
 use simulator::{Scenario, Simulation};
 use std::io::{self, Write};
@@ -38,7 +38,7 @@ fn judge(row: &Value) -> Verdict {
         let sync = simulation.last_sync().filter(|sync| sync.at.as_secs() == second as u64);
         syncs.extend(sync.map(|sync| sync_row(sync, load.offered * scenario.requests.cores)));
     }
-    let changes = changes(&simulation);
+    let changes = simulation.changes().to_vec();
     let (last, outcome, expected) = (simulation.state(), simulation.finish(), &row["expect"]);
 
     for (expected, got) in list(&expected["syncs"])?.iter().zip(&syncs) {

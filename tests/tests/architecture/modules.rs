@@ -85,7 +85,7 @@ fn our_code_does_not_use_the_paths_kept_for_compatibility() {
 /// Tests and benchmarks use them on purpose, which exercises the conversions.
 #[test]
 fn the_product_does_not_use_the_released_model() {
-    let frozen = "policy::revision::RevisionSpec policy::evaluate policy::forecast platform::Platform
+    let frozen = "policy::revision::RevisionSpec policy::evaluate policy::forecast policy::overload platform::Platform
         policy::world::{Frontend,Frontends,Order,Pod,PodPhase,RevisionView,Snapshot} kubernetes::snapshots
         platform::process::{Config,Control,Extras,Options,Service,start,start_with,start_controlled}
         platform::file::{orders,pruned_orders,snapshots,snapshots_and_routes} activator::{Links,run} autoscaler::{Links,run}";

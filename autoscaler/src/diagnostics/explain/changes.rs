@@ -87,7 +87,9 @@ impl Changes {
         Arc::new(ServiceView { spec, ..seen.clone() })
     }
 
-    pub(crate) fn spec(&self, recorded: &ServiceSpec) -> ServiceSpec {
+    /// The settings with which `explain` replays a service that was recorded with `recorded`.
+    #[doc(hidden)]
+    pub fn spec(&self, recorded: &ServiceSpec) -> ServiceSpec {
         let mut spec = settings::change(recorded, &self.given);
         // Here `total` is the capacity alone, and `target` the load to aim for after the utilization.
         if self.given.get(&TARGET).is_some() && self.given.get(&UTILIZATION).is_none() {

@@ -44,8 +44,6 @@ const CONNECTIONS_PER_POD: usize = 4;
 
 /// Accepted messages, by call.
 pub(crate) const MESSAGES: &str = "zeroscale_autoscaler_stat_messages_total";
-/// Rejected messages and connections, by limit.
-pub(crate) const REFUSED: &str = "zeroscale_autoscaler_stat_refusals_total";
 /// Connections of reporters.
 pub(crate) const CONNECTIONS: &str = "zeroscale_autoscaler_stat_connections";
 /// `Report` streams.
@@ -92,18 +90,12 @@ struct Gauges {
 
 /// Counts a refusal.
 pub(crate) fn refused(bound: &'static str) {
-    counter!(REFUSED, "bound" => bound).increment(1);
+    counter!(crate::metrics::REFUSED, "bound" => bound).increment(1);
 }
 
 /// Serves until `shutdown` drains, then closes the listener and sends GOAWAY. `shutdown` tracks the
 /// connections, and its second stage drops them.
-pub(crate) async fn accept(
-    listener: TcpListener,
-    intake: intake::Intake,
-    limits: Limits,
-    access: Access,
-    shutdown: Shutdown,
-) {
+pub async fn accept(listener: TcpListener, intake: intake::Intake, limits: Limits, access: Access, shutdown: Shutdown) {
     crate::metrics::register();
     let known_peers = Quota::new(CONNECTIONS_PER_POD);
     let gauges = Gauges {

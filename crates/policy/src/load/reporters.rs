@@ -248,7 +248,8 @@ impl Reporters {
     }
 
     /// Applies a new pod list, and drops the load of pods that are only in `before`.
-    pub(crate) fn set_pods(&mut self, before: &[Pod], current: &[Pod], now: Moment) {
+    #[doc(hidden)]
+    pub fn set_pods(&mut self, before: &[Pod], current: &[Pod], now: Moment) {
         if self.list.is_empty() && self.gone.is_empty() && before.is_empty() {
             return;
         }
@@ -318,7 +319,8 @@ impl Reporters {
 
     /// Chooses `excess` pods to remove: starting ones first, then the least busy, and the youngest
     /// on a tie.
-    pub(crate) fn surplus(&self, pods: &[Pod], excess: usize, now: Moment) -> Vec<PodName> {
+    #[doc(hidden)]
+    pub fn surplus(&self, pods: &[Pod], excess: usize, now: Moment) -> Vec<PodName> {
         let work = |pod: &Pod| match self.index_of(&pod.name).map(|place| &self.list[place]) {
             Some(last) if now.since(last.at) <= FRESH => last.inside,
             // Without a recent report, assume that the pod is busy.
@@ -360,7 +362,9 @@ impl Reporters {
         self.list.is_empty()
     }
 
-    pub(crate) fn is_pod(&self, heard: &Heard) -> bool {
+    /// Whether a reporter is a pod, and not an activator.
+    #[doc(hidden)]
+    pub fn is_pod(&self, heard: &Heard) -> bool {
         heard.place.and_then(|index| self.list.get(index)).is_some_and(|one| one.pushed != NO_POD)
     }
 

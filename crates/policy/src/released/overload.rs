@@ -48,14 +48,7 @@ pub struct Capacity {
     pub target: f64,
 }
 
-/// Caps on the desired pod count, per window.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct WishBounds {
-    /// The cap for the stable window.
-    pub stable: i32,
-    /// The cap for the panic window.
-    pub panic: i32,
-}
+pub use crate::scaling::wish_bounds::WishBounds;
 
 /// A step up in the arrival rate, in requests per second.
 #[derive(Clone, Copy, Debug, PartialEq)]

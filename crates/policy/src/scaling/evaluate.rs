@@ -1,13 +1,13 @@
 //! One evaluation of a revision: read its load, compute the desired pods ([`crate::scale`]), then
 //! apply bounds and scale-to-zero ([`crate::zero`]). The autoscaler runs it every tick.
 
+use super::wish_bounds::WishBounds;
 use crate::collect::{Collection, Load};
 use crate::compat::Compat;
 use crate::decider::Status;
 use crate::limit::Overrides;
 use crate::model::service::ServiceSpec;
 use crate::moment::Moment;
-use crate::overload::WishBounds;
 use crate::revision::{Bounds, ScaleSpec};
 use crate::scale::{self, Decision, Memory, Observed, Ready, Undecided};
 use crate::scaling::backlog::{Backlog, Size};

@@ -11,4 +11,5 @@ pub mod reconciler;
 pub mod saved;
 pub mod scale;
 pub mod steady;
+pub(crate) mod wish_bounds;
 pub mod zero;

@@ -4,11 +4,11 @@
 //! delay state holds unbounded counts. The caller keeps one [`Memory`] per revision and passes it
 //! to [`decide`] on every tick.
 
+use super::wish_bounds::WishBounds;
 use crate::collect::Load;
 use crate::compat::Compat;
 use crate::limit::{LimitKind, Overrides, Steps};
 use crate::moment::Moment;
-use crate::overload::WishBounds;
 use crate::revision::ScaleSpec;
 use crate::scaling::backlog::Size;
 use crate::steady::Steady;

@@ -140,7 +140,8 @@ impl<'a> Simulation<'a> {
     }
 
     /// The changes so far, including those that [`Outcome::events`] has no kind for.
-    pub(crate) fn changes(&self) -> &[(Duration, events::Change)] {
+    #[doc(hidden)]
+    pub fn changes(&self) -> &[(Duration, events::Change)] {
         &self.cluster.events.0
     }
 

@@ -7,7 +7,6 @@ use super::hpa::Meter;
 use super::traffic::{Sums, Traffic};
 use crate::scenario::Setup;
 use autoscaler::diagnostics::record::{Ask, Recording};
-use autoscaler::internal::{apply, evaluate_due, read_profiles, record_stats, write_profiles};
 use autoscaler::{Autoscaler, Config};
 use policy::hpa::Resource;
 use policy::internal::{Order, Pod, PodState, ServiceSpec, ServiceView, Snapshot};
@@ -105,7 +104,7 @@ impl Zeroscale {
         }
         if restarts.contains(&second) {
             self.profiles.clear();
-            self.autoscaler.iter().for_each(|old| _ = write_profiles(old, &mut self.profiles));
+            self.autoscaler.iter().for_each(|old| _ = old.write_profiles(&mut self.profiles));
             self.saved = self.autoscaler.take().map(|old| old.save(cluster.now())).unwrap_or_default();
         }
         if self.autoscaler.is_none() && restarts.iter().any(|at| at + DOWNTIME == second) {
@@ -119,7 +118,7 @@ impl Zeroscale {
     fn start(&mut self, cluster: &mut Cluster) {
         let autoscaler = Autoscaler::new(self.config.clone());
         autoscaler.restore(std::mem::take(&mut self.saved));
-        let _ = read_profiles(&autoscaler, &*self.profiles);
+        let _ = autoscaler.read_profiles(&*self.profiles);
         if self.recorded.is_some() {
             self.recording = autoscaler.record_from(Ask::default(), cluster.now()).ok();
         }
@@ -172,7 +171,7 @@ impl Zeroscale {
             autoscaler.observe(&self.id, &Reading::Usage(Ok(meter.usage(cluster).into())), cluster.now());
         }
         autoscaler.tick();
-        self.apply(evaluate_due(autoscaler, cluster.now()), cluster);
+        self.apply(autoscaler.evaluate_all_due(cluster.now()), cluster);
     }
 
     /// Requests have arrived. The activator reports the first one at once, and also a burst that is
@@ -210,7 +209,7 @@ impl Zeroscale {
 
     fn send(&mut self, stats: Vec<(RevisionId, Stat)>, poke: bool, cluster: &mut Cluster) {
         if let Some(autoscaler) = &self.autoscaler {
-            let orders = record_stats(autoscaler, &StatBatch { at: cluster.now(), stats, poke }, cluster.now());
+            let orders = autoscaler.record_stats(&StatBatch { at: cluster.now(), stats, poke }, cluster.now());
             self.apply(orders, cluster);
         }
     }
@@ -239,8 +238,8 @@ impl Zeroscale {
             ..ServiceView::new(self.scenario.service.clone(), self.path_since)
         };
         let revisions = BTreeMap::from([(self.id.clone(), Arc::new(view))]);
-        apply(autoscaler, &Snapshot { version: cluster.step, revisions, ..Snapshot::default() }, cluster.now());
-        self.apply(evaluate_due(autoscaler, cluster.now()), cluster);
+        autoscaler.apply(&Snapshot { version: cluster.step, revisions, ..Snapshot::default() }, cluster.now());
+        self.apply(autoscaler.evaluate_all_due(cluster.now()), cluster);
     }
 }
 
