@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use platform::internal::Platform;
 use platform::internal::cgroup;
 use platform::internal::process::{self, Control};
-use platform::process::{GuardCommand, Sink};
+use platform::process::{ReaperCommand, Sink};
 use plumbing::config::http1::Http1;
 use plumbing::net::fds::Budget;
 use plumbing::runtime::shutdown::Shutdown;
@@ -71,11 +71,11 @@ pub(crate) struct Part {
 /// so the caller can still configure the activator and autoscaler until it first awaits.
 ///
 /// # Errors
-/// When a thread, the guard or the platform cannot be started.
+/// When a thread, the reaper or the platform cannot be started.
 pub(crate) fn start(
     settings: Settings,
     listener: impl Into<Option<TcpListener>>,
-    guard: GuardCommand,
+    reaper: ReaperCommand,
     fds: Budget,
 ) -> anyhow::Result<Components> {
     let listener = listener.into();
@@ -92,7 +92,7 @@ pub(crate) fn start(
     let (sidecars, requests) = mpsc::channel(SIDECAR_REQUESTS_MAX);
     let platform_stop = CancellationToken::new();
     let links = process::Links { sidecars, holding: held, now: clock::now };
-    let mut config = process::Config::new(settings.services.clone(), settings.routes.clone(), guard);
+    let mut config = process::Config::new(settings.services.clone(), settings.routes.clone(), reaper);
     config.max_pods = settings.max_pods;
     let logs = Arc::<Mutex<Logs>>::default();
     let known = Arc::<OnceLock<Control>>::default();
@@ -215,7 +215,7 @@ impl Components {
         let longest = snapshot.revisions.values().map(|view| view.spec.stop_timeout).max().unwrap_or_default();
         self.platform_stop.cancel();
         if tokio::time::timeout(longest + PLATFORM_MARGIN, self.platform_ended).await.is_err() {
-            tracing::warn!("pods did not exit in time; the guard will kill them");
+            tracing::warn!("pods did not exit in time; the reaper will kill them");
         }
         self.control.stop();
     }

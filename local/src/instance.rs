@@ -13,7 +13,7 @@ use crate::assemble::{self, Components};
 use crate::settings::Settings;
 use crate::{EXIT_USAGE, admin};
 use flags::{InstanceFlags, LogFormat};
-use platform::process::GuardCommand;
+use platform::process::ReaperCommand;
 use plumbing::net::fds::{self, Budget};
 use plumbing::runtime::critical;
 use plumbing::runtime::signals::{Ending, Signals};
@@ -24,8 +24,8 @@ use state::State;
 use std::process::ExitCode;
 use tokio::net::TcpListener;
 
-/// Hidden first argument by which this program becomes the guard.
-pub(crate) const GUARD_ARGUMENT: &str = "__guard";
+/// Hidden first argument by which this program becomes the reaper.
+pub(crate) const REAPER_ARGUMENT: &str = "__guard";
 
 /// As a shell reports a program ended by Ctrl-C.
 pub(crate) const EXIT_INTERRUPTED: u8 = 130;
@@ -68,11 +68,11 @@ impl Instance {
     /// # Errors
     /// Those of [`assemble::start`].
     pub(crate) fn start(settings: Settings, listener: Option<TcpListener>, state: State) -> anyhow::Result<Instance> {
-        let (guard, budget) = prepare();
+        let (reaper, budget) = prepare();
         let socket = admin::open().inspect_err(|error| {
             tracing::warn!(error = format!("{error:#}"), "no admin socket: `status` will not find this instance");
         });
-        let components = assemble::start(settings, listener, guard, budget)?;
+        let components = assemble::start(settings, listener, reaper, budget)?;
         state.restore_history(&components.autoscaler);
         let revisions = components.world.borrow().revisions.keys().cloned().collect();
         Ok(Instance { components, socket: socket.ok(), state, revisions })
@@ -113,21 +113,21 @@ impl Instance {
 }
 
 /// Raises the file descriptor limit. Pods keep the original limit.
-pub(crate) fn prepare() -> (GuardCommand, Budget) {
-    let mut guard = GuardCommand::own(GUARD_ARGUMENT);
+pub(crate) fn prepare() -> (ReaperCommand, Budget) {
+    let mut reaper = ReaperCommand::own(REAPER_ARGUMENT);
     match fds::raise() {
         Ok((old, budget)) => {
-            guard.soft_nofile = Some(old);
-            (guard, budget)
+            reaper.soft_nofile = Some(old);
+            (reaper, budget)
         }
         Err(error) => {
             tracing::warn!(%error, "cannot raise the file descriptor limit");
-            (guard, Budget::unlimited())
+            (reaper, Budget::unlimited())
         }
     }
 }
 
-/// Shuts down gracefully. A second signal exits immediately, and the guard then kills the pods.
+/// Shuts down gracefully. A second signal exits immediately, and the reaper then kills the pods.
 pub(crate) async fn end(components: Components, mut signals: Signals, ending: Ending) -> ExitCode {
     tokio::select! {
         () = components.stop() => match ending {

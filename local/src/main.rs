@@ -64,8 +64,8 @@ const EXIT_USAGE: u8 = 64;
 fn main() -> ExitCode {
     // Internal commands bypass clap, whose completion scripts would offer them even if hidden.
     let command = std::env::args_os().nth(1).unwrap_or_default();
-    if command == instance::GUARD_ARGUMENT {
-        return platform::process::guard::serve();
+    if command == instance::REAPER_ARGUMENT {
+        return platform::process::reaper::serve();
     }
     let _flush = plumbing::telemetry::log_writer::FlushGuard::install();
     if command == demo::sample_app::ARGUMENT {

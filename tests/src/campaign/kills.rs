@@ -6,7 +6,7 @@ use crate::scenarios::local::{crashes, kills, orphans};
 use std::io::Write;
 use std::time::Duration;
 
-pub(super) const ABOUT: &str = "kill -9 of app, zeroscale and guard under load; orphans; a long request
+pub(super) const ABOUT: &str = "kill -9 of app, zeroscale and reaper under load; orphans; a long request
     --long SECONDS  how long that takes (60)";
 
 pub(super) fn run(mut arguments: Arguments, out: &mut dyn Write) -> Result<Tally, Failure> {
@@ -19,7 +19,7 @@ pub(super) fn run(mut arguments: Arguments, out: &mut dyn Write) -> Result<Tally
         table(&format!("kill -9 of apps under load, pods: {pods}"), crashes::run(size), &mut tally, out)?;
     }
     table("kill -9 of zeroscale", kills::zeroscale(NO_SLACK), &mut tally, out)?;
-    table("kill -9 of the guard", kills::guard(NO_SLACK), &mut tally, out)?;
+    table("kill -9 of the reaper", kills::reaper(NO_SLACK), &mut tally, out)?;
     for end in [orphans::End::ScaleDown, orphans::End::Term, orphans::End::Kill] {
         table(&format!("a daemon of the app, {end:?}"), orphans::run(end, NO_SLACK), &mut tally, out)?;
     }

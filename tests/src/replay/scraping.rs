@@ -10,7 +10,7 @@ use policy::compat::Compat;
 use policy::mesh::MeshMode;
 use policy::scrape::news::{News, Told};
 use policy::scrape::way::Way;
-use policy::scrape::{Ask, Candidate, Missed, Nothing, Outcome, Said, Scrape, ScrapeError};
+use policy::scrape::{Ask, Candidate, Missed, Nothing, Outcome, PodStat, Scrape, ScrapeError};
 use policy::stat::Stat;
 use serde_json::Value;
 use std::time::Duration;
@@ -96,19 +96,19 @@ fn stat(name: &str, row: &Value) -> Verdict<Stat> {
     }
 }
 
-fn of_pod(pod: &Value) -> Verdict<Result<Said, Missed>> {
+fn of_pod(pod: &Value) -> Verdict<Result<PodStat, Missed>> {
     Ok(match part::<String>(&pod["scrape_result"])?.as_str() {
-        "ok" => Ok(Said { stat: stat(&part::<String>(&pod["ip"])?, &pod["stat"])?, uptime: float(&pod["age_s"])? }),
+        "ok" => Ok(PodStat { stat: stat(&part::<String>(&pod["ip"])?, &pod["stat"])?, uptime: float(&pod["age_s"])? }),
         "mesh_error" => Err(Missed::Mesh),
         _ => Err(Missed::Other),
     })
 }
 
-fn of_service(response: &Value) -> Verdict<Result<Said, Missed>> {
+fn of_service(response: &Value) -> Verdict<Result<PodStat, Missed>> {
     Ok(match response["error"].as_str() {
         None => {
             let name: String = part(&response["pod_name"])?;
-            Ok(Said { stat: stat(&name, &response["stat"])?, uptime: float(&response["uptime_s"])? })
+            Ok(PodStat { stat: stat(&name, &response["stat"])?, uptime: float(&response["uptime_s"])? })
         }
         Some("mesh") => Err(Missed::Mesh),
         Some(_) => Err(Missed::Other),

@@ -1,4 +1,4 @@
-//! SIGKILL of apps, the guard and `zeroscale`: the `kills` campaign at a reduced size.
+//! SIGKILL of apps, the reaper and `zeroscale`: the `kills` campaign at a reduced size.
 
 use std::time::Duration;
 use tests::scenarios::local::crashes::{self, Size};
@@ -30,8 +30,8 @@ async fn a_killed_zeroscale_leaves_no_process_and_no_port_behind() {
 }
 
 #[tokio::test]
-async fn a_killed_guard_takes_its_processes_with_it_and_is_replaced() {
-    kills::guard(SLACK).await.unwrap().assert();
+async fn a_killed_reaper_takes_its_processes_with_it_and_is_replaced() {
+    kills::reaper(SLACK).await.unwrap().assert();
 }
 
 #[tokio::test]

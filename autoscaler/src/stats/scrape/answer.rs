@@ -3,7 +3,7 @@
 use http::{HeaderMap, StatusCode};
 use policy::collect::{Dropped, check};
 use policy::compat::Compat;
-use policy::scrape::{Missed, Said};
+use policy::scrape::{Missed, PodStat};
 use proto::stats::Stat;
 
 /// The only content type that is requested and accepted.
@@ -123,14 +123,14 @@ pub fn read_body(body: &[u8], compat: Compat) -> Result<Stat, Fault> {
 ///
 /// # Errors
 /// [`Fault::Value`] and [`Fault::WrongPod`].
-pub fn judge(stat: &Stat, pod: Option<&str>, compat: Compat) -> Result<Said, Fault> {
-    let said = Said { stat: stat.observed(), uptime: stat.process_uptime };
+pub fn judge(stat: &Stat, pod: Option<&str>, compat: Compat) -> Result<PodStat, Fault> {
+    let scraped = PodStat { stat: stat.observed(), uptime: stat.process_uptime };
     if compat == Compat::Strict {
-        return Ok(said);
+        return Ok(scraped);
     }
-    check(&said.stat).map_err(Fault::Value)?;
-    if pod.is_some_and(|pod| *pod != *said.stat.pod_name) {
+    check(&scraped.stat).map_err(Fault::Value)?;
+    if pod.is_some_and(|pod| *pod != *scraped.stat.pod_name) {
         return Err(Fault::WrongPod);
     }
-    Ok(said)
+    Ok(scraped)
 }

@@ -24,7 +24,7 @@ pub struct Config {
     pub routes: Routes,
     /// Most pods of all services together, terminating ones included; 0 = [`super::HARD_MAX_PODS`].
     pub max_pods: u32,
-    pub guard: GuardCommand,
+    pub reaper: ReaperCommand,
     /// Pauses between failed starts.
     pub backoff: Backoff,
     pub output: Output,
@@ -39,12 +39,12 @@ pub struct Config {
 }
 
 impl Config {
-    pub fn new(apps: Vec<App>, routes: Routes, guard: GuardCommand) -> Config {
+    pub fn new(apps: Vec<App>, routes: Routes, reaper: ReaperCommand) -> Config {
         Config {
             apps,
             routes,
             max_pods: 64,
-            guard,
+            reaper,
             backoff: Backoff::default(),
             output: Output::default(),
             sidecar_timeout: Duration::from_secs(10),
@@ -145,21 +145,21 @@ impl Default for Probing {
     }
 }
 
-/// How the guard process is started: it must call [`super::guard::serve`].
+/// How the reaper process is started: it must call [`super::reaper::serve`].
 #[derive(Clone, Debug)]
-pub struct GuardCommand {
+pub struct ReaperCommand {
     pub program: PathBuf,
-    /// The arguments that make it run the guard.
+    /// The arguments that make it run the reaper.
     pub args: Vec<OsString>,
     /// Soft limit of file descriptors for pods: the one that `zeroscale` had
     /// before it raised its own. `None` = as inherited.
     pub soft_nofile: Option<u64>,
 }
 
-impl GuardCommand {
+impl ReaperCommand {
     /// Runs the current executable with `argument` as its only argument.
-    pub fn own(argument: impl Into<OsString>) -> GuardCommand {
-        GuardCommand { program: PathBuf::from("/proc/self/exe"), args: vec![argument.into()], soft_nofile: None }
+    pub fn own(argument: impl Into<OsString>) -> ReaperCommand {
+        ReaperCommand { program: PathBuf::from("/proc/self/exe"), args: vec![argument.into()], soft_nofile: None }
     }
 }
 

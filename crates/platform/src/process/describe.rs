@@ -1,7 +1,7 @@
 //! Parts of the error messages about an app: its command, exit status and ports.
 
 use super::config::{App, Check};
-use super::guard::Exit;
+use super::reaper::Exit;
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::ffi::OsString;
@@ -35,7 +35,7 @@ pub(super) fn exit(exit: Exit) -> String {
             Some(name) => format!("was killed by signal {signal} ({name})"),
             None => format!("was killed by signal {signal}"),
         },
-        Exit::Lost => "was killed because its guard process was lost".to_owned(),
+        Exit::Lost => "was killed because its reaper process was lost".to_owned(),
     }
 }
 

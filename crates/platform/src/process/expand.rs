@@ -3,9 +3,9 @@
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
-/// No result grows much beyond this, which is more than the guard accepts. Variables that each
+/// No result grows much beyond this, which is more than the reaper accepts. Variables that each
 /// repeat the previous one would otherwise grow exponentially.
-const BYTES_MAX: usize = super::guard::MESSAGE_LIMIT;
+const BYTES_MAX: usize = super::reaper::MESSAGE_LIMIT;
 
 /// Looks in `environment`, last entry first, and then in our own. A reference to an unknown
 /// variable stays as it is, and `$$` is a literal `$`.

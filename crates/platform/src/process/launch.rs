@@ -6,9 +6,9 @@ use super::config::App;
 use super::describe;
 use super::exec::Exec;
 use super::expand::expand;
-use super::guard::{Launch, Process, Spawn};
 use super::output::{LastLine, Pump, Stream};
 use super::port::Port;
+use super::reaper::{Launch, Process, Spawn};
 use policy::world::PodName;
 use rustix::fs::{Access, access};
 use rustix::pipe::{PipeFlags, pipe_with};
@@ -61,7 +61,7 @@ impl CommandLine {
 const OUTPUT_LIMIT: Duration = Duration::from_millis(100);
 
 impl Launched {
-    /// Starts a process of `app` through the guard.
+    /// Starts a process of `app` through the reaper.
     pub(super) async fn start(shared: &Shared, pod: &PodName, app: &App) -> io::Result<Launched> {
         let port = match app.fixed_port {
             _ if app.worker => None,
@@ -98,13 +98,13 @@ impl Launched {
                 env,
                 cwd: app.cwd.clone(),
                 cgroup: cgroup.iter().flatten().next().map(|cgroup| cgroup.0.path().to_owned()),
-                soft_nofile: shared.config.guard.soft_nofile,
+                soft_nofile: shared.config.reaper.soft_nofile,
                 keep_stdin_open: shared.config.keep_stdin_open,
             },
         };
-        let exec = Arc::new(Exec::like(&launch.spawn, shared.guard.clone(), line));
+        let exec = Arc::new(Exec::like(&launch.spawn, shared.reaper.clone(), line));
         let since = Instant::now();
-        let process = shared.guard.spawn(launch).await;
+        let process = shared.reaper.spawn(launch).await;
         // Lets the spawn request go out before the caller sets up the probe and sidecar.
         yield_now().await;
         Ok(Launched { process, port, since, command, cgroup, exec, last_line, pumps })

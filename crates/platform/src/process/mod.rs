@@ -1,7 +1,7 @@
 //! The process platform: runs pods as local child processes.
 //!
 //! One reconciler task owns the state and publishes snapshots, and each pod has a task for its
-//! lifecycle. A [`guard`] process is the pods' parent and kills them if `zeroscale` dies. The
+//! lifecycle. A [`reaper`] process is the pods' parent and kills them if `zeroscale` dies. The
 //! caller starts a sidecar for each `SidecarRequest`.
 
 mod backoff;
@@ -13,7 +13,6 @@ pub(crate) mod doze;
 mod drain;
 mod exec;
 mod expand;
-pub mod guard;
 mod health;
 mod inspect;
 mod launch;
@@ -25,6 +24,7 @@ mod pod;
 mod port;
 mod probe;
 mod readiness;
+pub mod reaper;
 mod reconcile;
 mod revision;
 pub(crate) mod setup;
@@ -32,15 +32,20 @@ pub(crate) mod setup;
 pub use crate::released::process::{
     Config, Control, Extras, Links, Options, Readiness, SeatRequest, Service, start, start_controlled, start_with,
 };
+// The names in the releases.
 pub use backoff::Backoff;
-pub use config::{GuardCommand, Probing, Seat};
+#[doc(hidden)]
+pub use config::ReaperCommand as GuardCommand;
+pub use config::{Probing, ReaperCommand, Seat};
 pub use control::PodProcess;
 pub use output::{Line, Output, Sink, Stream};
+#[doc(hidden)]
+pub use reaper as guard;
 
 use control::Registry;
-use guard::Guard;
 use parking_lot::Mutex;
 use readiness::Crowd;
+use reaper::Reaper;
 use std::sync::Arc;
 
 /// The most pods at a time, whatever [`Config::max_pods`] is, so that a typo cannot exhaust the
@@ -49,7 +54,7 @@ pub const HARD_MAX_PODS: u32 = 4096;
 
 /// What all pods share.
 struct Shared {
-    guard: Guard,
+    reaper: Reaper,
     links: config::Links,
     /// Without its apps, which the reconciler owns.
     config: config::Config,

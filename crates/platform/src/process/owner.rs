@@ -1,8 +1,8 @@
 //! Finds out whose socket listens on a pod's port. Another program may take the port before the app
 //! does, and would then get the app's requests.
 
-use super::guard::pod_of;
 use super::inspect::{self, Tree};
+use super::reaper::pod_of;
 use plumbing::internal::listener;
 use policy::world::PodName;
 use rustix::process::{Pid, geteuid};
@@ -68,7 +68,7 @@ fn stranger(pod: &str, pid: u32, inode: u32, user: u32) -> Option<String> {
     let is_ours = match (holder, its_pod) {
         (_, Some(its_pod)) => its_pod == pod,
         _ if tree.iter().any(|pid| is_delegate(*pid)) => true,
-        // A daemon that has overwritten its environment is still a child of the guard.
+        // A daemon that has overwritten its environment is still a child of the reaper.
         (Some(holder), None) => {
             tree.contains(&holder) || is_delegate(holder) || inspect::parent(holder) == inspect::parent(pid)
         }

@@ -5,13 +5,13 @@ use super::Shared;
 use super::config::{App, Check, Probing, Seat, SidecarRequest, Startup};
 use super::drain::{self, Desired};
 use super::exec::Exec;
-use super::guard::{End, Exit};
 use super::health::Watched;
 use super::inspect::Tree;
 use super::launch::Launched;
 use super::owner::{ContainerPort, Owner};
 use super::probe::{Miss, Probe};
 use super::readiness::{Passed, until_passed};
+use super::reaper::{End, Exit};
 use super::revision::NO_ADDRESS;
 use super::{describe, doze, health};
 use parking_lot::Mutex;
@@ -314,7 +314,7 @@ impl PodTask {
         // Kill the descendants that outlived the main process before the next start.
         launched.process.stop(Duration::ZERO).await;
         if exit == Exit::Lost {
-            // The guard's death is not the app's failure, so it does not add to the backoff.
+            // The reaper's death is not the app's failure, so it does not add to the backoff.
             return;
         }
         launched.finish_output().await;

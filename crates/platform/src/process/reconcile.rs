@@ -72,13 +72,13 @@ impl Reconciler {
         self.world.subscribe()
     }
 
-    /// Serves until `shutdown`, then until every pod and the guard are gone.
+    /// Serves until `shutdown`, then until every pod and the reaper are gone.
     pub(super) async fn run(
         mut self,
         mut orders: mpsc::Receiver<Order>,
         mut commands: mpsc::Receiver<Command>,
         shutdown: CancellationToken,
-        guard: JoinHandle<()>,
+        reaper: JoinHandle<()>,
     ) {
         while !(self.stopping && self.tasks.is_empty()) {
             tokio::select! {
@@ -107,11 +107,11 @@ impl Reconciler {
             }
             self.settle();
         }
-        // The guard exits once its last handle is dropped.
+        // The reaper exits once its last handle is dropped.
         let Reconciler { shared, world, .. } = self;
         drop(shared);
-        if let Err(error) = guard.await {
-            error!(%error, "the guard's task failed");
+        if let Err(error) = reaper.await {
+            error!(%error, "the reaper's task failed");
         }
         drop(world);
         info!("all pods stopped");

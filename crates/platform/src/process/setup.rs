@@ -3,7 +3,7 @@
 use super::config::{Check, Config, Links};
 use super::control::Control;
 use super::reconcile::Reconciler;
-use super::{Shared, guard};
+use super::{Shared, reaper};
 use crate::internal::Platform;
 use std::collections::BTreeSet;
 use std::io;
@@ -14,25 +14,25 @@ use tokio_util::sync::CancellationToken;
 const ORDERS_MAX: usize = 256;
 const COMMANDS_MAX: usize = 16;
 
-/// Starts the guard process and the platform's tasks, on the current runtime.
+/// Starts the reaper process and the platform's tasks, on the current runtime.
 ///
 /// Cancelling `shutdown` stops all pods (sidecar, TERM, KILL), even those that still serve requests.
-/// This process becomes a child subreaper: when its guard is killed it kills its children outside
+/// This process becomes a child subreaper: when its reaper is killed it kills its children outside
 /// its own session, so it should have none of its own there.
 ///
 /// # Errors
-/// If the guard cannot be started, or an app is listed twice, has no command or has an invalid readiness path.
+/// If the reaper cannot be started, or an app is listed twice, has no command or has an invalid readiness path.
 pub fn start(mut config: Config, links: Links, shutdown: CancellationToken) -> io::Result<(Platform, Control)> {
     check(&config)?;
     let (commands, queued_commands) = mpsc::channel(COMMANDS_MAX);
     let (orders, queued_orders) = mpsc::channel(ORDERS_MAX);
     let control = Control { commands, registry: Arc::default(), limits: watch::Sender::default() };
-    let (guard, guard_task) = guard::start(config.guard.clone())?;
+    let (reaper, reaper_task) = reaper::start(config.reaper.clone())?;
     let apps = std::mem::take(&mut config.apps);
-    let shared = Shared { guard, links, config, crowd: Default::default(), registry: control.registry.clone() };
+    let shared = Shared { reaper, links, config, crowd: Default::default(), registry: control.registry.clone() };
     let reconciler = Reconciler::new(apps, Arc::new(shared), control.limits.clone());
     let world = reconciler.world();
-    let ended = tokio::spawn(reconciler.run(queued_orders, queued_commands, shutdown, guard_task));
+    let ended = tokio::spawn(reconciler.run(queued_orders, queued_commands, shutdown, reaper_task));
     Ok((Platform { world, orders, ended }, control))
 }
 

@@ -16,7 +16,7 @@ pub struct Platform {
     /// An order for an unknown revision is logged and dropped.
     pub orders: mpsc::Sender<Order>,
     /// Resolves after the shutdown, once every child process is gone. After a panic of the
-    /// platform's task it is an error, and the guard has killed the children.
+    /// platform's task it is an error, and the reaper has killed the children.
     pub ended: JoinHandle<()>,
 }
 

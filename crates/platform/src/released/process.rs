@@ -3,7 +3,7 @@
 use super::{Platform, bridge};
 use crate::internal::process::{self as current, App, SidecarRequest};
 use crate::process::config::Check;
-use crate::process::{Backoff, GuardCommand, Output, PodProcess, Probing, Seat};
+use crate::process::{Backoff, Output, PodProcess, Probing, ReaperCommand, Seat};
 use http::{HeaderName, HeaderValue};
 use policy::internal::{ServiceSpec, Snapshot};
 use policy::moment::Moment;
@@ -28,8 +28,8 @@ pub struct Config {
     /// Most pods of all services together, terminating ones included (default 64); 0 =
     /// [`crate::process::HARD_MAX_PODS`].
     pub max_pods: u32,
-    /// How the guard process is started.
-    pub guard: GuardCommand,
+    /// How the reaper process is started.
+    pub guard: ReaperCommand,
     /// Waits between failed starts.
     pub backoff: Backoff,
     pub probing: Probing,
@@ -41,7 +41,7 @@ pub struct Config {
 
 impl Config {
     /// The defaults for these services.
-    pub fn new(services: Vec<Service>, routes: Routes, guard: GuardCommand) -> Config {
+    pub fn new(services: Vec<Service>, routes: Routes, guard: ReaperCommand) -> Config {
         Config {
             services,
             routes,
@@ -150,11 +150,11 @@ pub struct SeatRequest {
     pub reply: oneshot::Sender<io::Result<Seat>>,
 }
 
-/// Starts the guard process and the platform's tasks, on the current tokio runtime. Cancelling
+/// Starts the reaper process and the platform's tasks, on the current tokio runtime. Cancelling
 /// `shutdown` stops all pods. This process becomes a child subreaper.
 ///
 /// # Errors
-/// If the guard cannot be started, or a service is listed twice, has no command or has an invalid readiness path.
+/// If the reaper cannot be started, or a service is listed twice, has no command or has an invalid readiness path.
 pub fn start(config: Config, links: Links, shutdown: CancellationToken) -> io::Result<Platform> {
     start_with(config, Options::default(), links, shutdown)
 }
@@ -182,7 +182,7 @@ pub fn start_controlled(
         apps,
         routes,
         max_pods,
-        guard,
+        reaper: guard,
         backoff,
         output,
         sidecar_timeout,

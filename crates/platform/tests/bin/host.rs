@@ -1,7 +1,7 @@
-//! A test program. With `__guard` it is the guard. Otherwise it stands in for `zeroscale`: it runs
+//! A test program. With `__guard` it is the reaper. Otherwise it stands in for `zeroscale`: it runs
 //! its arguments as one pod and prints the pod's output until it is killed.
 
-use platform::process::{self, Config, GuardCommand, Links, Seat, SeatRequest, Service};
+use platform::process::{self, Config, Links, ReaperCommand, Seat, SeatRequest, Service};
 use policy::moment::Moment;
 use policy::revision::RevisionId;
 use policy::world::Routes;
@@ -17,7 +17,7 @@ mod spec;
 fn main() -> ExitCode {
     let command: Vec<OsString> = std::env::args_os().skip(1).collect();
     if command.first().is_some_and(|first| first == "__guard") {
-        return process::guard::serve();
+        return process::reaper::serve();
     }
     match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime.block_on(host(command)),
@@ -31,7 +31,7 @@ fn main() -> ExitCode {
 async fn host(command: Vec<OsString>) -> ExitCode {
     let mut service = Service::new(RevisionId::new("default", "host"), spec::spec(), command);
     service.initial = 1;
-    let mut config = Config::new(vec![service], Routes::default(), GuardCommand::own("__guard"));
+    let mut config = Config::new(vec![service], Routes::default(), ReaperCommand::own("__guard"));
     config.output.sink = Arc::new(|line| println!("{}", line.text));
     let (seats, requests) = mpsc::channel(4);
     tokio::spawn(run_sidecars(requests));

@@ -1,8 +1,8 @@
 //! The process platform with real child processes.
 
-mod guard;
 mod life;
 mod output;
+mod reaper;
 #[path = "../../../../tests/src/support/skip.rs"]
 pub mod skip;
 mod stop;

@@ -175,12 +175,12 @@ async fn an_invalid_configuration_is_rejected() {
         |config| config.services[0].command.clear(),
         |config| config.services.push(config.services[0].clone()),
         |config| config.services[0].readiness = Readiness::Http("a b".into()),
-        |config| config.guard.program = "/no/such/guard".into(),
+        |config| config.guard.program = "/no/such/reaper".into(),
     ];
     for change in cases {
         let service =
             platform::process::Service::new(crate::support::web(), crate::support::spec(), command(&["true"]));
-        let mut config = Config::new(vec![service], Default::default(), crate::support::guard());
+        let mut config = Config::new(vec![service], Default::default(), crate::support::reaper());
         change(&mut config);
         let links = platform::process::Links {
             seats: tokio::sync::mpsc::channel(1).0,
@@ -196,7 +196,7 @@ async fn an_invalid_configuration_is_rejected() {
 #[tokio::test]
 async fn without_sidecars_no_pod_becomes_ready() {
     let service = platform::process::Service::new(crate::support::web(), crate::support::spec(), apps::plain());
-    let mut config = Config::new(vec![service], Default::default(), crate::support::guard());
+    let mut config = Config::new(vec![service], Default::default(), crate::support::reaper());
     config.services[0].initial = 1;
     let links = platform::process::Links {
         seats: tokio::sync::mpsc::channel(1).0,

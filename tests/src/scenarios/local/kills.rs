@@ -78,8 +78,8 @@ pub async fn zeroscale(slack: u32) -> anyhow::Result<Report> {
     Ok(report)
 }
 
-/// The guard is killed under load; `zeroscale` lives on.
-pub async fn guard(slack: u32) -> anyhow::Result<Report> {
+/// The reaper is killed under load; `zeroscale` lives on.
+pub async fn reaper(slack: u32) -> anyhow::Result<Report> {
     let mut report = Report::new(slack);
     let app = TestApp::deaf("--work 20 --daemon")?;
     let flags = "--window 6s --stop-timeout 300ms --container-concurrency 1 --max-scale 3";
@@ -87,21 +87,21 @@ pub async fn guard(slack: u32) -> anyhow::Result<Report> {
     let load = Load::on(instance.address, 12);
     let daemons = || app.journal().of("daemon").count();
     wait_for("three pods are there", async || daemons() >= 3 && app.journal().of("open").count() >= 3).await?;
-    let guard = instance.guard().context("a guard runs")?;
+    let reaper = instance.reaper().context("a reaper runs")?;
     let before: Vec<i32> = instance.apps().iter().map(|process| process.pid).collect();
-    kill(guard, Signal::KILL)?;
+    kill(reaper, Signal::KILL)?;
     let left = || instance.processes().into_iter().filter(|process| before.contains(&process.pid)).count();
     let gone = wait_for("what it guarded is gone", async || left() == 0).await?;
-    report.time("guard killed: no process of before left after", gone, GONE);
-    let back = wait_for("another guard is there", async || instance.guard().is_some_and(|pid| pid != guard)).await?;
-    report.note("guard killed: another one after", show(back));
+    report.time("reaper killed: no process of before left after", gone, GONE);
+    let back = wait_for("another reaper is there", async || instance.reaper().is_some_and(|pid| pid != reaper)).await?;
+    report.note("reaper killed: another one after", show(back));
     let response = Request::get("next").send(instance.address).await?;
-    report.holds("guard killed: the next request is served", response.is_good(), response.status);
+    report.holds("reaper killed: the next request is served", response.is_good(), response.status);
     let responses = load.finish().await;
     let told = |response: &Response| response.status == 502 && response.reason().is_some();
     let lost = |response: &&Response| !(response.is_good() || told(response));
     report.count(
-        "guard killed: answers that are neither 200 nor 502 with a reason",
+        "reaper killed: answers that are neither 200 nor 502 with a reason",
         responses.iter().filter(lost).count(),
         0,
     );

@@ -37,7 +37,7 @@ pub async fn run(Size { services, idle }: Size) -> anyhow::Result<Report> {
     let file = folder.path().join("services.yaml");
     std::fs::write(&file, (0..services).map(document).collect::<String>())?;
     let instance = Instance::up("", &file).await?;
-    let own = [instance.pid(), instance.guard().context("no guard")?];
+    let own = [instance.pid(), instance.reaper().context("no reaper")?];
 
     if let Some((time, mib_max)) = idle {
         let cpu = || own.iter().map(|pid| processes::cpu_time(*pid)).sum::<Duration>();
@@ -52,10 +52,10 @@ pub async fn run(Size { services, idle }: Size) -> anyhow::Result<Report> {
             format!("{percent:.3} %"),
         );
         let resident = processes::resident_bytes(instance.pid()).context("zeroscale has exited")? >> 10;
-        // The guard is the same program, so its other pages are among those of `zeroscale`.
-        let [anonymous, guard] = own.map(|pid| anonymous_kib(pid).unwrap_or(u64::MAX >> 1));
+        // The reaper is the same program, so its other pages are among those of `zeroscale`.
+        let [anonymous, reaper] = own.map(|pid| anonymous_kib(pid).unwrap_or(u64::MAX >> 1));
         report.note("resident KiB of zeroscale, and the anonymous part", format!("{resident}, {anonymous}"));
-        report.at_most("resident KiB with the guard's anonymous memory", resident + guard, mib_max << 10);
+        report.at_most("resident KiB with the reaper's anonymous memory", resident + reaper, mib_max << 10);
     }
     let status = instance.status().await?;
     report.count("revisions", status.revisions.len(), services);

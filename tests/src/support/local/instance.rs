@@ -73,22 +73,22 @@ impl Instance {
         self.process.pid()
     }
 
-    /// All that came from it and runs, itself and its guard too.
+    /// All that came from it and runs, itself and its reaper too.
     pub fn processes(&self) -> Vec<Marked> {
         processes::marked(&self.mark)
     }
 
-    /// Its guard, if one runs.
-    pub fn guard(&self) -> Option<i32> {
-        guard_among(&self.processes())
+    /// Its reaper, if one runs.
+    pub fn reaper(&self) -> Option<i32> {
+        reaper_among(&self.processes())
     }
 
-    /// What runs for the service: all but itself and its guard.
+    /// What runs for the service: all but itself and its reaper.
     pub fn apps(&self) -> Vec<Marked> {
-        // One scan, or a guard that starts between two would count as an app.
+        // One scan, or a reaper that starts between two would count as an app.
         let mut all = self.processes();
-        let guard = guard_among(&all);
-        all.retain(|process| process.pid != self.pid() && Some(process.pid) != guard);
+        let reaper = reaper_among(&all);
+        all.retain(|process| process.pid != self.pid() && Some(process.pid) != reaper);
         all
     }
 
@@ -265,7 +265,7 @@ impl TestApp {
     }
 }
 
-fn guard_among(processes: &[Marked]) -> Option<i32> {
-    let is_guard = |process: &&Marked| process.arguments.get(1).is_some_and(|first| first == "__guard");
-    processes.iter().find(is_guard).map(|guard| guard.pid)
+fn reaper_among(processes: &[Marked]) -> Option<i32> {
+    let is_reaper = |process: &&Marked| process.arguments.get(1).is_some_and(|first| first == "__guard");
+    processes.iter().find(is_reaper).map(|reaper| reaper.pid)
 }

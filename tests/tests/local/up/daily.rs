@@ -164,7 +164,7 @@ async fn with_a_passed_socket_a_restart_refuses_no_connection() {
     for _ in 0..3 {
         let instance = activate(&["up".into(), file.path.clone().into()]).await;
         until_served(&app).await;
-        for pid in pids(&instance).into_iter().chain(instance.guard()) {
+        for pid in pids(&instance).into_iter().chain(instance.reaper()) {
             let open = std::fs::read_dir(format!("/proc/{pid}/fd")).unwrap().flatten();
             assert!(!open.flat_map(|entry| std::fs::read_link(entry.path())).any(|target| target == link));
         }

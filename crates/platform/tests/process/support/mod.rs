@@ -6,7 +6,7 @@ mod spec;
 pub(crate) use spec::spec;
 
 use platform::Platform;
-use platform::process::{self, Config, GuardCommand, Links, Seat, SeatRequest, Service, Stream};
+use platform::process::{self, Config, Links, ReaperCommand, Seat, SeatRequest, Service, Stream};
 use policy::moment::Moment;
 use policy::revision::RevisionId;
 use policy::world::{Holding, Order, Path, Pod, PodPhase, RevisionView, Routes, Snapshot};
@@ -43,8 +43,8 @@ pub(crate) fn command(words: &[&str]) -> Vec<OsString> {
     words.iter().map(OsString::from).collect()
 }
 
-pub(crate) fn guard() -> GuardCommand {
-    GuardCommand {
+pub(crate) fn reaper() -> ReaperCommand {
+    ReaperCommand {
         program: PathBuf::from(env!("CARGO_BIN_EXE_platform-host")),
         args: vec!["__guard".into()],
         soft_nofile: None,
@@ -68,7 +68,7 @@ impl Harness {
         let log = Log::default();
         let mut service = Service::new(web(), spec(), command);
         service.cwd = Some(dir.path().to_owned());
-        let mut config = Config::new(vec![service], Routes::default(), guard());
+        let mut config = Config::new(vec![service], Routes::default(), reaper());
         let lines = Arc::clone(&log);
         config.output.sink = Arc::new(move |line| {
             let kind = match line.stream {

@@ -14,6 +14,10 @@ mod service;
 mod tests;
 pub mod way;
 
+/// The name in the releases.
+#[doc(hidden)]
+pub use PodStat as Said;
+
 use crate::compat::Compat;
 use crate::moment::Moment;
 use crate::stat::Stat;
@@ -43,7 +47,7 @@ pub enum Ask {
 
 /// A pod's scrape response.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Said {
+pub struct PodStat {
     /// The pod's load in the last second.
     pub stat: Stat,
     /// Seconds since the pod started.
@@ -166,7 +170,7 @@ impl Scrape {
     }
 
     /// Records a scrape's result.
-    pub fn answer(&mut self, asked: Ask, answer: Result<Said, Missed>) {
+    pub fn answer(&mut self, asked: Ask, answer: Result<PodStat, Missed>) {
         match (&mut self.stage, asked) {
             (Stage::Pods(pods), Ask::Pod(place)) => {
                 pods.record(place, answer);

@@ -1,6 +1,6 @@
 //! Scrapes a sample of pods directly, and substitutes another pod for each that fails.
 
-use super::{Candidate, Known, Missed, Outcome, Said, ScrapeError, Sum};
+use super::{Candidate, Known, Missed, Outcome, PodStat, ScrapeError, Sum};
 use crate::collect::sample_size;
 use crate::compat::Compat;
 use crate::moment::Moment;
@@ -41,7 +41,7 @@ impl Pods {
         Some(pod)
     }
 
-    pub(super) fn record(&mut self, pod: usize, result: Result<Said, Missed>) {
+    pub(super) fn record(&mut self, pod: usize, result: Result<PodStat, Missed>) {
         self.in_flight = self.in_flight.saturating_sub(1);
         match result {
             Ok(response) => self.stats.push((pod, response.stat)),

@@ -1,6 +1,6 @@
 //! Scrapes through the Service address until enough distinct pods have responded.
 
-use super::{Missed, Outcome, Said, ScrapeError, Sum};
+use super::{Missed, Outcome, PodStat, ScrapeError, Sum};
 use crate::collect::sample_size;
 use crate::stat::Stat;
 use std::collections::BTreeSet;
@@ -53,7 +53,7 @@ impl Service {
         Some(index)
     }
 
-    pub(super) fn record(&mut self, index: usize, result: Result<Said, Missed>) {
+    pub(super) fn record(&mut self, index: usize, result: Result<PodStat, Missed>) {
         let full = self.slots.len();
         let Some(slot) = self.slots.get_mut(index) else { return };
         slot.in_flight = false;

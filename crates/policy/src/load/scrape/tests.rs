@@ -17,8 +17,8 @@ fn stat(name: &str, average: f64) -> Stat {
     }
 }
 
-fn said(average: f64) -> Result<Said, Missed> {
-    Ok(Said { stat: stat("pod", average), uptime: 100.0 })
+fn scraped(average: f64) -> Result<PodStat, Missed> {
+    Ok(PodStat { stat: stat("pod", average), uptime: 100.0 })
 }
 
 fn pods(count: usize) -> Vec<Candidate> {
@@ -64,8 +64,8 @@ fn a_failed_pod_voids_the_round_only_in_strict_mode() {
     for (compat, expected) in [(Compat::Strict, None), (Compat::Better, Some(6.0))] {
         let mut round = scrape(3, compat);
         let asked: Vec<Ask> = std::iter::from_fn(|| round.ask()).collect();
-        round.answer(asked[0], said(1.0));
-        round.answer(asked[1], said(3.0));
+        round.answer(asked[0], scraped(1.0));
+        round.answer(asked[1], scraped(3.0));
         assert!(!round.is_over());
         let early = round.conclude(&mut Way::new(AUTO, false), &Nothing);
         round.answer(asked[2], Err(Missed::Other));
@@ -81,8 +81,8 @@ fn a_failed_pod_voids_the_round_only_in_strict_mode() {
 fn a_silent_pod_counts_as_the_mean_or_its_last_load_if_higher() {
     let mut round = scrape(3, Compat::Better);
     let asked: Vec<Ask> = std::iter::from_fn(|| round.ask()).collect();
-    round.answer(asked[0], said(1.0));
-    round.answer(asked[1], said(3.0));
+    round.answer(asked[0], scraped(1.0));
+    round.answer(asked[1], scraped(3.0));
     for (last, expected) in [(None, 6.0), (Some(0.5), 6.0), (Some(50.0), 54.0)] {
         let outcome = round.conclude(&mut Way::new(AUTO, false), &Of(|_| false, last));
         assert_eq!((average(&outcome), outcome.partial), (expected, true));
@@ -109,7 +109,7 @@ fn a_pushing_pod_is_excluded_from_the_sum_and_the_population() {
     let mut round = scrape(4, Compat::Better);
     let asked: Vec<Ask> = std::iter::from_fn(|| round.ask()).collect();
     for (n, ask) in asked.iter().enumerate() {
-        round.answer(*ask, said([100.0, 1.0, 2.0, 3.0][n]));
+        round.answer(*ask, scraped([100.0, 1.0, 2.0, 3.0][n]));
     }
     let Ask::Pod(pusher) = asked[0] else { panic!("a pod") };
     let outcome = round.conclude(&mut Way::new(AUTO, false), &Of(|place| place == pusher, None));
@@ -128,10 +128,10 @@ fn scraping_falls_back_to_the_service_for_good_when_a_mesh_rejects_all_pods() {
     let mut name = 0;
     while let Some(ask @ Ask::Service(_)) = round.ask() {
         name += 1;
-        round.answer(ask, Ok(Said { stat: stat(&format!("pod-{name}"), 2.0), uptime: 100.0 }));
+        round.answer(ask, Ok(PodStat { stat: stat(&format!("pod-{name}"), 2.0), uptime: 100.0 }));
     }
     // A late response from before the fallback is ignored.
-    round.answer(asked[0], said(1e6));
+    round.answer(asked[0], scraped(1e6));
     assert_eq!(average(&round.conclude(&mut way, &Nothing)), 4.0);
     assert!(!way.pods_are_addressable() && !way.asks_pods());
     let mut passthrough = Way::new(AUTO, true);

@@ -1,13 +1,13 @@
-//! The guard: a small process between `zeroscale` and its pods, which ensures that no pod
+//! The reaper: a small process between `zeroscale` and its pods, which ensures that no pod
 //! outlives `zeroscale`.
 //!
 //! It is the pods' parent and a child subreaper, so it adopts processes that daemonize. When
 //! its socket to `zeroscale` closes, even through SIGKILL, it kills every process group and
-//! descendant, then exits. If the guard itself is killed, the parent-death signal kills its
-//! direct children. `zeroscale`, also a subreaper, kills the rest and starts another guard.
+//! descendant, then exits. If the reaper itself is killed, the parent-death signal kills its
+//! direct children. `zeroscale`, also a subreaper, kills the rest and starts another reaper.
 //!
 //! Two limits: an orphan that has cleared its environment cannot be attributed to a pod, so it
-//! is killed with the last pod. A process that called `setsid` survives if the guard and
+//! is killed with the last pod. A process that called `setsid` survives if the reaper and
 //! `zeroscale` are killed at the same instant.
 
 mod children;
@@ -22,15 +22,15 @@ mod sweep;
 
 pub use serve::serve;
 
-pub(super) use client::{End, Guard, Launch, Process, start};
+pub(super) use client::{End, Launch, Process, Reaper, start};
 pub(super) use protocol::{Exit, MESSAGE_LIMIT, Spawn};
 pub(super) use sweep::pod_of;
 
 use std::time::Duration;
 
-/// The variable that names the pod in all its processes, so that the guard can attribute orphans.
+/// The variable that names the pod in all its processes, so that the reaper can attribute orphans.
 const POD_VARIABLE: &str = "ZEROSCALE_POD";
 
-/// How long the guard keeps sending SIGKILL. A process that survives it belongs to another user or
+/// How long the reaper keeps sending SIGKILL. A process that survives it belongs to another user or
 /// is stuck in the kernel.
 const SWEEP_LIMIT: Duration = Duration::from_secs(5);

@@ -74,14 +74,14 @@ serve(listen())
     harness.end().await;
 }
 
-/// The guard of the platform whose pod has this process.
-fn guard_of(pid: i32) -> i32 {
+/// The reaper of the platform whose pod has this process.
+fn reaper_of(pid: i32) -> i32 {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap();
     stat.rsplit_once(") ").unwrap().1.split(' ').nth(1).unwrap().parse().unwrap()
 }
 
 #[tokio::test]
-async fn a_killed_guard_leaves_nothing_and_the_pods_come_back() {
+async fn a_killed_reaper_leaves_nothing_and_the_pods_come_back() {
     let before = r#"
 if os.path.exists("daemon"):
     os.rename("daemon", "daemon-before")
@@ -90,20 +90,20 @@ if os.path.exists("daemon"):
     harness.want(1).await;
     let before = harness.until_ready(1).await.remove(0);
     let pids = [harness.pid_in("pid").await, harness.pid_in("daemon").await];
-    let guard = guard_of(pids[0]);
-    apps::signal(guard, "KILL");
-    apps::until_gone(&[pids[0], pids[1], guard]).await;
+    let reaper = reaper_of(pids[0]);
+    apps::signal(reaper, "KILL");
+    apps::until_gone(&[pids[0], pids[1], reaper]).await;
     harness.pid_in("daemon-before").await;
     let after = harness.until_ready(1).await.remove(0);
     assert_eq!(after.name, before.name);
     assert_eq!(harness.view().trouble, None, "it was not the app's doing");
-    assert_ne!(guard_of(harness.pid_in("pid").await), guard);
+    assert_ne!(reaper_of(harness.pid_in("pid").await), reaper);
     harness.end().await;
 }
 
 /// The process group and session IDs are 0 here, as in a container entered from outside.
 #[test]
-fn pods_restart_after_a_killed_guard_in_a_pid_namespace() {
+fn pods_restart_after_a_killed_reaper_in_a_pid_namespace() {
     const NAMESPACE: [&str; 3] = ["--pid", "--fork", "--mount-proc"];
     let allowed = Command::new("unshare").args(NAMESPACE).arg("true").output();
     if !allowed.is_ok_and(|tried| tried.status.success()) {
@@ -113,7 +113,7 @@ fn pods_restart_after_a_killed_guard_in_a_pid_namespace() {
     let run = Command::new("unshare")
         .args(NAMESPACE)
         .arg(std::env::current_exe().unwrap())
-        .args(["--exact", "guard::a_killed_guard_leaves_nothing_and_the_pods_come_back"])
+        .args(["--exact", "reaper::a_killed_reaper_leaves_nothing_and_the_pods_come_back"])
         .output()
         .unwrap();
     let output = format!("{}{}", String::from_utf8_lossy(&run.stdout), String::from_utf8_lossy(&run.stderr));
@@ -121,8 +121,8 @@ fn pods_restart_after_a_killed_guard_in_a_pid_namespace() {
 }
 
 #[tokio::test]
-async fn a_guard_that_was_frozen_past_its_deadlines_still_kills() {
-    // On SIGTERM the app freezes the guard for longer than the stop timeout and the sweep limit together.
+async fn a_reaper_that_was_frozen_past_its_deadlines_still_kills() {
+    // On SIGTERM the app freezes the reaper for longer than the stop timeout and the sweep limit together.
     let app = apps::python(
         r#"
 def freeze(*_):
@@ -145,16 +145,16 @@ serve(listen())
 }
 
 #[tokio::test]
-async fn the_guard_ignores_terminal_signals() {
+async fn the_reaper_ignores_terminal_signals() {
     let app = apps::python(r#"note_pid("pid"); serve(listen())"#);
     let harness = Harness::start(app);
     harness.want(1).await;
     harness.until_ready(1).await;
     let pid = harness.pid_in("pid").await;
     for signal in ["INT", "TERM", "HUP"] {
-        apps::signal(guard_of(pid), signal);
+        apps::signal(reaper_of(pid), signal);
     }
-    // The guard still starts pods.
+    // The reaper still starts pods.
     harness.want(2).await;
     harness.until_ready(2).await;
     assert!(apps::runs(pid));
@@ -162,7 +162,7 @@ async fn the_guard_ignores_terminal_signals() {
 }
 
 #[tokio::test]
-async fn apps_inherit_no_signal_state_or_descriptors_from_the_guard() {
+async fn apps_inherit_no_signal_state_or_descriptors_from_the_reaper() {
     let app = apps::python(
         r#"
 log("dispositions: %s" % [signal.getsignal(s) == signal.SIG_DFL
@@ -207,11 +207,11 @@ async fn nothing_outlives_a_killed_zeroscale() {
         .unwrap();
     let pid = apps::pid_in(&dir.path().join("pid")).await;
     let daemon = apps::pid_in(&dir.path().join("daemon")).await;
-    let guard = guard_of(pid);
-    assert!(apps::runs(guard) && apps::runs(pid) && apps::runs(daemon));
+    let reaper = reaper_of(pid);
+    assert!(apps::runs(reaper) && apps::runs(pid) && apps::runs(daemon));
     host.kill().unwrap();
     host.wait().unwrap();
-    crate::support::eventually("the end of all", || ![guard, pid, daemon].into_iter().any(apps::runs)).await;
+    crate::support::eventually("the end of all", || ![reaper, pid, daemon].into_iter().any(apps::runs)).await;
 }
 
 #[test]
@@ -223,23 +223,23 @@ fn nothing_outlives_a_dropped_runtime() {
         harness.until_ready(1).await;
         ([harness.pid_in("pid").await, harness.pid_in("daemon").await], harness.dir)
     });
-    let guard = guard_of(pids[0]);
+    let reaper = reaper_of(pids[0]);
     drop(runtime);
     let other = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     other.block_on(crate::support::eventually("the end of all", || {
-        ![pids[0], pids[1], guard].into_iter().any(apps::runs)
+        ![pids[0], pids[1], reaper].into_iter().any(apps::runs)
     }));
     drop(dir);
 }
 
 #[tokio::test]
-async fn a_guard_that_exits_at_once_is_reported() {
+async fn a_reaper_that_exits_at_once_is_reported() {
     let harness = Harness::with(apps::plain(), |config| {
         config.guard.program = "true".into();
     });
     harness.want(1).await;
     let view = harness.until("trouble", |view| view.trouble.is_some()).await;
     let text = &view.trouble.as_ref().unwrap().text;
-    assert!(text.contains("guard"), "{text}");
+    assert!(text.contains("reaper"), "{text}");
     harness.end().await;
 }

@@ -1,11 +1,11 @@
-//! Supervises the guard and exchanges messages with it. If the guard dies, kills its orphans
+//! Supervises the reaper and exchanges messages with it. If the reaper dies, kills its orphans
 //! and starts another.
 
 use super::client::{Command, End, Status};
 use super::protocol::{Event, Exit, MESSAGE_LIMIT, ProcessId, Request, receive, send};
 use super::running::Running;
 use crate::process::backoff::Backoff;
-use crate::process::config::GuardCommand;
+use crate::process::config::ReaperCommand;
 use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
@@ -16,7 +16,7 @@ use tokio::sync::{mpsc, watch};
 use tracing::{error, info, warn};
 
 pub(super) struct Supervisor {
-    command: GuardCommand,
+    command: ReaperCommand,
     inbox: mpsc::Receiver<Command>,
     statuses: BTreeMap<ProcessId, watch::Sender<Status>>,
 }
@@ -25,20 +25,20 @@ pub(super) struct Supervisor {
 enum Disconnect {
     /// All handles were dropped.
     Done,
-    /// The guard died.
+    /// The reaper died.
     Lost,
 }
 
-/// The backoff between restarts of the guard.
+/// The backoff between restarts of the reaper.
 const BACKOFF: Backoff =
     Backoff { first: Duration::from_millis(50), cap: Duration::from_secs(10), reset_after: Duration::from_secs(10) };
 
 impl Supervisor {
-    pub(super) fn new(command: GuardCommand, inbox: mpsc::Receiver<Command>) -> Supervisor {
+    pub(super) fn new(command: ReaperCommand, inbox: mpsc::Receiver<Command>) -> Supervisor {
         Supervisor { command, inbox, statuses: BTreeMap::new() }
     }
 
-    /// Runs until all handles are dropped and the guard has exited.
+    /// Runs until all handles are dropped and the reaper has exited.
     pub(super) async fn run(mut self, first: Running) {
         let mut running = first;
         let mut losses = 0;
@@ -51,21 +51,21 @@ impl Supervisor {
             if matches!(reason, Disconnect::Done) {
                 return;
             }
-            warn!("the guard was lost and its pods were killed; starting another one");
+            warn!("the reaper was lost and its pods were killed; starting another one");
             losses = if since.elapsed() >= BACKOFF.reset_after { 0 } else { losses + 1 };
             running = match self.restart(losses).await {
                 Some(running) => running,
                 None => return,
             };
-            info!(pid = running.pid(), "guard started");
+            info!(pid = running.pid(), "reaper started");
         }
     }
 
-    /// Restarts the guard after `losses` quick deaths in a row; `None` if all handles were dropped.
+    /// Restarts the reaper after `losses` quick deaths in a row; `None` if all handles were dropped.
     async fn restart(&mut self, losses: u32) -> Option<Running> {
         // The first death may be an accident, so it is not delayed.
         let mut failures = losses.saturating_sub(1);
-        let mut text = "the guard process keeps exiting".to_owned();
+        let mut text = "the reaper process keeps exiting".to_owned();
         loop {
             let wait = BACKOFF.wait(failures);
             if !wait.is_zero() && !self.reject_for(wait, &text).await {
@@ -74,7 +74,7 @@ impl Supervisor {
             match Running::start(&self.command) {
                 Ok(running) => return Some(running),
                 Err(error) => {
-                    error!(%error, "cannot start the guard");
+                    error!(%error, "cannot start the reaper");
                     failures = failures.saturating_add(1);
                     text = error.to_string();
                 }
@@ -82,7 +82,7 @@ impl Supervisor {
         }
     }
 
-    /// Forwards commands to the guard and applies its events.
+    /// Forwards commands to the reaper and applies its events.
     async fn exchange(&mut self, socket: &UnixDatagram) -> Disconnect {
         let mut buffer = vec![0; MESSAGE_LIMIT];
         // A message that is waiting for buffer space. Events are still read, to avoid a deadlock.
@@ -156,7 +156,7 @@ impl Supervisor {
                     finish(&status);
                 }
             }
-            None => warn!("the guard sent an invalid message"),
+            None => warn!("the reaper sent an invalid message"),
         }
     }
 

@@ -1,8 +1,8 @@
-//! Starts a guard process, waits for it, and kills the orphans that it leaves.
+//! Starts a reaper process, waits for it, and kills the orphans that it leaves.
 
 use super::client::SLACK;
 use super::{SWEEP_LIMIT, sweep};
-use crate::process::config::GuardCommand;
+use crate::process::config::ReaperCommand;
 use parking_lot::Mutex;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, socketpair};
 use std::collections::BTreeSet;
@@ -13,10 +13,10 @@ use std::time::{Duration, Instant};
 use tokio::net::UnixDatagram;
 use tracing::{error, warn};
 
-/// The PIDs of this process's guards, which are spared when orphans are killed.
-static GUARDS: Mutex<BTreeSet<i32>> = Mutex::new(BTreeSet::new());
+/// The PIDs of this process's reapers, which are spared when orphans are killed.
+static REAPERS: Mutex<BTreeSet<i32>> = Mutex::new(BTreeSet::new());
 
-/// A guard process and our end of the socket.
+/// A reaper process and our end of the socket.
 pub(super) struct Running {
     child: Child,
     /// A `SOCK_SEQPACKET` socket, for which tokio's datagram type works.
@@ -24,14 +24,14 @@ pub(super) struct Running {
 }
 
 impl Running {
-    pub(super) fn start(command: &GuardCommand) -> io::Result<Running> {
+    pub(super) fn start(command: &ReaperCommand) -> io::Result<Running> {
         let pair = socketpair(AddressFamily::UNIX, SocketType::SEQPACKET, SocketFlags::CLOEXEC, None);
         let (ours, theirs) = pair?;
         let ours = std::os::unix::net::UnixDatagram::from(ours);
         ours.set_nonblocking(true)?;
         let socket = UnixDatagram::from_std(ours)?;
-        // The lock is held across the spawn, so that no sweep mistakes the new guard for an orphan.
-        let mut guards = GUARDS.lock();
+        // The lock is held across the spawn, so that no sweep mistakes the new reaper for an orphan.
+        let mut reapers = REAPERS.lock();
         let child = Command::new(&command.program)
             .args(&command.args)
             .arg0("zeroscale-guard")
@@ -40,9 +40,9 @@ impl Running {
             .spawn()
             .map_err(|error| {
                 let program = command.program.display();
-                io::Error::new(error.kind(), format!("cannot start the guard ({program}): {error}"))
+                io::Error::new(error.kind(), format!("cannot start the reaper ({program}): {error}"))
             })?;
-        guards.insert(child.id().cast_signed());
+        reapers.insert(child.id().cast_signed());
         Ok(Running { child, socket })
     }
 
@@ -54,7 +54,7 @@ impl Running {
         self.child.id()
     }
 
-    /// Closes the socket, which makes the guard kill everything and exit. Then waits for the guard
+    /// Closes the socket, which makes the reaper kill everything and exit. Then waits for the reaper
     /// and kills any survivors.
     pub(super) async fn finish(self) {
         let Running { child, socket } = self;
@@ -62,21 +62,21 @@ impl Running {
         let waited = tokio::task::spawn_blocking(move || {
             let pid = child.id().cast_signed();
             let outcome = wait_or_kill(child);
-            GUARDS.lock().remove(&pid);
-            (outcome, sweep::kill_adopted(|| GUARDS.lock().clone()))
+            REAPERS.lock().remove(&pid);
+            (outcome, sweep::kill_adopted(|| REAPERS.lock().clone()))
         });
         match waited.await {
             Ok((Ok(()), 0)) => {}
             Ok((Ok(()), left)) => warn!(left, "some processes could not be killed"),
-            Ok((Err(error), _)) => error!(%error, "cannot wait for the guard"),
-            Err(error) => error!(%error, "cannot clean up the guard's orphans"),
+            Ok((Err(error), _)) => error!(%error, "cannot wait for the reaper"),
+            Err(error) => error!(%error, "cannot clean up the reaper's orphans"),
         }
     }
 }
 
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
-/// Waits for the guard slightly longer than its own timeout, then kills it.
+/// Waits for the reaper slightly longer than its own timeout, then kills it.
 fn wait_or_kill(mut child: Child) -> io::Result<()> {
     let deadline = Instant::now() + SWEEP_LIMIT + SLACK;
     // As PID 1, the reaper of orphans may have collected it, which makes this an error.

@@ -1,4 +1,4 @@
-//! Messages between `zeroscale` and the guard: one per datagram on a Unix socket pair, with
+//! Messages between `zeroscale` and the reaper: one per datagram on a Unix socket pair, with
 //! little-endian integers and length-prefixed strings.
 
 use rustix::io::{Result, retry_on_intr};
@@ -20,7 +20,7 @@ pub(in crate::process) const MESSAGE_LIMIT: usize = 128 << 10;
 /// Identifies one process of a pod, and is never reused.
 pub(super) type ProcessId = u64;
 
-/// From `zeroscale` to the guard.
+/// From `zeroscale` to the reaper.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Request {
     /// Starts a process. The write ends of its stdout and stderr pipes are attached.
@@ -35,7 +35,7 @@ pub(in crate::process) struct Spawn {
     pub(in crate::process) pod: String,
     pub(in crate::process) program: OsString,
     pub(in crate::process) args: Vec<OsString>,
-    /// Added to the guard's own environment.
+    /// Added to the reaper's own environment.
     pub(in crate::process) env: Vec<(OsString, OsString)>,
     pub(in crate::process) cwd: Option<PathBuf>,
     /// The cgroup to join before `exec`, since pages stay charged where they were first used.
@@ -45,7 +45,7 @@ pub(in crate::process) struct Spawn {
     pub(in crate::process) keep_stdin_open: bool,
 }
 
-/// From the guard to `zeroscale`.
+/// From the reaper to `zeroscale`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Event {
     /// The process started with this PID.
@@ -62,7 +62,7 @@ pub(super) enum Event {
 pub(in crate::process) enum Exit {
     Code(i32),
     Signal(i32),
-    /// The guard died, and the process with it.
+    /// The reaper died, and the process with it.
     Lost,
 }
 

@@ -1,4 +1,4 @@
-//! The guard's state: each pod's processes, stop deadline and orphans.
+//! The reaper's state: each pod's processes, stop deadline and orphans.
 
 use super::protocol::{Event, Exit, ProcessId, Request, Spawn};
 use super::sweep::{Entry, ProcessTable, pod_of};
@@ -9,7 +9,7 @@ use std::os::fd::OwnedFd;
 use std::process::ChildStdin;
 use std::time::{Duration, Instant};
 
-/// The processes that the guard has started.
+/// The processes that the reaper has started.
 #[derive(Default)]
 pub(super) struct Children {
     by_id: BTreeMap<ProcessId, Child>,
@@ -59,7 +59,7 @@ impl Children {
     fn spawn(&mut self, id: ProcessId, spawn: Spawn, fds: Vec<OwnedFd>) {
         let started = match <[OwnedFd; 2]>::try_from(fds) {
             Ok([stdout, stderr]) => spawn::spawn(&spawn, stdout, stderr),
-            Err(_) => Err("the guard got no descriptors for the output".to_owned()),
+            Err(_) => Err("the reaper got no descriptors for the output".to_owned()),
         };
         let event = match started {
             Ok((pid, _stdin)) => {
@@ -116,7 +116,7 @@ impl Children {
         let main = child.main;
         let group = child.group;
         let Some(stop) = &mut child.stop else { return };
-        // Signals come before giving up, since a guard that was stalled may not have sent any yet.
+        // Signals come before giving up, since a reaper that was stalled may not have sent any yet.
         for entry in &members {
             if now >= stop.deadline {
                 let _ = kill_process(entry.pid, Signal::KILL);
@@ -160,7 +160,7 @@ impl Children {
         })
     }
 
-    /// Kills all descendants of the guard.
+    /// Kills all descendants of the reaper.
     pub(super) fn kill_all(&mut self) {
         for child in self.by_id.values().filter(|child| child.main.is_some()) {
             let _ = kill_process_group(child.group, Signal::KILL);

@@ -122,22 +122,22 @@ pub(in crate::process) fn pod_of(pid: Pid) -> Option<String> {
 
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
-/// Kills the orphans that this process adopted when its guard died, with their descendants, and
+/// Kills the orphans that this process adopted when its reaper died, with their descendants, and
 /// returns how many orphans remain. Blocks for at most [`SWEEP_LIMIT`].
 ///
-/// Adopted children are those outside our session, because the guard starts its own session. The
-/// current `guards` are spared.
-pub(super) fn kill_adopted(guards: impl Fn() -> BTreeSet<i32>) -> usize {
+/// Adopted children are those outside our session, because the reaper starts its own session. The
+/// current `reapers` are spared.
+pub(super) fn kill_adopted(reapers: impl Fn() -> BTreeSet<i32>) -> usize {
     let ours = entry_of(getpid()).and_then(|entry| entry.session);
     let deadline = Instant::now() + SWEEP_LIMIT;
     loop {
         let table = ProcessTable::read();
-        // Read after the scan, so that every guard in the table is known.
-        let guards = guards();
+        // Read after the scan, so that every reaper in the table is known.
+        let reapers = reapers();
         let orphans = table
             .children(getpid())
             .iter()
-            .filter(|child| child.session != ours && !guards.contains(&child.pid.as_raw_pid()));
+            .filter(|child| child.session != ours && !reapers.contains(&child.pid.as_raw_pid()));
         let mut left = 0;
         for orphan in orphans {
             for entry in table.subtree(*orphan) {
@@ -195,7 +195,7 @@ mod tests {
     #[test]
     fn descendants_are_found_below_other_groups_and_sessions() {
         let table = table(&[
-            "10 (guard) S 1 10 10",
+            "10 (reaper) S 1 10 10",
             "11 (app) S 10 11 10",
             "12 (worker) S 11 11 10",
             "13 (daemon) S 12 13 13",

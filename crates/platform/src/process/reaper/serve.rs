@@ -1,4 +1,4 @@
-//! The guard's main loop: one thread and no async runtime.
+//! The reaper's main loop: one thread and no async runtime.
 
 use super::children::Children;
 use super::protocol::{MESSAGE_LIMIT, Request, receive, send};
@@ -12,8 +12,8 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Runs the guard until its socket closes, then kills all descendants of this process. Call it
-/// before starting any thread, in a process started by [`super::super::GuardCommand`]. The socket
+/// Runs the reaper until its socket closes, then kills all descendants of this process. Call it
+/// before starting any thread, in a process started by [`super::super::ReaperCommand`]. The socket
 /// is its standard input.
 ///
 /// SIGINT, SIGTERM and SIGHUP have no effect: `zeroscale` receives them too, and decides.
@@ -21,13 +21,13 @@ pub fn serve() -> ExitCode {
     match run() {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("guard: {error}");
+            eprintln!("reaper: {error}");
             ExitCode::FAILURE
         }
     }
 }
 
-/// SIGCHLD wakes the loop. The others are handled only so that they do not end the guard.
+/// SIGCHLD wakes the loop. The others are handled only so that they do not end the reaper.
 const HANDLED: [Signal; 4] = [Signal::CHILD, Signal::INT, Signal::TERM, Signal::HUP];
 
 fn run() -> io::Result<()> {

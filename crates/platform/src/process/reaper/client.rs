@@ -1,9 +1,9 @@
-//! The platform's interface to the guard: start a process, wait for its exit, stop it.
+//! The platform's interface to the reaper: start a process, wait for its exit, stop it.
 
 use super::protocol::{Exit, ProcessId, Spawn};
 use super::running::Running;
 use super::supervisor::Supervisor;
-use crate::process::config::GuardCommand;
+use crate::process::config::ReaperCommand;
 use rustix::process::{WaitOptions, getpid, set_child_subreaper, wait};
 use std::io;
 use std::os::fd::OwnedFd;
@@ -16,9 +16,9 @@ use tokio::task::JoinHandle;
 
 const COMMANDS_MAX: usize = 256;
 
-/// A handle to the guard, which exits once all clones and all processes are dropped.
+/// A handle to the reaper, which exits once all clones and all processes are dropped.
 #[derive(Clone, Debug)]
-pub(in crate::process) struct Guard {
+pub(in crate::process) struct Reaper {
     commands: mpsc::Sender<Command>,
     next: Arc<AtomicU64>,
 }
@@ -61,9 +61,9 @@ pub(super) enum Command {
     Stop(ProcessId, Duration),
 }
 
-/// Starts the guard and its supervisor task, which ends once the guard and all processes are gone.
-pub(in crate::process) fn start(command: GuardCommand) -> io::Result<(Guard, JoinHandle<()>)> {
-    // If the guard is killed, this process adopts the descendants that called `setsid`.
+/// Starts the reaper and its supervisor task, which ends once the reaper and all processes are gone.
+pub(in crate::process) fn start(command: ReaperCommand) -> io::Result<(Reaper, JoinHandle<()>)> {
+    // If the reaper is killed, this process adopts the descendants that called `setsid`.
     set_child_subreaper(Some(getpid()))?;
     if getpid().is_init() {
         tokio::spawn(reap_orphans(signal(SignalKind::child())?));
@@ -71,7 +71,7 @@ pub(in crate::process) fn start(command: GuardCommand) -> io::Result<(Guard, Joi
     let running = Running::start(&command)?;
     let (commands, inbox) = mpsc::channel(COMMANDS_MAX);
     let task = tokio::spawn(Supervisor::new(command, inbox).run(running));
-    Ok((Guard { commands, next: Arc::default() }, task))
+    Ok((Reaper { commands, next: Arc::default() }, task))
 }
 
 /// PID 1 inherits every orphan of its namespace, such as those of a container's
@@ -83,10 +83,10 @@ async fn reap_orphans(mut exits: Signal) {
     }
 }
 
-impl Guard {
+impl Reaper {
     #[cfg(test)]
-    pub(in crate::process) fn unconnected() -> Guard {
-        Guard { commands: mpsc::channel(1).0, next: Arc::default() }
+    pub(in crate::process) fn unconnected() -> Reaper {
+        Reaper { commands: mpsc::channel(1).0, next: Arc::default() }
     }
 
     /// Requests a process. [`Process::ended`] reports a failure to start.
@@ -99,7 +99,7 @@ impl Guard {
     }
 }
 
-/// Extra time for the guard to clean up, beyond its own timeouts.
+/// Extra time for the reaper to clean up, beyond its own timeouts.
 pub(super) const SLACK: Duration = Duration::from_secs(1);
 
 impl Process {
@@ -117,7 +117,7 @@ impl Process {
     pub(in crate::process) async fn ended(&mut self) -> End {
         let status = self.status.wait_for(|status| status.end.is_some()).await;
         let end = status.ok().and_then(|status| status.end.clone());
-        end.unwrap_or_else(|| End::Failed("the connection to the guard is closed".into()))
+        end.unwrap_or_else(|| End::Failed("the connection to the reaper is closed".into()))
     }
 
     /// Sends SIGTERM, then SIGKILL after `grace`, and waits until all descendants are gone.
