@@ -3,6 +3,7 @@
 use crate::EXIT_USAGE;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use input::printable;
+use simulator::internal::InputError;
 use simulator::{Input, Plan};
 use std::cell::Cell;
 use std::io::{ErrorKind, Write};
@@ -67,16 +68,16 @@ pub(crate) struct SimulateFlags {
 }
 
 pub(crate) fn main(flags: &SimulateFlags) -> ExitCode {
-    let Err(message) = simulate(flags) else { return ExitCode::SUCCESS };
-    report!("{}", printable(&message));
-    // A message starts with the flag or the file at fault.
-    if message.starts_with("--") { ExitCode::from(EXIT_USAGE) } else { ExitCode::FAILURE }
+    let Err(error) = simulate(flags) else { return ExitCode::SUCCESS };
+    let code = if matches!(error, InputError::Flag(_)) { ExitCode::from(EXIT_USAGE) } else { ExitCode::FAILURE };
+    report!("{}", printable(&error.into_message()));
+    code
 }
 
-fn simulate(flags: &SimulateFlags) -> Result<(), String> {
+fn simulate(flags: &SimulateFlags) -> Result<(), InputError> {
     let output = flags.html.as_ref().and_then(|path| path.canonicalize().ok());
     if output.is_some() && flags.scenario.iter().chain(&flags.trace).any(|path| path.canonicalize().ok() == output) {
-        return Err("--html: the report would overwrite an input file".to_owned());
+        return Err(InputError::Flag("--html: the report would overwrite an input file".to_owned()));
     }
     let plan = with_progress("reading", |progress| Plan::read_with(&input(flags), progress))?;
     let report = with_progress("simulating", |progress| plan.run(|seconds| progress(seconds, Some(plan.seconds()))))?;
@@ -84,12 +85,12 @@ fn simulate(flags: &SimulateFlags) -> Result<(), String> {
     report.notes().iter().for_each(|note| report!("{note}"));
     match std::io::stdout().write_all(text.as_bytes()) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
-            return Err(format!("cannot print the results: {error}"));
+            return Err(format!("cannot print the results: {error}").into());
         }
         _ => {}
     }
     let Some(path) = &flags.html else { return Ok(()) };
-    std::fs::write(path, report.html()).map_err(|error| format!("cannot write {}: {error}", path.display()))
+    std::fs::write(path, report.html()).map_err(|error| format!("cannot write {}: {error}", path.display()).into())
 }
 
 fn input(flags: &SimulateFlags) -> Input {

@@ -4,6 +4,7 @@
 //! [`Simulation`] steps through a run, and a [`Report`] presents the results. The same input
 //! always gives the same output.
 
+mod error;
 #[doc(hidden)]
 pub mod internal;
 pub mod load;

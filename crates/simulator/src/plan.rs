@@ -1,9 +1,10 @@
 //! Combines a scenario file with the command line into a list of runs.
 
+use crate::error::InputError;
 use crate::load::{Profile, Trace, Unit};
 use crate::model::{STEPS, Simulation};
 use crate::report::Report;
-use crate::scenario::document::{self, Document};
+use crate::scenario::document::{self, Document, Origin};
 use crate::scenario::{Setup, manifest, scaling, values};
 use crate::text::{self, quote};
 use input::printable;
@@ -11,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 const SCENARIO_MIB_MAX: u64 = 1;
+const SWEEP: Origin = Origin::Flag("--sweep");
 const RUNS_MAX: usize = 64;
 /// Simulated seconds between calls of the progress callback.
 const PROGRESS_EVERY: u64 = 60;
@@ -58,19 +60,20 @@ impl Plan {
     /// # Errors
     /// A message that starts with the file and line, or with the flag, that is at fault.
     pub fn read(input: &Input) -> Result<Plan, String> {
-        Plan::read_with(input, &|_, _| {})
+        Plan::read_with(input, &|_, _| {}).map_err(InputError::into_message)
     }
 
     /// [`Plan::read`]. `progress` gets the bytes of the trace that have been read, and their total if it is known.
     #[doc(hidden)]
-    pub fn read_with(input: &Input, progress: &dyn Fn(u64, Option<u64>)) -> Result<Plan, String> {
+    pub fn read_with(input: &Input, progress: &dyn Fn(u64, Option<u64>)) -> Result<Plan, InputError> {
         let (mut document, notes) =
             input.scenario.as_deref().map(|path| settings(path, input)).transpose()?.unwrap_or_default();
         let replaced_unit = if input.trace.is_some() { remove_load(&mut document)? } else { None };
         for (flag, setting) in &input.set {
-            let (key, value) =
-                setting.split_once('=').ok_or_else(|| format!("{flag}: {} is not KEY=VALUE", quote(setting)))?;
-            document.set(key, value, flag)?;
+            let (key, value) = setting
+                .split_once('=')
+                .ok_or_else(|| InputError::Flag(format!("{flag}: {} is not KEY=VALUE", quote(setting))))?;
+            document.set(key, value, &Origin::Flag(flag))?;
         }
         let source = Source {
             folder: input.scenario.as_deref().and_then(Path::parent).unwrap_or(Path::new("")).to_owned(),
@@ -89,7 +92,7 @@ impl Plan {
         profile.notes.splice(..0, notes);
         let mut plan = Plan { name: printable(&name), runs, lengths: Vec::new(), source, profile, load_varies };
         let lengths = plan.runs.iter().map(|(_, run)| Ok(plan.scenario(run)?.load.seconds.len()));
-        plan.lengths = lengths.collect::<Result<_, String>>()?;
+        plan.lengths = lengths.collect::<Result<_, InputError>>()?;
         Ok(plan)
     }
 
@@ -107,7 +110,7 @@ impl Plan {
         let mut report = Report::new(&self.name, longest, self.profile.notes.clone());
         let mut steps: u64 = 0;
         for (label, document) in &self.runs {
-            let scenario = Arc::new(self.scenario(document)?);
+            let scenario = Arc::new(self.scenario(document).map_err(InputError::into_message)?);
             let mut simulation = Simulation::of(scenario.clone());
             while simulation.step() {
                 steps += 1;
@@ -120,14 +123,14 @@ impl Plan {
         Ok(report)
     }
 
-    fn scenario(&self, document: &Document) -> Result<Setup, String> {
+    fn scenario(&self, document: &Document) -> Result<Setup, InputError> {
         let own = self.load_varies.then(|| self.source.read(document, &|_, _| {})).transpose()?;
         Setup::read(document, own.as_ref().unwrap_or(&self.profile))
     }
 }
 
 impl Source {
-    fn read(&self, document: &Document, progress: &dyn Fn(u64, Option<u64>)) -> Result<Profile, String> {
+    fn read(&self, document: &Document, progress: &dyn Fn(u64, Option<u64>)) -> Result<Profile, InputError> {
         let named = document.get("load.trace", values::text)?.map(|path| self.folder.join(path));
         let trace = match &named {
             // A scenario that names its trace has always had the metric's unit as its default.
@@ -139,7 +142,7 @@ impl Source {
 }
 
 /// Reads a scenario, or the settings of a service with notes on what the model lacks.
-fn settings(path: &Path, input: &Input) -> Result<(Document, Vec<String>), String> {
+fn settings(path: &Path, input: &Input) -> Result<(Document, Vec<String>), InputError> {
     let file = path.display().to_string();
     let roots = document::trees(&file, &text::read(path, SCENARIO_MIB_MAX)?)?;
     if !manifest::is_manifest(path, &roots) {
@@ -150,7 +153,7 @@ fn settings(path: &Path, input: &Input) -> Result<(Document, Vec<String>), Strin
 
 /// Makes room for `--trace`. The duration and the unit of a removed load do not describe the trace,
 /// so the unit is only returned as a fallback.
-fn remove_load(document: &mut Document) -> Result<Option<Unit>, String> {
+fn remove_load(document: &mut Document) -> Result<Option<Unit>, InputError> {
     let sources = ["constant", "steps", "ramp", "sine", "bursts", "trace"];
     if !sources.map(|source| document.remove(&format!("load.{source}"))).contains(&true) {
         return Ok(None);
@@ -162,23 +165,23 @@ fn remove_load(document: &mut Document) -> Result<Option<Unit>, String> {
 }
 
 /// Multiplies the runs by the values of one sweep.
-fn expand(runs: &[(String, Document)], sweep: &str) -> Result<Vec<(String, Document)>, String> {
+fn expand(runs: &[(String, Document)], sweep: &str) -> Result<Vec<(String, Document)>, InputError> {
     let parts =
         sweep.split_once('=').map(|(key, list)| (key.trim(), list.split(',').map(str::trim).collect::<Vec<_>>()));
     let Some((key, list)) = parts.filter(|(_, list)| !list.contains(&"")) else {
-        return Err(format!("--sweep: {} is not KEY=A,B,C", quote(sweep)));
+        return Err(InputError::Flag(format!("--sweep: {} is not KEY=A,B,C", quote(sweep))));
     };
     if runs.len() * list.len() > RUNS_MAX {
-        return Err(format!("--sweep: more than {RUNS_MAX} combinations"));
+        return Err(InputError::Flag(format!("--sweep: more than {RUNS_MAX} combinations")));
     }
-    if runs[0].1.origin(key) == Some("--sweep") {
-        return Err(format!("--sweep: {} is swept twice", quote(key)));
+    if runs[0].1.origin(key) == Some(&SWEEP) {
+        return Err(InputError::Flag(format!("--sweep: {} is swept twice", quote(key))));
     }
     let mut expanded = Vec::new();
     for (label, document) in runs {
         for value in &list {
             let mut document = document.clone();
-            document.set(key, value, "--sweep")?;
+            document.set(key, value, &SWEEP)?;
             expanded.push((printable(format!("{label} {key}={value}").trim_start()), document));
         }
     }

@@ -39,7 +39,7 @@ impl Scenario {
     /// A message that names the line and the key.
     pub fn parse(yaml: &str) -> Result<Scenario, String> {
         let Setup { load, demand, requests, policy, service, pods, hpa, nodes, variation, learned, .. } =
-            Setup::parse(yaml)?;
+            Setup::parse(yaml).map_err(crate::error::InputError::into_message)?;
         let unsupported = [
             ("request-duration", variation.durations != Durations::Same),
             ("pod-start", variation.starts.is_some()),

@@ -1,6 +1,7 @@
 //! Generates loads from a seed, and compares what the default and the strict mode make their users wait.
 
 use super::draw::Draw;
+use simulator::internal::InputError;
 use simulator::model::Summary;
 use std::fmt::{self, Write};
 
@@ -100,7 +101,9 @@ pub fn sweep(seed: u64, loads: usize) -> Result<Vec<Comparison>, String> {
 
 impl Comparison {
     fn new(load: Load) -> Result<Comparison, String> {
-        let run = |policy| simulator::internal::run(&format!("{}policy: {policy}\n", load.yaml));
+        let run = |policy| {
+            simulator::internal::run(&format!("{}policy: {policy}\n", load.yaml)).map_err(InputError::into_message)
+        };
         Ok(Comparison { ours: run("zeroscale")?.summary, strict: run("knative")?.summary, load })
     }
 

@@ -9,6 +9,7 @@ pub(crate) use trace::Trace;
 pub use unit::Demand;
 pub(crate) use unit::Unit;
 
+use crate::error::InputError;
 use crate::scenario::document::Document;
 use crate::scenario::values;
 use crate::text;
@@ -68,7 +69,7 @@ impl Profile {
     }
 
     /// Adds up the trace and the shapes. `fallback` is the unit of shapes alone, unless the scenario names one.
-    pub(crate) fn read(document: &Document, trace: Option<Trace<'_>>, fallback: Unit) -> Result<Profile, String> {
+    pub(crate) fn read(document: &Document, trace: Option<Trace<'_>>, fallback: Unit) -> Result<Profile, InputError> {
         let unit = document.get("load.unit", Unit::parse)?;
         let mut profile = match trace {
             Some(trace) => trace.read(document, unit)?,

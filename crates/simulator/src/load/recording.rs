@@ -4,6 +4,7 @@
 //! includes the waiting that the recorded settings caused.
 
 use super::{Profile, SECONDS_MAX, Unit, VALUE_MAX};
+use crate::error::InputError;
 use crate::scenario::document::Document;
 use crate::scenario::values;
 use crate::text::{self, quote};
@@ -75,7 +76,7 @@ struct Reader {
     gaps: usize,
 }
 
-pub(super) fn read(path: &Path, document: &Document, unit: Option<Unit>) -> Result<Profile, String> {
+pub(super) fn read(path: &Path, document: &Document, unit: Option<Unit>) -> Result<Profile, InputError> {
     if !matches!(unit, None | Some(Unit::Rps | Unit::Concurrency)) {
         return Err(document.error("load.unit", "must be rps or concurrency for a recording"));
     }
@@ -83,7 +84,7 @@ pub(super) fn read(path: &Path, document: &Document, unit: Option<Unit>) -> Resu
     for file in files(path)? {
         reader.file(&file)?;
     }
-    reader.profile(unit).map_err(|problem| format!("{}: {problem}", path.display()))
+    reader.profile(unit).map_err(|problem| format!("{}: {problem}", path.display()).into())
 }
 
 fn files(path: &Path) -> Result<Vec<PathBuf>, String> {

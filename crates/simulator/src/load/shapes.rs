@@ -1,6 +1,7 @@
 //! Simple load shapes. A scenario's shapes are added together.
 
 use super::{Demand, SECONDS_MAX, Unit, VALUE_MAX};
+use crate::error::InputError;
 use crate::scenario::document::Document;
 use crate::scenario::values;
 use std::f64::consts::TAU;
@@ -33,7 +34,7 @@ impl Shape {
     }
 }
 
-pub(super) fn read(document: &Document, unit: Unit) -> Result<Vec<Shape>, String> {
+pub(super) fn read(document: &Document, unit: Unit) -> Result<Vec<Shape>, InputError> {
     let level = |text: &str| match unit.demand() {
         Demand::Cpu if text.ends_with('m') => values::cpu(0, 1 << 40)(text).map(|millis| millis as f64 / 1000.0),
         _ => values::number(0.0, VALUE_MAX)(text).map(|value| unit.to_base(value, 1.0)),
@@ -70,7 +71,7 @@ fn points(
     document: &Document,
     section: &str,
     level: impl Fn(&str) -> Result<f64, String> + Copy,
-) -> Result<Option<Vec<(f64, f64)>>, String> {
+) -> Result<Option<Vec<(f64, f64)>>, InputError> {
     let mut points = Vec::new();
     for (key, at) in document.children(section) {
         let at = time(0)(at).map_err(|problem| document.error(key, problem))?;

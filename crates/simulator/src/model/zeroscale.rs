@@ -164,9 +164,10 @@ impl Zeroscale {
         if self.published != cluster.version {
             self.publish(cluster);
         }
-        let Some(autoscaler) = self.autoscaler.as_ref().filter(|_| cluster.step % self.tick.0 == self.tick.1) else {
+        let Some(autoscaler) = &self.autoscaler else { return };
+        if cluster.step % self.tick.0 != self.tick.1 {
             return;
-        };
+        }
         if self.scenario.pods.cpu_target.is_some() {
             autoscaler.observe(&self.id, &Reading::Usage(Ok(meter.usage(cluster).into())), cluster.now());
         }

@@ -107,10 +107,12 @@ impl Report {
     /// A list of figures for one run, or a table with a row for each of several.
     pub fn text(&self, with_events: bool) -> String {
         let mut lines = vec![format!("{}: {}", self.name, self.subtitle()), String::new()];
-        for run in self.runs.iter().filter(|_| with_events) {
-            lines.extend((self.runs.len() > 1).then(|| run.label.clone()));
-            lines.extend(run.events.iter().map(|(at, change)| format!("{:>12}  {change}", text::duration(*at))));
-            lines.push(String::new());
+        if with_events {
+            for run in &self.runs {
+                lines.extend((self.runs.len() > 1).then(|| run.label.clone()));
+                lines.extend(run.events.iter().map(|(at, change)| format!("{:>12}  {change}", text::duration(*at))));
+                lines.push(String::new());
+            }
         }
         let rows: Vec<Vec<String>> = match &self.runs[..] {
             [run] => self.figures().map(|figure| vec![figure.name.to_owned(), (figure.text)(run)]).collect(),

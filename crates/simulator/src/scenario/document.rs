@@ -4,6 +4,7 @@
 //! can name the origin of its value.
 
 use super::keys;
+use crate::error::InputError;
 use crate::text::quote;
 use input::internal::{Dialect, Error};
 use input::yaml::{Node, Value};
@@ -20,8 +21,24 @@ pub(crate) struct Document {
 struct Entry {
     /// `None` for a section.
     text: Option<String>,
-    /// `FILE:LINE`, or a flag.
-    origin: String,
+    origin: Origin,
+}
+
+/// Where a value was set.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Origin {
+    Flag(&'static str),
+    /// `FILE` or `FILE:LINE`.
+    File(String),
+}
+
+impl Origin {
+    fn name(&self) -> &str {
+        match self {
+            Origin::Flag(flag) => flag,
+            Origin::File(place) => place,
+        }
+    }
 }
 
 impl Document {
@@ -29,35 +46,38 @@ impl Document {
         Document { file: file.to_owned(), entries: BTreeMap::new() }
     }
 
-    pub(crate) fn parse(file: &str, text: &str) -> Result<Document, String> {
+    pub(crate) fn parse(file: &str, text: &str) -> Result<Document, InputError> {
         Document::of(file, trees(file, text)?)
     }
 
-    pub(crate) fn of(file: &str, roots: Vec<Node>) -> Result<Document, String> {
+    pub(crate) fn of(file: &str, roots: Vec<Node>) -> Result<Document, InputError> {
         let mut document = Document::new(file);
         let mut roots = roots.into_iter();
         match (roots.next(), roots.next()) {
-            (_, Some(second)) => return Err(format!("{file}:{}: a scenario is a single YAML document", second.line)),
+            (_, Some(second)) => {
+                return Err(format!("{file}:{}: a scenario is a single YAML document", second.line).into());
+            }
             (Some(root @ Node { value: Value::Map(_), .. }), _) => document.flatten("", root)?,
             (Some(_), _) => {
                 return Err(format!(
                     "{file}: expected a scenario of `key: value` lines; a CSV file goes after --trace"
-                ));
+                )
+                .into());
             }
             (None, _) => {}
         }
         Ok(document)
     }
 
-    fn flatten(&mut self, key: &str, node: Node) -> Result<(), String> {
-        let origin = format!("{}:{}", self.file, node.line);
+    fn flatten(&mut self, key: &str, node: Node) -> Result<(), InputError> {
+        let origin = Origin::File(format!("{}:{}", self.file, node.line));
         let children = match node.value {
             Value::Null | Value::Interpreted(_) => {
                 return keys::check(key).map(drop).map_err(|problem| located(&origin, key, problem));
             }
             Value::Text(text) => {
                 if let Some(earlier) = self.entries.get(key) {
-                    return Err(located(&origin, key, format!("already set at {}", earlier.origin)));
+                    return Err(located(&origin, key, format!("already set at {}", earlier.origin.name())));
                 }
                 return self.set(key, &text, &origin);
             }
@@ -79,16 +99,16 @@ impl Document {
     }
 
     /// Sets or replaces a value.
-    pub(crate) fn set(&mut self, key: &str, text: &str, origin: &str) -> Result<(), String> {
+    pub(crate) fn set(&mut self, key: &str, text: &str, origin: &Origin) -> Result<(), InputError> {
         self.insert(&keys::normalize(key), Some(text.trim().to_owned()), origin)
     }
 
-    fn insert(&mut self, key: &str, text: Option<String>, origin: &str) -> Result<(), String> {
+    fn insert(&mut self, key: &str, text: Option<String>, origin: &Origin) -> Result<(), InputError> {
         let kind = keys::check(key).map_err(|problem| located(origin, key, problem))?;
         if text.is_some() != (kind == keys::Kind::Value) {
             return Err(located(origin, key, kind.expectation(key)));
         }
-        self.entries.insert(key.to_owned(), Entry { text, origin: origin.to_owned() });
+        self.entries.insert(key.to_owned(), Entry { text, origin: origin.clone() });
         Ok(())
     }
 
@@ -113,8 +133,8 @@ impl Document {
         self.entries.iter().filter_map(|(key, entry)| Some((key.clone(), entry.text.clone()?))).collect()
     }
 
-    pub(crate) fn origin(&self, key: &str) -> Option<&str> {
-        self.entries.get(&keys::normalize(key)).map(|entry| entry.origin.as_str())
+    pub(crate) fn origin(&self, key: &str) -> Option<&Origin> {
+        self.entries.get(&keys::normalize(key)).map(|entry| &entry.origin)
     }
 
     /// Whether both have the same values in a key or a section, apart from the key `except`.
@@ -125,24 +145,30 @@ impl Document {
         })
     }
 
-    pub(crate) fn get<T>(&self, key: &str, parse: impl Fn(&str) -> Result<T, String>) -> Result<Option<T>, String> {
+    pub(crate) fn get<T>(&self, key: &str, parse: impl Fn(&str) -> Result<T, String>) -> Result<Option<T>, InputError> {
         debug_assert_eq!(keys::check(key), Ok(keys::Kind::Value), "{key}");
         let text = self.entries.get(key).and_then(|entry| entry.text.as_deref());
         text.map(parse).transpose().map_err(|problem| self.error(key, problem))
     }
 
-    pub(crate) fn or<T>(&self, key: &str, default: T, parse: impl Fn(&str) -> Result<T, String>) -> Result<T, String> {
+    pub(crate) fn or<T>(
+        &self,
+        key: &str,
+        default: T,
+        parse: impl Fn(&str) -> Result<T, String>,
+    ) -> Result<T, InputError> {
         Ok(self.get(key, parse)?.unwrap_or(default))
     }
 
-    pub(crate) fn require<T>(&self, key: &str, parse: impl Fn(&str) -> Result<T, String>) -> Result<T, String> {
+    pub(crate) fn require<T>(&self, key: &str, parse: impl Fn(&str) -> Result<T, String>) -> Result<T, InputError> {
         self.get(key, parse)?.ok_or_else(|| self.error(key, "missing"))
     }
 
     /// A message that names the key and where it, or else its section, was set.
-    pub(crate) fn error(&self, key: &str, problem: impl Display) -> String {
+    pub(crate) fn error(&self, key: &str, problem: impl Display) -> InputError {
         let section = key.rsplit_once('.').and_then(|(section, _)| self.entries.get(section));
-        located(self.entries.get(key).or(section).map_or(&self.file, |entry| &entry.origin), key, problem)
+        let file = Origin::File(self.file.clone());
+        located(self.entries.get(key).or(section).map_or(&file, |entry| &entry.origin), key, problem)
     }
 }
 
@@ -151,7 +177,11 @@ pub(crate) fn trees(file: &str, text: &str) -> Result<Vec<Node>, String> {
     Ok(Dialect::Bounded.trees(text).map_err(|error| Error { file: file.to_owned(), ..error })?)
 }
 
-fn located(origin: &str, key: &str, problem: impl Display) -> String {
+fn located(origin: &Origin, key: &str, problem: impl Display) -> InputError {
     let field = if key.len() > 80 || key.contains(' ') { quote(key) } else { key.to_owned() };
-    Error { file: origin.to_owned(), line: None, field, problem: problem.to_string() }.into()
+    let message = Error { file: origin.name().to_owned(), line: None, field, problem: problem.to_string() }.into();
+    match origin {
+        Origin::Flag(_) => InputError::Flag(message),
+        Origin::File(_) => InputError::File(message),
+    }
 }

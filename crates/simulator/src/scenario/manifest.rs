@@ -1,7 +1,8 @@
 //! Takes a scenario's settings from a Knative Service or a ScaledService.
 
-use super::document::Document;
+use super::document::{Document, Origin};
 use super::keys;
+use crate::error::InputError;
 use crate::text::quote;
 use input::internal::{Errors, Field};
 use input::yaml::Node;
@@ -21,7 +22,7 @@ pub(crate) fn is_manifest(file: &Path, roots: &[Node]) -> bool {
 }
 
 /// The settings, and notes on what is left out. `wanted` chooses among several services.
-pub(crate) fn read(file: &Path, roots: &[Node], wanted: Option<&str>) -> Result<(Document, Vec<String>), String> {
+pub(crate) fn read(file: &Path, roots: &[Node], wanted: Option<&str>) -> Result<(Document, Vec<String>), InputError> {
     let errors = Errors::default();
     let objects = roots.iter().map(|root| Field::root(root, file, &errors)).flat_map(|root| {
         let items = root.get("items");
@@ -44,7 +45,7 @@ pub(crate) fn read(file: &Path, roots: &[Node], wanted: Option<&str>) -> Result<
         Some("ScaledService") => reader.scaled_service(&service.get("spec")),
         _ => reader.service(service),
     }?;
-    errors.or((reader.document, reader.notes)).map_err(|mut errors| errors.remove(0))
+    errors.or((reader.document, reader.notes)).map_err(|mut errors| errors.remove(0).into())
 }
 
 fn is_service(object: &Field<'_>) -> bool {
@@ -66,8 +67,8 @@ struct Reader {
 }
 
 impl Reader {
-    fn set(&mut self, key: &str, field: &Field<'_>) -> Result<(), String> {
-        field.text().map_or(Ok(()), |text| self.document.set(key, text, &field.place()))
+    fn set(&mut self, key: &str, field: &Field<'_>) -> Result<(), InputError> {
+        field.text().map_or(Ok(()), |text| self.document.set(key, text, &Origin::File(field.place())))
     }
 
     fn leave_out(&mut self, field: &Field<'_>) {
@@ -75,7 +76,7 @@ impl Reader {
         self.notes.extend(is_set.then(|| format!("{}: is not simulated.", field.place())));
     }
 
-    fn service(&mut self, service: &Field<'_>) -> Result<(), String> {
+    fn service(&mut self, service: &Field<'_>) -> Result<(), InputError> {
         let template = at(service, "spec.template");
         let outer = at(service, "metadata.annotations");
         let inner = at(&template, "metadata.annotations");
@@ -84,7 +85,7 @@ impl Reader {
             let old = ANNOTATIONS.iter().find(|known| known.name == annotation).and_then(|known| known.old);
             // Ours may be on the Service too. The later places win.
             let places = [
-                Some(outer.get(annotation)).filter(|_| annotation.starts_with("zeroscale.dev/")),
+                annotation.starts_with("zeroscale.dev/").then(|| outer.get(annotation)),
                 old.map(|old| inner.get(old)),
             ];
             for field in places.into_iter().flatten().chain([inner.get(annotation)]) {
@@ -106,9 +107,9 @@ impl Reader {
         containers.first().map_or(Ok(()), |container| self.set("cpu-request", &at(container, "resources.requests.cpu")))
     }
 
-    fn scaled_service(&mut self, spec: &Field<'_>) -> Result<(), String> {
+    fn scaled_service(&mut self, spec: &Field<'_>) -> Result<(), InputError> {
         // In a cluster the traffic needs time to move before the last pod goes.
-        self.document.set(GRACE.name, GRACE.default_text(Platform::Kubernetes), &spec.place())?;
+        self.document.set(GRACE.name, GRACE.default_text(Platform::Kubernetes), &Origin::File(spec.place()))?;
         for setting in keys::settings().filter(|setting| !setting.resource.is_empty()) {
             self.set(setting.name, &at(spec, setting.resource))?;
         }

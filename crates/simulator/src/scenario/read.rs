@@ -5,6 +5,7 @@ use super::values::{self, choice, count, cpu, duration, whole_seconds};
 use super::{
     Arrivals, Clients, Distribution, Durations, NodeGroup, PODS_MAX, Pods, Policy, Requests, Setup, Variation, scaling,
 };
+use crate::error::InputError;
 use crate::load::{Demand, Load, Profile, Second};
 use policy::internal::{ServiceSpec, backlog};
 use std::time::Duration;
@@ -25,12 +26,12 @@ impl Setup {
     ///
     /// # Errors
     /// A message that names the line and the key.
-    pub(crate) fn parse(yaml: &str) -> Result<Setup, String> {
+    pub(crate) fn parse(yaml: &str) -> Result<Setup, InputError> {
         let document = Document::parse("scenario", yaml)?;
         Setup::read(&document, &Profile::read(&document, None, scaling::default_unit(&document)?)?)
     }
 
-    pub(crate) fn read(document: &Document, profile: &Profile) -> Result<Setup, String> {
+    pub(crate) fn read(document: &Document, profile: &Profile) -> Result<Setup, InputError> {
         let demand = profile.unit.demand();
         let scaling::Scaling { policy, revision, cpu_target, hpa } = scaling::read(document)?;
         let seed = document.or("seed", 0, count(0, u32::MAX))?.into();
@@ -95,7 +96,7 @@ impl Setup {
     }
 }
 
-fn starts(document: &Document, profile: &Profile) -> Result<Distribution, String> {
+fn starts(document: &Document, profile: &Profile) -> Result<Distribution, InputError> {
     let default = Distribution::fixed(profile.pod_start.unwrap_or(2 * SECOND));
     let starts = document.or("pod-start", default, Distribution::parser(Duration::ZERO, HOUR))?;
     if starts.open_share() > 0.0 {
@@ -109,7 +110,7 @@ fn requests(
     profile: &Profile,
     service: &ServiceSpec,
     seed: u64,
-) -> Result<(Requests, Durations), String> {
+) -> Result<(Requests, Durations), InputError> {
     let demand = profile.unit.demand();
     let clients =
         document.or("clients", Clients::Open, choice(&[("open", Clients::Open), ("closed", Clients::Closed)]))?;
@@ -132,7 +133,7 @@ fn requests(
 }
 
 /// The requests' mean duration in seconds, and where each gets its own.
-fn durations(document: &Document, profile: &Profile, arrivals: Arrivals) -> Result<(f64, Durations), String> {
+fn durations(document: &Document, profile: &Profile, arrivals: Arrivals) -> Result<(f64, Durations), InputError> {
     const KEY: &str = "request-duration";
     let Some(given) = document.get(KEY, Distribution::parser(MILLISECOND, HOUR))? else {
         let mean = profile.request_duration.unwrap_or(100 * MILLISECOND).as_secs_f64();
@@ -154,7 +155,7 @@ fn durations(document: &Document, profile: &Profile, arrivals: Arrivals) -> Resu
     Ok((given.mean().max(MILLISECOND.as_secs_f64()), Durations::Drawn(given)))
 }
 
-fn nodes(document: &Document, pods: &Pods) -> Result<NodeGroup, String> {
+fn nodes(document: &Document, pods: &Pods) -> Result<NodeGroup, InputError> {
     let cpu = document.require("nodes.cpu", cpu(1, CPU_MAX))?;
     if cpu < pods.cpu_request {
         return Err(

@@ -1,9 +1,10 @@
 //! Reads the policy and its settings. The defaults and ranges are those of `zeroscale run`.
 
-use super::document::Document;
+use super::document::{Document, Origin};
 use super::read::{CPU_MAX, DAY, HOUR, SECOND};
 use super::values::{choice, count, cpu, duration, fraction, whole_seconds};
 use super::{Hpa, PODS_MAX, Policy, keys};
+use crate::error::InputError;
 use crate::load::Unit;
 use policy::collect::Silence;
 use policy::compat::Compat;
@@ -32,12 +33,12 @@ enum Name {
 }
 
 /// The unit of the scaling metric, which is the default unit of the load.
-pub(crate) fn default_unit(document: &Document) -> Result<Unit, String> {
+pub(crate) fn default_unit(document: &Document) -> Result<Unit, InputError> {
     let metrics = [("concurrency", Unit::Concurrency), ("rps", Unit::Rps), ("cpu", Unit::Cores)];
     document.or("metric", Unit::Concurrency, choice(&metrics))
 }
 
-pub(super) fn read(document: &Document) -> Result<Scaling, String> {
+pub(super) fn read(document: &Document) -> Result<Scaling, InputError> {
     let compat = [("better", Name::Zeroscale), ("strict", Name::Knative)];
     let names =
         [("zeroscale", Name::Zeroscale), ("knative", Name::Knative), ("hpa", Name::Hpa), ("fixed", Name::Fixed)];
@@ -67,7 +68,7 @@ pub(super) fn read(document: &Document) -> Result<Scaling, String> {
     Ok(Scaling { policy, revision, cpu_target, hpa })
 }
 
-fn revision(document: &Document, unit: Unit) -> Result<ServiceSpec, String> {
+fn revision(document: &Document, unit: Unit) -> Result<ServiceSpec, InputError> {
     let mut given = Given::default();
     for &setting in keys::settings() {
         let parse = |text: &str| match setting.kind {
@@ -88,7 +89,7 @@ fn revision(document: &Document, unit: Unit) -> Result<ServiceSpec, String> {
     problems.first().map_or(Ok(()), |problem| Err(error(problem)))?;
     if let Some(time) = document.get("sleep-after", duration(SECOND, 365 * DAY))? {
         // A flag overrides the file, as it does for every other key.
-        let is_flag = |key| document.origin(key).is_some_and(|origin| origin.starts_with("--"));
+        let is_flag = |key| matches!(document.origin(key), Some(Origin::Flag(_)));
         let is_binding = |key| document.has(key) && (is_flag(key) || !is_flag("sleep-after"));
         let slept = match is_binding("retention") {
             true => Err("cannot be combined with retention".to_owned()),
@@ -108,14 +109,14 @@ fn cpu_target(text: &str) -> Result<ResourceTarget, String> {
     }
 }
 
-fn hpa(document: &Document) -> Result<Hpa, String> {
+fn hpa(document: &Document) -> Result<Hpa, InputError> {
     let Hpa { sync_period, metric_window, controller, .. } = Hpa::default();
     let span = |key, default| document.or(key, default, duration(Duration::ZERO, DAY));
     let tolerance = document.or("hpa.tolerance", controller.tolerance_up, fraction)?;
     let behavior = || {
         let scale_up = rules(document, "behavior.scale-up")?;
         let scale_down = rules(document, "behavior.scale-down")?;
-        Ok::<_, String>(Behavior { scale_up, scale_down })
+        Ok::<_, InputError>(Behavior { scale_up, scale_down })
     };
     Ok(Hpa {
         sync_period: document.or("hpa.sync-period", sync_period, whole_seconds(SECOND, HOUR))?,
@@ -132,7 +133,7 @@ fn hpa(document: &Document) -> Result<Hpa, String> {
     })
 }
 
-fn rules(document: &Document, section: &str) -> Result<Rules, String> {
+fn rules(document: &Document, section: &str) -> Result<Rules, InputError> {
     let key = |name: &str| format!("{section}.{name}");
     let kinds = [PolicyKind::Pods, PolicyKind::Percent].map(|kind| (kind.as_str(), kind));
     let selects = [Select::Max, Select::Min, Select::Disabled].map(|select| (select.as_str(), select));
@@ -148,7 +149,7 @@ fn rules(document: &Document, section: &str) -> Result<Rules, String> {
         stabilization_window: document
             .get(&key("stabilization-window-seconds"), whole_seconds(Duration::ZERO, HOUR))?,
         select: document.or(&key("select-policy"), Select::Max, choice(&selects))?,
-        policies: policies.map(policy).collect::<Result<_, String>>()?,
+        policies: policies.map(policy).collect::<Result<_, InputError>>()?,
         tolerance: document.get(&key("tolerance"), fraction)?,
     })
 }

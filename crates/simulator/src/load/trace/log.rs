@@ -2,6 +2,7 @@
 
 use super::arrivals::Arrivals;
 use super::csv::times;
+use super::request_time::{SECONDS, millis};
 use super::services::Services;
 use super::stream::Stream;
 use super::{Error, Options};
@@ -70,10 +71,12 @@ pub(super) fn read(stream: Stream<'_>, options: &Options, services: &mut Service
             skipped.get_or_insert((0_u64, line)).0 += 1;
             return Ok(());
         };
-        let before = request.duration.filter(|_| request.time_is_end).map_or(0, |seconds| (seconds * 1e3) as i64);
+        let before = if request.time_is_end { millis(request.duration) } else { 0 };
         if services.admits(request.names) { arrivals.add(line, at - before, request.duration) } else { Ok(()) }
     })?;
-    if let Some((_, first)) = skipped.filter(|_| arrivals.seconds() == 0) {
+    if arrivals.seconds() == 0
+        && let Some((_, first)) = skipped
+    {
         return Err(Error::at(
             first,
             "no line is a request; a line of JSON needs a `time`, and a `status` or `method`",
@@ -93,7 +96,7 @@ fn combined(line: &str) -> Option<Request<'_>> {
     // The request, the referrer and the user agent are in quotes, which nginx escapes in them.
     let unquoted = rest.split('"').skip(1).step_by(2).skip(2).flat_map(|part| part.split(' '));
     let duration = unquoted.filter_map(request_time).next();
-    Some(Request { time, duration, time_is_end: true, names: [""; 3] }).filter(|_| time.contains(':'))
+    time.contains(':').then_some(Request { time, duration, time_is_end: true, names: [""; 3] })
 }
 
 /// nginx's `$request_time` is the first field after the user agent that has three decimals.
@@ -105,7 +108,7 @@ fn request_time(field: &str) -> Option<f64> {
 
 /// Leaves out what no request takes, such as a Unix time.
 fn seconds(number: &str, unit: f64) -> Option<f64> {
-    number.parse().ok().map(|count: f64| count * unit).filter(|seconds| (0.0..1e6).contains(seconds))
+    number.parse().ok().map(|count: f64| count * unit).filter(|seconds| SECONDS.contains(seconds))
 }
 
 fn json<'a>(line: &'a str, options: &Options) -> Option<Request<'a>> {

@@ -15,6 +15,7 @@ mod durations;
 mod log;
 mod names;
 mod prometheus;
+mod request_time;
 mod series;
 mod services;
 mod stream;
@@ -22,15 +23,13 @@ mod stream;
 mod tests;
 
 use super::{Profile, Unit, recording};
+use crate::error::InputError;
 use crate::scenario::document::Document;
 use crate::scenario::values;
 use services::Services;
 use std::path::Path;
 use std::time::Duration;
 use stream::Stream;
-
-/// Seconds in each unit of a request's duration.
-const DURATION_UNITS: [(&str, f64); 4] = [("s", 1.0), ("ms", 1e-3), ("us", 1e-6), ("ns", 1e-9)];
 
 #[derive(Clone, Copy)]
 pub(crate) struct Trace<'a> {
@@ -64,7 +63,7 @@ struct Error {
 }
 
 impl Trace<'_> {
-    pub(super) fn read(self, document: &Document, unit: Option<Unit>) -> Result<Profile, String> {
+    pub(super) fn read(self, document: &Document, unit: Option<Unit>) -> Result<Profile, InputError> {
         if self.path.is_dir() {
             return recording::read(self.path, document, unit);
         }
@@ -81,10 +80,10 @@ impl Trace<'_> {
             interval: document.get("load.interval", interval)?,
             decimal: document.get("load.decimal", values::choice(&[("point", '.'), ("comma", ',')]))?,
             gaps_are_zero: document.get("load.gaps", values::choice(&[("previous", false), ("zero", true)]))?,
-            duration_unit: document.get("load.duration-unit", values::choice(&DURATION_UNITS))?,
+            duration_unit: document.get("load.duration-unit", values::choice(&request_time::short_units()))?,
             has_duration: document.has("request-duration"),
         };
-        parse(stream, &options).map_err(|error| error.in_file(self.path))
+        parse(stream, &options).map_err(|error| error.in_file(self.path).into())
     }
 }
 

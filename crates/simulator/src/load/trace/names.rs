@@ -24,22 +24,25 @@ const HINTS: [(&str, Unit); 9] = [
     ("request,requests,reqs,hits,invocations,calls,queries,views,pageviews", Unit::Requests),
 ];
 
-/// A name in lowercase words, with a space before and after each.
+/// The runs of letters and digits in a name, in lowercase.
+pub(super) fn words(name: &str) -> Vec<String> {
+    name.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty()).map(str::to_lowercase).collect()
+}
+
+/// A name's [`words`], also those of camel case, with a space before and after each.
 pub(super) struct Words(String);
 
 impl Words {
     pub(super) fn of(name: &str) -> Words {
-        let mut words = String::from(" ");
-        let mut previous = ' ';
+        let mut spaced = String::new();
         // A series' labels say nothing of its unit.
         for c in name.split(['{', '}']).step_by(2).flat_map(|part| part.chars().chain([' '])) {
-            if (!c.is_alphanumeric() || c.is_uppercase() && previous.is_lowercase()) && !words.ends_with(' ') {
-                words.push(' ');
+            if c.is_uppercase() && spaced.ends_with(char::is_lowercase) {
+                spaced.push(' ');
             }
-            words.extend(c.is_alphanumeric().then(|| c.to_lowercase()).into_iter().flatten());
-            previous = c;
+            spaced.push(c);
         }
-        Words(words)
+        Words(format!(" {} ", words(&spaced).join(" ")))
     }
 
     /// Whether it has one of these phrases, which are separated by commas.
@@ -52,7 +55,10 @@ impl Words {
 pub(super) fn suggests(name: &str) -> Option<Result<Unit, ()>> {
     let words = Words::of(name);
     let metric = name.split(['{', '[']).next().unwrap_or_default().trim();
-    let after_query = name.rsplit_once(')').filter(|_| words.has("rate,irate")).map_or("", |(_, rest)| rest);
+    let after_query = match name.rsplit_once(')') {
+        Some((_, rest)) if words.has("rate,irate") => rest,
+        _ => "",
+    };
     let is_scaled = name.contains('%') || name.contains('(') && (name.contains('*') || after_query.contains('/'));
     // A histogram of durations also counts its requests.
     let is_histogram = words.has("seconds count,milliseconds count,ms count");

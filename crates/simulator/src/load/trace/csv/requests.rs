@@ -6,6 +6,7 @@ use super::{Cell, Error, Options, numbers};
 use crate::load::Profile;
 use crate::load::trace::arrivals::Arrivals;
 use crate::load::trace::names::Words;
+use crate::load::trace::request_time::{SECONDS, UNITS, millis};
 use crate::load::trace::services::Services;
 use crate::load::trace::stream::{LINE_BYTES_MAX, Stream};
 use crate::text::quote;
@@ -19,9 +20,6 @@ const MEASURE: &str = "bytes,size,length,tokens,code,id,port,pid,threads,connect
 const DURATIONS: &str = "duration,elapsed,latency,response time,request time,time taken,rt";
 /// Words that show a summary of several requests.
 const SUMMARISE: &str = "count,total,requests,hits,sum,avg,average,mean,median,min,max";
-/// The names of the units of a duration, and their seconds.
-const UNITS: [(&str, f64); 4] =
-    [("ms,millis,milliseconds", 1e-3), ("s,sec,secs,seconds", 1.0), ("us,µs,microseconds", 1e-6), ("ns", 1e-9)];
 const SERVICES: [&str; 6] = ["service", "app", "func", "function", "host", "backend"];
 
 /// Whether the columns leave no doubt that each row is one request.
@@ -109,7 +107,7 @@ impl Durations {
             None => policy::duration::parse(text).ok().map(|span| span.as_secs_f64()),
         };
         let invalid = || Error::at(record.line, format!("{} is not a request's duration", quote(text)));
-        seconds.filter(|seconds| (0.0..1e6).contains(seconds)).map(Some).ok_or_else(invalid)
+        seconds.filter(|seconds| SECONDS.contains(seconds)).map(Some).ok_or_else(invalid)
     }
 }
 
@@ -136,7 +134,7 @@ pub(super) fn read(
             return Ok(());
         }
         let duration = durations.map(|column| column.of(record)).transpose()?.flatten();
-        let before = duration.filter(|_| time_is_end).map_or(0, |seconds| (seconds * 1e3) as i64);
+        let before = if time_is_end { millis(duration) } else { 0 };
         let cell = layout.time_of(record);
         let mut outcome = Ok(());
         readings.retain_mut(|(format, arrivals)| {

@@ -1,6 +1,7 @@
 //! Parses a column of timestamps, clock times or numbers into milliseconds.
 
 use super::{Cell, Error, numbers};
+use crate::load::trace::names::words;
 use jiff::Timestamp;
 use jiff::civil::{Date, Time};
 use jiff::fmt::strtime::BrokenDownTime;
@@ -26,10 +27,6 @@ const UNITS: [(&[&str], i64); 5] = [
     (&["day", "days"], DAY),
 ];
 const NAMES: [&str; 9] = ["t", "ts", "time", "timestamp", "date", "datetime", "epoch", "elapsed", "offset"];
-
-fn words(name: &str) -> Vec<String> {
-    name.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty()).map(str::to_lowercase).collect()
-}
 
 fn unit(word: &str) -> Option<i64> {
     UNITS.iter().find(|(names, _)| names.contains(&word)).map(|(_, millis)| *millis)
