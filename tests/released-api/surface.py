@@ -14,6 +14,7 @@ Fact = tuple[str, str]
 Key = tuple[str, str]
 
 FORMAT_VERSION = 57
+HIDDEN = {"other": "#[doc(hidden)]"}
 NOMINAL = ("struct", "enum", "union", "trait")
 # Stable Rust cannot name these traits.
 UNSTABLE = ("Freeze", "UnsafeUnpin", "StructuralPartialEq", "TrivialClone")
@@ -46,6 +47,14 @@ class Item:
         return [Item(self.crate, id) for id in ids if id is not None and str(id) in self.crate["index"]]
 
 
+def drop_hidden(crate: Json) -> None:
+    """Removes the hidden fields, variants and functions. Hidden types stay, since a signature may mention one."""
+    kinds = ("struct_field", "variant", "function", "constant", "assoc_const", "use")
+    for id, item in list(crate["index"].items()):
+        if HIDDEN in item["attrs"] and tagged(item["inner"])[0] in kinds:
+            del crate["index"][id]
+
+
 def key_of(crate: Json, id: int) -> Key:
     summary = crate["paths"].get(str(id))
     if not summary:
@@ -57,10 +66,14 @@ def key_of(crate: Json, id: int) -> Key:
 class Surface:
     """The API in a folder of rustdoc's JSON. A type with several paths goes by the one that `released` describes."""
 
-    def __init__(self, folder: Path, released: set[Fact]) -> None:
+    def __init__(self, folder: Path, released: set[Fact], with_hidden: bool) -> None:
         crates = {file.stem: json.loads(file.read_bytes()) for file in sorted(folder.glob("*.json"))}
         if {crate["format_version"] for crate in crates.values()} != {FORMAT_VERSION}:
             raise SystemExit(f"{folder}: expected rustdoc JSON of format version {FORMAT_VERSION}")
+        self.with_hidden = with_hidden
+        if not with_hidden:
+            for crate in crates.values():
+                drop_hidden(crate)
         self.items = {
             key_of(crate, id): Item(crate, id)
             for crate in crates.values()
@@ -94,8 +107,8 @@ class Surface:
 
     def walk(self, path: str, key: Key, parents: tuple[Key, ...], internal: bool) -> None:
         item = self.items.get(key)
-        if item and item.kind == "module" and path.endswith("::internal"):
-            internal |= {"other": "#[doc(hidden)]"} in item.json["attrs"]
+        if item and HIDDEN in item.json["attrs"]:
+            internal |= path.endswith("::internal") or not self.with_hidden
         if internal:
             self.internal.add(key)
         else:
@@ -198,7 +211,7 @@ class Printer:
         fields = item.children(ids)
         for field in fields:
             yield f"{prefix}.{field.name}: {self.type(field.inner)}"
-        has_private = None in ids or (isinstance(content, dict) and content["has_stripped_fields"])
+        has_private = len(fields) < len(ids) or (isinstance(content, dict) and content["has_stripped_fields"])
         if not has_private and "non_exhaustive" not in item.json["attrs"]:
             names = ", ".join(sorted(field.name for field in fields))
             if content is not None:
