@@ -124,18 +124,34 @@ def until_cancelled(method, before):
 
 
 def deadline():
-    before = seen()["cancelled"]["Hang"]
-    ended = outcome(lambda: call("unary_unary", "Hang")(b"", timeout=0.7))
-    return {**ended, "app_saw_after_ms": until_cancelled("Hang", before), "told": seen()["told"]}
+    # On a busy machine a short deadline can pass before the call reaches the app, which shows nothing.
+    timeout = 0.7
+    while True:
+        before = seen()["cancelled"]["Hang"]
+        ended = outcome(lambda: call("unary_unary", "Hang")(b"", timeout=timeout))
+        if seen()["told"] or timeout > PATIENCE:
+            return {**ended, "app_saw_after_ms": until_cancelled("Hang", before)}
+        timeout *= 2
+
+
+def long_deadline():
+    hanging = call("unary_unary", "Hang").future(b"", timeout=100)
+    until_told()
+    hanging.cancel()
+    return {"told": seen()["told"]}
+
+
+def until_told():
+    began = time.monotonic()
+    while len(seen()["told"]) == 0 and time.monotonic() - began < PATIENCE:
+        time.sleep(0.005)
 
 
 def cancel():
     before = seen()["cancelled"]
     # Before an answer, and in the middle of one.
     silent = call("unary_unary", "Hang").future(b"")
-    began = time.monotonic()
-    while len(seen()["told"]) == 0 and time.monotonic() - began < PATIENCE:
-        time.sleep(0.005)
+    until_told()
     silent.cancel()
     silent_after = until_cancelled("Hang", before["Hang"])
     streaming = call("unary_stream", "Ticks")(b"1000")

@@ -9,7 +9,6 @@ pub mod leaving;
 pub mod local;
 pub mod mixed_fidelity;
 pub mod pod_end;
-pub mod restart;
 pub mod reuse;
 pub mod scraped;
 pub mod smuggling;

@@ -1,17 +1,9 @@
 //! Requests while the app is down or restarting.
 
 use std::time::Duration;
-use tests::scenarios::restart;
 use tests::support::wire::{h1, h2c};
 use tests::support::*;
 use tokio::time::Instant;
-
-#[tokio::test]
-async fn a_restart_within_two_seconds_fails_only_requests_in_flight() {
-    let (without, with) = tokio::join!(restart::run(0), restart::run(20));
-    without.unwrap().assert();
-    with.unwrap().assert();
-}
 
 /// How long a request to an app that is not there took.
 async fn given_up(program: &SidecarProcess, request: &str) -> Duration {

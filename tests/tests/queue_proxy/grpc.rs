@@ -80,13 +80,19 @@ fn a_status_of_the_app_arrives_with_and_without_messages_before_it() {
 }
 
 #[test]
-fn a_deadline_reaches_the_app_and_ends_the_call_there() {
+fn a_deadline_reaches_the_app() {
+    let Some((_app, program)) = proxied(&[]) else { return };
+    let told = seen(program.main, "long_deadline")["told"][0].as_u64().expect("the app knows the deadline");
+    // The deadline is 100 s. gRPC rounds it up to three digits, and the client waits at most 20 s for the app.
+    assert!((80_000..=101_100).contains(&told), "{told}");
+}
+
+#[test]
+fn a_deadline_ends_the_call_at_the_app() {
     let _cpu = cpu::reserve();
     let Some((_app, program)) = proxied(&[("CONTAINER_CONCURRENCY", "2")]) else { return };
     let ended = seen(program.main, "deadline");
     assert_eq!(ended["code"], "DEADLINE_EXCEEDED");
-    let told = ended["told"][0].as_u64().expect("the app knows the deadline");
-    assert!(told <= 700, "{told}");
     assert!(ended["app_saw_after_ms"].as_u64().is_some_and(|ms| ms < SOON_MS), "{ended}");
 }
 

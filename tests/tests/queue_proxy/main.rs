@@ -15,6 +15,7 @@ mod ports;
 mod probes;
 mod push;
 mod requests;
+mod restart_under_load;
 mod reuse;
 mod slow_readers;
 mod smuggling;
