@@ -8,7 +8,7 @@ use tests::counts::{Budget, TOLERANCE, Verdict, WORKLOADS, count};
 const USAGE: &str = "\
 usage: counts [--agree] [--only WORKLOAD]... [FOLDER]
 
-FOLDER    holds queue-proxy and activator (default: ZEROSCALE_BIN_DIR, else target/release)
+FOLDER    holds queue-proxy and activator (default: ZEROSCALE_BIN_DIR, else target/quick)
 --agree   write the counts to bench/counts.json
 --only    count only this workload
 
@@ -36,7 +36,7 @@ async fn main() -> ExitCode {
 }
 
 fn parse(mut arguments: impl Iterator<Item = String>) -> Option<Options> {
-    let programs = std::env::var_os("ZEROSCALE_BIN_DIR").unwrap_or_else(|| "target/release".into()).into();
+    let programs = std::env::var_os("ZEROSCALE_BIN_DIR").unwrap_or_else(|| "target/quick".into()).into();
     let mut options = Options { agree: false, only: Vec::new(), programs };
     let is_workload = |name: &String| WORKLOADS.iter().any(|workload| workload.name == name);
     while let Some(argument) = arguments.next() {

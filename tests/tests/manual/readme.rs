@@ -9,7 +9,7 @@ use tests::support::binaries;
 const UNSHARE: [&str; 6] = ["unshare", "--map-root-user", "--net", "--pid", "--kill-child", "--mount-proc"];
 
 /// The test runs the program that is already built instead.
-const BUILD_AND_RUN: &str = "cargo run --locked --release -p zeroscale --";
+const BUILD_AND_RUN: &str = "cargo run --locked --profile quick -p zeroscale --";
 
 #[test]
 fn the_local_commands_work_as_pasted() {
