@@ -35,7 +35,9 @@ macro_rules! row {
             about: $about,
             needs: super::SIDECAR_AND_ACTIVATOR,
             run: |session| {
-                let features = Features { ingress: $name.starts_with("ingress"), $($feature: $value,)* ..Features::NONE };
+                let ingress = $name.starts_with("ingress");
+                let websocket = Traffic::$traffic == Traffic::Messages;
+                let features = Features { ingress, websocket, $($feature: $value,)* ..Features::NONE };
                 run(session, $name, Traffic::$traffic, features)
             },
         }
@@ -49,7 +51,7 @@ pub(super) const ROWS: &[Row] = &[
     row!("chunked", "1 KiB in four chunks", Chunked),
     row!("sse", "20 server-sent events, 5 ms apart", Events, streaming: true),
     row!("upload", "POST of 1 MiB, 8 connections", Upload, streaming: true),
-    row!("websocket", "a WebSocket message of 128 B and its reply", Messages, websocket: true),
+    row!("websocket", "a WebSocket message of 128 B and its reply", Messages),
     row!("log", "access log", KeepAlive, access_log: true),
     row!("tracing", "tracing at 1 %", KeepAlive, tracing: true),
     row!("log-tracing", "access log and tracing at 1 %", KeepAlive, access_log: true, tracing: true),
@@ -60,7 +62,7 @@ pub(super) const ROWS: &[Row] = &[
     row!("ingress-chunked", "1 KiB in four chunks", Chunked),
     row!("ingress-sse", "20 server-sent events, 5 ms apart", Events, streaming: true),
     row!("ingress-upload", "POST of 1 MiB, 8 connections", Upload, streaming: true),
-    row!("ingress-websocket", "a WebSocket message of 128 B and its reply", Messages, websocket: true),
+    row!("ingress-websocket", "a WebSocket message of 128 B and its reply", Messages),
     row!("ingress-log", "access log", KeepAlive, access_log: true),
     row!("ingress-tracing", "tracing at 1 %", KeepAlive, tracing: true),
     row!("ingress-guards", "allow list, body limit and rate limit", KeepAlive, guards: true),
@@ -87,7 +89,7 @@ fn work(traffic: Traffic, features: Features) -> Work {
         Traffic::Messages => Work::get("/", 0, 64),
     };
     work.request.body = (traffic == Traffic::Upload).then_some(1 << 20);
-    work.request.websocket = features.websocket;
+    work.request.websocket = traffic == Traffic::Messages;
     work.request.headers.push(("Host".into(), "r0.example".into()));
     if traffic == Traffic::NewConnections {
         work.request.headers.push(("Connection".into(), "close".into()));

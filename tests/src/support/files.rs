@@ -63,3 +63,8 @@ pub fn write_atomically(path: &Path, text: &str) {
     std::fs::write(&partial, text).expect("the file is written");
     std::fs::rename(&partial, path).expect("the file is renamed");
 }
+
+/// The root of the checkout.
+pub fn repository() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the package is in the workspace")
+}

@@ -1,15 +1,10 @@
 //! Everything that ships has one version, and only its tag is published.
 
 use regex::Regex;
-use std::path::Path;
 use std::process::Command;
-use tests::support::binaries;
+use tests::support::{binaries, repository};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
-
-fn repository() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
-}
 
 /// What the pattern's group captures in a file, which must have a match.
 fn captured(file: &str, pattern: &str) -> Vec<String> {

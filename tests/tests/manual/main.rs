@@ -4,8 +4,4 @@ mod links;
 mod page;
 mod readme;
 
-use std::path::Path;
-
-fn repository() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
-}
+use tests::support::repository;
