@@ -37,7 +37,7 @@ pub(crate) fn start(
     platform_stop: CancellationToken,
 ) -> Result<Running, String> {
     let reports = open("stats", flags::STATS, settings.stats)?;
-    let websockets = open("websockets", transports::WEBSOCKET, settings.transports.websocket)?;
+    let websockets = open("websockets", flags::WEBSOCKET, settings.transports.websocket)?;
     let profiling = open("profiling", "PROFILING_PORT", settings.transports.profiling)?;
     let admin = open("admin", flags::ADMIN, settings.admin)?;
     let diagnostics =

@@ -79,10 +79,12 @@ fn owners(env: &mut Env, compat: Compat) -> Owners {
     let namespace = env.text("SYSTEM_NAMESPACE");
     let service = env.text("STATEFUL_SERVICE_NAME");
     let domain = env.text("CLUSTER_DOMAIN");
-    let Some(ordinal) = env.own_form::<usize>("STATEFUL_CONTROLLER_ORDINAL", "ordinal").filter(|_| !service.is_empty())
-    else {
+    let Some(ordinal) = env.own_form::<usize>("STATEFUL_CONTROLLER_ORDINAL", "ordinal") else {
         return Owners::default();
     };
+    if service.is_empty() {
+        return Owners::default();
+    }
     let buckets = env
         .own(BUCKETS, |text| match text.parse() {
             Ok(count @ 1..=BUCKETS_MAX) => Ok(count),

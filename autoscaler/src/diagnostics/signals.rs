@@ -33,10 +33,12 @@ impl SignalsReport {
     /// The inputs of a decision in one sentence. `load` is the calculation of the request load.
     pub(super) fn sentence(signals: Option<&SignalsReport>, load: String) -> String {
         let Some(signals) = signals else { return load };
-        let requests = signals.instead_of_load().map_or(load, str::to_owned);
-        let requests =
-            Some(requests).filter(|_| signals.requests != Requests::Never.as_str() || signals.sources.is_empty());
-        requests.into_iter().chain(signals.sources.iter().map(SignalReport::to_string)).collect::<Vec<_>>().join("; ")
+        let mut parts = Vec::new();
+        if signals.requests != Requests::Never.as_str() || signals.sources.is_empty() {
+            parts.push(signals.instead_of_load().map_or(load, str::to_owned));
+        }
+        parts.extend(signals.sources.iter().map(SignalReport::to_string));
+        parts.join("; ")
     }
 }
 

@@ -270,7 +270,8 @@ impl Decider {
     }
 
     fn set_signals(&mut self, spec: Option<&Arc<SignalSpec>>, now: Moment) {
-        match (&mut self.signals, spec.filter(|_| self.compat == Compat::Better)) {
+        let spec = if self.compat == Compat::Better { spec } else { None };
+        match (&mut self.signals, spec) {
             (Some(signals), Some(spec)) => signals.configure(spec.clone(), now),
             (signals, spec) => *signals = spec.map(|spec| Signals::new(spec.clone(), now).into()),
         }

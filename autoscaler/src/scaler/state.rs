@@ -180,7 +180,7 @@ pub async fn keep(autoscaler: Autoscaler, path: PathBuf, shutdown: Shutdown) {
             Ok(Err(error)) => Some(error.to_string()),
             Err(error) => Some(error.to_string()),
         };
-        if let Some(error) = error.as_ref().filter(|_| !failing) {
+        if !failing && let Some(error) = &error {
             tracing::error!(file = %path.display(), error, "the state cannot be written; retrying");
         }
         failing = error.is_some();

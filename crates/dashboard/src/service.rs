@@ -84,26 +84,42 @@ pub(crate) struct Details<'a> {
 impl Service {
     pub(crate) fn row<'a>(&'a self, id: &'a str) -> Row<'a> {
         let lead = self.lead();
-        let known = !self.is_lost;
         let (in_flight, in_flight_is_average) = self.in_flight();
-        Row {
+        let unknown = Row {
             id,
             name: lead.service_name(),
             place: &self.place,
-            url: self.url.as_deref().filter(|_| known),
+            url: None,
             is_worker: lead.is_worker(),
             state: self.state(),
-            wanted: self.wanted().filter(|_| known),
-            ready: known.then(|| self.ready()),
-            path: known.then_some(lead.path.as_str()),
-            in_flight: in_flight.filter(|_| known),
+            wanted: None,
+            ready: None,
+            path: None,
+            in_flight: None,
             in_flight_is_average,
-            held: self.sum_traffic(|traffic| Some(traffic.held)).filter(|_| known),
-            rate: self.sum(|revision| revision.request_rate).filter(|_| known),
-            decision: self.last_decision().filter(|_| known),
-            trouble: self.trouble().filter(|_| known),
-            failing_triggers: self.failing_triggers().filter(|_| known).collect(),
-            doze: self.revisions.iter().find_map(|it| Some(it.doze.as_ref()?.summary.as_str())).filter(|_| known),
+            held: None,
+            rate: None,
+            decision: None,
+            trouble: None,
+            failing_triggers: Vec::new(),
+            doze: None,
+        };
+        if self.is_lost {
+            return unknown;
+        }
+        Row {
+            url: self.url.as_deref(),
+            wanted: self.wanted(),
+            ready: Some(self.ready()),
+            path: Some(lead.path.as_str()),
+            in_flight,
+            held: self.sum_traffic(|traffic| Some(traffic.held)),
+            rate: self.sum(|revision| revision.request_rate),
+            decision: self.last_decision(),
+            trouble: self.trouble(),
+            failing_triggers: self.failing_triggers().collect(),
+            doze: self.revisions.iter().find_map(|it| Some(it.doze.as_ref()?.summary.as_str())),
+            ..unknown
         }
     }
 

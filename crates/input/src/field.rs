@@ -166,7 +166,10 @@ impl<'a> Field<'a> {
             _ => field,
         });
         let message = error.inner().to_string();
-        match message.rsplit_once(", expected ").filter(|_| message.starts_with("invalid")) {
+        if !message.starts_with("invalid") {
+            return field.invalid(message);
+        }
+        match message.rsplit_once(", expected ") {
             Some((_, "u16" | "u32" | "i32")) => field.invalid("must be a whole number that is not negative"),
             Some((_, "a string")) => field.invalid(NOT_A_SCALAR),
             Some((_, expected)) if expected.starts_with("struct") => field.invalid("must be a mapping"),

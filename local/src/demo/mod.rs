@@ -115,10 +115,10 @@ async fn play(flags: &DemoFlags, settings: Settings) -> anyhow::Result<ExitCode>
     let signals = Signals::new()?;
     let listener = plumbing::net::listen::listen(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)))
         .context("cannot listen on 127.0.0.1")?;
-    let (guard, budget) = run::prepare();
+    let (reaper, budget) = run::prepare();
     // Lets `status` and `why` find the demo from another terminal. Only the dashboard needs it.
     let socket = if flags.ui { Some(admin::open()?) } else { admin::open().ok() };
-    let components = assemble::start(settings, listener, guard, budget)?;
+    let components = assemble::start(settings, listener, reaper, budget)?;
     let source = admin::Source::new(&components);
     let admin = socket.map(|socket| socket.serve(source.clone()));
     let code = if flags.ui {

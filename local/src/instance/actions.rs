@@ -71,7 +71,9 @@ impl Actions {
     /// Applies an action to [`Actions::named`] and waits for its effect. It continues if the caller leaves.
     pub(crate) async fn perform(&self, action: Action, name: &str) -> Result<(), String> {
         let mut revisions = self.named(name);
-        if let Some(route) = self.overview.borrow().services.get(name).filter(|_| action == Action::Wake) {
+        if action == Action::Wake
+            && let Some(route) = self.overview.borrow().services.get(name)
+        {
             revisions.retain(|id| route.traffic.iter().any(|share| share.percent > 0 && share.revision == *id.name));
         }
         let this = self.clone();

@@ -90,7 +90,7 @@ fn least_recently_used(actions: &Actions) -> Option<Idle> {
         // A pod that is starting has not had its turn yet, unless it keeps failing.
         let pods = if view.trouble.is_some() { staying(view) } else { view.count(Pod::takes_requests) };
         let since = view.pods.iter().map(|pod| pod.since).min().max(last_used.get(&id).copied());
-        let used = since.filter(|_| view.trouble.is_none());
+        let used = if view.trouble.is_none() { since } else { None };
         let unused_for = used.map_or(Duration::MAX, |used| clock::now().since(used));
         let has_load = used.is_some() && report.concurrency > Some(LEASE_LOAD_MIN);
         let is_triggered =

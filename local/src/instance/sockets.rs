@@ -18,7 +18,7 @@ pub(crate) struct Sockets {
 }
 
 impl Sockets {
-    /// Takes them, and marks them close-on-exec. Call it before starting the guard.
+    /// Takes them, and marks them close-on-exec. Call it before starting the reaper.
     ///
     /// # Errors
     /// If one is not a listening TCP socket.

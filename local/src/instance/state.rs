@@ -69,7 +69,7 @@ impl State {
         let here = std::env::current_dir().unwrap_or_default();
         let identity: Vec<_> = settings.services.iter().map(|service| here.join(&*service.spec.service)).collect();
         let is_kept = flags.listen.port() != 0 || flags.state_dir.is_some();
-        State::open(place(flags.state_dir.as_deref(), &identity).filter(|_| is_kept))
+        State::open(if is_kept { place(flags.state_dir.as_deref(), &identity) } else { None })
     }
 
     /// Replaces a file on the blocking pool, so that a crash or a full disk leaves the old or the new content.

@@ -43,7 +43,7 @@ pub(super) fn with_signals(flags: &RunFlags) -> Result<(Settings, Option<Signals
     let mut settings = Settings::new(&flags.instance, &mut errors);
     let signals = signals.map(|signals| Signals { window: spec.windows.stable, ..signals });
     let revision = RevisionId::new("default", format!("{name}-00001"));
-    settings.routes.fallback = Some(revision.clone()).filter(|_| !flags.worker);
+    settings.routes.fallback = if flags.worker { None } else { Some(revision.clone()) };
     settings.services.push(App {
         worker: flags.worker,
         fixed_port: flags.app_port,

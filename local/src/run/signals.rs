@@ -18,7 +18,7 @@ pub(super) fn from_flags(flags: &RunFlags, name: &str) -> Result<(Option<Signals
     let mut signals = Signals::new(requests, Duration::ZERO);
     let mut bounds = Bounds::default();
     if let Some(path) = &flags.triggers {
-        let file = file::read(path).and_then(|file| file.check().map(|()| file));
+        let file = file::read(path).and_then(|file| file.check().map(|_| file));
         let file = file.map_err(|error| format!("--triggers {}: {error}", path.display()))?;
         signals.add_triggers(&file, name, flags.instance.sleep_after);
         bounds = file.bounds;
@@ -27,7 +27,7 @@ pub(super) fn from_flags(flags: &RunFlags, name: &str) -> Result<(Option<Signals
         signals.scale_on(resource, target);
     }
     for (resource, request) in [(Resource::Cpu, requests.cpu), (Resource::Memory, requests.memory)] {
-        let needed = signals.needs_request(resource);
+        let needed = crate::signals::needs_request(&signals.spec, resource);
         let name = resource.as_str();
         if needed && signals.requests.get(resource).is_none() {
             return Err(format!("--{name}-request: is required for a {name} target in percent"));

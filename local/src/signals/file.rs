@@ -6,6 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use input::internal::{Dialect, Errors, Field};
 use input::yaml::{self, Node};
+use policy::signal::SignalSpec;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -94,9 +95,10 @@ impl File {
     }
 
     /// Validates the triggers. Local credentials cannot appear later, so a missing one is an error too.
-    pub(crate) fn check(&self) -> Result<(), String> {
-        self.config.spec().map_err(|invalid| invalid.to_string())?;
-        on_runtime(async { Ok(self.poller("").check().await?) }).map_err(|error| error.to_string())
+    pub(crate) fn check(&self) -> Result<SignalSpec, String> {
+        let spec = self.config.spec().map_err(|invalid| invalid.to_string())?;
+        on_runtime(async { Ok(self.poller("").check().await?) }).map_err(|error| error.to_string())?;
+        Ok(spec)
     }
 
     pub(super) fn poller(&self, service: &str) -> Poller {

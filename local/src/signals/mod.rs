@@ -24,6 +24,12 @@ const ONE_CORE: i64 = 1000;
 /// The HPA's default target.
 pub(crate) const CPU_PERCENT: f64 = 80.0;
 
+/// Whether a target of `spec` is a percentage of the pod's request for this resource.
+pub(crate) fn needs_request(spec: &SignalSpec, resource: Resource) -> bool {
+    let mut targets = spec.resources.iter().filter(|spec| spec.resource == resource);
+    targets.any(|spec| matches!(spec.target, ResourceTarget::Utilization(_)))
+}
+
 /// A memory target in Knative's unit.
 pub(crate) fn mebibytes(count: f64) -> ResourceTarget {
     ResourceTarget::AverageValue((count * f64::from(1 << 20) * 1000.0) as i64)
@@ -74,12 +80,6 @@ impl Signals {
             self.spec.cooldown = time;
         }
         self.poller = Some(file.poller(service));
-    }
-
-    /// Whether a target is a percentage of the pod's request for this resource.
-    pub(crate) fn needs_request(&self, resource: Resource) -> bool {
-        let mut targets = self.spec.resources.iter().filter(|spec| spec.resource == resource);
-        targets.any(|spec| matches!(spec.target, ResourceTarget::Utilization(_)))
     }
 
     /// Scales on a resource instead of request load. Requests still wake the revision.

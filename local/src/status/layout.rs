@@ -54,7 +54,9 @@ fn block(revision: &Revision, requests: Option<&str>, route: Option<&ServiceRout
         rows.add(&status.metric, &revision.load_averages());
     }
     revision.signals.iter().for_each(|signals| rows.add("signals", &signals.lines().join("\n")));
-    requests.into_iter().filter(|_| !is_worker).for_each(|requests| rows.add("requests", requests));
+    if !is_worker && let Some(requests) = requests {
+        rows.add("requests", requests);
+    }
     match status.decisions.first() {
         Some(latest) => {
             rows.add("decided", &decision(latest));

@@ -81,7 +81,8 @@ impl<'a> Own<'a> {
     /// The wake rules and affinity, written as for the ingress.
     pub(super) fn rules(&self) -> ServiceRules {
         // `status` is the only number in them.
-        let number = |key: &str, text: &str| text.parse::<u16>().ok().filter(|_| key == "status").map(Into::into);
+        let number =
+            |key: &str, text: &str| if key == "status" { text.parse::<u16>().ok().map(Into::into) } else { None };
         let rules = ServiceRules {
             static_responses: self.get(STATIC_RESPONSES).embedded(|field| field.typed(number)).unwrap_or_default(),
             waiting_page: self.get(WAITING_PAGE).embedded(|field| field.typed(number)),

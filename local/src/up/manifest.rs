@@ -16,7 +16,7 @@ use std::num::NonZeroU16;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// Of all `NAME_URL` variables, which the guard takes in one message with a pod's command.
+/// Of all `NAME_URL` variables, which the reaper takes in one message with a pod's command.
 const URL_BYTES_MAX: usize = 92 << 10;
 /// What one of them takes beside the name.
 const URL_BYTES: usize = 42;
@@ -193,7 +193,7 @@ impl Reader<'_> {
         let listener = listener.only("port publicPort certificates");
         let list = listener.get("certificates");
         let certificates = list.items().into_iter().filter_map(|entry| self.certificate(entry, folder)).flatten();
-        let certificates = Some(certificates.collect()).filter(|_| list.exists());
+        let certificates = list.exists().then(|| certificates.collect());
         let field = listener.get("port").required();
         let public_port = port(&listener.get("publicPort"));
         let Some(port) = port(&field) else { return };

@@ -211,7 +211,7 @@ pub(super) fn resolve(service: &str, revision: &str, template: &Template, defaul
         env: template.env.iter().map(|(name, value)| (name.into(), value.into())).collect(),
         expand: true,
         worker: template.worker,
-        container_port: start.container_port.filter(|_| !template.worker),
+        container_port: if template.worker { None } else { start.container_port },
         startup: start.probe.map(|probe| Startup { check: probe.check(), attempt: attempt(&probe) }),
         readiness: probe.check(),
         probing: Probing {

@@ -203,7 +203,7 @@ impl Rollout {
             let triggers = self.manifest.services.get(name).and_then(|service| service.triggers.clone());
             for Share { revision, .. } in shares {
                 let Some(template) = self.ledger.template(name, revision) else { continue };
-                let triggers = triggers.clone().filter(|_| served.contains(revision));
+                let triggers = if served.contains(revision) { triggers.clone() } else { None };
                 if self.signals.get(revision).is_some_and(|(known, _)| *known == triggers) {
                     continue;
                 }

@@ -8,7 +8,7 @@ use knative::annotations::Annotations;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 
-/// Of the command and the variables together. The guard takes them in one message.
+/// Of the command and the variables together. The reaper takes them in one message.
 const BYTES_MAX: usize = 32 << 10;
 
 const POD: &str = "containers containerConcurrency timeoutSeconds responseStartTimeoutSeconds idleTimeoutSeconds

@@ -3,13 +3,12 @@
 use super::annotations::{Own, TRIGGERS};
 use super::template::{self, Template};
 use super::yaml::Field;
-use crate::signals::Signals;
 use crate::signals::file::{File, LocalCredentials};
+use crate::signals::needs_request;
 use knative::annotations::keys;
-use policy::hpa::{Quantities, Resource};
+use policy::hpa::Resource;
 use std::cell::OnceCell;
 use std::sync::Arc;
-use std::time::Duration;
 
 /// They belong to the service, so an edit of them starts no pod.
 #[derive(PartialEq)]
@@ -17,6 +16,8 @@ pub(super) struct Triggers {
     pub(super) file: File,
     /// The memory request in thousandths of a byte, of which a memory target may be a percentage.
     pub(super) memory: Option<i64>,
+    /// False if all of them read the pods' CPU or memory.
+    can_wake: bool,
 }
 
 /// The documents of all files.
@@ -59,12 +60,10 @@ impl<'a> Sources<'a> {
         let mut credentials = credentials.clone();
         credentials.variables.extend(template.env.iter().cloned());
         let file = File { credentials: Arc::new(credentials), ..file };
-        file.check().map_err(|problem| place.error(problem)).ok()?;
-        let mut signals = Signals::new(Quantities::default(), Duration::ZERO);
-        signals.add_triggers(&file, service, None);
+        let spec = file.check().map_err(|problem| place.error(problem)).ok()?;
         let request = pod.get("containers").items().first()?.get("resources").get("requests").get("memory");
-        let memory = signals.needs_request(Resource::Memory).then(|| template::thousandths(&request.required()));
-        Some(Triggers { file, memory: memory.flatten() })
+        let memory = needs_request(&spec, Resource::Memory).then(|| template::thousandths(&request.required()));
+        Some(Triggers { file, memory: memory.flatten(), can_wake: !spec.triggers.is_empty() })
     }
 }
 
@@ -83,13 +82,14 @@ fn read(field: &Field<'_>) -> File {
 /// nothing can wake keeps one pod. Returns whether that is at odds with the template.
 pub(super) fn imply_bounds(template: &mut Template, triggers: Option<&Triggers>) -> bool {
     let mut bounds = triggers.map(|triggers| triggers.file.bounds).unwrap_or_default();
-    let spec = triggers.and_then(|triggers| triggers.file.config.spec().ok());
-    let must_stay = template.worker && spec.is_none_or(|spec| spec.triggers.is_empty());
+    let must_stay = template.worker && !triggers.is_some_and(|triggers| triggers.can_wake);
     bounds.min = bounds.min.or(must_stay.then_some(1));
     for (key, pods) in
         [(keys::MIN_SCALE, bounds.min), (keys::MAX_SCALE, bounds.max), (keys::ACTIVATION_SCALE, bounds.activation)]
     {
-        if let Some(pods) = pods.filter(|_| key.find(&template.annotations).is_none()) {
+        if let Some(pods) = pods
+            && key.find(&template.annotations).is_none()
+        {
             template.annotations.insert(key.name.to_owned(), pods.to_string());
         }
     }

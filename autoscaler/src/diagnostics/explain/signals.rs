@@ -57,7 +57,8 @@ impl SignalChanges {
     }
 
     pub(super) fn spec(&self, mut spec: SignalSpec) -> SignalSpec {
-        let plain = self.target.filter(|_| spec.requests == Requests::Wake && spec.resources.len() == 1);
+        let has_one_metric = spec.requests == Requests::Wake && spec.resources.len() == 1;
+        let plain = if has_one_metric { self.target } else { None };
         for resource in &mut spec.resources {
             if let Some(target) = self.target_of(&resource.name()).or(plain) {
                 resource.target = retargeted(resource, target);

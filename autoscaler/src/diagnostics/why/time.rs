@@ -28,7 +28,10 @@ pub fn parse(text: &str, now: Moment, zone: &TimeZone) -> Result<Moment, String>
 
 /// `2026-05-04 09:30:15`, as `why` prints the times of other days.
 fn of_day_and_clock(text: &str, zone: &TimeZone) -> Option<Moment> {
-    let time: civil::DateTime = text.parse().ok().filter(|_| text.contains(':'))?;
+    if !text.contains(':') {
+        return None;
+    }
+    let time: civil::DateTime = text.parse().ok()?;
     time.to_zoned(zone.clone()).ok()?.timestamp().as_nanosecond().try_into().ok().map(Moment::from_unix_nanos)
 }
 

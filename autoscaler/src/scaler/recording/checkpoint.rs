@@ -219,7 +219,7 @@ impl Decider {
             ZeroState::restore(Activity::restore(active, since, checkpoint.initialized), self.path, self.compat);
         self.ordered = checkpoint.ordered;
         let signals = checkpoint.signals.map(RecordedSignals::signals).transpose()?;
-        self.signals = signals.filter(|_| self.compat == Compat::Better).map(Box::new);
+        self.signals = if self.compat == Compat::Better { signals.map(Box::new) } else { None };
         Ok(())
     }
 }

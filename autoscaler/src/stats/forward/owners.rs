@@ -46,8 +46,8 @@ impl Owners {
 
     /// Whether the first label of `host` names a bucket that this replica does not own.
     pub(crate) fn is_for_another(&self, host: &str) -> bool {
-        let bucket = own::bucket_in_host(host).filter(|_| !self.buckets.is_empty());
-        bucket.is_some_and(|bucket| self.of(bucket) != Some(&Owner::Here))
+        !self.buckets.is_empty()
+            && own::bucket_in_host(host).is_some_and(|bucket| self.of(bucket) != Some(&Owner::Here))
     }
 }
 

@@ -32,10 +32,11 @@ impl ElectionConfig {
         let renew = time(["renewDeadline", "renew-deadline"], 40)?;
         let retry = time(["retryPeriod", "retry-period"], 10)?;
         let buckets = read_either(data, ["buckets", "buckets"], 1, int32)?;
-        let Some(buckets) = u32::try_from(buckets).ok().filter(|_| (1..=BUCKETS_MOST).contains(&buckets)) else {
+        if !(1..=BUCKETS_MOST).contains(&buckets) {
             let why = format!("buckets: value must be between 1 and {BUCKETS_MOST}, was: {buckets}");
             return Err(ConfigFault::Validate(why));
-        };
+        }
+        let buckets = buckets.unsigned_abs();
         let span = |key: &str, nanos: i64| {
             let nanos = u64::try_from(nanos).map_err(|_| ConfigFault::Validate(format!("{key} cannot be negative")))?;
             Ok(Duration::from_nanos(nanos))

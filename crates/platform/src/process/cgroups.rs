@@ -100,7 +100,8 @@ fn locate(cgroups: &str, mounts: &str) -> Option<PathBuf> {
         let point = place.next()?;
         let kind = source.next()?;
         let is_ours = if of_v1.is_some() { kind == "cgroup" && has_memory(source.nth(1)?) } else { kind == "cgroup2" };
-        Path::new(own).strip_prefix(root).ok().filter(|_| is_ours).map(|below| Path::new(point).join(below))
+        let below = Path::new(own).strip_prefix(root).ok()?;
+        is_ours.then(|| Path::new(point).join(below))
     })
 }
 

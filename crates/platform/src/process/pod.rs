@@ -227,7 +227,8 @@ impl PodTask {
             let pid = started.await;
             let passed = self.probe(app, pid, &exec, &progress).await;
             // The user vouches for a fixed port, which a daemon may open for the command.
-            let mut owner = pid.filter(|_| self.app.fixed_port.is_none()).map(|pid| Owner::new(self.name.clone(), pid));
+            let mut owner =
+                if self.app.fixed_port.is_none() { pid.map(|pid| Owner::new(self.name.clone(), pid)) } else { None };
             if let Some(owner) = &mut owner {
                 owner.check(passed.app).await.map_err(RunEnd::PortTaken)?;
             }
@@ -255,7 +256,7 @@ impl PodTask {
     /// Waits for the startup probe, and then for the readiness probe.
     async fn probe(&self, app: SocketAddr, pid: Option<u32>, exec: &Exec, progress: &Mutex<Progress>) -> Passed {
         let crowd = &self.shared.crowd;
-        let waits = pid.filter(|_| self.shared.config.wait_for_forwarders);
+        let waits = if self.shared.config.wait_for_forwarders { pid } else { None };
         let missed = |miss| progress.lock().miss = Some(miss);
         let mut container_port = self.app.container_port.zip(pid).map(|(port, pid)| ContainerPort::new(port, pid));
         let mut readiness = Probe { app, check: &self.app.readiness, attempt: self.probing().attempt, exec };
@@ -355,7 +356,7 @@ impl PodTask {
     fn timeout_failure(&self, launched: &Launched, port: u16, progress: &Progress) -> Failure {
         let limit = self.app.start_timeout;
         let command = &launched.command;
-        let startup = self.app.startup.as_ref().filter(|_| !progress.has_started);
+        let startup = if progress.has_started { None } else { self.app.startup.as_ref() };
         let check = startup.map_or(&self.app.readiness, |startup| &startup.check);
         let text = match &progress.miss {
             _ if progress.passed => format!("the sidecar of pod {} did not start within {limit:?}", self.name),

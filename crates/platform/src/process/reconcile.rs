@@ -246,10 +246,13 @@ impl Reconciler {
 
     fn drop_removed(&mut self) {
         let now = self.now();
-        let gone: Vec<_> = self.revisions.extract_if(.., |_, it| it.removed && it.len() == 0).collect();
+        let gone: BTreeMap<_, _> = self.revisions.extract_if(.., |_, it| it.removed && it.len() == 0).collect();
+        if gone.is_empty() {
+            return;
+        }
+        self.revisions.values_mut().for_each(|other| other.predecessors.retain(|it| !gone.contains_key(it)));
         for (id, mut revision) in gone {
             self.replies.extend(revision.advance_restart(now));
-            self.revisions.values_mut().for_each(|other| other.predecessors.retain(|it| *it != id));
             let mut registry = self.shared.registry.lock();
             registry.apps.remove(&id);
             registry.pinned.remove(&id);
@@ -258,7 +261,10 @@ impl Reconciler {
 
     /// Shortens the drain of the terminating pods that keep a stalled revision from starting one.
     fn hurry_blockers(&self, revision: &Revision, urgency: Urgency) {
-        let blockers: Vec<&Revision> = match revision.limit().filter(|_| revision.is_stalled()) {
+        if !revision.is_stalled() {
+            return;
+        }
+        let blockers: Vec<&Revision> = match revision.limit() {
             None => return,
             Some(Limit::MaxScale | Limit::ContainerPort(_)) => vec![revision],
             Some(Limit::Predecessor) => revision.predecessors.iter().filter_map(|id| self.revisions.get(id)).collect(),

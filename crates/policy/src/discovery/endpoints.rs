@@ -133,8 +133,8 @@ impl Seat {
 
     /// When an unlisted activator gives up its position, if it does.
     pub fn leaves_at(&self) -> Option<Moment> {
-        let missing = self.missing.filter(|_| self.compat == Compat::Better)?;
-        Some(missing + LEFT_AFTER)
+        let missing = self.missing?;
+        (self.compat == Compat::Better).then(|| missing + LEFT_AFTER)
     }
 }
 

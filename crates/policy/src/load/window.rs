@@ -76,9 +76,10 @@ impl Window {
     pub fn restore(span: Duration, aggregation: Aggregation, saved: &SavedWindow) -> Window {
         let mut window = Window::new(span, aggregation);
         (window.first, window.last, window.total) = (saved.first.min(saved.last), saved.last, saved.total);
-        let Some(last) = saved.last.filter(|_| !saved.buckets.is_empty() || saved.total.to_bits() != 0) else {
+        let Some(last) = saved.last else { return window };
+        if saved.buckets.is_empty() && saved.total.to_bits() == 0 {
             return window;
-        };
+        }
         window.buckets = vec![0.0; window.length];
         for (back, bucket) in saved.buckets.iter().rev().take(window.length).enumerate() {
             let slot = window.slot(last.saturating_sub(as_index(back)));
@@ -170,12 +171,12 @@ impl Window {
         if span == self.span {
             return;
         }
-        let empty = self.is_empty(now);
+        let last = if self.is_empty(now) { None } else { self.last };
         let old = std::mem::take(&mut self.buckets);
         let before = std::mem::replace(&mut self.length, length);
         self.total = 0.0;
         self.span = span;
-        let Some(last) = self.last.filter(|_| !empty) else {
+        let Some(last) = last else {
             self.first = None;
             return;
         };

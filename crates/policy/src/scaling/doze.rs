@@ -105,7 +105,10 @@ pub fn of(view: &ServiceView) -> Option<&Doze> {
 
 /// The activity of a service that a new autoscaler finds dozing. Without it every restart would wake all of them.
 pub fn resumed(view: &ServiceView) -> Option<Activity> {
-    let since = of(view).filter(|_| is_enabled(&view.spec))?.since - view.spec.bounds.retention;
+    if !is_enabled(&view.spec) {
+        return None;
+    }
+    let since = of(view)?.since - view.spec.bounds.retention;
     Some(Activity::restore(Active::No(Idle::NoTraffic), since, true))
 }
 

@@ -105,7 +105,7 @@ pub fn evaluate_with_signals(
     };
     // Without ready pods the activator holds and reports every request, so no report means no load.
     let known = reported || inputs.ready == 0 || requests == Requests::Never;
-    let by_requests = decision.ok().filter(|_| known).map(|made| made.desired.clamp(0, max_pods));
+    let by_requests = if known { decision.ok().map(|made| made.desired.clamp(0, max_pods)) } else { None };
     let current = ordered.unwrap_or(inputs.ready.saturating_add(inputs.starting));
     let current = i32::try_from(current).unwrap_or(i32::MAX);
     let demand = signals.demand(&Situation { revision: spec, current, by_requests, floor: inputs.floor }, now);

@@ -266,7 +266,7 @@ pub(crate) fn decide_at_least(
 
     let pods = f64::from(ready.max(1));
     let better = memory.compat == Compat::Better;
-    let bounds = seen.bounds.filter(|_| better);
+    let bounds = if better { seen.bounds } else { None };
     let wish_stable = (stable / spec.target).ceil();
     let wish_panic = (panic / spec.target).ceil();
     let ratio = wish_panic / pods;
@@ -280,7 +280,10 @@ pub(crate) fn decide_at_least(
     let by_stable =
         rates.limit(wish_stable, bounds.map(|bounds| (least_if_stable, bounds.stable)), spec, memory.compat);
     let by_panic = rates.limit(wish_panic, bounds.map(|bounds| (least, bounds.panic)), spec, memory.compat);
-    let held = memory.after_panic.filter(|_| !in_panic).and_then(|held| after_panic(held, &by_stable, &by_panic));
+    let held = match memory.after_panic {
+        Some(held) if !in_panic => after_panic(held, &by_stable, &by_panic),
+        _ => None,
+    };
     memory.after_panic = held;
     let by_panic_window = in_panic && by_panic.pods > by_stable.pods;
     let Limited { pods, mut steps } = if by_panic_window { by_panic } else { by_stable };

@@ -64,7 +64,10 @@ impl<'a> Source<'a> {
         let missed = known.missed(of, now);
         let failures = known.failures.saturating_add(missed);
         let fallback = spec.fallback.and_then(|fallback| fallback.pods(failures, current));
-        let read = known.value.as_ref().and_then(|value| value.as_ref().ok()).filter(|_| missed == 0);
+        let read = match &known.value {
+            Some(Ok(value)) if missed == 0 => Some(value),
+            _ => None,
+        };
         let error = known.value.as_ref().and_then(|value| value.as_ref().err()).cloned();
         let (state, metric, active) = match (read, fallback) {
             (Some(read), _) => {

@@ -46,7 +46,7 @@ struct Start {
     to_client: Duration,
     /// From the app's process to its first instruction: its own time.
     load: Duration,
-    /// Processor time of zeroscale and its guard meanwhile.
+    /// Processor time of zeroscale and its reaper meanwhile.
     cpu: Duration,
     whole: Duration,
 }
@@ -84,7 +84,7 @@ fn judge(starts: &[Start], bare: &[Start], slack: u32) -> Report {
     report.note("bare fork, exec and connect instead, worst", show(worst));
     tell_phases(&mut report, "bare: ", bare);
     let (cpu, _) = median_and_worst(starts.iter().map(|start| start.cpu).collect());
-    report.note("processor time of zeroscale and guard for one start, median", show(cpu));
+    report.note("processor time of zeroscale and reaper for one start, median", show(cpu));
     let whole: Duration = starts.iter().map(|start| start.whole).sum();
     if whole > LONG_START * u32::try_from(starts.len()).unwrap_or(u32::MAX) {
         let spent: Duration = starts.iter().map(|start| start.cpu).sum();

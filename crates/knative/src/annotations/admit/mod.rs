@@ -51,7 +51,10 @@ fn measure(annotations: &Annotations, config: &AutoscalerConfig, refusals: &mut 
 /// Checks the aggregation algorithm, but only if the KPA class is explicit.
 fn weights(annotations: &Annotations, refusals: &mut Refusals) {
     let ours = keys::CLASS.find(annotations).is_some_and(|(_, class)| class == class::KPA);
-    let Some((key, value)) = keys::ALGORITHM.find(annotations).filter(|_| ours) else { return };
+    if !ours {
+        return;
+    }
+    let Some((key, value)) = keys::ALGORITHM.find(annotations) else { return };
     if !["", algorithm::LINEAR, algorithm::WEIGHTED, algorithm::WEIGHTED_OLD].contains(&value) {
         refusals.invalid(value, key);
     }

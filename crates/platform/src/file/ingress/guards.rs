@@ -66,7 +66,9 @@ impl UserFiles {
             let read = move || Users::parse(&input::file::unicode(&input::file::read(&whole, USERS_MIB_MAX)?)?);
             let users = tokio::task::spawn_blocking(read).await.unwrap_or_else(|error| Err(error.to_string()));
             let users = users.map(Arc::new);
-            if let Some(error) = users.as_ref().err().filter(|_| self.0.get(&path) != Some(&users)) {
+            if let Err(error) = &users
+                && self.0.get(&path) != Some(&users)
+            {
                 tracing::error!(file = %path.display(), error, "invalid htpasswd file; its routes are closed");
             }
             new.insert(path, users);

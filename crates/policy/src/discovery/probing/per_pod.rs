@@ -165,7 +165,7 @@ impl PerPod {
     pub(super) fn wake_at(&self) -> Option<Moment> {
         let times = self.pods.values().filter(|pod| pod.open.is_none()).filter_map(|pod| pod.due);
         // At the probe limit, the next probe waits for a result instead of a timer.
-        let next_pod = times.min().filter(|_| self.in_flight.len() < PROBES_MAX);
+        let next_pod = if self.in_flight.len() < PROBES_MAX { times.min() } else { None };
         let cluster_ip = if self.wants_cluster_ip() { self.cluster_ip.due } else { None };
         [self.in_flight.first_deadline(), next_pod, cluster_ip, self.cluster_ip.try_pod].into_iter().flatten().min()
     }

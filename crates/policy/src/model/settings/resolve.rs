@@ -118,7 +118,7 @@ pub fn change(old: &ServiceSpec, given: &Given) -> ServiceSpec {
     for setting in ALL {
         let before = setting.of(old);
         let follows = **setting != INITIAL_SCALE && setting.derived(old) == Some(before);
-        let kept = setting.derived(&new).filter(|_| follows).unwrap_or(before);
+        let kept = if follows { setting.derived(&new).unwrap_or(before) } else { before };
         // A percentage is stored as the value computed from it, so setting it again could add a rounding error.
         let is_share = [&UTILIZATION, &PANIC_WINDOW, &PANIC_THRESHOLD].contains(setting);
         let kept = Some(kept).filter(|kept| !is_share || setting.of(&new) != *kept);

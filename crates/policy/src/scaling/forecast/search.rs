@@ -193,7 +193,10 @@ impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Search<'a, F> {
                     Direction::Fewer => now < before,
                     Direction::Either => true,
                 };
-                return Outcome { changed: matches.then_some((ahead.fed, now)), held: held.filter(|_| matches) };
+                if !matches {
+                    return Outcome { changed: None, held: None };
+                }
+                return Outcome { changed: Some((ahead.fed, now)), held };
             }
             if ahead.fed >= within {
                 break;
