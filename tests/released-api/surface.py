@@ -48,8 +48,8 @@ class Item:
 
 
 def drop_hidden(crate: Json) -> None:
-    """Removes the hidden fields, variants and functions. Hidden types stay, since a signature may mention one."""
-    kinds = ("struct_field", "variant", "function", "constant", "assoc_const", "use")
+    """Removes the hidden fields, variants and functions. Hidden paths stay, since they name released types."""
+    kinds = ("struct_field", "variant", "function", "constant", "assoc_const")
     for id, item in list(crate["index"].items()):
         if HIDDEN in item["attrs"] and tagged(item["inner"])[0] in kinds:
             del crate["index"][id]
@@ -70,7 +70,6 @@ class Surface:
         crates = {file.stem: json.loads(file.read_bytes()) for file in sorted(folder.glob("*.json"))}
         if {crate["format_version"] for crate in crates.values()} != {FORMAT_VERSION}:
             raise SystemExit(f"{folder}: expected rustdoc JSON of format version {FORMAT_VERSION}")
-        self.with_hidden = with_hidden
         if not with_hidden:
             for crate in crates.values():
                 drop_hidden(crate)
@@ -107,8 +106,8 @@ class Surface:
 
     def walk(self, path: str, key: Key, parents: tuple[Key, ...], internal: bool) -> None:
         item = self.items.get(key)
-        if item and HIDDEN in item.json["attrs"]:
-            internal |= path.endswith("::internal") or not self.with_hidden
+        if item and item.kind == "module" and path.endswith("::internal"):
+            internal |= HIDDEN in item.json["attrs"]
         if internal:
             self.internal.add(key)
         else:
