@@ -176,7 +176,8 @@ fn activator_config(settings: &Settings) -> activator::Config {
     config.wait_max = settings.wait_limit.unwrap_or(config.wait_max);
     config.compat = settings.compat;
     // At the shutdown timeout, held requests are rejected and upgraded connections are closed.
-    (config.drain_wait, config.tunnel_timeout) = (Some(settings.shutdown_timeout), settings.shutdown_timeout);
+    config.drain_wait = Some(settings.shutdown_timeout);
+    config.tunnel_timeout = settings.shutdown_timeout;
     config
 }
 

@@ -298,7 +298,8 @@ impl Autoscaler {
         new.decisions = old.decisions;
         new.history = std::mem::take(&mut old.history);
         new.backlog.assume(old.backlog.profile());
-        (new.signals, new.evaluations) = (old.release_signals(), old.evaluations.take());
+        new.signals = old.release_signals();
+        new.evaluations = old.evaluations.take();
         *old = new;
         deciders.again(revision);
         self.work_due.notify_one();

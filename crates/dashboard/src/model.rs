@@ -64,20 +64,25 @@ impl Model {
         let source = self.sources.entry(name.to_owned()).or_default();
         source.removed_at = None;
         match status {
-            Ok(status) => (source.status, source.error) = (Some(status), None),
+            Ok(status) => {
+                source.status = Some(status);
+                source.error = None;
+            }
             Err(error) => source.error = Some(error),
         }
     }
 
     pub(crate) fn remove(&mut self, name: &str, now: f64) {
         if let Some(source) = self.sources.get_mut(name) {
-            (source.error, source.removed_at) = (Some("not running".to_owned()), Some(now));
+            source.error = Some("not running".to_owned());
+            source.removed_at = Some(now);
         }
     }
 
     /// Rebuilds the services from the sources, and extends their histories.
     pub(crate) fn update(&mut self, now: f64) {
-        (self.version, self.now) = (self.version + 1, now);
+        self.version = self.version + 1;
+        self.now = now;
         self.services = self.fold(false);
         let mut lost = self.fold(true);
         lost.retain(|id, _| !self.services.contains_key(id));

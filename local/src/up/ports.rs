@@ -126,8 +126,8 @@ impl Ports {
         }
         for (number, listener) in &manifest.listeners {
             let mut port = port(listener.public_port.unwrap_or(*number), by_host.clone());
-            (port.tls, port.certificates) =
-                (listener.certificates.is_some(), listener.certificates.clone().unwrap_or_default());
+            port.tls = listener.certificates.is_some();
+            port.certificates = listener.certificates.clone().unwrap_or_default();
             config.ports.insert(*number, Arc::new(port));
         }
         config.ports.entry(self.main.port()).or_insert_with(|| Arc::new(port(self.main.port(), by_host)));

@@ -142,7 +142,9 @@ fn spec(service: &str, template: &Template, defaults: &Defaults, error: &mut dyn
     }
     let budget = Duration::from_secs(template.start.as_ref().map_or(0, |start| start.budget).into());
     let resolved = annotations::resolve(&wish, &config(), spec.bounds.progress_deadline.max(budget), defaults.compat);
-    (spec.scale, spec.windows, spec.bounds) = (resolved.scale, resolved.windows, resolved.bounds);
+    spec.scale = resolved.scale;
+    spec.windows = resolved.windows;
+    spec.bounds = resolved.bounds;
     spec.protocol = template.h2c.map(|h2c| if h2c { Protocol::H2c } else { Protocol::Http1 });
     match (resolved.class.as_str(), resource) {
         (class::KPA | class::HPA, Some(_)) if defaults.compat == Compat::Strict => {

@@ -272,7 +272,8 @@ fn the_history_survives_a_restart() {
     other.write_history(&mut again).unwrap();
     assert_eq!(again, written);
     next.autoscaler = other;
-    (next.second, next.pods) = (rig.second + 60, 5);
+    next.second = rig.second + 60;
+    next.pods = 5;
     next.follow();
     (0..6).for_each(|_| next.feed(30.0, 30.0));
     let now = second(next.second) + Duration::from_millis(500);

@@ -361,7 +361,10 @@ shop (default/shop-00001) at 00:16:49: 2 pods, through the activator
     #[test]
     fn a_past_decision_shows_what_the_history_kept() {
         let mut past = why();
-        (past.at, past.inputs, past.changes, past.undecided) = (1_100.0, None, None, true);
+        past.at = 1_100.0;
+        past.inputs = None;
+        past.changes = None;
+        past.undecided = true;
         let no_decision = Some("no-data".to_owned());
         past.after =
             Some(Decision { from: 1_200.0, to: 1_300.0, load: None, no_decision, limits: Vec::new(), ..decision() });

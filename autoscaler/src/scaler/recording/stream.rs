@@ -70,7 +70,8 @@ impl Recording {
 impl Drop for Recording {
     fn drop(&mut self) {
         let mut unread = self.0.lock();
-        (unread.ended, unread.lines) = (true, Vec::new());
+        unread.ended = true;
+        unread.lines = Vec::new();
     }
 }
 

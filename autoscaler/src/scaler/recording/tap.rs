@@ -141,7 +141,8 @@ impl Recorder {
         if self.written.is_some_and(|written| written >= self.file_bytes) {
             // Each file must be readable on its own.
             self.numbers.clear();
-            (self.written, self.next) = (None, 0);
+            self.written = None;
+            self.next = 0;
             self.head.part += 1;
         }
         if self.written.is_none() {

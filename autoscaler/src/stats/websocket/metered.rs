@@ -71,7 +71,8 @@ impl MeteredReader {
         self.unread = Bytes::new();
         let mut buffer = BytesMut::with_capacity(READ_BYTES);
         let read = ready!(std::pin::pin!(self.socket.read_buf(&mut buffer)).poll(cx))?;
-        (self.unread, self.last_read) = (buffer.freeze(), Instant::now());
+        self.unread = buffer.freeze();
+        self.last_read = Instant::now();
         Poll::Ready(Ok(read))
     }
 }

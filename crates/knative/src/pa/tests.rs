@@ -151,7 +151,8 @@ fn a_child_with_another_owner_is_an_error() {
     // Also where it has no private service yet.
     let mut fixture = Fixture::new();
     let sks = fixture.sks.as_mut().unwrap();
-    (sks.owned, sks.is.status) = (false, SksStatus::default());
+    sks.owned = false;
+    sks.is.status = SksStatus::default();
     assert!(matches!(fixture.run(10).fault, Some(Fault::NotOwned { .. })));
 }
 
@@ -237,7 +238,8 @@ fn an_idle_revision_with_enough_pods_and_no_decision_is_left_alone() {
     fixture.apply(10);
     let conditions = fixture.pa.status.conditions.iter().cloned().map(|mut condition| {
         if condition.kind == ACTIVE {
-            (condition.truth, condition.reason) = (Truth::False, "Elsewhere".into());
+            condition.truth = Truth::False;
+            condition.reason = "Elsewhere".into();
         }
         condition
     });

@@ -144,7 +144,8 @@ impl DirWatcher {
         {
             tracing::debug!(%error, "cannot watch the directory; falling back to polling");
         }
-        (self.folders, self.watcher) = (now, watched.ok());
+        self.folders = now;
+        self.watcher = watched.ok();
         true
     }
 

@@ -266,7 +266,8 @@ impl PodTask {
             if *readiness.check == Check::Tcp {
                 return passed;
             }
-            (readiness.app, progress.lock().has_started) = (passed.app, true);
+            readiness.app = passed.app;
+            progress.lock().has_started = true;
         }
         until_passed(readiness, crowd, waits, container_port, missed).await
     }

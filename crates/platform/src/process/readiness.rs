@@ -56,7 +56,8 @@ pub(super) async fn until_passed(
         if matches!(outcome, Err(Miss::Refused))
             && let Some(opened) = container_port.as_mut().and_then(ContainerPort::opened)
         {
-            (app, outcome) = (opened, Probe { app: opened, ..probe }.once().await);
+            app = opened;
+            outcome = Probe { app, ..probe }.once().await;
         }
         if let Ok(Some(stream)) = &mut outcome {
             if pid.is_none() || stays_open(stream, pid, open_since.is_some(), &pause).await {

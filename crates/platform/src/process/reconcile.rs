@@ -196,7 +196,9 @@ impl Reconciler {
         let app = Arc::new(app);
         self.shared.registry.lock().apps.insert(id.clone(), app.clone());
         if let Some(revision) = self.revisions.get_mut(&id) {
-            (revision.predecessors, revision.app, revision.removed) = (app.replaces.clone(), app, false);
+            revision.predecessors = app.replaces.clone();
+            revision.app = app;
+            revision.removed = false;
         } else {
             launch::warn_if_missing(&app);
             if let Some(obstacle) = (!app.spec.doze.is_zero()).then(doze::obstacle).flatten() {

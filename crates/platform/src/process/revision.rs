@@ -132,7 +132,8 @@ impl Revision {
         if self.ordered == 0 {
             self.wanted_since = now;
         }
-        (self.ordered, self.wanted) = (ordered, if self.pinned.is_some() { ordered.min(1) } else { ordered });
+        self.ordered = ordered;
+        self.wanted = if self.pinned.is_some() { ordered.min(1) } else { ordered };
         if ordered == 0 {
             self.trouble = None;
         }
@@ -241,7 +242,8 @@ impl Revision {
             PodEvent::Unready => entry.enter(PodState::Starting, now),
             PodEvent::Replace => entry.enter(PodState::Terminating, now),
             PodEvent::Lost => {
-                (entry.pod.address, entry.pod.doze) = (NO_ADDRESS, None);
+                entry.pod.address = NO_ADDRESS;
+                entry.pod.doze = None;
                 entry.enter(PodState::Starting, now);
             }
             PodEvent::Failed(failure) => self.fail(failure, now),

@@ -178,7 +178,9 @@ impl List {
         debug_assert!(node.linked, "an entry is unlinked once");
         let prev = node.prev;
         let next = node.next;
-        (node.prev, node.next, node.linked) = (NONE, NONE, false);
+        node.prev = NONE;
+        node.next = NONE;
+        node.linked = false;
         match prev {
             NONE => self.head = next,
             at => arena.nodes[at as usize].next = next,
@@ -193,7 +195,9 @@ impl List {
     fn link<T>(&mut self, arena: &mut Arena<T>, key: Key, prev: u32, next: u32) {
         let Some(node) = arena.node_mut(key) else { return };
         debug_assert!(!node.linked, "an entry is in one list at most");
-        (node.prev, node.next, node.linked) = (prev, next, true);
+        node.prev = prev;
+        node.next = next;
+        node.linked = true;
         match prev {
             NONE => self.head = key.index,
             at => arena.nodes[at as usize].next = key.index,

@@ -75,7 +75,9 @@ impl Window {
     /// Restores saved state into a window of length `span`, dropping buckets that do not fit.
     pub fn restore(span: Duration, aggregation: Aggregation, saved: &SavedWindow) -> Window {
         let mut window = Window::new(span, aggregation);
-        (window.first, window.last, window.total) = (saved.first.min(saved.last), saved.last, saved.total);
+        window.first = saved.first.min(saved.last);
+        window.last = saved.last;
+        window.total = saved.total;
         let Some(last) = saved.last else { return window };
         if saved.buckets.is_empty() && saved.total.to_bits() == 0 {
             return window;
@@ -120,7 +122,8 @@ impl Window {
     /// Frees the buckets if the window [is empty](Window::is_empty) at `now`.
     pub fn release(&mut self, now: Moment) {
         if !self.buckets.is_empty() && self.is_empty(now) {
-            (self.buckets, self.total) = (Vec::new(), 0.0);
+            self.buckets = Vec::new();
+            self.total = 0.0;
         }
     }
 

@@ -173,7 +173,9 @@ impl Overload {
             return;
         }
         if self.next().is_some_and(|next| second.index - next > PAUSE_MAX) {
-            (self.last, self.jump, self.stuck) = ([None; 2], None, 0);
+            self.last = [None; 2];
+            self.jump = None;
+            self.stuck = 0;
         }
         self.learn(&second, capacity);
         self.follow(second.arrived);
@@ -229,7 +231,8 @@ impl Overload {
             return;
         }
         let fading = 0.5_f64.powf(1.0 / HALF_LIFE);
-        (self.served, self.ended) = (self.served * fading, self.ended * fading);
+        self.served = self.served * fading;
+        self.ended = self.ended * fading;
         let [Some(before), Some(last)] = self.last else { return };
         // Extrapolates the concurrency at the end of a second from per-second averages.
         let end = |before: f64, now: f64| now + (now - before) / 2.0;

@@ -124,7 +124,8 @@ pub fn evaluate_with_signals(
     }
     if requests == Requests::Never {
         // Both periods protect requests. A worker's cooldown takes their place.
-        (scale.stable_window, bounds.grace) = (Duration::ZERO, Duration::ZERO);
+        scale.stable_window = Duration::ZERO;
+        bounds.grace = Duration::ZERO;
     }
     (conclude(decision, spec, (&scale, bounds), inputs, state, now), demand)
 }

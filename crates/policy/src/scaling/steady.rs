@@ -52,7 +52,8 @@ impl Steady {
         if long && desired > 0 && desired < self.pods && near && cost <= self.credit {
             self.credit -= cost;
         } else if desired != self.pods {
-            (self.pods, self.since) = (desired, Some(now));
+            self.pods = desired;
+            self.since = Some(now);
         }
         self.pods
     }

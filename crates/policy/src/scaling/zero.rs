@@ -244,7 +244,8 @@ fn within_bounds(input: &ZeroInput<'_>, activity: &Activity, compat: Compat, ste
     let mut kind = LimitKind::MinScale;
     let initial = input.spec.initial_scale;
     if initial > least.max(1) && !activity.initialized() && input.spec.reachable {
-        (least, kind) = (initial, LimitKind::InitialScale);
+        least = initial;
+        kind = LimitKind::InitialScale;
     }
     if input.desired < least {
         // Raising "unknown" to 0 is not reported as a limit.

@@ -38,7 +38,8 @@ impl Signals {
         let situation = &Situation { by_requests, ..*situation };
         if current == 0 {
             // Both describe pods that are gone.
-            (self.usage, self.controller) = (None, Controller::default());
+            self.usage = None;
+            self.controller = Controller::default();
         }
         let Signals { spec, usage, triggers, last_active, controller, .. } = self;
         let resources = spec.resources.iter().map(|of| Source::resource(of, spec, usage.as_ref(), now));
@@ -77,7 +78,8 @@ impl Signals {
             }
         } else {
             for source in &mut sources[..spec.resources.len()] {
-                (source.shown.state, source.shown.error) = (State::Idle, None);
+                source.shown.state = State::Idle;
+                source.shown.error = None;
             }
             if !retired {
                 demand.raise(Rule::ScaleDownPolicy, step_to_zero(controller, spec, current, now));

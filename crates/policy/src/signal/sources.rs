@@ -107,7 +107,8 @@ impl<'a> Source<'a> {
             (Ok(made), State::Measured) => shown.value = Some(made.utilization.map_or(whole(made.usage), f64::from)),
             (Err(error), State::Measured) if all_new && error.lacks_samples() => shown.state = State::Unread,
             (Err(error), State::Measured) => {
-                (shown.state, shown.error) = (State::Failing, Some((*error.message).into()))
+                shown.state = State::Failing;
+                shown.error = Some((*error.message).into());
             }
             _ => {}
         }

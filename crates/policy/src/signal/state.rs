@@ -85,7 +85,9 @@ impl Signals {
 
     /// Forgets past decisions and keeps the readings, for a new decider to start from.
     pub fn restart(&mut self) {
-        (self.last_active, self.blind_until, self.controller) = (None, None, Controller::default());
+        self.last_active = None;
+        self.blind_until = None;
+        self.controller = Controller::default();
     }
 
     /// Stores a reading that was taken with `ready` pods. One for an unknown trigger is ignored.

@@ -108,7 +108,9 @@ impl Cluster {
             return;
         }
         self.events.push(self.step, EventKind::Scaled(before, wanted));
-        (self.wanted, self.peak, self.scale_changes) = (wanted, self.peak.max(wanted), self.scale_changes + 1);
+        self.wanted = wanted;
+        self.peak = self.peak.max(wanted);
+        self.scale_changes = self.scale_changes + 1;
         for _ in before..wanted {
             self.created += 1;
             let number = self.created;
@@ -132,7 +134,8 @@ impl Cluster {
         for pod in staying.into_iter().skip(wanted as usize).rev() {
             self.events.push(self.step, EventKind::PodDeleted(pod.number));
             pod.until = self.step + if pod.phase == Phase::Pending { 0 } else { self.pod_stop };
-            (pod.phase, pod.since) = (Phase::Terminating, now);
+            pod.phase = Phase::Terminating;
+            pod.since = now;
         }
         self.update();
     }
@@ -150,7 +153,9 @@ impl Cluster {
         for pod in self.pods.iter_mut().filter(|pod| pod.phase == Phase::Starting) {
             pod.delay += 1.0 - (per_node as f64 / (starting[&pod.node] * per_start as f64)).min(1.0);
             if pod.delay >= 1.0 {
-                (pod.delay, pod.until, pod.started.1) = (pod.delay - 1.0, pod.until + 1, pod.started.1 + elapsed(1));
+                pod.delay = pod.delay - 1.0;
+                pod.until = pod.until + 1;
+                pod.started.1 = pod.started.1 + elapsed(1);
             }
         }
     }
@@ -177,7 +182,8 @@ impl Cluster {
         for pod in self.pods.iter_mut().filter(|pod| pod.node == Some(drained)) {
             pod.node = None;
             if pod.phase != Phase::Terminating {
-                (pod.phase, pod.since) = (Phase::Pending, now);
+                pod.phase = Phase::Pending;
+                pod.since = now;
             }
         }
         self.update();
@@ -192,10 +198,13 @@ impl Cluster {
             }
         }
         self.schedule();
-        (self.counts, self.next, self.version) = (Counts::default(), u64::MAX, self.version + 1);
+        self.counts = Counts::default();
+        self.next = u64::MAX;
+        self.version = self.version + 1;
         for pod in &mut self.pods {
             if pod.phase == Phase::Starting && pod.until <= step {
-                (pod.phase, pod.since) = (Phase::Ready, now);
+                pod.phase = Phase::Ready;
+                pod.since = now;
                 self.events.push(step, EventKind::PodReady(pod.number));
             }
             *match pod.phase {
@@ -218,7 +227,8 @@ impl Cluster {
                 pod.node = Some(node);
                 self.events.push(self.step, EventKind::PodBound(pod.number, node));
             }
-            (pod.phase, pod.until) = (Phase::Starting, self.starts.ready_at(self.step));
+            pod.phase = Phase::Starting;
+            pod.until = self.starts.ready_at(self.step);
             pod.started = (now, now + elapsed(pod.until - self.step));
             self.pod_starts += 1;
         }

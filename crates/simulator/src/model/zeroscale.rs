@@ -219,7 +219,8 @@ impl Zeroscale {
         let path = self.path;
         for order in orders {
             if order.path != self.path {
-                (self.path, self.path_since) = (order.path, cluster.now());
+                self.path = order.path;
+                self.path_since = cluster.now();
             }
             cluster.scale(order.wanted, &order.go_first);
             cluster.dozes = order.doze;

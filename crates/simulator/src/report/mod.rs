@@ -134,13 +134,15 @@ impl Report {
     pub fn json(&self, with_events: bool) -> String {
         let run = |run: &Run| {
             let mut object = json!(run.summary);
-            (object["label"], object["policy"], object["settings"]) =
-                (json!(run.label), json!(run.policy), json!(run.settings));
-            (object["always_on_pods"], object["saved_share"], object["waited_share"]) =
-                (json!(run.always_on.0), json!(run.saved()), json!(run.waited()));
+            object["label"] = json!(run.label);
+            object["policy"] = json!(run.policy);
+            object["settings"] = json!(run.settings);
+            object["always_on_pods"] = json!(run.always_on.0);
+            object["saved_share"] = json!(run.saved());
+            object["waited_share"] = json!(run.waited());
             if self.has_doze() {
-                (object["dozing_pod_seconds"], object["priced_pod_seconds"]) =
-                    (json!(run.dozing()), json!(run.priced()));
+                object["dozing_pod_seconds"] = json!(run.dozing());
+                object["priced_pod_seconds"] = json!(run.priced());
             }
             if with_events {
                 let event = |(at, change): &(Duration, Change)| json!({"at_seconds": at.as_secs_f64(), "what": change.to_string()});

@@ -166,7 +166,8 @@ fn scale_down_policies_apply_on_the_way_to_zero_unless_disabled() {
 #[test]
 fn the_bounds_and_the_activation_scale_hold() {
     let mut rig = Rig::new(service());
-    (rig.spec.scale.activation_scale, rig.spec.bounds.max_scale) = (3, 4);
+    rig.spec.scale.activation_scale = 3;
+    rig.spec.bounds.max_scale = 4;
     rig.publish();
     rig.queue = Some(Ok(1.0));
     assert_eq!(rig.run(10), [0, 3]);

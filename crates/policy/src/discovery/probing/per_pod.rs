@@ -108,7 +108,9 @@ impl PerPod {
             } else if ready && (is_new || !pod.ready) {
                 pod.failing_since = None;
                 if trusted {
-                    (pod.healthy, pod.due, pod.open) = (true, None, None);
+                    pod.healthy = true;
+                    pod.due = None;
+                    pod.open = None;
                 }
             }
             pod.ready = ready;
@@ -144,7 +146,9 @@ impl PerPod {
 
     pub(super) fn eject(&mut self, destination: &Destination, rest: Duration, now: Moment) {
         if let Some(pod) = self.pods.get_mut(destination).filter(|pod| pod.healthy) {
-            (pod.healthy, pod.failing_since, pod.open) = (false, None, None);
+            pod.healthy = false;
+            pod.failing_since = None;
+            pod.open = None;
             pod.due = Some(now + rest);
         } else if self.cluster_ip.in_use && self.cluster_ip.address.as_ref() == Some(destination) {
             self.stop_cluster_ip(now);
@@ -217,7 +221,9 @@ impl PerPod {
         let by_cluster_ip = self.cluster_ip.in_use;
         let trust_probe = self.settings.trust_probe;
         let Some(pod) = self.pods.get_mut(name).filter(|pod| pod.open == Some(id)) else { return };
-        (pod.open, pod.due, pod.last) = (None, None, Some(result));
+        pod.open = None;
+        pod.due = None;
+        pod.last = Some(result);
         pod.healthy = result == Answer::Passed && (pod.ready || trust_probe);
         pod.failing_since = if pod.healthy { None } else { pod.failing_since.or(Some(now)) };
         if by_cluster_ip {
@@ -254,7 +260,8 @@ impl PerPod {
         self.cluster_ip.failing_since = None;
         self.cluster_ip.try_pod = self.may_probe_pods().then(|| now + RETRY_PODS_EVERY);
         for pod in self.pods.values_mut() {
-            (pod.healthy, pod.due) = (false, None);
+            pod.healthy = false;
+            pod.due = None;
         }
     }
 
@@ -290,7 +297,8 @@ impl PerPod {
         if self.may_probe_pods() {
             for pod in self.pods.values_mut().filter(|pod| !pod.healthy) {
                 // Results from before the switch are stale.
-                (pod.due, pod.last) = (Some(now), None);
+                pod.due = Some(now);
+                pod.last = None;
             }
         }
     }

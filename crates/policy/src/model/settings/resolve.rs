@@ -147,7 +147,8 @@ pub fn sleep_after(spec: &mut ServiceSpec, time: Duration, window_is_chosen: boo
             return Err(format!("{time:?} is shorter than the window and the scale-down delay, {least:?} together"));
         }
         windows.panic = WindowSpec::panic_of(available, 100.0 * windows.panic.div_duration_f64(windows.stable));
-        (windows.stable, spec.scale.stable_window) = (available, available);
+        windows.stable = available;
+        spec.scale.stable_window = available;
     }
     spec.bounds.retention = time - delay - windows.stable;
     Ok(())

@@ -15,8 +15,10 @@ fn second(seconds: i64) -> Moment {
 
 fn spec(retention: u64, doze: u64) -> ServiceSpec {
     let mut spec = ServiceSpec { doze: Duration::from_secs(doze), ..ServiceSpec::named("shop") };
-    (spec.windows.stable, spec.scale.stable_window) = (Duration::from_secs(10), Duration::from_secs(10));
-    (spec.bounds.retention, spec.bounds.grace) = (Duration::from_secs(retention), Duration::ZERO);
+    spec.windows.stable = Duration::from_secs(10);
+    spec.scale.stable_window = Duration::from_secs(10);
+    spec.bounds.retention = Duration::from_secs(retention);
+    spec.bounds.grace = Duration::ZERO;
     spec.windows.panic = Duration::from_secs(1);
     spec
 }

@@ -156,7 +156,8 @@ impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Search<'a, F> {
             // Decisions are not always monotonic, so another threshold may lie beyond this one.
             let off = if up { step_of(load(does) * 0.99) } else { step_of(load(does) * 1.01) };
             if self.changes(off, within, direction).is_some() && does > 0 {
-                (does, does_not) = (off, if up { 0 } else { steps() });
+                does = off;
+                does_not = if up { 0 } else { steps() };
                 continue;
             }
             let (seconds, pods) = self.changes(does, within, direction)?;
