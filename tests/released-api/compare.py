@@ -41,7 +41,9 @@ def record(folder: Path, commit: str) -> None:
     """Adds a release. The first line names the releases so far."""
     releases = RELEASED.read_text().splitlines()[0]
     facts = read(RELEASED)
-    facts |= Surface(folder, facts, with_hidden=False).facts()
+    present = Surface(folder, facts, with_hidden=False).facts()
+    # A conversion from or to a type without a public path is of no use to other programs.
+    facts |= {(path, fact) for path, fact in present if not (fact.startswith("impl") and "::_::" in fact)}
     RELEASED.write_text(f"{releases} {commit}\n{listing(facts)}")
 
 
