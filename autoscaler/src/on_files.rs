@@ -3,7 +3,7 @@
 use crate::admin;
 use crate::flags;
 use crate::settings::Settings;
-use crate::{Running, open, transports};
+use crate::{Running, open};
 use autoscaler::Autoscaler;
 use autoscaler::internal::{Intake, Links, serve_stats};
 use autoscaler::stats::websocket::Sinks;

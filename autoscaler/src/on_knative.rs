@@ -44,7 +44,7 @@ impl Options {
         Options {
             pod: env.required("POD_NAME"),
             ip: env.own_form("POD_IP", "IP address").unwrap_or(Ipv4Addr::UNSPECIFIED.into()),
-            own_mesh_mode: !env.text(transports::MESH).is_empty(),
+            own_mesh_mode: !env.text(flags::MESH).is_empty(),
             own_addressability: !env.text(transports::ADDRESSABLE).is_empty(),
         }
     }
@@ -67,7 +67,7 @@ pub(crate) async fn start(
     budget: Budget,
     shutdown: &Shutdown,
 ) -> Result<Running, String> {
-    let websockets = open("websockets", transports::WEBSOCKET, settings.transports.websocket)?;
+    let websockets = open("websockets", flags::WEBSOCKET, settings.transports.websocket)?;
     let profiling = open("profiling", "PROFILING_PORT", settings.transports.profiling)?;
     let public = open("admin", flags::ADMIN, settings.admin)?;
     let loopback = (Ipv4Addr::LOCALHOST, DIAGNOSTICS_PORT).into();

@@ -11,7 +11,7 @@ use policy::mesh::MeshMode;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
-const ADDRESSABLE: &str = "ZEROSCALE_POD_ADDRESSABILITY";
+pub(crate) const ADDRESSABLE: &str = "ZEROSCALE_POD_ADDRESSABILITY";
 const PROFILING: &str = "PROFILING_PORT";
 
 /// Knative's values.

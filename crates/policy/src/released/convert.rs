@@ -137,7 +137,7 @@ fn convert_changed<A, B>(
         Some((before, converted)) if Arc::ptr_eq(before, view) => (id.clone(), converted.clone()),
         last => (id.clone(), Arc::new(convert(id, view, last.map(|(_, converted)| &**converted)))),
     });
-    *last_input = input.clone();
     *last_output = output.collect();
+    *last_input = input.clone();
     last_output.clone()
 }

@@ -59,9 +59,14 @@ fn errors_name_the_line_and_the_key() {
         ("profile: {request: 0s}", "scenario:3: profile.request: `0s` is not between"),
         ("metric: cpu\nload.unit: rps", "scenario: cpu-per-request: missing"),
     ] {
-        let error = Setup::parse(&format!("{BASE}{yaml}")).unwrap_err();
+        let error = Setup::parse(&format!("{BASE}{yaml}")).unwrap_err().into_message();
         assert!(error.starts_with(expected), "{yaml}: {error}");
     }
-    assert!(Setup::parse("duration: 32d\nload: {constant: 1}").unwrap_err().contains("not between 1s and 744h"));
-    assert!(Setup::parse("a: [\n").unwrap_err().starts_with("scenario:1: invalid YAML"));
+    assert!(
+        Setup::parse("duration: 32d\nload: {constant: 1}")
+            .unwrap_err()
+            .into_message()
+            .contains("not between 1s and 744h")
+    );
+    assert!(Setup::parse("a: [\n").unwrap_err().into_message().starts_with("scenario:1: invalid YAML"));
 }
