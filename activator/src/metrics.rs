@@ -1,10 +1,8 @@
 //! The activator's metric names, and their handles made once.
 
-use http::{Response, StatusCode};
 use metrics::{Counter, Gauge, Histogram, counter, gauge, histogram};
-use plumbing::body::Body;
-use plumbing::internal::{memory, refusal_with_code};
-use plumbing::message::reason::{LocalReason, Reason};
+use plumbing::internal::memory;
+use plumbing::message::reason_code::{ReasonCode, ReasonKind};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -22,50 +20,6 @@ pub(crate) const WAKES: &str = "zeroscale_activator_wakes_total";
 pub(crate) const COLD_START: &str = "zeroscale_activator_cold_start_seconds";
 /// Error responses that we generated, by reason.
 pub(crate) const REFUSALS: &str = "zeroscale_activator_refusals_total";
-/// The reason code of a response to a CORS preflight.
-pub(crate) const CORS_PREFLIGHT: &str = "cors_preflight";
-
-/// The activator's refusals that [`Reason`] lacks.
-#[derive(Clone, Copy)]
-pub(crate) enum Code {
-    Paused,
-    LoopDetected,
-    RouteClosed,
-    AddressDenied,
-    RateLimited,
-    TooManyConnections,
-    BodyTooLarge,
-    Unauthorized,
-    AuthDenied,
-    AuthUnavailable,
-    MemoryFull,
-}
-
-/// In the order of [`Code`].
-const CODES: [(&str, StatusCode); 11] = [
-    ("paused", StatusCode::SERVICE_UNAVAILABLE),
-    ("loop_detected", StatusCode::LOOP_DETECTED),
-    ("route_closed", StatusCode::SERVICE_UNAVAILABLE),
-    ("address_denied", StatusCode::FORBIDDEN),
-    ("rate_limited", StatusCode::TOO_MANY_REQUESTS),
-    ("too_many_connections", StatusCode::TOO_MANY_REQUESTS),
-    ("body_too_large", StatusCode::PAYLOAD_TOO_LARGE),
-    ("unauthorized", StatusCode::UNAUTHORIZED),
-    ("auth_denied", StatusCode::FORBIDDEN),
-    ("auth_unavailable", StatusCode::SERVICE_UNAVAILABLE),
-    ("memory_full", StatusCode::SERVICE_UNAVAILABLE),
-];
-
-impl Code {
-    pub(crate) fn name(self) -> &'static str {
-        CODES[self as usize].0
-    }
-
-    pub(crate) fn status(self) -> StatusCode {
-        CODES[self as usize].1
-    }
-}
-
 /// Redirects, preflights, static responses and waiting pages, by reason.
 const LOCAL_RESPONSES: &str = "zeroscale_activator_local_responses_total";
 /// Offers that a sidecar handed back, by cause.
@@ -83,11 +37,8 @@ pub(crate) struct Metrics {
     cold_start: Histogram,
     app_start: Histogram,
     phases: [Histogram; PHASES.len()],
-    refusals: Vec<Counter>,
-    pub(crate) body_timeouts: Counter,
-    coded: [Counter; CODES.len()],
-    pub(crate) preflights: Counter,
-    local_responses: Vec<Counter>,
+    /// By [`ReasonCode`]. A code that no metric counts has a counter that records nothing.
+    responses: Vec<Counter>,
     pub(crate) full: Counter,
     pub(crate) not_sent: Counter,
 }
@@ -105,14 +56,7 @@ impl Metrics {
             full: counter!(HANDBACKS, "why" => "full"),
             not_sent: counter!(HANDBACKS, "why" => "not-sent"),
             phases: PHASES.map(|phase| histogram!(COLD_START, "phase" => phase)),
-            local_responses: LocalReason::ALL
-                .iter()
-                .map(|reason| counter!(LOCAL_RESPONSES, "reason" => reason.code()))
-                .collect(),
-            body_timeouts: counter!(REFUSALS, "reason" => plumbing::internal::BODY_TIMEOUT),
-            coded: CODES.map(|(code, _)| counter!(REFUSALS, "reason" => code)),
-            preflights: counter!(LOCAL_RESPONSES, "reason" => CORS_PREFLIGHT),
-            refusals: Reason::ALL.iter().map(|reason| counter!(REFUSALS, "reason" => reason.code())).collect(),
+            responses: ReasonCode::ALL.iter().copied().map(response_counter).collect(),
         }
     }
 
@@ -144,18 +88,17 @@ impl Metrics {
         }
     }
 
-    pub(crate) fn responded_locally(&self, reason: LocalReason) {
-        self.local_responses[reason as usize].increment(1);
+    /// Counts a response that we generated.
+    pub(crate) fn responded(&self, reason: ReasonCode) {
+        self.responses[reason as usize].increment(1);
     }
+}
 
-    pub(crate) fn refused(&self, reason: Reason) {
-        self.refusals[reason as usize].increment(1);
-    }
-
-    /// Counts a refusal, and builds its response.
-    pub(crate) fn refuse_with(&self, code: Code, text: &'static str) -> Response<Body> {
-        self.coded[code as usize].increment(1);
-        refusal_with_code(code.name(), code.status(), text)
+fn response_counter(reason: ReasonCode) -> Counter {
+    match reason.kind() {
+        ReasonKind::Refusal => counter!(REFUSALS, "reason" => reason.name()),
+        ReasonKind::Local => counter!(LOCAL_RESPONSES, "reason" => reason.name()),
+        _ => Counter::noop(),
     }
 }
 
@@ -185,16 +128,5 @@ impl LinkMetrics {
 
     pub(crate) fn dropped(&self, reports: u64) {
         self.dropped.increment(reports);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn each_code_has_its_page() {
-        for code in super::CODES.map(|(code, _)| code).into_iter().chain([super::CORS_PREFLIGHT]) {
-            let page = format!("{}/../docs/reasons/{code}.md", env!("CARGO_MANIFEST_DIR"));
-            assert!(std::path::Path::new(&page).is_file(), "{page} is missing");
-        }
     }
 }

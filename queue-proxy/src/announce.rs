@@ -74,7 +74,7 @@ impl Activators {
     async fn list(&self, service: SocketAddr, worker: &Worker) -> Result<BTreeSet<SocketAddr>, String> {
         let request = Request::get("/activators").header(HOST, &self.name.host).body(Body::empty());
         let sent = worker.pool().send(service, request.map_err(|error| error.to_string())?, SendOptions::default());
-        let mut body = sent.await.map_err(|error| error.into_reason().1)?.into_body();
+        let mut body = sent.await.map_err(|error| error.into_reason_code().1)?.into_body();
         let mut text = Vec::new();
         while let Some(frame) = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await {
             text.extend(frame.map_err(|error| error.to_string())?.into_data().unwrap_or_default());

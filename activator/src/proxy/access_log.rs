@@ -4,7 +4,7 @@
 use crate::revision::Revision;
 use crate::revision::pods::Pod;
 use plumbing::body::meter::{Ended, Meter};
-use plumbing::message::reason::Reason;
+use plumbing::message::reason_code::ReasonCode;
 use plumbing::message::view::RequestHead;
 use plumbing::telemetry::log_writer;
 use std::cell::RefCell;
@@ -122,11 +122,11 @@ impl Drop for AccessLog {
             self.push([",\"upstream\":\"", &pod.host, "\""]);
         }
         match how {
-            _ if self.stalled => self.field("aborted", plumbing::internal::SEND_TIMEOUT.as_bytes()),
+            _ if self.stalled => self.field("aborted", ReasonCode::SendTimeout.name().as_bytes()),
             Ended::Whole => {}
-            Ended::Broken => self.field("aborted", Reason::BadAnswer.code().as_bytes()),
-            Ended::Limit(reason) => self.field("aborted", reason.code().as_bytes()),
-            Ended::Left => self.field("aborted", Reason::ClientGone.code().as_bytes()),
+            Ended::Broken => self.field("aborted", ReasonCode::BadAnswer.name().as_bytes()),
+            Ended::Limit(reason) => self.field("aborted", ReasonCode::from(reason).name().as_bytes()),
+            Ended::Left => self.field("aborted", ReasonCode::ClientGone.name().as_bytes()),
         }
         let mut number = itoa::Buffer::new();
         let duration = at - self.arrived;

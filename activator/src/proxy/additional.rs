@@ -6,8 +6,8 @@ use crate::probing::ejection;
 use crate::revision::condition::Condition;
 use crate::revision::pods::Pod;
 use plumbing::admission::limiter::{Back, Permit};
-use plumbing::message::reason::Reason;
-use plumbing::server::refuse::Refusal;
+use plumbing::message::reason_code::ReasonCode;
+use plumbing::server::refusal::Refusal;
 
 pub(super) async fn send(
     ctx: &mut RequestContext,
@@ -15,7 +15,8 @@ pub(super) async fn send(
     permit: &Permit,
     port: u16,
 ) -> AttemptOutcome {
-    let closed = || AttemptOutcome::Error(Refusal::because(Reason::ConnectFailed, "the app's port is closed"), None);
+    let closed =
+        || AttemptOutcome::Error(Refusal::because(ReasonCode::ConnectFailed, "the app's port is closed"), None);
     let Some(pod) = ctx.revision.pods.get(permit.pod()) else { return AttemptOutcome::NotServed(Back::Gone) };
     let Some((number, protocol)) = ctx.revision.additional_target(port, &pod.name) else { return closed() };
     let pod = Pod::new(pod.name.clone(), (pod.address.ip(), number).into(), Condition::with_sidecar(false));

@@ -2,17 +2,16 @@
 
 use super::context::{Admission, Session, Slot};
 use super::{client, memory, reject};
-use crate::metrics::Code;
 use crate::revision::wake::Wake;
 use crate::revision::{Entered, InFlightGuard, Revision};
 use crate::stats::report;
 use http::{Response, StatusCode};
 use plumbing::admission::limiter::Asked;
 use plumbing::body::Body;
-use plumbing::message::reason::Reason;
+use plumbing::message::reason_code::ReasonCode;
 use plumbing::message::view::RequestHead;
 use plumbing::runtime::clock;
-use plumbing::server::refuse::Refusal;
+use plumbing::server::refusal::Refusal;
 use routes::Affinity;
 use std::sync::Arc;
 
@@ -22,7 +21,7 @@ pub(super) fn admit(
     head: &impl RequestHead,
 ) -> Result<Admission, Box<Response<Body>>> {
     let Some(memory) = memory::running(session, revision) else {
-        revision.events.lock().rejected(Code::MemoryFull.name());
+        revision.events.lock().rejected(ReasonCode::MemoryFull.name());
         return Err(Box::new(memory::refuse(session)));
     };
     let mut admission = request_slot(session, revision, head)
@@ -58,7 +57,7 @@ fn request_slot(
     if revision.plain.is_some() {
         let slot = Slot::Requested(revision.limiter.ask_at(arrived));
         if slot.must_wait() && revision.is_at_zero() {
-            let refusal = Refusal::because(Reason::ConnectFailed, "the backend has no ready endpoints");
+            let refusal = Refusal::because(ReasonCode::ConnectFailed, "the backend has no ready endpoints");
             return Err(refusal.with_status(StatusCode::SERVICE_UNAVAILABLE));
         }
         return Ok(Admission::uncounted(slot));

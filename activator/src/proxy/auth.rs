@@ -5,10 +5,9 @@ use super::route::{self, Unverified};
 use super::{admit_routed, client, forward, guard, loops, memory, reject};
 use crate::guards::limits::client_key;
 use crate::guards::{Authority, LiveGuards};
-use crate::metrics::Code;
 use crate::routing::variables;
 use http::header::{CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, EXPECT, HOST, TE, TRAILER, TRANSFER_ENCODING, UPGRADE};
-use http::header::{LOCATION, RETRY_AFTER, SET_COOKIE, WWW_AUTHENTICATE};
+use http::header::{LOCATION, SET_COOKIE, WWW_AUTHENTICATE};
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt, Empty, Limited};
@@ -16,7 +15,9 @@ use observe::RequestTelemetry;
 use plumbing::body::Body;
 use plumbing::internal::{HeldMemory, is_same_name};
 use plumbing::message::headers::{self, ORIGINAL_HOST, PROXY_REQUEST, REASON};
+use plumbing::message::reason_code::ReasonCode;
 use plumbing::message::view::{Headers, RequestHead};
+use plumbing::server::refusal::Refusal;
 use routes::internal::{AuthServer, ExternalAuth};
 use std::future::poll_fn;
 use std::time::Duration;
@@ -118,9 +119,9 @@ async fn ask(
         return Ok(fields);
     }
     if status == StatusCode::FORBIDDEN {
-        return Err(Box::new(reject::coded(session, Code::AuthDenied, "the auth server denied the request")));
+        return Err(Box::new(reject::counted(session, ReasonCode::AuthDenied)));
     }
-    let mut response = reject::coded(session, Code::Unauthorized, "the client must sign in");
+    let mut response = reject::counted(session, Refusal::because(ReasonCode::Unauthorized, "the client must sign in"));
     match auth.sign_in.as_ref().and_then(|url| HeaderValue::try_from(variables::expand(url, head)).ok()) {
         Some(location) => {
             *response.status_mut() = StatusCode::FOUND;
@@ -215,7 +216,5 @@ where
 }
 
 fn unavailable(session: &Session, text: &'static str) -> Box<Response<Body>> {
-    let mut response = reject::coded(session, Code::AuthUnavailable, text);
-    response.headers_mut().insert(RETRY_AFTER, 1.into());
-    Box::new(response)
+    Box::new(reject::counted(session, Refusal::because(ReasonCode::AuthUnavailable, text)))
 }

@@ -13,7 +13,7 @@ use plumbing::admission::limiter::{Asked, Permit, Waiting};
 use plumbing::body::replay::ReplayBody;
 use plumbing::internal::{Budget, Charge, HeldMemory, Upload, prefix_budget};
 use plumbing::message::head;
-use plumbing::message::reason::Reason;
+use plumbing::message::reason_code::ReasonCode;
 use plumbing::protocol::h1::{FastRequest, Interim, OnUpgrade};
 use plumbing::runtime::wheel::Sleep;
 use plumbing::server::downstream::Downstream;
@@ -141,7 +141,7 @@ pub(super) struct Queued {
     pub(super) position: Waiting,
     pub(super) timeout: Sleep,
     /// Which timeout that is.
-    pub(super) reason: Reason,
+    pub(super) reason: ReasonCode,
     pub(super) memory: HeldMemory,
     /// Counts it against the limit for all revisions together.
     pub(super) _place: Charge,

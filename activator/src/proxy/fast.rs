@@ -67,7 +67,7 @@ async fn attempt(mut ctx: Box<RequestContext>, mut request: FastRequest, permit:
     let result = tokio::select! {
         biased;
         result = worker.pool().call(attempt.pod.address, request, retryable, ctx.granted) => Ok(result),
-        reason = deadlines.passed() => Err(reason),
+        reason = deadlines.expired() => Err(reason),
     };
     let (outcome, request) = match result {
         Ok(Answer::Plain(response, home)) => {

@@ -7,22 +7,20 @@ use super::{client, reject, respond, wake_rules};
 use crate::guards::LiveGuards;
 use crate::guards::limits::client_key;
 use crate::guards::passwords::Credentials;
-use crate::metrics::{CORS_PREFLIGHT, Code};
 use crate::routing::ingress::PortTable;
 use crate::routing::{path, variables};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
-use http::header::{LOCATION, RETRY_AFTER, VARY, WWW_AUTHENTICATE};
+use http::header::{LOCATION, VARY, WWW_AUTHENTICATE};
 use http::{HeaderValue, Method, Response, StatusCode};
 use plumbing::body::Body;
 use plumbing::internal::is_same_name;
 use plumbing::message::head::bare_host;
-use plumbing::message::headers::REASON;
-use plumbing::message::reason::LocalReason;
+use plumbing::message::reason_code::ReasonCode;
 use plumbing::message::view::RequestHead;
+use plumbing::server::refusal::Refusal;
 use routes::internal::{AllowedOrigins, BasicAuth, Cors, Guards, HttpsRedirect};
 use std::net::IpAddr;
-use std::time::Duration;
 
 type Check<T = ()> = Result<T, Box<Response<Body>>>;
 
@@ -53,16 +51,12 @@ pub(super) fn check(
     let spec = &*guards.spec;
     let client = client::address(session, head);
     if spec.refuses_all() {
-        return Err(Box::new(reject::coded(
-            session,
-            Code::RouteClosed,
-            "the route's configuration cannot be carried out",
-        )));
+        return Err(Box::new(reject::counted(session, ReasonCode::RouteClosed)));
     }
     if spec.deny.as_ref().is_some_and(|it| it.contains(client))
         || spec.allow.as_ref().is_some_and(|it| !it.contains(client))
     {
-        return Err(Box::new(reject::coded(session, Code::AddressDenied, "the client's address is not allowed")));
+        return Err(Box::new(reject::counted(session, ReasonCode::AddressDenied)));
     }
     // Set early, so that a script may also read a refusal.
     let is_preflight = spec.cors.as_ref().is_some_and(|cors| allow_origin(session, cors, head));
@@ -115,7 +109,7 @@ fn redirect_to_https(session: &Session, port: Option<&PortTable>, head: &impl Re
     };
     let location = if host.is_empty() { None } else { format!("https://{host}{port}{}", head.target()).parse().ok() };
     let fields = location.map(|location: HeaderValue| (LOCATION, location));
-    Box::new(respond::local(session, LocalReason::Redirect, StatusCode::PERMANENT_REDIRECT, fields, String::new()))
+    Box::new(respond::local(session, ReasonCode::Redirect, StatusCode::PERMANENT_REDIRECT, fields, String::new()))
 }
 
 fn limit(session: &mut Session, guards: &LiveGuards, client: IpAddr) -> Check {
@@ -125,29 +119,21 @@ fn limit(session: &mut Session, guards: &LiveGuards, client: IpAddr) -> Check {
         return Ok(());
     }
     if let Err(rate) = session.activator.shared.rates.count(&guards.rates, key, session.arrived.into_std()) {
-        let text = "too many requests from this client";
-        return Err(over_limit(session, spec, Code::RateLimited, text, rate.limit.period));
+        let mut refusal = Refusal::new(ReasonCode::RateLimited);
+        refusal.retry_after = Some(rate.limit.period);
+        return Err(over_limit(session, spec, refusal));
     }
     if let Some(connections) = &guards.connections {
-        let text = "too many requests of this client are in progress";
-        let refusal = || over_limit(session, spec, Code::TooManyConnections, text, Duration::from_secs(1));
+        let refusal = || over_limit(session, spec, Refusal::new(ReasonCode::TooManyConnections));
         let connection = connections.acquire(key).ok_or_else(refusal)?;
         session.guarded.get_or_insert_default()._connection = Some(connection);
     }
     Ok(())
 }
 
-fn over_limit(
-    session: &Session,
-    spec: &Guards,
-    code: Code,
-    text: &'static str,
-    retry: Duration,
-) -> Box<Response<Body>> {
-    let mut response = reject::coded(session, code, text);
-    *response.status_mut() = spec.limit_status.unwrap_or(code.status());
-    response.headers_mut().insert(RETRY_AFTER, retry.as_secs().into());
-    Box::new(response)
+fn over_limit(session: &Session, spec: &Guards, mut refusal: Refusal) -> Box<Response<Body>> {
+    refusal.status = spec.limit_status.unwrap_or(refusal.status);
+    Box::new(reject::counted(session, refusal))
 }
 
 /// Notes the CORS headers for the response, and returns whether the request is a preflight.
@@ -166,11 +152,8 @@ fn allow_origin(session: &mut Session, cors: &Cors, head: &impl RequestHead) -> 
 }
 
 fn preflight_response(session: &Session) -> Box<Response<Body>> {
-    session.activator.shared.metrics.preflights.increment(1);
-    let mut response = Response::new(Body::empty());
-    *response.status_mut() = StatusCode::NO_CONTENT;
-    response.headers_mut().insert(REASON, HeaderValue::from_static(CORS_PREFLIGHT));
-    Box::new(response)
+    let reason = ReasonCode::CorsPreflight;
+    Box::new(respond::local(session, reason, reason.status(), [], String::new()))
 }
 
 /// The codecs hold a body to its declared length, so only one without is counted.
@@ -208,7 +191,7 @@ pub(super) fn challenge(
             return redirect_to_https(session, Some(port), head);
         }
     }
-    let mut response = reject::coded(session, Code::Unauthorized, "a user name and password are needed");
+    let mut response = reject::counted(session, ReasonCode::Unauthorized);
     response.headers_mut().insert(WWW_AUTHENTICATE, auth.challenge.clone());
     Box::new(response)
 }

@@ -5,10 +5,10 @@
 
 use super::context::Session;
 use super::reject;
-use crate::metrics::Code;
 use crate::routing::filters::Matched;
 use http::Response;
 use plumbing::body::Body;
+use plumbing::message::reason_code::ReasonCode;
 use plumbing::message::view::RequestHead;
 
 const HEADER: &str = "cdn-loop";
@@ -42,5 +42,5 @@ pub(super) fn mark(session: &Session, head: &mut impl RequestHead, before: usize
 
 #[cold]
 fn refuse(session: &Session) -> Box<Response<Body>> {
-    Box::new(reject::coded(session, Code::LoopDetected, "the route leads back to this ingress"))
+    Box::new(reject::counted(session, ReasonCode::LoopDetected))
 }

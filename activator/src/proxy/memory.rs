@@ -2,14 +2,14 @@
 //! of floods: see `docs/design/connections.md`.
 
 use super::context::{InboundRequest, Session};
-use crate::metrics::Code;
 use crate::revision::Revision;
 use http::Response;
-use http::header::RETRY_AFTER;
 use plumbing::body::Body;
 use plumbing::internal::memory::TLS_BYTES;
 use plumbing::internal::{Charge, memory_of_fields};
+use plumbing::message::reason_code::ReasonCode;
 use plumbing::message::view::RequestHead;
+use plumbing::server::refusal::Refusal;
 
 /// A held request, without its head and body.
 const WAITING_BYTES: usize = 2 << 10;
@@ -59,8 +59,6 @@ pub(super) fn of_auth(request: &InboundRequest, calls_server: bool) -> usize {
 
 #[cold]
 pub(super) fn refuse(session: &Session) -> Response<Body> {
-    let text = "no memory is left for this service's requests";
-    let mut response = session.activator.shared.metrics.refuse_with(Code::MemoryFull, text);
-    response.headers_mut().insert(RETRY_AFTER, 1.into());
-    response
+    session.activator.shared.metrics.responded(ReasonCode::MemoryFull);
+    Refusal::new(ReasonCode::MemoryFull).response()
 }

@@ -8,10 +8,10 @@ use http::header::{CONTENT_TYPE, HeaderMap, HeaderValue, USER_AGENT, X_CONTENT_T
 use http::{Response, StatusCode};
 use plumbing::body::Body;
 use plumbing::message::headers;
-use plumbing::message::reason::Reason;
+use plumbing::message::reason_code::ReasonCode;
 use plumbing::server::downstream::Downstream;
 use plumbing::server::probe;
-use plumbing::server::refuse::Refusal;
+use plumbing::server::refusal::Refusal;
 
 /// The kinds of probe, in Knative's order of precedence.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,7 +54,7 @@ impl Probe {
             }
             Probe::Unexpected(value) => {
                 let text = format!("unexpected probe header value: {:?}", escape_html(value));
-                Refusal::because(Reason::Malformed, text).response()
+                Refusal::because(ReasonCode::Malformed, text).response()
             }
         }
     }

@@ -13,9 +13,9 @@ use plumbing::body::Body;
 use plumbing::body::deadline::Deadlines;
 use plumbing::body::replay::ReplayBody;
 use plumbing::internal::{Charge, HeldMemory};
-use plumbing::message::reason::Reason;
+use plumbing::message::reason_code::ReasonCode;
 use plumbing::protocol::h1::Interim;
-use plumbing::server::refuse::Refusal;
+use plumbing::server::refusal::Refusal;
 use policy::admit::Refused;
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -80,7 +80,7 @@ pub(super) fn give_up(ctx: &mut RequestContext, refusal: Refusal) -> Response<Bo
         let response = wake_rules::paused(&mut ctx.session, &ctx.revision);
         return respond::finish(&mut ctx.session, response);
     }
-    let still_starting = matches!(refusal.reason, Reason::WaitTimeout | Reason::NoRoom);
+    let still_starting = matches!(refusal.reason, ReasonCode::WaitTimeout | ReasonCode::NoRoom);
     let Some(path) = ctx.session.waiting_page.take().filter(|_| still_starting) else {
         return reject::reject(ctx, refusal);
     };
@@ -99,7 +99,7 @@ fn enqueue(ctx: &mut RequestContext, position: Waiting, holding: Holding) -> Res
     }
     let mut place = Charge::new(revision.budgets.requests.clone());
     if !place.resize(1) {
-        return Err(Refusal::new(Reason::QueueFull));
+        return Err(Refusal::new(ReasonCode::QueueFull));
     }
     let head_bytes = holding.head_bytes + ctx.session.log.as_ref().map_or(0, |log| log.memory());
     let memory = HeldMemory::new(&revision.budgets.bytes, head_bytes, holding.body, holding.client);
@@ -115,8 +115,8 @@ fn poll_queued(ctx: &mut RequestContext, mut queued: Queued, cx: &mut Context<'_
         Poll::Pending => {}
     }
     match queued.memory.poll_failed(cx) {
-        Poll::Ready(Ok(_)) => return Poll::Ready(Err(Refusal::new(Reason::HeldBytesFull).closing())),
-        Poll::Ready(Err(_)) => return Poll::Ready(Err(Refusal::new(Reason::ClientGone))),
+        Poll::Ready(Ok(_)) => return Poll::Ready(Err(Refusal::new(ReasonCode::HeldBytesFull).closing())),
+        Poll::Ready(Err(_)) => return Poll::Ready(Err(Refusal::new(ReasonCode::ClientGone))),
         Poll::Pending => {}
     }
     if Pin::new(&mut queued.timeout).poll(cx).is_ready() {
@@ -151,20 +151,20 @@ fn poll_memory(
 }
 
 /// The wait limit, or an earlier timeout that queueing counts towards.
-fn deadline(RequestContext { session, revision, .. }: &RequestContext) -> (Instant, Reason) {
+fn deadline(RequestContext { session, revision, .. }: &RequestContext) -> (Instant, ReasonCode) {
     let shared = &session.activator.shared;
     let wait_max = match (revision.plain, &session.waiting_page) {
         (Some(_), _) => plain::WAIT_MAX,
         (_, Some(_)) => wake_rules::PAGE_AFTER,
         _ => revision.wait_limit().unwrap_or(shared.config.wait_max),
     };
-    let mut deadline = (session.arrived + wait_max, Reason::WaitTimeout);
+    let mut deadline = (session.arrived + wait_max, ReasonCode::WaitTimeout);
     if let Some(of_route) = session.deadline() {
-        deadline = deadline.min((of_route, Reason::TotalTimeout));
+        deadline = deadline.min((of_route, ReasonCode::TotalTimeout));
     }
     if shared.behavior.charge_wait {
         let wheel = session.downstream.worker.wheel();
-        deadline = deadline.min(Deadlines::since(wheel, &revision.timeouts(), session.arrived).next());
+        deadline = deadline.min(Deadlines::since(wheel, &revision.timeouts(), session.arrived).earliest());
     }
     deadline
 }
@@ -173,17 +173,17 @@ fn start_failure(ctx: &RequestContext) -> Option<Refusal> {
     ctx.revision.start_failure(|| client::is_local(&ctx.session))
 }
 
-fn timed_out(ctx @ RequestContext { session, revision, .. }: &RequestContext, reason: Reason) -> Refusal {
+fn timed_out(ctx @ RequestContext { session, revision, .. }: &RequestContext, reason: ReasonCode) -> Refusal {
     if let Some(failure) = start_failure(ctx) {
         return failure;
     }
     let refusal = match reason {
-        Reason::WaitTimeout if revision.plain.is_some() => return Refusal::new(Reason::ConnectFailed),
-        Reason::WaitTimeout if revision.is_at_pod_limit() => Refusal::new(Reason::NoRoom),
-        Reason::WaitTimeout if revision.is_at_zero() => {
-            Refusal::because(Reason::WaitTimeout, "no instance became ready within the wait limit")
+        ReasonCode::WaitTimeout if revision.plain.is_some() => return Refusal::new(ReasonCode::ConnectFailed),
+        ReasonCode::WaitTimeout if revision.is_at_pod_limit() => Refusal::new(ReasonCode::NoRoom),
+        ReasonCode::WaitTimeout if revision.is_at_zero() => {
+            Refusal::because(ReasonCode::WaitTimeout, "no instance became ready within the wait limit")
         }
-        Reason::WaitTimeout => Refusal::new(Reason::WaitTimeout),
+        ReasonCode::WaitTimeout => Refusal::new(ReasonCode::WaitTimeout),
         reason => return reject::timed_out(reason),
     };
     let as_knative = session.activator.shared.behavior.knative_responses;

@@ -14,7 +14,7 @@ use plumbing::body::Body;
 use plumbing::body::incoming::Incoming;
 use plumbing::internal::{self, Upload};
 use plumbing::message::flags::HeaderFlags;
-use plumbing::message::reason::Reason;
+use plumbing::message::reason_code::ReasonCode;
 use plumbing::message::target::{self, AsItCame};
 use plumbing::message::view::RequestHead;
 use plumbing::message::{head, headers};
@@ -22,7 +22,7 @@ use plumbing::protocol::h1::FastRequest;
 use plumbing::runtime::clock;
 use plumbing::server::downstream::Downstream;
 use plumbing::server::grpc_status;
-use plumbing::server::refuse::Refusal;
+use plumbing::server::refusal::Refusal;
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -71,7 +71,7 @@ pub(super) fn general(
         parts.extensions.insert(probe);
     }
     if session.downstream.fds_scarce {
-        let response = reject::response(&session.activator, None, Refusal::new(Reason::FdLimit).closing());
+        let response = reject::response(&session.activator, None, Refusal::new(ReasonCode::FdLimit).closing());
         return Err(Box::new(respond::finish(&mut session, response)));
     }
     let (body, upload) = Upload::watch(incoming, &parts.headers, &session.downstream);

@@ -3,15 +3,12 @@
 use super::context::{RequestContext, Session};
 use super::respond;
 use crate::Activator;
-use crate::metrics::Code;
 use crate::revision::Revision;
-use http::header::CONNECTION;
-use http::{HeaderValue, Response, StatusCode};
+use http::{Response, StatusCode};
 use plumbing::body::Body;
-use plumbing::internal::{BODY_TIMEOUT, Upload, body_timeout_response};
-use plumbing::message::reason::Reason;
-use plumbing::server::refuse::Refusal;
-use std::borrow::Cow;
+use plumbing::internal::Upload;
+use plumbing::message::reason_code::ReasonCode;
+use plumbing::server::refusal::Refusal;
 
 /// Knative's text, used in both modes.
 const TIMEOUT_TEXT: &str = "activator request timeout";
@@ -31,9 +28,8 @@ pub(super) fn routed(session: &Session, revision: &Revision, refusal: Refusal) -
     if !session.upload.as_ref().is_some_and(Upload::has_timed_out) {
         return response(&session.activator, Some(revision), refusal);
     }
-    session.activator.shared.metrics.body_timeouts.increment(1);
-    revision.events.lock().rejected(BODY_TIMEOUT);
-    body_timeout_response()
+    revision.events.lock().rejected(ReasonCode::BodyTimeout.name());
+    counted(session, Refusal::new(ReasonCode::BodyTimeout).closing())
 }
 
 /// Counts a refusal and builds its response. The revision's past wake-ups give `Retry-After`.
@@ -41,42 +37,43 @@ pub(super) fn response(activator: &Activator, revision: Option<&Revision>, mut r
     if let Some((retry_after, revision)) = refusal.retry_after.as_mut().zip(revision) {
         *retry_after = revision.retry_after();
     }
-    activator.shared.metrics.refused(refusal.reason);
+    activator.shared.metrics.responded(refusal.reason);
     if let Some(revision) = revision {
-        revision.events.lock().rejected(refusal.reason.code());
+        revision.events.lock().rejected(refusal.reason.name());
     }
     tracing::debug!(reason = %refusal.reason, "refused a request");
     if activator.shared.behavior.knative_responses { as_knative(refusal) } else { refusal.response() }
 }
 
-/// Counts a refusal that has no [`Reason`], and builds its response.
+/// Counts a refusal that is the same in both modes and for every revision, and builds its response.
 #[cold]
-pub(super) fn coded(session: &Session, code: Code, text: &'static str) -> Response<Body> {
-    session.activator.shared.metrics.refuse_with(code, text)
+pub(super) fn counted(session: &Session, refusal: impl Into<Refusal>) -> Response<Body> {
+    let refusal = refusal.into();
+    session.activator.shared.metrics.responded(refusal.reason);
+    refusal.response()
 }
 
 /// Closes the connection, so that the rest of the body need not be read.
 pub(super) fn body_too_large(session: &Session) -> Response<Body> {
-    let mut response = coded(session, Code::BodyTooLarge, "the request body is too large");
-    response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
-    response
+    counted(session, Refusal::new(ReasonCode::BodyTooLarge).closing())
 }
 
-pub(super) fn timed_out(reason: Reason) -> Refusal {
+pub(super) fn timed_out(reason: ReasonCode) -> Refusal {
     Refusal::because(reason, TIMEOUT_TEXT)
 }
 
 fn as_knative(refusal: Refusal) -> Response<Body> {
     match refusal.reason {
-        Reason::RevisionRemoved => {
+        ReasonCode::RevisionRemoved => {
             let mut response = Response::new(Body::empty());
             *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
             response
         }
         // Knative has no wait limit apart from the request timeout.
-        Reason::WaitTimeout | Reason::NoRoom => {
-            let reason = Reason::TotalTimeout;
-            Refusal { reason, text: Cow::Borrowed(TIMEOUT_TEXT), retry_after: None, ..refusal }.response()
+        ReasonCode::WaitTimeout | ReasonCode::NoRoom => {
+            let mut timeout = timed_out(ReasonCode::TotalTimeout).with_status(refusal.status);
+            timeout.close = refusal.close;
+            timeout.response()
         }
         _ => refusal.response(),
     }
@@ -100,13 +97,13 @@ mod tests {
 
     #[test]
     fn error_bodies_match_knatives() {
-        let late = Refusal::new(Reason::WaitTimeout).with_status(StatusCode::GATEWAY_TIMEOUT);
+        let late = Refusal::new(ReasonCode::WaitTimeout).with_status(StatusCode::GATEWAY_TIMEOUT);
         assert_eq!(text(late), (StatusCode::GATEWAY_TIMEOUT, Bytes::from(TIMEOUT_TEXT)));
-        let passed = timed_out(Reason::FirstByteTimeout);
+        let passed = timed_out(ReasonCode::FirstByteTimeout);
         assert_eq!(text(passed), (StatusCode::GATEWAY_TIMEOUT, Bytes::from(TIMEOUT_TEXT)));
-        let gone = Refusal::new(Reason::RevisionRemoved);
+        let gone = Refusal::new(ReasonCode::RevisionRemoved);
         assert_eq!(text(gone), (StatusCode::INTERNAL_SERVER_ERROR, Bytes::new()));
-        let full = Refusal::new(Reason::QueueFull);
+        let full = Refusal::new(ReasonCode::QueueFull);
         assert_eq!(text(full), (StatusCode::SERVICE_UNAVAILABLE, Bytes::from("pending request queue full\n")));
     }
 }

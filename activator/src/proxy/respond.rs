@@ -12,7 +12,7 @@ use plumbing::client::Home;
 use plumbing::internal::Upload;
 use plumbing::internal::memory::charge_response;
 use plumbing::message::headers;
-use plumbing::message::reason::LocalReason;
+use plumbing::message::reason_code::ReasonCode;
 use plumbing::protocol::h1::{OnUpgrade, Relay, Source, Withheld};
 use plumbing::runtime::clock;
 use plumbing::server::{grpc_status, tunnel};
@@ -85,16 +85,16 @@ pub(super) fn relay(
 /// A configured response that is sent instead of the app's.
 pub(super) fn local(
     session: &Session,
-    reason: LocalReason,
+    reason: ReasonCode,
     status: StatusCode,
     fields: impl IntoIterator<Item = (HeaderName, HeaderValue)>,
     body: String,
 ) -> Response<Body> {
-    session.activator.shared.metrics.responded_locally(reason);
+    session.activator.shared.metrics.responded(reason);
     let mut response = Response::new(if body.is_empty() { Body::empty() } else { Body::full(body.into()) });
     *response.status_mut() = status;
     response.headers_mut().extend(fields);
-    response.headers_mut().insert(headers::REASON, HeaderValue::from_static(reason.code()));
+    reason.set_header(response.headers_mut());
     response
 }
 

@@ -11,7 +11,7 @@ use super::{admit, reject};
 use crate::probing::ejection;
 use plumbing::admission::limiter::{Asked, Back, Permit};
 use plumbing::internal::Upload;
-use plumbing::server::refuse::Refusal;
+use plumbing::server::refusal::Refusal;
 use policy::admit::PodKey;
 use policy::eject::FailureKind;
 
@@ -93,6 +93,6 @@ fn summary(outcome: &AttemptOutcome) -> Result<u16, &'static str> {
         AttemptOutcome::NotServed(Back::Gone) => Err("the pod is gone"),
         AttemptOutcome::NotServed(Back::Full) => Err("handed back: full"),
         AttemptOutcome::NotServed(Back::Doubted) => Err("not sent"),
-        AttemptOutcome::TimedOut(reason) | AttemptOutcome::Error(Refusal { reason, .. }, _) => Err(reason.code()),
+        AttemptOutcome::TimedOut(reason) | AttemptOutcome::Error(Refusal { reason, .. }, _) => Err(reason.name()),
     }
 }

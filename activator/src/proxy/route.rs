@@ -12,9 +12,9 @@ use crate::routing::{self, Destination, Found};
 use http::Response;
 use http::header::LOCATION;
 use plumbing::body::Body;
-use plumbing::message::reason::{LocalReason, Reason};
+use plumbing::message::reason_code::ReasonCode;
 use plumbing::message::view::RequestHead;
-use plumbing::server::refuse::Refusal;
+use plumbing::server::refusal::Refusal;
 use std::sync::Arc;
 
 /// The request's revision, or the response to a request that needs none.
@@ -106,7 +106,7 @@ fn conclude(
         }
         Ok(Destination::Revision(revision)) => wake_rules::apply(session, &revision, head).map(|()| revision),
         Ok(Destination::Redirect(status, location)) => {
-            Err(Box::new(respond::local(session, LocalReason::Redirect, status, [(LOCATION, location)], String::new())))
+            Err(Box::new(respond::local(session, ReasonCode::Redirect, status, [(LOCATION, location)], String::new())))
         }
         Err(refusal) => Err(Box::new(directory::refuse(session, head, *refusal))),
     }
@@ -117,14 +117,14 @@ fn destination(session: &mut Session, head: &mut impl RequestHead) -> Result<Des
     match &shared.listener {
         Listener::Shared => Ok(Destination::Revision(routing::by_name_or_host(shared, head)?)),
         Listener::Revision(revision) | Listener::Additional(revision, _) => match revision.is_retired() {
-            true => Err(Box::new(Refusal::new(Reason::RevisionRemoved)).into()),
+            true => Err(Box::new(Refusal::new(ReasonCode::RevisionRemoved)).into()),
             false => Ok(Destination::Revision(revision.clone())),
         },
         Listener::Ingress { port, tls } => {
             let table = shared.table.load();
             // A connection may outlive its port's entry.
             let port = table.ports.get(port).filter(|port| port.spec.tls == *tls);
-            let port = port.ok_or_else(|| Box::new(Refusal::new(Reason::Draining).closing()))?;
+            let port = port.ok_or_else(|| Box::new(Refusal::new(ReasonCode::Draining).closing()))?;
             let edge::Identified { log, forwarded } = edge::identify(head, session, port.spec.public_port);
             (session.log, session.forwarded) = (log, session.forwarded || forwarded);
             let (rule, prefix) = port.find(head, session.downstream.server_name())?;

@@ -9,9 +9,9 @@ use http::Response;
 use plumbing::body::Body;
 use plumbing::body::replay::Filled;
 use plumbing::internal::{Charge, HeldMemory, Upload, memory_of_fields, read_ahead};
-use plumbing::message::reason::Reason;
+use plumbing::message::reason_code::ReasonCode;
 use plumbing::message::view::RequestHead;
-use plumbing::server::refuse::Refusal;
+use plumbing::server::refusal::Refusal;
 use std::future::poll_fn;
 use std::task::Poll;
 use std::time::Duration;
@@ -84,5 +84,5 @@ pub(super) async fn wait(
 }
 
 fn failed(session: &Session, revision: &Revision) -> Box<Response<Body>> {
-    Box::new(reject::routed(session, revision, Refusal::new(Reason::ClientGone)))
+    Box::new(reject::routed(session, revision, Refusal::new(ReasonCode::ClientGone)))
 }

@@ -14,10 +14,10 @@ use plumbing::body::deadline::Deadlines;
 use plumbing::body::replay::ReplayBody;
 use plumbing::client::{Received, SendError, SendOptions};
 use plumbing::internal::decline_http2;
-use plumbing::message::reason::Reason;
+use plumbing::message::reason_code::ReasonCode;
 use plumbing::message::{headers, target};
 use plumbing::protocol::h1::{Break, Hold};
-use plumbing::server::refuse::Refusal;
+use plumbing::server::refusal::Refusal;
 use policy::eject::FailureKind;
 use policy::revision::Timeouts;
 use policy::world::Protocol;
@@ -48,7 +48,7 @@ pub(super) enum AttemptOutcome {
     Response(Box<UpstreamResponse>, Option<FailureKind>),
     /// The app never saw the request, and we still have all of it.
     NotServed(Back),
-    TimedOut(Reason),
+    TimedOut(ReasonCode),
     Error(Refusal, Option<FailureKind>),
 }
 
@@ -123,7 +123,7 @@ impl Attempt {
     fn failed(&self, ctx: &RequestContext, error: SendError, replayable: bool) -> AttemptOutcome {
         let revision = &ctx.revision.id;
         let pod = &self.pod.name;
-        if let Some(refusal) = error.refusal() {
+        if let Some(refusal) = error.request_refusal() {
             return AttemptOutcome::Error(refusal, None);
         }
         let failure = match &error {
@@ -134,11 +134,11 @@ impl Attempt {
             SendError::NotSent { .. } => Some(FailureKind::Unreachable),
             SendError::Broken { error, at: Break::RequestBody } => {
                 tracing::debug!(%revision, %pod, error, "reading the request body failed");
-                return AttemptOutcome::Error(Refusal::new(Reason::Malformed), None);
+                return AttemptOutcome::Error(Refusal::new(ReasonCode::Malformed), None);
             }
             _ => Some(FailureKind::Reset),
         };
-        let (reason, error) = error.into_reason();
+        let (reason, error) = error.into_reason_code();
         tracing::warn!(%revision, %pod, %reason, error, "a request failed at a pod");
         AttemptOutcome::Error(Refusal::new(reason), failure)
     }
@@ -207,7 +207,7 @@ pub(super) async fn send(
     };
     let result = tokio::select! {
         result = sending => result,
-        reason = deadlines.passed() => return AttemptOutcome::TimedOut(reason),
+        reason = deadlines.expired() => return AttemptOutcome::TimedOut(reason),
     };
     attempt.outcome(ctx, result, deadlines, request.body.as_ref().is_none_or(ReplayBody::can_be_sent_again))
 }

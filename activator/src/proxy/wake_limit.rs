@@ -3,8 +3,8 @@
 use crate::guards::limits::client_key;
 use crate::revision::Revision;
 use pingora_limits::rate::Rate;
-use plumbing::message::reason::Reason;
-use plumbing::server::refuse::Refusal;
+use plumbing::message::reason_code::ReasonCode;
+use plumbing::server::refusal::Refusal;
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -27,6 +27,6 @@ impl WakeLimit {
         if !revision.is_asleep() || seen.observe(&client_key(client()), 1) <= *max {
             return Ok(());
         }
-        Err(Refusal::new(Reason::WakeLimited))
+        Err(Refusal::new(ReasonCode::WakeLimited))
     }
 }

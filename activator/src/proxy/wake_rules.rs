@@ -3,12 +3,11 @@
 use super::context::Session;
 use super::probes::escape_html;
 use super::{reject, respond};
-use crate::metrics::Code;
 use crate::revision::Revision;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, RETRY_AFTER};
 use http::{HeaderValue, Method, Response, StatusCode};
 use plumbing::body::Body;
-use plumbing::message::reason::LocalReason;
+use plumbing::message::reason_code::ReasonCode;
 use plumbing::message::view::RequestHead;
 use routes::StaticResponse;
 use std::time::Duration;
@@ -45,8 +44,8 @@ pub(super) fn paused(session: &mut Session, revision: &Revision) -> Response<Bod
     if let Some(path) = session.waiting_page.take() {
         return waiting_page(session, revision, &path);
     }
-    revision.events.lock().rejected(Code::Paused.name());
-    let mut response = reject::coded(session, Code::Paused, "the service is paused");
+    revision.events.lock().rejected(ReasonCode::Paused.name());
+    let mut response = reject::counted(session, ReasonCode::Paused);
     response.headers_mut().insert(RETRY_AFTER, PAUSED_RETRY.as_secs().into());
     response
 }
@@ -66,7 +65,7 @@ pub(super) fn static_response(
     let status = status.and_then(|status| StatusCode::from_u16(status).ok()).unwrap_or_default();
     let content_type = content_type.as_ref().and_then(|value| value.parse().ok());
     let headers = [(CONTENT_TYPE, content_type.unwrap_or(HeaderValue::from_static("text/plain; charset=utf-8")))];
-    respond::local(session, LocalReason::StaticAnswer, status, headers, body.clone().unwrap_or_default())
+    respond::local(session, ReasonCode::StaticAnswer, status, headers, body.clone().unwrap_or_default())
 }
 
 pub(super) fn waiting_page(session: &Session, revision: &Revision, path: &str) -> Response<Body> {
@@ -80,5 +79,5 @@ pub(super) fn waiting_page(session: &Session, revision: &Revision, path: &str) -
     );
     let headers = [(CONTENT_TYPE, "text/html; charset=utf-8"), (CACHE_CONTROL, "no-store"), (RETRY_AFTER, "1")];
     let headers = headers.map(|(name, value)| (name, HeaderValue::from_static(value)));
-    respond::local(session, LocalReason::WaitingPage, StatusCode::SERVICE_UNAVAILABLE, headers, page)
+    respond::local(session, ReasonCode::WaitingPage, StatusCode::SERVICE_UNAVAILABLE, headers, page)
 }

@@ -1,7 +1,7 @@
 //! A pod's recent failures, and whose sidecar it has.
 
 use plumbing::message::headers;
-use plumbing::message::reason::Reason;
+use plumbing::message::reason_code::ReasonCode;
 use policy::eject::FailureKind;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
@@ -74,12 +74,12 @@ impl Condition {
     pub(crate) fn failure_in(&self, fields: &http::HeaderMap) -> Option<FailureKind> {
         // Our sidecar strips this header from the app's responses, so it can be trusted.
         let code = fields.get(headers::REASON).filter(|_| self.is_ours())?.as_bytes();
-        let is = |reason: Reason| code == reason.code().as_bytes();
-        if is(Reason::ResetBeforeAnswer) {
+        let is = |reason: ReasonCode| code == reason.name().as_bytes();
+        if is(ReasonCode::ResetBeforeAnswer) {
             Some(FailureKind::Reset)
-        } else if is(Reason::FirstByteTimeout) || is(Reason::TotalTimeout) || is(Reason::IdleTimeout) {
+        } else if is(ReasonCode::FirstByteTimeout) || is(ReasonCode::TotalTimeout) || is(ReasonCode::IdleTimeout) {
             Some(FailureKind::Late)
-        } else if is(Reason::ConnectFailed) {
+        } else if is(ReasonCode::ConnectFailed) {
             Some(FailureKind::Unreachable)
         } else {
             None

@@ -33,7 +33,7 @@ use parking_lot::{Mutex, RwLock};
 use plumbing::admission::limiter::{Limiter, Permit};
 use plumbing::net::tls::upstream::UpstreamTls;
 use plumbing::runtime::clock;
-use plumbing::server::refuse::Refusal;
+use plumbing::server::refusal::Refusal;
 use policy::admit::{Admission, Bounds, PodKey, Refused};
 use policy::internal::{AdditionalPort, OwnPort, ServiceSpec, ServiceView};
 use policy::pick::Rule;

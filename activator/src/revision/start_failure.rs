@@ -2,8 +2,8 @@
 //! triggers another start.
 
 use parking_lot::Mutex;
-use plumbing::message::reason::Reason;
-use plumbing::server::refuse::Refusal;
+use plumbing::message::reason_code::ReasonCode;
+use plumbing::server::refusal::Refusal;
 use policy::admit::Refused;
 use policy::world::{Trouble, TroubleKind};
 use std::sync::Arc;
@@ -78,10 +78,10 @@ pub(crate) fn refused(kind: TroubleKind) -> Refused {
     }
 }
 
-fn reason(kind: TroubleKind) -> Reason {
+fn reason(kind: TroubleKind) -> ReasonCode {
     match kind {
-        TroubleKind::StartFailed => Reason::StartFailed,
-        TroubleKind::StartTimeout => Reason::StartTimeout,
+        TroubleKind::StartFailed => ReasonCode::StartFailed,
+        TroubleKind::StartTimeout => ReasonCode::StartTimeout,
     }
 }
 

@@ -7,7 +7,7 @@ use http::uri::Scheme;
 use plumbing::internal::is_same_name;
 use plumbing::message::head::bare_host;
 use plumbing::message::view::{Headers, RequestHead};
-use plumbing::server::refuse::Refusal;
+use plumbing::server::refusal::Refusal;
 use policy::world::Protocol;
 use routes::internal::Port;
 use routes::{Backend, Filters, HeaderChanges, Redirect};

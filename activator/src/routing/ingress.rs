@@ -8,10 +8,10 @@ use super::{no_route, path};
 use crate::guards::{LiveGuards, Registry};
 use http::StatusCode;
 use plumbing::message::head::bare_host;
-use plumbing::message::reason::Reason;
+use plumbing::message::reason_code::ReasonCode;
 use plumbing::message::view::RequestHead;
 use plumbing::net::tls::CertifiedKey;
-use plumbing::server::refuse::Refusal;
+use plumbing::server::refusal::Refusal;
 use routes::Host;
 use routes::internal::{Listener, Port};
 use std::collections::{BTreeMap, HashMap};
@@ -112,7 +112,7 @@ impl PortTable {
             && (!self.listeners.covering(name).next().is_some_and(|other| std::ptr::eq(other, listener))
                 || self.certificates.is_misdirected(name, host))
         {
-            let refusal = Refusal::because(Reason::NoRoute, "this connection was opened for another host");
+            let refusal = Refusal::because(ReasonCode::NoRoute, "this connection was opened for another host");
             return Err(Box::new(refusal.with_status(StatusCode::MISDIRECTED_REQUEST)));
         }
         if path::is_plain(path) && !(self.matches_headers && listener.covering(host).any(RuleIndex::has_spellings)) {

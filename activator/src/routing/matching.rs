@@ -4,9 +4,9 @@ use super::hosts::HostMap;
 use super::path;
 use super::rules::{LiveRule, RuleIndex};
 use http::StatusCode;
-use plumbing::message::reason::Reason;
+use plumbing::message::reason_code::ReasonCode;
 use plumbing::message::view::RequestHead;
-use plumbing::server::refuse::Refusal;
+use plumbing::server::refusal::Refusal;
 use std::sync::Arc;
 
 /// The longest target that a `Uri` holds.
@@ -59,13 +59,14 @@ pub(super) fn normalize_and_find<'t>(
 }
 
 fn ambiguous(text: &'static str) -> Box<Refusal> {
-    Box::new(Refusal::because(Reason::Malformed, text))
+    Box::new(Refusal::because(ReasonCode::Malformed, text))
 }
 
 /// Replaces the target, unless it has grown too long to be matched or logged.
 pub(super) fn set_target(head: &mut impl RequestHead, target: &str) -> Result<(), Box<Refusal>> {
     if target.len() > TARGET_BYTES_MAX {
-        let refusal = Refusal::because(Reason::Malformed, "the target is too long once it is normalized or rewritten");
+        let refusal =
+            Refusal::because(ReasonCode::Malformed, "the target is too long once it is normalized or rewritten");
         return Err(Box::new(refusal.with_status(StatusCode::URI_TOO_LONG)));
     }
     head.set_target(target);

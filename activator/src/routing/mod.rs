@@ -18,9 +18,9 @@ use http::{HeaderValue, StatusCode};
 use ingress::PortTable;
 pub(crate) use matching::Found;
 use plumbing::message::head::{bare_host, without_port};
-use plumbing::message::reason::Reason;
+use plumbing::message::reason_code::ReasonCode;
 use plumbing::message::view::RequestHead;
-use plumbing::server::refuse::Refusal;
+use plumbing::server::refusal::Refusal;
 use routes::Target;
 use routes::internal::Rule;
 use std::sync::Arc;
@@ -48,7 +48,7 @@ pub(crate) fn by_rule(
     }
     if let Some(redirect) = &rule.spec().redirect {
         let location = filters::location(redirect, head, prefix, &port.spec)
-            .ok_or_else(|| Refusal::because(Reason::Malformed, "a redirect needs the Host header"))?;
+            .ok_or_else(|| Refusal::because(ReasonCode::Malformed, "a redirect needs the Host header"))?;
         return Ok((matched, Some(Destination::Redirect(redirect.status, location))));
     }
     matched.filter_request(head, prefix)?;
@@ -68,7 +68,8 @@ fn pass_on(
     head: &mut impl RequestHead,
 ) -> Result<(Matched, Option<Destination>), Box<Refusal>> {
     let found = table.ports.get(&port).map_or(Ok(None), |port| port.find_passed(head, host))?;
-    let (rule, prefix) = found.ok_or_else(|| Refusal::because(Reason::NoRoute, "no route matches the mapped host"))?;
+    let (rule, prefix) =
+        found.ok_or_else(|| Refusal::because(ReasonCode::NoRoute, "no route matches the mapped host"))?;
     let matched = Matched::new(rule);
     matched.filter_request(head, prefix)?;
     let revision = matched.backend().and_then(|backend| table.resolve(&backend.target)).cloned();
@@ -81,7 +82,7 @@ pub(crate) fn probe_hash(port: &PortTable, head: &mut impl RequestHead) -> Optio
 }
 
 fn no_route() -> Box<Refusal> {
-    Box::new(Refusal::because(Reason::NoRoute, "no route matches this request"))
+    Box::new(Refusal::because(ReasonCode::NoRoute, "no route matches this request"))
 }
 
 /// The Gateway API prescribes 500 for the share of a backend that does not exist.
@@ -89,7 +90,7 @@ pub(crate) fn no_backend(rule: &Rule) -> Box<Refusal> {
     if rule.is_default && rule.backends.is_empty() {
         return no_route();
     }
-    let refusal = Refusal::because(Reason::NoRoute, "the route's backend does not exist");
+    let refusal = Refusal::because(ReasonCode::NoRoute, "the route's backend does not exist");
     Box::new(refusal.with_status(StatusCode::INTERNAL_SERVER_ERROR))
 }
 
@@ -99,13 +100,13 @@ pub(crate) fn by_name_or_host(shared: &Shared, head: &impl RequestHead) -> Resul
     let host = head.host();
     let by_host = || revisions.for_host(&bare_host(host));
     let Some(cluster) = &shared.config.cluster else {
-        return by_host().cloned().ok_or_else(|| Box::new(Refusal::new(Reason::NoRoute)));
+        return by_host().cloned().ok_or_else(|| Box::new(Refusal::new(ReasonCode::NoRoute)));
     };
     let (namespace, name) = named(head.revision(), host, &cluster.domain);
     let by_name = if name.is_empty() { None } else { revisions.named(namespace, name) };
     by_name.or_else(|| shared.behavior.route_by_host.then(by_host)?).cloned().ok_or_else(|| {
         let text = format!("Error getting active endpoint: revision.serving.knative.dev {name:?} not found");
-        Box::new(Refusal::because(Reason::NoRoute, text))
+        Box::new(Refusal::because(ReasonCode::NoRoute, text))
     })
 }
 

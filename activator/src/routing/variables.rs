@@ -2,9 +2,9 @@
 
 use super::{Destination, matching, path};
 use plumbing::message::head::without_port;
-use plumbing::message::reason::Reason;
+use plumbing::message::reason_code::ReasonCode;
 use plumbing::message::view::RequestHead;
-use plumbing::server::refuse::Refusal;
+use plumbing::server::refusal::Refusal;
 use routes::internal::{Rewrite, Template, Variable};
 use std::borrow::Cow;
 
@@ -36,7 +36,7 @@ fn value(variable: Variable, head: &impl RequestHead) -> &str {
 
 /// Replaces the request's target, or returns the redirect.
 pub(super) fn rewrite(rewrite: &Rewrite, head: &mut impl RequestHead) -> Result<Option<Destination>, Box<Refusal>> {
-    let malformed = |text| Box::new(Refusal::because(Reason::Malformed, text));
+    let malformed = |text| Box::new(Refusal::because(ReasonCode::Malformed, text));
     let key = path::key(head.path_and_query().0);
     let groups = rewrite.pattern.as_ref().and_then(|pattern| pattern.captures(key.as_bytes()));
     let mut target = rewrite.target.expand(|variable| match variable {

@@ -8,8 +8,7 @@ use http::request::Parts;
 use http::uri::Authority;
 use http::{Method, Response, StatusCode};
 use http_body_util::Full;
-use plumbing::message::headers::REASON;
-use plumbing::message::reason::{DashboardReason, Reason};
+use plumbing::message::reason_code::ReasonCode;
 use std::net::IpAddr;
 use std::sync::Arc;
 use subtle::ConstantTimeEq;
@@ -39,14 +38,14 @@ const HEADERS: [(&str, &str); 6] = [
 
 pub(crate) async fn respond(shared: Arc<Shared>, request: Parts) -> Response<Full<Bytes>> {
     if !is_for_loopback(&request) {
-        return reject(DashboardReason::ForbiddenHost, "the Host header must be localhost or a loopback address");
+        return reject(ReasonCode::ForbiddenHost, "the Host header must be localhost or a loopback address");
     }
     let token = parameter(&request, "token").unwrap_or_default();
     if !bool::from(token.as_bytes().ct_eq(shared.token.as_bytes())) {
-        return reject(DashboardReason::BadToken, "open the whole address that zeroscale printed, with its token");
+        return reject(ReasonCode::BadToken, "open the whole address that zeroscale printed, with its token");
     }
     if !matches!(request.method, Method::GET | Method::HEAD) {
-        let mut response = error(StatusCode::METHOD_NOT_ALLOWED, Reason::Malformed.code(), "the page is read-only");
+        let mut response = error(StatusCode::METHOD_NOT_ALLOWED, ReasonCode::Malformed, "the page is read-only");
         response.headers_mut().insert(header::ALLOW, HeaderValue::from_static("GET, HEAD"));
         return response;
     }
@@ -55,7 +54,7 @@ pub(crate) async fn respond(shared: Arc<Shared>, request: Parts) -> Response<Ful
         "/api/updates" => update(&shared, &request).await,
         path => match ASSETS.iter().find(|(name, ..)| *name == path) {
             Some((_, kind, body)) => content(kind, *body),
-            None => error(StatusCode::NOT_FOUND, Reason::NoRoute.code(), "there is no such page"),
+            None => error(StatusCode::NOT_FOUND, ReasonCode::NoRoute, "there is no such page"),
         },
     }
 }
@@ -65,7 +64,7 @@ async fn update(shared: &Shared, request: &Parts) -> Response<Full<Bytes>> {
     let service = parameter(request, "service");
     let name = service.as_deref().and_then(|id| shared.model.lock().service_name(id));
     if !shared.viewers.lock().admit(&parameter(request, "viewer").unwrap_or_default(), name, crate::now()) {
-        let mut response = reject(DashboardReason::ViewersFull, &format!("{VIEWERS_MAX} pages are open already"));
+        let mut response = reject(ReasonCode::ViewersFull, &format!("{VIEWERS_MAX} pages are open already"));
         response.headers_mut().insert(header::RETRY_AFTER, LEASE_SECONDS.into());
         return response;
     }
@@ -106,13 +105,13 @@ fn content(kind: &'static str, body: impl Into<Bytes>) -> Response<Full<Bytes>> 
     response
 }
 
-fn reject(reason: DashboardReason, text: &str) -> Response<Full<Bytes>> {
-    error(reason.status(), reason.code(), text)
+fn reject(reason: ReasonCode, text: &str) -> Response<Full<Bytes>> {
+    error(reason.status(), reason, text)
 }
 
-fn error(status: StatusCode, code: &'static str, text: &str) -> Response<Full<Bytes>> {
+fn error(status: StatusCode, reason: ReasonCode, text: &str) -> Response<Full<Bytes>> {
     let mut response = content(TEXT, format!("{text}\n"));
     *response.status_mut() = status;
-    response.headers_mut().insert(REASON, HeaderValue::from_static(code));
+    reason.set_header(response.headers_mut());
     response
 }

@@ -11,8 +11,7 @@ pub use crate::message::secret::{SECRET, Secret};
 pub use crate::message::spelling::{describes_client, is_same_name};
 pub use crate::message::upgrade::{decline_http2, upgrade_offers};
 pub use crate::server::blocked_write::{BlockedWrite, Progress};
-pub use crate::server::client_timeouts::{BODY_TIMEOUT, ClientTimeouts, SEND_TIMEOUT, body_timeout_response};
-pub use crate::server::newer_reason::refusal_with_code;
+pub use crate::server::client_timeouts::ClientTimeouts;
 
 /// The process's limit on the memory that clients can make it hold.
 pub mod memory {

@@ -4,11 +4,11 @@ pub use crate::admission::{drain, limiter};
 pub use crate::body::{incoming, meter};
 pub use crate::client::idle;
 pub use crate::config::{env, http1};
-pub use crate::message::{forwarded, head, headers, reason, target, trust};
+pub use crate::message::{forwarded, head, headers, target, trust};
 pub use crate::net::{fds, listen, tls};
 pub use crate::protocol::grpc;
 pub use crate::runtime::{alarm, clock, shutdown, signals, wheel};
-pub use crate::server::{grpc_status, probe, refuse, serve, side, tunnel, worker};
+pub use crate::server::{grpc_status, probe, serve, side, tunnel, worker};
 pub use crate::telemetry::{metrics, stats, trace_context};
 
 pub mod conn {
@@ -47,5 +47,8 @@ pub mod replay {
     pub use crate::body::replay::{ReplayBody as Kept, *};
 }
 
+pub mod reason;
+pub mod refuse;
 pub mod socket;
 pub mod websocket;
+pub(crate) mod with_reason;

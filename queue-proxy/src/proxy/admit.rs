@@ -2,8 +2,8 @@
 
 use super::context::RequestContext;
 use super::reject::Rejection;
-use plumbing::message::reason::Reason;
-use plumbing::server::refuse::Refusal;
+use plumbing::message::reason_code::ReasonCode;
+use plumbing::server::refusal::Refusal;
 
 /// `proxied`: an activator has counted the request too.
 #[inline]
@@ -11,7 +11,7 @@ pub(super) fn admit(ctx: &mut RequestContext<'_>, proxied: bool, is_uncounted: b
     let sidecar = ctx.sidecar;
     sidecar.drain.seen_request();
     if ctx.downstream.fds_scarce {
-        return Err(Rejection::Refused(Refusal::new(Reason::FdLimit).closing()));
+        return Err(Rejection::Refused(Refusal::new(ReasonCode::FdLimit).closing()));
     }
     // An offer never queues, because the activator can try another pod.
     if let (Some(_), Some(limiter)) = (&ctx.offer, &sidecar.limiter) {

@@ -56,7 +56,7 @@ impl RequestContext<'_> {
     ) -> impl Future<Output = Result<F::Output, Rejection>> {
         poll_fn(move |cx| match Pin::new(&mut future).poll(cx) {
             Poll::Ready(output) => Poll::Ready(Ok(output)),
-            Poll::Pending => self.deadlines.poll_passed(cx).map(|reason| Err(reason.into())),
+            Poll::Pending => self.deadlines.poll_expired(cx).map(|reason| Err(reason.into())),
         })
     }
 }

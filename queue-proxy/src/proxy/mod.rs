@@ -26,8 +26,10 @@ use http::{Request, Response};
 use observe::End;
 use plumbing::body::Body;
 use plumbing::body::incoming::Incoming;
-use plumbing::internal::{Upload, body_timeout_response};
+use plumbing::internal::Upload;
+use plumbing::message::reason_code::ReasonCode;
 use plumbing::server::downstream::Downstream;
+use plumbing::server::refusal::Refusal;
 use std::sync::Arc;
 
 async fn proxy(sidecar: &Arc<Sidecar>, downstream: &Downstream, request: Request<Incoming>) -> Response<Body> {
@@ -58,7 +60,7 @@ async fn proxy(sidecar: &Arc<Sidecar>, downstream: &Downstream, request: Request
         }
         // A body timeout is the cause of whatever failure followed it.
         Err(_) if upload.is_some_and(|upload| upload.has_timed_out()) => {
-            ctx.telemetry.answers(body_timeout_response(), End::Whole)
+            ctx.telemetry.answers(Refusal::new(ReasonCode::BodyTimeout).closing().response(), End::Whole)
         }
         Err(rejection) => reject::reject(ctx, rejection),
     }

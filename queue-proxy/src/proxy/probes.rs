@@ -7,10 +7,10 @@ use http::{HeaderMap, Response, StatusCode};
 use plumbing::body::Body;
 use plumbing::message::head::Probe;
 use plumbing::message::headers;
-use plumbing::message::reason::Reason;
+use plumbing::message::reason_code::ReasonCode;
 use plumbing::server::downstream::Downstream;
 use plumbing::server::probe;
-use plumbing::server::refuse::Refusal;
+use plumbing::server::refusal::Refusal;
 use std::time::Duration;
 
 /// The longest that a probe may wait for a free slot.
@@ -25,7 +25,7 @@ pub(super) async fn respond(
 ) -> Response<Body> {
     if sidecar.drain.is_draining() {
         // Makes the prober stop sending traffic here.
-        return Refusal::new(Reason::Draining).response();
+        return Refusal::new(ReasonCode::Draining).response();
     }
     match kind {
         Probe::Readiness => match slot_wait(sidecar, fields) {
@@ -83,5 +83,5 @@ async fn readiness(sidecar: &Sidecar, downstream: &Downstream) -> Response<Body>
 }
 
 fn unexpected(value: &str) -> Response<Body> {
-    Refusal::because(Reason::Malformed, format!("unexpected probe header value: {value}")).response()
+    Refusal::because(ReasonCode::Malformed, format!("unexpected probe header value: {value}")).response()
 }

@@ -7,8 +7,8 @@ use observe::End;
 use plumbing::body::Body;
 use plumbing::client::SendError;
 use plumbing::message::headers;
-use plumbing::message::reason::Reason;
-use plumbing::server::refuse::Refusal;
+use plumbing::message::reason_code::ReasonCode;
+use plumbing::server::refusal::Refusal;
 
 /// Why a request gets no response from the app.
 pub(super) enum Rejection {
@@ -18,8 +18,8 @@ pub(super) enum Rejection {
     Refused(Refusal),
 }
 
-impl From<Reason> for Rejection {
-    fn from(reason: Reason) -> Rejection {
+impl From<ReasonCode> for Rejection {
+    fn from(reason: ReasonCode) -> Rejection {
         Rejection::Refused(Refusal::new(reason))
     }
 }
@@ -28,13 +28,13 @@ pub(super) fn reject(ctx: RequestContext<'_>, rejection: Rejection) -> Response<
     let sidecar = ctx.sidecar;
     let refusal = match (rejection, &ctx.offer) {
         (Rejection::NoFreeSlot, Some(nonce)) => {
-            return ctx.telemetry.answers(handback(sidecar, nonce, Reason::QueueFull, "full"), End::Whole);
+            return ctx.telemetry.answers(handback(sidecar, nonce, ReasonCode::QueueFull, "full"), End::Whole);
         }
         (Rejection::Upstream(SendError::NotSent { error }), Some(nonce)) => {
             tracing::debug!(pod = %sidecar.config.pod, error, "the app cannot be reached; handing the request back");
-            return ctx.telemetry.answers(handback(sidecar, nonce, Reason::ConnectFailed, "not-sent"), End::Whole);
+            return ctx.telemetry.answers(handback(sidecar, nonce, ReasonCode::ConnectFailed, "not-sent"), End::Whole);
         }
-        (Rejection::NoFreeSlot, None) => Refusal::new(Reason::QueueFull),
+        (Rejection::NoFreeSlot, None) => Refusal::new(ReasonCode::QueueFull),
         (Rejection::Upstream(error), _) => upstream_failure(sidecar, error),
         (Rejection::Refused(refusal), _) => refusal,
     };
@@ -43,7 +43,7 @@ pub(super) fn reject(ctx: RequestContext<'_>, rejection: Rejection) -> Response<
 }
 
 /// Tells the activator that its offer never reached the app, so any request may be retried.
-fn handback(sidecar: &Sidecar, nonce: &HeaderValue, reason: Reason, cause: &str) -> Response<Body> {
+fn handback(sidecar: &Sidecar, nonce: &HeaderValue, reason: ReasonCode, cause: &str) -> Response<Body> {
     let mut response = Refusal::new(reason).response();
     *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
     let value = [nonce.as_bytes(), format!(" {cause} free={}", sidecar.free_slots()).as_bytes()].concat();
@@ -55,12 +55,12 @@ fn handback(sidecar: &Sidecar, nonce: &HeaderValue, reason: Reason, cause: &str)
 
 fn upstream_failure(sidecar: &Sidecar, error: SendError) -> Refusal {
     let pod = &sidecar.config.pod;
-    if let Some(refusal) = error.refusal() {
+    if let Some(refusal) = error.request_refusal() {
         tracing::warn!(%pod, reason = %refusal.reason, error = %refusal.text, "a request failed at the app");
         return refusal;
     }
-    let (reason, error) = error.into_reason();
-    if reason == Reason::Malformed {
+    let (reason, error) = error.into_reason_code();
+    if reason == ReasonCode::Malformed {
         tracing::debug!(%pod, %reason, error, "reading the request body failed");
     } else {
         tracing::error!(%pod, %reason, error, "a request failed at the app");

@@ -12,10 +12,10 @@ use plumbing::client::{Home, Received};
 use plumbing::internal::upgrade_offers;
 use plumbing::message::flags::HeaderFlags;
 use plumbing::message::headers;
-use plumbing::message::reason::Reason;
+use plumbing::message::reason_code::ReasonCode;
 use plumbing::protocol::h1::{OnUpgrade, Relay, Source, Withheld};
 use plumbing::runtime::clock;
-use plumbing::server::refuse::Refusal;
+use plumbing::server::refusal::Refusal;
 use plumbing::server::{grpc_status, tunnel};
 use tokio::time::Instant;
 
@@ -85,7 +85,7 @@ fn check_upgrade(expected: &Expected, got: Option<&HeaderValue>) -> Result<(), R
         let [got, wanted] =
             [got, wanted].map(|name| String::from_utf8_lossy(name.map_or(&[][..], HeaderValue::as_bytes)));
         let text = format!("backend tried to switch protocol \"{got}\" when \"{wanted}\" was requested");
-        return Err(Refusal::because(Reason::BadAnswer, text));
+        return Err(Refusal::because(ReasonCode::BadAnswer, text));
     }
     Ok(())
 }

@@ -8,7 +8,7 @@ use hyper::body::Body as _;
 use plumbing::body::Body;
 use plumbing::body::replay::{PREFIX_BYTES_MAX, ReplayBody};
 use plumbing::message::flags::HeaderFlags;
-use plumbing::message::reason::Reason;
+use plumbing::message::reason_code::ReasonCode;
 use std::future::poll_fn;
 
 /// A longer body, or one of unknown length, may be a stream that waits for the response. With
@@ -26,7 +26,7 @@ pub(super) fn is_awaited(ctx: &RequestContext<'_>, request: &InboundRequest) -> 
 pub(super) async fn wait(ctx: &mut RequestContext<'_>, request: &mut InboundRequest) -> Result<(), Rejection> {
     let body = std::mem::replace(&mut request.body, Body::empty());
     let Some(body) = ReplayBody::for_retry(body, PREFIX_BYTES_MAX) else { return Ok(()) };
-    ctx.within_deadlines(poll_fn(|cx| body.poll_fill(cx))).await?.map_err(|_| Reason::Malformed)?;
+    ctx.within_deadlines(poll_fn(|cx| body.poll_fill(cx))).await?.map_err(|_| ReasonCode::Malformed)?;
     request.body = Body::rewound(Some(&body));
     Ok(())
 }

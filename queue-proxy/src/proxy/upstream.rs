@@ -11,7 +11,7 @@ use plumbing::body::Body;
 use plumbing::body::deadline::Deadlines;
 use plumbing::client::{Received, SendOptions};
 use plumbing::message::flags::HeaderFlags;
-use plumbing::message::reason::Reason;
+use plumbing::message::reason_code::ReasonCode;
 use plumbing::protocol::h1::{FastRequest, Hold, Interim};
 use std::pin::pin;
 use std::time::Duration;
@@ -75,12 +75,12 @@ async fn send_detached(
     worker.spawn(ctx.sidecar.closing.track(async move {
         let outcome = tokio::select! {
             sent = version::send(&sidecar, &pool, request, options) => sent.map_err(Rejection::Upstream),
-            reason = deadlines.passed() => Err(reason.into()),
-            () = sidecar.closing.stopping() => Err(Reason::Draining.into()),
+            reason = deadlines.expired() => Err(reason.into()),
+            () = sidecar.closing.stopping() => Err(ReasonCode::Draining.into()),
         };
         let _ = done.send((outcome, slot));
     }));
-    let (outcome, slot) = finished.await.map_err(|_| Reason::Draining)?;
+    let (outcome, slot) = finished.await.map_err(|_| ReasonCode::Draining)?;
     ctx.slot = slot;
     outcome
 }

@@ -78,7 +78,10 @@ fn our_code_does_not_use_the_paths_kept_for_compatibility() {
     let is_released = |path: &str| WORKSPACE.released.iter().any(|old| within(path, old));
     assert!(["plumbing::clock::now", "plumbing::conn::Caller", "autoscaler::ingest"].into_iter().all(is_released));
     let ours = WORKSPACE.references.iter().filter(|it| !it.from.contains("released"));
-    let uses: Vec<_> = ours.filter(|it| is_released(&it.to)).collect();
+    // The released `Ended::Limit` and `BodyError::Limit` hold the frozen enum, so their modules convert to it.
+    let holders = ["plumbing::body", "plumbing::body::meter", "plumbing::protocol::h1::fast::relay"];
+    let is_forced = |it: &Reference| it.to == "plumbing::released::reason::Reason" && holders.contains(&&*it.from);
+    let uses: Vec<_> = ours.filter(|it| is_released(&it.to) && !is_forced(it)).collect();
     assert!(uses.is_empty(), "use the current paths: {uses:#?}");
 }
 

@@ -81,7 +81,10 @@ impl Webhook {
             Err(error) => Response::builder()
                 .status(StatusCode::BAD_REQUEST)
                 .header(CONTENT_TYPE, "text/plain")
-                .header(plumbing::message::headers::REASON, plumbing::message::reason::Reason::Malformed.code())
+                .header(
+                    plumbing::message::headers::REASON,
+                    plumbing::message::reason_code::ReasonCode::Malformed.name(),
+                )
                 .body(format!("invalid AdmissionReview: {error}\n").into()),
         }
     }

@@ -1,7 +1,7 @@
 //! A request's total, first-byte and idle timeouts.
 
 use crate::body::upload::Upload;
-use crate::message::reason::Reason;
+use crate::message::reason_code::ReasonCode;
 use crate::runtime::wheel::{Sleep, Wheel};
 use policy::revision::Timeouts;
 use std::future::Future;
@@ -102,12 +102,12 @@ impl Deadlines {
 
     /// Ready with the timeout that expired.
     #[inline]
-    pub fn poll_passed(&mut self, cx: &mut Context<'_>) -> Poll<Reason> {
+    pub fn poll_expired(&mut self, cx: &mut Context<'_>) -> Poll<ReasonCode> {
         loop {
             if self.sending {
                 self.follow_upload();
             }
-            let (due, reason) = self.next();
+            let (due, reason) = self.earliest();
             // Move the timer forward at once, but postpone it only when it fires.
             if due < self.sleep.deadline() {
                 self.sleep.reset(due);
@@ -125,18 +125,18 @@ impl Deadlines {
     }
 
     /// Waits for a timeout to expire.
-    pub async fn passed(&mut self) -> Reason {
-        std::future::poll_fn(|cx| self.poll_passed(cx)).await
+    pub async fn expired(&mut self) -> ReasonCode {
+        std::future::poll_fn(|cx| self.poll_expired(cx)).await
     }
 
     /// The earliest deadline.
-    pub fn next(&self) -> (Instant, Reason) {
-        let mut next = (self.total, Reason::TotalTimeout);
+    pub fn earliest(&self) -> (Instant, ReasonCode) {
+        let mut next = (self.total, ReasonCode::TotalTimeout);
         if let Some(at) = self.first_byte.filter(|at| *at < next.0) {
-            next = (at, Reason::FirstByteTimeout);
+            next = (at, ReasonCode::FirstByteTimeout);
         }
         if let Some(at) = self.idle.map(|span| self.last_write + span).filter(|at| *at < next.0) {
-            next = (at, Reason::IdleTimeout);
+            next = (at, ReasonCode::IdleTimeout);
         }
         next
     }
@@ -152,7 +152,7 @@ mod tests {
         Timeouts { total: seconds(total), response_start: first.map(seconds), idle: idle.map(seconds), upgrade: None }
     }
 
-    async fn outcome(timeouts: Timeouts, writes_every: Option<Duration>) -> (Reason, u64) {
+    async fn outcome(timeouts: Timeouts, writes_every: Option<Duration>) -> (ReasonCode, u64) {
         let wheel = Wheel::new();
         tokio::spawn(wheel.clone().drive());
         let began = Instant::now();
@@ -165,7 +165,7 @@ mod tests {
                 }
             };
             tokio::select! {
-                reason = limits.passed() => return (reason, began.elapsed().as_secs()),
+                reason = limits.expired() => return (reason, began.elapsed().as_secs()),
                 () = write => limits.answered(),
             }
         }
@@ -173,14 +173,14 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_earliest_limit_fires_and_is_named() {
-        assert_eq!(outcome(timeouts(10, None, None), None).await, (Reason::TotalTimeout, 10));
-        assert_eq!(outcome(timeouts(10, Some(3), None), None).await, (Reason::FirstByteTimeout, 3));
-        assert_eq!(outcome(timeouts(10, None, Some(2)), None).await, (Reason::IdleTimeout, 2));
+        assert_eq!(outcome(timeouts(10, None, None), None).await, (ReasonCode::TotalTimeout, 10));
+        assert_eq!(outcome(timeouts(10, Some(3), None), None).await, (ReasonCode::FirstByteTimeout, 3));
+        assert_eq!(outcome(timeouts(10, None, Some(2)), None).await, (ReasonCode::IdleTimeout, 2));
     }
 
     #[tokio::test(start_paused = true)]
     async fn writes_keep_idle_away_and_spend_the_first_byte_limit() {
         let often = Some(Duration::from_millis(700));
-        assert_eq!(outcome(timeouts(10, Some(3), Some(2)), often).await, (Reason::TotalTimeout, 10));
+        assert_eq!(outcome(timeouts(10, Some(3), Some(2)), often).await, (ReasonCode::TotalTimeout, 10));
     }
 }

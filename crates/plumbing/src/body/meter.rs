@@ -1,7 +1,7 @@
 //! Observes a body's size and outcome as it streams.
 
 use crate::body::BodyError;
-use crate::message::reason::Reason;
+use crate::released::reason::Reason;
 use bytes::Bytes;
 use http::HeaderMap;
 use http_body::Frame;

@@ -15,9 +15,10 @@ use crate::body::replay::{ReplayBody, View};
 use crate::body::upload::Watched;
 use crate::client::Received;
 use crate::message::headers;
-use crate::message::reason::Reason;
+use crate::message::reason_code::ReasonCode;
 use crate::protocol::h1;
 use crate::protocol::http2;
+use crate::released::reason::Reason;
 use crate::server::blocked_write::{BlockedWrite, Progress};
 use crate::server::downstream::Busy;
 use crate::server::grpc_status;
@@ -94,7 +95,7 @@ impl Body {
     fn left(&self) -> Ended {
         let cut = if let Kind::Carried(carried) = &self.kind { carried.state.lock().cut } else { None };
         match cut {
-            Some(reason) => Ended::Limit(reason),
+            Some(reason) => Ended::Limit(Reason::from_timeout(reason)),
             None if self.is_end_stream() => Ended::Whole,
             None => Ended::Left,
         }
@@ -192,7 +193,7 @@ struct Carried {
 
 struct State {
     load: Option<Load>,
-    cut: Option<Reason>,
+    cut: Option<ReasonCode>,
     /// A timeout has been reported in trailers, or cannot be.
     reported: bool,
     reader: Option<Waker>,
@@ -219,7 +220,7 @@ impl Carried {
         let waker = Waker::from(self.clone());
         let mut state = self.state.lock();
         let Some(load) = state.load.as_mut() else { return };
-        let Poll::Ready(reason) = load.deadlines.poll_passed(&mut Context::from_waker(&waker)) else { return };
+        let Poll::Ready(reason) = load.deadlines.poll_expired(&mut Context::from_waker(&waker)) else { return };
         state.cut = Some(reason);
         let load = state.load.take();
         let reader = state.reader.take();
@@ -235,9 +236,9 @@ impl Carried {
         let mut state = self.state.lock();
         if let Some(reason) = state.cut {
             if !std::mem::replace(&mut state.reported, true) {
-                return Poll::Ready(Some(Ok(Frame::trailers(grpc_status::trailers(reason)))));
+                return Poll::Ready(Some(Ok(Frame::trailers(grpc_status::trailers_of_cut_call(reason)))));
             }
-            return Poll::Ready(Some(Err(BodyError::Limit(reason))));
+            return Poll::Ready(Some(Err(BodyError::Limit(Reason::from_timeout(reason)))));
         }
         let Some(load) = state.load.as_mut() else { return Poll::Ready(None) };
         match Pin::new(&mut load.received).poll_frame(cx) {

@@ -22,12 +22,12 @@ pub use received::Received;
 use crate::body::Body;
 use crate::client::idle::Stake;
 use crate::message::headers;
-use crate::message::reason::Reason;
+use crate::message::reason_code::ReasonCode;
 use crate::net::fds::Budget;
 use crate::protocol::h1::limits::{HEAD_TOO_LARGE, TOO_MANY_FIELDS};
 use crate::protocol::h1::{Break, FastRequest, Hold, Interim, Source};
 use crate::runtime::wheel::Wheel;
-use crate::server::refuse::{Refusal, UNPROCESSED};
+use crate::server::refusal::{Refusal, UNPROCESSED};
 use connect::Connector;
 use http::{HeaderMap, Request, Response, StatusCode, Version, request};
 use http1::Http1;
@@ -94,26 +94,26 @@ impl SendError {
 
     /// The response for a failure that concerns only this request and not the server's health: a refused stream or an
     /// oversized head.
-    pub fn refusal(&self) -> Option<Refusal> {
+    pub fn request_refusal(&self) -> Option<Refusal> {
         let SendError::Broken { error, .. } = self else { return None };
         match error.as_str() {
             UNPROCESSED => Some(Refusal::unprocessed()),
-            HEAD_TOO_LARGE | TOO_MANY_FIELDS => Some(Refusal::because(Reason::BadAnswer, error.clone())),
+            HEAD_TOO_LARGE | TOO_MANY_FIELDS => Some(Refusal::because(ReasonCode::BadAnswer, error.clone())),
             _ => error.starts_with(REQUEST_HEAD_TOO_LARGE).then(|| {
-                Refusal::because(Reason::Malformed, error.clone())
+                Refusal::because(ReasonCode::Malformed, error.clone())
                     .with_status(StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE)
             }),
         }
     }
 
     /// The reason code for our response, and the error for the log.
-    pub fn into_reason(self) -> (Reason, String) {
+    pub fn into_reason_code(self) -> (ReasonCode, String) {
         match self {
-            SendError::NotSent { error } => (Reason::ConnectFailed, error),
-            SendError::Broken { error, at: Break::RequestBody } => (Reason::Malformed, error),
-            SendError::Broken { error, at: Break::BeforeAnswer } => (Reason::ResetBeforeAnswer, error),
-            SendError::Broken { error, at: Break::Answer | Break::Version } => (Reason::BadAnswer, error),
-            SendError::OtherVersion { .. } => (Reason::BadAnswer, "the server speaks HTTP/2".to_owned()),
+            SendError::NotSent { error } => (ReasonCode::ConnectFailed, error),
+            SendError::Broken { error, at: Break::RequestBody } => (ReasonCode::Malformed, error),
+            SendError::Broken { error, at: Break::BeforeAnswer } => (ReasonCode::ResetBeforeAnswer, error),
+            SendError::Broken { error, at: Break::Answer | Break::Version } => (ReasonCode::BadAnswer, error),
+            SendError::OtherVersion { .. } => (ReasonCode::BadAnswer, "the server speaks HTTP/2".to_owned()),
         }
     }
 }

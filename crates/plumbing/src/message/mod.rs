@@ -5,7 +5,7 @@ pub mod forwarded;
 pub mod head;
 pub mod headers;
 pub(crate) mod host;
-pub mod reason;
+pub mod reason_code;
 pub(crate) mod secret;
 pub(crate) mod spelling;
 pub mod target;
@@ -13,3 +13,6 @@ pub(crate) mod trailers;
 pub mod trust;
 pub(crate) mod upgrade;
 pub mod view;
+
+#[doc(hidden)]
+pub use crate::released::reason;

@@ -1,8 +1,8 @@
 //! Ends the wait for a client that does not take its response.
 
-use super::client_timeouts::SEND_TIMEOUT;
 use super::downstream::Downstream;
 use crate::admission::memory::Blocked;
+use crate::message::reason_code::ReasonCode;
 use crate::runtime::stall::StallTimer;
 use crate::runtime::wheel::Sleep;
 use std::pin::Pin;
@@ -55,7 +55,7 @@ impl BlockedWrite {
         // Most writes are blocked only briefly, so the first sample is left to the timer.
         let timer = timers.stall.get_or_insert_with(|| StallTimer::new(client.worker.wheel(), timeout, None));
         ready!(timer.poll(cx, progress));
-        tracing::info!(peer = %client.peer, reason = SEND_TIMEOUT, "a client stopped reading");
+        tracing::info!(peer = %client.peer, reason = ReasonCode::SendTimeout.name(), "a client stopped reading");
         Poll::Ready(())
     }
 

@@ -1,17 +1,8 @@
 //! The timeouts for a client that stops sending or stops reading.
 
-use crate::body::Body;
 use crate::config::env::Env;
-use crate::server::newer_reason::refusal_with_code;
-use http::header::CONNECTION;
-use http::{HeaderValue, Response, StatusCode};
 use policy::compat::Compat;
 use std::time::Duration;
-
-/// The reason code of a request whose body stopped arriving.
-pub const BODY_TIMEOUT: &str = "body_timeout";
-/// The reason code of a response that the client stopped reading. It appears only in logs.
-pub const SEND_TIMEOUT: &str = "send_timeout";
 
 /// nginx's default for both.
 const DEFAULT: Duration = Duration::from_secs(60);
@@ -45,12 +36,4 @@ impl ClientTimeouts {
         let millis = |timeout: Duration| timeout.as_nanos().div_ceil(1_000_000).try_into().unwrap_or(u32::MAX);
         [self.body, self.send].map(|timeout| millis(timeout.unwrap_or(DEFAULT)))
     }
-}
-
-/// The response for [`BODY_TIMEOUT`].
-pub fn body_timeout_response() -> Response<Body> {
-    let mut response =
-        refusal_with_code(BODY_TIMEOUT, StatusCode::REQUEST_TIMEOUT, "the request body did not arrive in time");
-    response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
-    response
 }

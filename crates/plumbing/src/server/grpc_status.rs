@@ -3,18 +3,17 @@
 
 use crate::body::Body;
 use crate::message::headers::{HANDBACK, REASON};
-use crate::message::reason::Reason;
+use crate::message::reason_code::ReasonCode;
 use http::header::{CONNECTION, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
 
 const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
 const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
+/// The `grpc-status` of a cut call whose reason has none of its own.
+const UNKNOWN: &str = "2";
 
-/// Codes of gRPC, as in its specification.
-const DEADLINE_EXCEEDED: HeaderValue = HeaderValue::from_static("4");
-const UNIMPLEMENTED: HeaderValue = HeaderValue::from_static("12");
-const INTERNAL: HeaderValue = HeaderValue::from_static("13");
-const UNAVAILABLE: HeaderValue = HeaderValue::from_static("14");
+#[doc(hidden)]
+pub use crate::released::with_reason::trailers;
 
 /// True for the head of a gRPC call, and for that of its response.
 pub fn is_call(fields: &HeaderMap) -> bool {
@@ -34,8 +33,12 @@ pub fn code(fields: &HeaderMap) -> Option<u8> {
 /// Converts an error response of ours. Handbacks and upstream responses are unchanged.
 pub fn instead_of(response: Response<Body>) -> Response<Body> {
     let fields = response.headers();
-    let ours = fields.get(REASON).and_then(|code| Reason::ALL.iter().find(|reason| reason.code() == code));
-    let Some(&reason) = ours.filter(|_| !fields.contains_key(HANDBACK) && !is_call(fields)) else { return response };
+    let Some(reason) = fields.get(REASON).and_then(|name| ReasonCode::from_name(name.as_bytes())) else {
+        return response;
+    };
+    if reason.grpc_status().is_none() || fields.contains_key(HANDBACK) || is_call(fields) {
+        return response;
+    }
     let (mut head, body) = response.into_parts();
     head.status = StatusCode::OK;
     let fields = &mut head.headers;
@@ -48,30 +51,22 @@ pub fn instead_of(response: Response<Body>) -> Response<Body> {
 }
 
 /// The trailers of a call that was cut after its response had begun.
-pub fn trailers(reason: Reason) -> HeaderMap {
+pub(crate) fn trailers_of_cut_call(reason: ReasonCode) -> HeaderMap {
     let mut fields = HeaderMap::new();
-    fields.insert(REASON, HeaderValue::from_static(reason.code()));
+    reason.set_header(&mut fields);
     add(&mut fields, reason);
     fields
 }
 
-fn add(fields: &mut HeaderMap, reason: Reason) {
-    let code = match reason {
-        Reason::FirstByteTimeout | Reason::IdleTimeout | Reason::TotalTimeout | Reason::UpgradeTimeout => {
-            DEADLINE_EXCEEDED
-        }
-        Reason::NoRoute => UNIMPLEMENTED,
-        Reason::Malformed | Reason::BadAnswer => INTERNAL,
-        _ => UNAVAILABLE,
-    };
-    fields.insert(GRPC_STATUS, code);
-    fields.insert(GRPC_MESSAGE, HeaderValue::from_static(crate::server::refuse::default_text(reason)));
+fn add(fields: &mut HeaderMap, reason: ReasonCode) {
+    fields.insert(GRPC_STATUS, HeaderValue::from_static(reason.grpc_status().unwrap_or(UNKNOWN)));
+    fields.insert(GRPC_MESSAGE, HeaderValue::from_static(reason.text()));
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::server::refuse::Refusal;
+    use crate::server::refusal::Refusal;
 
     #[test]
     fn calls_are_known_by_their_content_type() {
@@ -89,15 +84,19 @@ mod tests {
 
     #[test]
     fn each_reason_has_a_status_and_what_is_not_ours_stays() {
-        for &reason in Reason::ALL {
+        for &reason in ReasonCode::ALL {
             let response = instead_of(Refusal::new(reason).response());
+            if reason.grpc_status().is_none() {
+                assert!(response.status() == reason.status() && !response.headers().contains_key(GRPC_STATUS));
+                continue;
+            }
             assert_eq!(response.status(), StatusCode::OK);
-            assert!(response.headers()[GRPC_STATUS] != "0" && response.headers()[REASON] == reason.code());
+            assert!(response.headers()[GRPC_STATUS] != "0" && response.headers()[REASON] == reason.name());
         }
         let mut app = Response::new(Body::empty());
         *app.status_mut() = StatusCode::NOT_FOUND;
         assert_eq!(instead_of(app).status(), StatusCode::NOT_FOUND);
-        let mut back = Refusal::new(Reason::QueueFull).response();
+        let mut back = Refusal::new(ReasonCode::QueueFull).response();
         back.headers_mut().insert(HANDBACK, HeaderValue::from_static("n full"));
         assert_eq!(instead_of(back).status(), StatusCode::SERVICE_UNAVAILABLE);
     }

@@ -6,10 +6,12 @@ pub(crate) mod client_timeouts;
 pub mod downstream;
 pub mod graceful_close;
 pub mod grpc_status;
-pub(crate) mod newer_reason;
 pub mod probe;
-pub mod refuse;
+pub mod refusal;
 pub mod serve;
 pub mod side;
 pub mod tunnel;
 pub mod worker;
+
+#[doc(hidden)]
+pub use crate::released::refuse;

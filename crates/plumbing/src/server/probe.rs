@@ -2,8 +2,8 @@
 
 use crate::body::Body;
 use crate::message::headers;
-use crate::message::reason::Reason;
-use crate::server::refuse::Refusal;
+use crate::message::reason_code::ReasonCode;
+use crate::server::refusal::Refusal;
 use http::Response;
 use http::header::HeaderValue;
 
@@ -11,7 +11,7 @@ use http::header::HeaderValue;
 pub fn ingress(hash: Option<&HeaderValue>) -> Response<Body> {
     let Some(hash) = hash.filter(|hash| !hash.is_empty()) else {
         let text = "a probe request must contain a non-empty \"K-Network-Hash\" header";
-        return Refusal::because(Reason::Malformed, text).response();
+        return Refusal::because(ReasonCode::Malformed, text).response();
     };
     let mut response = Response::new(Body::empty());
     response.headers_mut().insert(headers::NETWORK_HASH, hash.clone());

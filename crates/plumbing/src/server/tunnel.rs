@@ -2,7 +2,7 @@
 //! close.
 
 use crate::body::Guard;
-use crate::message::reason::Reason;
+use crate::message::reason_code::ReasonCode;
 use crate::protocol::h1::{OnUpgrade, Upgraded};
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::wheel::Wheel;
@@ -113,9 +113,9 @@ async fn relay<P>(
             }
             return;
         }
-        () = over => Reason::UpgradeTimeout,
-        () = silent => Reason::IdleTimeout,
-        Some(()) = mute => Reason::FirstByteTimeout,
+        () = over => ReasonCode::UpgradeTimeout,
+        () = silent => ReasonCode::IdleTimeout,
+        Some(()) = mute => ReasonCode::FirstByteTimeout,
     };
     tracing::info!(%reason, "an upgraded connection was closed");
     if let Some(timed_out) = timed_out {

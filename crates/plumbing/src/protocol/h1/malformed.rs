@@ -1,8 +1,8 @@
 //! Responses to invalid requests, with Knative's statuses and texts.
 
 use crate::message::headers;
-use crate::message::reason::Reason;
-use crate::server::refuse::NO_MEMORY_FOR_HEAD;
+use crate::message::reason_code::ReasonCode;
+use crate::server::refusal::NO_MEMORY_FOR_HEAD;
 use http::StatusCode;
 use std::fmt;
 
@@ -51,18 +51,18 @@ impl Malformed {
     }
 
     pub(super) fn encoded(self, head_only: bool) -> Vec<u8> {
-        encode(self.status(), Reason::Malformed, &self.text(), head_only)
+        encode(self.status(), ReasonCode::Malformed, &self.text(), head_only)
     }
 }
 
 /// The response to a head for which there is no memory.
 pub(super) fn no_memory(head_only: bool) -> Vec<u8> {
-    let reason = Reason::HeldBytesFull;
+    let reason = ReasonCode::HeldBytesFull;
     encode(reason.status(), reason, &format!("{NO_MEMORY_FOR_HEAD}\n"), head_only)
 }
 
 /// The connection closes after such a response, since its framing is lost.
-fn encode(status: StatusCode, reason: Reason, text: &str, head_only: bool) -> Vec<u8> {
+fn encode(status: StatusCode, reason: ReasonCode, text: &str, head_only: bool) -> Vec<u8> {
     let plain = if text.is_empty() { "" } else { "Content-Type: text/plain; charset=utf-8\r\n" };
     let retry = if status == StatusCode::SERVICE_UNAVAILABLE { "Retry-After: 1\r\n" } else { "" };
     let name = headers::REASON;

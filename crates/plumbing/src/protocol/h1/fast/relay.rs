@@ -16,6 +16,7 @@ use crate::body::deadline::Deadlines;
 use crate::body::meter::{Ended, Meter};
 use crate::client::Home;
 use crate::net::socket::Socket;
+use crate::released::reason::Reason;
 use crate::runtime::wheel::Sleep;
 use crate::server::blocked_write::BlockedWrite;
 use crate::server::downstream::Busy;
@@ -290,8 +291,8 @@ impl Relay {
 
     fn poll_deadlines(&mut self, cx: &mut Context<'_>) -> Poll<Sent> {
         let Some(upstream) = &mut self.upstream else { return Poll::Pending };
-        let reason = ready!(upstream.deadlines.poll_passed(cx));
-        self.fail(Ended::Limit(reason));
+        let reason = ready!(upstream.deadlines.poll_expired(cx));
+        self.fail(Ended::Limit(Reason::from_timeout(reason)));
         Poll::Ready(Sent::Cut)
     }
 

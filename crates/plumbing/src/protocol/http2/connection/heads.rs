@@ -8,7 +8,7 @@ use super::stream::Stream;
 use super::{Connection, Key, Side};
 use crate::admission::memory::HeadCharge;
 use crate::message::headers::REASON;
-use crate::message::reason::Reason as Code;
+use crate::message::reason_code::ReasonCode;
 use http::{Method, StatusCode};
 
 /// How much an encoded block may exceed the header list limit.
@@ -134,11 +134,11 @@ impl Connection {
         let head = match message.into_request() {
             Ok(head) if !end_stream || head.length.unwrap_or(0) == 0 => head,
             Err(InvalidHead::TooLarge) => {
-                self.reject(id, end_stream, &[(":status", "431"), (REASON.as_str(), Code::Malformed.code())], "");
+                self.reject(id, end_stream, &[(":status", "431"), (REASON.as_str(), ReasonCode::Malformed.name())], "");
                 return self.count_stream_error();
             }
             Err(InvalidHead::NoMemory) => {
-                let reason = Code::HeldBytesFull.code();
+                let reason = ReasonCode::HeldBytesFull.name();
                 self.reject(id, end_stream, &[(":status", "503"), (REASON.as_str(), reason), ("retry-after", "1")], "");
                 return self.count_stream_error();
             }

@@ -1,10 +1,11 @@
-//! The reason codes in `x-zeroscale-reason`, logs and metrics. Each has a page in `docs/reasons/`.
+//! The released enums of reason codes. They are frozen, and read their values from [`ReasonCode`].
 
+use crate::message::reason_code::ReasonCode;
 use http::StatusCode;
 use std::fmt;
 
 macro_rules! reasons {
-    ($($(#[$doc:meta])* $name:ident = $code:literal, $status:ident;)*) => {
+    ($($(#[$doc:meta])* $name:ident,)*) => {
         /// A stable reason code.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
         pub enum Reason { $($(#[$doc])* $name,)* }
@@ -12,14 +13,18 @@ macro_rules! reasons {
         impl Reason {
             pub const ALL: &'static [Reason] = &[$(Reason::$name),*];
 
-            /// The code in headers, logs and metrics.
-            pub fn code(self) -> &'static str {
-                match self { $(Reason::$name => $code),* }
+            /// `fallback` stands in for a code that is newer than this enum.
+            pub(crate) fn from_code(code: ReasonCode, fallback: Reason) -> Reason {
+                match code {
+                    $(ReasonCode::$name => Reason::$name,)*
+                    _ => fallback,
+                }
             }
+        }
 
-            /// The status that goes with it in the default mode.
-            pub fn status(self) -> StatusCode {
-                match self { $(Reason::$name => StatusCode::$status),* }
+        impl From<Reason> for ReasonCode {
+            fn from(reason: Reason) -> ReasonCode {
+                match reason { $(Reason::$name => ReasonCode::$name),* }
             }
         }
     };
@@ -27,45 +32,62 @@ macro_rules! reasons {
 
 reasons! {
     /// No route leads to a revision for this request.
-    NoRoute = "no_route", NOT_FOUND;
+    NoRoute,
     /// The queue is at its limit.
-    QueueFull = "queue_full", SERVICE_UNAVAILABLE;
+    QueueFull,
     /// The bodies of held requests fill their budget.
-    HeldBytesFull = "held_bytes_full", SERVICE_UNAVAILABLE;
+    HeldBytesFull,
     /// No slot came free within the wait limit.
-    WaitTimeout = "wait_timeout", SERVICE_UNAVAILABLE;
+    WaitTimeout,
     /// The app did not start its response in time.
-    FirstByteTimeout = "first_byte_timeout", GATEWAY_TIMEOUT;
+    FirstByteTimeout,
     /// The response made no progress for too long.
-    IdleTimeout = "idle_timeout", GATEWAY_TIMEOUT;
+    IdleTimeout,
     /// The request exceeded its total timeout.
-    TotalTimeout = "total_timeout", GATEWAY_TIMEOUT;
+    TotalTimeout,
     /// The revision's pods cannot be started.
-    StartFailed = "start_failed", SERVICE_UNAVAILABLE;
+    StartFailed,
     /// The revision's pods do not become ready in time.
-    StartTimeout = "start_timeout", SERVICE_UNAVAILABLE;
+    StartTimeout,
     /// The pod or the app could not be reached; nothing was sent.
-    ConnectFailed = "connect_failed", BAD_GATEWAY;
+    ConnectFailed,
     /// The app closed the connection after the request was sent and before it responded.
-    ResetBeforeAnswer = "reset_before_answer", BAD_GATEWAY;
+    ResetBeforeAnswer,
     /// The app's response is not valid HTTP.
-    BadAnswer = "bad_answer", BAD_GATEWAY;
+    BadAnswer,
     /// This pod or process is shutting down.
-    Draining = "draining", SERVICE_UNAVAILABLE;
+    Draining,
     /// The request is not valid HTTP, or not one that can be forwarded.
-    Malformed = "malformed", BAD_REQUEST;
+    Malformed,
     /// The process has nearly used up its file descriptors.
-    FdLimit = "fd_limit", SERVICE_UNAVAILABLE;
+    FdLimit,
     /// The host is at its pod limit (`--max-pods`).
-    NoRoom = "no_room", SERVICE_UNAVAILABLE;
+    NoRoom,
     /// An upgraded connection exceeded its timeout.
-    UpgradeTimeout = "upgrade_timeout", GATEWAY_TIMEOUT;
+    UpgradeTimeout,
     /// The revision was removed while the request waited.
-    RevisionRemoved = "revision_removed", SERVICE_UNAVAILABLE;
+    RevisionRemoved,
     /// The client exceeded its rate limit for waking services.
-    WakeLimited = "wake_limited", TOO_MANY_REQUESTS;
+    WakeLimited,
     /// The client disconnected. It appears only in the log.
-    ClientGone = "client_gone", BAD_REQUEST;
+    ClientGone,
+}
+
+impl Reason {
+    /// The code in headers, logs and metrics.
+    pub fn code(self) -> &'static str {
+        ReasonCode::from(self).name()
+    }
+
+    /// The status that goes with it in the default mode.
+    pub fn status(self) -> StatusCode {
+        ReasonCode::from(self).status()
+    }
+
+    /// Converts the code of a timeout, for the released types that report one.
+    pub(crate) fn from_timeout(code: ReasonCode) -> Reason {
+        Reason::from_code(code, Reason::TotalTimeout)
+    }
 }
 
 /// Why we responded ourselves although nothing failed. The code goes into the same header.
@@ -86,9 +108,9 @@ impl LocalReason {
     /// The code in headers, logs and metrics.
     pub fn code(self) -> &'static str {
         match self {
-            LocalReason::Redirect => "redirect",
-            LocalReason::StaticAnswer => "static_answer",
-            LocalReason::WaitingPage => "waiting_page",
+            LocalReason::Redirect => ReasonCode::Redirect.name(),
+            LocalReason::StaticAnswer => ReasonCode::StaticAnswer.name(),
+            LocalReason::WaitingPage => ReasonCode::WaitingPage.name(),
         }
     }
 }
@@ -108,18 +130,19 @@ pub enum DashboardReason {
 impl DashboardReason {
     /// The code in the header.
     pub fn code(self) -> &'static str {
-        match self {
-            DashboardReason::ForbiddenHost => "forbidden_host",
-            DashboardReason::BadToken => "bad_token",
-            DashboardReason::ViewersFull => "viewers_full",
-        }
+        self.current().name()
     }
 
     /// The status that goes with it.
     pub fn status(self) -> StatusCode {
+        self.current().status()
+    }
+
+    fn current(self) -> ReasonCode {
         match self {
-            DashboardReason::ForbiddenHost | DashboardReason::BadToken => StatusCode::FORBIDDEN,
-            DashboardReason::ViewersFull => StatusCode::SERVICE_UNAVAILABLE,
+            DashboardReason::ForbiddenHost => ReasonCode::ForbiddenHost,
+            DashboardReason::BadToken => ReasonCode::BadToken,
+            DashboardReason::ViewersFull => ReasonCode::ViewersFull,
         }
     }
 }
