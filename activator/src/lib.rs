@@ -34,7 +34,7 @@ pub use stats::{grpc as uplink, websocket as link};
 
 use arc_swap::ArcSwap;
 use observe::Observer;
-use plumbing::internal::{ClientTimeouts, covers_everybody};
+use plumbing::internal::ClientTimeouts;
 use plumbing::message::head::Head;
 use plumbing::message::trust::Trust;
 use plumbing::net::tls::upstream::Roots;
@@ -99,7 +99,7 @@ impl Scope {
     /// True for a peer that the settings name as a proxy. A list of everybody, as by Knative's default, names none.
     fn is_listed_proxy(&self, peer: IpAddr) -> bool {
         let proxies = &self.trust().proxies;
-        proxies.contains(peer) && !covers_everybody(proxies)
+        proxies.contains(peer) && !proxies.covers_everybody()
     }
 
     /// Whether a kubelet's probe from this peer is for us rather than for an app.

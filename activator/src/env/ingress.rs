@@ -1,7 +1,6 @@
 //! The settings of the ingress ports.
 
 use plumbing::config::env::Env;
-use plumbing::internal::covers_everybody;
 use plumbing::message::trust::{Ranges, Trust};
 use policy::revision::NO_LIMIT;
 use std::time::Duration;
@@ -47,12 +46,12 @@ impl IngressSettings {
     /// Empties a list that covers everybody, because any client could then choose its address.
     pub(crate) fn without_blanket_trust(mut self) -> IngressSettings {
         for (list, ranges) in [("proxies", &mut self.trust.proxies), ("peers", &mut self.trust.peers)] {
-            if covers_everybody(ranges) {
+            if ranges.covers_everybody() {
                 tracing::warn!(list, "a list of trusted ranges covers every address; the ingress trusts none of them");
                 *ranges = Ranges::nobody();
             }
         }
-        if covers_everybody(&self.proxy_protocol_from) {
+        if self.proxy_protocol_from.covers_everybody() {
             tracing::warn!(
                 "any peer may send the PROXY protocol, and so choose its address; admit only the load balancer"
             );

@@ -48,7 +48,7 @@ pub(super) fn note_origin(session: &mut Session, head: &impl RequestHead) {
 /// True if the client may see an app's command and output. A proxy on this machine need not show
 /// in the request, so the peer must also be a process of our own user.
 pub(super) fn is_local(session: &Session) -> bool {
-    session.seems_local && plumbing::internal::is_own_user(&session.downstream)
+    session.seems_local && session.downstream.is_own_user()
 }
 
 fn is_local_name(host: &str) -> bool {

@@ -10,8 +10,8 @@ use crate::routing::filters::Matched;
 use http::request::Parts;
 use observe::RequestTelemetry;
 use plumbing::admission::limiter::{Asked, Permit, Waiting};
-use plumbing::body::replay::ReplayBody;
-use plumbing::internal::{Budget, Charge, HeldMemory, Upload, prefix_budget};
+use plumbing::body::replay::{PrefixBudget, ReplayBody};
+use plumbing::internal::{Budget, Charge, HeldMemory, Upload};
 use plumbing::message::head;
 use plumbing::message::reason_code::ReasonCode;
 use plumbing::protocol::h1::{FastRequest, Interim, OnUpgrade};
@@ -171,7 +171,7 @@ impl InboundRequest {
     pub(super) fn from_fast(request: FastRequest, budget: &Arc<Budget>) -> Box<InboundRequest> {
         let interim = Some(request.interim());
         let (parts, body) = request.into_whole();
-        let body = (!body.is_empty()).then(|| ReplayBody::whole(body, &prefix_budget(budget)));
+        let body = (!body.is_empty()).then(|| ReplayBody::whole(body, &PrefixBudget::shared(budget)));
         Box::new(InboundRequest { idempotent: head::is_idempotent(&parts), parts, body, interim, upgrade: None })
     }
 

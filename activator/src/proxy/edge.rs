@@ -6,7 +6,8 @@ use super::client;
 use super::context::Session;
 use super::offer::random_hex;
 use crate::routing::variables;
-use plumbing::internal::{address_value, describes_client, had_tls_at_balancer, is_same_name};
+use plumbing::internal::{describes_client, is_same_name};
+use plumbing::message::headers::peer_line;
 use plumbing::message::view::RequestHead;
 use std::cell::Cell;
 
@@ -54,7 +55,7 @@ pub(super) fn identify(head: &mut impl RequestHead, session: &Session, port: u16
         had_claims.set(had_claims.get() || is_removed && describes_client(name));
         is_removed
     });
-    let is_offloaded = !downstream.tls && (had_tls_at_balancer(downstream) || trusted && is_forwarded_https(head));
+    let is_offloaded = !downstream.tls && (downstream.had_tls_at_balancer() || trusted && is_forwarded_https(head));
     let host = head.host_bytes().to_vec();
     let id = [random_hex(), random_hex()];
     for (name, value) in [
@@ -67,7 +68,7 @@ pub(super) fn identify(head: &mut impl RequestHead, session: &Session, port: u16
             head.append_header(name, value);
         }
     }
-    if let Some(address) = address_value(client::address(session, head)) {
+    if let Some(address) = peer_line(client::address(session, head)) {
         head.append_header(REAL_IP, address.as_bytes());
         for name in replaced {
             let value = if OTHER_SCHEMES.contains(&name) { scheme(head).as_bytes() } else { address.as_bytes() };

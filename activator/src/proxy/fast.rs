@@ -9,7 +9,6 @@ use crate::routing::filters::Matched;
 use plumbing::admission::limiter::{Asked, Permit};
 use plumbing::body::Body;
 use plumbing::client::Answer;
-use plumbing::internal::to_sidecar;
 use plumbing::message::view::RequestHead;
 use plumbing::protocol::h1::{Answered, Answering, FastRequest};
 use plumbing::runtime::clock;
@@ -56,8 +55,7 @@ async fn attempt(mut ctx: Box<RequestContext>, mut request: FastRequest, permit:
     let counted = ctx.admission.in_flight.is_some();
     match attempt.pod.condition.has_sidecar() {
         true => {
-            let pod = (&*attempt.pod.host, attempt.pod.secret.as_ref());
-            to_sidecar(&mut request, pod, attempt.nonce.as_ref(), counted);
+            request.address_sidecar(&attempt.pod.host, attempt.pod.secret.as_ref(), attempt.nonce.as_ref(), counted)
         }
         false => request.to_app(counted),
     }

@@ -12,6 +12,7 @@ use hyper::body::Body as _;
 use observe::{RequestFacts, RequestTelemetry};
 use plumbing::body::Body;
 use plumbing::body::incoming::Incoming;
+use plumbing::body::replay::ReplayBody;
 use plumbing::internal::{self, Upload};
 use plumbing::message::flags::HeaderFlags;
 use plumbing::message::reason_code::ReasonCode;
@@ -34,8 +35,8 @@ pub(super) fn fast(activator: Activator, downstream: Arc<Downstream>, request: &
     let arrived = Instant::now();
     let telemetry = activator.shared.observed(|observer| observer.begin_fast(request, &downstream, clock::at(arrived)));
     Session {
-        forwarded: internal::was_forwarded(request),
-        head_bytes: memory::own_head_bytes(internal::head_bytes(request) + request.body_bytes()),
+        forwarded: request.was_forwarded(),
+        head_bytes: memory::own_head_bytes(request.head_bytes() + request.body_bytes()),
         ..Session::new(activator, downstream, telemetry, arrived)
     }
 }
@@ -75,7 +76,7 @@ pub(super) fn general(
         return Err(Box::new(respond::finish(&mut session, response)));
     }
     let (body, upload) = Upload::watch(incoming, &parts.headers, &session.downstream);
-    let body = upload.is_some().then(|| internal::replay_body(body, &session.activator.shared.budgets.bytes));
+    let body = upload.is_some().then(|| ReplayBody::within(body, &session.activator.shared.budgets.bytes));
     session.upload = upload;
     Ok((session, Box::new(InboundRequest { parts, idempotent, body, interim, upgrade })))
 }

@@ -10,7 +10,6 @@ use plumbing::body::deadline::Deadlines;
 use plumbing::body::{Body, Origin};
 use plumbing::client::Home;
 use plumbing::internal::Upload;
-use plumbing::internal::memory::charge_response;
 use plumbing::message::headers;
 use plumbing::message::reason_code::ReasonCode;
 use plumbing::protocol::h1::{OnUpgrade, Relay, Source, Withheld};
@@ -100,7 +99,7 @@ pub(super) fn local(
 
 /// The last step of every response that is not relayed, the upstream's or our own.
 pub(super) fn finish(session: &mut Session, mut response: Response<Body>) -> Response<Body> {
-    if !charge_response(response.body_mut(), &session.downstream) {
+    if !response.body_mut().charge_response(&session.downstream) {
         response = without_body(session, response);
     }
     let mut response = session.telemetry.take().passes_on(response);

@@ -10,7 +10,8 @@ use http::{Request, Response};
 use observe::Observer;
 use plumbing::body::Body;
 use plumbing::body::incoming::Incoming;
-use plumbing::internal::{ClientTimeouts, prefix_budget};
+use plumbing::body::replay::PrefixBudget;
+use plumbing::internal::ClientTimeouts;
 use plumbing::message::headers;
 use plumbing::protocol::h1::{Answered, FastRequest, Rules};
 use plumbing::runtime::shutdown::Shutdown;
@@ -145,7 +146,7 @@ fn after_routing(
     request: Box<InboundRequest>,
 ) -> Result<Either<impl Future<Output = Response<Body>>, Waiting>, Box<Response<Body>>> {
     if let (Ok(revision), Some(body)) = (&revision, &request.body) {
-        body.charge_to(&prefix_budget(&revision.budgets.bytes));
+        body.charge_to(&PrefixBudget::shared(&revision.budgets.bytes));
     }
     match revision {
         Ok(revision) if small_body::is_awaited(&session, &revision, &request) => {

@@ -8,7 +8,7 @@ use crate::revision::Revision;
 use http::Response;
 use plumbing::body::Body;
 use plumbing::body::replay::Filled;
-use plumbing::internal::{Charge, HeldMemory, Upload, memory_of_fields, read_ahead};
+use plumbing::internal::{Charge, HeldMemory, Upload, memory_of_fields};
 use plumbing::message::reason_code::ReasonCode;
 use plumbing::message::view::RequestHead;
 use plumbing::server::refusal::Refusal;
@@ -55,7 +55,7 @@ pub(super) async fn wait(
         let allowance = || session.upload.as_ref().and_then(Upload::allowance);
         for _ in 0..QUIET_SPANS_MAX {
             let before = allowance();
-            match tokio::time::timeout(QUIET, read_ahead(body, limit as usize + 1)).await {
+            match tokio::time::timeout(QUIET, body.read_ahead(limit as usize + 1)).await {
                 Ok(Err(_)) => return Err(failed(session, revision)),
                 Err(_) if allowance() != before => {}
                 _ => break,

@@ -102,7 +102,7 @@ pub(super) fn deadlines(
 #[inline]
 fn leave_timeouts_to_activator(downstream: &Downstream, is_offer: bool) {
     if is_offer {
-        internal::disable_client_timeouts(downstream);
+        downstream.disable_client_timeouts();
     }
 }
 
@@ -127,7 +127,7 @@ fn rewrite(ctx: &RequestContext<'_>, parts: &mut request::Parts, flags: HeaderFl
     AsItCame::alone(parts);
     target::to_app(parts, config.app);
     match ctx.sidecar.options.embedded {
-        true => internal::to_app_without_peer(&mut parts.headers, flags, config.compat),
+        true => headers::to_app_without_peer(&mut parts.headers, flags, config.compat),
         false => headers::to_app(&mut parts.headers, flags, ctx.downstream.ip(), config.compat),
     }
     if parts.version == Version::HTTP_2 {

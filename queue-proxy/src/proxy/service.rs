@@ -5,7 +5,7 @@ use crate::sidecar::Sidecar;
 use http::{Request, Response};
 use plumbing::body::Body;
 use plumbing::body::incoming::Incoming;
-use plumbing::internal::{ClientTimeouts, with_secret, without_peer};
+use plumbing::internal::ClientTimeouts;
 use plumbing::protocol::h1::{Answered, FastRequest, Rules};
 use plumbing::server::downstream::Downstream;
 use plumbing::server::grpc_status;
@@ -57,8 +57,8 @@ impl Service for ProxyService {
     fn rules(&self, downstream: &Downstream) -> Option<Rules> {
         let rules = self.0.settings.fast_path.then(|| Rules::of(downstream.ip(), &self.0.config.trust))?;
         Some(match &self.0.options.peer_secret {
-            _ if self.0.options.embedded => without_peer(rules),
-            Some(secret) => with_secret(rules, secret),
+            _ if self.0.options.embedded => rules.without_peer(),
+            Some(secret) => rules.with_secret(secret),
             None => rules,
         })
     }

@@ -20,7 +20,7 @@ use crate::protocol::h1;
 use crate::protocol::http2;
 use crate::released::reason::Reason;
 use crate::server::blocked_write::{BlockedWrite, Progress};
-use crate::server::downstream::Busy;
+use crate::server::downstream::{Busy, Downstream};
 use crate::server::grpc_status;
 use bytes::Bytes;
 use http_body::{Body as HttpBody, Frame, SizeHint};
@@ -133,6 +133,14 @@ impl Body {
         let paid = memory::own_response(std::mem::take(bytes));
         self.kind = paid.map_or(Kind::Empty, |paid| Kind::Full(Some(paid)));
         self.is_in_memory()
+    }
+
+    /// Charges the body of a response that we generated. False if it was dropped for lack of memory.
+    /// A connection pays for one such response itself.
+    #[doc(hidden)]
+    #[inline]
+    pub fn charge_response(&mut self, client: &Downstream) -> bool {
+        !client.has_several_requests() || self.charge_if_in_memory()
     }
 
     pub fn empty() -> Body {

@@ -32,6 +32,13 @@ static RETRY_BUDGET: LazyLock<PrefixBudget> = LazyLock::new(|| PrefixBudget::new
 pub struct PrefixBudget(pub(crate) Arc<Budget>);
 
 impl PrefixBudget {
+    /// A handle to an existing budget.
+    #[doc(hidden)]
+    #[inline]
+    pub fn shared(budget: &Arc<Budget>) -> PrefixBudget {
+        PrefixBudget(budget.clone())
+    }
+
     pub fn new(bytes_max: usize) -> PrefixBudget {
         PrefixBudget(Arc::new(Budget::new(bytes_max)))
     }
@@ -98,7 +105,10 @@ impl ReplayBody {
         ReplayBody::within(Body::incoming(source), &budget.0)
     }
 
-    pub(crate) fn within(source: Body, budget: &Arc<Budget>) -> ReplayBody {
+    /// [`ReplayBody::new`] for any body.
+    #[doc(hidden)]
+    #[inline]
+    pub fn within(source: Body, budget: &Arc<Budget>) -> ReplayBody {
         let mut state = State::empty(budget);
         (state.hint, state.source) = (source.size_hint(), Some(source));
         ReplayBody::of(state)
@@ -142,6 +152,12 @@ impl ReplayBody {
     /// disconnected.
     pub fn poll_fill(&self, cx: &mut Context<'_>) -> Poll<Result<Filled, BodyError>> {
         self.poll_fill_within(cx, PREFIX_BYTES_MAX, |_| {})
+    }
+
+    /// Buffers the body until it ends or has `bytes_max`.
+    #[doc(hidden)]
+    pub async fn read_ahead(&self, bytes_max: usize) -> Result<Filled, BodyError> {
+        std::future::poll_fn(|cx| self.poll_fill_within(cx, bytes_max, |_| {})).await
     }
 
     /// Like [`ReplayBody::poll_fill`] up to `bytes_max`. It calls `limit_reads` before each read with the bytes still

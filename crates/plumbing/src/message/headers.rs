@@ -134,7 +134,8 @@ thread_local! {
 
 /// The peer's address as a header value. The last one is cached, since most requests come from few
 /// peers.
-pub(crate) fn peer_line(peer: IpAddr) -> Option<HeaderValue> {
+#[doc(hidden)]
+pub fn peer_line(peer: IpAddr) -> Option<HeaderValue> {
     let peer = peer.to_canonical();
     PEER.with_borrow_mut(|last| match last {
         Some((address, line)) if *address == peer => Some(line.clone()),
@@ -232,7 +233,8 @@ pub fn to_app(fields: &mut HeaderMap, marks: HeaderFlags, peer: IpAddr, compat: 
 
 /// [`to_app`] without adding the peer to `X-Forwarded-For`.
 #[inline]
-pub(crate) fn to_app_without_peer(fields: &mut HeaderMap, marks: HeaderFlags, compat: Compat) {
+#[doc(hidden)]
+pub fn to_app_without_peer(fields: &mut HeaderMap, marks: HeaderFlags, compat: Compat) {
     if marks.have(HeaderFlags::ORIGIN) {
         forwarded::add(fields, compat);
     }

@@ -20,7 +20,9 @@ impl Ranges {
     }
 
     /// True if they cover all clients of one address family, so that they tell no proxy from a stranger.
-    pub(crate) fn covers_everybody(&self) -> bool {
+    #[doc(hidden)]
+    #[inline]
+    pub fn covers_everybody(&self) -> bool {
         self.covers_everybody
     }
 

@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use rustix::fd::OwnedFd;
 use rustix::net::{self, AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, netlink};
 use std::net::{IpAddr, SocketAddr};
+use std::sync::LazyLock;
 
 const HEADER_BYTES: usize = 16;
 const REQUEST_BYTES: usize = HEADER_BYTES + 56;
@@ -35,6 +36,13 @@ pub(crate) struct Sockets {
     netlink: Mutex<Option<OwnedFd>>,
 }
 
+/// The inode and the user of the socket that accepts connections to a loopback address. `None` if
+/// there is none, as for a port that NAT forwards, or if the kernel does not say.
+pub fn listener(address: SocketAddr) -> Option<(u32, u32)> {
+    static SOCKETS: LazyLock<Sockets> = LazyLock::new(Sockets::default);
+    SOCKETS.listener(address)
+}
+
 impl Sockets {
     /// Whether a process still holds the peer's end of a loopback connection.
     pub(crate) fn guess(&self, peer: SocketAddr, local: SocketAddr) -> Guess {
@@ -47,7 +55,7 @@ impl Sockets {
     }
 
     /// The inode and the user of the socket that accepts connections to a loopback address.
-    pub(crate) fn listener(&self, address: SocketAddr) -> Option<(u32, u32)> {
+    fn listener(&self, address: SocketAddr) -> Option<(u32, u32)> {
         // No connection comes from port 0, so the lookup falls through to the listeners.
         let nobody = SocketAddr::new(address.ip(), 0);
         self.look_up(address, nobody, |reply| {

@@ -54,6 +54,20 @@ impl Downstream {
         self.timeouts.iter().zip(millis).for_each(|(place, millis)| place.store(millis, Ordering::Relaxed));
     }
 
+    /// Turns the client timeouts off for a peer that applies them to its own client.
+    #[doc(hidden)]
+    #[inline]
+    pub fn disable_client_timeouts(&self) {
+        self.set_timeouts([0; 2]);
+    }
+
+    /// True if a PROXY protocol header has said that the client used TLS to reach the load balancer.
+    #[doc(hidden)]
+    #[inline]
+    pub fn had_tls_at_balancer(&self) -> bool {
+        self.had_tls_at_balancer
+    }
+
     pub(crate) fn body_timeout(&self) -> Option<Duration> {
         self.timeout(0)
     }
@@ -103,7 +117,9 @@ impl Downstream {
     }
 
     /// True if the peer is a process of our own user on this machine.
-    pub(crate) fn is_own_user(&self) -> bool {
+    /// Makes system calls.
+    #[doc(hidden)]
+    pub fn is_own_user(&self) -> bool {
         let owner = self.local.and_then(|local| self.worker.sockets().owner(self.peer, local));
         owner == Some(rustix::process::geteuid().as_raw())
     }

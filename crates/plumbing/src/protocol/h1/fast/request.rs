@@ -62,6 +62,20 @@ impl Rules {
         Rules::to(To::App, peer, trust)
     }
 
+    /// Leaves the peer out of `X-Forwarded-For`.
+    #[doc(hidden)]
+    pub fn without_peer(mut self) -> Rules {
+        self.peer = None;
+        self
+    }
+
+    /// Believes internal headers only beside this secret.
+    #[doc(hidden)]
+    pub fn with_secret(mut self, secret: &Secret) -> Rules {
+        self.secret = Some(secret.clone());
+        self
+    }
+
     /// For an activator, which forwards to pods.
     pub fn to_pods(peer: IpAddr, trust: &Trust) -> Rules {
         Rules::to(To::Pod, peer, trust)
@@ -123,7 +137,10 @@ impl FastRequest {
         self.rewritten.proxied
     }
 
-    pub(crate) fn was_forwarded(&self) -> bool {
+    /// True if the request came with forwarding headers, which may have been removed since.
+    #[doc(hidden)]
+    #[inline]
+    pub fn was_forwarded(&self) -> bool {
         self.rewritten.forwarded
     }
 
@@ -149,13 +166,8 @@ impl FastRequest {
     }
 
     /// [`FastRequest::to_pod`] for a sidecar that may demand a secret.
-    pub(crate) fn address_sidecar(
-        &mut self,
-        host: &str,
-        secret: Option<&Secret>,
-        offer: Option<&HeaderValue>,
-        held: bool,
-    ) {
+    #[doc(hidden)]
+    pub fn address_sidecar(&mut self, host: &str, secret: Option<&Secret>, offer: Option<&HeaderValue>, held: bool) {
         self.rewritten.address(|head| {
             write_known(b"Host: ", host.as_bytes(), head);
             if let Some(secret) = secret {
@@ -191,7 +203,10 @@ impl FastRequest {
         self.rewritten.body.iter().map(BytesMut::len).sum()
     }
 
-    pub(crate) fn head_bytes(&self) -> usize {
+    /// The size of the head as it will go upstream.
+    #[doc(hidden)]
+    #[inline]
+    pub fn head_bytes(&self) -> usize {
         self.rewritten.head.len()
     }
 
