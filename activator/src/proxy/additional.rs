@@ -5,7 +5,7 @@ use super::upstream::{self, AttemptOutcome, Target};
 use crate::probing::ejection;
 use crate::revision::condition::Condition;
 use crate::revision::pods::Pod;
-use plumbing::admission::limiter::{Back, Permit};
+use plumbing::admission::limiter::{Permit, RequeueCause};
 use plumbing::message::reason_code::ReasonCode;
 use plumbing::server::refusal::Refusal;
 
@@ -17,15 +17,15 @@ pub(super) async fn send(
 ) -> AttemptOutcome {
     let closed =
         || AttemptOutcome::Error(Refusal::because(ReasonCode::ConnectFailed, "the app's port is closed"), None);
-    let Some(pod) = ctx.revision.pods.get(permit.pod()) else { return AttemptOutcome::NotServed(Back::Gone) };
+    let Some(pod) = ctx.revision.pods.get(permit.pod()) else { return AttemptOutcome::NotServed(RequeueCause::Gone) };
     let Some((number, protocol)) = ctx.revision.additional_target(port, &pod.name) else { return closed() };
     let pod = Pod::new(pod.name.clone(), (pod.address.ip(), number).into(), Condition::with_sidecar(false));
     let outcome = upstream::send(ctx, request, permit, Some(&Target { pod, protocol })).await;
-    if !matches!(outcome, AttemptOutcome::NotServed(Back::Doubted))
+    if !matches!(outcome, AttemptOutcome::NotServed(RequeueCause::Ejected))
         || !ejection::passes_probe(&ctx.revision, permit.pod(), &ctx.session.downstream.worker).await
     {
         return outcome;
     }
     // The pod serves its main port, so it must not be ejected. It may have started just before the probe.
-    if std::mem::replace(&mut ctx.retried, true) { closed() } else { AttemptOutcome::NotServed(Back::Gone) }
+    if std::mem::replace(&mut ctx.retried, true) { closed() } else { AttemptOutcome::NotServed(RequeueCause::Gone) }
 }

@@ -6,7 +6,7 @@ use crate::revision::wake::Wake;
 use crate::revision::{Entered, InFlightGuard, Revision};
 use crate::stats::report;
 use http::{Response, StatusCode};
-use plumbing::admission::limiter::Asked;
+use plumbing::admission::limiter::Acquisition;
 use plumbing::body::Body;
 use plumbing::message::reason_code::ReasonCode;
 use plumbing::message::view::RequestHead;
@@ -27,11 +27,11 @@ pub(super) fn admit(
     let mut admission = request_slot(session, revision, head)
         .map_err(|refusal| Box::new(reject::response(&session.activator, Some(revision), refusal)))?;
     admission.memory = Some(memory);
-    if !matches!(admission.slot, Slot::Requested(Asked::Go(_))) {
+    if !matches!(admission.slot, Slot::Requested(Acquisition::Go(_))) {
         client::note_origin(session, head);
     }
     // Affinity yields to the limit: a request never waits for its preferred pod.
-    if let Slot::Requested(Asked::Go(permit)) = &mut admission.slot
+    if let Slot::Requested(Acquisition::Go(permit)) = &mut admission.slot
         && let Some(rules) = &*revision.rules.load()
         && let Some(key) = rules.affinity.as_ref().and_then(|affinity| affinity_key(affinity, head))
         && let Some(pod) = revision.pods.for_key(key)
@@ -67,7 +67,7 @@ fn request_slot(
     if shared.config.cluster.is_none()
         && let Some(permit) = revision.direct_slot()
     {
-        return Ok(Admission::uncounted(Slot::Requested(Asked::Go(permit))));
+        return Ok(Admission::uncounted(Slot::Requested(Acquisition::Go(permit))));
     }
     let (in_flight, wake) = count(session, revision);
     session.telemetry.queued();

@@ -9,7 +9,7 @@ use crate::revision::{InFlightGuard, Revision};
 use crate::routing::filters::Matched;
 use http::request::Parts;
 use observe::RequestTelemetry;
-use plumbing::admission::limiter::{Asked, Permit, Waiting};
+use plumbing::admission::limiter::{Acquisition, Permit, Waiting};
 use plumbing::body::replay::{PrefixBudget, ReplayBody};
 use plumbing::internal::{Budget, Charge, HeldMemory, Upload};
 use plumbing::message::head;
@@ -123,7 +123,7 @@ impl Admission {
 /// A request's progress towards a slot.
 pub(super) enum Slot {
     /// The limiter's verdict, not yet acted on.
-    Requested(Asked),
+    Requested(Acquisition),
     Queued(Queued),
     Granted(Box<Granted>),
     /// An attempt has the permit, or the request was rejected.
@@ -132,7 +132,7 @@ pub(super) enum Slot {
 
 impl Slot {
     pub(super) fn must_wait(&self) -> bool {
-        matches!(self, Slot::Requested(Asked::Wait(_)))
+        matches!(self, Slot::Requested(Acquisition::Wait(_)))
     }
 }
 
@@ -170,7 +170,7 @@ pub(super) struct InboundRequest {
 impl InboundRequest {
     pub(super) fn from_fast(request: FastRequest, budget: &Arc<Budget>) -> Box<InboundRequest> {
         let interim = Some(request.interim());
-        let (parts, body) = request.into_whole();
+        let (parts, body) = request.into_general();
         let body = (!body.is_empty()).then(|| ReplayBody::whole(body, &PrefixBudget::shared(budget)));
         Box::new(InboundRequest { idempotent: head::is_idempotent(&parts), parts, body, interim, upgrade: None })
     }

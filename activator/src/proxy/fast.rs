@@ -6,9 +6,9 @@ use super::upstream::{Attempt, AttemptOutcome};
 use super::{conclude, queue, respond};
 use crate::revision::pods::Pod;
 use crate::routing::filters::Matched;
-use plumbing::admission::limiter::{Asked, Permit};
+use plumbing::admission::limiter::{Acquisition, Permit};
 use plumbing::body::Body;
-use plumbing::client::Answer;
+use plumbing::client::FastOutcome;
 use plumbing::message::view::RequestHead;
 use plumbing::protocol::h1::{Answered, Answering, FastRequest};
 use plumbing::runtime::clock;
@@ -64,16 +64,16 @@ async fn attempt(mut ctx: Box<RequestContext>, mut request: FastRequest, permit:
     let mut deadlines = request.limits(worker.wheel(), &attempt.timeouts, attempt.since);
     let result = tokio::select! {
         biased;
-        result = worker.pool().call(attempt.pod.address, request, retryable, ctx.granted) => Ok(result),
+        result = worker.pool().send_fast(attempt.pod.address, request, retryable, ctx.granted) => Ok(result),
         reason = deadlines.expired() => Err(reason),
     };
     let (outcome, request) = match result {
-        Ok(Answer::Plain(response, home)) => {
+        Ok(FastOutcome::Fast(response, home)) => {
             attempt.pod.condition.succeeded();
             return Some(Answered::Relay(respond::relay(&mut ctx, permit, response, home, deadlines)));
         }
-        Ok(Answer::NotSent(request)) => return unsent(ctx, request, permit).await,
-        Ok(Answer::Whole(result, request)) => (attempt.outcome(&ctx, *result, deadlines, true), Some(request)),
+        Ok(FastOutcome::NotSent(request)) => return unsent(ctx, request, permit).await,
+        Ok(FastOutcome::General(result, request)) => (attempt.outcome(&ctx, *result, deadlines, true), Some(request)),
         // The request was dropped with the call. A timeout is never retried, so it is not missed.
         Err(reason) => (AttemptOutcome::TimedOut(reason), None),
     };
@@ -99,7 +99,7 @@ fn is_eligible(ctx: &RequestContext, pod: &Pod) -> bool {
 /// Lets the general path make this attempt, in the same slot.
 fn unsent(mut ctx: Box<RequestContext>, request: FastRequest, permit: Permit) -> Answering<Body> {
     ctx.session.telemetry.not_at_pod();
-    ctx.admission.slot = Slot::Requested(Asked::Go(permit));
+    ctx.admission.slot = Slot::Requested(Acquisition::Go(permit));
     general(ctx, request)
 }
 

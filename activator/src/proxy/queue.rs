@@ -8,7 +8,7 @@ use crate::revision::plain;
 use crate::revision::start_failure::TRIAL_MAX;
 use crate::revision::wake::ColdStart;
 use http::{Response, StatusCode};
-use plumbing::admission::limiter::{Asked, Permit, Waiting};
+use plumbing::admission::limiter::{Acquisition, Permit, Waiting};
 use plumbing::body::Body;
 use plumbing::body::deadline::Deadlines;
 use plumbing::body::replay::ReplayBody;
@@ -56,9 +56,9 @@ pub(super) fn poll_acquire(
     cx: &mut Context<'_>,
 ) -> Poll<Result<Permit, Refusal>> {
     let result = match std::mem::replace(&mut ctx.admission.slot, Slot::Taken) {
-        Slot::Requested(Asked::Go(permit)) => Ok(permit),
-        Slot::Requested(Asked::Refuse(why)) => Err(refusal(ctx, why)),
-        Slot::Requested(Asked::Wait(position)) => match enqueue(ctx, position, holding()) {
+        Slot::Requested(Acquisition::Go(permit)) => Ok(permit),
+        Slot::Requested(Acquisition::Refuse(why)) => Err(refusal(ctx, why)),
+        Slot::Requested(Acquisition::Wait(position)) => match enqueue(ctx, position, holding()) {
             Ok(queued) => ready!(poll_queued(ctx, queued, cx)),
             Err(refusal) => Err(refusal),
         },

@@ -73,7 +73,7 @@ pub(super) fn relay(
     let session = &mut ctx.session;
     session.guarded.iter().for_each(|guarded| guarded.filter_response(&mut response));
     let guard = (permit, ctx.admission.in_flight.take(), ctx.admission.memory.take(), session.guarded.take());
-    session.telemetry.answered_plain(status, clock::at(received));
+    session.telemetry.answered_fast(status, clock::at(received));
     deadlines.answered_at(received);
     let meter = session.telemetry.take().meter(status, |_| drop(guard));
     session.matched.iter().for_each(|matched| matched.filter_response(&mut response));

@@ -9,7 +9,7 @@ use super::context::{RequestContext, Slot};
 use super::upstream::{AttemptOutcome, UpstreamResponse};
 use super::{admit, reject};
 use crate::probing::ejection;
-use plumbing::admission::limiter::{Asked, Back, Permit};
+use plumbing::admission::limiter::{Acquisition, Permit, RequeueCause};
 use plumbing::internal::Upload;
 use plumbing::server::refusal::Refusal;
 use policy::admit::PodKey;
@@ -24,7 +24,7 @@ pub(super) enum Verdict {
 
 /// Why a request goes back into the queue.
 pub(super) enum Retry {
-    NotServed(Back),
+    NotServed(RequeueCause),
     PodDied,
 }
 
@@ -73,26 +73,28 @@ pub(super) fn requeue(ctx: &mut RequestContext, permit: Permit, why: Retry) {
     }
     let pod = permit.pod();
     let worker = &session.downstream.worker;
-    let position = permit.hand_back(match why {
+    let position = permit.requeue(match why {
         Retry::NotServed(why) => why,
-        Retry::PodDied => Back::Doubted,
+        Retry::PodDied => RequeueCause::Ejected,
     });
     match why {
-        Retry::NotServed(Back::Doubted) => ejection::record_failure(revision, pod, FailureKind::Unreachable, worker),
+        Retry::NotServed(RequeueCause::Ejected) => {
+            ejection::record_failure(revision, pod, FailureKind::Unreachable, worker)
+        }
         Retry::PodDied => ejection::confirm_dead(revision, pod, worker),
-        Retry::NotServed(Back::Gone | Back::Full) => {}
+        Retry::NotServed(RequeueCause::Gone | RequeueCause::Full) => {}
     }
     session.telemetry.queued();
-    admission.slot = Slot::Requested(Asked::Wait(position));
+    admission.slot = Slot::Requested(Acquisition::Wait(position));
 }
 
 /// The response status, or why there is none, for metrics and traces.
 fn summary(outcome: &AttemptOutcome) -> Result<u16, &'static str> {
     match outcome {
         AttemptOutcome::Response(upstream, _) => Ok(upstream.response.status().as_u16()),
-        AttemptOutcome::NotServed(Back::Gone) => Err("the pod is gone"),
-        AttemptOutcome::NotServed(Back::Full) => Err("handed back: full"),
-        AttemptOutcome::NotServed(Back::Doubted) => Err("not sent"),
+        AttemptOutcome::NotServed(RequeueCause::Gone) => Err("the pod is gone"),
+        AttemptOutcome::NotServed(RequeueCause::Full) => Err("handed back: full"),
+        AttemptOutcome::NotServed(RequeueCause::Ejected) => Err("not sent"),
         AttemptOutcome::TimedOut(reason) | AttemptOutcome::Error(Refusal { reason, .. }, _) => Err(reason.name()),
     }
 }

@@ -16,7 +16,7 @@ use plumbing::message::headers;
 use plumbing::protocol::h1::{Answered, FastRequest, Rules};
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::server::downstream::Downstream;
-use plumbing::server::serve::{self, Port, Service, Settings};
+use plumbing::server::serve::{self, HttpService, Port, Settings};
 use plumbing::server::worker::Workers;
 use std::sync::Arc;
 use tokio_util::either::Either;
@@ -36,12 +36,12 @@ impl Proxy {
         settings: Settings,
         shutdown: Shutdown,
     ) -> BoxFuture<'static, ()> {
-        Box::pin(serve::serve(port, workers, settings, shutdown, self))
+        Box::pin(serve::serve_port(port, workers, settings, shutdown, self))
     }
 }
 
-impl Service for Proxy {
-    fn whole(
+impl HttpService for Proxy {
+    fn general(
         &self,
         downstream: Arc<Downstream>,
         request: Request<Incoming>,
@@ -78,7 +78,7 @@ impl Service for Proxy {
         fast_path.then(|| Rules::to_pods(downstream.ip(), shared.trust()))
     }
 
-    fn plain(
+    fn fast(
         &self,
         downstream: &Arc<Downstream>,
         mut request: FastRequest,

@@ -8,7 +8,7 @@ use crate::routing::filters::Matched;
 use http::header::{CONTENT_LENGTH, EXPECT, HeaderValue, UPGRADE};
 use http::request::Parts;
 use http::{Request, Response, Version};
-use plumbing::admission::limiter::{Back, Permit};
+use plumbing::admission::limiter::{Permit, RequeueCause};
 use plumbing::body::Body;
 use plumbing::body::deadline::Deadlines;
 use plumbing::body::replay::ReplayBody;
@@ -47,7 +47,7 @@ pub(super) enum AttemptOutcome {
     /// From the app, or from its sidecar to report a failure.
     Response(Box<UpstreamResponse>, Option<FailureKind>),
     /// The app never saw the request, and we still have all of it.
-    NotServed(Back),
+    NotServed(RequeueCause),
     TimedOut(ReasonCode),
     Error(Refusal, Option<FailureKind>),
 }
@@ -104,8 +104,8 @@ impl Attempt {
                 tracing::debug!(revision = %ctx.revision.id, pod = %self.pod.name, ?why, "a request was handed back");
                 let metrics = &ctx.session.activator.shared.metrics;
                 let (counter, why) = match why {
-                    Handback::Full => (&metrics.full, Back::Full),
-                    Handback::NotSent => (&metrics.not_sent, Back::Doubted),
+                    Handback::Full => (&metrics.full, RequeueCause::Full),
+                    Handback::NotSent => (&metrics.not_sent, RequeueCause::Ejected),
                 };
                 counter.increment(1);
                 AttemptOutcome::NotServed(why)
@@ -129,7 +129,7 @@ impl Attempt {
         let failure = match &error {
             SendError::NotSent { error } if replayable && ctx.session.activator.shared.behavior.retry => {
                 tracing::debug!(%revision, %pod, error, "a pod cannot be reached");
-                return AttemptOutcome::NotServed(Back::Doubted);
+                return AttemptOutcome::NotServed(RequeueCause::Ejected);
             }
             SendError::NotSent { .. } => Some(FailureKind::Unreachable),
             SendError::Broken { error, at: Break::RequestBody } => {
@@ -185,7 +185,7 @@ pub(super) async fn send(
     permit: &Permit,
     target: Option<&Target>,
 ) -> AttemptOutcome {
-    let Some(mut attempt) = Attempt::new(ctx, permit) else { return AttemptOutcome::NotServed(Back::Gone) };
+    let Some(mut attempt) = Attempt::new(ctx, permit) else { return AttemptOutcome::NotServed(RequeueCause::Gone) };
     if let Some(target) = target {
         (attempt.pod, attempt.nonce) = (target.pod.clone(), None);
     }

@@ -305,7 +305,7 @@ impl Pods {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use plumbing::admission::limiter::{Asked, Permit};
+    use plumbing::admission::limiter::{Acquisition, Permit};
     use policy::admit::Bounds;
     use policy::pick::Rule;
     use policy::world::Holding;
@@ -334,13 +334,13 @@ mod tests {
         }
 
         fn go(&self) -> (Permit, String) {
-            let Asked::Go(permit) = self.limiter.ask() else { panic!("a slot is free") };
+            let Acquisition::Go(permit) = self.limiter.ask() else { panic!("a slot is free") };
             let name = self.pods.get(permit.pod()).expect("it may be chosen").name.to_string();
             (permit, name)
         }
 
         fn is_full(&self) -> bool {
-            matches!(self.limiter.ask(), Asked::Wait(_))
+            matches!(self.limiter.ask(), Acquisition::Wait(_))
         }
     }
 

@@ -1,7 +1,7 @@
 //! Slots of the sidecar's limiter.
 
 use criterion::Criterion;
-use plumbing::admission::limiter::{Asked, Limiter};
+use plumbing::admission::limiter::{Acquisition, Limiter};
 use policy::admit::{Bounds, PodKey};
 use policy::pick::Rule;
 use std::future::Future;
@@ -17,7 +17,7 @@ pub(crate) fn run(criterion: &mut Criterion) {
     group.bench_function("free", |bencher| {
         let limiter = limiter();
         bencher.iter(|| match limiter.ask() {
-            Asked::Go(permit) => drop(black_box(permit)),
+            Acquisition::Go(permit) => drop(black_box(permit)),
             _ => panic!("there is room"),
         });
     });
@@ -26,7 +26,7 @@ pub(crate) fn run(criterion: &mut Criterion) {
         let mut permits: Vec<_> = (0..LIMIT).filter_map(|_| limiter.try_take()).collect();
         let mut cx = Context::from_waker(Waker::noop());
         let mut wait = || match limiter.ask() {
-            Asked::Wait(waiting) => {
+            Acquisition::Wait(waiting) => {
                 let mut waiting = Box::pin(waiting);
                 assert!(waiting.as_mut().poll(&mut cx).is_pending());
                 waiting

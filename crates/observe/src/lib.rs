@@ -27,6 +27,7 @@ pub mod identity;
 pub mod metrics;
 pub mod observer;
 mod otlp;
+mod released;
 pub mod request;
 pub mod request_log;
 mod sending;

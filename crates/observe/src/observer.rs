@@ -205,7 +205,7 @@ impl Observer {
     pub fn begin_plain(&self, method: &http::Method, host: &[u8], tls: bool, at: Moment) -> RequestTelemetry {
         let Some(inner) = &self.inner else { return RequestTelemetry::off() };
         let Some(metrics) = &inner.metrics else { return RequestTelemetry::off() };
-        RequestTelemetry::new(inner.clone(), Some(metrics.plain_labels(method, host, tls)), at, None, None)
+        RequestTelemetry::new(inner.clone(), Some(metrics.fast_labels(method, host, tls)), at, None, None)
     }
 
     /// False if the log template reads headers that [`Observer::begin_fast`] cannot see.
@@ -220,7 +220,7 @@ impl Observer {
         let labels = inner
             .metrics
             .as_ref()
-            .map(|metrics| metrics.plain_labels(request.method(), request.host_bytes(), downstream.tls));
+            .map(|metrics| metrics.fast_labels(request.method(), request.host_bytes(), downstream.tls));
         let trace = inner
             .tracer
             .as_ref()

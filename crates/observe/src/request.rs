@@ -212,7 +212,7 @@ impl RequestTelemetry {
 
     /// [`RequestTelemetry::at_pod`] for the fast path. Call it before the request is addressed to the pod.
     pub fn at_pod_fast(&mut self, request: &mut FastRequest, name: &Arc<str>, address: SocketAddr, at: Moment) {
-        self.at_pod_plain(at, request.body_bytes());
+        self.begin_fast_attempt(at, request.body_bytes());
         self.name_pod(request, name, address);
     }
 
@@ -275,7 +275,7 @@ impl RequestTelemetry {
 
     /// [`RequestTelemetry::at_app`] for the fast path.
     pub fn at_app_fast(&mut self, request: &mut FastRequest, at: Moment) {
-        self.at_app_plain(at, request.body_bytes());
+        self.begin_fast_app_request(at, request.body_bytes());
         self.trace_app_call(request);
     }
 
@@ -286,7 +286,7 @@ impl RequestTelemetry {
     }
 
     /// Starts a fast request's call to the app, for metrics only.
-    pub fn at_app_plain(&mut self, at: Moment, body_bytes: usize) {
+    pub fn begin_fast_app_request(&mut self, at: Moment, body_bytes: usize) {
         let Some(live) = &mut self.live else { return };
         live.called = Some(at);
         if let Some(metrics) = &live.inner.metrics {
@@ -298,7 +298,7 @@ impl RequestTelemetry {
     }
 
     /// Starts a fast request's attempt at a pod, for metrics only.
-    pub fn at_pod_plain(&mut self, at: Moment, body_bytes: usize) {
+    pub fn begin_fast_attempt(&mut self, at: Moment, body_bytes: usize) {
         let Some(live) = &mut self.live else { return };
         live.called = Some(at);
         if body_bytes > 0 {
@@ -314,7 +314,7 @@ impl RequestTelemetry {
     }
 
     /// Records the response head of a fast request.
-    pub fn answered_plain(&mut self, status: u16, at: Moment) {
+    pub fn answered_fast(&mut self, status: u16, at: Moment) {
         if let Some(live) = &mut self.live {
             live.answered = None;
         }

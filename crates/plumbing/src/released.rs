@@ -47,8 +47,12 @@ pub mod replay {
     pub use crate::body::replay::{ReplayBody as Kept, *};
 }
 
+pub(crate) mod fast_path;
+pub(crate) mod handler;
 pub mod reason;
 pub mod refuse;
+pub(crate) mod requeue;
+pub(crate) mod service;
 pub mod socket;
 pub mod websocket;
 pub(crate) mod with_reason;

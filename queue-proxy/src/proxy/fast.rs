@@ -9,7 +9,7 @@ use super::respond::Expected;
 use super::{admit, queue, receive, reject, respond, upstream};
 use crate::sidecar::Sidecar;
 use plumbing::body::Body;
-use plumbing::client::Answer;
+use plumbing::client::FastOutcome;
 use plumbing::protocol::h1::{Answered, FastRequest};
 use plumbing::server::downstream::Downstream;
 use std::pin::pin;
@@ -33,14 +33,14 @@ pub(super) fn proxy(
             ctx.telemetry.at_app_fast(&mut request, ctx.moment);
             let retryable = request.is_retryable();
             let unsent = {
-                let call = pin!(downstream.worker.pool().call(sidecar.app.get(), request, retryable, ctx.now));
+                let call = pin!(downstream.worker.pool().send_fast(sidecar.app.get(), request, retryable, ctx.now));
                 let result = ctx.within_deadlines(call).await;
                 match result {
-                    Ok(Answer::Plain(response, home)) => {
+                    Ok(FastOutcome::Fast(response, home)) => {
                         return Some(Answered::Relay(respond::relay(ctx, response, home)));
                     }
-                    Ok(Answer::Whole(sent, _)) => break 'fast sent.map_err(Rejection::Upstream),
-                    Ok(Answer::NotSent(request)) => request,
+                    Ok(FastOutcome::General(sent, _)) => break 'fast sent.map_err(Rejection::Upstream),
+                    Ok(FastOutcome::NotSent(request)) => request,
                     Err(rejection) => break 'fast Err(rejection),
                 }
             };

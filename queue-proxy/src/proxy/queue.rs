@@ -2,7 +2,7 @@
 
 use super::context::RequestContext;
 use super::reject::Rejection;
-use plumbing::admission::limiter::Asked;
+use plumbing::admission::limiter::Acquisition;
 use plumbing::runtime::clock;
 use tokio::time::Instant;
 
@@ -12,12 +12,12 @@ pub(super) async fn acquire(ctx: &mut RequestContext<'_>) -> Result<(), Rejectio
     let Some(limiter) = ctx.sidecar.limiter.as_ref().filter(|_| needs_permit) else { return Ok(()) };
     ctx.telemetry.queued();
     let waiting = match limiter.ask_at(ctx.moment) {
-        Asked::Go(permit) => {
+        Acquisition::Go(permit) => {
             ctx.slot.permit = Some(permit);
             return Ok(());
         }
-        Asked::Refuse(why) => return Err(Rejection::Refused(why.into())),
-        Asked::Wait(waiting) => waiting,
+        Acquisition::Refuse(why) => return Err(Rejection::Refused(why.into())),
+        Acquisition::Wait(waiting) => waiting,
     };
     let permit = ctx.within_deadlines(waiting).await?.map_err(|why| Rejection::Refused(why.into()))?;
     ctx.slot.permit = Some(permit);

@@ -9,7 +9,7 @@ use plumbing::internal::ClientTimeouts;
 use plumbing::protocol::h1::{Answered, FastRequest, Rules};
 use plumbing::server::downstream::Downstream;
 use plumbing::server::grpc_status;
-use plumbing::server::serve::{self, Port, Service, Settings};
+use plumbing::server::serve::{self, HttpService, Port, Settings};
 use plumbing::server::worker::Workers;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -28,12 +28,12 @@ impl ProxyService {
         workers: Workers,
         settings: Settings,
     ) -> Pin<Box<dyn Future<Output = ()> + Send>> {
-        Box::pin(serve::serve(port, workers, settings, self.0.closing.clone(), self))
+        Box::pin(serve::serve_port(port, workers, settings, self.0.closing.clone(), self))
     }
 }
 
-impl Service for ProxyService {
-    fn whole(
+impl HttpService for ProxyService {
+    fn general(
         &self,
         downstream: Arc<Downstream>,
         request: Request<Incoming>,
@@ -63,7 +63,7 @@ impl Service for ProxyService {
         })
     }
 
-    fn plain(
+    fn fast(
         &self,
         downstream: &Arc<Downstream>,
         request: FastRequest,

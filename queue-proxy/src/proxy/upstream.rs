@@ -42,7 +42,7 @@ pub(super) fn send(ctx: &mut RequestContext<'_>, request: InboundRequest) -> imp
 /// connects, retries and chooses the HTTP version.
 pub(super) async fn send_unpooled(ctx: &mut RequestContext<'_>, request: FastRequest, retryable: bool) -> Outcome {
     let options = options(ctx, retryable, Some(request.interim()));
-    let (parts, body) = request.into_whole();
+    let (parts, body) = request.into_general();
     let request = Request::from_parts(parts, if body.is_empty() { Body::empty() } else { Body::full(body) });
     let sending = pin!(version::send(ctx.sidecar, ctx.downstream.worker.pool(), request, options));
     ctx.within_deadlines(sending).await?.map_err(Rejection::Upstream)

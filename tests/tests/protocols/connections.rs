@@ -5,7 +5,7 @@ use plumbing::body::Body;
 use plumbing::net::fds::Budget;
 use plumbing::protocol::websocket::GOING_AWAY;
 use plumbing::runtime::shutdown::Shutdown;
-use plumbing::server::serve::{Port, Settings, serve};
+use plumbing::server::serve::{Port, Settings, serve_port};
 use plumbing::server::worker::{Worker, Workers};
 use policy::compat::Compat;
 use queue_proxy::Readiness;
@@ -164,7 +164,7 @@ async fn a_lingering_port_serves_its_backlog_and_then_closes_idle_connections() 
     let workers = Workers::only(Worker::here(&shutdown, Budget::unlimited()));
     shutdown.drain();
     let port = Port::from(listener).lingering(Duration::from_secs(4));
-    serve(port, workers, Settings::default(), shutdown, |_, _| async { http::Response::new(Body::empty()) }).await;
+    serve_port(port, workers, Settings::default(), shutdown, |_, _| async { http::Response::new(Body::empty()) }).await;
     assert!(timeout(Duration::from_millis(700), late.more()).await.is_err(), "the connection stays open");
     late.send(GET.as_bytes()).await.unwrap();
     assert_eq!(late.response().await.unwrap().field("connection"), "close");

@@ -124,7 +124,7 @@ impl Metrics {
     }
 
     /// The labels of a fast-path request, which has no route tag.
-    pub(crate) fn plain_labels(&self, method: &http::Method, host: &[u8], tls: bool) -> Labels {
+    pub(crate) fn fast_labels(&self, method: &http::Method, host: &[u8], tls: bool) -> Labels {
         let version = http::Version::HTTP_11;
         match self.component {
             Component::Sidecar => {

@@ -13,6 +13,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll, Waker};
 use tokio::sync::Notify;
 
+#[doc(hidden)]
+pub use self::Acquisition as Asked;
+#[doc(hidden)]
+pub use crate::released::requeue::Back;
+
 /// Called when a removed pod's last request has ended.
 pub type LetGo = Box<dyn Fn(PodKey) + Send + Sync>;
 
@@ -71,7 +76,8 @@ impl Wakers {
     }
 }
 
-pub enum Asked {
+/// The result of requesting a slot.
+pub enum Acquisition {
     /// A slot is free.
     Go(Permit),
     Wait(Waiting),
@@ -122,18 +128,18 @@ impl Limiter {
     }
 
     /// Requests a slot.
-    pub fn ask(&self) -> Asked {
+    pub fn ask(&self) -> Acquisition {
         self.ask_at(clock::now())
     }
 
     /// Requests a slot for a request that arrived at `at`.
-    pub fn ask_at(&self, at: Moment) -> Asked {
+    pub fn ask_at(&self, at: Moment) -> Acquisition {
         let draw = fastrand::u64(..);
         let verdict = self.shared.state.lock().admission.ask(at, draw);
         match verdict {
-            Verdict::Go(slot) => Asked::Go(self.permit(slot)),
-            Verdict::Wait(ticket) => Asked::Wait(Waiting { limiter: self.clone(), ticket: Some(ticket) }),
-            Verdict::Refuse(why) => Asked::Refuse(why),
+            Verdict::Go(slot) => Acquisition::Go(self.permit(slot)),
+            Verdict::Wait(ticket) => Acquisition::Wait(Waiting { limiter: self.clone(), ticket: Some(ticket) }),
+            Verdict::Refuse(why) => Acquisition::Refuse(why),
         }
     }
 
@@ -168,13 +174,14 @@ impl Limiter {
 
 /// Why a pod gave a request back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Back {
+#[doc(hidden)]
+pub enum RequeueCause {
     /// The pod is gone, and is removed.
     Gone,
     /// Other activators have filled it: see [`Admission::note_full`].
     Full,
     /// The pod is ejected until it is resumed.
-    Doubted,
+    Ejected,
 }
 
 struct Watcher<'a>(&'a AtomicUsize);
@@ -214,14 +221,15 @@ impl Permit {
     }
 
     /// Requeues the request at its old position after a handback.
-    pub fn hand_back(mut self, why: Back) -> Waiting {
+    #[doc(hidden)]
+    pub fn requeue(mut self, why: RequeueCause) -> Waiting {
         let limiter = self.limiter.clone();
         let ticket = self.slot.take().map(|slot| {
             let (ticket, held) = limiter.update(|admission, woken| {
                 match why {
-                    Back::Gone => {}
-                    Back::Full => admission.note_full(slot.pod),
-                    Back::Doubted => admission.suspend_pod(slot.pod),
+                    RequeueCause::Gone => {}
+                    RequeueCause::Full => admission.note_full(slot.pod),
+                    RequeueCause::Ejected => admission.suspend_pod(slot.pod),
                 }
                 let ticket = admission.hand_back(slot, woken);
                 (ticket, admission.holds(slot.pod))
@@ -296,16 +304,16 @@ mod tests {
         (limiter, pod)
     }
 
-    fn go(asked: Asked) -> Permit {
+    fn go(asked: Acquisition) -> Permit {
         match asked {
-            Asked::Go(permit) => permit,
+            Acquisition::Go(permit) => permit,
             _ => panic!("a slot is free"),
         }
     }
 
-    fn wait(asked: Asked) -> Waiting {
+    fn wait(asked: Acquisition) -> Waiting {
         match asked {
-            Asked::Wait(waiting) => waiting,
+            Acquisition::Wait(waiting) => waiting,
             _ => panic!("no slot is free"),
         }
     }
@@ -379,7 +387,7 @@ mod tests {
                 drop(second);
                 None
             } else {
-                Some(second.await.unwrap().hand_back(Back::Gone))
+                Some(second.await.unwrap().requeue(RequeueCause::Gone))
             };
             assert_eq!(receive.try_recv(), Ok(pod));
         }
@@ -407,7 +415,7 @@ mod tests {
     #[tokio::test]
     async fn a_request_handed_back_by_an_ejected_pod_waits_for_its_return() {
         let (limiter, pod) = one_slot();
-        let mut waiting = go(limiter.ask()).hand_back(Back::Doubted);
+        let mut waiting = go(limiter.ask()).requeue(RequeueCause::Ejected);
         assert!(limiter.try_take().is_none());
         let pending = std::future::poll_fn(|cx| Poll::Ready(Pin::new(&mut waiting).poll(cx).is_pending())).await;
         assert!(pending);

@@ -1,7 +1,7 @@
 //! The HTTP/1 connection pool. Each address has a LIFO stack, so surplus connections age out.
 
 use super::connect::Connector;
-use super::{Answer, Pool, Received, SendError, SendOptions, pass_on};
+use super::{FastOutcome, Pool, Received, SendError, SendOptions, pass_on};
 use crate::body::Body;
 use crate::body::replay::PREFIX_BYTES_MAX;
 use crate::client::idle::{IDLE_MAX, IdleLimit, Stake};
@@ -202,7 +202,7 @@ impl Http1 {
         mut request: FastRequest,
         stake: Stake,
         now: Instant,
-    ) -> impl Future<Output = Answer> {
+    ) -> impl Future<Output = FastOutcome> {
         async move {
             while let Some(Idle { connection, fd, since }) = self.take(address, stake, now) {
                 match connection.call(&mut request).await {
@@ -211,28 +211,31 @@ impl Http1 {
                             self.learned(address, None, Some(limit));
                         }
                         let worked = Some(source.came_at().saturating_duration_since(since));
-                        return Answer::Plain(source, Home { pool: self, address, fd, worked, may_fill_window: false });
+                        return FastOutcome::Fast(
+                            source,
+                            Home { pool: self, address, fd, worked, may_fill_window: false },
+                        );
                     }
                     Called::Whole(connection) => {
                         let home = Home { pool: self.clone(), address, fd, worked: None, may_fill_window: false };
-                        let sent = Box::pin(self.whole(connection, home, since, &request)).await;
-                        return Answer::Whole(Box::new(sent), request);
+                        let sent = Box::pin(self.read_general(connection, home, since, &request)).await;
+                        return FastOutcome::General(Box::new(sent), request);
                     }
                     Called::NotSent => self.closed(address, Some(since)),
                     // The general path retries it.
                     Called::Broken(_) if stake == Stake::Nothing => break,
                     Called::Broken(error) => {
                         let broken = SendError::Broken { error, at: Break::BeforeAnswer };
-                        return Answer::Whole(Box::new(Err(broken)), request);
+                        return FastOutcome::General(Box::new(Err(broken)), request);
                     }
                 }
             }
-            Answer::NotSent(request)
+            FastOutcome::NotSent(request)
         }
     }
 
     /// Reads a response that needs the general parser.
-    async fn whole(
+    async fn read_general(
         &self,
         connection: Connection<Body>,
         home: Home,

@@ -19,6 +19,9 @@ pub use http1::Home;
 pub use protocol::{AppProtocol, Greeting};
 pub use received::Received;
 
+#[doc(hidden)]
+pub use crate::released::fast_path::Answer;
+
 use crate::body::Body;
 use crate::client::idle::Stake;
 use crate::message::headers;
@@ -119,11 +122,12 @@ impl SendError {
 }
 
 /// The outcome of sending a fast request.
-pub enum Answer {
+#[doc(hidden)]
+pub enum FastOutcome {
     /// A response on the fast path.
-    Plain(Source, Home),
+    Fast(Source, Home),
     /// A response on the general path or an error, and the request as sent.
-    Whole(Box<Result<Response<Received>, SendError>>, FastRequest),
+    General(Box<Result<Response<Received>, SendError>>, FastRequest),
     /// No pooled connection worked. The request is safe to send on the general path.
     NotSent(FastRequest),
 }
@@ -225,13 +229,14 @@ impl Pool {
     }
 
     /// Sends a fast request on a pooled connection. For `repeatable` see [`SendOptions`].
-    pub fn call(
+    #[doc(hidden)]
+    pub fn send_fast(
         &self,
         address: SocketAddr,
         request: FastRequest,
         repeatable: bool,
         now: Instant,
-    ) -> impl Future<Output = Answer> + use<> {
+    ) -> impl Future<Output = FastOutcome> + use<> {
         let stake = if repeatable { Stake::Nothing } else { Stake::Request };
         self.shared.http1.clone().call(address, request, stake, now)
     }

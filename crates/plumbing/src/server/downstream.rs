@@ -1,6 +1,6 @@
 //! Facts about an accepted connection.
 
-use crate::protocol::h1::{Doubt, Guess};
+use crate::protocol::h1::{DisconnectHint, Guess};
 use crate::server::worker::Worker;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -125,7 +125,7 @@ impl Downstream {
     }
 
     /// Asks the kernel whether a client on this machine has closed its socket.
-    pub(crate) fn guess(&self, _: Doubt) -> Guess {
+    pub(crate) fn guess(&self, _: DisconnectHint) -> Guess {
         self.local.map_or(Guess::Unknown, |local| self.worker.sockets().guess(self.peer, local))
     }
 }

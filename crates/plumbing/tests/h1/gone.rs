@@ -5,7 +5,7 @@ use crate::raw::Raw;
 use crate::served::{full, server_with, streamed};
 use http::{Request, Response};
 use http_body_util::BodyExt;
-use plumbing::protocol::h1::{Doubt, Incoming, Settings};
+use plumbing::protocol::h1::{DisconnectHint, Incoming, Settings};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -66,7 +66,7 @@ async fn left(request: &str, reading: Reading, leaves: Leaves) -> Duration {
             full("")
         }
     };
-    let owner = move |_: Doubt| asked.load(Ordering::Relaxed);
+    let owner = move |_: DisconnectHint| asked.load(Ordering::Relaxed);
     let server = server_with(Settings::default(), owner, handler).await;
     let mut client = Raw::connect(server.address).await;
     client.say(request).await;
@@ -124,8 +124,8 @@ async fn the_owner_decides_whether_an_ended_client_is_gone() {
             full("answered")
         }
     };
-    let treat_as_gone = |doubt| {
-        assert_eq!(doubt, Doubt::Ended);
+    let treat_as_gone = |hint| {
+        assert_eq!(hint, DisconnectHint::Ended);
         true
     };
     let server = server_with(Settings::default(), treat_as_gone, handler.clone()).await;
@@ -137,8 +137,8 @@ async fn the_owner_decides_whether_an_ended_client_is_gone() {
     dropped.recv().await.unwrap();
     assert!(began.elapsed() < NOTICED);
     assert_eq!(client.rest().await.0, "");
-    let keep_serving = move |doubt| {
-        assert_eq!(doubt, Doubt::Ended);
+    let keep_serving = move |hint| {
+        assert_eq!(hint, DisconnectHint::Ended);
         seen.store(true, Ordering::Relaxed);
         false
     };

@@ -5,7 +5,7 @@ use http::{HeaderMap, HeaderValue, Request, Response};
 use http_body::{Body, Frame};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full};
-use plumbing::protocol::h1::{Conditions, Doubt, End, Guess, Incoming, Settings, serve};
+use plumbing::protocol::h1::{ConnectionOptions, DisconnectHint, End, Guess, Incoming, Settings, serve_connection};
 use plumbing::runtime::wheel::Wheel;
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -104,7 +104,7 @@ where
 
 pub(crate) async fn server_with<H, F>(
     settings: Settings,
-    gone: impl Fn(Doubt) -> bool + Send + Sync + 'static,
+    gone: impl Fn(DisconnectHint) -> bool + Send + Sync + 'static,
     handler: H,
 ) -> Server
 where
@@ -126,18 +126,18 @@ where
             let wheel = wheel.clone();
             let gone = gone.clone();
             tokio::spawn(async move {
-                let conditions = Conditions {
+                let conditions = ConnectionOptions {
                     settings: &settings,
                     wheel: &wheel,
-                    plain: None,
-                    gone: move |doubt| if gone(doubt) { Guess::Gone } else { Guess::Here },
+                    fast_path: None,
+                    gone: move |hint| if gone(hint) { Guess::Gone } else { Guess::Here },
                 };
                 let drain = Box::pin(async move {
                     if draining.wait_for(|drain| *drain).await.is_err() {
                         std::future::pending().await
                     }
                 });
-                let how = match serve(socket, conditions, drain, handler).await {
+                let how = match serve_connection(socket, conditions, drain, handler).await {
                     End::Closed => "closed".to_owned(),
                     End::Upgraded => "upgraded".to_owned(),
                     End::Held(_) => "held".to_owned(),

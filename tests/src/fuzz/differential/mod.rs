@@ -127,7 +127,7 @@ fn compared(input: &[u8]) -> Result<Outcome, Fault> {
     outcome.known = known;
     TALLY.with_borrow_mut(|tally| {
         tally.same += outcome.served.len() as u64;
-        tally.plain += all.plain;
+        tally.plain += all.fast_path;
         tally.reused += u64::from(outcome.served.len() > 1);
         tally.refused += u64::from(known.is_none() && outcome.refused.is_some());
         if let Some(known) = known {

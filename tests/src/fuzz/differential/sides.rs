@@ -10,7 +10,7 @@ use hyper_util::rt::TokioIo;
 use plumbing::message::trust::Trust;
 use plumbing::message::{headers, target};
 use plumbing::protocol::h1::{
-    Answered, Conditions, Doubt, End, FastRequest, Guess, Handler, Incoming, Rules, Settings,
+    Answered, ConnectionOptions, DisconnectHint, End, FastRequest, Guess, Incoming, RequestHandler, Rules, Settings,
 };
 use plumbing::runtime::wheel::Wheel;
 use policy::compat::Compat;
@@ -49,10 +49,10 @@ impl Place {
 pub(super) struct All {
     pub(super) ours: Heard,
     pub(super) hypers: Heard,
-    /// Ours with plain requests taken as such: what the app would get.
+    /// Ours with fast requests taken as such: what the app would get.
     pub(super) short: Heard,
-    /// Requests of those that were plain.
-    pub(super) plain: u64,
+    /// Requests of those that took the fast path.
+    pub(super) fast_path: u64,
 }
 
 /// Gives an input to each side.
@@ -70,7 +70,7 @@ pub(super) fn all(input: &[u8]) -> Result<All, String> {
             let mut told = within("ours, the short way,", self::ours(input, wheel, rules, &short)).await?;
             (told.at_app, told.steps) = (short.whole.at_app.take(), short.whole.steps.take());
             let hypers = within("hyper's", hypers(input)).await?;
-            Ok(All { ours, hypers, short: told, plain: short.plain.take() })
+            Ok(All { ours, hypers, short: told, fast_path: short.fast_path.take() })
         })
     })
 }
@@ -90,8 +90,8 @@ struct Whole {
     at_app: RefCell<Vec<Step>>,
 }
 
-impl Handler<Full<Bytes>> for &Whole {
-    async fn whole(&self, request: Request<Incoming>) -> Response<Full<Bytes>> {
+impl RequestHandler<Full<Bytes>> for &Whole {
+    async fn general(&self, request: Request<Incoming>) -> Response<Full<Bytes>> {
         let (step, response) = handle(request).await;
         let at_app = match &step {
             Came::Whole(parts, body) => {
@@ -106,21 +106,21 @@ impl Handler<Full<Bytes>> for &Whole {
     }
 }
 
-/// Takes plain requests as such.
+/// Takes fast requests as such.
 #[derive(Default)]
 struct Short {
     whole: Whole,
-    plain: RefCell<u64>,
+    fast_path: RefCell<u64>,
 }
 
-impl Handler<Full<Bytes>> for &Short {
-    async fn whole(&self, request: Request<Incoming>) -> Response<Full<Bytes>> {
-        (&self.whole).whole(request).await
+impl RequestHandler<Full<Bytes>> for &Short {
+    async fn general(&self, request: Request<Incoming>) -> Response<Full<Bytes>> {
+        (&self.whole).general(request).await
     }
 
-    async fn plain(&self, request: FastRequest) -> Option<Answered<Full<Bytes>>> {
-        let (parts, body) = request.into_whole();
-        *self.plain.borrow_mut() += 1;
+    async fn fast(&self, request: FastRequest) -> Option<Answered<Full<Bytes>>> {
+        let (parts, body) = request.into_general();
+        *self.fast_path.borrow_mut() += 1;
         self.whole.at_app.borrow_mut().push(Step::Served(Served::new(parts, body.to_vec(), None)));
         Some(Answered::Whole(Box::default()))
     }
@@ -142,14 +142,14 @@ fn made_ready(mut parts: request::Parts, body_bytes: usize) -> request::Parts {
 async fn ours(
     input: &[u8],
     wheel: &Wheel,
-    plain: Option<Rules>,
-    handler: impl Handler<Full<Bytes>>,
+    fast_path: Option<Rules>,
+    handler: impl RequestHandler<Full<Bytes>>,
 ) -> io::Result<Heard> {
     let (client, server) = pair()?;
     let settings = Settings::default();
-    let conditions = Conditions { settings: &settings, wheel, gone: |_: Doubt| Guess::Here, plain };
+    let conditions = ConnectionOptions { settings: &settings, wheel, gone: |_: DisconnectHint| Guess::Here, fast_path };
     let served = async {
-        let end = plumbing::protocol::h1::serve(server, conditions, std::future::pending(), handler);
+        let end = plumbing::protocol::h1::serve_connection(server, conditions, std::future::pending(), handler);
         // Its socket is with what it ended with, if it is anywhere.
         matches!(end.await, End::Http2(_))
     };

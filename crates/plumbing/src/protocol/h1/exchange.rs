@@ -7,10 +7,10 @@ use super::incoming::Incoming;
 use super::link::Link;
 use super::malformed::Malformed;
 use super::outbox::Outbox;
-use super::presence::{Doubt, Guess, Presence};
+use super::presence::{DisconnectHint, Guess, Presence};
 use super::request::Head;
 use super::response::{self, Plan, RequestTraits};
-use super::server::{Conditions, Drain, Handler};
+use super::server::{ConnectionOptions, Drain, RequestHandler};
 use super::upgrade::Upgraded;
 use super::withheld::Withheld;
 use crate::server::blocked_write::BlockedWrite;
@@ -41,34 +41,34 @@ pub(super) struct Done<'a, B, G> {
 /// Runs the handler. Separate from responding, so that a queued request's future stays small.
 pub(super) async fn handled<'a, H, B, G>(
     link: &'a Arc<Link>,
-    conditions: &'a Conditions<'a, G>,
+    conditions: &'a ConnectionOptions<'a, G>,
     head: Box<Head>,
     handler: &H,
 ) -> Done<'a, B, G>
 where
-    H: Handler<B>,
-    G: Fn(Doubt) -> Guess,
+    H: RequestHandler<B>,
+    G: Fn(DisconnectHint) -> Guess,
 {
     let mut presence = Presence::new(link, conditions.wheel, &conditions.gone);
     let traits = RequestTraits::of(&head.method, head.version, head.upgrade, head.keep_alive);
     let handled = {
-        let mut handling = pin!(handler.whole(request(link, head, traits.may_upgrade)));
+        let mut handling = pin!(handler.general(request(link, head, traits.may_upgrade)));
         poll_fn(|cx| poll_handler(handling.as_mut(), link, |cx| presence.poll_gone(cx), cx)).await
     };
     Done { traits, presence, handled }
 }
 
 /// Sends the handler's result.
-pub(super) async fn send_result<H: Handler<B>, B, G, D>(
+pub(super) async fn send_result<H: RequestHandler<B>, B, G, D>(
     link: &Arc<Link>,
-    conditions: &Conditions<'_, G>,
+    conditions: &ConnectionOptions<'_, G>,
     drain: &mut Drain<D>,
     done: Done<'_, B, G>,
 ) -> After
 where
     B: Body<Data = Bytes> + Unpin,
     B::Error: Display,
-    G: Fn(Doubt) -> Guess,
+    G: Fn(DisconnectHint) -> Guess,
     D: Future<Output = ()> + Unpin,
 {
     let Done { traits, mut presence, handled } = done;
@@ -81,9 +81,9 @@ where
 }
 
 /// Sends a response that the handler gave.
-pub(super) async fn respond<H: Handler<B>, B, G, D>(
+pub(super) async fn respond<H: RequestHandler<B>, B, G, D>(
     link: &Arc<Link>,
-    conditions: &Conditions<'_, G>,
+    conditions: &ConnectionOptions<'_, G>,
     drain: &mut Drain<D>,
     mut traits: RequestTraits,
     response: Response<B>,
@@ -92,7 +92,7 @@ pub(super) async fn respond<H: Handler<B>, B, G, D>(
 where
     B: Body<Data = Bytes> + Unpin,
     B::Error: Display,
-    G: Fn(Doubt) -> Guess,
+    G: Fn(DisconnectHint) -> Guess,
     D: Future<Output = ()> + Unpin,
 {
     let draining = poll_fn(|cx| Poll::Ready(drain.poll(cx))).await;
@@ -168,7 +168,7 @@ pub(super) enum Sent {
 }
 
 /// Writes a response without buffering.
-async fn write_response<H: Handler<B>, B, G>(
+async fn write_response<H: RequestHandler<B>, B, G>(
     link: &Link,
     mut traits: RequestTraits,
     response: Response<B>,
@@ -177,7 +177,7 @@ async fn write_response<H: Handler<B>, B, G>(
 where
     B: Body<Data = Bytes> + Unpin,
     B::Error: Display,
-    G: Fn(Doubt) -> Guess,
+    G: Fn(DisconnectHint) -> Guess,
 {
     let (mut parts, body) = response.into_parts();
     if parts.status.is_informational() && !traits.may_upgrade {
@@ -229,7 +229,7 @@ where
     B: Body<Data = Bytes> + Unpin,
     B::Error: Display,
 {
-    fn poll<H: Handler<B>>(&mut self, link: &Link, cx: &mut Context<'_>) -> Poll<Sent> {
+    fn poll<H: RequestHandler<B>>(&mut self, link: &Link, cx: &mut Context<'_>) -> Poll<Sent> {
         loop {
             link.enter(cx);
             let fed = if self.failed { Ok(Fed::Whole) } else { self.feed.poll(&mut self.out, cx) };
@@ -283,7 +283,7 @@ fn hand_over(link: &Link) -> After {
 }
 
 /// Decides, once the response is written, whether the connection can be reused.
-pub(super) async fn after<G>(link: &Link, conditions: &Conditions<'_, G>, keep_alive: bool) -> After {
+pub(super) async fn after<G>(link: &Link, conditions: &ConnectionOptions<'_, G>, keep_alive: bool) -> After {
     let (complete, ended, more, reader) = {
         let mut state = link.state();
         let reader = state.finish();

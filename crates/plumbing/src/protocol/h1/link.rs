@@ -9,7 +9,7 @@ use super::inbox::Inbox;
 use super::limits::{DRAIN_BYTES_MAX, HELD_READ_BYTES, READ_AHEAD_BYTES_MAX};
 use super::malformed::Malformed;
 use super::outbox::Outbox;
-use super::presence::{Doubt, Seen};
+use super::presence::{DisconnectHint, Seen};
 use super::request::Head;
 use super::upgrade::Upgraded;
 use crate::net::socket::Socket;
@@ -316,7 +316,7 @@ impl State {
                 return Poll::Ready(Seen::Gone);
             }
             if self.inbox.ended {
-                return Poll::Ready(Seen::Doubt(Doubt::Ended));
+                return Poll::Ready(Seen::Unclear(DisconnectHint::Ended));
             }
             // The body's reader is applying backpressure. Leave input in the socket, for larger
             // reads later.
@@ -325,7 +325,7 @@ impl State {
             let ahead =
                 if self.inbox.is_held() && self.reader.is_none() { HELD_READ_BYTES } else { READ_AHEAD_BYTES_MAX };
             if busy || is_unpaid || self.inbox.bytes.len() >= ahead {
-                return Poll::Ready(Seen::Doubt(Doubt::Backlog { ended: false }));
+                return Poll::Ready(Seen::Unclear(DisconnectHint::Backlog { ended: false }));
             }
             if self.poll_fill(cx).is_pending() {
                 return Poll::Pending;
@@ -357,7 +357,9 @@ impl State {
         match ready.poll(&mut Context::from_waker(Waker::noop())) {
             Poll::Ready(Err(_)) => Some(Seen::Gone),
             Poll::Ready(Ok(ready)) if ready.is_error() => Some(Seen::Gone),
-            Poll::Ready(Ok(ready)) if ready.is_read_closed() => Some(Seen::Doubt(Doubt::Backlog { ended: true })),
+            Poll::Ready(Ok(ready)) if ready.is_read_closed() => {
+                Some(Seen::Unclear(DisconnectHint::Backlog { ended: true }))
+            }
             _ => None,
         }
     }

@@ -55,13 +55,18 @@ pub use fast::{Answered, Answering, Called, FastRequest, Held, Relay, Rules, Sou
 pub use incoming::{Incoming, Interim};
 pub use malformed::Malformed;
 pub use outgoing::{Break, Hold, Options, Outgoing, SendError};
-pub use presence::{Doubt, Guess};
+pub use presence::{DisconnectHint, Guess};
 pub use received::Received;
 #[cfg(feature = "hyper-http1")]
 pub(crate) use server::H2_PREFACE;
-pub use server::{Conditions, End, Handler, Resumed, Settings, resume, serve};
+pub use server::{ConnectionOptions, End, RequestHandler, Resumed, Settings, resume_connection, serve_connection};
 pub use upgrade::{NotUpgraded, OnUpgrade, Upgraded};
 pub use withheld::Withheld;
+
+#[doc(hidden)]
+pub use crate::released::handler::{Conditions, Handler, resume, serve};
+#[doc(hidden)]
+pub use presence::DisconnectHint as Doubt;
 
 #[cfg(test)]
 mod tests {

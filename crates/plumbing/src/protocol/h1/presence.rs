@@ -11,7 +11,7 @@ use std::task::{Context, Poll};
 
 /// Why it is unclear whether a client is still connected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Doubt {
+pub enum DisconnectHint {
     /// EOF followed a complete request. The client may have closed or only half-closed.
     Ended,
     /// Unread input is backed up, and may hide a FIN.
@@ -24,7 +24,7 @@ pub enum Doubt {
 /// What the socket shows.
 pub(super) enum Seen {
     Gone,
-    Doubt(Doubt),
+    Unclear(DisconnectHint),
 }
 
 /// Watches one client. Socket events are noticed at once; unclear cases are rechecked every
@@ -65,7 +65,7 @@ impl Drop for Step {
     }
 }
 
-impl<'a, G: Fn(Doubt) -> Guess> Presence<'a, G> {
+impl<'a, G: Fn(DisconnectHint) -> Guess> Presence<'a, G> {
     pub(super) fn new(link: &'a Link, wheel: &'a Wheel, gone: &'a G) -> Self {
         Presence { link, wheel, gone, recheck: Recheck::default() }
     }
@@ -82,18 +82,18 @@ impl Recheck {
         &mut self,
         link: &Link,
         wheel: &Wheel,
-        gone: &impl Fn(Doubt) -> Guess,
+        gone: &impl Fn(DisconnectHint) -> Guess,
         cx: &mut Context<'_>,
     ) -> Poll<()> {
-        let doubt = match link.poll_watch(cx) {
+        let hint = match link.poll_watch(cx) {
             Poll::Pending => {
                 self.step = None;
                 return Poll::Pending;
             }
             Poll::Ready(Seen::Gone) => return Poll::Ready(()),
-            Poll::Ready(Seen::Doubt(doubt)) => doubt,
+            Poll::Ready(Seen::Unclear(hint)) => hint,
         };
-        if doubt == Doubt::Ended && self.step.is_none() && self.is_gone(gone(doubt), doubt, link, cx) {
+        if hint == DisconnectHint::Ended && self.step.is_none() && self.is_gone(gone(hint), hint, link, cx) {
             return Poll::Ready(());
         }
         loop {
@@ -102,23 +102,23 @@ impl Recheck {
                 return Poll::Pending;
             }
             self.step = None;
-            let doubt = match (link.state().look(), doubt) {
+            let hint = match (link.state().look(), hint) {
                 (Some(Seen::Gone), _) => return Poll::Ready(()),
-                (Some(Seen::Doubt(seen)), Doubt::Backlog { .. }) => seen,
-                _ => doubt,
+                (Some(Seen::Unclear(seen)), DisconnectHint::Backlog { .. }) => seen,
+                _ => hint,
             };
-            if self.is_gone(gone(doubt), doubt, link, cx) {
+            if self.is_gone(gone(hint), hint, link, cx) {
                 return Poll::Ready(());
             }
         }
     }
 
-    fn is_gone(&mut self, guess: Guess, doubt: Doubt, link: &Link, cx: &mut Context<'_>) -> bool {
+    fn is_gone(&mut self, guess: Guess, hint: DisconnectHint, link: &Link, cx: &mut Context<'_>) -> bool {
         match guess {
             Guess::Gone => true,
             Guess::Here => false,
             Guess::Unknown => {
-                let ended = matches!(doubt, Doubt::Ended | Doubt::Backlog { ended: true });
+                let ended = matches!(hint, DisconnectHint::Ended | DisconnectHint::Backlog { ended: true });
                 if ended && !self.probed {
                     self.probed = true;
                     return link.state().poll_probe_client(cx).is_err();

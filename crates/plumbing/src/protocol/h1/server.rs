@@ -8,7 +8,7 @@ use super::limits::BUFFER_BYTES;
 use super::lines::{Scan, empty_lines};
 use super::link::{Link, State};
 use super::malformed;
-use super::presence::{Doubt, Guess};
+use super::presence::{DisconnectHint, Guess};
 use super::request::{self, Head};
 use super::upgrade::Upgraded;
 use crate::admission::memory::HeadCharge;
@@ -46,7 +46,8 @@ impl Default for Settings {
 }
 
 /// What the server needs from the connection's owner.
-pub struct Conditions<'c, G> {
+#[doc(hidden)]
+pub struct ConnectionOptions<'c, G> {
     pub settings: &'c Settings,
     /// Timers of the worker that it runs on.
     pub wheel: &'c Wheel,
@@ -54,21 +55,22 @@ pub struct Conditions<'c, G> {
     /// unclear. `|_| Guess::Here` serves until a write fails.
     pub gone: G,
     /// How to rewrite fast requests; `None` disables the fast path.
-    pub plain: Option<Rules>,
+    pub fast_path: Option<Rules>,
 }
 
-pub trait Handler<B> {
+/// Handles the requests of one connection.
+pub trait RequestHandler<B> {
     /// Handles a request on the general path.
-    fn whole(&self, request: Request<Incoming>) -> impl Future<Output = Response<B>>;
+    fn general(&self, request: Request<Incoming>) -> impl Future<Output = Response<B>>;
 
     /// How long an idle connection stays open during a drain.
     fn linger(&self) -> Duration {
         Duration::ZERO
     }
 
-    /// Handles a fast request; required if [`Conditions::plain`] is set. `None` closes the
+    /// Handles a fast request; required if [`ConnectionOptions::fast_path`] is set. `None` closes the
     /// connection.
-    fn plain(&self, request: FastRequest) -> impl Future<Output = Option<Answered<B>>> {
+    fn fast(&self, request: FastRequest) -> impl Future<Output = Option<Answered<B>>> {
         drop(request);
         std::future::ready(None)
     }
@@ -80,12 +82,12 @@ pub trait Handler<B> {
     }
 }
 
-impl<H, F, B> Handler<B> for H
+impl<H, F, B> RequestHandler<B> for H
 where
     H: Fn(Request<Incoming>) -> F,
     F: Future<Output = Response<B>>,
 {
-    fn whole(&self, request: Request<Incoming>) -> impl Future<Output = Response<B>> {
+    fn general(&self, request: Request<Incoming>) -> impl Future<Output = Response<B>> {
         self(request)
     }
 }
@@ -96,27 +98,28 @@ pub enum End<B> {
     Upgraded,
     /// The client sent the HTTP/2 preface, which is still unread.
     Http2(Upgraded),
-    /// The request is queued. Continue with [`resume`].
+    /// The request is queued. Continue with [`resume_connection`].
     Held(Held<B>),
 }
 
 pub(crate) const H2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// Serves a connection, which should have `TCP_NODELAY` set. Once `drain` is ready the current
-/// request is the last, and an idle connection closes after [`Handler::linger`].
+/// request is the last, and an idle connection closes after [`RequestHandler::linger`].
 ///
 /// A client disconnect drops the handler's future or the response body.
-pub fn serve<H, B, G, D>(
+#[doc(hidden)]
+pub fn serve_connection<H, B, G, D>(
     socket: impl Into<Socket>,
-    conditions: Conditions<'_, G>,
+    conditions: ConnectionOptions<'_, G>,
     drain: D,
     handler: H,
 ) -> impl Future<Output = End<B>>
 where
-    H: Handler<B>,
+    H: RequestHandler<B>,
     B: Body<Data = Bytes> + Unpin,
     B::Error: Display,
-    G: Fn(Doubt) -> Guess,
+    G: Fn(DisconnectHint) -> Guess,
     D: Future<Output = ()> + Unpin,
 {
     run((Open(Link::new(socket.into())), None), conditions, drain, handler)
@@ -125,18 +128,19 @@ where
 /// A queued request's connection, and the future of its response.
 pub type Resumed<B> = (Held<B>, Answering<B>);
 
-/// Responds to a queued request, then continues like [`serve`].
-pub fn resume<H, B, G, D>(
+/// Responds to a queued request, then continues like [`serve_connection`].
+#[doc(hidden)]
+pub fn resume_connection<H, B, G, D>(
     (held, answering): Resumed<B>,
-    conditions: Conditions<'_, G>,
+    conditions: ConnectionOptions<'_, G>,
     drain: D,
     handler: H,
 ) -> impl Future<Output = End<B>>
 where
-    H: Handler<B>,
+    H: RequestHandler<B>,
     B: Body<Data = Bytes> + Unpin,
     B::Error: Display,
-    G: Fn(Doubt) -> Guess,
+    G: Fn(DisconnectHint) -> Guess,
     D: Future<Output = ()> + Unpin,
 {
     run((held.link, Some(answering)), conditions, drain, handler)
@@ -144,15 +148,15 @@ where
 
 fn run<H, B, G, D>(
     (open, mut held): (Open, Option<Answering<B>>),
-    conditions: Conditions<'_, G>,
+    conditions: ConnectionOptions<'_, G>,
     drain: D,
     handler: H,
 ) -> impl Future<Output = End<B>>
 where
-    H: Handler<B>,
+    H: RequestHandler<B>,
     B: Body<Data = Bytes> + Unpin,
     B::Error: Display,
-    G: Fn(Doubt) -> Guess,
+    G: Fn(DisconnectHint) -> Guess,
     D: Future<Output = ()> + Unpin,
 {
     // Not `async fn`, which would store its arguments twice.
@@ -176,7 +180,7 @@ where
                 Next::Http2 => return preface(link),
                 Next::Refused(response) => Box::pin(closing::refuse(link, conditions.wheel, response)).await,
                 Next::Fast(found, turn) => {
-                    let begin = |timer| handler.plain(FastRequest::new(found, link.clone(), turn, timer));
+                    let begin = |timer| handler.fast(FastRequest::new(found, link.clone(), turn, timer));
                     match Box::pin(fast::exchange::<H, _, _, _, _>(link, &conditions, &mut drain, &mut timer, begin))
                         .await
                     {
@@ -265,7 +269,7 @@ enum Next<B> {
 /// Waits for a head.
 struct Waiting<'a, G> {
     link: &'a Arc<Link>,
-    conditions: &'a Conditions<'a, G>,
+    conditions: &'a ConnectionOptions<'a, G>,
     /// When the head timeout started.
     since: Option<Instant>,
     /// Boxed: most heads come in one piece, and there are many connections.
@@ -330,7 +334,7 @@ impl<G> Waiting<'_, G> {
         }
         if !self.scan.unfinished
             && settings.head_bytes_max >= fast::HEAD_BYTES_MAX
-            && let Some(rules) = &self.conditions.plain
+            && let Some(rules) = &self.conditions.fast_path
             && let Some(found) = take_fast(state, rules, cx)
         {
             state.close_requested = !found.keep_alive;

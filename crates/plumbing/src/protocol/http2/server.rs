@@ -21,7 +21,7 @@ pub(crate) struct Limits {
     pub(crate) head_bytes_max: usize,
     /// Time from a head's first frame to its last.
     pub(crate) head_timeout: Duration,
-    /// See [`crate::server::serve::Service::is_strict`].
+    /// See [`crate::server::serve::HttpService::is_strict`].
     pub(crate) strict: bool,
 }
 

@@ -4,6 +4,9 @@
 mod by_hyper;
 mod idle;
 
+#[doc(hidden)]
+pub use crate::released::service::{Service, serve};
+
 use crate::admission::memory;
 use crate::body::Body;
 use crate::body::incoming::Incoming;
@@ -12,7 +15,9 @@ use crate::net::fds::Room;
 use crate::net::proxy_protocol;
 use crate::net::socket::{self, Socket, keepalive};
 use crate::net::tls::Acceptor;
-use crate::protocol::h1::{self, Answered, Conditions, Doubt, End, FastRequest, Guess, Held, Resumed, Rules, Upgraded};
+use crate::protocol::h1::{
+    self, Answered, ConnectionOptions, DisconnectHint, End, FastRequest, Guess, Held, Resumed, Rules, Upgraded,
+};
 use crate::protocol::http2;
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::waker_set::{FireOnDrop, Registration, WakerSet};
@@ -116,9 +121,9 @@ const SURPLUS_LINGER: Duration = Duration::from_secs(2);
 const LAST_RESPONSE_MAX: Duration = Duration::from_secs(5);
 
 /// Handles requests.
-pub trait Service: Clone + Send + Sync + 'static {
+pub trait HttpService: Clone + Send + Sync + 'static {
     /// Handles a request on the general path.
-    fn whole(
+    fn general(
         &self,
         downstream: Arc<Downstream>,
         request: Request<Incoming>,
@@ -149,7 +154,7 @@ pub trait Service: Clone + Send + Sync + 'static {
     }
 
     /// Handles a fast request. `None` closes the connection.
-    fn plain(
+    fn fast(
         &self,
         downstream: &Arc<Downstream>,
         request: FastRequest,
@@ -159,12 +164,12 @@ pub trait Service: Clone + Send + Sync + 'static {
     }
 }
 
-impl<H, F> Service for H
+impl<H, F> HttpService for H
 where
     H: Fn(Arc<Downstream>, Request<Incoming>) -> F + Clone + Send + Sync + 'static,
     F: Future<Output = Response<Body>> + Send + 'static,
 {
-    fn whole(
+    fn general(
         &self,
         downstream: Arc<Downstream>,
         request: Request<Incoming>,
@@ -176,7 +181,7 @@ where
 /// Accepts connections until `shutdown` drains, then closes the listener and returns. Open
 /// connections are tracked by `shutdown`: they finish their requests, and are dropped when it
 /// stops.
-pub async fn serve<S: Service>(
+pub async fn serve_port<S: HttpService>(
     port: impl Into<Port>,
     workers: Workers,
     settings: Settings,
@@ -187,7 +192,7 @@ pub async fn serve<S: Service>(
     workers.run_on_first(accept_loop(port.into(), workers.clone(), settings, shutdown, service)).await;
 }
 
-async fn accept_loop<S: Service>(port: Port, workers: Workers, settings: Settings, shutdown: Shutdown, service: S) {
+async fn accept_loop<S: HttpService>(port: Port, workers: Workers, settings: Settings, shutdown: Shutdown, service: S) {
     let Port { listener, tls, linger, idle_timeout, load_balancers } = port;
     keepalive::on_listener(&listener);
     socket::limit_unsent(&listener);
@@ -297,13 +302,13 @@ struct Served<S> {
     open: WakerSet,
 }
 
-impl<S: Service> Served<S> {
+impl<S: HttpService> Served<S> {
     fn memory_room(&self) -> Room {
         if self.service.charges_connections() { memory::Connection::room() } else { Room::Free }
     }
 }
 
-fn dispatch<S: Service>(socket: OwnedFd, peer: SocketAddr, workers: &Workers, served: &Arc<Served<S>>) {
+fn dispatch<S: HttpService>(socket: OwnedFd, peer: SocketAddr, workers: &Workers, served: &Arc<Served<S>>) {
     let worker = workers.least_busy();
     let stream = std::net::TcpStream::from(socket);
     if !served.inherits_nodelay {
@@ -323,7 +328,11 @@ fn dispatch<S: Service>(socket: OwnedFd, peer: SocketAddr, workers: &Workers, se
 }
 
 /// Reads the PROXY protocol header, then serves the connection as its client's.
-async fn proxied_connection<S: Service>(stream: std::net::TcpStream, mut downstream: Downstream, port: Arc<Served<S>>) {
+async fn proxied_connection<S: HttpService>(
+    stream: std::net::TcpStream,
+    mut downstream: Downstream,
+    port: Arc<Served<S>>,
+) {
     let header = async {
         let _fd = downstream.worker.fds().take(1);
         let _memory = port.service.charges_connections().then(|| memory::Connection::new(false));
@@ -345,7 +354,7 @@ async fn proxied_connection<S: Service>(stream: std::net::TcpStream, mut downstr
 }
 
 /// Serves one connection. Not `async fn`, which would store its arguments twice.
-fn connection<S: Service>(
+fn connection<S: HttpService>(
     stream: std::net::TcpStream,
     downstream: Arc<Downstream>,
     port: Arc<Served<S>>,
@@ -418,7 +427,7 @@ struct Draining<'c> {
 
 impl<'c> Ending<'c> {
     /// Ready when the connection must be dropped.
-    fn poll_stages<S: Service>(&mut self, requests: &Requests<'c, S>, cx: &mut Context<'_>) -> Poll<()> {
+    fn poll_stages<S: HttpService>(&mut self, requests: &Requests<'c, S>, cx: &mut Context<'_>) -> Poll<()> {
         let Requests { port, drained, .. } = *requests;
         let late = match &mut self.late {
             Some(late) => late,
@@ -471,12 +480,12 @@ impl<S> Requests<'_, S> {
     }
 }
 
-impl<S: Service> Requests<'_, S> {
+impl<S: HttpService> Requests<'_, S> {
     fn answer(
         &self,
         request: Request<Incoming>,
     ) -> Answering<impl Future<Output = Response<Body>> + Send + 'static + use<S>> {
-        let answer = Box::pin(self.port.service.whole(self.downstream.clone(), request));
+        let answer = Box::pin(self.port.service.general(self.downstream.clone(), request));
         Answering { answer, busy: Some(self.downstream.begin()) }
     }
 
@@ -520,23 +529,23 @@ impl<S: Service> Requests<'_, S> {
             let http1 = by_hyper::serve(socket, settings, wheel, shutdown, peer, &answer);
             return Box::pin(http1).await.map_or(Next::None, Next::Http2);
         }
-        h1::serve(socket, self.conditions(), self.drain(), self).await.into()
+        h1::serve_connection(socket, self.conditions(), self.drain(), self).await.into()
     }
 
     /// Responds to a queued request, then serves the rest.
     async fn resumed(&self, (held, answering): Resumed<Body>) -> Next {
         let busy = self.downstream.begin();
         let answering = Box::pin(async move { Some(keeping(answering.await?, busy)) });
-        h1::resume((held, answering), self.conditions(), self.drain(), self).await.into()
+        h1::resume_connection((held, answering), self.conditions(), self.drain(), self).await.into()
     }
 
-    fn conditions(&self) -> Conditions<'_, impl Fn(Doubt) -> Guess> {
-        Conditions {
+    fn conditions(&self) -> ConnectionOptions<'_, impl Fn(DisconnectHint) -> Guess> {
+        ConnectionOptions {
             settings: &self.port.http1,
             wheel: self.downstream.worker.wheel(),
-            gone: |doubt| self.downstream.guess(doubt),
+            gone: |hint| self.downstream.guess(hint),
             // Where descriptors are scarce each request is refused, on the general path.
-            plain: if self.downstream.fds_scarce { None } else { self.port.service.rules(self.downstream) },
+            fast_path: if self.downstream.fds_scarce { None } else { self.port.service.rules(self.downstream) },
         }
     }
 
@@ -561,7 +570,7 @@ impl<S: Service> Requests<'_, S> {
             strict: self.port.service.is_strict(),
         };
         let begin = |request: Request<http2::Incoming>| {
-            let answer = self.port.service.whole(self.downstream.clone(), request.map(Incoming::Http2));
+            let answer = self.port.service.general(self.downstream.clone(), request.map(Incoming::Http2));
             if self.downstream.fds_scarce {
                 // HTTP/2 has no `Connection: close`, and every later request would be refused too.
                 self.drained.store(true, Ordering::Relaxed);
@@ -588,7 +597,7 @@ impl Future for Queued<'_> {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Next> {
         let Queued { downstream, held, .. } = &mut *self;
-        let gone = |doubt| downstream.guess(doubt);
+        let gone = |hint| downstream.guess(hint);
         let polled = held.as_mut().map(|held| held.poll_turn(downstream.worker.wheel(), &gone, cx));
         polled.unwrap_or(Poll::Ready(None)).map(|answering| match held.take().zip(answering) {
             Some(resumed) => Next::Resumed(resumed),
@@ -597,12 +606,12 @@ impl Future for Queued<'_> {
     }
 }
 
-impl<S: Service> h1::Handler<Body> for &Requests<'_, S> {
+impl<S: HttpService> h1::RequestHandler<Body> for &Requests<'_, S> {
     fn linger(&self) -> Duration {
         self.drain_linger()
     }
 
-    fn whole(&self, request: Request<h1::Incoming>) -> impl Future<Output = Response<Body>> {
+    fn general(&self, request: Request<h1::Incoming>) -> impl Future<Output = Response<Body>> {
         self.answer(request.map(Incoming::Http1))
     }
 
@@ -615,9 +624,9 @@ impl<S: Service> h1::Handler<Body> for &Requests<'_, S> {
         body.poll_blocked(write, progress, cx)
     }
 
-    async fn plain(&self, request: FastRequest) -> Option<Answered<Body>> {
+    async fn fast(&self, request: FastRequest) -> Option<Answered<Body>> {
         let busy = self.downstream.begin();
-        Some(keeping(self.port.service.plain(self.downstream, request).await?, busy))
+        Some(keeping(self.port.service.fast(self.downstream, request).await?, busy))
     }
 }
 

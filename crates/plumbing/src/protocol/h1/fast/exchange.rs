@@ -2,9 +2,9 @@
 
 use super::super::exchange::{After, Sent, after, respond};
 use super::super::link::Link;
-use super::super::presence::{Doubt, Guess, Presence};
+use super::super::presence::{DisconnectHint, Guess, Presence};
 use super::super::response::RequestTraits;
-use super::super::server::{Conditions, Drain, Handler};
+use super::super::server::{ConnectionOptions, Drain, RequestHandler};
 use super::{Answered, Turn};
 use crate::runtime::wheel::Sleep;
 use bytes::Bytes;
@@ -26,9 +26,9 @@ pub(in super::super) enum Exchanged<B> {
 /// Serves one fast request. `begin` starts the handler and gets the previous request's timer, which
 /// returns to `timer` afterwards.
 #[expect(clippy::manual_async_fn, reason = "`async fn` stores its arguments twice, enlarging the future")]
-pub(in super::super) fn exchange<H: Handler<B>, F, B, G, D>(
+pub(in super::super) fn exchange<H: RequestHandler<B>, F, B, G, D>(
     link: &Arc<Link>,
-    conditions: &Conditions<'_, G>,
+    conditions: &ConnectionOptions<'_, G>,
     drain: &mut Drain<D>,
     timer: &mut Option<Box<Sleep>>,
     begin: impl FnOnce(Option<Box<Sleep>>) -> F,
@@ -37,7 +37,7 @@ where
     F: Future<Output = Option<Answered<B>>>,
     B: Body<Data = Bytes> + Unpin,
     B::Error: Display,
-    G: Fn(Doubt) -> Guess,
+    G: Fn(DisconnectHint) -> Guess,
     D: Future<Output = ()> + Unpin,
 {
     async move {

@@ -1,6 +1,6 @@
 //! The minimal state of a connection whose request is queued. Thousands may wait for minutes.
 
-use super::super::presence::{Doubt, Guess, Recheck};
+use super::super::presence::{DisconnectHint, Guess, Recheck};
 use super::super::server::Open;
 use super::{Answering, Turn};
 use crate::runtime::wheel::Wheel;
@@ -18,12 +18,12 @@ impl<B> Held<B> {
         Held { link, turn, recheck: Recheck::default() }
     }
 
-    /// Ready with the future to pass to [`resume`](super::super::resume), or `None` if the client
-    /// disconnected. The arguments are those of [`Conditions`](super::super::Conditions).
+    /// Ready with the future to pass to [`resume_connection`](super::super::resume_connection), or `None` if the
+    /// client disconnected. The arguments are those of [`ConnectionOptions`](super::super::ConnectionOptions).
     pub fn poll_turn(
         &mut self,
         wheel: &Wheel,
-        gone: &impl Fn(Doubt) -> Guess,
+        gone: &impl Fn(DisconnectHint) -> Guess,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Answering<B>>> {
         let Held { link: Open(link), turn, recheck } = self;

@@ -7,7 +7,7 @@ use super::super::limits::FIELDS_USUAL;
 use super::super::lines::Scan;
 use super::super::link::Link;
 use super::super::outgoing::has_usually_a_body;
-use super::super::request as whole;
+use super::super::request as general;
 use super::super::{buffers, encode};
 use super::fields::{Field, GRPC, field, write};
 use super::heads;
@@ -234,7 +234,7 @@ impl FastRequest {
     }
 
     /// Converts the request for the general path. One for a pod gets the client's host back.
-    pub fn into_whole(self) -> (http::request::Parts, Bytes) {
+    pub fn into_general(self) -> (http::request::Parts, Bytes) {
         let mut rewritten = self.rewritten;
         if rewritten.common.is_some() {
             let host: Box<[u8]> = rewritten.host().into();
@@ -246,7 +246,7 @@ impl FastRequest {
         }
         let [mut first, second] = std::mem::take(&mut rewritten.body);
         let mut input = BytesMut::from(&rewritten.head[..]);
-        let head = whole::head(&mut input, &mut Scan::default(), usize::MAX);
+        let head = general::head(&mut input, &mut Scan::default(), usize::MAX);
         let parts = match head.ok().flatten() {
             Some(head) => head.into_parts(),
             // Unreachable: the general parser accepts every head that we write.

@@ -124,7 +124,7 @@ fn trusts() -> [Trust; 4] {
 }
 
 /// The same request as a sidecar's general path prepares it.
-fn whole(text: &str, trust: &Trust) -> Option<(Vec<u8>, bool, Option<HeaderValue>)> {
+fn general(text: &str, trust: &Trust) -> Option<(Vec<u8>, bool, Option<HeaderValue>)> {
     let head = general_request::head(&mut BytesMut::from(text), &mut Scan::default(), 1 << 20).ok()??;
     let length = head.decoder.hint().exact()?;
     let mut parts = head.into_parts();
@@ -200,7 +200,7 @@ fn both_paths_send_the_same_request_to_the_app() {
             continue;
         };
         plain += 1;
-        let seen = whole(&head, trust).unwrap_or_else(|| panic!("the whole way refuses {head:?}"));
+        let seen = general(&head, trust).unwrap_or_else(|| panic!("the whole way refuses {head:?}"));
         let (whole, proxied, offer) = seen;
         assert_eq!((rewritten.is_proxied(), rewritten.offer()), (proxied, offer.as_ref()), "{head:?}");
         let general = general_request::head(&mut before.clone(), &mut Scan::default(), 1 << 20).unwrap().unwrap();
@@ -236,7 +236,7 @@ fn both_paths_send_the_same_forwarding_headers() {
         inbox.bytes.extend_from_slice(head.as_bytes());
         let Some(rewritten) = request::take(&mut inbox, &Rules::of(PEER, &trust), |_| {}) else { continue };
         plain += 1;
-        assert_eq!(sorted(rewritten.pieces().0), sorted(&whole(&head, &trust).unwrap().0), "{head:?}");
+        assert_eq!(sorted(rewritten.pieces().0), sorted(&general(&head, &trust).unwrap().0), "{head:?}");
     }
     assert!(plain > 3_000, "{plain}");
 }
@@ -274,7 +274,7 @@ async fn both_paths_send_the_same_request_to_each_pod() {
         }
         // Converting it gives the request that the general path would have built.
         let taken = request.body_bytes();
-        let (mut parts, bytes) = request.into_whole();
+        let (mut parts, bytes) = request.into_general();
         assert_eq!((bytes.len(), [&bytes[..], &inbox.bytes].concat()), (taken, body.into_bytes()));
         assert!(parts.headers.contains_key(ORIGINAL_HOST) && parts.headers[PROXY_REQUEST] == "activator");
         assert_eq!(crate::message::head::Head::read(&parts).host, bare);

@@ -1,0 +1,108 @@
+//! The released `h1::Handler` trait, and the functions that serve a connection with one.
+
+use crate::net::socket::Socket;
+use crate::protocol::h1::{
+    Answered, ConnectionOptions, DisconnectHint, End, FastRequest, Guess, Incoming, RequestHandler, Resumed, Rules,
+    Settings, resume_connection, serve_connection,
+};
+use crate::runtime::wheel::Wheel;
+use bytes::Bytes;
+use http::{Request, Response};
+use http_body::Body;
+use std::fmt::Display;
+use std::time::Duration;
+
+/// What the server needs from the connection's owner.
+pub struct Conditions<'c, G> {
+    pub settings: &'c Settings,
+    /// Timers of the worker that it runs on.
+    pub wheel: &'c Wheel,
+    /// Decides whether a client has disconnected. Called at EOF, then every 25 ms while that is
+    /// unclear. `|_| Guess::Here` serves until a write fails.
+    pub gone: G,
+    /// How to rewrite fast requests; `None` disables the fast path.
+    pub plain: Option<Rules>,
+}
+
+pub trait Handler<B> {
+    /// Handles a request on the general path.
+    fn whole(&self, request: Request<Incoming>) -> impl Future<Output = Response<B>>;
+
+    /// How long an idle connection stays open during a drain.
+    fn linger(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    /// Handles a fast request; required if [`Conditions::plain`] is set. `None` closes the
+    /// connection.
+    fn plain(&self, request: FastRequest) -> impl Future<Output = Option<Answered<B>>> {
+        drop(request);
+        std::future::ready(None)
+    }
+}
+
+impl<H, F, B> Handler<B> for H
+where
+    H: Fn(Request<Incoming>) -> F,
+    F: Future<Output = Response<B>>,
+{
+    fn whole(&self, request: Request<Incoming>) -> impl Future<Output = Response<B>> {
+        self(request)
+    }
+}
+
+/// Serves a connection. Once `drain` is ready the current request is the last.
+pub fn serve<H, B, G, D>(
+    socket: impl Into<Socket>,
+    conditions: Conditions<'_, G>,
+    drain: D,
+    handler: H,
+) -> impl Future<Output = End<B>>
+where
+    H: Handler<B>,
+    B: Body<Data = Bytes> + Unpin,
+    B::Error: Display,
+    G: Fn(DisconnectHint) -> Guess,
+    D: Future<Output = ()> + Unpin,
+{
+    serve_connection(socket, conditions.into(), drain, Adapter(handler))
+}
+
+/// Responds to a queued request, then continues like [`serve`].
+pub fn resume<H, B, G, D>(
+    resumed: Resumed<B>,
+    conditions: Conditions<'_, G>,
+    drain: D,
+    handler: H,
+) -> impl Future<Output = End<B>>
+where
+    H: Handler<B>,
+    B: Body<Data = Bytes> + Unpin,
+    B::Error: Display,
+    G: Fn(DisconnectHint) -> Guess,
+    D: Future<Output = ()> + Unpin,
+{
+    resume_connection(resumed, conditions.into(), drain, Adapter(handler))
+}
+
+impl<'c, G> From<Conditions<'c, G>> for ConnectionOptions<'c, G> {
+    fn from(Conditions { settings, wheel, gone, plain }: Conditions<'c, G>) -> Self {
+        ConnectionOptions { settings, wheel, gone, fast_path: plain }
+    }
+}
+
+struct Adapter<H>(H);
+
+impl<B, H: Handler<B>> RequestHandler<B> for Adapter<H> {
+    fn general(&self, request: Request<Incoming>) -> impl Future<Output = Response<B>> {
+        self.0.whole(request)
+    }
+
+    fn linger(&self) -> Duration {
+        self.0.linger()
+    }
+
+    fn fast(&self, request: FastRequest) -> impl Future<Output = Option<Answered<B>>> {
+        self.0.plain(request)
+    }
+}

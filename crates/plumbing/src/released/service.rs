@@ -1,0 +1,97 @@
+//! The released `Service` trait, and the function that serves one.
+
+use crate::body::Body;
+use crate::body::incoming::Incoming;
+use crate::protocol::h1::{Answered, FastRequest, Rules};
+use crate::runtime::shutdown::Shutdown;
+use crate::server::downstream::Downstream;
+use crate::server::serve::{HttpService, Port, Settings, serve_port};
+use crate::server::worker::Workers;
+use http::{Request, Response};
+use std::sync::Arc;
+
+/// Handles requests.
+pub trait Service: Clone + Send + Sync + 'static {
+    /// Handles a request on the general path.
+    fn whole(
+        &self,
+        downstream: Arc<Downstream>,
+        request: Request<Incoming>,
+    ) -> impl Future<Output = Response<Body>> + Send + 'static + use<Self>;
+
+    /// True to respond 400 to an HTTP/2 request with a connection-specific
+    /// header, as Knative does. Otherwise its stream is reset.
+    fn is_strict(&self) -> bool {
+        false
+    }
+
+    /// How to rewrite this connection's fast requests; `None` disables the fast path.
+    fn rules(&self, downstream: &Downstream) -> Option<Rules> {
+        let _ = downstream;
+        None
+    }
+
+    /// Handles a fast request. `None` closes the connection.
+    fn plain(
+        &self,
+        downstream: &Arc<Downstream>,
+        request: FastRequest,
+    ) -> impl Future<Output = Option<Answered<Body>>> + Send {
+        let _ = (downstream, request);
+        std::future::ready(None)
+    }
+}
+
+impl<H, F> Service for H
+where
+    H: Fn(Arc<Downstream>, Request<Incoming>) -> F + Clone + Send + Sync + 'static,
+    F: Future<Output = Response<Body>> + Send + 'static,
+{
+    fn whole(
+        &self,
+        downstream: Arc<Downstream>,
+        request: Request<Incoming>,
+    ) -> impl Future<Output = Response<Body>> + Send + 'static + use<H, F> {
+        self(downstream, request)
+    }
+}
+
+/// [`serve_port`] for a [`Service`].
+pub async fn serve<S: Service>(
+    port: impl Into<Port>,
+    workers: Workers,
+    settings: Settings,
+    shutdown: Shutdown,
+    service: S,
+) {
+    serve_port(port, workers, settings, shutdown, Adapter(service)).await;
+}
+
+#[derive(Clone)]
+struct Adapter<S>(S);
+
+impl<S: Service> HttpService for Adapter<S> {
+    fn general(
+        &self,
+        downstream: Arc<Downstream>,
+        request: Request<Incoming>,
+    ) -> impl Future<Output = Response<Body>> + Send + 'static + use<S> {
+        self.0.whole(downstream, request)
+    }
+
+    fn is_strict(&self) -> bool {
+        self.0.is_strict()
+    }
+
+    fn rules(&self, downstream: &Downstream) -> Option<Rules> {
+        self.0.rules(downstream)
+    }
+
+    fn fast(
+        &self,
+        downstream: &Arc<Downstream>,
+        request: FastRequest,
+    ) -> impl Future<Output = Option<Answered<Body>>> + Send {
+        self.0.plain(downstream, request)
+    }
+}
