@@ -138,7 +138,8 @@ async fn reload(
                 if (&new.metrics, &new.tracing, &new.sampler) != (&first.metrics, &first.tracing, &first.sampler) {
                     tracing::warn!("the metrics and tracing settings of config-observability apply after a restart");
                 }
-                let (who, compat) = (settings.identity.clone(), settings.config.compat);
+                let who = settings.identity.clone();
+                let compat = settings.config.compat;
                 let setup = Setup { component: Component::Activator, who, compat, app: None };
                 let log = request_log(&new).unwrap_or_default();
                 activator.replace_observer(settings.config.observer.with_request_log(log, setup));

@@ -37,7 +37,9 @@ pub(crate) struct Options {
 
 impl Options {
     pub(crate) fn read(env: &mut Env) -> Options {
-        let ingress = Some(IngressOptions::read(env)).filter(|_| env.flag(INGRESS_VARIABLE));
+        // Read in any case, so that an invalid value is reported.
+        let ingress = IngressOptions::read(env);
+        let ingress = if env.flag(INGRESS_VARIABLE) { Some(ingress) } else { None };
         Options { token_file: env.required("ZEROSCALE_TOKEN_FILE").into(), ingress }
     }
 }

@@ -66,7 +66,10 @@ impl Activators {
 
     async fn addresses(&self, worker: &Worker) -> Result<BTreeSet<SocketAddr>, String> {
         let resolved = push::resolve(&self.name).await.map_err(|error| error.to_string())?;
-        let Some(service) = resolved.first().filter(|_| self.lists) else { return Ok(resolved) };
+        if !self.lists {
+            return Ok(resolved);
+        }
+        let Some(service) = resolved.first() else { return Ok(resolved) };
         timeout(CALL_TIMEOUT, self.list(*service, worker)).await.map_err(|elapsed| elapsed.to_string())?
     }
 

@@ -82,7 +82,7 @@ impl Push {
         loop {
             let (error, taken) = self.connection(&receiver, failures).await;
             // A receiver that accepted stats before failing is likely to be back soon.
-            let row = failures.filter(|_| !taken).unwrap_or(0);
+            let row = if taken { 0 } else { failures.unwrap_or(0) };
             if row == 0 {
                 tracing::warn!(receiver, error, "stats cannot be pushed");
             } else {

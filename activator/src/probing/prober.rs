@@ -52,7 +52,9 @@ async fn send(revision: Arc<Revision>, probe: Probe, permit: ProbePermit, worker
 async fn identify(revision: Arc<Revision>, pod: Arc<Pod>, permit: ProbePermit, worker: Worker) {
     let result = probe::over_http(&revision, pod.address, probe::TIMEOUT, &worker).await;
     drop(permit);
-    if let Some(readiness) = revision.readiness.as_ref().filter(|_| result.outcome == Answer::Passed) {
+    if let Some(readiness) = revision.readiness.as_ref()
+        && result.outcome == Answer::Passed
+    {
         readiness.identified(&pod, &result, revision.selector());
     }
 }

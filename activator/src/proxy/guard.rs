@@ -139,7 +139,7 @@ fn over_limit(session: &Session, spec: &Guards, mut refusal: Refusal) -> Box<Res
 /// Notes the CORS headers for the response, and returns whether the request is a preflight.
 fn allow_origin(session: &mut Session, cors: &Cors, head: &impl RequestHead) -> bool {
     let origin = head.header("origin");
-    let method = head.header("access-control-request-method").filter(|_| head.method() == Method::OPTIONS);
+    let method = if head.method() == Method::OPTIONS { head.header("access-control-request-method") } else { None };
     let preflight =
         origin.and(method).map(|it| [it, head.header("access-control-request-headers").unwrap_or_default()]);
     let guarded = session.guarded.get_or_insert_default();
@@ -169,8 +169,10 @@ fn limit_body(session: &Session, max: u64, head: &impl RequestHead) -> Check {
 pub(super) fn credentials(head: &impl RequestHead) -> Option<Credentials> {
     let value = head.header("authorization").filter(|value| value.len() <= CREDENTIALS_BYTES_MAX)?;
     let (scheme, encoded) = str::from_utf8(value).ok()?.split_once(' ')?;
-    let decoded = STANDARD_NO_PAD.decode(encoded.trim().trim_end_matches('=')).ok();
-    decoded.filter(|_| scheme.eq_ignore_ascii_case("basic")).map(Credentials)
+    if !scheme.eq_ignore_ascii_case("basic") {
+        return None;
+    }
+    STANDARD_NO_PAD.decode(encoded.trim().trim_end_matches('=')).ok().map(Credentials)
 }
 
 /// The password is the ingress's to know, and not the app's.

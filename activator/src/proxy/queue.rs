@@ -81,11 +81,13 @@ pub(super) fn give_up(ctx: &mut RequestContext, refusal: Refusal) -> Response<Bo
         return respond::finish(&mut ctx.session, response);
     }
     let still_starting = matches!(refusal.reason, ReasonCode::WaitTimeout | ReasonCode::NoRoom);
-    let Some(path) = ctx.session.waiting_page.take().filter(|_| still_starting) else {
-        return reject::reject(ctx, refusal);
-    };
-    let page = wake_rules::waiting_page(&ctx.session, &ctx.revision, &path);
-    respond::finish(&mut ctx.session, page)
+    if let Some(path) = ctx.session.waiting_page.take()
+        && still_starting
+    {
+        let page = wake_rules::waiting_page(&ctx.session, &ctx.revision, &path);
+        return respond::finish(&mut ctx.session, page);
+    }
+    reject::reject(ctx, refusal)
 }
 
 fn enqueue(ctx: &mut RequestContext, position: Waiting, holding: Holding) -> Result<Queued, Refusal> {

@@ -84,7 +84,8 @@ pub(super) fn general(
 fn rewrite_headers(session: &mut Session, parts: &mut Parts) {
     AsItCame::alone(parts);
     let host = target::host_of(parts);
-    let expect = parts.headers.get(EXPECT).filter(|_| session.activator.shared.behavior.forward_expect).cloned();
+    let expect =
+        if session.activator.shared.behavior.forward_expect { parts.headers.get(EXPECT).cloned() } else { None };
     headers::before_routing(&mut parts.headers, session.downstream.ip(), host);
     if let Some(expect) = expect {
         parts.headers.insert(EXPECT, expect);

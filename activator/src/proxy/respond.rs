@@ -42,21 +42,23 @@ pub(super) fn respond(
     if shared.behavior.knative_responses && Withheld::is_due(&parts.headers) {
         parts.extensions.insert(Withheld);
     }
-    let body =
-        if let Some(sides) = upgrade.filter(|_| switching).and_then(|client| Some((client, body.take_upgraded()?))) {
-            let protocol = headers::upgrade_protocol(&parts.headers);
-            let websocket = protocol.is_some_and(|name| name.as_bytes().eq_ignore_ascii_case(b"websocket"));
-            let timeouts = upstream::timeouts(ctx);
-            let limits = tunnel::Limits { life: timeouts.upgrade, idle: timeouts.idle };
-            let guard = Box::new((guard, ctx.session.telemetry.take().tunnels()));
-            let first_byte = timeouts.response_start.filter(|_| shared.tunnels_must_start.load(Ordering::Relaxed));
-            let worker = &ctx.session.downstream.worker;
-            tunnel::open_expecting(sides, websocket, (limits, first_byte), worker, &shared.tunnels, guard);
-            Body::empty()
-        } else {
-            deadlines.answered();
-            Body::carried(body, Origin::Pod, deadlines, Box::new(guard))
-        };
+    let body = if switching
+        && let Some(client) = upgrade
+        && let Some(pod) = body.take_upgraded()
+    {
+        let protocol = headers::upgrade_protocol(&parts.headers);
+        let websocket = protocol.is_some_and(|name| name.as_bytes().eq_ignore_ascii_case(b"websocket"));
+        let timeouts = upstream::timeouts(ctx);
+        let limits = tunnel::Limits { life: timeouts.upgrade, idle: timeouts.idle };
+        let guard = Box::new((guard, ctx.session.telemetry.take().tunnels()));
+        let first_byte = if shared.tunnels_must_start.load(Ordering::Relaxed) { timeouts.response_start } else { None };
+        let worker = &ctx.session.downstream.worker;
+        tunnel::open_expecting((client, pod), websocket, (limits, first_byte), worker, &shared.tunnels, guard);
+        Body::empty()
+    } else {
+        deadlines.answered();
+        Body::carried(body, Origin::Pod, deadlines, Box::new(guard))
+    };
     finish(&mut ctx.session, Response::from_parts(parts, body))
 }
 

@@ -49,7 +49,10 @@ pub(super) async fn classify(
     // A pod that waited for a slow or broken upload may time out or close the connection.
     let is_clients_fault = || ctx.session.upload.as_ref().is_some_and(Upload::is_at_fault);
     let failure = failure.filter(|kind| *kind == FailureKind::Unreachable || !is_clients_fault());
-    let Some(failure) = failure.filter(|_| ctx.session.activator.shared.behavior.retry) else { return verdict };
+    let Some(failure) = failure else { return verdict };
+    if !ctx.session.activator.shared.behavior.retry {
+        return verdict;
+    }
     let worker = &ctx.session.downstream.worker;
     ejection::record_failure(&ctx.revision, pod, failure, worker);
     // A live app that closed the connection did so on purpose. The probe is rare, so it is boxed.

@@ -34,8 +34,9 @@ impl RouteProbe {
             Routed::Done(Ok(revision)) => revision,
             other => return other,
         };
-        let Some(hash) = self.0.clone().filter(|_| revision.plain.is_some()) else {
-            return Routed::Done(Err(Box::new(probe::ingress(self.0.as_ref()))));
+        let hash = match self.0 {
+            Some(hash) if revision.plain.is_some() => hash,
+            hash => return Routed::Done(Err(Box::new(probe::ingress(hash.as_ref())))),
         };
         parts.headers.extend([(NETWORK_PROBE, PROBE), (NETWORK_HASH, hash)]);
         Routed::Done(Ok(revision))

@@ -193,8 +193,8 @@ pub(super) async fn send(
     let worker = &ctx.session.downstream.worker;
     let pod = &attempt.pod;
     let mut deadlines = Deadlines::since(worker.wheel(), &attempt.timeouts, attempt.since);
-    if let Some(upload) =
-        ctx.session.upload.as_ref().filter(|_| ctx.session.activator.shared.behavior.upload_resets_idle)
+    if let Some(upload) = ctx.session.upload.as_ref()
+        && ctx.session.activator.shared.behavior.upload_resets_idle
     {
         match ctx.session.rule_with_timeouts().filter(|rule| rule.read_timeout.or(rule.send_timeout).is_some()) {
             Some(rule) => upload.extend_with(&mut deadlines, idle_timeout(ctx, rule, rule.send_timeout)),
@@ -228,7 +228,8 @@ fn outgoing(
     if ctx.admission.in_flight.is_none() {
         parts.headers.remove(headers::PROXY_REQUEST);
     }
-    let hold = hold_body(ctx, &mut parts, request.body.as_ref().filter(|_| attempt.nonce.is_some()));
+    let offered_body = if attempt.nonce.is_some() { request.body.as_ref() } else { None };
+    let hold = hold_body(ctx, &mut parts, offered_body);
     if ctx.revision.is_passed_through() {
         passthrough::mark(&mut parts, &ctx.revision.id);
     }

@@ -27,7 +27,9 @@ pub(super) fn apply(
     head: &impl RequestHead,
 ) -> Result<(), Box<Response<Body>>> {
     let rules = revision.rules.load();
-    if let Some(rules) = rules.as_ref().filter(|_| matches!(*head.method(), Method::GET | Method::HEAD)) {
+    if let Some(rules) = rules.as_ref()
+        && matches!(*head.method(), Method::GET | Method::HEAD)
+    {
         let (path, _) = head.path_and_query();
         if let Some(response) = rules.static_responses.iter().find(|response| response.path == path) {
             return Err(Box::new(static_response(session, response)));

@@ -72,8 +72,11 @@ impl Condition {
 
     /// The failure that a sidecar's response reports; `None` for an app's response.
     pub(crate) fn failure_in(&self, fields: &http::HeaderMap) -> Option<FailureKind> {
+        if !self.is_ours() {
+            return None;
+        }
         // Our sidecar strips this header from the app's responses, so it can be trusted.
-        let code = fields.get(headers::REASON).filter(|_| self.is_ours())?.as_bytes();
+        let code = fields.get(headers::REASON)?.as_bytes();
         let is = |reason: ReasonCode| code == reason.name().as_bytes();
         if is(ReasonCode::ResetBeforeAnswer) {
             Some(FailureKind::Reset)

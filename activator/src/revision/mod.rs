@@ -224,7 +224,9 @@ impl Revision {
 
     /// Asks for TLS if `address` is the TLS port of its pods.
     pub(crate) fn secure(&self, request: &mut http::Extensions, address: SocketAddr) {
-        if let Some(tls) = self.tls.as_ref().filter(|_| internal_tls::PORTS.contains(&address.port())) {
+        if let Some(tls) = self.tls.as_ref()
+            && internal_tls::PORTS.contains(&address.port())
+        {
             request.insert(tls.clone());
         }
     }
@@ -309,8 +311,8 @@ impl Revision {
     }
 
     fn fail_queue_if_unstartable(&self, view: &ServiceView) {
-        let without_pods = self.pods.is_empty();
-        if let Some(kind) = self.start_failures.update(view.trouble.as_ref().filter(|_| without_pods)) {
+        let trouble = if self.pods.is_empty() { view.trouble.as_ref() } else { None };
+        if let Some(kind) = self.start_failures.update(trouble) {
             self.limiter.update(|admission, woken| admission.refuse_all(start_failure::refused(kind), woken));
         }
     }

@@ -253,7 +253,7 @@ impl Pods {
                 return (true, None);
             }
             // If several pods share the address, one failure does not condemn the others.
-            let longest = eject::look(kind, failures).filter(|_| !chosen.pod.condition.is_of_many());
+            let longest = if chosen.pod.condition.is_of_many() { None } else { eject::look(kind, failures) };
             if longest.is_some() {
                 admission.suspend_pod(key);
             }

@@ -72,8 +72,12 @@ impl Certificates {
 fn by_own_names(candidates: &[Arc<Parsed>]) -> HostMap<Arc<Parsed>> {
     let first = candidates.first().map(|first| (Host::Any, first.clone()));
     // One certificate with many names may be listed for each of them.
-    let rivals = candidates.iter().filter(|_| candidates.len() > 1);
-    rivals.flat_map(|parsed| parsed.names.iter().map(|name| (name.clone(), parsed.clone()))).chain(first).collect()
+    let rivals = if candidates.len() > 1 { candidates } else { &[] };
+    rivals
+        .iter()
+        .flat_map(|parsed| parsed.names.iter().map(|name| (name.clone(), parsed.clone())))
+        .chain(first)
+        .collect()
 }
 
 impl Parsed {

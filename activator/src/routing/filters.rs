@@ -93,5 +93,8 @@ pub(super) fn location(
     let port = if port == default_port { String::new() } else { format!(":{port}") };
     let rewritten = redirect.path.as_ref().map(|rewrite| path::rewrite(rewrite, head.path_and_query(), prefix));
     let target = rewritten.as_deref().unwrap_or(head.target());
-    format!("{scheme}://{host}{port}{target}").try_into().ok().filter(|_| !host.is_empty())
+    if host.is_empty() {
+        return None;
+    }
+    format!("{scheme}://{host}{port}{target}").try_into().ok()
 }

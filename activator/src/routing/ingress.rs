@@ -89,8 +89,11 @@ impl PortTable {
         head: &mut impl RequestHead,
         host: Option<&str>,
     ) -> Result<Option<Found<'_>>, Box<Refusal>> {
+        if !head.target().starts_with('/') {
+            return Ok(None);
+        }
         let host = bare_host(host.unwrap_or(head.host())).into_owned();
-        let listener = self.listeners.covering(&host).next().filter(|_| head.target().starts_with('/'));
+        let listener = self.listeners.covering(&host).next();
         listener.map_or(Ok(None), |listener| matching::normalize_and_find(listener, &host, head))
     }
 

@@ -185,9 +185,9 @@ impl Observer {
     pub fn begin_at(&self, facts: &RequestFacts<'_>, flags: HeaderFlags, at: Moment) -> RequestTelemetry {
         let Some(inner) = &self.inner else { return RequestTelemetry::off() };
         let probe = facts.is_any_probe(flags, inner.compat);
-        let labels = inner.metrics.as_ref().filter(|_| !probe).map(|metrics| metrics.labels(facts, flags));
+        let labels = if probe { None } else { inner.metrics.as_ref().map(|metrics| metrics.labels(facts, flags)) };
         let begin = |tracer: &Tracer| RequestTrace::begin(facts, inner.component, tracer.sampler);
-        let trace = inner.tracer.as_deref().filter(|_| !probe).map(begin);
+        let trace = if probe { None } else { inner.tracer.as_deref().map(begin) };
         let capture = |log: &RequestLog| log.capture(facts, trace.as_ref());
         let logged = inner.log.as_ref().filter(|log| !probe || log.probes).map(capture);
         if labels.is_none() && trace.is_none() && logged.is_none() {

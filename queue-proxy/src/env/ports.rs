@@ -35,7 +35,10 @@ impl Ports {
             serving_tls: required(env, "QUEUE_SERVING_TLS_PORT", compat),
             admin: env.own_form("ZEROSCALE_ADMIN_PORT", "port").unwrap_or(ADMIN),
             autometric: env.own_form("ZEROSCALE_METRICS_PORT", "port").unwrap_or(AUTOMETRIC),
-            lease: env.own_form("ZEROSCALE_LEASE_PORT", "port").filter(|_| compat == Compat::Better),
+            lease: match env.own_form("ZEROSCALE_LEASE_PORT", "port") {
+                Some(port) if compat == Compat::Better => Some(port),
+                _ => None,
+            },
         }
     }
 

@@ -44,8 +44,10 @@ impl Format {
     }
 
     pub(super) fn begin(&self, level: Level, at: Moment, location: Option<&Location<'_>>, message: &str) -> Line<'_> {
-        let location =
-            location.filter(|_| self.config.caller).map(|location| self.caller(location)).unwrap_or_default();
+        let location = match location {
+            Some(location) if self.config.caller => self.caller(location),
+            _ => String::new(),
+        };
         let mut line = Line { form: self, out: String::with_capacity(256), fields: self.context.clone() };
         if self.config.console {
             line.begin_for_people(level, at, &location, message);

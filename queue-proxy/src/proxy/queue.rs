@@ -9,7 +9,10 @@ use tokio::time::Instant;
 pub(super) async fn acquire(ctx: &mut RequestContext<'_>) -> Result<(), Rejection> {
     // An offer has its permit already, and an uncounted probe needs none.
     let needs_permit = ctx.slot.permit.is_none() && ctx.slot.in_flight.is_some();
-    let Some(limiter) = ctx.sidecar.limiter.as_ref().filter(|_| needs_permit) else { return Ok(()) };
+    if !needs_permit {
+        return Ok(());
+    }
+    let Some(limiter) = ctx.sidecar.limiter.as_ref() else { return Ok(()) };
     ctx.telemetry.queued();
     let waiting = match limiter.ask_at(ctx.moment) {
         Acquisition::Go(permit) => {

@@ -72,7 +72,10 @@ pub(super) fn receive<'a>(
     let mut head = Head::at_sidecar(&parts, flags, by_agent);
     let is_warm_up = || !head.proxied && parts.headers.get(headers::KUBELET_PROBE) == Some(&internal::WARM_UP);
     let is_uncounted = head.kubelet_probe && (sidecar.settings.exempt_kubelet_probes || is_warm_up());
-    let offer = head.offer.take().filter(|_| sidecar.settings.offers).map(Box::new);
+    let offer = match head.offer.take() {
+        Some(nonce) if sidecar.settings.offers => Some(Box::new(nonce)),
+        _ => None,
+    };
     leave_timeouts_to_activator(downstream, offer.is_some());
     let interim = body.interim();
     let (body, upload) = Upload::watch(body, &parts.headers, downstream);
@@ -92,7 +95,9 @@ pub(super) fn deadlines(
     upload: Option<&Upload>,
 ) -> Deadlines {
     let mut deadlines = Deadlines::since(client.worker.wheel(), &sidecar.config.timeouts, arrived);
-    if let Some(upload) = upload.filter(|_| sidecar.settings.upload_resets_idle) {
+    if let Some(upload) = upload
+        && sidecar.settings.upload_resets_idle
+    {
         upload.extend(&mut deadlines);
     }
     deadlines

@@ -61,8 +61,9 @@ async fn http1(probe: &HttpGet, terms: &Terms<'_>, configured: bool) -> Result<(
     }
     for _ in 0..=REDIRECTS_MAX {
         let ResponseHead { status, location, .. } = exchange(&probe, terms).await?;
-        let Some(location) = location.filter(|_| matches!(status, 301 | 302 | 303 | 307 | 308)) else {
-            return passes(status);
+        let location = match (status, location) {
+            (301 | 302 | 303 | 307 | 308, Some(location)) => location,
+            _ => return passes(status),
         };
         let next = redirected(&probe, &location)?;
         // Like kubelet, pass a redirect to another host, such as a login page, without following it.

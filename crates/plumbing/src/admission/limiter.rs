@@ -214,8 +214,10 @@ impl Permit {
 
     /// Exchanges the slot for one at `pod`, if that has a free one.
     pub fn prefer(&mut self, pod: PodKey) {
-        let other = self.slot.filter(|_| pod != self.pod);
-        if let Some(slot) = other.and_then(|slot| self.limiter.shared.state.lock().admission.take_at(pod, slot)) {
+        if pod == self.pod {
+            return;
+        }
+        if let Some(slot) = self.slot.and_then(|slot| self.limiter.shared.state.lock().admission.take_at(pod, slot)) {
             *self = self.limiter.permit(slot);
         }
     }

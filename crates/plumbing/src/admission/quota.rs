@@ -27,7 +27,9 @@ impl<K: Ord + Copy> Quota<K> {
     /// `None` when the key has used all of its permits.
     pub fn acquire(&self, key: K) -> Option<Permit<K>> {
         let count = *self.counts.lock().entry(key).and_modify(|count| *count += 1).or_insert(1);
-        Some(Permit { key, counts: self.counts.clone() }).filter(|_| count <= self.limit)
+        // Beyond the limit the permit is dropped, which takes the increment back.
+        let permit = Permit { key, counts: self.counts.clone() };
+        if count <= self.limit { Some(permit) } else { None }
     }
 }
 

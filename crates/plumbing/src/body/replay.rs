@@ -186,7 +186,7 @@ impl ReplayBody {
                 Poll::Ready(frame) => read.extend_from_slice(&frame?.unwrap_or_default()),
             }
         };
-        let trailers = state.trailers.as_ref().filter(|_| !had_trailers).map_or(0, memory::of_fields);
+        let trailers = if had_trailers { 0 } else { state.trailers.as_ref().map_or(0, memory::of_fields) };
         state.keep(&read, trailers);
         if state.unpaid { Poll::Ready(Ok(Filled::NoMemory)) } else { filled }
     }

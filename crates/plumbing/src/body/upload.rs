@@ -48,7 +48,10 @@ impl Upload {
         if incoming.is_end_stream() {
             return (Body::empty(), None);
         }
-        let timeout = client.body_timeout().filter(|_| !is_message_stream(&incoming, headers));
+        let timeout = match client.body_timeout() {
+            Some(timeout) if !is_message_stream(&incoming, headers) => Some(timeout),
+            _ => None,
+        };
         let upload = Upload(Arc::new(Mutex::new(State { timeout, ..State::default() })));
         let wheel = client.worker.wheel().clone();
         let watched = Watched { incoming, upload: upload.clone(), wheel, timer: None, reads: 0 };

@@ -155,12 +155,12 @@ impl Http1 {
                 hold_body: Some(&mut hold),
                 head_bytes_max: send_options.head_bytes_max,
             };
-            let sent = match app_pool.filter(|_| reused.is_none()) {
-                Some(pool) => {
+            let sent = match app_pool {
+                Some(pool) if reused.is_none() => {
                     let sending = Box::pin(connection.send(outgoing, options));
                     Box::pin(pool.unblocking(address, sending, Result::is_ok)).await
                 }
-                None => connection.send(outgoing, options).await,
+                _ => connection.send(outgoing, options).await,
             };
             match sent {
                 Ok(response) => {
@@ -272,7 +272,10 @@ impl Http1 {
             let oldest = server.idle.first().map(|oldest| now.saturating_duration_since(oldest.since));
             let learned = oldest.filter(|age| server.limit.would_learn(*age));
             let is_open = || server.idle.first().is_some_and(|oldest| !oldest.connection.is_stale());
-            let kept = learned.filter(|_| is_open()).unwrap_or(age);
+            let kept = match learned {
+                Some(learned) if is_open() => learned,
+                _ => age,
+            };
             server.limit.worked_after(kept);
             if age > server.limit.reuse_max(stake) {
                 server.idle.push(idle);

@@ -125,7 +125,9 @@ async fn response(
                 send_options.hold = Hold::No;
             }
             interims += 1;
-            if let Some(client) = send_options.interim.as_ref().filter(|_| interims <= INTERIM_MAX) {
+            if let Some(client) = send_options.interim.as_ref()
+                && interims <= INTERIM_MAX
+            {
                 pass_on(client, request.headers.contains_key(EXPECT), interim.status, interim.fields);
             }
         }
@@ -142,7 +144,9 @@ async fn response(
     })
     .await?;
     // A held body stays unread if the server has turned the request down.
-    if let Some(pipe) = pipe.filter(|_| matches!(send_options.hold, Hold::No) || head.status.is_success()) {
+    if let Some(pipe) = pipe
+        && (matches!(send_options.hold, Hold::No) || head.status.is_success())
+    {
         tokio::spawn(pipe);
     }
     let body = match request.method == Method::CONNECT && head.status == StatusCode::OK {

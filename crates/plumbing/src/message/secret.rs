@@ -34,8 +34,10 @@ impl FromStr for Secret {
 
     fn from_str(text: &str) -> Result<Secret, String> {
         let is_valid = (1..=256).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic());
-        let value = HeaderValue::from_str(text).ok().filter(|_| is_valid);
-        let mut value = value.ok_or("must be 1 to 256 ASCII characters without spaces")?;
+        let mut value = match HeaderValue::from_str(text) {
+            Ok(value) if is_valid => value,
+            _ => return Err("must be 1 to 256 ASCII characters without spaces".to_owned()),
+        };
         value.set_sensitive(true);
         Ok(Secret(Arc::new(value)))
     }

@@ -51,7 +51,7 @@ impl Sockets {
 
     /// The user whose process holds that end.
     pub(crate) fn owner(&self, peer: SocketAddr, local: SocketAddr) -> Option<u32> {
-        self.look_up(peer, local, |reply| word(reply, UID_AT).filter(|_| parse(reply) == Guess::Here))
+        self.look_up(peer, local, |reply| if parse(reply) == Guess::Here { word(reply, UID_AT) } else { None })
     }
 
     /// The inode and the user of the socket that accepts connections to a loopback address.
@@ -59,7 +59,7 @@ impl Sockets {
         // No connection comes from port 0, so the lookup falls through to the listeners.
         let nobody = SocketAddr::new(address.ip(), 0);
         self.look_up(address, nobody, |reply| {
-            word(reply, INODE_AT).zip(word(reply, UID_AT)).filter(|_| parse(reply) == Guess::Here)
+            if parse(reply) == Guess::Here { word(reply, INODE_AT).zip(word(reply, UID_AT)) } else { None }
         })
     }
 

@@ -77,7 +77,8 @@ impl Cors {
         }
         match entries.iter().find(|entry| entry.parse::<HeaderName>().is_err()) {
             Some(entry) => Err(format!("{entry:?} is not a method or header name")),
-            None => Ok(entries.join(", ").parse().ok().filter(|_| !entries.is_empty())),
+            None if entries.is_empty() => Ok(None),
+            None => Ok(entries.join(", ").parse().ok()),
         }
     }
 

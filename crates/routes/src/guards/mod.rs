@@ -85,7 +85,8 @@ impl Ranges {
             let range = text.parse().or_else(|_| text.parse::<IpAddr>().map(IpNet::from));
             let range = range.map_err(|_| format!("{text:?} is not an address or a range such as 10.0.0.0/8"))?;
             // Clients with a mapped address are looked up as IPv4.
-            let mapped = range.prefix_len().checked_sub(96).filter(|_| range.addr() != range.addr().to_canonical());
+            let mapped =
+                if range.addr() == range.addr().to_canonical() { None } else { range.prefix_len().checked_sub(96) };
             Ok(mapped.and_then(|length| IpNet::new(range.addr().to_canonical(), length).ok()).unwrap_or(range))
         };
         let mut ranges = IpNet::aggregate(&entries.iter().map(parse).collect::<Result<_, String>>()?);
@@ -150,8 +151,10 @@ impl BasicAuth {
         let realm = realm.unwrap_or("Restricted");
         let challenge =
             format!("Basic realm=\"{}\", charset=\"UTF-8\"", realm.replace('\\', "\\\\").replace('"', "\\\""));
-        let challenge = HeaderValue::try_from(challenge).ok().filter(|_| realm.len() <= 256);
-        Ok(BasicAuth { source, challenge: challenge.ok_or("must be one line of at most 256 bytes")?, users: None })
+        match HeaderValue::try_from(challenge) {
+            Ok(challenge) if realm.len() <= 256 => Ok(BasicAuth { source, challenge, users: None }),
+            _ => Err("must be one line of at most 256 bytes".to_owned()),
+        }
     }
 }
 
@@ -180,8 +183,8 @@ pub enum AuthServer {
 
 impl ExternalAuth {
     pub fn new(url: &str) -> Result<ExternalAuth, String> {
-        let (server, target) = match url.split_once("://").filter(|_| !url.starts_with('/')) {
-            None if url.starts_with('/') => (AuthServer::SameHost, url),
+        let (server, target) = match url.split_once("://") {
+            _ if url.starts_with('/') => (AuthServer::SameHost, url),
             None => return Err(format!("{url:?} must start with http://, https:// or /")),
             Some((scheme, rest)) => {
                 let (authority, target) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));

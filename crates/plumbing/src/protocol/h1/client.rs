@@ -199,7 +199,8 @@ where
         }
         loop {
             let held = self.hold.is_held(cx);
-            let fed = match self.feed.as_mut().filter(|_| !self.spent) {
+            let fed = match self.feed.as_mut() {
+                Some(_) if self.spent => Fed::Whole,
                 Some(feed) if !held || feed.is_whole() => feed.poll(&mut self.out, cx)?,
                 Some(_) => Fed::Waiting,
                 None => Fed::Whole,

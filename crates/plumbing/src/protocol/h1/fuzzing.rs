@@ -156,7 +156,7 @@ pub fn write_answer(head: &Head, body: &[u8], trailers: &HeaderMap) -> Result<Ve
     let mut parts = Response::new(()).into_parts().0;
     (parts.status, parts.headers) = (head.status, head.fields.clone());
     let asked = RequestTraits::of(&head.method, Version::HTTP_11, head.upgrade, true);
-    let exact = head.length.filter(|_| !head.fields.contains_key(CONTENT_LENGTH));
+    let exact = if head.fields.contains_key(CONTENT_LENGTH) { None } else { head.length };
     let plan = Plan::of(&asked, &parts, exact);
     let mut out = Vec::new();
     response::write(&asked, plan, &parts, exact, &mut out);

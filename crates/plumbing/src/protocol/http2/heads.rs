@@ -13,7 +13,8 @@ const OF_CONNECTIONS: [HeaderName; 5] = [CONNECTION, KEEP_ALIVE, PROXY_CONNECTIO
 /// Completes a request head for a server.
 pub(crate) fn for_server(method: &Method, fields: &mut HeaderMap, body: &impl Body) {
     let seen = look(fields, true);
-    if let Some(length) = body.size_hint().exact().filter(|_| !seen.length)
+    if !seen.length
+        && let Some(length) = body.size_hint().exact()
         && (length > 0 || !matches!(*method, Method::GET | Method::HEAD | Method::DELETE | Method::CONNECT))
     {
         fields.insert(CONTENT_LENGTH, HeaderValue::from(length));

@@ -47,7 +47,10 @@ impl Body for Incoming {
 
     fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Error>>> {
         let this = self.get_mut();
-        let Some(stream) = this.stream.as_mut().filter(|_| !this.ended) else { return Poll::Ready(None) };
+        if this.ended {
+            return Poll::Ready(None);
+        }
+        let Some(stream) = this.stream.as_mut() else { return Poll::Ready(None) };
         if std::mem::take(&mut this.expects_continue)
             && let Some(interim) = &this.interim
         {
