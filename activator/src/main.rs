@@ -152,6 +152,7 @@ fn block_on(program: impl Future<Output = ExitCode>) -> ExitCode {
 /// Serves until a signal, drains, and is done; a second signal ends at once.
 async fn serve(mut settings: Settings, listeners: Listeners, mode: Mode) -> ExitCode {
     tracing::info!(version = env!("CARGO_PKG_VERSION"), "starting the activator");
+    settings.http1.warn_if_deprecated();
     // Installed before a port opens, so that an early signal drains too.
     let mut signals = match Signals::new() {
         Ok(signals) => signals,

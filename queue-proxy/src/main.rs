@@ -77,6 +77,7 @@ async fn serve(settings: Settings, options: Options) -> ExitCode {
     let telemetry = Sending::start(settings.observe, setup);
     let budget = fds::raise().map_or_else(|_| Budget::unlimited(), |(_, budget)| budget);
     let shutdown = Shutdown::new();
+    settings.http1.warn_if_deprecated();
     let worker = Worker::with(&shutdown, budget, settings.http1);
     let links = Links { stats: None, observer: telemetry.observer.clone(), worker };
     let quiet = settings.config.drain.quiet;

@@ -10,7 +10,7 @@ pub enum Http1 {
     /// Ours: [`crate::protocol::h1`].
     #[default]
     Own,
-    /// Hyper, as a fallback. docs/design/connections.md lists its limits.
+    /// Hyper, as a deprecated fallback. docs/design/connections.md lists its limits.
     #[cfg(feature = "hyper-http1")]
     Hyper,
 }
@@ -19,6 +19,16 @@ impl Http1 {
     /// Reads `ZEROSCALE_HTTP1`: `own` (the default) or `hyper`.
     pub fn read(env: &mut Env) -> Http1 {
         env.own(SETTING, Http1::parse).unwrap_or_default()
+    }
+
+    /// Logs that the hyper fallback is deprecated, if this selects it. Call it once, after the logger is installed.
+    #[doc(hidden)]
+    pub fn warn_if_deprecated(self) {
+        if self != Http1::Own {
+            tracing::warn!(
+                "{SETTING}=hyper is deprecated: it has no send timeout and no memory limit on request heads; unset it"
+            );
+        }
     }
 
     fn parse(text: &str) -> Result<Http1, String> {
