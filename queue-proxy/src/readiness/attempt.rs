@@ -9,8 +9,21 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use tokio::net::TcpStream;
 
-/// Starts the error of an attempt that never reached the app.
-pub(super) const DIAL_FAILED: &str = "dial tcp";
+/// Why the app is not ready, in one line.
+#[derive(Debug)]
+pub(crate) enum ProbeError {
+    /// The attempt never reached the app.
+    Connect(String),
+    /// The app was reached, or the attempt timed out.
+    Failed(String),
+}
+
+impl ProbeError {
+    pub(super) fn into_text(self) -> String {
+        let (ProbeError::Connect(text) | ProbeError::Failed(text)) = self;
+        text
+    }
+}
 
 /// The settings of an attempt, besides the probe itself.
 pub(crate) struct Terms<'a> {
@@ -27,16 +40,13 @@ pub(crate) struct Terms<'a> {
 }
 
 /// Probes once.
-///
-/// # Errors
-/// Why the app is not ready, in one line.
-pub(crate) async fn attempt(check: &Check, terms: &Terms<'_>) -> Result<(), String> {
+pub(crate) async fn attempt(check: &Check, terms: &Terms<'_>) -> Result<(), ProbeError> {
     match check {
-        Check::Tcp(target) => connect(target).await.map(drop),
+        Check::Tcp(target) => connect(target).await.map(drop).map_err(ProbeError::Connect),
         Check::Http(probe) => get::ask(probe, terms).await,
         Check::Grpc { target, service } => grpc::check(target, service, terms.limit).await,
-        Check::Exec => Err("exec probe not supported".to_owned()),
-        Check::Nothing => Err("no probe found".to_owned()),
+        Check::Exec => Err(ProbeError::Failed("exec probe not supported".to_owned())),
+        Check::Nothing => Err(ProbeError::Failed("no probe found".to_owned())),
     }
 }
 
@@ -48,7 +58,7 @@ pub(crate) async fn connect(target: &Target) -> Result<TcpStream, String> {
         // Name resolution costs a blocking thread, so IP addresses skip it.
         None => TcpStream::connect(authority.as_str()).await,
     };
-    let stream = stream.map_err(|error| format!("{DIAL_FAILED} {authority}: connect: {}", describe(&error)))?;
+    let stream = stream.map_err(|error| format!("dial tcp {authority}: connect: {}", describe(&error)))?;
     let _ = stream.set_nodelay(true);
     Ok(stream)
 }

@@ -1,31 +1,29 @@
 //! HTTP and HTTPS probes: one GET per connection, evaluated by its status.
 
-use super::attempt::{Terms, connect};
-use super::body::{self, Framing};
+use super::attempt::{ProbeError, Terms, connect};
+use super::body;
 use super::spec::{HttpGet, Target};
 use bytes::Bytes;
 use http::header::{
-    ACCEPT_ENCODING, CONNECTION, CONTENT_LENGTH, HOST, HeaderName, HeaderValue, TRAILER, TRANSFER_ENCODING,
+    ACCEPT_ENCODING, CONNECTION, CONTENT_LENGTH, HOST, HeaderName, HeaderValue, LOCATION, TRAILER, TRANSFER_ENCODING,
     USER_AGENT as AGENT,
 };
+use http::uri::PathAndQuery;
 use http::{Method, Request, Version};
+use plumbing::internal::send_probe;
 use plumbing::net::tls::client::{Connector, Stream, Verify};
 use policy::compat::Compat;
+use std::error::Error;
 use std::sync::atomic::Ordering;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::time::timeout_at;
+use tokio::time::{Instant, timeout_at};
 
 /// Knative's value. Apps match on `kube-probe/`.
 pub(super) const USER_AGENT: &str = "kube-probe//";
 /// The most redirects that are followed, as in Knative.
 const REDIRECTS_MAX: usize = 10;
-/// Largest head of a response that is read.
-const HEAD_BYTES_MAX: usize = 64 << 10;
-/// The most header fields in a response.
-const FIELDS_MAX: usize = 128;
 
 /// Probes once. A status from 200 to 399 passes.
-pub(super) async fn ask(probe: &HttpGet, terms: &Terms<'_>) -> Result<(), String> {
+pub(super) async fn ask(probe: &HttpGet, terms: &Terms<'_>) -> Result<(), ProbeError> {
     if probe.https || !terms.detect_http2 {
         return http1(probe, terms, true).await;
     }
@@ -46,44 +44,43 @@ pub(super) async fn ask(probe: &HttpGet, terms: &Terms<'_>) -> Result<(), String
     passed
 }
 
-fn passes(status: u16) -> Result<(), String> {
+fn passes(status: u16) -> Result<(), ProbeError> {
     if (200..400).contains(&status) {
         return Ok(());
     }
-    Err(format!("HTTP probe did not respond Ready, got status code: {status}"))
+    Err(ProbeError::Failed(format!("HTTP probe did not respond Ready, got status code: {status}")))
 }
 
 /// Probes over HTTP/1.1 and follows redirects.
-async fn http1(probe: &HttpGet, terms: &Terms<'_>, configured: bool) -> Result<(), String> {
+async fn http1(probe: &HttpGet, terms: &Terms<'_>, configured: bool) -> Result<(), ProbeError> {
     let mut probe = probe.clone();
     if !configured {
         probe.headers.clear();
     }
     for _ in 0..=REDIRECTS_MAX {
-        let ResponseHead { status, location, .. } = exchange(&probe, terms).await?;
+        let ResponseHead { status, location } = exchange(&probe, terms).await?;
         let location = match (status, location) {
             (301 | 302 | 303 | 307 | 308, Some(location)) => location,
             _ => return passes(status),
         };
-        let next = redirected(&probe, &location)?;
+        let next = redirected(&probe, &location).map_err(ProbeError::Failed)?;
         // Like kubelet, pass a redirect to another host, such as a login page, without following it.
         if terms.compat == Compat::Better && next.target.host != probe.target.host {
             return Ok(());
         }
         probe = next;
     }
-    Err(format!("stopped after {REDIRECTS_MAX} redirects"))
+    Err(ProbeError::Failed(format!("stopped after {REDIRECTS_MAX} redirects")))
 }
 
 #[derive(Debug, PartialEq, Eq)]
 struct ResponseHead {
     status: u16,
     location: Option<String>,
-    framing: Framing,
 }
 
-async fn open(probe: &HttpGet, compat: Compat) -> Result<Box<dyn Stream>, String> {
-    let stream = connect(&probe.target).await?;
+async fn open(probe: &HttpGet, compat: Compat) -> Result<Box<dyn Stream>, ProbeError> {
+    let stream = connect(&probe.target).await.map_err(ProbeError::Connect)?;
     if !probe.https {
         return Ok(Box::new(stream));
     }
@@ -92,73 +89,49 @@ async fn open(probe: &HttpGet, compat: Compat) -> Result<Box<dyn Stream>, String
     let connector = Connector { verify, identity: None, alpn: "http/1.1" };
     Box::pin(connector.connect(&probe.target.host, stream))
         .await
-        .map_err(|error| format!("Get {}: {error}", url(probe)))
+        .map_err(|error| ProbeError::Failed(format!("Get {}: {error}", url(probe))))
 }
 
 /// Sends one request and reads its response.
-async fn exchange(probe: &HttpGet, terms: &Terms<'_>) -> Result<ResponseHead, String> {
-    let mut stream = open(probe, terms.compat).await?;
-    let told = |error: std::io::Error| format!("Get {}: {error}", url(probe));
-    stream.write_all(&head(probe, terms.compat)).await.map_err(told)?;
-    stream.flush().await.map_err(told)?;
-    let mut seen = Vec::with_capacity(1024);
-    loop {
-        if seen.len() >= HEAD_BYTES_MAX {
-            return Err(format!("Get {}: the response head is too long", url(probe)));
-        }
-        if stream.read_buf(&mut seen).await.map_err(told)? == 0 {
-            return Err(format!("Get {}: EOF", url(probe)));
-        }
-        if let Some(answer) = answer(&mut seen).map_err(|error| format!("Get {}: {error}", url(probe)))? {
-            let finish = async {
-                body::discard_http1(&mut stream, answer.framing, &seen).await;
-                // Sends TLS close_notify, without which the app may log an error.
-                stream.shutdown().await
-            };
-            let _ = timeout_at(terms.body_deadline, finish).await;
-            return Ok(answer);
-        }
-    }
+async fn exchange(probe: &HttpGet, terms: &Terms<'_>) -> Result<ResponseHead, ProbeError> {
+    let stream = open(probe, terms.compat).await?;
+    let head = exchange_on(stream, probe, terms.compat, terms.body_deadline).await;
+    head.map_err(|error| ProbeError::Failed(format!("Get {}: {error}", url(probe))))
 }
 
-/// Removes the response head from `seen` once it is complete, skipping 1xx responses.
-fn answer(seen: &mut Vec<u8>) -> Result<Option<ResponseHead>, httparse::Error> {
-    loop {
-        let mut fields = [httparse::EMPTY_HEADER; FIELDS_MAX];
-        let mut parsed = httparse::Response::new(&mut fields);
-        let httparse::Status::Complete(length) = parsed.parse(seen)? else { return Ok(None) };
-        let status = parsed.code.unwrap_or_default();
-        if (100..200).contains(&status) && status != 101 {
-            seen.drain(..length);
-            continue;
-        }
-        let field = |name: &str| {
-            let field = parsed.headers.iter().find(|field| field.name.eq_ignore_ascii_case(name))?;
-            Some(String::from_utf8_lossy(field.value).into_owned())
-        };
-        let framing = match status {
-            101 | 204 | 304 => Framing::Length(0),
-            _ if field("transfer-encoding").is_some() => Framing::Chunked,
-            _ => field("content-length").and_then(|length| length.parse().ok()).map_or(Framing::Close, Framing::Length),
-        };
-        let head = ResponseHead { status, location: field("location"), framing };
-        seen.drain(..length);
-        return Ok(Some(head));
-    }
+async fn exchange_on(
+    stream: Box<dyn Stream>,
+    probe: &HttpGet,
+    compat: Compat,
+    body_deadline: Instant,
+) -> Result<ResponseHead, String> {
+    let request = http1_request(probe, compat).map_err(|error| error.to_string())?;
+    let (head, body) = send_probe(stream, request).await.map_err(|error| describe(&error))?.into_parts();
+    let _ = timeout_at(body_deadline, body::discard_http1(body)).await;
+    let location = head.headers.get(LOCATION).map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
+    Ok(ResponseHead { status: head.status.as_u16(), location })
 }
 
-fn head(probe: &HttpGet, compat: Compat) -> Vec<u8> {
-    let mut head = format!("GET {} HTTP/1.1\r\n", probe.path).into_bytes();
-    let mut fields = fields(probe, compat);
-    fields.push((CONNECTION, HeaderValue::from_static("close")));
-    for (name, value) in fields {
-        head.extend_from_slice(title_case(&name).as_bytes());
-        head.extend_from_slice(b": ");
-        head.extend_from_slice(value.as_bytes());
-        head.extend_from_slice(b"\r\n");
+fn describe(error: &hyper::Error) -> String {
+    if error.is_incomplete_message() {
+        // Knative's word for an app that closes the connection without a response.
+        return "EOF".to_owned();
     }
-    head.extend_from_slice(b"\r\n");
-    head
+    error.source().map_or_else(|| error.to_string(), ToString::to_string)
+}
+
+fn http1_request(probe: &HttpGet, compat: Compat) -> Result<Request<()>, http::Error> {
+    let target = probe.path.parse::<PathAndQuery>().or_else(|_| escaped(&probe.path).parse())?;
+    let mut request = Request::get(target);
+    for (name, value) in fields(probe, compat) {
+        request = request.header(name, value);
+    }
+    request.header(CONNECTION, "close").body(())
+}
+
+/// Escapes the printable characters that hyper does not send in a target.
+fn escaped(target: &str) -> String {
+    target.replace('"', "%22").replace('<', "%3C").replace('>', "%3E").replace('`', "%60")
 }
 
 /// The request's end-to-end headers. A configured one replaces ours;
@@ -177,17 +150,6 @@ fn fields(probe: &HttpGet, compat: Compat) -> Vec<(HeaderName, HeaderValue)> {
     ];
     let ours = ours.into_iter().filter(|(name, _)| configured.iter().all(|(other, _)| other != name));
     ours.chain(configured.iter().cloned()).collect()
-}
-
-/// `x-request-id` as `X-Request-Id`, which is how apps see all other requests.
-fn title_case(name: &HeaderName) -> String {
-    let mut start = true;
-    let letters = name.as_str().chars().map(|letter| {
-        let letter = if start { letter.to_ascii_uppercase() } else { letter };
-        start = letter == '-';
-        letter
-    });
-    letters.collect()
 }
 
 /// The probe for a redirect's target. Configured headers may hold credentials, so they
@@ -229,15 +191,15 @@ fn url(probe: &HttpGet) -> String {
 }
 
 /// Probes over HTTP/2 with prior knowledge. Redirects are not followed.
-async fn http2(probe: &HttpGet, terms: &Terms<'_>, configured: bool) -> Result<u16, String> {
-    let told = |error: h2::Error| format!("Get {}: {error}", url(probe));
-    let stream = connect(&probe.target).await?;
-    let (sender, connection) = h2::client::handshake(stream).await.map_err(told)?;
+async fn http2(probe: &HttpGet, terms: &Terms<'_>, configured: bool) -> Result<u16, ProbeError> {
+    let failed = |error: h2::Error| ProbeError::Failed(format!("Get {}: {error}", url(probe)));
+    let stream = connect(&probe.target).await.map_err(ProbeError::Connect)?;
+    let (sender, connection) = h2::client::handshake(stream).await.map_err(failed)?;
     let exchange = async {
-        let mut sender: h2::client::SendRequest<Bytes> = sender.ready().await.map_err(told)?;
-        let request = http2_request(probe, terms.compat, configured)?;
-        let (answer, _) = sender.send_request(request, true).map_err(told)?;
-        let (head, body) = answer.await.map_err(told)?.into_parts();
+        let mut sender: h2::client::SendRequest<Bytes> = sender.ready().await.map_err(failed)?;
+        let request = http2_request(probe, terms.compat, configured).map_err(ProbeError::Failed)?;
+        let (answer, _) = sender.send_request(request, true).map_err(failed)?;
+        let (head, body) = answer.await.map_err(failed)?.into_parts();
         let _ = timeout_at(terms.body_deadline, body::discard_http2(body)).await;
         Ok(head.status.as_u16())
     };
@@ -269,6 +231,8 @@ fn http2_request(probe: &HttpGet, compat: Compat, configured: bool) -> Result<Re
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::time::Duration;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     fn probe(headers: &[(&str, &str)]) -> HttpGet {
         let target = Target { host: "127.0.0.1".into(), port: 8080 };
@@ -276,39 +240,57 @@ mod tests {
         HttpGet { target, path: "/a/ready?x".into(), https: false, headers }
     }
 
-    fn text(probe: &HttpGet, compat: Compat) -> String {
-        String::from_utf8(head(probe, compat)).unwrap()
+    /// Probes an app that has written `response` already. Returns what it received, and the probe's result.
+    async fn run(probe: &HttpGet, compat: Compat, response: &str) -> (String, Result<ResponseHead, String>) {
+        let (ours, mut app) = tokio::io::duplex(4096);
+        app.write_all(response.as_bytes()).await.unwrap();
+        app.shutdown().await.unwrap();
+        let head = exchange_on(Box::new(ours), probe, compat, Instant::now() + Duration::from_secs(10)).await;
+        let mut request = String::new();
+        app.read_to_string(&mut request).await.unwrap();
+        (request, head)
     }
 
-    #[test]
-    fn the_request_matches_knatives() {
+    async fn text(probe: &HttpGet, compat: Compat) -> String {
+        let (request, head) = run(probe, compat, "HTTP/1.1 200 OK\r\n\r\n").await;
+        assert_eq!(head, Ok(ResponseHead { status: 200, location: None }));
+        request
+    }
+
+    #[tokio::test]
+    async fn a_target_that_is_no_valid_uri_is_escaped() {
+        let odd = HttpGet { path: "/a<b>".into(), ..probe(&[]) };
+        assert!(text(&odd, Compat::Better).await.starts_with("GET /a%3Cb%3E HTTP/1.1\r\n"));
+    }
+
+    #[tokio::test]
+    async fn the_request_matches_knatives() {
         let expected = "GET /a/ready?x HTTP/1.1\r\nHost: 127.0.0.1:8080\r\nUser-Agent: kube-probe//\r\n\
                         Accept-Encoding: gzip\r\nX-A: 1\r\nConnection: close\r\n\r\n";
         let configured = probe(&[("x-a", "1")]);
-        assert_eq!(text(&configured, Compat::Strict), expected);
-        assert_eq!(text(&configured, Compat::Better), expected);
+        assert_eq!(text(&configured, Compat::Strict).await, expected);
+        assert_eq!(text(&configured, Compat::Better).await, expected);
     }
 
-    #[test]
-    fn configured_host_and_user_agent_apply_except_in_strict_mode() {
+    #[tokio::test]
+    async fn configured_host_and_user_agent_apply_except_in_strict_mode() {
         let configured = probe(&[("host", "shop.example"), ("user-agent", "me/1"), ("content-length", "7")]);
-        let better = text(&configured, Compat::Better);
+        let better = text(&configured, Compat::Better).await;
         assert!(better.contains("Host: shop.example\r\n") && better.contains("User-Agent: me/1\r\n"), "{better}");
         assert!(!better.contains("127.0.0.1") && !better.contains("kube-probe") && !better.contains("Length"));
-        let strict = text(&configured, Compat::Strict);
+        let strict = text(&configured, Compat::Strict).await;
         assert!(!strict.contains("shop.example") && !strict.contains("me/1"), "{strict}");
     }
 
-    #[test]
-    fn a_response_is_parsed_once_its_head_is_complete() {
-        let read = |text: &str| {
-            answer(&mut text.as_bytes().to_vec()).map(|head| head.map(|head| (head.status, head.location)))
-        };
-        assert_eq!(read("HTTP/1.1 200 OK\r\nA: b\r\n"), Ok(None));
-        assert_eq!(read("HTTP/1.1 103 E\r\n\r\nHTTP/1.1 404 N\r\n\r\nx"), Ok(Some((404, None))));
-        let moved = Ok(Some((302, Some("/x".to_owned()))));
-        assert_eq!(read("HTTP/1.1 302 F\r\nlocation: /x\r\n\r\n"), moved);
-        assert!(read("SSH-2.0-x\r\n\r\n").is_err());
+    #[tokio::test]
+    async fn a_response_is_parsed_once_its_head_is_complete() {
+        let read =
+            async |text: &str| run(&probe(&[]), Compat::Better, text).await.1.map(|head| (head.status, head.location));
+        assert_eq!(read("HTTP/1.1 200 OK\r\nA: b\r\n").await, Err("EOF".to_owned()));
+        assert_eq!(read("HTTP/1.1 103 E\r\n\r\nHTTP/1.1 404 N\r\n\r\nx").await, Ok((404, None)));
+        let moved = Ok((302, Some("/x".to_owned())));
+        assert_eq!(read("HTTP/1.1 302 F\r\nlocation: /x\r\n\r\n").await, moved);
+        assert!(read("SSH-2.0-x\r\n\r\n").await.is_err());
     }
 
     #[test]

@@ -1,11 +1,12 @@
 //! gRPC's health check.
 
-use super::attempt::connect;
+use super::attempt::{ProbeError, connect};
 use super::get::USER_AGENT;
 use super::spec::Target;
 use plumbing::protocol::grpc::{self, Call, CallError};
 use proto::health::{CHECK, HealthCheckRequest, HealthCheckResponse, ServingStatus};
 use std::time::Duration;
+use tokio::net::TcpStream;
 
 /// A valid response has two bytes.
 const RESPONSE_BYTES_MAX: usize = 4096;
@@ -13,8 +14,12 @@ const RESPONSE_BYTES_MAX: usize = 4096;
 const UNIMPLEMENTED: u32 = 12;
 
 /// Checks once, and passes if the status is `SERVING`.
-pub(super) async fn check(target: &Target, service: &str, timeout: Duration) -> Result<(), String> {
-    let stream = connect(target).await?;
+pub(super) async fn check(target: &Target, service: &str, timeout: Duration) -> Result<(), ProbeError> {
+    let stream = connect(target).await.map_err(ProbeError::Connect)?;
+    call(stream, target, service, timeout).await.map_err(ProbeError::Failed)
+}
+
+async fn call(stream: TcpStream, target: &Target, service: &str, timeout: Duration) -> Result<(), String> {
     let message = proto::encode(&HealthCheckRequest { service: service.to_owned() });
     let call = Call {
         authority: &target.authority(),

@@ -10,7 +10,7 @@ mod spec;
 pub use spec::{Check, HttpGet, Probe, Readiness, Target};
 
 pub(crate) use attempt::connect;
-use attempt::{DIAL_FAILED, Terms, attempt};
+use attempt::{ProbeError, Terms, attempt};
 use parking_lot::Mutex;
 use plumbing::runtime::clock;
 use plumbing::runtime::shutdown::Shutdown;
@@ -120,10 +120,10 @@ impl Prober {
             wheel.sleep(pause).await;
         }
         let outcome = self.attempt(container, limit, wheel).await;
-        let rejected = outcome.as_ref().is_err_and(|error| !error.starts_with(DIAL_FAILED));
+        let rejected = matches!(outcome, Err(ProbeError::Failed(_)));
         let now = clock::now();
         *container.unready.lock() = rejected.then(|| (unready.map_or(now, |(first, _)| first), now));
-        outcome
+        outcome.map_err(ProbeError::into_text)
     }
 
     async fn eagerly(&self, container: &Container, threshold: u32, wheel: &Wheel) -> bool {
@@ -137,7 +137,7 @@ impl Prober {
             }
             if let Err(error) = outcome {
                 check.failed();
-                reason = error;
+                reason = error.into_text();
             }
             let now = clock::now();
             let Some(next) = check.next(began, now) else {
@@ -150,14 +150,16 @@ impl Prober {
         }
     }
 
-    async fn attempt(&self, container: &Container, limit: Duration, wheel: &Wheel) -> Result<(), String> {
+    async fn attempt(&self, container: &Container, limit: Duration, wheel: &Wheel) -> Result<(), ProbeError> {
         let Container { probe, http1_only, .. } = container;
         let body_deadline = tokio::time::Instant::now() + limit.mul_f64(0.8);
         let terms = Terms { compat: self.compat, detect_http2: self.detect_http2, http1_only, limit, body_deadline };
         tokio::select! {
             biased;
             outcome = attempt(&probe.check, &terms) => outcome,
-            () = wheel.sleep(limit) => Err(format!("no response within {}", plumbing::duration::text(limit))),
+            () = wheel.sleep(limit) => {
+                Err(ProbeError::Failed(format!("no response within {}", plumbing::duration::text(limit))))
+            }
         }
     }
 

@@ -13,6 +13,7 @@ mod protocol;
 mod received;
 pub(crate) mod simple;
 pub(crate) mod warm_up;
+mod write_first;
 
 pub use connect::{CONNECT_TIMEOUT, dial};
 pub use http1::Home;

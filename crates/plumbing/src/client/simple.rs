@@ -1,10 +1,11 @@
-//! The HTTP/1 client of commands and controllers: one connection, and requests without a body.
-//! Callers set the timeouts.
+//! The HTTP/1 client of commands, controllers and probes: one connection, and requests without a
+//! body. Callers set the timeouts.
 
+use super::write_first::WriteFirst;
 use bytes::Bytes;
-use http::Response;
 use http::header::HOST;
 use http::request::Builder;
+use http::{Request, Response};
 use http_body_util::{BodyExt, Empty, Limited};
 use hyper::body::Incoming;
 use hyper::client::conn::http1::{self, SendRequest};
@@ -12,6 +13,10 @@ use hyper_util::rt::TokioIo;
 use std::io;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
+
+/// The limits on the head of a probe's response.
+const PROBE_HEAD_BYTES_MAX: usize = 64 << 10;
+const PROBE_FIELDS_MAX: usize = 128;
 
 /// A keep-alive connection. It closes once this and any response in flight are dropped.
 pub struct SimpleClient {
@@ -48,6 +53,23 @@ impl SimpleClient {
     pub fn is_closed(&self) -> bool {
         self.sender.is_closed()
     }
+}
+
+/// Sends a probe on a connection of its own, with exactly the request's headers. Their names are in title case, as
+/// apps see them in all other requests. The connection closes once the response has been read or dropped.
+pub async fn send_probe<S>(stream: S, request: Request<()>) -> Result<Response<Incoming>, hyper::Error>
+where
+    S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
+{
+    let (mut sender, connection) = http1::Builder::new()
+        .title_case_headers(true)
+        .max_buf_size(PROBE_HEAD_BYTES_MAX)
+        .max_headers(PROBE_FIELDS_MAX)
+        .handshake(TokioIo::new(WriteFirst::new(stream)))
+        .await?;
+    let response = sender.send_request(request.map(|()| Empty::<Bytes>::new()));
+    tokio::spawn(connection);
+    response.await
 }
 
 /// Reads the whole body, and fails if it is larger than `bytes_max`.
