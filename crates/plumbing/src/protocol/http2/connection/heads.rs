@@ -54,13 +54,13 @@ impl Connection {
         let bytes = bytes.to_vec();
         let charge = None;
         let discard = None;
-        self.block = Some(Block { stream: head.stream, end_stream, bytes, frames: 1, received, charge, discard });
+        self.input.block = Some(Block { stream: head.stream, end_stream, bytes, frames: 1, received, charge, discard });
         Ok(())
     }
 
     pub(super) fn continuation(&mut self, head: Head, payload: &[u8]) -> Result<(), Reason> {
         let limit = self.limits.head_bytes_max;
-        let block = self.block.as_mut().ok_or(Reason::PROTOCOL_ERROR)?;
+        let block = self.input.block.as_mut().ok_or(Reason::PROTOCOL_ERROR)?;
         block.frames += 1;
         let many = block.frames > FRAMES_MAX + block.received / FRAME_BYTES_MIN;
         block.received += payload.len();
@@ -74,10 +74,10 @@ impl Connection {
             block.charge = None;
             let discard = block.discard.get_or_insert_default();
             for fragment in std::mem::take(&mut block.bytes).chunks(frame::PAYLOAD_BYTES_MAX) {
-                discard.feed(&mut self.decoder, fragment).map_err(|_| Reason::ENHANCE_YOUR_CALM)?;
+                discard.feed(&mut self.input.decoder, fragment).map_err(|_| Reason::ENHANCE_YOUR_CALM)?;
             }
         }
-        let Some(mut block) = self.block.take_if(|_| head.has(flag::END_HEADERS)) else { return Ok(()) };
+        let Some(mut block) = self.input.block.take_if(|_| head.has(flag::END_HEADERS)) else { return Ok(()) };
         block.charge = None;
         match block.discard {
             None => self.head(block.stream, block.end_stream, &block.bytes),
@@ -91,19 +91,19 @@ impl Connection {
     /// Handles a complete block. It is always decoded, to keep the HPACK table in step.
     fn head(&mut self, id: u32, end_stream: bool, block: &[u8]) -> Result<(), Reason> {
         let mut message = Message::new(self.limits.head_bytes_max);
-        let read = self.decoder.read(block, &mut |line, bytes| message.take(line, bytes));
+        let read = self.input.decoder.read(block, &mut |line, bytes| message.take(line, bytes));
         read.map_err(|_| Reason::COMPRESSION_ERROR)?;
         self.dispatch(id, end_stream, message)
     }
 
     fn dispatch(&mut self, id: u32, end_stream: bool, message: Message) -> Result<(), Reason> {
-        self.heads_received += 1;
-        match (self.key(id), self.side) {
+        self.input.heads_received += 1;
+        match (self.streams.key(id), self.side) {
             (Some(key), Side::Client) if !self.stream(key).responded => self.response_head(key, end_stream, message),
             (Some(key), _) => self.trailers(key, end_stream, message),
             (None, Side::Server) => self.request_head(id, end_stream, message),
             (None, Side::Client) if self.is_idle(id) => Err(Reason::PROTOCOL_ERROR),
-            (None, Side::Client) => self.idle_frame(),
+            (None, Side::Client) => self.floods.count_idle_frame(),
         }
     }
 
@@ -111,17 +111,20 @@ impl Connection {
         if id.is_multiple_of(2) {
             return Err(Reason::PROTOCOL_ERROR);
         }
-        if id <= self.last_theirs {
-            return if self.was_given_up(id) { self.idle_frame() } else { Err(Reason::STREAM_CLOSED) };
+        if id <= self.streams.last_theirs {
+            return if self.streams.was_given_up(id) {
+                self.floods.count_idle_frame()
+            } else {
+                Err(Reason::STREAM_CLOSED)
+            };
         }
-        if self.is_beyond(id) {
-            return self.idle_frame();
+        if self.go_away.excludes(id) {
+            return self.floods.count_idle_frame();
         }
-        self.last_theirs = id;
-        let slots = self.streams.len() - self.free.len() + 1;
-        if self.ids.len() >= self.limits.streams_max as usize || !self.slots_charge.cover(slots) {
+        self.streams.last_theirs = id;
+        if self.streams.open_count() >= self.limits.streams_max as usize || !self.streams.charge_one_more() {
             self.say_reset(id, Reason::REFUSED_STREAM);
-            return self.idle_frame();
+            return self.floods.count_idle_frame();
         }
         let head_only = message.is_head_only();
         if self.strict
@@ -129,36 +132,36 @@ impl Connection {
         {
             let text = format!("request header \"{name}\" is not valid in HTTP/2\n");
             self.reject(id, end_stream, &[(":status", "400")], if head_only { "" } else { &text });
-            return self.count_stream_error();
+            return self.floods.count_stream_error();
         }
         let head = match message.into_request() {
             Ok(head) if !end_stream || head.length.unwrap_or(0) == 0 => head,
             Err(InvalidHead::TooLarge) => {
                 self.reject(id, end_stream, &[(":status", "431"), (REASON.as_str(), ReasonCode::Malformed.name())], "");
-                return self.count_stream_error();
+                return self.floods.count_stream_error();
             }
             Err(InvalidHead::NoMemory) => {
                 let reason = ReasonCode::HeldBytesFull.name();
                 self.reject(id, end_stream, &[(":status", "503"), (REASON.as_str(), reason), ("retry-after", "1")], "");
-                return self.count_stream_error();
+                return self.floods.count_stream_error();
             }
             _ => {
                 self.say_reset(id, Reason::PROTOCOL_ERROR);
-                return self.count_stream_error();
+                return self.floods.count_stream_error();
             }
         };
         let mut stream = Stream::new(id, self.peer.window, self.side.first_window());
         stream.got_end = end_stream;
         stream.length = head.length;
-        let key = self.add(stream);
-        self.new.push_back((key, head));
+        let key = self.streams.add(stream);
+        self.streams.unaccepted.push_back((key, head));
         Ok(())
     }
 
     /// Responds to a request that no handler will see. The text is left out if
     /// flow control would delay it.
     fn reject(&mut self, id: u32, end_stream: bool, lines: &[(&str, &str)], text: &str) {
-        let has_body = (1..=self.send_window.min(self.peer.window)).contains(&(text.len() as i64));
+        let has_body = (1..=self.flow.send_window.min(self.peer.window)).contains(&(text.len() as i64));
         let encoder = &mut self.encoder;
         let out = self.outbox.small();
         let start = out.len();
@@ -173,9 +176,9 @@ impl Connection {
         frame::close_headers(out, start, id, !has_body, self.peer.frame_bytes_max);
         if has_body {
             frame::write(out, kind::DATA, flag::END_STREAM, id, text.as_bytes());
-            self.send_window -= text.len() as i64;
+            self.flow.send_window -= text.len() as i64;
         }
-        self.replies_bytes += out.len() - start;
+        self.floods.count_reply(out.len() - start);
         if end_stream {
             return;
         }
@@ -201,7 +204,7 @@ impl Connection {
             }
             let reader = stream.reader.take();
             self.wakes.extend(reader);
-            return self.idle_frame();
+            return self.floods.count_idle_frame();
         }
         let stream = self.stream(key);
         // These declare the length of a body that they omit.

@@ -1,14 +1,31 @@
 //! Parses incoming frames across read boundaries, and delivers DATA to streams.
 
 use super::super::frame::{self, HEAD_BYTES, Head, PAYLOAD_BYTES_MAX, PREFACE, flag, kind};
+use super::super::hpack::Decoder;
 use super::super::reason::{Error, Reason};
+use super::heads::Block;
 use super::{Connection, Key, Side};
 use bytes::Bytes;
 use http::HeaderMap;
 use std::task::{Context, Poll};
 
+/// The state that incoming frames carry from one read to the next.
+pub(super) struct Input {
+    reading: Reading,
+    pub(super) decoder: Decoder,
+    pub(super) block: Option<Block>,
+    /// A counter by which timers see progress.
+    pub(super) heads_received: u64,
+}
+
+impl Input {
+    pub(super) fn new(side: Side) -> Input {
+        Input { reading: Reading::first(side), decoder: Decoder::new(), block: None, heads_received: 0 }
+    }
+}
+
 /// The parser's state.
-pub(super) enum Reading {
+enum Reading {
     /// Bytes of the preface received.
     Preface(usize),
     /// A partial frame header.
@@ -21,7 +38,7 @@ pub(super) enum Reading {
 
 /// A partly received DATA frame.
 #[derive(Clone, Copy)]
-pub(super) struct Data {
+struct Data {
     /// 0 if the data is discarded.
     stream: u32,
     left: usize,
@@ -29,7 +46,7 @@ pub(super) struct Data {
 }
 
 impl Reading {
-    pub(super) fn first(side: Side) -> Reading {
+    fn first(side: Side) -> Reading {
         match side {
             Side::Server => Reading::Preface(0),
             Side::Client => Reading::next(),
@@ -54,7 +71,7 @@ impl Connection {
         if self.end.is_some() {
             return;
         }
-        (self.idle_frames, self.rapid_resets) = (0, 0);
+        self.floods.begin_read();
         match self.read(bytes) {
             Ok(()) => {
                 while !self.charge_unread() && self.reset_fullest() {}
@@ -66,7 +83,7 @@ impl Connection {
 
     fn read(&mut self, mut bytes: &[u8]) -> Result<(), Reason> {
         while !bytes.is_empty() {
-            match &mut self.reading {
+            match &mut self.input.reading {
                 Reading::Head(0, _) if bytes.len() >= HEAD_BYTES => {
                     bytes = self.take_plain(bytes);
                     let Some((head, rest)) = bytes.split_first_chunk() else { continue };
@@ -79,7 +96,7 @@ impl Connection {
                     bytes = &bytes[count..];
                     if *have == HEAD_BYTES {
                         let head = Head::read(head);
-                        self.reading = Reading::next();
+                        self.input.reading = Reading::next();
                         bytes = self.begin(head, bytes)?;
                     }
                 }
@@ -94,7 +111,7 @@ impl Connection {
                     if payload.len() == head.length {
                         let head = *head;
                         let payload = std::mem::take(payload);
-                        self.reading = Reading::next();
+                        self.input.reading = Reading::next();
                         self.frame(head, &payload)?;
                     }
                 }
@@ -106,7 +123,7 @@ impl Connection {
                     *seen += count;
                     bytes = &bytes[count..];
                     if *seen == PREFACE.len() {
-                        self.reading = Reading::next();
+                        self.input.reading = Reading::next();
                     }
                 }
             }
@@ -120,12 +137,12 @@ impl Connection {
             return Err(Reason::FRAME_SIZE_ERROR);
         }
         // A header block's frames must be contiguous.
-        let goes_on = self.block.as_ref().map(|block| block.stream);
+        let goes_on = self.input.block.as_ref().map(|block| block.stream);
         let fits = match (head.kind, goes_on) {
             (kind::CONTINUATION, on) => on == Some(head.stream),
             (_, on) => on.is_none(),
         };
-        if !fits || !(self.greeted || head.kind == kind::SETTINGS) {
+        if !fits || !(self.peer.received || head.kind == kind::SETTINGS) {
             return Err(Reason::PROTOCOL_ERROR);
         }
         if head.kind == kind::DATA && !head.has(flag::PADDED) {
@@ -140,7 +157,7 @@ impl Connection {
             None => {
                 let mut payload = Vec::with_capacity(head.length);
                 payload.extend_from_slice(bytes);
-                self.reading = Reading::Payload(head, payload);
+                self.input.reading = Reading::Payload(head, payload);
                 Ok(&[])
             }
         }
@@ -149,8 +166,8 @@ impl Connection {
     /// A number that stays the same while one head is arriving; `None` between heads. The preface
     /// counts as one.
     pub(in super::super) fn unfinished_head(&self) -> Option<u64> {
-        let unfinished = matches!(&self.reading, Reading::Payload(head, _) if head.kind == kind::HEADERS);
-        (unfinished || self.block.is_some() || !self.greeted).then_some(self.heads_received)
+        let unfinished = matches!(&self.input.reading, Reading::Payload(head, _) if head.kind == kind::HEADERS);
+        (unfinished || self.input.block.is_some() || !self.peer.received).then_some(self.input.heads_received)
     }
 
     /// A whole frame.
@@ -166,13 +183,13 @@ impl Connection {
             kind::PING => self.ping(head, payload),
             kind::GOAWAY => self.goaway(head, payload),
             kind::WINDOW_UPDATE => self.window_update(head, payload),
-            _ => self.idle_frame(),
+            _ => self.floods.count_idle_frame(),
         }
     }
 
     /// A tight loop for complete, valid, non-final DATA frames. Returns the remaining input.
     fn take_plain<'b>(&mut self, mut bytes: &'b [u8]) -> &'b [u8] {
-        if self.block.is_some() || !self.greeted {
+        if self.input.block.is_some() || !self.peer.received {
             return bytes;
         }
         while let Some((head, rest)) = bytes.split_first_chunk() {
@@ -191,15 +208,15 @@ impl Connection {
     #[inline]
     fn put_plain(&mut self, id: u32, piece: &[u8]) -> bool {
         let bytes = piece.len() as i64;
-        let Some(key) = self.key(id) else { return false };
-        let stream = &mut self.streams[key as usize];
+        let Some(key) = self.streams.key(id) else { return false };
+        let stream = &mut self.streams.slots[key as usize];
         let fits = !(stream.got_end || stream.discards)
             && (stream.responded || self.side == Side::Server)
             && stream.length.is_none_or(|left| left >= bytes as u64)
             && bytes > 0
-            && bytes <= stream.window.min(self.window);
+            && bytes <= stream.window.min(self.flow.window);
         if fits {
-            self.window -= bytes;
+            self.flow.window -= bytes;
             stream.window -= bytes;
             stream.length = stream.length.map(|left| left - bytes as u64);
             stream.put(piece);
@@ -215,8 +232,8 @@ impl Connection {
         let data = self.begin_data(head, piece.len())?;
         // Padding counts against flow control, and is consumed at once.
         let padding = (payload.len() - piece.len()) as u32;
-        self.unannounced += padding;
-        if let Some(key) = self.key(data.stream) {
+        self.flow.unannounced += padding;
+        if let Some(key) = self.streams.key(data.stream) {
             self.credit_stream(key, padding);
         }
         self.continue_data(data, piece)?;
@@ -225,16 +242,16 @@ impl Connection {
 
     fn begin_data(&mut self, head: Head, bytes: usize) -> Result<Data, Reason> {
         let counted = head.length as i64;
-        if counted > self.window {
+        if counted > self.flow.window {
             return Err(Reason::FLOW_CONTROL_ERROR);
         }
         let is_ignored = Data { stream: 0, left: bytes, last: false };
-        let Some(key) = self.key(head.stream) else {
-            self.window -= counted;
+        let Some(key) = self.streams.key(head.stream) else {
+            self.flow.window -= counted;
             self.unknown(head.stream)?;
             return Ok(is_ignored);
         };
-        self.window -= counted;
+        self.flow.window -= counted;
         let waits_for_head = self.side == Side::Client;
         let stream = self.stream(key);
         let wrong = if stream.got_end {
@@ -254,7 +271,7 @@ impl Connection {
         stream.length = stream.length.map(|left| left - bytes as u64);
         let last = head.has(flag::END_STREAM);
         if bytes == 0 && !last {
-            self.idle_frame()?;
+            self.floods.count_idle_frame()?;
         }
         Ok(Data { stream: head.stream, left: bytes, last })
     }
@@ -263,11 +280,11 @@ impl Connection {
     fn continue_data<'b>(&mut self, mut data: Data, bytes: &'b [u8]) -> Result<&'b [u8], Reason> {
         let (piece, rest) = bytes.split_at(data.left.min(bytes.len()));
         data.left -= piece.len();
-        self.reading = if data.left > 0 { Reading::Data(data) } else { Reading::next() };
+        self.input.reading = if data.left > 0 { Reading::Data(data) } else { Reading::next() };
         let last = data.last && data.left == 0;
-        match self.key(data.stream) {
+        match self.streams.key(data.stream) {
             Some(key) => self.put(key, piece, last)?,
-            None => self.unannounced += piece.len() as u32,
+            None => self.flow.unannounced += piece.len() as u32,
         }
         Ok(rest)
     }
@@ -275,7 +292,7 @@ impl Connection {
     fn put(&mut self, key: Key, piece: &[u8], last: bool) -> Result<(), Reason> {
         let stream = self.stream(key);
         if stream.discards {
-            self.unannounced += piece.len() as u32;
+            self.flow.unannounced += piece.len() as u32;
         } else if !piece.is_empty() {
             stream.put(piece);
         }
@@ -305,8 +322,8 @@ impl Connection {
         if self.is_idle(id) {
             return Err(Reason::PROTOCOL_ERROR);
         }
-        if !self.was_given_up(id) && !self.is_beyond(id) {
-            self.idle_frame()?;
+        if !self.streams.was_given_up(id) && !self.go_away.excludes(id) {
+            self.floods.count_idle_frame()?;
             self.say_reset(id, Reason::STREAM_CLOSED);
         }
         Ok(())
@@ -314,19 +331,14 @@ impl Connection {
 
     /// True for a stream in the idle state.
     pub(super) fn is_idle(&self, id: u32) -> bool {
-        if self.is_beyond(id) {
+        if self.go_away.excludes(id) {
             return id.is_multiple_of(2);
         }
         match (self.side, id % 2) {
             (_, 0) => true,
-            (Side::Server, _) => id > self.last_theirs,
-            (Side::Client, _) => id >= self.next_ours,
+            (Side::Server, _) => id > self.streams.last_theirs,
+            (Side::Client, _) => id >= self.streams.next_ours,
         }
-    }
-
-    /// True for a stream beyond our GOAWAY.
-    pub(super) fn is_beyond(&self, id: u32) -> bool {
-        matches!(self.leaving, super::GoAwayState::Final(last) if id > last)
     }
 
     /// The body's next piece, or `None` at its end, and whether it was the last.
@@ -342,7 +354,7 @@ impl Connection {
         {
             let count = piece.len() as u32;
             let read = stream.is_read();
-            self.unannounced += count;
+            self.flow.unannounced += count;
             self.credit_stream(key, count);
             self.update_window();
             return Poll::Ready((Some(Ok(Piece::Data(piece))), read));

@@ -26,23 +26,23 @@ impl Connection {
         if let Some(error) = self.end {
             return Poll::Ready(Err(error));
         }
-        if let Some((_, reason)) = self.gone_away {
+        if let Some((_, reason)) = self.go_away.received {
             return Poll::Ready(Err(Error::GoneAway(reason)));
         }
-        if self.next_ours > STREAM_MAX {
+        if self.streams.next_ours > STREAM_MAX {
             return Poll::Ready(Err(Error::GoneAway(Reason::NO_ERROR)));
         }
         if !self.fits_one_more() {
             self.wait_to_open(cx);
             return Poll::Pending;
         }
-        let id = self.next_ours;
-        self.next_ours += 2;
+        let id = self.streams.next_ours;
+        self.streams.next_ours += 2;
         let mut stream = Stream::new(id, self.peer.window, self.side.first_window());
         stream.handles = 1 + u8::from(has_body);
         stream.sent_end = !has_body;
         stream.head_only = Connection::is_head_request(&head.method);
-        let key = self.add(stream);
+        let key = self.streams.add(stream);
         self.write_block(id, !has_body, |encoder, out| {
             request(encoder, out, head);
             fields(encoder, out, &head.headers);
@@ -52,14 +52,14 @@ impl Connection {
     }
 
     fn wait_to_open(&mut self, cx: &Context<'_>) {
-        if !self.openers.iter().any(|known| known.will_wake(cx.waker())) {
-            self.openers.push_back(cx.waker().clone());
+        if !self.streams.openers.iter().any(|known| known.will_wake(cx.waker())) {
+            self.streams.openers.push_back(cx.waker().clone());
         }
     }
 
     /// Ready once the server's SETTINGS have arrived, or cannot any more.
     pub(in super::super) fn poll_settings(&mut self, cx: &Context<'_>) -> Poll<Result<(), Error>> {
-        match (self.greeted, self.end) {
+        match (self.peer.received, self.end) {
             (true, _) => Poll::Ready(Ok(())),
             (false, Some(error)) => Poll::Ready(Err(error)),
             (false, None) => {
@@ -79,8 +79,8 @@ impl Connection {
     /// Whether the server guarantees that it did not process this stream
     /// (RFC 9113, 8.7).
     pub(in super::super) fn unprocessed(&self, key: Key) -> Option<Unprocessed> {
-        let stream = &self.streams[key as usize];
-        match self.gone_away {
+        let stream = &self.streams.slots[key as usize];
+        match self.go_away.received {
             Some((0, _)) => Some(Unprocessed::Refused),
             Some((last, _)) if stream.id > last => Some(Unprocessed::Retired),
             _ => (stream.error == Some(Error::Reset(Reason::REFUSED_STREAM))).then_some(Unprocessed::Refused),
@@ -94,7 +94,7 @@ impl Connection {
 
     /// Sends a 1xx response. False once the final response has begun.
     pub(in super::super) fn send_interim(&mut self, id: u32, status: StatusCode, lines: &HeaderMap) -> bool {
-        let allowed = self.key(id).is_some_and(|key| !self.stream(key).responded);
+        let allowed = self.streams.key(id).is_some_and(|key| !self.stream(key).responded);
         if allowed {
             self.write_block(id, false, |encoder, out| {
                 encode_status(encoder, out, status);
@@ -106,16 +106,16 @@ impl Connection {
 
     /// The stream's identifier on the wire.
     pub(in super::super) fn id(&self, key: Key) -> u32 {
-        self.streams[key as usize].id
+        self.streams.slots[key as usize].id
     }
 
     /// Another stream can be opened at once.
     pub(in super::super) fn has_capacity(&self) -> bool {
-        self.greeted && self.end.is_none() && self.gone_away.is_none() && self.fits_one_more()
+        self.peer.received && self.end.is_none() && self.go_away.received.is_none() && self.fits_one_more()
     }
 
     fn fits_one_more(&self) -> bool {
-        self.ids.len() < self.peer.streams_max && self.outbox.len() <= OUTBOX_STOP_BYTES
+        self.streams.open_count() < self.peer.streams_max && self.outbox.len() <= OUTBOX_STOP_BYTES
     }
 
     /// A response's head, when it has come.
@@ -175,7 +175,7 @@ impl Connection {
         if piece.is_empty() && !end {
             return Ok(());
         }
-        let none_blocked = self.blocked.is_empty();
+        let none_blocked = self.streams.blocked.is_empty();
         let stream = self.stream(key);
         (stream.pending, stream.pending_end) = (piece, end);
         // An empty END_STREAM frame needs no window.
@@ -202,9 +202,9 @@ impl Connection {
     /// A number that changes when a blocked stream makes progress. `None` while the socket is the obstacle, which has
     /// its own timer.
     pub(in super::super) fn send_progress(&self, key: Key) -> Option<u64> {
-        let stream = &self.streams[key as usize];
+        let stream = &self.streams.slots[key as usize];
         // A stream that waits for the connection window progresses as those ahead of it do.
-        let progress = if stream.queued { self.data_sent } else { stream.pending.len() as u64 };
+        let progress = if stream.queued { self.flow.data_sent } else { stream.pending.len() as u64 };
         (!self.write_blocked).then_some(progress)
     }
 
@@ -220,9 +220,9 @@ impl Connection {
 
     /// Sends the data of blocked streams, round robin.
     pub(in super::super) fn pump(&mut self) {
-        while self.send_window > 0
+        while self.flow.send_window > 0
             && !self.is_outbox_full()
-            && let Some(key) = self.blocked.pop_front()
+            && let Some(key) = self.streams.blocked.pop_front()
         {
             let stream = self.stream(key);
             if !std::mem::replace(&mut stream.queued, false) {
@@ -242,16 +242,16 @@ impl Connection {
         let stream = self.stream(key);
         let waits = !stream.pending.is_empty() && stream.send_window > 0 && stream.open;
         if waits && !std::mem::replace(&mut stream.queued, true) {
-            self.blocked.push_back(key);
+            self.streams.blocked.push_back(key);
         }
     }
 
     /// Sends one frame. Returns false if no more can be sent.
     fn send_some(&mut self, key: Key) -> bool {
-        let send_window = self.send_window;
+        let send_window = self.flow.send_window;
         let full = self.is_outbox_full();
         let most = self.peer.frame_bytes_max;
-        let stream = &mut self.streams[key as usize];
+        let stream = &mut self.streams.slots[key as usize];
         if !stream.is_pending() || !stream.open {
             return false;
         }
@@ -263,8 +263,8 @@ impl Connection {
         let whole = length == stream.pending.len();
         let piece = if whole { std::mem::take(&mut stream.pending) } else { stream.pending.split_to(length) };
         stream.send_window -= length as i64;
-        self.send_window -= length as i64;
-        self.data_sent += length as u64;
+        self.flow.send_window -= length as i64;
+        self.flow.data_sent += length as u64;
         let end = whole && std::mem::take(&mut stream.pending_end);
         let flags = if end { flag::END_STREAM } else { 0 };
         let head = Head { length, kind: kind::DATA, flags, stream: stream.id };

@@ -1,0 +1,56 @@
+//! Graceful shutdown: the GOAWAY frames in both directions, and the PING that separates our two.
+
+use super::super::frame::{self, kind};
+use super::super::outbox::Outbox;
+use super::super::reason::Reason;
+use super::WINDOW_BYTES_MAX;
+
+/// The payload of our PING during graceful shutdown.
+pub(super) const LAST_PING: &[u8; 8] = b"draining";
+
+#[derive(Default)]
+pub(super) struct GoAway {
+    sent: Sent,
+    /// The last stream and the reason in the peer's GOAWAY.
+    pub(super) received: Option<(u32, Reason)>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Sent {
+    #[default]
+    Nothing,
+    /// The first GOAWAY is sent; new streams may still be in flight.
+    Announced,
+    /// No stream beyond this one is served.
+    Final(u32),
+}
+
+impl GoAway {
+    /// Sends the first GOAWAY, and a PING whose reply shows that the peer has seen it.
+    pub(super) fn announce(&mut self, outbox: &mut Outbox) {
+        if self.sent == Sent::Nothing {
+            self.sent = Sent::Announced;
+            let out = outbox.small();
+            frame::write_goaway(out, WINDOW_BYTES_MAX as u32, Reason::NO_ERROR);
+            frame::write(out, kind::PING, 0, 0, LAST_PING);
+        }
+    }
+
+    /// Sends the final GOAWAY, once all streams in flight have arrived.
+    pub(super) fn finalize(&mut self, last_stream: u32, outbox: &mut Outbox) {
+        if self.sent == Sent::Announced {
+            self.sent = Sent::Final(last_stream);
+            frame::write_goaway(outbox.small(), last_stream, Reason::NO_ERROR);
+        }
+    }
+
+    /// True once no further stream can be opened.
+    pub(super) fn is_final(&self) -> bool {
+        matches!(self.sent, Sent::Final(_)) || self.received.is_some()
+    }
+
+    /// True for a stream beyond our GOAWAY.
+    pub(super) fn excludes(&self, id: u32) -> bool {
+        matches!(self.sent, Sent::Final(last) if id > last)
+    }
+}
