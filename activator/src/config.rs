@@ -1,15 +1,25 @@
 //! The activator's settings.
 
+use crate::env::ingress::IngressSettings;
 use observe::Observer;
+use plumbing::internal::ClientTimeouts;
 use plumbing::message::trust::Trust;
+use plumbing::net::tls::upstream::Roots;
 use plumbing::server::serve::Settings;
 use policy::compat::Compat;
 use policy::probing;
+use routes::internal::RouteConfig;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
+
+/// The default of [`Config::held_bytes_max`].
+pub(crate) const HELD_BYTES_DEFAULT: usize = 64 << 20;
 
 /// An activator's settings. The defaults are those of `zeroscale run`.
 #[derive(Clone)]
+#[non_exhaustive]
 pub struct Config {
     /// Its own name, sent in every stat.
     pub pod_name: Arc<str>,
@@ -41,6 +51,64 @@ pub struct Config {
     pub cluster: Option<Cluster>,
     /// Request metrics, traces and logs.
     pub observer: Observer,
+    /// The timeouts for stalled clients.
+    pub client_timeouts: ClientTimeouts,
+    /// Closes an upgraded connection on which the app sends nothing within the response-start timeout, as Knative's
+    /// users expect. Otherwise the `101` counts as the response's start.
+    pub time_out_mute_tunnels: bool,
+    /// The address on which each revision's own ports listen; `None` opens none of them.
+    pub own_ports: Option<IpAddr>,
+    /// The routes to follow; `None` opens no ingress port.
+    pub routes: Option<Routes>,
+    /// Receives the version of the routes that new requests are served by.
+    pub routes_applied: watch::Sender<u64>,
+    /// How the ingress ports treat their clients.
+    pub ingress: IngressSettings,
+    /// The addresses that external auth may call.
+    pub auth_servers: AuthServers,
+    /// With these, pods at Knative's TLS ports are reached by TLS and verified.
+    pub pod_roots: Option<Roots>,
+}
+
+/// A platform's routes, and where their ports listen.
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct Routes {
+    pub config: watch::Receiver<Arc<RouteConfig>>,
+    pub bind: IpAddr,
+}
+
+impl Routes {
+    pub fn new(config: watch::Receiver<Arc<RouteConfig>>, bind: IpAddr) -> Routes {
+        Routes { config, bind }
+    }
+}
+
+/// Given a namespace, says why its routes must not call an address.
+pub type AddressFilter = Arc<dyn Fn(&str, IpAddr) -> Option<&'static str> + Send + Sync>;
+
+/// The addresses at which a route's auth server may be. There is no default, because a route's author could
+/// otherwise reach whatever the activator can.
+#[derive(Clone)]
+#[non_exhaustive]
+pub enum AuthServers {
+    /// Every call is refused, until a platform has made its choice.
+    Nowhere,
+    /// For routes that the activator's operator writes.
+    Anywhere,
+    /// Wherever the filter gives no cause for refusal.
+    Filtered(AddressFilter),
+}
+
+impl AuthServers {
+    /// Why the routes of `namespace` must not call `address`.
+    pub(crate) fn refusal(&self, namespace: &str, address: IpAddr) -> Option<&'static str> {
+        match self {
+            AuthServers::Nowhere => Some("this activator calls no auth server"),
+            AuthServers::Anywhere => None,
+            AuthServers::Filtered(filter) => filter(namespace, address),
+        }
+    }
 }
 
 /// The settings of an activator that runs apart from its pods.
@@ -65,13 +133,13 @@ impl Cluster {
 
 impl Config {
     /// With the documented defaults.
-    pub fn new(pod_name: impl Into<Arc<str>>, trust: Trust) -> Config {
+    pub fn new(pod_name: impl Into<Arc<str>>, trust: Trust, auth_servers: AuthServers) -> Config {
         Config {
             pod_name: pod_name.into(),
             held_per_revision_max: 10_000,
             held_max: 20_000,
             held_bytes_per_revision_max: 32 << 20,
-            held_bytes_max: 64 << 20,
+            held_bytes_max: HELD_BYTES_DEFAULT,
             wait_max: Duration::from_secs(300),
             drain_wait: None,
             tunnel_timeout: Duration::from_secs(60),
@@ -82,6 +150,14 @@ impl Config {
             compat: Compat::Better,
             cluster: None,
             observer: Observer::off(),
+            client_timeouts: ClientTimeouts::default(),
+            time_out_mute_tunnels: false,
+            own_ports: None,
+            routes: None,
+            routes_applied: watch::Sender::default(),
+            ingress: IngressSettings::default(),
+            auth_servers,
+            pod_roots: None,
         }
     }
 }

@@ -16,7 +16,6 @@ use std::net::SocketAddr;
 use std::os::fd::AsFd;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr as UnixAddr, UnixListener, UnixStream};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::net::TcpListener;
@@ -72,16 +71,11 @@ async fn respond(
 pub(crate) struct Client {
     /// The keeper would hand out a socket twice, and mix two services' requests.
     in_use: Mutex<HashSet<SocketAddr>>,
-    /// Only a pod has a keeper; on a shared host anybody could pose as one.
-    pub(crate) enabled: AtomicBool,
 }
 
 impl Client {
     /// The keeper's socket for the address, or without a keeper one of our own.
     pub(crate) fn listen(&self, address: SocketAddr) -> io::Result<TcpListener> {
-        if !self.enabled.load(Ordering::Relaxed) {
-            return listen(address);
-        }
         let mut in_use = self.in_use.lock();
         if in_use.contains(&address) {
             return Err(io::ErrorKind::AddrInUse.into());

@@ -4,7 +4,8 @@
 //! `proxy` is the request path. It finds a `revision` through `routing`, which follows the platform's
 //! snapshots. `probing` learns which pods are ready, and [`stats`] reports the load to the autoscaler.
 
-mod config;
+#[doc(hidden)]
+pub mod config;
 mod drain;
 pub mod env;
 mod exposition;
@@ -21,12 +22,15 @@ mod proxy;
 mod released;
 mod revision;
 mod routing;
+#[doc(hidden)]
+pub mod serve;
 pub mod stats;
 mod sync;
 pub mod traffic;
 
-pub use config::{Cluster, Config};
+pub use config::Cluster;
 pub use env::ingress::IngressSettings;
+pub use released::config::Config;
 pub use released::{Links, run};
 /// The paths of release 0.1.
 #[doc(hidden)]
@@ -34,10 +38,8 @@ pub use stats::{grpc as uplink, websocket as link};
 
 use arc_swap::ArcSwap;
 use observe::Observer;
-use plumbing::internal::ClientTimeouts;
 use plumbing::message::head::Head;
 use plumbing::message::trust::Trust;
-use plumbing::net::tls::upstream::Roots;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::server::downstream::Downstream;
 use plumbing::server::serve::Port;
@@ -45,7 +47,7 @@ use plumbing::telemetry::stats::StatSink;
 use policy::moment::Moment;
 use policy::revision::RevisionId;
 use policy::world::Holding;
-use routes::internal::RouteConfig;
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -67,6 +69,7 @@ pub struct Activator {
 /// because every held request has an [`Activator`].
 struct Scope {
     all: Arc<Shared>,
+    config: Arc<config::Config>,
     listener: Listener,
 }
 
@@ -87,13 +90,14 @@ impl Scope {
         matches!(self.listener, Listener::Ingress { .. })
     }
 
-    fn ingress(&self) -> &IngressSettings {
-        self.ingress.get_or_init(IngressSettings::default)
+    /// The same state and settings for another listener.
+    fn for_listener(&self, listener: Listener) -> Scope {
+        Scope { all: self.all.clone(), config: self.config.clone(), listener }
     }
 
     /// Which peers may set internal and forwarding headers on this listener.
     fn trust(&self) -> &Trust {
-        if self.is_ingress() { &self.ingress().trust } else { &self.config.trust }
+        if self.is_ingress() { &self.config.ingress.trust } else { &self.config.trust }
     }
 
     /// True for a peer that the settings name as a proxy. A list of everybody, as by Knative's default, names none.
@@ -117,19 +121,17 @@ impl std::ops::Deref for Scope {
 }
 
 struct Shared {
-    config: Config,
     behavior: config::Behavior,
     table: routing::table::Table,
     stats: StatSink,
     budgets: revision::budgets::Totals,
-    client_timeouts: OnceLock<ClientTimeouts>,
     wake_limit: proxy::wake_limit::WakeLimit,
     metrics: Arc<metrics::Metrics>,
     probe_budget: Arc<revision::probe_budget::ProbeBudget>,
     health: health::Health,
     /// Ends upgraded connections: first with a close frame, then by dropping them.
     tunnels: Shutdown,
-    /// See [`Activator::time_out_mute_tunnels`].
+    /// Starts as [`config::Config::time_out_mute_tunnels`]. A released setter turns it on for open listeners too.
     tunnels_must_start: AtomicBool,
     /// Notified when a request is queued at zero.
     waits: Notify,
@@ -137,26 +139,16 @@ struct Shared {
     pending_pokes: stats::report::PendingPokes,
     retirement: Arc<revision::retirement::Retirement>,
     synced: AtomicBool,
-    /// The address on which the revisions' own ports listen.
-    own_ports: OnceLock<IpAddr>,
     released: released::Inputs,
-    routes: OnceLock<watch::Receiver<Arc<RouteConfig>>>,
-    /// The address on which the routes' ports listen.
-    ingress_bind: OnceLock<IpAddr>,
     hasher: guards::passwords::Hasher,
     rates: guards::limits::Rates,
-    /// Unset if an auth server may have any address.
-    auth_filter: OnceLock<guards::auth_client::AddressFilter>,
-    /// See [`internal::list_services`].
+    /// See [`Activator::list_services`].
     directory: parking_lot::Mutex<Arc<[(String, String)]>>,
-    ingress: OnceLock<IngressSettings>,
     sockets: keeper::Client,
     /// See [`Activator::provide_socket`]; by port.
-    provided: parking_lot::Mutex<std::collections::BTreeMap<u16, (tokio::net::TcpListener, bool)>>,
-    /// The version of the routes that the table has.
-    routes_applied: watch::Sender<u64>,
-    roots: OnceLock<Roots>,
-    /// Takes the place of `config.observer` for new requests.
+    provided: parking_lot::Mutex<BTreeMap<u16, (tokio::net::TcpListener, bool)>>,
+    observer: Observer,
+    /// Takes the place of `observer` for new requests.
     replaced_observer: OnceLock<ArcSwap<Observer>>,
 }
 
@@ -164,7 +156,7 @@ impl Shared {
     /// Calls `with` on the observer of new requests.
     fn observed<T>(&self, with: impl FnOnce(&Observer) -> T) -> T {
         let replaced = self.replaced_observer.get().map(ArcSwap::load);
-        with(replaced.as_ref().map_or(&self.config.observer, |replaced| &***replaced))
+        with(replaced.as_ref().map_or(&self.observer, |replaced| &***replaced))
     }
 }
 
@@ -183,15 +175,16 @@ pub struct RevisionLoad {
 }
 
 impl Activator {
-    /// Creates an activator without revisions; [`run`] adds them. It reports to `stats` every second and
+    /// Creates an activator without revisions; [`serve::run`] adds them. It reports to `stats` every second and
     /// on a first request, and lists in `holding` the terminating pods that still serve its requests.
-    pub fn new(config: Config, stats: StatSink, holding: watch::Sender<Arc<Holding>>) -> Activator {
+    #[doc(hidden)]
+    pub fn with_config(mut config: config::Config, stats: StatSink, holding: watch::Sender<Arc<Holding>>) -> Activator {
+        config.ingress = config.ingress.without_blanket_trust();
         let shared = Arc::new(Shared {
             behavior: config::Behavior::new(&config),
             table: routing::table::Table::default(),
             stats,
             budgets: revision::budgets::Totals::new(&config),
-            client_timeouts: OnceLock::new(),
             wake_limit: proxy::wake_limit::WakeLimit::new(config.wakes_per_caller_max),
             metrics: Arc::new(metrics::Metrics::new()),
             probe_budget: revision::probe_budget::ProbeBudget::new(),
@@ -202,27 +195,20 @@ impl Activator {
             pending_pokes: stats::report::PendingPokes::default(),
             retirement: revision::retirement::Retirement::new(holding),
             synced: AtomicBool::new(false),
-            own_ports: OnceLock::new(),
             released: released::Inputs::default(),
-            routes: OnceLock::new(),
-            ingress_bind: OnceLock::new(),
             hasher: guards::passwords::Hasher::default(),
             rates: guards::limits::Rates::default(),
-            auth_filter: OnceLock::new(),
             directory: Default::default(),
-            ingress: OnceLock::new(),
             sockets: keeper::Client::default(),
             provided: Default::default(),
-            routes_applied: watch::Sender::default(),
-            tunnels_must_start: AtomicBool::new(false),
-            roots: OnceLock::new(),
+            tunnels_must_start: AtomicBool::new(config.time_out_mute_tunnels),
             replaced_observer: OnceLock::new(),
-            config,
+            observer: config.observer.clone(),
         });
         let seen = Arc::downgrade(&shared);
         // Weak, because the activator owns the observer.
-        shared.config.observer.read_more(move || seen.upgrade().map(|all| exposition::all(&all)).unwrap_or_default());
-        Activator { shared: Arc::new(Scope { all: shared, listener: Listener::Shared }) }
+        shared.observer.read_more(move || seen.upgrade().map(|all| exposition::all(&all)).unwrap_or_default());
+        Activator { shared: Arc::new(Scope { all: shared, config: Arc::new(config), listener: Listener::Shared }) }
     }
 
     /// Makes the next ingress port with this socket's number use it instead of binding its own.
@@ -231,25 +217,9 @@ impl Activator {
         self.shared.provided.lock().extend(socket.local_addr().map(|address| (address.port(), (socket, internal))));
     }
 
-    /// Replaces the default settings of the ingress ports. Call it before [`run`].
-    pub fn configure_ingress(&self, settings: IngressSettings) {
-        let _ = self.shared.ingress.set(settings.without_blanket_trust());
-    }
-
     /// The version of the routes that new requests are served by.
     pub fn routes_applied(&self) -> watch::Receiver<u64> {
-        self.shared.routes_applied.subscribe()
-    }
-
-    /// Makes it use TLS to pods at Knative's TLS ports, and verify them against `roots`. Call it before [`run`].
-    pub fn verify_pods(&self, roots: Roots) {
-        let _ = self.shared.roots.set(roots);
-    }
-
-    /// Closes an upgraded connection on which the app sends nothing within the response-start
-    /// timeout, as Knative's users expect. Otherwise the `101` counts as the response's start.
-    pub fn time_out_mute_tunnels(&self) {
-        self.shared.tunnels_must_start.store(true, Ordering::Relaxed);
+        self.shared.config.routes_applied.subscribe()
     }
 
     /// Observes new requests with `observer`, which must share the metrics of the configured one.
@@ -275,7 +245,7 @@ impl Activator {
 
     /// Its per-revision and request metrics, in the Prometheus text format.
     pub fn exposition(&self) -> String {
-        match self.shared.config.observer.metrics() {
+        match self.shared.observer.metrics() {
             Some(metrics) => observe::metrics::page(&metrics),
             None => observe::metrics::families(&exposition::all(&self.shared).families),
         }
@@ -284,6 +254,39 @@ impl Activator {
     /// The revision that a request is for, if it is there.
     pub fn revision_of(&self, head: &Head) -> Option<RevisionId> {
         self.shared.table.load().revisions.for_host(&head.host).map(|revision| revision.id.clone())
+    }
+
+    /// Updates the gauges of the memory limit. Connections use memory even while no load is reported.
+    #[doc(hidden)]
+    pub fn read_memory(&self) {
+        self.shared.metrics.read_memory();
+    }
+
+    /// When the last request of each revision ended.
+    #[doc(hidden)]
+    pub fn last_used(&self) -> BTreeMap<RevisionId, Moment> {
+        let revisions = self.shared.table.all();
+        revisions
+            .iter()
+            .map(|it| (it.id.clone(), Moment::from_unix_nanos(it.last_used.load(Ordering::Relaxed))))
+            .collect()
+    }
+
+    /// Sets the names and URLs that a client on this machine is shown when its request matches no route.
+    #[doc(hidden)]
+    pub fn list_services(&self, services: Vec<(String, String)>) {
+        *self.shared.directory.lock() = services.into();
+    }
+
+    /// A line `NAMESPACE/NAME` for each ready pod that this activator cannot reach.
+    #[doc(hidden)]
+    pub fn unreachable_pods(&self) -> String {
+        let mut lines = String::new();
+        for revision in self.shared.table.all().iter() {
+            let pods = revision.readiness.iter().flat_map(|readiness| readiness.unreachable());
+            lines.extend(pods.map(|pod| format!("{}/{pod}\n", revision.id.namespace)));
+        }
+        lines
     }
 
     pub fn load(&self) -> Vec<RevisionLoad> {

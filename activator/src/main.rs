@@ -6,8 +6,9 @@ mod on_knative;
 #[cfg(feature = "kube")]
 mod on_kubernetes;
 
-use activator::env::{self, Autoscaler, Platform, Ports, Settings};
-use activator::internal::Links;
+use activator::config::{AuthServers, Routes};
+use activator::env::{self, Autoscaler, Platform, Ports, ProgramSettings};
+use activator::serve::Links;
 use activator::stats::grpc;
 use activator::stats::websocket::{self, Reach};
 use activator::{Activator, IngressSettings, Sockets};
@@ -68,7 +69,7 @@ fn main() -> ExitCode {
             keep_sockets().await.map_or_else(|error| failed_to_start(&error.to_string()), |()| ExitCode::SUCCESS)
         });
     }
-    let (settings, listeners, mode) = match read_settings() {
+    let (settings, memory_limit, mode) = match read_settings() {
         Ok(settings) => settings,
         Err(errors) => {
             let _ = write!(std::io::stderr(), "{errors}");
@@ -77,7 +78,7 @@ fn main() -> ExitCode {
     };
     let (format, level) = settings.log;
     telemetry::install(format, level);
-    block_on(serve(settings, listeners, mode))
+    block_on(serve(settings, memory_limit, mode))
 }
 
 /// The platform, with the settings that only it has.
@@ -89,14 +90,8 @@ enum Mode {
     Knative(on_knative::Options),
 }
 
-/// The listeners' settings that the released [`Settings`] cannot hold.
-struct Listeners {
-    ingress: IngressSettings,
-    timeouts: ClientTimeouts,
-    memory_limit: usize,
-}
-
-fn read_settings() -> Result<(Settings, Listeners, Mode), ConfigErrors> {
+/// Returns the settings, the memory limit in bytes, and the platform.
+fn read_settings() -> Result<(ProgramSettings, usize, Mode), ConfigErrors> {
     const PLATFORM: &str = "ZEROSCALE_PLATFORM";
     let on_kubernetes = cfg!(feature = "kube") && std::env::var_os(PLATFORM).is_some_and(|name| name == "kubernetes");
     #[cfg(feature = "kube")]
@@ -106,7 +101,7 @@ fn read_settings() -> Result<(Settings, Listeners, Mode), ConfigErrors> {
     // A new variant of the public `Platform` would break its users' matches.
     let placeholder = (on_kubernetes || on_knative).then(|| (PLATFORM.into(), "file:unused".into()));
     let mut env = Env::new(std::env::vars_os().chain(placeholder));
-    let mut settings = env::read(&mut env, &std::fs::read_to_string("/etc/resolv.conf").unwrap_or_default());
+    let mut settings = env::read_settings(&mut env, &std::fs::read_to_string("/etc/resolv.conf").unwrap_or_default());
     let mode = match (on_kubernetes, on_knative) {
         #[cfg(feature = "kube")]
         (true, _) => Mode::Kubernetes(on_kubernetes::Options::read(&mut env)),
@@ -120,12 +115,10 @@ fn read_settings() -> Result<(Settings, Listeners, Mode), ConfigErrors> {
     }
     let memory_limit = env.own("ZEROSCALE_MEMORY_MIB_MAX", activator::internal::parse_memory_limit);
     let of_cgroup = || activator::internal::default_memory_limit(&settings.config, cgroup::memory_limit());
-    let listeners = Listeners {
-        ingress: IngressSettings::read(&mut env),
-        timeouts: ClientTimeouts::read(&mut env),
-        memory_limit: memory_limit.unwrap_or_else(of_cgroup),
-    };
-    env.finish((settings, listeners, mode))
+    let memory_limit = memory_limit.unwrap_or_else(of_cgroup);
+    settings.config.ingress = IngressSettings::read(&mut env);
+    settings.config.client_timeouts = ClientTimeouts::read(&mut env);
+    env.finish((settings, memory_limit, mode))
 }
 
 async fn keep_sockets() -> std::io::Result<()> {
@@ -150,7 +143,7 @@ fn block_on(program: impl Future<Output = ExitCode>) -> ExitCode {
 }
 
 /// Serves until a signal, drains, and is done; a second signal ends at once.
-async fn serve(mut settings: Settings, listeners: Listeners, mode: Mode) -> ExitCode {
+async fn serve(mut settings: ProgramSettings, memory_limit: usize, mode: Mode) -> ExitCode {
     tracing::info!(version = env!("CARGO_PKG_VERSION"), "starting the activator");
     settings.http1.warn_if_deprecated();
     // Installed before a port opens, so that an early signal drains too.
@@ -160,7 +153,7 @@ async fn serve(mut settings: Settings, listeners: Listeners, mode: Mode) -> Exit
     };
     let running = tokio::select! {
         biased;
-        running = start(&mut settings, listeners, mode) => running,
+        running = start(&mut settings, memory_limit, mode) => running,
         // No request has been accepted yet.
         _ = signals.next() => return ExitCode::SUCCESS,
     };
@@ -225,7 +218,7 @@ impl Running {
 
 /// Starts everything. Listeners open before the autoscaler is connected; only the health probe waits for
 /// that.
-async fn start(settings: &mut Settings, listeners: Listeners, mode: Mode) -> Result<(Running, Sending), String> {
+async fn start(settings: &mut ProgramSettings, memory_limit: usize, mode: Mode) -> Result<(Running, Sending), String> {
     // First, because a metric handle created earlier would record nothing.
     let recorder = metrics::install()?;
     // Knative's config maps hold settings that everything below is built with.
@@ -248,24 +241,25 @@ async fn start(settings: &mut Settings, listeners: Listeners, mode: Mode) -> Res
         Workers::start(settings.workers, &workers, &budget, settings.http1).map_err(|error| error.to_string())?;
     let (holding, _) = watch::channel(Arc::new(Holding::default()));
     let (sink, source) = stats::link();
-    plumbing::internal::memory::set_limit(listeners.memory_limit);
-    let activator = Activator::new(settings.config.clone(), sink, holding);
+    plumbing::internal::memory::set_limit(memory_limit);
     let (reach, reached) = watch::channel(Reach::NeverYet);
-    activator.reaches(reached);
-    activator.configure_ingress(listeners.ingress);
-    activator::internal::set_client_timeouts(&activator, listeners.timeouts);
     let stats = (source, reach);
     #[cfg(feature = "kube")]
     let joined = match (knative, mode) {
-        (Some(connected), _) => on_knative::join(settings, connected, &activator, stats, &link, &side_ports).await,
-        (None, Mode::Kubernetes(options)) => on_kubernetes::join(settings, options, &activator, stats, &link),
-        (None, _) => join_files(settings, &activator, stats, &link, &side_ports, &workers),
+        (Some(connected), _) => on_knative::join(settings, connected, stats, &link, &side_ports).await,
+        (None, Mode::Kubernetes(options)) => on_kubernetes::join(settings, options, stats, &link),
+        (None, _) => join_files(settings, stats, &link, &side_ports, &workers),
     };
     #[cfg(not(feature = "kube"))]
     let joined = match mode {
-        Mode::Files => join_files(settings, &activator, stats, &link, &side_ports, &workers),
+        Mode::Files => join_files(settings, stats, &link, &side_ports, &workers),
     };
-    let Joined { world, serving, linked, member } = joined?;
+    let Joined { world, serving, linked, member, on_created } = joined?;
+    let activator = Activator::with_config(settings.config.clone(), sink, holding);
+    activator.reaches(reached);
+    if let Some(on_created) = on_created {
+        on_created(activator.clone());
+    }
     tokio::spawn(metrics::upkeep(recorder.clone(), workers.clone()));
     let page = page_address(settings)
         .and_then(|address| address.map(|address| open("metrics", "METRICS_PROMETHEUS_PORT", address)).transpose());
@@ -285,7 +279,7 @@ async fn start(settings: &mut Settings, listeners: Listeners, mode: Mode) -> Res
     }
     let mut snapshots = world.clone();
     let links = Links { world, workers: threads };
-    let run = activator::internal::run(activator.clone(), Sockets { serving }, links, requests.clone());
+    let run = activator::serve::run(activator.clone(), Sockets { serving }, links, requests.clone());
     let serving = critical::spawn("serving", async move {
         let _ = timeout(FIRST_SNAPSHOT_WAIT, snapshots.wait_for(|snapshot| snapshot.version > 0)).await;
         run.await;
@@ -293,7 +287,7 @@ async fn start(settings: &mut Settings, listeners: Listeners, mode: Mode) -> Res
     Ok((Running { activator, serving, linked, member, requests, link, side_ports, workers }, telemetry))
 }
 
-/// What a platform contributes.
+/// What a platform contributes, besides completing the activator's settings.
 struct Joined {
     world: watch::Receiver<Arc<Snapshot>>,
     /// Request ports that all revisions share.
@@ -301,6 +295,8 @@ struct Joined {
     /// The task that sends stats.
     linked: tokio::task::JoinHandle<()>,
     member: Option<Member>,
+    /// Starts the platform's tasks that need the activator.
+    on_created: Option<Box<dyn FnOnce(Activator)>>,
 }
 
 /// An activator that the leading autoscaler lists in EndpointSlices.
@@ -312,8 +308,7 @@ struct Member {
 }
 
 fn join_files(
-    settings: &Settings,
-    activator: &Activator,
+    settings: &mut ProgramSettings,
     stats: (StatSource, watch::Sender<Reach>),
     link: &Shutdown,
     side_ports: &Shutdown,
@@ -335,8 +330,9 @@ fn join_files(
             stop.stopping().await
         });
     critical::spawn("snapshot file", snapshots.ended);
-    activator::internal::serve_routes(activator, routes, ports.bind);
-    Ok(Joined { world: snapshots.world, serving, linked, member: None })
+    settings.config.routes = Some(Routes::new(routes, ports.bind));
+    settings.config.auth_servers = AuthServers::Anywhere;
+    Ok(Joined { world: snapshots.world, serving, linked, member: None, on_created: None })
 }
 
 fn clear_text_ports(ports: &Ports) -> Result<Vec<Port>, String> {
@@ -346,7 +342,7 @@ fn clear_text_ports(ports: &Ports) -> Result<Vec<Port>, String> {
 
 /// Starts the task that sends stats to the one configured autoscaler address.
 fn report(
-    settings: &Settings,
+    settings: &ProgramSettings,
     (source, reach): (StatSource, watch::Sender<Reach>),
     link: &Shutdown,
 ) -> tokio::task::JoinHandle<()> {
@@ -359,7 +355,7 @@ fn report(
 }
 
 /// Where the page of metrics is served.
-fn page_address(settings: &Settings) -> Result<Option<SocketAddr>, String> {
+fn page_address(settings: &ProgramSettings) -> Result<Option<SocketAddr>, String> {
     let ports = &settings.ports;
     match &settings.observe.metrics {
         Metrics::Prometheus(wanted) if wanted.tls.is_some() => {

@@ -1,6 +1,6 @@
 //! Chooses the limit on the memory that clients can make the process hold.
 
-use crate::Config;
+use crate::config::{Config, HELD_BYTES_DEFAULT};
 
 /// Without a limit from the cgroup or the user. It fits a process of 256 MiB.
 const DEFAULT_BYTES: usize = 176 << 20;
@@ -23,19 +23,19 @@ pub fn default(config: &Config, available: Option<usize>) -> usize {
     // The rest is for the program, its routes, the kernel's sockets and what the allocator keeps.
     let derived = available.map_or(DEFAULT_BYTES, |bytes| bytes / 16 * 11);
     // Whoever has raised the limit on held bytes must not lose it to this default.
-    let usual = Config::new("", config.trust.clone()).held_bytes_max;
-    let for_held = if config.held_bytes_max > usual { config.held_bytes_max.saturating_mul(2) } else { 0 };
+    let for_held = if config.held_bytes_max > HELD_BYTES_DEFAULT { config.held_bytes_max.saturating_mul(2) } else { 0 };
     derived.max(for_held).max(MIB_MIN << 20)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::AuthServers;
     use plumbing::message::trust::Trust;
 
     #[test]
     fn the_default_follows_the_cgroup_and_a_raised_limit_on_held_bytes() {
-        let mut config = Config::new("a", Trust::nobody());
+        let mut config = Config::new("a", Trust::nobody(), AuthServers::Nowhere);
         let mib = |config: &Config, available: Option<usize>| default(config, available.map(|it| it << 20)) >> 20;
         assert_eq!([None, Some(256), Some(1024), Some(64)].map(|it| mib(&config, it)), [176, 176, 704, 44]);
         config.held_bytes_max = 512 << 20;

@@ -21,7 +21,7 @@ pub(crate) fn respond(
         "/metrics" if method == Method::GET => None,
         "/status" if method == Method::GET => return traffic(activator),
         "/unreachable" if method == Method::GET => {
-            return Response::new(Body::full(activator::internal::unreachable_pods(activator).into()));
+            return Response::new(Body::full(activator.unreachable_pods().into()));
         }
         "/metrics" | "/status" | "/unreachable" => Some(StatusCode::METHOD_NOT_ALLOWED),
         "/readyz" if !activator.is_synced() => Some(StatusCode::SERVICE_UNAVAILABLE),
@@ -36,7 +36,7 @@ pub(crate) fn respond(
         *response.status_mut() = status;
         return response;
     }
-    activator::internal::read_memory(activator);
+    activator.read_memory();
     let text = recorder.render() + &log_writer::exposition() + &activator.exposition();
     let mut response = Response::new(Body::full(Bytes::from(text)));
     let plain = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");

@@ -2,7 +2,8 @@
 
 use crate::Joined;
 use activator::Activator;
-use activator::env::Settings;
+use activator::config::{AuthServers, Routes};
+use activator::env::ProgramSettings;
 use activator::stats::websocket::Reach;
 use kubernetes::knative::Installation;
 use kubernetes::knative::activator::Config;
@@ -48,7 +49,7 @@ pub(crate) struct Connected {
 }
 
 /// Reads the config maps into `settings`. Variables that are set take precedence over them.
-pub(crate) async fn connect(options: Options, settings: &mut Settings) -> Result<Connected, String> {
+pub(crate) async fn connect(options: Options, settings: &mut ProgramSettings) -> Result<Connected, String> {
     let mut tasks = JoinSet::new();
     let installation = Installation::connect("activator", &mut tasks).await?;
     let maps = &installation.config_maps;
@@ -82,14 +83,13 @@ fn request_log(config: &observe::Config) -> Result<Option<(Template, bool)>, Str
 
 /// Opens the request ports only after the first lists, so that no revision is taken for unknown.
 pub(crate) async fn join(
-    settings: &Settings,
+    settings: &mut ProgramSettings,
     Connected { options, installation, mut tasks, network, observability }: Connected,
-    activator: &Activator,
     stats: (StatSource, watch::Sender<Reach>),
     link: &Shutdown,
     side_ports: &Shutdown,
 ) -> Result<Joined, String> {
-    activator.time_out_mute_tunnels();
+    settings.config.time_out_mute_tunnels = true;
     let ports = &settings.ports;
     let config = Config {
         address: options.address,
@@ -98,14 +98,19 @@ pub(crate) async fn join(
         domain: settings.config.cluster.as_ref().map(|cluster| cluster.domain.clone()).unwrap_or_default(),
         announcements: settings.config.compat == Compat::Better,
         network: network.clone(),
-        routes_applied: activator.routes_applied(),
+        routes_applied: settings.config.routes_applied.subscribe(),
     };
     let kubernetes::internal::KnativeActivator { world, routes, certificates, replicas } =
         kubernetes::internal::start_knative_activator(&installation, config, &mut tasks).await;
-    tasks.spawn(reload(settings.clone(), activator.clone(), network, observability));
-    critical::spawn("Kubernetes", async move { tasks.join_next().await });
-    activator.verify_pods(certificates.roots.clone());
-    activator::internal::serve_routes(activator, routes, ports.bind);
+    settings.config.pod_roots = Some(certificates.roots.clone());
+    settings.config.routes = Some(Routes::new(routes, ports.bind));
+    // A KIngress cannot name an auth server.
+    settings.config.auth_servers = AuthServers::Nowhere;
+    let first = settings.clone();
+    let on_created = Box::new(move |activator| {
+        tasks.spawn(reload(first, activator, network, observability));
+        critical::spawn("Kubernetes", async move { tasks.join_next().await });
+    });
     let acceptor = match &settings.tls {
         Some(files) => Acceptor::new(files),
         None => Acceptor::choosing(&options.tls, move |_| certificates.own()),
@@ -116,12 +121,18 @@ pub(crate) async fn join(
     let profiling = crate::open("profiling", "PROFILING_PORT", ports.address(ports.profiling))?;
     let respond = move |request: http::Request<_>| std::future::ready(replicas.respond(request.uri().path()));
     critical::spawn("replica port", side::serve(profiling, side_ports.clone(), respond));
-    Ok(Joined { world, serving, linked: crate::report(settings, stats, link), member: None })
+    Ok(Joined {
+        world,
+        serving,
+        linked: crate::report(settings, stats, link),
+        member: None,
+        on_created: Some(on_created),
+    })
 }
 
 /// Applies changes to the request log, and warns of those that need a restart, as they do in Knative.
 async fn reload(
-    settings: Settings,
+    settings: ProgramSettings,
     activator: Activator,
     mut network: watch::Receiver<Network>,
     mut observability: watch::Receiver<observe::Config>,

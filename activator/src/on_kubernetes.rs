@@ -1,8 +1,8 @@
 //! The program's wiring for `ZEROSCALE_PLATFORM=kubernetes`.
 
 use crate::{Joined, Member};
-use activator::Activator;
-use activator::env::Settings;
+use activator::config::{AuthServers, Routes};
+use activator::env::ProgramSettings;
 use activator::stats::grpc;
 use activator::stats::websocket::Reach;
 use kubernetes::announce::{self, Announcements};
@@ -46,9 +46,8 @@ impl Options {
 
 /// Opens no shared request port: through it any caller could name any service.
 pub(crate) fn join(
-    settings: &Settings,
+    settings: &mut ProgramSettings,
     Options { token_file, ingress }: Options,
-    activator: &Activator,
     (source, reach): (StatSource, watch::Sender<Reach>),
     link: &Shutdown,
 ) -> Result<Joined, String> {
@@ -61,14 +60,20 @@ pub(crate) fn join(
     tasks.spawn(announce::serve(listener, authenticator, announcements));
     let routes = publish_routes(cluster.clone(), world.clone(), ingress, &mut tasks);
     critical::spawn("Kubernetes", async move { tasks.join_next().await });
-    activator::internal::listen_on_own_ports(activator, settings.ports.bind);
-    activator::internal::serve_routes(activator, routes, settings.ports.bind);
-    activator::internal::restrict_auth_servers(activator, auth_server_refusal(cluster.clone()));
+    settings.config.own_ports = Some(settings.ports.bind);
+    settings.config.routes = Some(Routes::new(routes, settings.ports.bind));
+    settings.config.auth_servers = AuthServers::Filtered(Arc::new(auth_server_refusal(cluster.clone())));
     let reporting = report(cluster.autoscalers(), source, token_file, reach, link.clone());
     let contact = contact(&cluster);
     let pod = settings.config.pod_name.to_string();
     let member = Some(Member { contact, unlisted: Box::pin(await_unlisted(cluster, pod)) });
-    Ok(Joined { world, serving: Vec::new(), linked: critical::spawn("stats link", reporting), member })
+    Ok(Joined {
+        world,
+        serving: Vec::new(),
+        linked: critical::spawn("stats link", reporting),
+        member,
+        on_created: None,
+    })
 }
 
 /// Sends every batch to every autoscaler replica, until `link` drains.

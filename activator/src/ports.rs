@@ -3,6 +3,7 @@
 use crate::proxy::service::Proxy;
 use crate::revision::Revision;
 use crate::{Activator, Listener, Scope};
+use plumbing::net::listen::listen;
 use plumbing::net::tls::Acceptor;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::server::serve::Port;
@@ -27,7 +28,7 @@ const LINGER: Duration = Duration::from_secs(2);
 const BIND_RETRY: Duration = Duration::from_secs(1);
 
 pub(crate) struct Ports {
-    activator: Activator,
+    pub(crate) activator: Activator,
     workers: Workers,
     process: Shutdown,
     /// Tracks the ingress ports that are not internal.
@@ -46,9 +47,9 @@ impl Ports {
 
     /// Serves the revision's port, if it has one, and retires the revision after its removal.
     pub(crate) fn open_revision(&self, revision: &Arc<Revision>) {
-        let Some((bind, port)) = self.activator.shared.own_ports.get().zip(revision.port.as_ref()) else { return };
+        let Some((bind, port)) = self.activator.shared.config.own_ports.zip(revision.port.as_ref()) else { return };
         let serving = self.serve(
-            (*bind, port.number).into(),
+            (bind, port.number).into(),
             Listener::Revision(revision.clone()),
             revision.removed.clone(),
             None,
@@ -75,7 +76,7 @@ impl Ports {
 
     /// Opens and closes additional ports to match `snapshot`, which the table must reflect already.
     pub(crate) fn set_additional(&mut self, snapshot: &Snapshot) {
-        let Some(&bind) = self.activator.shared.own_ports.get() else { return };
+        let Some(bind) = self.activator.shared.config.own_ports else { return };
         let mut old = std::mem::take(&mut self.additional);
         let table = self.activator.shared.table.load();
         for (id, view) in snapshot.revisions.iter().filter(|(_, view)| !view.additional_ports.is_empty()) {
@@ -98,7 +99,7 @@ impl Ports {
 
     /// Opens and closes ingress ports to match `config`.
     pub(crate) fn set_ingress(&mut self, config: &RouteConfig) {
-        let Some(&bind) = self.activator.shared.ingress_bind.get() else { return };
+        let Some(bind) = self.activator.shared.config.routes.as_ref().map(|routes| routes.bind) else { return };
         let mut old = std::mem::take(&mut self.ingress);
         for (&port, &routes::internal::Port { tls, .. }) in config.ports.iter().map(|(port, spec)| (port, &**spec)) {
             let removed = old.remove(&(port, tls)).unwrap_or_else(|| {
@@ -130,11 +131,12 @@ impl Ports {
         removed: CancellationToken,
         provided: Option<(TcpListener, bool)>,
     ) -> impl Future<Output = Shutdown> + use<> {
-        let shared = Arc::new(Scope { all: self.activator.shared.all.clone(), listener });
+        let shared = Arc::new(self.activator.shared.for_listener(listener));
         let mut settings = shared.config.serve.clone();
         let mut settle = REMOVED_SETTLE;
         if shared.is_ingress() {
-            (settings.head_timeout, settle) = (shared.ingress().header_timeout, Duration::ZERO);
+            settings.head_timeout = shared.config.ingress.header_timeout;
+            settle = Duration::ZERO;
         }
         let (socket, internal) = provided.unzip();
         let outlasts = (internal == Some(true)).then(|| self.public.clone());
@@ -173,7 +175,12 @@ impl Ports {
 }
 
 fn bind(shared: &Arc<Scope>, address: SocketAddr, provided: Option<TcpListener>) -> io::Result<Port> {
-    let socket = || provided.map_or_else(|| shared.sockets.listen(address), Ok);
+    let socket = || match provided {
+        Some(socket) => Ok(socket),
+        // Only a pod, where revisions have their own ports, has a keeper. On a shared host anybody could pose as one.
+        None if shared.config.own_ports.is_some() => shared.sockets.listen(address),
+        None => listen(address),
+    };
     let Listener::Ingress { port, tls } = shared.listener else { return Ok(socket()?.into()) };
     let listener = if tls {
         let all = shared.all.clone();
@@ -183,7 +190,7 @@ fn bind(shared: &Arc<Scope>, address: SocketAddr, provided: Option<TcpListener>)
     } else {
         socket()?.into()
     };
-    let settings = shared.ingress();
+    let settings = &shared.config.ingress;
     Ok(listener.with_idle_timeout(settings.idle_timeout).behind(settings.proxy_protocol_from.clone()))
 }
 

@@ -19,14 +19,15 @@ use tokio::sync::watch;
 /// How long a removed upstream keeps its endpoints, for requests that were routed just before.
 const UPSTREAM_GRACE: Duration = Duration::from_secs(10);
 
-/// Follows the platform until it ends.
+/// Follows the platform until it ends. `current` gives the activator whose settings new revisions and ports get.
 pub(crate) async fn run(
-    activator: Activator,
+    current: impl Fn() -> Activator,
     mut world: watch::Receiver<Arc<Snapshot>>,
     mut routes: watch::Receiver<Arc<RouteConfig>>,
     workers: Workers,
     shutdown: Shutdown,
 ) {
+    let activator = current();
     let shared = activator.shared.clone();
     let mut ports = Ports::new(activator.clone(), workers.clone(), shutdown);
     let mut writer = Writer { activator, workers, next_number: 0, snapshot: Arc::default(), config: Arc::default() };
@@ -34,10 +35,12 @@ pub(crate) async fn run(
         // Routes are published after their revisions, so they must be read before them.
         let config = routes.borrow_and_update().clone();
         let snapshot = world.borrow_and_update().clone();
+        writer.activator = current();
+        ports.activator = writer.activator.clone();
         writer.apply(&snapshot, &config).iter().for_each(|added| ports.open_revision(added));
         ports.set_additional(&snapshot);
         ports.set_ingress(&config);
-        shared.routes_applied.send_replace(config.version);
+        shared.config.routes_applied.send_replace(config.version);
         shared.synced.store(snapshot.version > 0 && config.version > 0, Ordering::Relaxed);
         tokio::select! {
             changed = world.changed() => if changed.is_err() { return },
@@ -136,7 +139,7 @@ impl Writer {
         let readiness =
             config.cluster.as_ref().map(|cluster| Box::new(Readiness::new(cluster, config.compat, id, budget)));
         let mut revision = self.create(id.clone(), view, readiness);
-        revision.tls = self.activator.shared.roots.get().map(|roots| internal_tls::of(id, roots));
+        revision.tls = self.activator.shared.config.pod_roots.as_ref().map(|roots| internal_tls::of(id, roots));
         let revision = Arc::new(revision);
         if revision.readiness.is_some() {
             let worker = self.workers.least_busy();

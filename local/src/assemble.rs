@@ -5,7 +5,8 @@ use crate::instance::logs::Logs;
 use crate::instance::overview::Overview;
 use crate::settings::Settings;
 use crate::sidecars::Sidecars;
-use activator::Activator;
+use activator::config::{AuthServers, Config, Routes};
+use activator::{Activator, IngressSettings};
 use anyhow::Context;
 use autoscaler::Autoscaler;
 use metrics_exporter_prometheus::PrometheusHandle;
@@ -60,6 +61,12 @@ pub(crate) struct Components {
     sidecar_task: AbortHandle,
 }
 
+/// The ingress ports of an instance that has routes.
+pub(crate) struct Ingress {
+    pub(crate) routes: Routes,
+    pub(crate) settings: IngressSettings,
+}
+
 /// A task that must run until shutdown.
 #[derive(Clone, Debug)]
 pub(crate) struct Part {
@@ -68,13 +75,14 @@ pub(crate) struct Part {
 }
 
 /// Starts everything, on the current runtime and on worker threads. That runtime has one thread,
-/// so the caller can still configure the activator and autoscaler until it first awaits.
+/// so the caller can still configure the autoscaler until it first awaits.
 ///
 /// # Errors
 /// When a thread, the reaper or the platform cannot be started.
 pub(crate) fn start(
     settings: Settings,
     listener: impl Into<Option<TcpListener>>,
+    ingress: Option<Ingress>,
     reaper: ReaperCommand,
     fds: Budget,
 ) -> anyhow::Result<Components> {
@@ -114,14 +122,12 @@ pub(crate) fn start(
             .abort_handle();
 
     let front = Shutdown::new();
-    let config = activator_config(&settings);
+    let config = activator_config(&settings, ingress);
     plumbing::internal::memory::set_limit(settings.memory_limit.unwrap_or_else(|| default_memory_limit(&config)));
-    let activator = Activator::new(config, sink.clone(), holding);
-    activator::internal::set_client_timeouts(&activator, settings.client_timeouts);
-    let links = activator::internal::Links { world: world.clone(), workers };
+    let activator = Activator::with_config(config, sink.clone(), holding);
+    let links = activator::serve::Links { world: world.clone(), workers };
     let sockets = activator::Sockets { serving: listener.into_iter().map(Into::into).collect() };
-    let served =
-        critical::spawn("activator", activator::internal::run(activator.clone(), sockets, links, front.clone()));
+    let served = critical::spawn("activator", activator::serve::run(activator.clone(), sockets, links, front.clone()));
 
     let overview = watch::Sender::default();
     let actions = Actions {
@@ -164,8 +170,14 @@ fn keeping(sink: Sink, logs: Arc<Mutex<Logs>>, pods: Arc<OnceLock<Control>>) -> 
     })
 }
 
-fn activator_config(settings: &Settings) -> activator::Config {
-    let mut config = activator::Config::new("activator", settings.trust.clone());
+fn activator_config(settings: &Settings, ingress: Option<Ingress>) -> Config {
+    // Whoever writes the routes also runs this process.
+    let mut config = Config::new("activator", settings.trust.clone(), AuthServers::Anywhere);
+    if let Some(Ingress { routes, settings }) = ingress {
+        config.routes = Some(routes);
+        config.ingress = settings;
+    }
+    config.client_timeouts = settings.client_timeouts;
     config.held_per_revision_max = settings.held_max;
     config.held_max = settings.held_all_max;
     config.held_bytes_per_revision_max = settings.held_mib_max.saturating_mul(1 << 20);
@@ -182,7 +194,7 @@ fn activator_config(settings: &Settings) -> activator::Config {
 }
 
 /// The apps share the machine, so without a cgroup's limit a quarter of it counts as ours.
-fn default_memory_limit(config: &activator::Config) -> usize {
+fn default_memory_limit(config: &Config) -> usize {
     let available = cgroup::memory_limit().unwrap_or_else(|| cgroup::machine_bytes() / 4);
     activator::internal::default_memory_limit(config, Some(available))
 }

@@ -9,7 +9,7 @@ pub(crate) mod setting_flags;
 pub(crate) mod sockets;
 pub(crate) mod state;
 
-use crate::assemble::{self, Components};
+use crate::assemble::{self, Components, Ingress};
 use crate::settings::Settings;
 use crate::{EXIT_USAGE, admin};
 use flags::{InstanceFlags, LogFormat};
@@ -67,12 +67,17 @@ pub(crate) struct Instance {
 impl Instance {
     /// # Errors
     /// Those of [`assemble::start`].
-    pub(crate) fn start(settings: Settings, listener: Option<TcpListener>, state: State) -> anyhow::Result<Instance> {
+    pub(crate) fn start(
+        settings: Settings,
+        listener: Option<TcpListener>,
+        ingress: Option<Ingress>,
+        state: State,
+    ) -> anyhow::Result<Instance> {
         let (reaper, budget) = prepare();
         let socket = admin::open().inspect_err(|error| {
             tracing::warn!(error = format!("{error:#}"), "no admin socket: `status` will not find this instance");
         });
-        let components = assemble::start(settings, listener, reaper, budget)?;
+        let components = assemble::start(settings, listener, ingress, reaper, budget)?;
         state.restore_history(&components.autoscaler);
         let revisions = components.world.borrow().revisions.keys().cloned().collect();
         Ok(Instance { components, socket: socket.ok(), state, revisions })

@@ -32,7 +32,7 @@ async fn serve(
     let listener = if flags.worker { None } else { Some(sockets.main(flags.instance.listen)?) };
     let state = State::of_run(&flags.instance, &settings);
     let revision = settings.services[0].revision.clone();
-    let instance = Instance::start(settings, listener, state)?;
+    let instance = Instance::start(settings, listener, None, state)?;
     let _running = scaling.map(|scaling| scaling.start(revision, Links::new(&instance.components)));
     if flags.worker {
         tracing::info!("the worker is set up; it opens no port");

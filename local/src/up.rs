@@ -21,12 +21,14 @@ mod triggers;
 mod watch;
 mod yaml;
 
+use crate::assemble::Ingress;
 use crate::instance::flags::InstanceFlags;
 use crate::instance::sockets::Sockets;
 use crate::instance::state::{self, State};
 use crate::instance::{self, Instance};
 use crate::settings::Settings;
 use activator::IngressSettings;
+use activator::config::Routes;
 use input::printable;
 use ledger::Ledger;
 use manifest::Manifest;
@@ -145,10 +147,11 @@ async fn serve(flags: &UpFlags, settings: Settings) -> anyhow::Result<ExitCode> 
     let address = sockets.reserve(flags.instance.listen)?;
     let state = State::open(flags.state());
     let ledger = Ledger::load(flags.state().as_deref());
-    let mut instance = Instance::start(settings, None, state.clone())?;
+    let routes = tokio::sync::watch::Sender::default();
+    let ingress = Ingress { routes: Routes::new(routes.subscribe(), address.ip()), settings: ingress };
+    let mut instance = Instance::start(settings, None, Some(ingress), state.clone())?;
     instance.components.address = address;
-    instance.components.activator.configure_ingress(ingress);
-    let mut rollout = Rollout::new(&instance.components, defaults, state, ledger, Ports::new(address, sockets));
+    let mut rollout = Rollout::new(&instance.components, defaults, state, ledger, Ports::new(address, sockets), routes);
     if let Err(errors) = rollout.apply(manifest).await {
         instance.components.stop().await;
         return Ok(fail(&errors));

@@ -7,7 +7,9 @@ pub(crate) mod ingress;
 #[cfg(test)]
 mod tests;
 
-use crate::config::{Cluster, Config};
+pub use crate::released::env::{Settings, read};
+
+use crate::config::{AuthServers, Cluster, Config};
 use crate::stats::websocket;
 use observe::config::{Metrics, Tracing};
 use observe::{Component, Identity};
@@ -47,8 +49,12 @@ pub enum Autoscaler {
     Stream(String),
 }
 
+/// Everything that the program reads from its environment.
 #[derive(Clone)]
-pub struct Settings {
+#[non_exhaustive]
+#[doc(hidden)]
+pub struct ProgramSettings {
+    /// It allows no auth server until the platform has made its choice.
     pub config: Config,
     /// The namespace, name and address used in telemetry.
     pub identity: Identity,
@@ -103,7 +109,8 @@ impl Ports {
 
 /// Reads all settings. Invalid values are replaced so that one pass finds every error; use the result only if
 /// `env` has none. `resolver` is the content of `/etc/resolv.conf`.
-pub fn read(env: &mut Env, resolver: &str) -> Settings {
+#[doc(hidden)]
+pub fn read_settings(env: &mut Env, resolver: &str) -> ProgramSettings {
     let compat = compat(env);
     let pod = required_name(env, "POD_NAME", compat);
     let pod_ip = required_name(env, "POD_IP", compat);
@@ -112,7 +119,7 @@ pub fn read(env: &mut Env, resolver: &str) -> Settings {
         text if text.is_empty() => domain::of_resolver(resolver),
         text => text,
     };
-    let mut config = Config::new(pod, trust(env, compat));
+    let mut config = Config::new(pod, trust(env, compat), AuthServers::Nowhere);
     config.compat = compat;
     config.drain_wait = Some(DRAIN_WAIT);
     config.cluster =
@@ -133,7 +140,7 @@ pub fn read(env: &mut Env, resolver: &str) -> Settings {
         pod_ip: pod_ip.into(),
         ..Identity::default()
     };
-    Settings {
+    ProgramSettings {
         config,
         identity,
         ports: ports(env, compat, &mut observe),

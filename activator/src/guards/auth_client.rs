@@ -1,5 +1,6 @@
 //! The HTTP client that calls one auth server.
 
+use crate::config::AuthServers;
 use bytes::Bytes;
 use http::{Request, Response};
 use http_body_util::Empty;
@@ -25,9 +26,6 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Also how long a name's old address stays in use without requests.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Given a namespace, says why its routes must not call an address.
-pub(crate) type AddressFilter = Arc<dyn Fn(&str, IpAddr) -> Option<&'static str> + Send + Sync>;
-
 type Connector = HttpConnector<BoxCloneSyncService<Name, std::vec::IntoIter<SocketAddr>, io::Error>>;
 
 #[derive(Default)]
@@ -45,12 +43,12 @@ impl AuthClient {
     pub(crate) async fn send(
         &self,
         request: Request<Empty<Bytes>>,
-        filter: Option<&AddressFilter>,
+        allowed: &AuthServers,
         namespace: &Arc<str>,
     ) -> Result<Response<Incoming>, String> {
-        let filter = filter.cloned();
+        let allowed = allowed.clone();
         let namespace = namespace.clone();
-        let refusal = move |ip| filter.as_ref().and_then(|filter| filter(&namespace, ip));
+        let refusal = move |ip| allowed.refusal(&namespace, ip);
         // The connector does not ask the resolver about an address.
         let literal = request.uri().host().and_then(|host| host.trim_matches(['[', ']']).parse().ok());
         if let Some(cause) = literal.and_then(&refusal) {

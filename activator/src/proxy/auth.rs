@@ -178,8 +178,8 @@ async fn call_remote(
     }
     let mut request = Request::new(Empty::new());
     (*request.method_mut(), *request.uri_mut(), *request.headers_mut()) = (head.method, uri, head.headers);
-    let filter = session.activator.shared.auth_filter.get();
-    Ok(without_body(authority.client.send(request, filter, &auth.namespace).await?).await)
+    let allowed = &session.activator.shared.config.auth_servers;
+    Ok(without_body(authority.client.send(request, allowed, &auth.namespace).await?).await)
 }
 
 /// Passes the request through this port's routes, so the auth server may be a service that scales to zero.

@@ -41,7 +41,7 @@ pub(super) struct Identified {
 /// Sets the forwarding headers and a request id, unless a trusted proxy has. Starts the access log entry.
 pub(super) fn identify(head: &mut impl RequestHead, session: &Session, port: u16) -> Identified {
     let downstream = &session.downstream;
-    let settings = session.activator.shared.ingress();
+    let settings = &session.activator.shared.config.ingress;
     let trusted = settings.trust.proxies.contains(downstream.ip());
     let replaced = if trusted { present_relatives(head) } else { Vec::new() };
     let had_claims = Cell::new(false);

@@ -63,7 +63,7 @@ impl HttpService for Proxy {
 
     fn client_timeouts(&self) -> ClientTimeouts {
         let shared = &self.0.shared;
-        shared.client_timeouts.get().copied().unwrap_or_default().in_mode(shared.config.compat)
+        shared.config.client_timeouts.in_mode(shared.config.compat)
     }
 
     fn charges_connections(&self) -> bool {

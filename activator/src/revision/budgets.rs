@@ -1,6 +1,6 @@
 //! The limits on requests and their memory: for all revisions, and each revision's part of them.
 
-use crate::Config;
+use crate::config::Config;
 use plumbing::internal::{Budget, Reserve, memory};
 use std::sync::Arc;
 

@@ -11,7 +11,7 @@ mod split;
 pub(crate) mod table;
 pub(crate) mod variables;
 
-use crate::Shared;
+use crate::Scope;
 use crate::revision::Revision;
 use filters::Matched;
 use http::{HeaderValue, StatusCode};
@@ -95,7 +95,7 @@ pub(crate) fn no_backend(rule: &Rule) -> Box<Refusal> {
 }
 
 /// On a shared listener: by the name that Knative's ingress gives, or else by host.
-pub(crate) fn by_name_or_host(shared: &Shared, head: &impl RequestHead) -> Result<Arc<Revision>, Box<Refusal>> {
+pub(crate) fn by_name_or_host(shared: &Scope, head: &impl RequestHead) -> Result<Arc<Revision>, Box<Refusal>> {
     let revisions = &shared.table.load().revisions;
     let host = head.host();
     let by_host = || revisions.for_host(&bare_host(host));

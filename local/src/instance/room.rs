@@ -81,7 +81,7 @@ struct Idle {
 
 fn least_recently_used(actions: &Actions) -> Option<Idle> {
     let snapshot = actions.world.borrow().clone();
-    let last_used = activator::internal::last_used(&actions.activator);
+    let last_used = actions.activator.last_used();
     let reports = actions.autoscaler.report("brief").into_iter();
     let reports: BTreeMap<_, _> = reports.map(|report| (report.status.revision.clone(), report)).collect();
     let idle = |id: RevisionId| {

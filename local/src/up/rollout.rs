@@ -77,16 +77,15 @@ impl Drop for Pending {
 }
 
 impl Rollout {
-    /// Makes the activator follow its routes, so it must be called before that runs.
+    /// `routes` is the channel that the activator follows.
     pub(super) fn new(
         components: &Components,
         defaults: Defaults,
         state: State,
         ledger: Ledger,
         ports: Ports,
+        routes: watch::Sender<Arc<RouteConfig>>,
     ) -> Rollout {
-        let routes = watch::Sender::default();
-        activator::internal::serve_routes(&components.activator, routes.subscribe(), components.address.ip());
         Rollout {
             actions: components.actions.clone(),
             defaults,
@@ -304,7 +303,7 @@ impl Rollout {
         let version = self.routes.borrow().version + 1;
         self.routes.send_replace(Arc::new(self.ports.routes(&self.manifest, &self.serving, version)));
         let urls = self.manifest.servers().map(|(name, _)| (name.clone(), self.ports.url(name)));
-        activator::internal::list_services(&self.actions.activator, urls.collect());
+        self.actions.activator.list_services(urls.collect());
         self.retire_at = Some(Instant::now() + RETIRE_EVERY);
         self.describe();
     }

@@ -91,7 +91,8 @@ fn the_product_does_not_use_the_released_model() {
     let frozen = "policy::revision::RevisionSpec policy::evaluate policy::forecast policy::overload platform::Platform
         policy::world::{Frontend,Frontends,Order,Pod,PodPhase,RevisionView,Snapshot} kubernetes::snapshots
         platform::process::{Config,Control,Extras,Options,Service,start,start_with,start_controlled}
-        platform::file::{orders,pruned_orders,snapshots,snapshots_and_routes} activator::{Links,run} autoscaler::{Links,run}";
+        platform::file::{orders,pruned_orders,snapshots,snapshots_and_routes} autoscaler::{Links,run}
+        activator::{Config,Links,run} activator::env::{Settings,read}";
     let paths = frozen.split_whitespace().flat_map(|group| {
         let (module, names) = group.rsplit_once("::").unwrap();
         names.trim_matches(['{', '}']).split(',').map(move |name| format!("{module}::{name}"))

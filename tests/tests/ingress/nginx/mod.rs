@@ -7,7 +7,8 @@ mod model;
 mod real;
 
 use crate::support::{Response, echo, encode, own_address};
-use activator::{Activator, Config, Sockets};
+use activator::config::{AuthServers, Config, Routes};
+use activator::{Activator, Sockets};
 use generate::{INGRESSES_MAX, Ingress, PathType};
 use model::{Outcome, Servers};
 use plumbing::message::trust::Trust;
@@ -70,14 +71,14 @@ impl Ours {
     async fn start() -> Ours {
         let address = SocketAddr::from((own_address(), 1997));
         let routes = watch::Sender::default();
-        let config = Config::new("activator", Trust::nobody());
-        let activator = Activator::new(config, stats::link().0, watch::Sender::default());
-        activator::internal::serve_routes(&activator, routes.subscribe(), address.ip());
+        let mut config = Config::new("activator", Trust::nobody(), AuthServers::Anywhere);
+        config.routes = Some(Routes::new(routes.subscribe(), address.ip()));
+        let activator = Activator::with_config(config, stats::link().0, watch::Sender::default());
         let shutdown = Shutdown::new();
         let world = watch::Sender::default();
         let workers = Workers::only(Worker::here(&shutdown, Budget::unlimited()));
-        let links = activator::internal::Links { world: world.subscribe(), workers };
-        let running = activator::internal::run(activator.clone(), Sockets { serving: Vec::new() }, links, shutdown);
+        let links = activator::serve::Links { world: world.subscribe(), workers };
+        let running = activator::serve::run(activator.clone(), Sockets { serving: Vec::new() }, links, shutdown);
         tokio::spawn(async move { (running.await, world) });
         Ours { address, activator, routes, apps: apps().await }
     }

@@ -1,0 +1,65 @@
+//! The released settings of the program, which hold the frozen [`Config`].
+
+use super::config::Config;
+use crate::env::{Autoscaler, Platform, Ports, ProgramSettings, read_settings};
+use observe::Identity;
+use plumbing::config::env::Env;
+use plumbing::config::http1::Http1;
+use plumbing::net::tls;
+use plumbing::telemetry::Format;
+use std::time::Duration;
+
+#[derive(Clone)]
+pub struct Settings {
+    pub config: Config,
+    /// The namespace, name and address used in telemetry.
+    pub identity: Identity,
+    /// Request metrics, traces and logs.
+    pub observe: observe::Config,
+    pub ports: Ports,
+    /// Settings of the HTTPS port; `None` when there are no certificates.
+    pub tls: Option<tls::Settings>,
+    /// Where stats are sent.
+    pub autoscaler: Autoscaler,
+    /// Where its snapshots come from.
+    pub platform: Platform,
+    /// The HTTP/1 implementation (`ZEROSCALE_HTTP1`).
+    pub http1: Http1,
+    /// Threads that serve requests.
+    pub workers: usize,
+    /// How long it keeps accepting requests after SIGTERM.
+    pub settle: Duration,
+    pub log: (Format, tracing::Level),
+}
+
+/// Reads all settings. Invalid values are replaced so that one pass finds every error; use the result only if
+/// `env` has none. `resolver` is the content of `/etc/resolv.conf`.
+pub fn read(env: &mut Env, resolver: &str) -> Settings {
+    let ProgramSettings {
+        config,
+        identity,
+        observe,
+        ports,
+        tls,
+        autoscaler,
+        platform,
+        http1,
+        workers,
+        settle,
+        log,
+        ..
+    } = read_settings(env, resolver);
+    Settings {
+        config: Config::from_current(config),
+        identity,
+        observe,
+        ports,
+        tls,
+        autoscaler,
+        platform,
+        http1,
+        workers,
+        settle,
+        log,
+    }
+}
