@@ -8,7 +8,7 @@ use plumbing::net::tls::Acceptor;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::server::serve::Port;
 use plumbing::server::worker::Workers;
-use policy::internal::Snapshot;
+use policy::revision::RevisionId;
 use routes::internal::RouteConfig;
 use std::collections::BTreeMap;
 use std::io;
@@ -35,14 +35,20 @@ pub(crate) struct Ports {
     public: Shutdown,
     /// Closes an ingress port; by number and whether it speaks TLS.
     ingress: BTreeMap<(u16, bool), CancellationToken>,
-    /// The revision of each additional port, and what closes it.
-    additional: BTreeMap<u16, (Arc<Revision>, CancellationToken)>,
+    /// Closes an additional port; by its number and its revision's.
+    additional: BTreeMap<(u16, u64), CancellationToken>,
 }
 
 impl Ports {
     pub(crate) fn new(activator: Activator, workers: Workers, process: Shutdown) -> Ports {
-        let (ingress, additional) = Default::default();
-        Ports { activator, workers, process, public: Shutdown::new(), ingress, additional }
+        Ports {
+            activator,
+            workers,
+            process,
+            public: Shutdown::new(),
+            ingress: BTreeMap::new(),
+            additional: BTreeMap::new(),
+        }
     }
 
     /// Serves the revision's port, if it has one, and retires the revision after its removal.
@@ -74,53 +80,42 @@ impl Ports {
         });
     }
 
-    /// Opens and closes additional ports to match `snapshot`, which the table must reflect already.
-    pub(crate) fn set_additional(&mut self, snapshot: &Snapshot) {
+    /// Opens and closes additional ports to match `wanted`, whose revisions must be in the table already.
+    pub(crate) fn set_additional(&mut self, wanted: &BTreeMap<RevisionId, Vec<u16>>) {
         let Some(bind) = self.activator.shared.config.own_ports else { return };
-        let mut old = std::mem::take(&mut self.additional);
         let table = self.activator.shared.table.load();
-        for (id, view) in snapshot.revisions.iter().filter(|(_, view)| !view.additional_ports.is_empty()) {
+        let mut ports = Vec::new();
+        for (id, numbers) in wanted {
             let Some(revision) = table.revisions.get(id) else { continue };
-            for number in view.additional_ports.iter().map(|port| port.number) {
-                let open = old.extract_if(number..=number, |_, (owner, _)| Arc::ptr_eq(owner, revision)).next();
-                let removed = open.map(|(_, (_, removed))| removed).unwrap_or_else(|| {
-                    let removed = CancellationToken::new();
-                    let process = self.process.clone();
-                    let listener = Listener::Additional(revision.clone(), number);
-                    let serving = self.serve((bind, number).into(), listener, removed.clone(), None);
-                    self.process.spawn(async move { finish(&serving.await, &process).await });
-                    removed
-                });
-                self.additional.insert(number, (revision.clone(), removed));
-            }
+            ports.extend(numbers.iter().map(|&number| ((number, revision.number), revision)));
         }
-        old.values().for_each(|(_, removed)| removed.cancel());
+        let open = std::mem::take(&mut self.additional);
+        self.additional = reconcile(open, ports, |(number, _), revision, removed| {
+            let listener = Listener::Additional(revision.clone(), number);
+            let serving = self.serve((bind, number).into(), listener, removed, None);
+            let process = self.process.clone();
+            self.process.spawn(async move { finish(&serving.await, &process).await });
+        });
     }
 
     /// Opens and closes ingress ports to match `config`.
     pub(crate) fn set_ingress(&mut self, config: &RouteConfig) {
         let Some(bind) = self.activator.shared.config.routes.as_ref().map(|routes| routes.bind) else { return };
-        let mut old = std::mem::take(&mut self.ingress);
-        for (&port, &routes::internal::Port { tls, .. }) in config.ports.iter().map(|(port, spec)| (port, &**spec)) {
-            let removed = old.remove(&(port, tls)).unwrap_or_else(|| {
-                let removed = CancellationToken::new();
-                let process = self.process.clone();
-                let provided = self.activator.shared.provided.lock().remove(&port);
-                let internal = provided.as_ref().is_some_and(|(_, internal)| *internal);
-                let serving =
-                    self.serve((bind, port).into(), Listener::Ingress { port, tls }, removed.clone(), provided);
-                let served = async move { finish(&serving.await, &process).await };
-                if internal {
-                    self.process.spawn(served);
-                } else {
-                    self.process.spawn(self.public.track(served));
-                    tracing::info!(port, tls, "opening an ingress port");
-                }
-                removed
-            });
-            self.ingress.insert((port, tls), removed);
-        }
-        old.values().for_each(CancellationToken::cancel);
+        let ports = config.ports.iter().map(|(&port, spec)| ((port, spec.tls), ()));
+        let open = std::mem::take(&mut self.ingress);
+        self.ingress = reconcile(open, ports, |(port, tls), (), removed| {
+            let provided = self.activator.shared.provided.lock().remove(&port);
+            let internal = provided.as_ref().is_some_and(|(_, internal)| *internal);
+            let serving = self.serve((bind, port).into(), Listener::Ingress { port, tls }, removed, provided);
+            let process = self.process.clone();
+            let served = async move { finish(&serving.await, &process).await };
+            if internal {
+                self.process.spawn(served);
+            } else {
+                self.process.spawn(self.public.track(served));
+                tracing::info!(port, tls, "opening an ingress port");
+            }
+        });
     }
 
     /// Accepts until the port is `removed` or the process drains, and returns its draining connections.
@@ -172,6 +167,25 @@ impl Ports {
             connections
         }
     }
+}
+
+/// Keeps the `open` ports that are `wanted`, starts the missing ones and closes the rest. Returns what closes each.
+fn reconcile<K: Copy + Ord, T>(
+    mut open: BTreeMap<K, CancellationToken>,
+    wanted: impl IntoIterator<Item = (K, T)>,
+    start: impl Fn(K, T, CancellationToken),
+) -> BTreeMap<K, CancellationToken> {
+    let mut next = BTreeMap::new();
+    for (key, port) in wanted {
+        let removed = open.remove(&key).unwrap_or_else(|| {
+            let removed = CancellationToken::new();
+            start(key, port, removed.clone());
+            removed
+        });
+        next.insert(key, removed);
+    }
+    open.values().for_each(CancellationToken::cancel);
+    next
 }
 
 fn bind(shared: &Arc<Scope>, address: SocketAddr, provided: Option<TcpListener>) -> io::Result<Port> {

@@ -11,6 +11,7 @@ use plumbing::server::worker::Workers;
 use policy::internal::{ServiceView, Snapshot};
 use policy::revision::RevisionId;
 use routes::internal::RouteConfig;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -30,7 +31,14 @@ pub(crate) async fn run(
     let activator = current();
     let shared = activator.shared.clone();
     let mut ports = Ports::new(activator.clone(), workers.clone(), shutdown);
-    let mut writer = Writer { activator, workers, next_number: 0, snapshot: Arc::default(), config: Arc::default() };
+    let mut writer = Writer {
+        activator,
+        workers,
+        next_number: 0,
+        snapshot: Arc::default(),
+        config: Arc::default(),
+        additional_ports: BTreeMap::new(),
+    };
     loop {
         // Routes are published after their revisions, so they must be read before them.
         let config = routes.borrow_and_update().clone();
@@ -38,7 +46,7 @@ pub(crate) async fn run(
         writer.activator = current();
         ports.activator = writer.activator.clone();
         writer.apply(&snapshot, &config).iter().for_each(|added| ports.open_revision(added));
-        ports.set_additional(&snapshot);
+        ports.set_additional(&writer.additional_ports);
         ports.set_ingress(&config);
         shared.config.routes_applied.send_replace(config.version);
         shared.synced.store(snapshot.version > 0 && config.version > 0, Ordering::Relaxed);
@@ -56,6 +64,8 @@ struct Writer {
     /// The inputs that the table reflects.
     snapshot: Arc<Snapshot>,
     config: Arc<RouteConfig>,
+    /// Of the few revisions that have any, so that a snapshot needs no second pass over all of them.
+    additional_ports: BTreeMap<RevisionId, Vec<u16>>,
 }
 
 impl Writer {
@@ -74,7 +84,8 @@ impl Writer {
         self.activator.shared.table.store(table);
         gone.iter().for_each(|revision| revision.remove());
         self.activator.shared.retirement.applied(snapshot.version);
-        (self.snapshot, self.config) = (snapshot.clone(), config.clone());
+        self.snapshot = snapshot.clone();
+        self.config = config.clone();
         added
     }
 
@@ -96,7 +107,14 @@ impl Writer {
                 revision
             });
             revision.apply(view);
+            if view.additional_ports.is_empty() {
+                self.additional_ports.remove(id);
+            } else {
+                self.additional_ports
+                    .insert(id.clone(), view.additional_ports.iter().map(|port| port.number).collect());
+            }
         }
+        self.additional_ports.retain(|id, _| snapshot.revisions.contains_key(id));
         let previous = &self.snapshot;
         if added.is_empty()
             && snapshot.revisions.len() == previous.revisions.len()

@@ -10,6 +10,8 @@ use http::Response;
 use plumbing::body::Body;
 use plumbing::message::reason_code::ReasonCode;
 use plumbing::message::view::RequestHead;
+use routes::Target;
+use routes::internal::Rule;
 
 const HEADER: &str = "cdn-loop";
 const OURS: &[u8] = b"zeroscale";
@@ -20,6 +22,13 @@ const PASSES_MAX: usize = 10;
 pub(super) fn passes(head: &impl RequestHead) -> usize {
     let entries = head.header_values(HEADER).flat_map(|line| line.split(|byte| *byte == b','));
     entries.filter(|entry| entry.trim_ascii() == OURS).count()
+}
+
+/// [`passes`] if the rule may lead to a plain upstream. A request for a revision is not counted, so it is not scanned.
+#[inline]
+pub(super) fn passes_for(rule: &Rule, head: &impl RequestHead) -> usize {
+    let only_revisions = rule.backends.iter().all(|backend| matches!(backend.target, Target::Revision(_)));
+    if only_revisions { 0 } else { passes(head) }
 }
 
 /// Counts this pass of a request for a plain upstream, or refuses it.

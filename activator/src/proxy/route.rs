@@ -47,8 +47,8 @@ impl From<Box<Refusal>> for Stop {
 
 #[inline]
 pub(super) fn route(session: &mut Session, head: &mut impl RequestHead) -> Routed {
-    let passes = if session.activator.shared.is_ingress() { loops::passes(head) } else { 0 };
-    let destination = match destination(session, head) {
+    let mut passes = 0;
+    let destination = match destination(session, head, &mut passes) {
         Ok(destination) => Ok(destination),
         Err(Stop::Refused(refusal)) => Err(refusal),
         Err(Stop::Guard(routed)) => {
@@ -60,7 +60,7 @@ pub(super) fn route(session: &mut Session, head: &mut impl RequestHead) -> Route
 }
 
 pub(super) fn resume(session: &mut Session, found: &Unverified, head: &mut impl RequestHead) -> Outcome {
-    let passes = loops::passes(head);
+    let passes = loops::passes_for(found.rule.spec(), head);
     let table = session.activator.shared.table.load();
     let destination = apply(session, &table, &found.port, head, (&found.rule, found.prefix));
     conclude(session, head, destination, passes)
@@ -112,7 +112,8 @@ fn conclude(
     }
 }
 
-fn destination(session: &mut Session, head: &mut impl RequestHead) -> Result<Destination, Stop> {
+/// On an ingress port this also sets `passes`, which must be read before the rule's filters run.
+fn destination(session: &mut Session, head: &mut impl RequestHead, passes: &mut usize) -> Result<Destination, Stop> {
     let shared = &session.activator.shared;
     match &shared.listener {
         Listener::Shared => Ok(Destination::Revision(routing::by_name_or_host(shared, head)?)),
@@ -139,6 +140,7 @@ fn destination(session: &mut Session, head: &mut impl RequestHead) -> Result<Des
                     return Err(Stop::Guard(Routed::Unverified(Box::new(found))));
                 }
             }
+            *passes = loops::passes_for(rule.spec(), head);
             Ok(apply(session, &table, port, head, (rule, prefix))?)
         }
     }

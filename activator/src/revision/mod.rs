@@ -65,6 +65,8 @@ pub(crate) struct Revision {
     /// When its last request ended, in Unix nanoseconds.
     pub(crate) last_used: AtomicI64,
     pub(crate) id: RevisionId,
+    /// Unique in this process, unlike `id`, which a recreated revision shares.
+    pub(crate) number: u64,
     pub(crate) port: Option<OwnPort>,
     /// Set where the platform may list its pods' TLS ports.
     pub(crate) tls: Option<Arc<UpstreamTls>>,
@@ -157,6 +159,7 @@ impl Revision {
             metrics,
             readiness,
             plain: None,
+            number,
             tls: None,
             rules: ArcSwapOption::empty(),
             state: RwLock::new(state),

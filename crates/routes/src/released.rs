@@ -105,17 +105,21 @@ macro_rules! convert {
             for listener in &port.listeners {
                 let routes = listener.routes.iter().map(|(host, route)| {
                     let route = converted.entry(Arc::as_ptr(route)).or_insert_with(|| {
-                        let (name, probe_hash) = (route.name.clone(), route.probe_hash.clone());
+                        let name = route.name.clone();
+                        let probe_hash = route.probe_hash.clone();
                         Arc::new($($to)::+::Route { name, rules: route.rules.iter().map($rule).collect(), probe_hash })
                     });
                     (host.clone(), route.clone())
                 });
                 listeners.push($($to)::+::Listener { host: listener.host.clone(), routes: routes.collect() });
             }
-            let (public_port, tls, certificates) = (port.public_port, port.tls, port.certificates.clone());
+            let public_port = port.public_port;
+            let tls = port.tls;
+            let certificates = port.certificates.clone();
             ports.insert(*number, Arc::new($($to)::+::Port { public_port, tls, certificates, listeners }));
         }
-        let (upstreams, services) = ($from.upstreams.clone(), $from.services.clone());
+        let upstreams = $from.upstreams.clone();
+        let services = $from.services.clone();
         $($to)::+::RouteConfig { version: $from.version, ports, upstreams, services }
     }};
 }
