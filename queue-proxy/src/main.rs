@@ -134,8 +134,11 @@ fn bind(settings: &Settings) -> Result<Sockets, String> {
     };
     let serving_tls = settings.tls.as_ref().map(serving_tls).transpose()?;
     let mut sockets = Sockets::serving(open("main", "QUEUE_SERVING_PORT", ports.address(ports.serving))?);
-    (sockets.admin, sockets.autometric, sockets.lease) = (Some(admin), Some(autometric), lease);
-    (sockets.user_metrics, sockets.serving_tls) = (user_metrics, serving_tls);
+    sockets.admin = Some(admin);
+    sockets.autometric = Some(autometric);
+    sockets.lease = lease;
+    sockets.user_metrics = user_metrics;
+    sockets.serving_tls = serving_tls;
     Ok(sockets)
 }
 

@@ -177,7 +177,9 @@ async fn call_remote(
         head.set_header("cookie", &cookies);
     }
     let mut request = Request::new(Empty::new());
-    (*request.method_mut(), *request.uri_mut(), *request.headers_mut()) = (head.method, uri, head.headers);
+    *request.method_mut() = head.method;
+    *request.uri_mut() = uri;
+    *request.headers_mut() = head.headers;
     let allowed = &session.activator.shared.config.auth_servers;
     Ok(without_body(authority.client.send(request, allowed, &auth.namespace).await?).await)
 }

@@ -79,8 +79,11 @@ impl Parked {
             }
         }
         let mut parts = Request::new(()).into_parts().0;
-        (parts.method, parts.uri, parts.version) = (method, uri, version);
-        (parts.headers, parts.extensions) = (headers, extensions);
+        parts.method = method;
+        parts.uri = uri;
+        parts.version = version;
+        parts.headers = headers;
+        parts.extensions = extensions;
         Box::new(InboundRequest { idempotent, parts, body, interim, upgrade })
     }
 }

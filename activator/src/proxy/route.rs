@@ -127,7 +127,8 @@ fn destination(session: &mut Session, head: &mut impl RequestHead, passes: &mut 
             let port = table.ports.get(port).filter(|port| port.spec.tls == *tls);
             let port = port.ok_or_else(|| Box::new(Refusal::new(ReasonCode::Draining).closing()))?;
             let edge::Identified { log, forwarded } = edge::identify(head, session, port.spec.public_port);
-            (session.log, session.forwarded) = (log, session.forwarded || forwarded);
+            session.log = log;
+            session.forwarded = session.forwarded || forwarded;
             let (rule, prefix) = port.find(head, session.downstream.server_name())?;
             session.log.iter_mut().for_each(|log| log.field("route", rule.route.name.as_bytes()));
             if rule.spec().sends_scheme {

@@ -187,7 +187,8 @@ pub(super) async fn send(
 ) -> AttemptOutcome {
     let Some(mut attempt) = Attempt::new(ctx, permit) else { return AttemptOutcome::NotServed(RequeueCause::Gone) };
     if let Some(target) = target {
-        (attempt.pod, attempt.nonce) = (target.pod.clone(), None);
+        attempt.pod = target.pod.clone();
+        attempt.nonce = None;
     }
     let (outgoing, options) = outgoing(ctx, request, &attempt, target);
     let worker = &ctx.session.downstream.worker;

@@ -67,7 +67,8 @@ mod tests {
 
     fn spec(target: f64, max_scale: i32) -> ServiceSpec {
         let mut spec = ServiceSpec { container_concurrency: 1, ..ServiceSpec::named("svc") };
-        (spec.scale.target, spec.bounds.max_scale) = (target, max_scale);
+        spec.scale.target = target;
+        spec.bounds.max_scale = max_scale;
         spec
     }
 

@@ -155,7 +155,8 @@ impl Readiness {
             }
             state.identified.retain(|pod| known.contains_key(pod) && !replaced.contains(pod));
             state.failed_probes.retain(|pod, _| listed.ready.contains(pod));
-            (state.listed, state.known) = (listed, known);
+            state.listed = listed;
+            state.known = known;
         });
     }
 
@@ -217,7 +218,8 @@ impl Readiness {
             tracing::debug!(revision = %self.id, activators, index, left, "the activator subset changed");
         }
         state.backends = update.unwrap_or_else(|| std::mem::take(&mut state.backends));
-        (state.place, state.stale) = (place, false);
+        state.place = place;
+        state.stale = false;
         let Some(view) = &state.view else { return };
         let limit = view.spec.container_concurrency;
         select(share::of(limit, &state.backends, place, self.compat, &state.known, &self.service), view);

@@ -116,7 +116,8 @@ impl RequestTelemetry {
         logged: Option<Box<Captured>>,
     ) -> RequestTelemetry {
         let mut live = Box::new(Live::new(inner, labels, began));
-        (live.trace, live.logged) = (trace, logged);
+        live.trace = trace;
+        live.logged = logged;
         RequestTelemetry { live: Some(live) }
     }
 

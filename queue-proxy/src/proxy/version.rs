@@ -125,7 +125,10 @@ async fn probe_http2(sidecar: &Sidecar, pool: &Pool) -> Option<bool> {
     let mut known = evidence.lock();
     match greeting {
         Greeting::Http2 => known.http2 = Some(true),
-        Greeting::Http1 => (known.http1, known.http2) = (Some(true), Some(false)),
+        Greeting::Http1 => {
+            known.http1 = Some(true);
+            known.http2 = Some(false);
+        }
         Greeting::Rejected | Greeting::Silent => {
             known.next_probe = Some(Instant::now() + REPROBE * (1 << known.inconclusive_probes));
             known.inconclusive_probes = (known.inconclusive_probes + 1).min(REPROBE_DOUBLINGS_MAX);

@@ -62,7 +62,8 @@ pub(super) fn pieces(template: &str) -> Result<Vec<Piece>, String> {
         if let Some(inside) = inside {
             pieces.push(Piece::Action(tokens(inside)?));
         }
-        (rest, trim_next) = (after, trim_after);
+        rest = after;
+        trim_next = trim_after;
     }
     push_text(&mut pieces, rest, trim_next, false);
     Ok(pieces)

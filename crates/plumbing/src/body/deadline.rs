@@ -88,7 +88,9 @@ impl Deadlines {
         let Some(upload) = &self.upload else { return };
         let now = Instant::now();
         if let Some(timeout) = upload.next_timeout() {
-            (self.sending, self.idle, self.last_write) = (false, timeout, now);
+            self.sending = false;
+            self.idle = timeout;
+            self.last_write = now;
             return;
         }
         // A slow client is a matter for the body timeout.

@@ -110,7 +110,8 @@ impl ReplayBody {
     #[inline]
     pub fn within(source: Body, budget: &Arc<Budget>) -> ReplayBody {
         let mut state = State::empty(budget);
-        (state.hint, state.source) = (source.size_hint(), Some(source));
+        state.hint = source.size_hint();
+        state.source = Some(source);
         ReplayBody::of(state)
     }
 
@@ -118,7 +119,9 @@ impl ReplayBody {
     pub fn for_retry(source: Body, bytes_max: usize) -> Option<ReplayBody> {
         (!source.is_end_stream()).then(|| {
             let mut state = State::empty(&RETRY_BUDGET.0);
-            (state.hint, state.source, state.bytes_max) = (source.size_hint(), Some(source), bytes_max);
+            state.hint = source.size_hint();
+            state.source = Some(source);
+            state.bytes_max = bytes_max;
             ReplayBody::of(state)
         })
     }
@@ -131,7 +134,8 @@ impl ReplayBody {
     /// From a complete body that fits the prefix.
     pub fn whole(bytes: Bytes, budget: &PrefixBudget) -> ReplayBody {
         let mut state = State::empty(&budget.0);
-        (state.hint, state.ended) = (SizeHint::with_exact(bytes.len() as u64), true);
+        state.hint = SizeHint::with_exact(bytes.len() as u64);
+        state.ended = true;
         state.keep(&bytes, 0);
         ReplayBody::of(state)
     }
@@ -205,7 +209,8 @@ impl ReplayBody {
     /// Reads from the start, invalidating earlier views.
     pub fn view(&self) -> View {
         let mut state = self.shared.lock();
-        (state.turn, state.next) = (state.turn + 1, 0);
+        state.turn = state.turn + 1;
+        state.next = 0;
         View { kept: self.clone(), turn: state.turn, done: false }
     }
 }

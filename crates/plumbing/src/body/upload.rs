@@ -154,7 +154,8 @@ impl Watched {
             if let (Some(allowance), Some(Ok(frame))) = (state.allowance, &frame) {
                 state.allowance = allowance.checked_sub(frame.data_ref().map_or(0, Bytes::len) as u64);
                 if state.allowance.is_none() {
-                    (state.too_large, state.failed) = (true, true);
+                    state.too_large = true;
+                    state.failed = true;
                     return failure("the request body is too large");
                 }
             }

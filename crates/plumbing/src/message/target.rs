@@ -138,7 +138,9 @@ fn point(parts: &mut Parts, host: Option<HeaderValue>) {
     }
     let path = parts.uri.path_and_query().cloned().unwrap_or_else(|| PathAndQuery::from_static("/"));
     let mut uri = std::mem::take(&mut parts.uri).into_parts();
-    (uri.scheme, uri.authority, uri.path_and_query) = (None, None, Some(path.clone()));
+    uri.scheme = None;
+    uri.authority = None;
+    uri.path_and_query = Some(path.clone());
     if http2 {
         uri.scheme = Some(Scheme::HTTP);
         uri.authority = host.as_ref().and_then(|host| host.as_bytes().try_into().ok());

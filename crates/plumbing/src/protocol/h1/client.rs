@@ -150,7 +150,8 @@ where
     fn respond(mut self, head: Head) -> Response<Received<B>> {
         if !matches!(self.0.hold, Hold::No) {
             // The upstream responded without a `100 Continue`.
-            (self.0.feed, self.0.write_failed) = (None, true);
+            self.0.feed = None;
+            self.0.write_failed = true;
         }
         if std::mem::take(&mut self.0.spent) {
             self.0.feed = None;
@@ -166,7 +167,8 @@ where
     pub(super) fn rest(mut self) -> Connection<B> {
         self.0.inbox.rest();
         self.0.out.release();
-        (self.0.feed, self.0.spent) = (None, false);
+        self.0.feed = None;
+        self.0.spent = false;
         self
     }
 }
@@ -180,7 +182,8 @@ where
         let Outgoing { parts, begun, body } = outgoing;
         let encoder = framing(&parts, begun.as_ref(), &body);
         self.hold = hold.for_request(&parts.headers);
-        (self.out.written, self.write_failed) = (0, false);
+        self.out.written = 0;
+        self.write_failed = false;
         with_scratch(|head| {
             write_head(&parts, encoder, head);
             self.out.flat(head);
@@ -262,7 +265,8 @@ where
 
     /// Queues the unwritten rest of a fast request for the general path.
     pub(super) fn take_over(&mut self, pieces: [&[u8]; 3], write_failed: bool) {
-        (self.out.written, self.write_failed) = (0, write_failed);
+        self.out.written = 0;
+        self.write_failed = write_failed;
         if !write_failed {
             pieces.into_iter().for_each(|piece| self.out.data(Bytes::copy_from_slice(piece)));
         }

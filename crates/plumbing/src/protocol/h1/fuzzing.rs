@@ -98,7 +98,10 @@ fn read(pieces: &[&[u8]], mut take: impl FnMut(&mut BytesMut) -> Result<Option<(
         if decoder.is_none() {
             match take(&mut input) {
                 Ok(None) => continue,
-                Ok(Some((head, found))) => (read.head, decoder) = (Some(head), Some(found)),
+                Ok(Some((head, found))) => {
+                    read.head = Some(head);
+                    decoder = Some(found);
+                }
                 Err(fault) => {
                     read.end = End::Refused(fault);
                     return read;
@@ -138,7 +141,9 @@ fn drain(decoder: &mut Decoder, input: &mut BytesMut, read: &mut Read) -> Result
 /// If the body does not match the declared length.
 pub fn write_request(head: &Head, body: &[u8], trailers: &HeaderMap) -> Result<Vec<u8>, String> {
     let mut parts = Request::new(()).into_parts().0;
-    (parts.method, parts.uri, parts.headers) = (head.method.clone(), head.target.clone(), head.fields.clone());
+    parts.method = head.method.clone();
+    parts.uri = head.target.clone();
+    parts.headers = head.fields.clone();
     if !parts.headers.contains_key(HOST) {
         parts.headers.insert(HOST, HeaderValue::from_static("app"));
     }
@@ -154,7 +159,8 @@ pub fn write_request(head: &Head, body: &[u8], trailers: &HeaderMap) -> Result<V
 /// If the body does not match the declared length.
 pub fn write_answer(head: &Head, body: &[u8], trailers: &HeaderMap) -> Result<Vec<u8>, String> {
     let mut parts = Response::new(()).into_parts().0;
-    (parts.status, parts.headers) = (head.status, head.fields.clone());
+    parts.status = head.status;
+    parts.headers = head.fields.clone();
     let asked = RequestTraits::of(&head.method, Version::HTTP_11, head.upgrade, true);
     let exact = if head.fields.contains_key(CONTENT_LENGTH) { None } else { head.length };
     let plan = Plan::of(&asked, &parts, exact);

@@ -103,10 +103,13 @@ impl Link {
         let mut state = self.0.lock();
         state.turn += 1;
         state.decoder = head.decoder.clone();
-        (state.reader, state.body_polled) = (None, false);
+        state.reader = None;
+        state.body_polled = false;
         state.interim_allowed = head.version == Version::HTTP_11;
         state.awaits_continue = head.expects_continue;
-        (state.upgrade, state.responding, state.continued) = (None, false, false);
+        state.upgrade = None;
+        state.responding = false;
+        state.continued = false;
         state.whole = state.inbox.ended && state.decoder.would_end_with(&state.inbox.bytes);
         state.turn
     }
@@ -115,7 +118,8 @@ impl Link {
     pub(super) fn close(&self) {
         let mut state = self.0.lock();
         state.turn += 1;
-        (state.broken, state.interim_allowed) = (true, false);
+        state.broken = true;
+        state.interim_allowed = false;
         let held = (state.socket.take(), state.reader.take(), state.driver.take(), state.upgrade.take());
         drop(state);
         let (socket, reader, ..) = held;
@@ -164,9 +168,13 @@ impl State {
     pub(super) fn begin_fast(&mut self) -> u64 {
         self.turn += 1;
         self.decoder = Decoder::EMPTY;
-        (self.reader, self.body_polled, self.upgrade) = (None, false, None);
-        (self.interim_allowed, self.awaits_continue) = (true, false);
-        (self.responding, self.continued) = (false, false);
+        self.reader = None;
+        self.body_polled = false;
+        self.upgrade = None;
+        self.interim_allowed = true;
+        self.awaits_continue = false;
+        self.responding = false;
+        self.continued = false;
         self.whole = true;
         self.turn
     }
@@ -289,7 +297,8 @@ impl State {
 
     fn queue_interim(&mut self, status: StatusCode, fields: &HeaderMap) {
         if status == StatusCode::CONTINUE {
-            (self.awaits_continue, self.continued) = (false, self.awaits_continue);
+            self.continued = self.awaits_continue;
+            self.awaits_continue = false;
         }
         let mut head = b"HTTP/1.1 ".to_vec();
         head.extend_from_slice(status.as_str().as_bytes());

@@ -35,7 +35,10 @@ impl Head {
     /// Converts to request parts, dropping the framing and connection options.
     pub(super) fn into_parts(self) -> http::request::Parts {
         let (mut parts, ()) = http::Request::new(()).into_parts();
-        (parts.method, parts.uri, parts.version, parts.headers) = (self.method, self.uri, self.version, self.fields);
+        parts.method = self.method;
+        parts.uri = self.uri;
+        parts.version = self.version;
+        parts.headers = self.fields;
         if let Some(target) = self.as_it_came {
             parts.extensions.insert(target);
         }

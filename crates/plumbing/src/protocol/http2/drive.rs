@@ -148,7 +148,8 @@ impl Driver {
             let mut connection = self.link.lock();
             let could_read = connection.may_read();
             let written = write_out(&mut self.socket, &mut connection, cx);
-            (self.write_blocked, connection.write_blocked) = (written.is_pending(), written.is_pending());
+            self.write_blocked = written.is_pending();
+            connection.write_blocked = written.is_pending();
             self.unfinished_head = connection.unfinished_head().is_some();
             if let Poll::Ready(Err(_)) = written {
                 read_remainder(&self.socket, &mut connection);

@@ -116,7 +116,8 @@ pub(super) fn close_headers(out: &mut Vec<u8>, start: usize, stream: u32, end_st
             flags |= flag::END_HEADERS;
         }
         write(out, kind, flags, stream, piece);
-        (kind, flags) = (kind::CONTINUATION, 0);
+        kind = kind::CONTINUATION;
+        flags = 0;
     }
 }
 

@@ -101,7 +101,8 @@ impl<F: Future<Output = Response<Body>> + 'static> Streams<F> {
             true => Incoming::shut(receiving),
             false => Incoming::new(receiving, head.length),
         };
-        (incoming.interim, incoming.expects_continue) = (Some(respond.interim()), head.expects_continue);
+        incoming.interim = Some(respond.interim());
+        incoming.expects_continue = head.expects_continue;
         let mut request = Request::new(incoming);
         if let Some(target) = head.raw_path {
             request.extensions_mut().insert(*target);

@@ -309,7 +309,8 @@ fn both_paths_send_the_same_response_to_the_client() {
         let hint = head.kept_for.as_deref().and_then(headers::timeout_in);
         assert_eq!(hint, headers::keep_alive_timeout(&whole.fields));
         let (mut parts, ()) = http::Response::new(()).into_parts();
-        (parts.status, parts.headers) = (whole.status, whole.fields);
+        parts.status = whole.status;
+        parts.headers = whole.fields;
         headers::to_client(&mut parts.headers, true, false);
         for keep_alive in [true, false] {
             let asked = general_response::RequestTraits::of(&Method::GET, Version::HTTP_11, false, keep_alive);

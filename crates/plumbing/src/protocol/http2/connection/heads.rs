@@ -239,7 +239,8 @@ impl Connection {
         }
         let stream = self.stream(key);
         if !stream.discards && !fields.is_empty() {
-            (stream.trailers, stream.trailers_charge) = (Some(Box::new(fields)), charge);
+            stream.trailers = Some(Box::new(fields));
+            stream.trailers_charge = charge;
         }
         self.end_of_message(key)
     }

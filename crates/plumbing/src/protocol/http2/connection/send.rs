@@ -177,7 +177,8 @@ impl Connection {
         }
         let none_blocked = self.streams.blocked.is_empty();
         let stream = self.stream(key);
-        (stream.pending, stream.pending_end) = (piece, end);
+        stream.pending = piece;
+        stream.pending_end = end;
         // An empty END_STREAM frame needs no window.
         if none_blocked || stream.pending.is_empty() {
             while self.send_some(key) {}

@@ -135,8 +135,11 @@ impl Stream {
     pub(super) fn discard(&mut self) -> u32 {
         let unread = self.unread_bytes();
         self.discards = true;
-        (self.first, self.more) = (Vec::new(), None);
-        (self.trailers, self.response, self.reader) = (None, None, None);
+        self.first = Vec::new();
+        self.more = None;
+        self.trailers = None;
+        self.response = None;
+        self.reader = None;
         unread
     }
 

@@ -52,7 +52,8 @@ impl Discard {
     fn field<'i>(&mut self, decoder: &mut Decoder, input: &'i [u8]) -> Result<&'i [u8], Stop> {
         let mut rest = input;
         if self.value_follows {
-            (self.skip, self.value_follows) = (number(&mut rest, 7)?, false);
+            self.skip = number(&mut rest, 7)?;
+            self.value_follows = false;
             return Ok(rest);
         }
         let (bits, is_literal, changes_table) = match input.first().ok_or(Stop::Incomplete)? {
@@ -69,7 +70,8 @@ impl Discard {
                 if changes_table {
                     decoder.clear_table();
                 }
-                (self.skip, self.value_follows) = (length, following > 0);
+                self.skip = length;
+                self.value_follows = following > 0;
                 return Ok(rest);
             }
             rest = rest.get(length..).ok_or(Stop::Incomplete)?;
