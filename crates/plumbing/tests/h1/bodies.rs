@@ -7,7 +7,8 @@ use http::{HeaderMap, HeaderValue, Request, Response, StatusCode};
 use http_body_util::BodyExt;
 use plumbing::protocol::h1::{Incoming, Interim, Withheld};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::sync::{Notify, Semaphore};
 
 type Shared<T> = Arc<Mutex<Option<T>>>;
 
@@ -142,20 +143,22 @@ async fn large_answers_arrive_whole_at_a_slow_reader() {
 
 #[tokio::test]
 async fn a_client_that_waits_is_told_to_continue_when_its_body_is_wanted_and_not_before() {
+    static WANTED: Notify = Notify::const_new();
     let server = server(|request: Request<Incoming>| async move {
         if request.uri() == "/never" {
             return with_status(413, "no");
         }
-        tokio::time::sleep(Duration::from_millis(100)).await;
+        if request.uri() == "/later" {
+            WANTED.notified().await;
+        }
         full(text_of(request.into_body()).await.unwrap())
     })
     .await;
     let mut client = Raw::connect(server.address).await;
-    let began = Instant::now();
-    client.say("POST / HTTP/1.1\r\nHost: h\r\nExpect: 100-continue\r\nContent-Length: 4\r\n\r\n").await;
+    client.say("POST /later HTTP/1.1\r\nHost: h\r\nExpect: 100-continue\r\nContent-Length: 4\r\n\r\n").await;
     client.silent(60).await;
+    WANTED.notify_one();
     assert_eq!(client.until("\r\n\r\n").await, "HTTP/1.1 100 Continue\r\n\r\n");
-    assert!(began.elapsed() < Duration::from_millis(200), "{:?}", began.elapsed());
     client.say("body").await;
     assert_eq!(client.head().await, "HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\n");
     assert_eq!(client.exactly(4).await, b"body");
@@ -195,6 +198,8 @@ async fn a_body_may_be_read_in_another_task() {
 
 #[tokio::test]
 async fn interim_answers_come_at_once_and_only_before_the_answer() {
+    // The handler goes on only once the client has received its last interim response.
+    static RECEIVED: Semaphore = Semaphore::const_new(0);
     let late: Shared<Interim> = Arc::default();
     let kept = late.clone();
     let server = server(move |request: Request<Incoming>| {
@@ -206,26 +211,26 @@ async fn interim_answers_come_at_once_and_only_before_the_answer() {
             hints.insert(LINK, HeaderValue::from_static("</a.css>"));
             let sent = interim.send(StatusCode::EARLY_HINTS, &hints);
             assert!(!interim.send(StatusCode::OK, &hints) && !interim.send(StatusCode::SWITCHING_PROTOCOLS, &hints));
-            tokio::time::sleep(Duration::from_millis(100)).await;
+            RECEIVED.acquire().await.unwrap().forget();
             let later = interim.clone();
             let sent_there = tokio::spawn(async move { later.send(StatusCode::PROCESSING, &HeaderMap::new()) });
             let sent_there = sent_there.await.unwrap();
-            tokio::time::sleep(Duration::from_millis(100)).await;
+            RECEIVED.acquire().await.unwrap().forget();
             full(format!("{sent} {sent_there}"))
         }
     })
     .await;
     let mut client = Raw::connect(server.address).await;
-    let began = Instant::now();
     client.say("GET / HTTP/1.1\r\nHost: h\r\n\r\n").await;
     assert_eq!(client.head().await, "HTTP/1.1 103 Early Hints\r\nLink: </a.css>\r\n\r\n");
-    assert!(began.elapsed() < Duration::from_millis(80));
+    RECEIVED.add_permits(1);
     assert_eq!(client.head().await, "HTTP/1.1 102 Processing\r\n\r\n");
-    assert!(began.elapsed() < Duration::from_millis(190));
+    RECEIVED.add_permits(1);
     client.head().await;
     assert_eq!(client.exactly(9).await, b"true true");
     let interim = late.lock().unwrap().take().unwrap();
     assert!(!interim.send(StatusCode::PROCESSING, &HeaderMap::new()));
+    RECEIVED.add_permits(2);
     client.say("GET / HTTP/1.0\r\nConnection: close\r\n\r\n").await;
     let (text, _) = client.rest().await;
     assert!(text.starts_with("HTTP/1.0 200 OK\r\n") && text.ends_with("false false"), "{text}");

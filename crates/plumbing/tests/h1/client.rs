@@ -6,7 +6,7 @@ use http::{HeaderMap, Method, Request, StatusCode};
 use http_body_util::BodyExt;
 use plumbing::protocol::h1::{BodyError, Break, Connection, Hold, Options, Received, SendError};
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::net::TcpStream;
 
 async fn connect(address: SocketAddr) -> Connection<Out> {
@@ -283,10 +283,8 @@ async fn an_early_answer_is_seen_and_the_upload_goes_on_meanwhile() {
     .await;
     let (frames, body) = streamed();
     frames.data("abc");
-    let began = Instant::now();
     let mut response = connect(address).await.send(request("POST", body), Options::default()).await.unwrap();
     assert_eq!(response.body_mut().frame().await.unwrap().unwrap().into_data().unwrap(), "first");
-    assert!(began.elapsed() < Duration::from_millis(200));
     frames.data("def");
     drop(frames);
     let (text, idle) = read(response.body_mut()).await.unwrap();

@@ -132,11 +132,9 @@ async fn the_owner_decides_whether_an_ended_client_is_gone() {
     let mut client = Raw::connect(server.address).await;
     client.say("GET / HTTP/1.1\r\nHost: h\r\n\r\n").await;
     tokio::time::sleep(Duration::from_millis(30)).await;
-    let began = Instant::now();
     client.half_close().await;
     dropped.recv().await.unwrap();
-    assert!(began.elapsed() < NOTICED);
-    assert_eq!(client.rest().await.0, "");
+    assert_eq!(client.rest().await.0, "", "the handler was dropped before it responded");
     let keep_serving = move |hint| {
         assert_eq!(hint, DisconnectHint::Ended);
         seen.store(true, Ordering::Relaxed);

@@ -8,6 +8,7 @@ mod early;
 mod gone;
 mod proxy;
 mod raw;
+mod released;
 mod served;
 mod server;
 mod upgrade;

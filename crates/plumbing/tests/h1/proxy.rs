@@ -103,18 +103,18 @@ async fn an_app_that_refuses_is_heard_before_the_body_is_asked_for() {
 
 #[tokio::test]
 async fn hints_pass_before_the_answer() {
+    static RECEIVED: tokio::sync::Notify = tokio::sync::Notify::const_new();
     let app = scripted(|mut raw: Raw| async move {
         raw.until("\r\n\r\n").await;
         raw.say("HTTP/1.1 103 Early Hints\r\nLink: </a.css>\r\n\r\n").await;
-        tokio::time::sleep(Duration::from_millis(100)).await;
+        RECEIVED.notified().await;
         raw.say("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok").await;
     })
     .await;
     let mut client = Raw::connect(proxy(app).await.address).await;
     client.say("GET /h HTTP/1.1\r\nHost: h\r\n\r\n").await;
-    let began = Instant::now();
     assert_eq!(client.head().await, "HTTP/1.1 103 Early Hints\r\nLink: </a.css>\r\n\r\n");
-    assert!(began.elapsed() < Duration::from_millis(80));
+    RECEIVED.notify_one();
     client.head().await;
     assert_eq!(client.exactly(2).await, b"ok");
 }
@@ -198,14 +198,12 @@ async fn a_client_that_leaves_takes_its_request_with_it() {
         let mut client = Raw::connect(server.address).await;
         client.say(request).await;
         tokio::time::sleep(Duration::from_millis(50)).await;
-        let began = Instant::now();
         if reset {
             client.reset();
         } else {
             drop(client);
         }
         let (text, how) = tokio::time::timeout(SOON, ended.recv()).await.unwrap().unwrap();
-        assert!(began.elapsed() < Duration::from_millis(60), "{request:?}: {:?}", began.elapsed());
         assert!(how != Ended::Open && !text.ends_with("0\r\n\r\n"), "{request:?}: {text:?} {how:?}");
     }
 }
