@@ -2,6 +2,7 @@
 
 use super::access_log::AccessLog;
 use super::guarded::Guarded;
+use super::hold::Held;
 use crate::Activator;
 use crate::revision::start_failure::Trial;
 use crate::revision::wake::{ColdStart, Wake};
@@ -11,7 +12,7 @@ use http::request::Parts;
 use observe::RequestTelemetry;
 use plumbing::admission::limiter::{Acquisition, Permit, Waiting};
 use plumbing::body::replay::{PrefixBudget, ReplayBody};
-use plumbing::internal::{Budget, Charge, HeldMemory, Upload};
+use plumbing::internal::{Budget, Charge, Upload};
 use plumbing::message::head;
 use plumbing::message::reason_code::ReasonCode;
 use plumbing::protocol::h1::{FastRequest, Interim, OnUpgrade};
@@ -46,6 +47,11 @@ pub(super) struct Session {
 }
 
 impl Session {
+    /// The memory of the request's line for the access log.
+    pub(super) fn log_bytes(&self) -> usize {
+        self.log.as_ref().map_or(0, |log| log.memory())
+    }
+
     pub(super) fn new(
         activator: Activator,
         downstream: Arc<Downstream>,
@@ -142,9 +148,7 @@ pub(super) struct Queued {
     pub(super) timeout: Sleep,
     /// Which timeout that is.
     pub(super) reason: ReasonCode,
-    pub(super) memory: HeldMemory,
-    /// Counts it against the limit for all revisions together.
-    pub(super) _place: Charge,
+    pub(super) held: Held,
     pub(super) _trial: Option<Trial>,
 }
 

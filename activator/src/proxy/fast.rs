@@ -2,6 +2,7 @@
 //! a pooled connection. Anything more continues in the general loop.
 
 use super::context::{InboundRequest, RequestContext, Slot};
+use super::hold::Holding;
 use super::upstream::{Attempt, AttemptOutcome};
 use super::{conclude, queue, respond};
 use crate::revision::pods::Pod;
@@ -41,10 +42,10 @@ fn acquire(mut ctx: Box<RequestContext>, request: FastRequest) -> impl Future<Ou
     }
 }
 
-fn holding(request: &FastRequest) -> queue::Holding {
+fn holding(request: &FastRequest) -> Holding {
     let fields: usize = request.headers().map(|(name, value)| name.len() + value.len() + b": \r\n".len()).sum();
     let head_bytes = request.target().len() + request.host_bytes().len() + fields;
-    queue::Holding { head_bytes, body: None, client: Some(request.interim()) }
+    Holding { head_bytes, body: None, client: Some(request.interim()) }
 }
 
 async fn attempt(mut ctx: Box<RequestContext>, mut request: FastRequest, permit: Permit) -> Option<Answered<Body>> {

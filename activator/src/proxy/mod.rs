@@ -14,6 +14,7 @@ mod edge;
 mod fast;
 mod guard;
 mod guarded;
+mod hold;
 mod loops;
 mod memory;
 mod offer;

@@ -1,6 +1,7 @@
 //! Phase 4: wait for a slot, within the wait limit.
 
 use super::context::{Granted, InboundRequest, Queued, RequestContext, Slot};
+use super::hold::{Holding, Place};
 use super::parked::Parked;
 use super::{client, memory, reject, respond, wake_rules};
 use crate::probing::free_slots;
@@ -11,10 +12,8 @@ use http::{Response, StatusCode};
 use plumbing::admission::limiter::{Acquisition, Permit, Waiting};
 use plumbing::body::Body;
 use plumbing::body::deadline::Deadlines;
-use plumbing::body::replay::ReplayBody;
-use plumbing::internal::{Charge, HeldMemory};
+use plumbing::internal::HoldError;
 use plumbing::message::reason_code::ReasonCode;
-use plumbing::protocol::h1::Interim;
 use plumbing::server::refusal::Refusal;
 use policy::admit::Refused;
 use std::future::poll_fn;
@@ -39,14 +38,6 @@ pub(super) async fn acquire(
         || Holding { head_bytes: parked.head_bytes(), body: parked.body.clone(), client: parked.interim.clone() };
     let permit = poll_fn(|cx| poll_acquire(ctx, holding, cx)).await;
     (parked.resume(), permit)
-}
-
-/// The parts of a request that take memory while it is queued.
-#[derive(Default)]
-pub(super) struct Holding {
-    pub(super) head_bytes: usize,
-    pub(super) body: Option<ReplayBody>,
-    pub(super) client: Option<Interim>,
 }
 
 /// Resolves to a slot or a refusal, and buffers the start of the body meanwhile.
@@ -99,15 +90,11 @@ fn enqueue(ctx: &mut RequestContext, position: Waiting, holding: Holding) -> Res
     if trial.is_some() {
         deadline = deadline.min(Instant::now() + TRIAL_MAX);
     }
-    let mut place = Charge::new(revision.budgets.requests.clone());
-    if !place.resize(1) {
-        return Err(Refusal::new(ReasonCode::QueueFull));
-    }
-    let head_bytes = holding.head_bytes + ctx.session.log.as_ref().map_or(0, |log| log.memory());
-    let memory = HeldMemory::new(&revision.budgets.bytes, head_bytes, holding.body, holding.client);
+    let place = Place::take(revision).ok_or_else(|| Refusal::new(ReasonCode::QueueFull))?;
+    let held = place.hold(revision, holding, ctx.session.log_bytes());
     free_slots::watch_full_pods(revision, &downstream.worker);
     let timeout = downstream.worker.wheel().sleep_until(deadline);
-    Ok(Queued { position, timeout, reason, memory, _place: place, _trial: trial })
+    Ok(Queued { position, timeout, reason, held, _trial: trial })
 }
 
 fn poll_queued(ctx: &mut RequestContext, mut queued: Queued, cx: &mut Context<'_>) -> Poll<Result<Permit, Refusal>> {
@@ -116,9 +103,9 @@ fn poll_queued(ctx: &mut RequestContext, mut queued: Queued, cx: &mut Context<'_
         Poll::Ready(Err(why)) => return Poll::Ready(Err(refusal(ctx, why))),
         Poll::Pending => {}
     }
-    match queued.memory.poll_failed(cx) {
-        Poll::Ready(Ok(_)) => return Poll::Ready(Err(Refusal::new(ReasonCode::HeldBytesFull).closing())),
-        Poll::Ready(Err(_)) => return Poll::Ready(Err(Refusal::new(ReasonCode::ClientGone))),
+    match queued.held.memory.poll_failed(cx) {
+        Poll::Ready(HoldError::NoMemory) => return Poll::Ready(Err(Refusal::new(ReasonCode::HeldBytesFull).closing())),
+        Poll::Ready(HoldError::Client) => return Poll::Ready(Err(Refusal::new(ReasonCode::ClientGone))),
         Poll::Pending => {}
     }
     if Pin::new(&mut queued.timeout).poll(cx).is_ready() {

@@ -3,12 +3,12 @@
 //! body that exceeds its limit must not wake the service.
 
 use super::context::{InboundRequest, Session};
+use super::hold::{Holding, Place};
 use super::reject;
 use crate::revision::Revision;
 use http::Response;
 use plumbing::body::Body;
-use plumbing::body::replay::Filled;
-use plumbing::internal::{Charge, HeldMemory, Upload, memory_of_fields};
+use plumbing::internal::{HoldError, Upload, memory_of_fields};
 use plumbing::message::reason_code::ReasonCode;
 use plumbing::message::view::RequestHead;
 use plumbing::server::refusal::Refusal;
@@ -47,10 +47,7 @@ pub(super) async fn wait(
     revision: &Revision,
     request: &InboundRequest,
 ) -> Result<(), Box<Response<Body>>> {
-    let mut place = Charge::new(revision.budgets.requests.clone());
-    if !place.resize(1) {
-        return Ok(());
-    }
+    let Some(place) = Place::take(revision) else { return Ok(()) };
     if let Some((limit, body)) = limit_to_wake(session, revision).zip(request.body.as_ref()) {
         let allowance = || session.upload.as_ref().and_then(Upload::allowance);
         for _ in 0..QUIET_SPANS_MAX {
@@ -66,11 +63,12 @@ pub(super) async fn wait(
         return Ok(());
     }
     let head_bytes = memory_of_fields(&request.parts.headers) + request.parts.target().len();
-    let mut memory =
-        HeldMemory::new(&revision.budgets.bytes, head_bytes, request.body.clone(), request.interim.clone());
-    let reading = poll_fn(|cx| match memory.poll_failed(cx) {
-        Poll::Pending if !memory.is_reading() => Poll::Ready(Ok(Filled::Whole)),
-        polled => polled,
+    let holding = Holding { head_bytes, body: request.body.clone(), client: request.interim.clone() };
+    let mut held = place.hold(revision, holding, session.log_bytes());
+    let reading = poll_fn(|cx| match held.memory.poll_failed(cx) {
+        Poll::Pending if held.memory.is_reading() => Poll::Pending,
+        Poll::Pending | Poll::Ready(HoldError::NoMemory) => Poll::Ready(Ok(())),
+        Poll::Ready(error @ HoldError::Client) => Poll::Ready(Err(error)),
     });
     // The body timeout alone would let a client send one byte a minute.
     let deadline = session.arrived + revision.timeouts().total.min(session.activator.shared.config.wait_max);

@@ -2,7 +2,7 @@
 
 pub use crate::admission::budget::{Budget, Charge, Reserve};
 pub use crate::admission::memory::of_fields as memory_of_fields;
-pub use crate::body::held::HeldMemory;
+pub use crate::body::held::{HeldMemory, HoldError};
 pub use crate::body::upload::Upload;
 pub use crate::client::simple::{SimpleClient, read_body, send_probe};
 pub use crate::client::warm_up::{WARM_UP, WarmUp};
