@@ -231,8 +231,8 @@ impl Overload {
             return;
         }
         let fading = 0.5_f64.powf(1.0 / HALF_LIFE);
-        self.served = self.served * fading;
-        self.ended = self.ended * fading;
+        self.served *= fading;
+        self.ended *= fading;
         let [Some(before), Some(last)] = self.last else { return };
         // Extrapolates the concurrency at the end of a second from per-second averages.
         let end = |before: f64, now: f64| now + (now - before) / 2.0;
