@@ -3,11 +3,9 @@
 
 use crate::auth::Rejection;
 use crate::cluster::errors::message;
-use base64::Engine;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use jsonwebtoken::{Algorithm, DecodingKey, crypto};
 use kube::Client;
 use parking_lot::RwLock;
-use ring::signature::{self, RsaPublicKeyComponents, UnparsedPublicKey};
 use serde::Deserialize;
 use std::time::{Duration, Instant};
 use tokio::sync::Mutex;
@@ -17,7 +15,7 @@ const FETCH_PAUSE: Duration = Duration::from_secs(10);
 /// How often the keys are fetched anyway, so that a withdrawn one stops counting.
 pub(super) const REFRESH: Duration = Duration::from_secs(600);
 
-/// A JSON Web Key.
+/// A JSON Web Key. Every field has a default, so that a key of an unknown type leaves the others usable.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Key {
@@ -33,29 +31,26 @@ struct KeySet {
     keys: Vec<Key>,
 }
 
-fn decode(text: &str) -> Vec<u8> {
-    URL_SAFE_NO_PAD.decode(text).unwrap_or_default()
+impl Key {
+    /// `None` for a malformed key, or one whose algorithm we do not accept.
+    fn verifier(&self) -> Option<(DecodingKey, Algorithm)> {
+        let algorithm = self.alg.parse().ok()?;
+        let key = match algorithm {
+            Algorithm::RS256 => DecodingKey::from_rsa_components(&self.n, &self.e),
+            Algorithm::ES256 | Algorithm::ES384 => DecodingKey::from_ec_components(&self.x, &self.y),
+            _ => return None,
+        };
+        Some((key.ok()?, algorithm))
+    }
 }
 
 impl KeySet {
-    /// The algorithm is the key's own; the token's header is not believed.
+    /// The algorithm is the key's own. `jsonwebtoken::decode` would take it from the token's header.
     fn has_signed(&self, token: &str) -> bool {
-        let Some((message, signed)) = token.rsplit_once('.') else { return false };
-        let message = message.as_bytes();
-        let signed = decode(signed);
-        self.keys.iter().any(|key| {
-            let curve = match key.alg.as_str() {
-                "RS256" => {
-                    let key = RsaPublicKeyComponents { n: decode(&key.n), e: decode(&key.e) };
-                    return key.verify(&signature::RSA_PKCS1_2048_8192_SHA256, message, &signed).is_ok();
-                }
-                "ES256" => &signature::ECDSA_P256_SHA256_FIXED,
-                "ES384" => &signature::ECDSA_P384_SHA384_FIXED,
-                _ => return false,
-            };
-            let point = [vec![4], decode(&key.x), decode(&key.y)].concat();
-            UnparsedPublicKey::new(curve, point).verify(message, &signed).is_ok()
-        })
+        let Some((message, signature)) = token.rsplit_once('.') else { return false };
+        let mut verifiers = self.keys.iter().filter_map(Key::verifier);
+        verifiers
+            .any(|(key, algorithm)| crypto::verify(signature, message.as_bytes(), &key, algorithm).unwrap_or(false))
     }
 }
 
@@ -106,6 +101,8 @@ impl Issuer {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use base64::Engine;
+    use base64::engine::general_purpose::URL_SAFE_NO_PAD;
     use ring::rand::SystemRandom;
     use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING as ES256, EcdsaKeyPair, KeyPair};
 
@@ -123,6 +120,31 @@ mod tests {
         let changed = format!("head.other.{}", sign(&listed));
         for token in [&changed, &format!("head.claims.{}", sign(&other)), "head.claims.", ""] {
             assert!(!keys.has_signed(token), "{token}");
+        }
+    }
+
+    /// A 2048-bit key, and its signature of `head.claims` by `openssl dgst -sha256 -sign`.
+    const MODULUS: &str = "o0CRNpipWRDw54hHzqYRGCOZhzOl9Caywu21o3zRQ9ooUyQBGhTLz24LtUFIM0PWDdkqWFMT9aMZ-8riD6G4aN5l\
+        RqU7nRPpGzejwSCIPkkbcID84UriwsKY4SU_epJW49u-IXRrFCURdXrgyTTsqtbbBl66siizVLudXtjKClg5IkGx\
+        P74kbrCyTaSS5eoAYA-K9UwnyA4GxuNR1ysnoGy3aDsQzRbqlbv3kPtHuCawwBNHSyzXK42bo-rlqIRNTOUy4V12\
+        -J4ZG4PPzAVw6GNNI7aru7ARgXQE0QfDvN6o9jSLV9sT_Eg8Zf-O7bV4ysBThiKCFmWhEa3s_Z348w";
+    const SIGNATURE: &str = "ZqrbDA3ZnzD4bvxGk3yoOm-Tdh6ms8LHbSUsoxG1eYeMhvzpt0ybJiiPe7VHIpu_KbO0LhoQX-3Rjs6WLK_v3Rpo\
+        TuJmiKB0yOdFDUSUsyjFCzuDLeObSBaNMPPWnYnClgSqtxdYorj1cmgbX1815zPlognu-wg0LTJGXohXKZo-VEg9\
+        3kSWCeLnt0FSnTfPU7BEEPl0dhYEC9VEXGRs3ZHYXWBWmbUeNsEYvInlAYbk0Ppd4ljyuFEbKBx3sQgLGBs4ur_r\
+        t6Jf1XsIYhFUKuaJDuzsdnEUvPp9qRHL1pjFLfvrj53cgOnqEdYStmzbV5SNEJbxiOzoDe9BeCjWPA";
+
+    #[test]
+    fn an_rsa_key_counts_only_for_rs256() {
+        let passes = |alg: &str, token: &str| {
+            let key = Key { alg: alg.into(), n: MODULUS.into(), e: "AQAB".into(), ..Key::default() };
+            KeySet { keys: vec![key] }.has_signed(token)
+        };
+        let token = format!("head.claims.{SIGNATURE}");
+        assert!(passes("RS256", &token));
+        assert!(!passes("RS256", &format!("{token}==")));
+        assert!(!passes("RS256", &format!("head.other.{SIGNATURE}")));
+        for alg in ["", "rs256", "RS384", "PS256", "HS256", "ES256", "none"] {
+            assert!(!passes(alg, &token), "{alg}");
         }
     }
 }
