@@ -7,8 +7,8 @@
 mod tests;
 
 use crate::cluster::cache::RETRY;
+use crate::cluster::calls::{code, post_params};
 use crate::cluster::errors::message;
-use crate::controller::{code, post_params};
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use k8s_openapi::jiff::Timestamp;

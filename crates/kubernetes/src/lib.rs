@@ -22,6 +22,7 @@ pub mod cluster;
 pub mod controller;
 mod doze;
 pub mod forward;
+mod hash;
 pub mod ingress;
 pub mod inject;
 #[doc(hidden)]

@@ -58,6 +58,10 @@ pub(crate) const IN_SERVICE: &str = "zeroscale.dev/InService";
 pub(crate) const UNLISTED: &str = "zeroscale.dev/Unlisted";
 /// The sidecar's variable with the secret that activators must send.
 pub(crate) const PEER_SECRET: &str = "ZEROSCALE_PEER_SECRET";
+/// Label of an EndpointSlice: the name of its Service.
+pub(crate) const SERVICE_LABEL: &str = "kubernetes.io/service-name";
+/// Label of an EndpointSlice: who writes it.
+pub(crate) const MANAGER_LABEL: &str = "endpointslice.kubernetes.io/managed-by";
 /// The label that all our pods have.
 pub(crate) const NAME_LABEL: (&str, &str) = ("app.kubernetes.io/name", "zeroscale");
 /// The label that tells them apart.

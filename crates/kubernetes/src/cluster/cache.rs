@@ -3,6 +3,7 @@
 //! A reflector's store keeps whole objects and has no index. With every pod of
 //! a cluster in it, that would cost kilobytes per pod and a scan per lookup.
 
+use super::calls::code;
 use super::decode::{Decoded, UNDECODABLE};
 use super::errors::message;
 use super::{Name, name_of};
@@ -18,6 +19,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
+pub(super) const WATCH_ERRORS: &str = "zeroscale_kubernetes_watch_errors_total";
 /// Pause after a failed list or watch. It does not grow: cold starts depend on
 /// the watch, and there are only a few replicas to retry.
 pub(crate) const RETRY: Duration = Duration::from_secs(2);
@@ -149,7 +151,7 @@ impl<T: Entry> Cache<T> {
         fields: Option<&str>,
         changed: impl Fn(&Name, &T),
     ) {
-        let errors = metrics::counter!(super::WATCH_ERRORS, "kind" => kind.to_owned());
+        let errors = metrics::counter!(WATCH_ERRORS, "kind" => kind.to_owned());
         metrics::counter!(UNDECODABLE, "kind" => kind.to_owned()).increment(0);
         let config = watcher::Config {
             field_selector: fields.map(str::to_owned),
@@ -231,9 +233,7 @@ impl<T: Entry> Cache<T> {
 fn describe(error: &watcher::Error) -> (Option<u16>, String) {
     use watcher::Error::{InitialListFailed, WatchError, WatchFailed, WatchStartFailed};
     match error {
-        InitialListFailed(error) | WatchStartFailed(error) | WatchFailed(error) => {
-            (crate::controller::code(error), message(error))
-        }
+        InitialListFailed(error) | WatchStartFailed(error) | WatchFailed(error) => (code(error), message(error)),
         WatchError(status) => (Some(status.code), status.message.clone()),
         watcher::Error::NoResourceVersion => (None, error.to_string()),
     }

@@ -1,8 +1,8 @@
 //! The clients of the API server.
 
+use super::cache::{self, WATCH_ERRORS};
 use super::decode::UNDECODABLE;
 use super::transport::{self, CALL_DEADLINE};
-use super::{WATCH_ERRORS, cache};
 use kube::{Client, Config};
 use std::time::Duration;
 

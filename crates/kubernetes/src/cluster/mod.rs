@@ -2,10 +2,12 @@
 
 pub(crate) mod activators;
 pub(crate) mod cache;
+pub(crate) mod calls;
 pub(crate) mod clients;
 mod contact;
 pub(crate) mod decode;
 pub(crate) mod errors;
+mod name;
 pub(crate) mod pod;
 pub(crate) mod reserved;
 pub(crate) mod scaled;
@@ -15,12 +17,14 @@ pub(crate) mod sidecar;
 mod tests;
 pub(crate) mod transport;
 
+pub(crate) use name::{Name, name_of};
+
 use crate::names;
 use activators::Activators;
 use cache::{Cache, Key};
 use clients::Clients;
 use dashmap::DashMap;
-use kube::{Api, Client, ResourceExt};
+use kube::{Api, Client};
 use parking_lot::Mutex;
 use pod::PodInfo;
 use reserved::OwnService;
@@ -33,17 +37,9 @@ use std::time::{Duration, Instant};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 
-const WATCH_ERRORS: &str = "zeroscale_kubernetes_watch_errors_total";
 /// How long Helm may take from the end of its hook to the removal of the autoscalers. If they still
 /// run after that, the uninstall has stopped, and they take the services over again.
 const UNINSTALL_TIME: Duration = Duration::from_secs(60);
-
-/// Namespace and name of an object. A ScaledService's is also its revision's.
-pub(crate) type Name = policy::revision::RevisionId;
-
-pub(crate) fn name_of(object: &impl ResourceExt) -> Name {
-    Name::new(object.namespace().unwrap_or_default(), object.name_any())
-}
 
 /// ScaledServices and pods, as last seen.
 pub struct Cluster {

@@ -1,7 +1,8 @@
 //! What is kept of a pod's sidecar.
 
 use super::pod::failure;
-use crate::{inject, names};
+use crate::inject::probes::app_probes;
+use crate::names;
 use k8s_openapi::api::core::v1::{ContainerStatus, PodSpec, PodStatus};
 use k8s_openapi::jiff::Timestamp;
 use kube::api::ObjectMeta;
@@ -56,7 +57,7 @@ impl SidecarInfo {
             secret: secret.and_then(|variable| variable.value.as_deref()).map(Arc::from),
             summary: annotation(names::SIDECAR_ANNOTATION)?.clone(),
             port: port.and_then(|port| port.container_port.try_into().ok()).unwrap_or(names::SIDECAR_PORT),
-            knows_readiness: inject::probes::app_probes(spec).is_some(),
+            knows_readiness: app_probes(spec).is_some(),
             is_optional: annotation(names::INJECTED_ANNOTATION).is_some_and(|value| value == "true"),
             failure: own.and_then(failure),
             starting: own.is_none_or(|own| own.started != Some(true)).then(starting),

@@ -1,13 +1,13 @@
 //! The client and the cache against a scripted API server on loopback.
 
 use super::cache::{Cache, Entry, RETRY};
+use super::calls::code;
 use super::clients::Clients;
 use super::errors::message;
 use super::pod::PodInfo;
 use super::scaled::Scaled;
 use super::transport::{self, CALL_DEADLINE};
 use super::{Cluster, Name};
-use crate::controller::code;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, Client, Config};
 use serde_json::{from_value, json};

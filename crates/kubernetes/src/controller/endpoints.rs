@@ -4,10 +4,11 @@
 
 use super::objects::ServiceInfo;
 use super::plan::{Inputs, Write};
-use super::{adopt, slices, workload};
+use super::{adopt, slices};
 use crate::api::ScaledPort;
 use crate::cluster::Name;
 use crate::cluster::cache::Entry;
+use crate::hash::hash;
 use k8s_openapi::api::core::v1::{EndpointAddress, EndpointPort, EndpointSubset, Endpoints};
 use kube::ResourceExt;
 use kube::api::ObjectMeta;
@@ -71,7 +72,7 @@ fn desired(inputs: &Inputs<'_>, service: &ServiceInfo) -> Endpoints {
     });
     let subsets: Vec<_> = subsets.collect();
     let mut labels = service.labels.clone();
-    labels.insert(HASH_LABEL.to_owned(), workload::hash(&(&subsets, &service.labels, &service.uid)));
+    labels.insert(HASH_LABEL.to_owned(), hash(&(&subsets, &service.labels, &service.uid)));
     labels.insert(SKIP_MIRROR_LABEL.to_owned(), "true".to_owned());
     let name = Some(service.name.name.to_string());
     let owner_references = Some(vec![service.as_owner()]);

@@ -31,6 +31,7 @@ mod sweep;
 mod tests;
 pub(crate) mod uninstall;
 mod watches;
+mod webhook;
 mod workers;
 pub(crate) mod workload;
 
@@ -39,17 +40,18 @@ pub use crate::released::start_controller as start;
 use crate::api::{Labels, Stored, TargetRef};
 use crate::cluster::activators::Activators;
 use crate::cluster::cache::{Cache, Key};
+use crate::cluster::calls::{found, patch_params};
 use crate::cluster::pod::PodInfo;
 use crate::cluster::scaled::Scaled;
 use crate::cluster::{Changes, Cluster, Name};
+use crate::hash::hash;
 use crate::ingress::objects::NamespaceInfo;
 use crate::inject::Injector;
 use crate::inject::resources::{LimitRangeInfo, QuotaInfo};
-use crate::names;
 use crate::signals::{self, Sink};
 use endpoints::EndpointsInfo;
 use k8s_openapi::jiff::Timestamp;
-use kube::api::{ApiResource, Patch, PatchParams, PostParams};
+use kube::api::{ApiResource, Patch};
 use kube::core::NamespaceResourceScope;
 use kube::runtime::events::Recorder;
 use kube::{Api, Resource};
@@ -72,13 +74,10 @@ use tokio_util::sync::CancellationToken;
 use workers::Due;
 use workload::WorkloadInfo;
 
-pub(crate) const ERRORS: &str = "zeroscale_kubernetes_reconcile_errors_total";
 /// Orders on their way from the autoscaler, which waits when they are not taken.
 const ORDERS_MAX: usize = 1024;
 /// Objects that are reconciled at a time.
 const CONCURRENCY: usize = 8;
-/// For all calls of one pass over one object. The next pass continues where it stopped.
-pub(crate) const PASS_DEADLINE: Duration = Duration::from_secs(30);
 /// The least and the most time until an object that was refused is checked again.
 const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
 
@@ -212,7 +211,7 @@ impl Context {
     /// Changes with whatever may make injection succeed where it has failed.
     pub(crate) fn injection_hash(&self, scaled: &Scaled) -> String {
         let workload = self.workload(&scaled.name, &scaled.spec.scale_target_ref);
-        workload::hash(&(&self.injector, scaled.generation, workload.as_ref().map(|workload| &workload.template)))
+        hash(&(&self.injector, scaled.generation, workload.as_ref().map(|workload| &workload.template)))
     }
 
     fn api<K: Namespaced>(&self, beside: &Name) -> Api<K> {
@@ -234,24 +233,4 @@ trait Namespaced: Resource<DynamicType = (), Scope = NamespaceResourceScope> + C
 impl<K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + DeserializeOwned + Debug> Namespaced
     for K
 {
-}
-
-pub(crate) fn patch_params() -> PatchParams {
-    PatchParams::apply(names::MANAGER)
-}
-
-pub(crate) fn post_params() -> PostParams {
-    PostParams { field_manager: Some(names::MANAGER.to_owned()), ..PostParams::default() }
-}
-
-pub(crate) fn code(error: &kube::Error) -> Option<u16> {
-    if let kube::Error::Api(status) = error { Some(status.code) } else { None }
-}
-
-/// Turns 404 into `None`.
-fn found<T>(result: kube::Result<T>) -> kube::Result<Option<T>> {
-    match result {
-        Err(error) if code(&error) == Some(404) => Ok(None),
-        other => other.map(Some),
-    }
 }

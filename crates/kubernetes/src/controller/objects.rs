@@ -1,11 +1,10 @@
 //! What is kept of ScaledServices, Services, EndpointSlices and HorizontalPodAutoscalers.
 
 use crate::api::{Labels, Stored};
-use crate::cluster::Name;
 use crate::cluster::cache::{Entry, Key};
-use crate::cluster::selector;
+use crate::cluster::{Name, selector};
 use crate::ingress::annotations::own;
-use crate::names;
+use crate::names::{self, MANAGER_LABEL, SERVICE_LABEL};
 use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -14,8 +13,6 @@ use kube::ResourceExt;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-pub(crate) const SERVICE_LABEL: &str = "kubernetes.io/service-name";
-pub(crate) const MANAGER_LABEL: &str = "endpointslice.kubernetes.io/managed-by";
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 /// Annotations, each with a part of its value, that make a cloud load balancer send to the endpoints themselves.
 const POD_TARGETS: [(&str, &str); 6] = [

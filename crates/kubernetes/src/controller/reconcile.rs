@@ -3,10 +3,10 @@
 //! A plan writes only what differs, and every write triggers the next pass.
 
 use super::plan::{self, Inputs, Plan, Routed, SLOW_POLL, Write};
-use super::{Context, Progress, bind, code, endpoints, fallback, found, handover, probes, replicas, scale, status};
-use super::{network, nodes, patch_params, post_params};
+use super::{Context, Progress, bind, endpoints, fallback, handover, network, nodes, probes, replicas, scale, status};
 use crate::api::{Invalid, Stored};
 use crate::cluster::cache::Entry;
+use crate::cluster::calls::{code, found, patch_params, post_params};
 use crate::cluster::errors::message;
 use crate::cluster::name_of;
 use crate::cluster::pod::DELETION_COST;

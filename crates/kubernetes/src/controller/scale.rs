@@ -1,8 +1,9 @@
 //! Orders, and the writes to the scale subresource.
 
-use super::{Context, found, patch_params};
+use super::Context;
 use crate::api::TargetRef;
 use crate::cluster::Name;
+use crate::cluster::calls::{found, patch_params};
 use crate::cluster::errors::message;
 use crate::cluster::scaled::Scaled;
 use kube::Api;

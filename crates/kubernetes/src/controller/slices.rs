@@ -1,10 +1,10 @@
 //! The EndpointSlices of a Service.
 
-use super::objects::{MANAGER_LABEL, Manager, SERVICE_LABEL, ServiceInfo, SliceInfo, fingerprint, listed_key};
+use super::objects::{Manager, ServiceInfo, SliceInfo, fingerprint, listed_key};
 use super::plan::{Inputs, Routed, Write};
 use crate::api::{RequestPath, ScaledPort};
 use crate::cluster::pod::PodInfo;
-use crate::names;
+use crate::names::{self, MANAGER_LABEL, SERVICE_LABEL};
 use k8s_openapi::api::core::v1::{ObjectReference, ServicePort};
 use k8s_openapi::api::discovery::v1::{Endpoint, EndpointConditions, EndpointPort, EndpointSlice};
 use kube::ResourceExt;

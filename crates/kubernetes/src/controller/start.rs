@@ -1,13 +1,15 @@
 //! Starts the controller's tasks.
 
 use super::network::copies;
+use super::webhook::{self, Webhook};
 use super::{
-    Config, Context, ERRORS, ORDERS_MAX, bind, doze, ingress, leader, liveness, probes, scale, sweep, workers, workload,
+    Config, Context, ORDERS_MAX, bind, doze, ingress, leader, liveness, probes, scale, sweep, workers, workload,
 };
 use crate::cluster::Cluster;
 use crate::cluster::cache::Cache;
+use crate::cluster::calls::ERRORS;
+use crate::hash::hash;
 use crate::ingress::sources::Sources;
-use crate::inject::webhook::{self, Webhook};
 use crate::publish::{self, Reader};
 use crate::{names, signals};
 use k8s_openapi::api::networking::v1::NetworkPolicyPeer;
@@ -85,7 +87,7 @@ pub fn start(
         denied_copies: Mutex::default(),
         listed: Mutex::default(),
         unreachable: Mutex::default(),
-        injector: workload::hash(&(format!("{:?}", config.injector), &options.pull_secrets, &options.security_context)),
+        injector: hash(&(format!("{:?}", config.injector), &options.pull_secrets, &options.security_context)),
         options,
         compat: config.compat,
         signals,

@@ -3,10 +3,11 @@
 use super::checks::Selection;
 use super::conditions::{self, State};
 use super::plan::{FAST_POLL, Inputs, Plan, SLOW_POLL, Write};
-use super::{Context, bind, code, fallback, replicas};
+use super::{Context, bind, fallback, replicas};
 use crate::api::{
     AddedStatus, Condition, Decision, DozeStatus, Invalid, RequestPath, ScaledServiceStatus, StoredStatus as Status,
 };
+use crate::cluster::calls::code;
 use crate::cluster::errors;
 use crate::cluster::pod::PodInfo;
 use crate::doze::{CPU, Dozing, MEMORY};

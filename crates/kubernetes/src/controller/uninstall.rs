@@ -1,8 +1,9 @@
 //! The chart's pre-delete hook. The controller hands every workload back while the hook's pod runs,
 //! so the hook itself only waits, and needs no right to write.
 
-use super::{code, handover};
+use super::handover;
 use crate::api::ScaledService;
+use crate::cluster::calls::code;
 use crate::cluster::clients::Clients;
 use crate::cluster::errors::message;
 use crate::cluster::name_of;

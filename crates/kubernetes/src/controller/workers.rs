@@ -2,9 +2,10 @@
 //! the tasks share slots in such a way that slow or failing services do not delay the others.
 
 use super::plan::Plan;
-use super::{CONCURRENCY, Context, ERRORS, PASS_DEADLINE, backoff, code, reconcile};
+use super::{CONCURRENCY, Context, backoff, reconcile};
 use crate::cluster::Name;
 use crate::cluster::cache::RETRY;
+use crate::cluster::calls::{ERRORS, PASS_DEADLINE, code};
 use crate::cluster::errors::message;
 use crate::cluster::transport::within;
 use std::collections::{BTreeSet, HashMap};

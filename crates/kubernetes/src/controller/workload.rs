@@ -3,9 +3,9 @@
 use crate::api::Labels;
 use crate::cluster::Name;
 use crate::cluster::cache::{Entry, Key};
+use crate::hash::hash;
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use kube::api::{ApiResource, DynamicObject};
-use serde::Serialize;
 use std::collections::BTreeMap;
 
 pub(super) fn kinds() -> [ApiResource; 2] {
@@ -84,14 +84,4 @@ impl Entry for WorkloadInfo {
     fn keys(&self) -> Vec<Key> {
         self.labels.iter().map(|(key, value)| Key::label(&self.name.namespace, Some((key, value)))).collect()
     }
-}
-
-/// A short digest that is the same in every process, so that it can be stored.
-pub(crate) fn hash(value: &impl Serialize) -> String {
-    let digest = ring::digest::digest(&ring::digest::SHA256, &serde_json::to_vec(value).unwrap_or_default());
-    digest.as_ref()[..8]
-        .iter()
-        .flat_map(|byte| [byte >> 4, byte & 15])
-        .filter_map(|it| char::from_digit(it.into(), 16))
-        .collect()
 }

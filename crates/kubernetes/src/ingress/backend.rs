@@ -1,8 +1,9 @@
 //! Resolves a route's backends to revisions or to plain upstreams.
 
 use super::annotations::own;
+use super::id::{Id, Kind};
 use super::objects::{EndpointsInfo, PortInfo, ServiceInfo};
-use super::sources::{Id, Kind, Lookup};
+use super::sources::Lookup;
 use super::{Problem, Translation};
 use crate::api::{self, PortRef};
 use crate::cluster::Name;

@@ -1,10 +1,12 @@
 //! Judges Ingresses without a cluster, by the translation that serves them.
 
 use super::annotations::own;
+use super::id::Kind;
 use super::networking::{CLASS_ANNOTATION, IngressInfo};
-use super::sources::{Kind, Sources};
+use super::problem::CLOSED;
+use super::sources::Sources;
 use super::table::Table;
-use super::{CLOSED, ListenerId, Options, Problem, Translation};
+use super::{ListenerId, Options, Problem, Translation};
 use crate::cluster::Name;
 use crate::cluster::cache::{Cache, Entry};
 use crate::names;

@@ -3,7 +3,7 @@
 use super::canary::Usage;
 use super::defaults::Defaults;
 use super::hosts::Hosts;
-use super::sources::{Id, Kind};
+use super::id::{Id, Kind};
 use super::{ListenerId, Options, Problem, Translation};
 use crate::cluster::cache::Key;
 use routes::PathMatch;

@@ -3,7 +3,7 @@
 //! In ingress-nginx they stay with their host, under the annotations of its oldest Ingress. We do the
 //! same for a host that has any of its annotations or an access check.
 
-use super::sources::Id;
+use super::id::Id;
 use super::{ListenerId, Placement, Problem, Translation};
 use routes::Host;
 use routes::internal::{Route, Rule};

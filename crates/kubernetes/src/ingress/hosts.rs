@@ -3,7 +3,7 @@
 //! A host is owned by the namespace of the oldest Ingress with a rule that covers it.
 
 use super::defaults::Defaults;
-use super::sources::{Id, Kind};
+use super::id::{Id, Kind};
 use super::{ListenerId, Options, Placement, Problem, Translation};
 use routes::internal::{Listener, Route, covers_host};
 use routes::{Certificate, Host};

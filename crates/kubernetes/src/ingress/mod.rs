@@ -5,7 +5,7 @@
 //!
 //! | step | module |
 //! | --- | --- |
-//! | watch objects and parse each once | `sources`, `objects`, `users` |
+//! | watch objects and parse each once | `sources`, `id`, `objects`, `users` |
 //! | read an Ingress's annotations | `annotations` |
 //! | resolve one object's references, without I/O | `networking`, `canary`, `gateway`, `knative`, `backend` |
 //! | redo only what a change affects | `table` |
@@ -25,10 +25,12 @@ mod dns;
 pub(crate) mod forbidden;
 pub(crate) mod gateway;
 mod hosts;
+pub(crate) mod id;
 pub(crate) mod knative;
 mod networking;
 pub(crate) mod objects;
 pub(crate) mod options;
+mod problem;
 pub(crate) mod publish;
 pub(crate) mod sources;
 pub(crate) mod table;
@@ -43,35 +45,10 @@ use gateway::api::Reference;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::ObjectMeta;
 pub(crate) use options::Options;
+pub(crate) use problem::Problem;
 use routes::internal::Route;
 use routes::{Certificate, Host};
 use std::sync::Arc;
-
-/// The reason of a problem for which requests are refused.
-const CLOSED: &str = "RouteClosed";
-
-/// Something wrong with an object. It becomes a condition or an Event.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Problem {
-    pub(crate) reason: &'static str,
-    pub(crate) message: String,
-}
-
-impl Problem {
-    pub(crate) fn new(reason: &'static str, message: impl Into<String>) -> Problem {
-        Problem { reason, message: message.into() }
-    }
-
-    /// A problem for which the routes fail closed.
-    fn closing(field: &str, cause: impl std::fmt::Display) -> Problem {
-        Problem::new(CLOSED, format!("{field}: {cause}; requests get 503"))
-    }
-
-    /// Puts the field's path before the message.
-    fn at(self, field: &str) -> Problem {
-        Problem { message: format!("{field}: {}", self.message), ..self }
-    }
-}
 
 /// The version of an object that was parsed.
 #[derive(Clone, Debug, Default, PartialEq)]

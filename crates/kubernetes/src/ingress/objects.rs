@@ -2,11 +2,10 @@
 
 use super::annotations::own;
 use super::gateway::api::{GrantSpec, Object};
-use super::sources::{Id, Kind};
+use super::id::{Id, Kind};
 use crate::cluster::Name;
 use crate::cluster::cache::{Entry, Key};
-use crate::controller::objects::{MANAGER_LABEL, SERVICE_LABEL};
-use crate::names;
+use crate::names::{self, MANAGER_LABEL, SERVICE_LABEL};
 use k8s_openapi::api::core::v1::{Namespace, Secret, Service, ServiceSpec};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;

@@ -3,7 +3,8 @@
 use super::backend::{BackendRef, Cover};
 use super::dns;
 use super::forbidden::Forbidden;
-use super::sources::{Kind, Local, Lookup, Sources, Tracked};
+use super::id::Kind;
+use super::sources::{Local, Lookup, Sources, Tracked};
 use super::table::{Table, Update};
 use crate::cluster::cache::Key;
 use crate::cluster::reserved::Reserved;

@@ -2,7 +2,8 @@
 
 use super::backend::Cover;
 use super::gateway::route::RouteInfo;
-use super::gateway::{ClassInfo, GatewayInfo, api};
+use super::gateway::{ClassInfo, GatewayInfo};
+use super::id::{Id, Kind};
 use super::knative::KnativeIngress;
 use super::networking::IngressInfo;
 use super::objects::{EndpointsInfo, GrantInfo, NamespaceInfo, SecretInfo, ServiceInfo};
@@ -10,83 +11,12 @@ use super::users::{UserSecret, UserSecrets};
 use super::{Options, Problem};
 use crate::cluster::cache::{Cache, Entry, Key};
 use crate::cluster::{Changes, Cluster, Name};
-use kube::api::{Api, ApiResource, GroupVersionKind};
+use kube::api::Api;
 use routes::{Certificate, Host};
 use std::collections::{BTreeSet, HashMap, HashSet};
-use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 use tokio::task::JoinSet;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) enum Kind {
-    GatewayClass,
-    Gateway,
-    HttpRoute,
-    GrpcRoute,
-    Ingress,
-    KnativeIngress,
-    /// All grants of a namespace, under the namespace's name.
-    ReferenceGrant,
-    Namespace,
-    Secret,
-    Service,
-    /// All slices of a Service, under the Service's name.
-    EndpointSlice,
-}
-
-impl Kind {
-    fn group_version_kind(self) -> (&'static str, &'static str, &'static str) {
-        match self {
-            Kind::GatewayClass => (api::GROUP, "v1", "GatewayClass"),
-            Kind::Gateway => (api::GROUP, "v1", "Gateway"),
-            Kind::HttpRoute => (api::GROUP, "v1", "HTTPRoute"),
-            Kind::GrpcRoute => (api::GROUP, "v1", "GRPCRoute"),
-            // Older releases of the Gateway API do not serve it as v1.
-            Kind::ReferenceGrant => (api::GROUP, "v1beta1", "ReferenceGrant"),
-            Kind::Ingress => ("networking.k8s.io", "v1", "Ingress"),
-            Kind::KnativeIngress => ("networking.internal.knative.dev", "v1alpha1", "Ingress"),
-            Kind::Namespace => ("", "v1", "Namespace"),
-            Kind::Secret => ("", "v1", "Secret"),
-            Kind::Service => ("", "v1", "Service"),
-            Kind::EndpointSlice => ("discovery.k8s.io", "v1", "EndpointSlice"),
-        }
-    }
-
-    pub(crate) fn group(self) -> &'static str {
-        self.group_version_kind().0
-    }
-
-    pub(crate) fn name(self) -> &'static str {
-        self.group_version_kind().2
-    }
-
-    pub(crate) fn resource(self) -> ApiResource {
-        let (group, version, kind) = self.group_version_kind();
-        ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind))
-    }
-
-    pub(crate) fn id(self, name: &Name) -> Id {
-        Id { name: name.clone(), kind: self }
-    }
-
-    pub(super) fn key(self, name: &Name) -> Key {
-        Key::new((self, name))
-    }
-}
-
-/// An object. One without a namespace has an empty one.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct Id {
-    pub(crate) name: Name,
-    pub(crate) kind: Kind,
-}
-
-impl fmt::Display for Id {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.kind.name(), self.name)
-    }
-}
 
 #[derive(Default)]
 pub(crate) struct Sources {

@@ -2,7 +2,8 @@
 
 use super::gateway::{self, Gateway};
 use super::hosts::Hosts;
-use super::sources::{Id, Kind, Local, Lookup, Sources, Tracked};
+use super::id::{Id, Kind};
+use super::sources::{Local, Lookup, Sources, Tracked};
 use super::{ListenerId, Options, Problem, Translation, conflicts};
 use crate::cluster::Name;
 use crate::cluster::cache::{Entry, Key};

@@ -1,5 +1,6 @@
+use super::id::Kind;
 use super::publish::Publisher;
-use super::sources::{Kind, Sources};
+use super::sources::Sources;
 use super::*;
 use crate::cluster::cache::{Cache, Entry};
 use crate::cluster::scaled::Scaled;

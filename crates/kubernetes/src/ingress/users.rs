@@ -2,7 +2,8 @@
 //! name, and no other Secret's contents reach us.
 
 use super::Problem;
-use super::sources::{Id, Kind, Lookup};
+use super::id::{Id, Kind};
+use super::sources::Lookup;
 use crate::cluster::cache::{Cache, Entry};
 use crate::cluster::{Changes, Name};
 use k8s_openapi::api::core::v1::Secret;

@@ -2,13 +2,13 @@
 //!
 //! Pods are edited as JSON, so that fields newer than our API types survive.
 
-mod certificate;
 pub mod manifests;
 mod ports;
 pub(crate) mod probes;
 pub(crate) mod resources;
 mod secrets;
-pub(crate) mod webhook;
+
+pub(crate) use secrets::Secrets;
 
 use crate::api::{self, AppAddress, PortRef, ScaledPort, Settings};
 use crate::names;
@@ -16,7 +16,6 @@ use k8s_openapi::api::core::v1::PodSpec;
 use policy::duration;
 use policy::world::Protocol;
 use ports::Ports;
-use secrets::Secrets;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;

@@ -91,7 +91,7 @@ pub(crate) fn validate(resources: &Value) -> Result<(), (String, &'static str)> 
 
 /// Changes `wanted` as little as the namespace allows, for a pod with `containers`. A quota
 /// keeps room for `missing` such pods, this one included, and for one more in a rollout if it has that.
-pub(super) fn fit(
+pub(crate) fn fit(
     wanted: &Value,
     (containers, missing): (&[Value], i64),
     ranges: &[Arc<LimitRangeInfo>],

@@ -1,6 +1,6 @@
 //! The secrets by which a sidecar recognises the kubelet and the activators. Both read them from the pod's spec.
 
-use crate::controller::workload::hash;
+use crate::hash::hash;
 use crate::names::{PEER_SECRET, SIDECAR};
 use ring::rand::{SystemRandom, generate};
 use serde_json::{Value, json};
@@ -10,11 +10,11 @@ const DRAIN_SECRET: &str = "ZEROSCALE_DRAIN_SECRET";
 pub(crate) struct Secrets {
     drain: String,
     /// `None` while an activator of an earlier release runs, which would not send it.
-    pub(super) peer: Option<String>,
+    pub(crate) peer: Option<String>,
 }
 
 impl Secrets {
-    pub(super) fn random() -> Result<Secrets, String> {
+    pub(crate) fn random() -> Result<Secrets, String> {
         let new = || match generate(&SystemRandom::new()) {
             Ok(bytes) => Ok(format!("{:032x}", u128::from_ne_bytes(bytes.expose()))),
             Err(_) => Err("the system has no random numbers".to_owned()),

@@ -1,8 +1,8 @@
 //! Triggers' credentials. All come from the ScaledService's own namespace.
 
 use crate::api::Binding;
+use crate::cluster::calls::code;
 use crate::cluster::errors::message;
-use crate::controller::code;
 use crate::names;
 use k8s_openapi::api::core::v1::{ConfigMap, Container, EnvVar, PodSpec, Secret};
 use kube::Client;

@@ -1,12 +1,13 @@
 //! CPU and memory usage from the resource metrics API.
 
 use crate::api::thousandths;
+use crate::cluster::calls::code;
 use crate::cluster::decode::Decoded;
 use crate::cluster::errors::message;
 use crate::cluster::pod::PodInfo;
-use crate::controller::code;
 use crate::names;
-use k8s_openapi::api::core::v1::{self as core, PodSpec, PodStatus, ResourceRequirements};
+use k8s_openapi::api::core::v1 as core;
+use k8s_openapi::api::core::v1::{PodSpec, PodStatus, ResourceRequirements};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;

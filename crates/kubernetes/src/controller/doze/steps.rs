@@ -3,11 +3,12 @@
 use super::plan::{self, Goal, Lowering, Step};
 use crate::api::PortRef;
 use crate::cluster::cache::Key;
+use crate::cluster::calls::{code, found, patch_params};
 use crate::cluster::errors::message;
 use crate::cluster::pod::{DELETION_COST, PodInfo};
 use crate::cluster::scaled::Scaled;
 use crate::controller::replicas::{IDLE_COST, SHRUNK_COST};
-use crate::controller::{Context, code, found, nodes, patch_params};
+use crate::controller::{Context, nodes};
 use crate::doze::{self, Dozing, Record, Report, Requests};
 use crate::names::{DOZE_AGENT, DOZE_AGENT_PORT, DOZE_ANNOTATION};
 use http::Request;

@@ -5,11 +5,13 @@ mod services;
 mod status;
 
 use super::status::{event, record};
-use super::{CONCURRENCY, Context, ERRORS, PASS_DEADLINE, backoff, code, found, patch_params};
+use super::{CONCURRENCY, Context, backoff};
 use crate::cluster::cache::{Key, RETRY};
+use crate::cluster::calls::{ERRORS, PASS_DEADLINE, code, found, patch_params};
 use crate::cluster::transport::within;
 use crate::cluster::{Name, errors};
-use crate::ingress::sources::{Id, Kind, Sources};
+use crate::ingress::id::{Id, Kind};
+use crate::ingress::sources::Sources;
 use crate::ingress::table::{Table, Update};
 use crate::ingress::{ListenerId, Problem, fingerprint};
 use crate::names;

@@ -3,8 +3,9 @@
 use super::{failed, shared_service};
 use crate::cluster::Name;
 use crate::cluster::cache::Key;
+use crate::cluster::calls::patch_params;
 use crate::cluster::errors::message;
-use crate::controller::{Context, patch_params};
+use crate::controller::Context;
 use crate::ingress::Problem;
 use crate::ingress::gateway::Gateway;
 use crate::ingress::objects::{Entrance, ServiceInfo};

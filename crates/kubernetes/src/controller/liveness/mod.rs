@@ -6,7 +6,8 @@
 mod verdict;
 
 use super::network::copies;
-use super::{Context, found, patch_params, probes};
+use super::{Context, probes};
+use crate::cluster::calls::{found, patch_params};
 use crate::cluster::errors::message;
 use crate::cluster::pod::PodInfo;
 use crate::names::{ACTIVATOR, AUTOSCALER, IN_SERVICE};

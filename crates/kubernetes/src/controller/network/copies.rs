@@ -3,13 +3,14 @@
 //! The chart opens none of these ports, so a new one is closed until it has been evaluated.
 
 use super::access::Peers;
+use super::labels_of;
 use super::rules::with_labels;
-use super::{access, labels_of};
 use crate::cluster::Name;
 use crate::cluster::cache::{Entry, Key, RETRY};
+use crate::cluster::calls::{ERRORS, code, patch_params};
 use crate::cluster::errors::message;
-use crate::controller::workload::hash;
-use crate::controller::{Context, ERRORS, code, patch_params};
+use crate::controller::Context;
+use crate::hash::hash;
 use crate::names::ACTIVATOR;
 use futures::{StreamExt, stream};
 use k8s_openapi::api::networking::v1::{NetworkPolicy, NetworkPolicyPeer as Peer};
@@ -110,7 +111,7 @@ pub(crate) async fn run(context: Arc<Context>) {
 
 fn ports(context: &Context, name: &Name) -> Option<Ports> {
     let scaled = context.cluster.scaled.get(name).filter(|scaled| scaled.route().is_some())?;
-    let callers = access(context, &scaled, &context.cluster.pods_of(&scaled)).callers;
+    let callers = super::access(context, &scaled, &context.cluster.pods_of(&scaled)).callers;
     Some(scaled.routes().map(|route| route.activator_port).zip(callers).collect())
 }
 

@@ -3,19 +3,20 @@
 mod nodes;
 mod safety;
 
-use super::endpoints::EndpointsInfo;
+use super::endpoints::{self, EndpointsInfo};
 use super::network::Access;
 use super::nodes::{Cause, Stranded};
-use super::objects::{MANAGER_LABEL, SERVICE_LABEL, ServiceInfo, SliceInfo};
+use super::objects::{ServiceInfo, SliceInfo};
 use super::plan::{self, Inputs, Plan, Resolved, Routed, Write};
 use super::workload::WorkloadInfo;
-use super::{Progress, endpoints, fallback, handover, replicas, status};
+use super::{Progress, fallback, handover, replicas, status};
 use crate::api::{Binding, Invalid, Stored};
 use crate::cluster::Name;
 use crate::cluster::activators::Activators;
 use crate::cluster::cache::Entry;
 use crate::cluster::pod::PodInfo;
 use crate::cluster::scaled::Scaled;
+use crate::names::{MANAGER_LABEL, SERVICE_LABEL};
 use k8s_openapi::api::discovery::v1::Endpoint;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;

@@ -9,8 +9,9 @@ mod snippets;
 mod tests;
 mod unsupported;
 
+use super::Problem;
 use super::canary::Canary;
-use super::{CLOSED, Problem};
+use super::problem::CLOSED;
 use http::StatusCode;
 use reader::{Reader, flag, parse};
 use routes::internal::{Guards, Pattern, Rewrite, Rule};

@@ -1,7 +1,7 @@
 use crate::ingress::Options;
 use crate::ingress::check::check;
+use crate::ingress::id::Kind;
 use crate::ingress::publish::Publisher;
-use crate::ingress::sources::Kind;
 use crate::ingress::tests::{put, shop};
 use routes::internal::{Guards, HttpsRedirect, Rule};
 use routes::{Host, PathMatch, Target};

@@ -5,15 +5,13 @@
 //! release gets a status instead of being skipped.
 
 use crate::cluster::Name;
-use crate::ingress::sources::Kind;
+use crate::ingress::id::Kind;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::api::{ApiResource, ObjectMeta};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-
-pub(crate) const GROUP: &str = "gateway.networking.k8s.io";
 
 /// Unlike `kube::core::Object` it decodes without a spec, which some releases allow.
 #[derive(Clone, Debug, Default, Deserialize)]

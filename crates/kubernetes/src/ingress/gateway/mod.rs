@@ -9,7 +9,8 @@ pub(super) mod route;
 mod rule;
 
 use super::annotations::own;
-use super::sources::{Id, Kind, Lookup};
+use super::id::{Id, Kind};
+use super::sources::Lookup;
 use super::{Origin, Problem};
 use crate::cluster::Name;
 use crate::cluster::cache::Entry;

@@ -4,7 +4,7 @@ use super::api;
 use crate::api::PortRef;
 use crate::ingress::Problem;
 use crate::ingress::backend::{BackendRef, Parsed, Template};
-use crate::ingress::sources::{Id, Kind};
+use crate::ingress::id::{Id, Kind};
 use http::{HeaderName, HeaderValue, StatusCode};
 use routes::internal::{AllowedOrigins, Cors, Guards, List, Match, Pattern, Rule, Subject, Wildcard};
 use routes::{Filters, HeaderChanges, PathMatch, PathRewrite, Redirect};

@@ -2,11 +2,14 @@
 
 mod api;
 mod parse;
+mod ports;
 pub(crate) mod publish;
 
+pub(super) use ports::ports;
+
 use super::gateway::api::Object;
-use super::sources::{Id, Kind, Lookup};
-use super::table::Table;
+use super::id::Id;
+use super::sources::Lookup;
 use super::{ListenerId, Origin, Placement, Translation};
 use crate::cluster::Name;
 use crate::cluster::cache::Entry;
@@ -16,10 +19,9 @@ use http::uri::{Authority, Scheme};
 use parse::{Parsed, PathRule, Split};
 use plumbing::message::head::bare_host;
 use policy::world::Protocol;
-use routes::internal::{Listener, Port, Route, Rule};
-use routes::{Backend, Host, Redirect, Target};
+use routes::internal::{Route, Rule};
+use routes::{Backend, Redirect, Target};
 use serde_json::Value;
-use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 const CLASS_ANNOTATION: &str = "networking.knative.dev/ingress.class";
@@ -123,31 +125,6 @@ fn to_https(rule: &Rule) -> Rule {
     let scheme = Some(Scheme::HTTPS);
     let redirect = Redirect { status, scheme, host: None, port: None, path: None };
     Rule { matches: rule.matches.clone(), redirect: Some(redirect), ..Rule::default() }
-}
-
-/// The public and the private ports, each in clear text and over TLS.
-pub(super) fn ports(table: &Table) -> BTreeMap<u16, Port> {
-    let mut all = table.by_precedence();
-    all.retain(|(id, _)| id.kind == Kind::KnativeIngress);
-    let port = |(number, tls): (u16, bool)| {
-        let mut routes = Vec::new();
-        let mut certificates = Vec::new();
-        for (_, Translation { served, .. }) in &all {
-            let here = || served.placements.iter().filter(|place| place.listener == ListenerId::Knative(number));
-            routes.extend(here().map(|place| (place.host.clone(), place.route.clone())));
-            if tls {
-                // The public port must not show the certificate of a cluster-local host.
-                let hosts: HashSet<&Host> = here().map(|place| &place.host).collect();
-                let is_served = |host: &Host| !matches!(host, Host::Exact(_)) || hosts.contains(host);
-                certificates.extend(served.certificates.iter().filter(|(host, _)| is_served(host)).cloned());
-            }
-        }
-        let listeners = vec![Listener { host: Host::Any, routes }];
-        (number, Port { public_port: if tls { 443 } else { 80 }, tls, certificates, listeners })
-    };
-    [(INGRESS_HTTP_PORT, false), (INGRESS_HTTPS_PORT, true), (PRIVATE_HTTP_PORT, false), (PRIVATE_HTTPS_PORT, true)]
-        .map(port)
-        .into()
 }
 
 #[cfg(test)]

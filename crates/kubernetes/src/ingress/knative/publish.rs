@@ -2,8 +2,9 @@
 
 use crate::cluster::Name;
 use crate::cluster::clients::Clients;
+use crate::ingress::id::{Id, Kind};
 use crate::ingress::publish::Publisher;
-use crate::ingress::sources::{Id, Kind, Sources};
+use crate::ingress::sources::Sources;
 use crate::ingress::{Origin, Problem, Translation, dns};
 use policy::internal::Snapshot;
 use routes::internal::RouteConfig;

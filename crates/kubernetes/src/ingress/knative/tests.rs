@@ -1,5 +1,6 @@
 use super::publish::Progress;
 use super::*;
+use crate::ingress::id::Kind;
 use crate::ingress::publish::Publisher;
 use crate::ingress::sources::Sources;
 use crate::ingress::tests::{name, put, slice};

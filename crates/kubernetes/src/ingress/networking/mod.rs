@@ -7,7 +7,8 @@ mod spec;
 
 use super::annotations::Annotations;
 use super::canary::Usage;
-use super::sources::{Id, Kind, Lookup, host_key, ingresses_key};
+use super::id::{Id, Kind};
+use super::sources::{Lookup, host_key, ingresses_key};
 use super::{ListenerId, Origin, Placement, Problem, Translation, users};
 use crate::cluster::Name;
 use crate::cluster::cache::{Entry, Key};

@@ -4,7 +4,7 @@ use crate::api::PortRef;
 use crate::cluster::Name;
 use crate::ingress::annotations::Annotations;
 use crate::ingress::backend::{BackendRef, Parsed, Template};
-use crate::ingress::sources::Id;
+use crate::ingress::id::Id;
 use crate::ingress::{ListenerId, Problem};
 use k8s_openapi::api::networking::v1::{HTTPIngressPath, IngressBackend, IngressRule, IngressSpec};
 use routes::internal::{Guards, Match, Pattern, Rule, covers_host};

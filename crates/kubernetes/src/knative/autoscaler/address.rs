@@ -1,8 +1,8 @@
 //! Points a bucket's Service at its holder, for replicas in a mesh that cannot reach single pods.
 
 use super::objects::api_resource;
+use crate::cluster::calls::{code, post_params};
 use crate::cluster::clients::Clients;
-use crate::controller::{code, post_params};
 use knative::bucket;
 use knative::object::{ENDPOINTS, Kind, SERVICE};
 use kube::Api;

@@ -2,8 +2,8 @@
 
 use super::objects::{Family, Stored, api_resource};
 use super::parse::Resource;
+use crate::cluster::calls::{code, post_params};
 use crate::cluster::decode::Decoded;
-use crate::controller::{code, post_params};
 use crate::names;
 use k8s_openapi::api::apps::v1::Deployment;
 use knative::metric::MetricStatus;

@@ -2,7 +2,10 @@
 //! off an adopted Service, which would send requests past the sidecar for a
 //! moment. It never denies a request.
 
-use super::{Injection, Injector, Secrets, certificate, resources};
+mod certificate;
+
+use super::objects::ServiceInfo;
+use super::{Context, adopt, bind};
 use crate::api::{Labels, ScaledPort};
 use crate::cluster::Name;
 use crate::cluster::cache::{Entry, Key};
@@ -10,8 +13,7 @@ use crate::cluster::decode::without_managed_fields;
 use crate::cluster::errors::without_values;
 use crate::cluster::pod::PodInfo;
 use crate::cluster::scaled::Scaled;
-use crate::controller::objects::ServiceInfo;
-use crate::controller::{Context, adopt, bind};
+use crate::inject::{Injection, Injector, Secrets, resources};
 use crate::names::{ACTIVATOR, INJECTED_ANNOTATION, SELECTOR_ANNOTATION};
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
@@ -41,15 +43,15 @@ const BODY_BYTES_MAX: usize = 3 << 20;
 /// Reviews are short, so a fixed lifetime covers every way to stall.
 const LIMITS: Limits = Limits { connections: 1024, per_peer: 64, lifetime: Duration::from_secs(30) };
 
-pub(crate) struct Webhook {
-    pub(crate) context: Arc<Context>,
-    pub(crate) injector: Injector,
+pub(super) struct Webhook {
+    pub(super) context: Arc<Context>,
+    pub(super) injector: Injector,
 }
 
 /// The changed object, and a warning for whoever sent it.
 type Mutation = Option<(Value, Option<String>)>;
 
-pub(crate) async fn serve(listener: TcpListener, webhook: Webhook, ready: CancellationToken) {
+pub(super) async fn serve(listener: TcpListener, webhook: Webhook, ready: CancellationToken) {
     let context = webhook.context.clone();
     let webhook = Arc::new(webhook);
     context.synced().await;

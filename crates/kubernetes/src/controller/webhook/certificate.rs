@@ -4,8 +4,8 @@
 //! which is served until every API server has had time to see the bundle.
 
 use crate::cluster::Cluster;
+use crate::cluster::calls::post_params;
 use crate::cluster::errors::message;
-use crate::controller::post_params;
 use crate::names::WEBHOOK;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::admissionregistration::v1::MutatingWebhookConfiguration;
