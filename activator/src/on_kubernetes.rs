@@ -9,7 +9,7 @@ use kubernetes::announce::{self, Announcements};
 use kubernetes::auth::Authenticator;
 use kubernetes::cluster::Cluster;
 use kubernetes::internal::{
-    IngressOptions, Reader, auth_server_refusal, await_unlisted, contact, publish_routes, publish_snapshots,
+    IngressOptions, Reader, auth_server_refusal, await_unlisted, publish_routes, publish_snapshots,
 };
 use kubernetes::names::{ANNOUNCE_PORT, INGRESS_VARIABLE, STATS_PORT};
 use plumbing::config::env::Env;
@@ -64,7 +64,7 @@ pub(crate) fn join(
     settings.config.routes = Some(Routes::new(routes, settings.ports.bind));
     settings.config.auth_servers = AuthServers::Filtered(Arc::new(auth_server_refusal(cluster.clone())));
     let reporting = report(cluster.autoscalers(), source, token_file, reach, link.clone());
-    let contact = contact(&cluster);
+    let contact = cluster.contact();
     let pod = settings.config.pod_name.to_string();
     let member = Some(Member { contact, unlisted: Box::pin(await_unlisted(cluster, pod)) });
     Ok(Joined {

@@ -1,6 +1,6 @@
 //! The activator's end of `zeroscale.v1.Readiness`.
 
-use crate::auth::{Authenticator, Rejection, verify_from};
+use crate::auth::{Authenticator, Rejection};
 use crate::cluster::Name;
 use dashmap::DashMap;
 use generated::readiness_server::{Readiness, ReadinessServer};
@@ -67,7 +67,7 @@ struct OfScaledServices {
 #[tonic::async_trait]
 impl Receiver for OfScaledServices {
     async fn receive(&self, headers: &HeaderMap, peer: IpAddr, service: Name, ready: bool) -> Result<bool, Status> {
-        let caller = verify_from(&self.authenticator, headers, peer).await?;
+        let caller = self.authenticator.verify_from(headers, peer).await?;
         if !caller.belongs_to(&service) {
             return Err(Rejection::WrongService.count());
         }

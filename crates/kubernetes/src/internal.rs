@@ -12,29 +12,6 @@ pub use crate::knative::activator::start::{Platform as KnativeActivator, start a
 pub use crate::knative::autoscaler::start::{Platform as KnativeAutoscaler, start as start_knative_autoscaler};
 pub use crate::publish::{Reader, start as publish_snapshots};
 
-use crate::auth::{self, Authenticator, Caller};
-use crate::cluster::Cluster;
-use std::net::IpAddr;
-
-/// [`Authenticator::verify`] for a caller at this address, whose bad tokens then delay only its own calls.
-pub async fn verify_from(
-    authenticator: &Authenticator,
-    headers: &http::HeaderMap,
-    peer: IpAddr,
-) -> Result<Caller, tonic::Status> {
-    auth::verify_from(authenticator, headers, peer).await
-}
-
-/// Records that the caller has reported, which shows that it is alive and that we are not cut off.
-pub fn note_report(caller: &Caller) {
-    caller.cluster.heard.insert(caller.pod.name.clone(), std::time::Instant::now());
-}
-
-/// Whether the API server responds.
-pub fn contact(cluster: &Cluster) -> tokio::sync::watch::Receiver<bool> {
-    cluster.contact.subscribe()
-}
-
 /// Resolves the `spec` of a ScaledService, or names its first invalid field.
 pub fn service_spec(spec: serde_json::Value) -> Result<policy::internal::ServiceSpec, String> {
     let spec = spec.try_into().map_err(|error| format!("{error}"))?;

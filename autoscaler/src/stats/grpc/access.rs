@@ -3,8 +3,6 @@
 use super::codec::Stats;
 #[cfg(feature = "kube")]
 use kubernetes::auth::{Authenticator, Caller, Rejection};
-#[cfg(feature = "kube")]
-use kubernetes::internal::{note_report, verify_from};
 use std::net::IpAddr;
 #[cfg(feature = "kube")]
 use std::sync::Arc;
@@ -51,7 +49,7 @@ impl Access {
         match self {
             Access::Open => Ok(Scope::All),
             #[cfg(feature = "kube")]
-            Access::Tokens(authenticator) => match verify_from(authenticator, headers, peer).await? {
+            Access::Tokens(authenticator) => match authenticator.verify_from(headers, peer).await? {
                 caller if caller.is_activator() => Ok(Scope::Activator(Arc::new(caller))),
                 _ if is_stream => Err(Rejection::WrongService.count()),
                 caller => Ok(Scope::Pod(Arc::new(caller))),
@@ -64,7 +62,7 @@ impl Scope {
     pub(super) fn check(&self, stats: &Stats) -> Result<(), Status> {
         #[cfg(feature = "kube")]
         if let Scope::Activator(caller) | Scope::Pod(caller) = self {
-            note_report(caller);
+            caller.note_report();
         }
         match (self, stats) {
             (Scope::All, _) => Ok(()),

@@ -23,7 +23,7 @@ use ring::digest::{Digest, SHA256, digest};
 use serde::Deserialize;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 use tonic::Status;
 
@@ -89,6 +89,12 @@ impl Caller {
     pub fn belongs_to(&self, service: &RevisionId) -> bool {
         self.cluster.scaled.get(service).is_some_and(|scaled| scaled.owns(&self.pod))
     }
+
+    /// Records that the pod has reported, which shows that it is alive and that we are not cut off.
+    #[doc(hidden)]
+    pub fn note_report(&self) {
+        self.cluster.heard.insert(self.pod.name.clone(), Instant::now());
+    }
 }
 
 pub struct Authenticator {
@@ -147,7 +153,14 @@ impl Authenticator {
     /// # Errors
     /// The status to respond with. The rejection has been counted.
     pub async fn verify(&self, headers: &http::HeaderMap) -> Result<Caller, Status> {
-        verify_from(self, headers, UNKNOWN_PEER).await
+        self.verify_from(headers, UNKNOWN_PEER).await
+    }
+
+    /// [`Authenticator::verify`] for a caller at this address, whose bad tokens then delay only its own calls.
+    #[doc(hidden)]
+    pub async fn verify_from(&self, headers: &http::HeaderMap, peer: IpAddr) -> Result<Caller, Status> {
+        let pod = self.pod(headers, peer.to_canonical()).await.map_err(Rejection::count)?;
+        Ok(Caller { pod, cluster: self.cluster.clone() })
     }
 
     /// The claims are read before the review, so that a token that cannot pass
@@ -179,16 +192,6 @@ impl Authenticator {
             && extra.get("authentication.kubernetes.io/pod-uid").is_some_and(|uids| uids.contains(&pod.uid));
         if passed { Ok(()) } else { Err(Rejection::Invalid) }
     }
-}
-
-/// Reviews are shared out by `peer`.
-pub(crate) async fn verify_from(
-    with: &Authenticator,
-    headers: &http::HeaderMap,
-    peer: IpAddr,
-) -> Result<Caller, Status> {
-    let pod = with.pod(headers, peer.to_canonical()).await.map_err(Rejection::count)?;
-    Ok(Caller { pod, cluster: with.cluster.clone() })
 }
 
 /// What a token says of itself. Its signature has not been checked.

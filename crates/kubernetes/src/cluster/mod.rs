@@ -116,6 +116,12 @@ impl Cluster {
         self.autoscalers.subscribe()
     }
 
+    /// Whether the API server responds.
+    #[doc(hidden)]
+    pub fn contact(&self) -> watch::Receiver<bool> {
+        self.contact.subscribe()
+    }
+
     /// Collects the services that change from now on, beginning with all.
     pub(crate) fn subscribe(&self) -> Arc<Changes> {
         let changes = Arc::<Changes>::default();
