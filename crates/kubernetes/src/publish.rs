@@ -86,7 +86,7 @@ impl Publisher {
         }
         let Some(scaled) = scaled.as_ref().filter(|scaled| match self.reader {
             Reader::Activator(_) => scaled.route().is_some(),
-            Reader::Autoscaler(_) => scaled.binding.is_some(),
+            Reader::Autoscaler(_) => scaled.status.binding.is_some(),
         }) else {
             if self.world.revisions.contains_key(&name) {
                 Arc::make_mut(&mut self.world).revisions.remove(&name);

@@ -1,6 +1,7 @@
 //! From a ScaledService and its pods to a revision's view. No I/O.
 
-use crate::api::{self, RequestPath, Route};
+use crate::api;
+use crate::api::status::{RequestPath, Route};
 use crate::cluster::pod::PodInfo;
 use crate::cluster::scaled::Scaled;
 use crate::doze::Dozing;
@@ -92,8 +93,11 @@ impl Inputs<'_> {
         let route = self.scaled.route();
         spec.protocol = route.and_then(|route| api::protocol(&route.port));
         let is_worker = route.is_none();
-        let path =
-            if is_worker || self.scaled.path == Some(RequestPath::Activator) { Path::Activator } else { Path::Direct };
+        let path = if is_worker || self.scaled.status.path == Some(RequestPath::Activator) {
+            Path::Activator
+        } else {
+            Path::Direct
+        };
         let trouble = self.trouble.as_ref().map(|(kind, text)| {
             let same = previous.and_then(|previous| previous.trouble.as_ref()).filter(|known| known.kind == *kind);
             Trouble { kind: *kind, text: text.as_str().into(), since: same.map_or(now, |known| known.since) }

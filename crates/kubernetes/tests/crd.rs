@@ -1,7 +1,7 @@
 //! The chart's CustomResourceDefinition matches the types. `UPDATE_GENERATED=1` rewrites it.
 
 use kube::CustomResourceExt;
-use kubernetes::api::ScaledService;
+use kubernetes::internal::ScaledService;
 
 /// Among the templates, because Helm never upgrades what is in `crds/`.
 const FILE: &str = "../../deploy/helm/zeroscale/templates/crd.yaml";
@@ -20,4 +20,10 @@ fn the_charts_definition_is_current() {
         std::fs::write(FILE, &generated).unwrap();
     }
     assert_eq!(std::fs::read_to_string(FILE).unwrap(), generated, "{FILE} is stale");
+}
+
+#[test]
+fn the_released_type_has_the_current_schema() {
+    let released = kubernetes::api::ScaledService::crd();
+    assert_eq!(released.spec.versions[0].schema, ScaledService::crd().spec.versions[0].schema);
 }

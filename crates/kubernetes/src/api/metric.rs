@@ -1,68 +1,64 @@
 //! An entry of `scaling.metrics`, in the form of a HorizontalPodAutoscaler's.
 
+use super::schema::any_value;
 use policy::hpa::{Resource, ResourceTarget};
 use policy::signal::ResourceSpec;
-use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 /// A target for CPU or memory.
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct MetricSpec {
+pub(crate) struct MetricSpec {
     /// Which of the two other fields is set.
-    pub r#type: MetricKind,
+    pub(crate) r#type: MetricKind,
     /// The usage of the whole pod, without Zeroscale's sidecar.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub resource: Option<ResourceMetric>,
+    pub(crate) resource: Option<ResourceMetric>,
     /// The usage of one container.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub container_resource: Option<ResourceMetric>,
+    pub(crate) container_resource: Option<ResourceMetric>,
 }
 
 #[derive(JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum MetricKind {
+pub(crate) enum MetricKind {
     Resource,
     ContainerResource,
 }
 
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ResourceMetric {
+pub(crate) struct ResourceMetric {
     /// The resource.
     #[schemars(extend("enum" = ["cpu", "memory"]))]
-    pub name: String,
+    pub(crate) name: String,
     /// The container's name, in a containerResource.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
-    pub container: Option<String>,
+    pub(crate) container: Option<String>,
     /// The usage to aim for.
-    pub target: MetricTarget,
+    pub(crate) target: MetricTarget,
 }
 
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct MetricTarget {
+pub(crate) struct MetricTarget {
     /// Which of the two other fields is set.
-    pub r#type: TargetKind,
+    pub(crate) r#type: TargetKind,
     /// Percent of the request.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
-    pub average_utilization: Option<i32>,
+    pub(crate) average_utilization: Option<i32>,
     /// Usage per pod, such as 500m or 200Mi.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     #[schemars(schema_with = "any_value")]
-    pub average_value: Value,
+    pub(crate) average_value: Value,
 }
 
 #[derive(JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum TargetKind {
+pub(crate) enum TargetKind {
     Utilization,
     AverageValue,
-}
-
-/// No structural schema admits both fractions and text.
-fn any_value(_: &mut SchemaGenerator) -> Schema {
-    json_schema!({"x-kubernetes-preserve-unknown-fields": true})
 }
 
 impl MetricSpec {

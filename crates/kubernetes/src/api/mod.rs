@@ -1,25 +1,31 @@
-//! The `ScaledService` resource. Doc comments of its fields are also the text
-//! of `kubectl explain`.
+//! The `ScaledService` resource.
+//!
+//! The public types are frozen as they were released. The programs use those of the modules `spec` and `status`,
+//! from which the CRD is derived. Doc comments of their fields are also the text of `kubectl explain`.
 
-mod added;
-mod metric;
+pub(crate) mod metric;
+mod pause;
 mod port;
+mod schema;
 mod settings;
 mod signals;
-mod spec;
-mod status;
-mod stored;
+pub(crate) mod spec;
+pub(crate) mod status;
+#[cfg(test)]
+mod tests;
 
-pub(crate) use added::{
-    AddedSpec, AddedStatus, AppAddress, DozeStatus, Labels, Pause, PodTraits, SidecarFallback, TriedTemplate,
+pub use crate::released::scaled_service::{
+    Binding, Condition, Decision, GoDuration, Metric, MetricKind, MetricSpec, MetricTarget, PortRef, RequestPath,
+    ResourceMetric, Route, ScaledBy, ScaledPort, ScaledService, ScaledServiceSpec, ScaledServiceStatus, Scaling,
+    ServiceRef, TargetKind, TargetRef, Timeouts,
 };
-pub use metric::*;
+pub(crate) use metric::thousandths;
+pub(crate) use pause::Pause;
 pub(crate) use port::{is_encrypted, other_protocol, protocol, protocol_named, scaled_port};
 pub(crate) use settings::Settings;
 pub(crate) use signals::Signals;
-pub use spec::*;
-pub use status::*;
-pub(crate) use stored::{Stored, StoredSpec, StoredStatus};
+
+pub(crate) type Labels = std::collections::BTreeMap<String, String>;
 
 /// Why a ScaledService cannot be applied. It becomes the `Ready` condition.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

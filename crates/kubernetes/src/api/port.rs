@@ -1,6 +1,8 @@
 //! Which port of a Service is scaled by, and what it speaks.
 
-use super::{Invalid, PortRef, ScaledPort, ServiceRef};
+use super::Invalid;
+use super::spec::{PortRef, ServiceRef};
+use super::status::ScaledPort;
 use k8s_openapi::api::core::v1::{ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use policy::world::Protocol;

@@ -1,11 +1,12 @@
 //! From a spec to the values that the components work with.
 
-use super::{AppAddress, Invalid, Signals, StoredSpec};
+use super::spec::{AppAddress, Metric, Spec};
+use super::{Invalid, Signals};
 use crate::inject::resources;
-use policy::internal::settings::Platform;
+use policy::internal::settings::{self, Given, Platform};
 use policy::internal::{ServiceSpec, doze};
 use routes::ServiceRules;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,12 +27,10 @@ pub(crate) struct Settings {
 
 impl Settings {
     /// `app_address` is the default of that field.
-    pub(crate) fn new(
-        StoredSpec { fields: spec, added, given, doze_warm }: &StoredSpec,
-        app_address: AppAddress,
-    ) -> Settings {
+    pub(crate) fn new(spec: &Spec, app_address: AppAddress) -> Settings {
         let workload = spec.scale_target_ref.name.as_str();
-        let (mut revision, problems) = given.resolve(spec.service_name().unwrap_or(workload), Platform::Kubernetes);
+        let (mut revision, problems) =
+            given(spec).resolve(spec.service_name().unwrap_or(workload), Platform::Kubernetes);
         revision.configuration = workload.into();
         let mut invalid = problems.iter().find(|problem| !problem.is_tolerated).map(|problem| {
             let message = problem.message(|bound| format!("spec.{}", bound.resource));
@@ -46,15 +45,15 @@ impl Settings {
             invalid.get_or_insert(Invalid::new("InvalidSpec", "spec", problem));
             rules = ServiceRules::default();
         }
-        let mut sidecar_resources = added.sidecar_resources.clone();
+        let mut sidecar_resources = spec.sidecar_resources.clone();
         if let Some(Err((field, problem))) = sidecar_resources.as_ref().map(resources::validate) {
             invalid.get_or_insert(Invalid::new("InvalidSpec", format!("spec.sidecarResources.{field}"), problem));
             sidecar_resources = None;
         }
-        if spec.service.is_none() && !added.additional_ports.is_empty() {
+        if spec.service.is_none() && !spec.additional_ports.is_empty() {
             invalid.get_or_insert(Invalid::new("InvalidSpec", "spec.additionalPorts", "needs spec.service"));
         }
-        revision.doze_warm.clone_from(doze_warm);
+        revision.doze_warm = spec.scaling.doze.warm.clone().unwrap_or_default();
         let doze_conflict = match doze::conflict(&revision) {
             _ if revision.doze.is_zero() => None,
             _ if spec.service.is_none() => Some("a worker cannot doze, because it would keep working"),
@@ -83,7 +82,42 @@ impl Settings {
         let rules = (rules != ServiceRules::default()).then(|| Arc::new(rules));
         let signals = Signals::new(spec).map(|signals| signals.map(Arc::new));
         let invalid = invalid.or_else(|| signals.as_ref().err().cloned());
-        let app_address = added.app_address.unwrap_or(app_address);
+        let app_address = spec.app_address.unwrap_or(app_address);
         Settings { revision, rules, signals, app_address, sidecar_resources, invalid }
     }
+}
+
+impl Spec {
+    /// The settings that it stands for.
+    ///
+    /// # Errors
+    /// Names the first invalid field.
+    pub fn resolve(&self) -> Result<ServiceSpec, String> {
+        let settings = Settings::new(self, AppAddress::Pod);
+        match settings.invalid {
+            Some(invalid) => Err(invalid.to_string()),
+            None => Ok(settings.revision),
+        }
+    }
+}
+
+/// The values of the fields that the table of settings names by their JSON paths.
+fn given(spec: &Spec) -> Given {
+    let json = json!(spec);
+    // A target for CPU or memory belongs to the signals, and concurrency still decides the request path.
+    let scales_by_resource = matches!(spec.scaling.metric, Metric::Cpu | Metric::Memory);
+    let mut given = Given::default();
+    for setting in settings::ALL.iter().filter(|setting| !setting.resource.is_empty()) {
+        if scales_by_resource && [&settings::METRIC, &settings::TARGET].contains(setting) {
+            continue;
+        }
+        match setting.resource.split('.').fold(&json, |parent, key| &parent[key]) {
+            Value::Null => {}
+            Value::String(text) => given.read(setting, text),
+            // A message quotes the number, which its user wrote as `70` and not as `70.0`.
+            Value::Number(number) => given.read(setting, number.to_string().trim_end_matches(".0")),
+            other => given.read(setting, &other.to_string()),
+        }
+    }
+    given
 }

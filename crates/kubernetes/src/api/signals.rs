@@ -1,6 +1,7 @@
 //! What a ScaledService scales on besides requests.
 
-use super::{Invalid, Metric, ScaledServiceSpec, Scaling};
+use super::Invalid;
+use super::spec::{Metric, Scaling, Spec};
 use policy::hpa::{Resource, ResourceTarget};
 use policy::signal::{Requests, ResourceSpec, SignalSpec};
 use std::time::Duration;
@@ -20,7 +21,7 @@ pub(crate) struct Signals {
 
 impl Signals {
     /// `None` for a service that scales on requests alone.
-    pub(super) fn new(service: &ScaledServiceSpec) -> Result<Option<Signals>, Invalid> {
+    pub(super) fn new(service: &Spec) -> Result<Option<Signals>, Invalid> {
         let scaling = &service.scaling;
         let config = triggers::Config {
             triggers: service.triggers.clone(),

@@ -1,53 +1,82 @@
 //! What the controller writes.
 
-use super::{PortRef, TargetRef};
+use super::Labels;
+use super::schema::{labels, numbers};
+use super::spec::{AppAddress, PortRef, TargetRef};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// The observed state.
-#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-#[schemars(transform = super::added::add_fields::<super::AddedStatus>)]
-pub struct ScaledServiceStatus {
+#[non_exhaustive]
+pub struct Status {
     /// The generation that this status describes.
-    pub observed_generation: i64,
+    pub(crate) observed_generation: i64,
     /// Ready, Active, SidecarInjected, SignalsHealthy, Compatible and Paused.
-    pub conditions: Vec<Condition>,
+    pub(crate) conditions: Vec<Condition>,
     /// Pods that take requests.
-    pub ready_replicas: i64,
+    pub(crate) ready_replicas: i64,
     /// Where the Service's EndpointSlices point.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub path: Option<RequestPath>,
+    pub(crate) path: Option<RequestPath>,
     /// The last change of the desired number of pods.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub last_decision: Option<Decision>,
+    pub(crate) last_decision: Option<Decision>,
     /// What the last valid spec resolved to. Activators serve from it, and deletion restores from it.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub binding: Option<Binding>,
+    pub(crate) binding: Option<Binding>,
+    /// What spec.additionalPorts resolved to.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) additional_routes: Vec<Route>,
+    /// The default of spec.appAddress: pod, or loopback if a release without that field has managed the object.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) app_address: Option<AppAddress>,
+    /// The Service's selector, if it picks only some of the workload's pods.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "labels")]
+    pub(crate) service_selector: Option<Labels>,
+    /// The last pod template that was tried.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) template: Option<TriedTemplate>,
+    /// Set while new pods get no sidecar, because pods with one did not start.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) sidecar_fallback: Option<SidecarFallback>,
+    /// What NetworkPolicies saw of the last pod, by which they are applied at zero. Set if the namespace has any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) last_pod: Option<PodTraits>,
+    /// The Services' cluster IPs, if a NetworkPolicy restricts their callers. Other namespaces' routes and
+    /// triggers cannot reach them or the pods.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) restricted_addresses: Vec<String>,
+    /// Set while the last pod dozes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) doze: Option<DozeStatus>,
 }
 
 /// One aspect of the state.
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Condition {
+pub(crate) struct Condition {
     /// The aspect.
-    pub r#type: String,
+    pub(crate) r#type: String,
     /// True, False or Unknown.
-    pub status: String,
+    pub(crate) status: String,
     /// The cause, for programs.
-    pub reason: String,
+    pub(crate) reason: String,
     /// The cause, for people.
-    pub message: String,
+    pub(crate) message: String,
     /// When the status last changed.
-    pub last_transition_time: String,
+    pub(crate) last_transition_time: String,
     /// The generation that this condition describes.
-    pub observed_generation: i64,
+    pub(crate) observed_generation: i64,
 }
 
 /// Where the Service's EndpointSlices point.
 #[derive(JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum RequestPath {
+pub(crate) enum RequestPath {
     /// At the activators.
     Activator,
     /// At the pods.
@@ -57,31 +86,31 @@ pub enum RequestPath {
 /// A change of the desired number of pods.
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Decision {
+pub(crate) struct Decision {
     /// The new number.
-    pub desired_replicas: i64,
+    pub(crate) desired_replicas: i64,
     /// The cause in a word. `zeroscale why --kube` has the details.
-    pub reason: String,
+    pub(crate) reason: String,
     /// When it was decided.
-    pub time: String,
+    pub(crate) time: String,
 }
 
 /// The objects that a ScaledService has taken over.
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Binding {
+pub(crate) struct Binding {
     /// The workload.
-    pub target: TargetRef,
+    pub(crate) target: TargetRef,
     /// The workload's resource name in API paths.
     #[schemars(regex(pattern = "^[-a-z0-9]+$"))]
-    pub resource: String,
+    pub(crate) resource: String,
     /// Label selector of the workload's pods.
-    pub selector: String,
+    pub(crate) selector: String,
     /// The workload's replicas before it was taken over.
-    pub original_replicas: i64,
+    pub(crate) original_replicas: i64,
     /// Absent for a worker.
     #[serde(flatten)]
-    pub route: Option<Route>,
+    pub(crate) route: Option<Route>,
 }
 
 impl Binding {
@@ -94,25 +123,77 @@ impl Binding {
 /// The Service that leads to a workload.
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Route {
+pub(crate) struct Route {
     /// Name of the Service.
-    pub service: String,
+    pub(crate) service: String,
     /// The Service port that is scaled by.
-    pub port: ScaledPort,
+    pub(crate) port: ScaledPort,
     /// The port on which the activators take this service's requests.
     #[schemars(with = "i32", range(min = 1, max = 65_535))]
-    pub activator_port: u16,
+    pub(crate) activator_port: u16,
 }
 
 /// The Service port that is scaled by.
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct ScaledPort {
+pub(crate) struct ScaledPort {
     /// Its name, which may be empty.
-    pub name: String,
+    pub(crate) name: String,
     /// The app's port.
-    pub target_port: PortRef,
+    pub(crate) target_port: PortRef,
     /// The app's protocol.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub app_protocol: Option<String>,
+    pub(crate) app_protocol: Option<String>,
+}
+
+#[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct DozeStatus {
+    /// When it began.
+    pub(crate) since: String,
+    /// The app's memory before it was paged out.
+    #[serde(rename = "beforeMiB", skip_serializing_if = "Option::is_none")]
+    pub(crate) before_mib: Option<i64>,
+    /// Its memory after the warm-up.
+    #[serde(rename = "afterMiB", skip_serializing_if = "Option::is_none")]
+    pub(crate) after_mib: Option<i64>,
+    /// By how much its CPU and memory requests are lowered.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(schema_with = "labels")]
+    pub(crate) given_back: Labels,
+    /// Why less came back than could have: a message for each reason code.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(schema_with = "labels")]
+    pub(crate) problems: Labels,
+}
+
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct PodTraits {
+    /// The pod's labels.
+    #[serde(default)]
+    #[schemars(schema_with = "labels")]
+    pub(crate) labels: Labels,
+    /// Its named ports.
+    #[serde(default)]
+    #[schemars(schema_with = "numbers")]
+    pub(crate) ports: BTreeMap<String, i64>,
+}
+
+#[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct TriedTemplate {
+    /// Identifies the template.
+    pub(crate) hash: String,
+    /// Why its pod did not start.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) failure: Option<String>,
+}
+
+#[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct SidecarFallback {
+    /// What went wrong.
+    pub(crate) cause: String,
+    /// Identifies the spec, pod template and chart values that it went wrong with. A change of any ends the fallback.
+    pub(crate) hash: String,
+    /// When the sidecar is tried again.
+    pub(crate) until: String,
 }

@@ -3,7 +3,7 @@
 use super::Name;
 use super::cache::{Entry, Key};
 use super::sidecar::SidecarInfo;
-use crate::api::PortRef;
+use crate::api::spec::PortRef;
 use crate::doze::Dozing;
 use crate::names;
 use crate::signals::usage::Resources;

@@ -3,10 +3,9 @@
 use super::cache::{Entry, Key};
 use super::pod::PodInfo;
 use super::{Name, reserved, selector};
-use crate::api::{
-    AddedStatus, AppAddress, Binding, Condition, Labels, Pause, RequestPath, Route, ScaledServiceSpec, ServiceRef,
-    Settings, Stored, StoredStatus, TargetRef,
-};
+use crate::api::spec::{AppAddress, ScaledService, ServiceRef, Spec, TargetRef};
+use crate::api::status::{Binding, Condition, Route, Status};
+use crate::api::{Labels, Pause, Settings};
 use crate::names::{GUARDS_ANNOTATION, PROFILE_ANNOTATION};
 use kube::ResourceExt;
 use kube::core::{Expression, SelectorExt};
@@ -18,15 +17,14 @@ pub(crate) struct Scaled {
     pub(crate) name: Name,
     pub(crate) uid: Arc<str>,
     pub(crate) deleting: bool,
-    pub(crate) spec: ScaledServiceSpec,
+    pub(crate) spec: Spec,
     /// `spec.service`, and then `spec.additionalPorts`.
     pub(crate) wanted_ports: Vec<ServiceRef>,
     pub(crate) settings: Settings,
     pub(crate) pause: Option<Pause>,
     pub(crate) generation: i64,
-    pub(crate) binding: Option<Binding>,
-    pub(crate) path: Option<RequestPath>,
-    pub(crate) status: AddedStatus,
+    /// Without the conditions, the counts and the last decision, whose changes concern no reader of this cache.
+    pub(crate) status: Status,
     /// The `Active` condition, if it names a failure that the pods themselves do not show.
     pub(crate) failure: Option<Condition>,
     pub(crate) profile: Profile,
@@ -36,23 +34,24 @@ pub(crate) struct Scaled {
 }
 
 impl Entry for Scaled {
-    type Object = Stored;
+    type Object = ScaledService;
 
-    fn new(name: Name, object: Stored, _: Option<&Scaled>) -> Scaled {
+    fn new(name: Name, object: ScaledService, _: Option<&Scaled>) -> Scaled {
         let deleting = object.metadata.deletion_timestamp.is_some();
         let profile = object.annotations().get(PROFILE_ANNOTATION).map(|text| Profile::parse(text));
         let has_guards = object.annotations().contains_key(GUARDS_ANNOTATION);
-        let pause = object.spec.added.pause(object.annotations());
-        let StoredStatus { fields: status, mut added } = object.status.unwrap_or_default();
+        let pause = object.spec.pause(object.annotations());
+        let mut status = object.status.unwrap_or_default();
         // Releases that knew only loopback have left a binding without this field.
         let default_address = if status.binding.is_some() { AppAddress::Loopback } else { AppAddress::Pod };
-        let mut settings = Settings::new(&object.spec, *added.app_address.get_or_insert(default_address));
+        let mut settings = Settings::new(&object.spec, *status.app_address.get_or_insert(default_address));
         settings.invalid = settings.invalid.or(pause.clone().err());
-        let main = object.spec.fields.service.iter();
-        let further = main.clone().flat_map(|main| object.spec.added.additional_ports.iter().map(|port| port.of(main)));
+        let main = object.spec.service.iter();
+        let further =
+            main.clone().flat_map(|main| object.spec.additional_ports.iter().map(|port| port.service_ref(main)));
         let is_failure = |condition: &Condition| match condition.reason.as_str() {
             "ReplicaFailure" | "ProbeFailing" | "Unreachable" | "NodeUnreachable" => true,
-            "StartFailed" => added.template.as_ref().is_some_and(|template| template.failure.is_some()),
+            "StartFailed" => status.template.as_ref().is_some_and(|template| template.failure.is_some()),
             _ => false,
         };
         let mut scaled = Scaled {
@@ -63,15 +62,19 @@ impl Entry for Scaled {
             deleting,
             generation: object.metadata.generation.unwrap_or_default(),
             // Whoever mistyped an annotation still meant to pause.
-            pause: pause.unwrap_or(Some(Pause::Current)).filter(|_| !deleting),
+            pause: if deleting { None } else { pause.unwrap_or(Some(Pause::Current)) },
             settings,
             wanted_ports: main.cloned().chain(further).collect(),
-            spec: object.spec.fields,
+            spec: object.spec,
             selector: status.binding.as_ref().map(|binding| selector::parse(&binding.selector)).unwrap_or_default(),
             failure: status.conditions.into_iter().find(is_failure),
-            binding: status.binding,
-            path: status.path,
-            status: added,
+            status: Status {
+                conditions: Vec::new(),
+                observed_generation: 0,
+                ready_replicas: 0,
+                last_decision: None,
+                ..status
+            },
         };
         if scaled.other_ports().next().is_some() {
             // Only the activators see the requests of all ports.
@@ -107,12 +110,12 @@ impl Scaled {
     /// The Services, workload and activator ports that it has taken over.
     pub(crate) fn held_keys(&self) -> impl Iterator<Item = Key> {
         let routed = self.routes().flat_map(|route| [self.service_key(&route.service), Key::new(route.activator_port)]);
-        self.binding.iter().map(|binding| self.target_key(&binding.target)).chain(routed)
+        self.status.binding.iter().map(|binding| self.target_key(&binding.target)).chain(routed)
     }
 
     /// `None` for a worker, and before the first binding.
     pub(crate) fn route(&self) -> Option<&Route> {
-        self.binding.as_ref()?.route.as_ref()
+        self.status.binding.as_ref()?.route.as_ref()
     }
 
     /// The main route, and then the additional ones.
@@ -155,14 +158,14 @@ impl Scaled {
 
     /// A key that all its pods have.
     pub(super) fn pod_key(&self) -> Option<Key> {
-        let target = &self.binding.as_ref()?.target;
+        let target = &self.status.binding.as_ref()?.target;
         Some(Key::label(&self.name.namespace, selector::rarest(&self.match_labels(), &target.name)))
     }
 
     /// Whether the pod is one of the target's. Selectors overlap in practice:
     /// canaries, Jobs and test pods often carry the labels of the main workload.
     pub(crate) fn owns(&self, pod: &PodInfo) -> bool {
-        let Some(Binding { target, .. }) = &self.binding else { return false };
+        let Some(Binding { target, .. }) = &self.status.binding else { return false };
         let is_foreign = pod.workload.as_ref().is_some_and(|(kind, name)| {
             matches!(target.kind.as_str(), "Deployment" | "StatefulSet") && (kind, name) != (&target.kind, &target.name)
         });

@@ -5,7 +5,9 @@ use super::objects::ServiceInfo;
 use super::plan::Resolved;
 use super::uninstall::UNINSTALLING;
 use super::{Context, network, scale};
-use crate::api::{self, Binding, Invalid, Route, ScaledPort, ServiceRef, TargetRef};
+use crate::api::spec::{ServiceRef, TargetRef};
+use crate::api::status::{Binding, Route, ScaledPort};
+use crate::api::{self, Invalid};
 use crate::cluster::Name;
 use crate::cluster::cache::Key;
 use crate::cluster::calls::{code, found};
@@ -128,7 +130,7 @@ fn check_selector(
 pub(super) async fn resolve(context: &Context, scaled: &Scaled) -> Result<(Resolved, i64), Error> {
     let ports = check(context, scaled)?;
     let target = &scaled.spec.scale_target_ref;
-    let previous = scaled.binding.as_ref().filter(|binding| binding.target == *target);
+    let previous = scaled.status.binding.as_ref().filter(|binding| binding.target == *target);
     let resource = match previous {
         Some(binding) => binding.resource.clone(),
         None => discover(context, target).await?,

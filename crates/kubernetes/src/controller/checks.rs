@@ -3,7 +3,8 @@
 use super::network::BLOCKED;
 use super::objects::ServiceInfo;
 use super::plan::Inputs;
-use crate::api::{self, Invalid, Labels, Route, ScaledPort};
+use crate::api::status::{Route, ScaledPort};
+use crate::api::{self, Invalid, Labels};
 use crate::cluster::pod::PodInfo;
 use crate::cluster::selector::selects;
 use crate::ingress::annotations::own;

@@ -2,7 +2,8 @@
 
 use super::plan::Inputs;
 use super::{checks, nodes, replicas};
-use crate::api::{AddedStatus, Invalid, Pause, RequestPath, Route};
+use crate::api::status::{RequestPath, Route, Status};
+use crate::api::{Invalid, Pause};
 use crate::cluster::pod::PodInfo;
 use crate::doze::Dozing;
 use crate::inject;
@@ -21,15 +22,15 @@ const WARNINGS_MAX: usize = 10;
 
 pub(super) type State = (&'static str, &'static str, String);
 
-/// All but `Ready`, by type. `added` is the status that is about to be written.
-pub(super) fn others(inputs: &Inputs<'_>, added: &AddedStatus) -> Vec<(&'static str, State)> {
+/// All but `Ready`, by type. `next` is the status that is about to be written.
+pub(super) fn others(inputs: &Inputs<'_>, next: &Status) -> Vec<(&'static str, State)> {
     let scaled = inputs.scaled;
     let states = [
-        ("Active", scaled.binding.as_ref().map(|_| active(inputs, added))),
-        ("SidecarInjected", scaled.route().map(|route| sidecar(inputs, route, added))),
+        ("Active", scaled.status.binding.as_ref().map(|_| active(inputs, next))),
+        ("SidecarInjected", scaled.route().map(|route| sidecar(inputs, route, next))),
         ("SignalsHealthy", inputs.health.clone().map(signals)),
         ("Compatible", scaled.route().map(|_| compatible(inputs))),
-        ("Paused", scaled.pause.filter(|_| scaled.binding.is_some()).map(|pause| paused(inputs, pause))),
+        ("Paused", scaled.pause.filter(|_| scaled.status.binding.is_some()).map(|pause| paused(inputs, pause))),
     ];
     states.into_iter().filter_map(|(kind, state)| Some((kind, state?))).collect()
 }
@@ -54,15 +55,15 @@ pub(super) fn ready(inputs: &Inputs<'_>, invalid: Option<&Invalid>, path: Option
     }
 }
 
-fn active(inputs: &Inputs<'_>, added: &AddedStatus) -> State {
+fn active(inputs: &Inputs<'_>, next: &Status) -> State {
     let is_worker = inputs.scaled.route().is_none();
     let ordered = inputs.progress.order.as_ref().map(|order| order.wanted.into());
     let wanted = replicas::wanted(inputs).map(|(wanted, _)| wanted).filter(|_| !inputs.scaled.spec.is_scaled_by_keda());
     let is_idle = wanted.or(ordered).map_or(inputs.pods.is_empty(), |wanted| wanted == 0);
-    let is_stateful = inputs.scaled.binding.as_ref().is_some_and(|binding| binding.target.kind == "StatefulSet");
+    let is_stateful = inputs.scaled.status.binding.as_ref().is_some_and(|binding| binding.target.kind == "StatefulSet");
     let old_pod = inputs.pods.iter().find(|pod| pod.terminating).filter(|_| is_stateful && !is_idle);
     let is_current = |hash: &String| inputs.workload.as_ref().is_some_and(|workload| workload.template == *hash);
-    let tried = added.template.as_ref().filter(|template| is_idle && is_current(&template.hash));
+    let tried = next.template.as_ref().filter(|template| is_idle && is_current(&template.hash));
     match inputs.stall() {
         _ if let Some(text) = nodes::problem(inputs).filter(|_| !is_idle && serving(inputs).is_none()) => {
             ("Unknown", "NodeUnreachable", text)
@@ -142,14 +143,14 @@ fn signals((health, is_complete): (Health, bool)) -> State {
     }
 }
 
-fn sidecar(inputs: &Inputs<'_>, route: &Route, added: &AddedStatus) -> State {
+fn sidecar(inputs: &Inputs<'_>, route: &Route, next: &Status) -> State {
     let expected = inject::summary(&inputs.scaled.name.name, &inputs.scaled.settings, &route.port);
     let sidecars = || inputs.live_pods().map(|pod| pod.sidecar.as_ref().map(|sidecar| &sidecar.summary));
     let (status, reason, message) = if !inputs.scaled.spec.sidecar {
         ("False", "Disabled", "spec.sidecar is false, so the activators stay in the path")
     } else if inputs.scaled.bypasses_sidecar() {
         ("False", "Disabled", "The activators enforce containerConcurrency, because it covers several ports")
-    } else if let Some(fallback) = &added.sidecar_fallback {
+    } else if let Some(fallback) = &next.sidecar_fallback {
         return (
             "False",
             "FellBack",

@@ -5,7 +5,7 @@
 use super::objects::ServiceInfo;
 use super::plan::{Inputs, Write};
 use super::{adopt, slices};
-use crate::api::ScaledPort;
+use crate::api::status::ScaledPort;
 use crate::cluster::Name;
 use crate::cluster::cache::Entry;
 use crate::hash::hash;
@@ -39,8 +39,9 @@ impl Entry for EndpointsInfo {
 
 /// Writes those that differ, once Kubernetes has let go of them.
 pub(super) fn writes(inputs: &Inputs<'_>) -> Vec<Write> {
-    let is_taken_over =
-        |it: &&super::plan::Routed| inputs.scaled.path.is_some() && adopt::take_over(&it.info, &it.slices).is_empty();
+    let is_taken_over = |it: &&super::plan::Routed| {
+        inputs.scaled.status.path.is_some() && adopt::take_over(&it.info, &it.slices).is_empty()
+    };
     let differing = inputs.services.iter().filter(is_taken_over).filter_map(|service| {
         let desired = desired(inputs, &service.info);
         let stored = service.endpoints.as_ref().and_then(|endpoints| endpoints.hash.as_ref());

@@ -1,7 +1,7 @@
 //! Decides when pods go without the sidecar because those with it do not start. No I/O.
 
 use super::plan::{Inputs, Plan, Write};
-use crate::api::SidecarFallback;
+use crate::api::status::SidecarFallback;
 use crate::cluster::pod::PodInfo;
 use crate::cluster::sidecar::Starting;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};

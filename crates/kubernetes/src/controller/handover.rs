@@ -5,7 +5,8 @@ use super::objects::Manager;
 use super::plan::{FAST_POLL, Inputs, PROXY_DELAY, Plan, Resolved, Routed, Write};
 use super::uninstall::UNINSTALLING;
 use super::{Progress, adopt, slices, status};
-use crate::api::{AddedStatus, Binding, Stored, StoredStatus};
+use crate::api::spec::ScaledService;
+use crate::api::status::{Binding, Status};
 use crate::names::FINALIZER;
 use crate::view::Stall;
 use kube::ResourceExt;
@@ -20,11 +21,11 @@ const WAIT_MAX: Duration = Duration::from_secs(60);
 /// before the finalizer and the original replicas are stored.
 pub(super) fn is_due(inputs @ Inputs { object, scaled, .. }: &Inputs<'_>) -> bool {
     let is_stored = |new: &Resolved| {
-        scaled.binding.as_ref() == Some(&new.binding) && scaled.status.additional_routes == new.additional_routes
+        scaled.status.binding.as_ref() == Some(&new.binding) && scaled.status.additional_routes == new.additional_routes
     };
     match &inputs.resolved {
         Some(new) => !is_stored(new) || !has_finalizer(*object),
-        None => scaled.deleting || (must_let_go(inputs) && (scaled.binding.is_some() || has_finalizer(*object))),
+        None => scaled.deleting || (must_let_go(inputs) && (scaled.status.binding.is_some() || has_finalizer(*object))),
     }
 }
 
@@ -36,14 +37,14 @@ fn must_let_go(inputs: &Inputs<'_>) -> bool {
 pub(super) fn plan(inputs: &Inputs<'_>) -> Plan {
     let Inputs { object, scaled, .. } = *inputs;
     let mut plan = Plan { recheck_after: Some(FAST_POLL), ..Plan::default() };
-    let mut status = StoredStatus { added: scaled.status.clone(), ..object.status.clone().unwrap_or_default() };
+    let mut status = Status { app_address: scaled.status.app_address, ..object.status.clone().unwrap_or_default() };
     let all: Vec<_> = inputs.services.iter().collect();
-    match (&inputs.resolved, &scaled.binding) {
+    match (&inputs.resolved, &scaled.status.binding) {
         (None, _) if scaled.deleting && !has_finalizer(object) => plan.recheck_after = None,
         (None, Some(old)) if !release(inputs, old, &all, &mut plan) => {}
         (None, Some(_)) if !scaled.deleting => {
-            (status.fields.binding, status.fields.path, status.fields.last_decision) = (None, None, None);
-            status.added = AddedStatus { app_address: status.added.app_address, ..AddedStatus::default() };
+            let Status { observed_generation, conditions, ready_replicas, app_address, .. } = status;
+            let status = Status { observed_generation, conditions, ready_replicas, app_address, ..Status::default() };
             plan.writes.push(Write::Status(status.into()));
         }
         (None, _) => {
@@ -60,12 +61,11 @@ pub(super) fn plan(inputs: &Inputs<'_>) -> Plan {
                 Some(old) if (is_new_service || !dropped.is_empty()) && !release(inputs, old, &dropped, &mut plan) => {
                     return plan;
                 }
-                Some(_) if is_new_service => status.fields.path = None,
+                Some(_) if is_new_service => status.path = None,
                 Some(old) if old.target != binding.target => plan.writes.extend(restore_replicas(inputs, old)),
                 _ => {}
             }
-            (status.fields.binding, status.added.additional_routes) =
-                (Some(binding.clone()), additional_routes.clone());
+            (status.binding, status.additional_routes) = (Some(binding.clone()), additional_routes.clone());
             plan.writes.push(Write::Status(status.into()));
         }
     }
@@ -97,7 +97,7 @@ pub(super) fn has_finalizer(object: &impl ResourceExt) -> bool {
     object.finalizers().iter().any(|finalizer| finalizer == FINALIZER)
 }
 
-fn set_finalizer(object: &Stored, present: bool) -> Write {
+fn set_finalizer(object: &ScaledService, present: bool) -> Write {
     let others = object.finalizers().iter().map(String::as_str).filter(|finalizer| *finalizer != FINALIZER);
     let finalizers: Vec<&str> = others.chain(present.then_some(FINALIZER)).collect();
     Write::Finalizers(json!({"metadata": {"resourceVersion": object.resource_version(), "finalizers": finalizers}}))

@@ -37,7 +37,8 @@ pub(crate) mod workload;
 
 pub use crate::released::start_controller as start;
 
-use crate::api::{Labels, Stored, TargetRef};
+use crate::api::Labels;
+use crate::api::spec::{ScaledService, TargetRef};
 use crate::cluster::activators::Activators;
 use crate::cluster::cache::{Cache, Key};
 use crate::cluster::calls::{found, patch_params};
@@ -102,7 +103,7 @@ pub struct Config {
 pub(crate) struct Context {
     pub(crate) cluster: Arc<Cluster>,
     /// Whole, because a status write sends the object back.
-    objects: Cache<Stored>,
+    objects: Cache<ScaledService>,
     pub(crate) services: Cache<ServiceInfo>,
     slices: Cache<SliceInfo>,
     pub(crate) hpas: Cache<HpaInfo>,

@@ -1,6 +1,7 @@
 //! What is kept of ScaledServices, Services, EndpointSlices and HorizontalPodAutoscalers.
 
-use crate::api::{Labels, Stored};
+use crate::api::Labels;
+use crate::api::spec::ScaledService;
 use crate::cluster::cache::{Entry, Key};
 use crate::cluster::{Name, selector};
 use crate::ingress::annotations::own;
@@ -24,10 +25,10 @@ const POD_TARGETS: [(&str, &str); 6] = [
     ("cloud.google.com/neg-status", ""),
 ];
 
-impl Entry for Stored {
-    type Object = Stored;
+impl Entry for ScaledService {
+    type Object = ScaledService;
 
-    fn new(_: Name, object: Stored, _: Option<&Stored>) -> Stored {
+    fn new(_: Name, object: ScaledService, _: Option<&ScaledService>) -> ScaledService {
         object
     }
 }

@@ -10,7 +10,9 @@ use super::nodes::Stranded;
 use super::objects::{ServiceInfo, SliceInfo};
 use super::workload::WorkloadInfo;
 use super::{Progress, adopt, slices};
-use crate::api::{AppAddress, Binding, Invalid, Labels, Pause, RequestPath, Route, Stored, StoredStatus};
+use crate::api::spec::{AppAddress, ScaledService};
+use crate::api::status::{Binding, RequestPath, Route, Status};
+use crate::api::{Invalid, Labels, Pause};
 use crate::cluster::Name;
 use crate::cluster::pod::PodInfo;
 use crate::cluster::scaled::Scaled;
@@ -35,7 +37,7 @@ pub(super) const PROXY_DELAY: Duration = Duration::from_secs(2);
 
 /// The Services, the workload, its HPA and its replicas are those of the stored binding.
 pub(super) struct Inputs<'a> {
-    pub(super) object: &'a Stored,
+    pub(super) object: &'a ScaledService,
     pub(super) scaled: &'a Scaled,
     /// What the spec resolves to, unless it is invalid or being deleted.
     pub(super) resolved: Option<Resolved>,
@@ -143,7 +145,8 @@ impl Inputs<'_> {
 
     /// Whether the workload has fewer pods than replicas, for another cause than one that is still starting or stopping.
     pub(super) fn lacks_pods(&self) -> bool {
-        let is_stateful = self.scaled.binding.as_ref().is_some_and(|binding| binding.target.kind == "StatefulSet");
+        let is_stateful =
+            self.scaled.status.binding.as_ref().is_some_and(|binding| binding.target.kind == "StatefulSet");
         self.replicas.is_some_and(|replicas| replicas > self.live_pods().count() as i64)
             && !(is_stateful && self.pods.iter().any(|pod| !pod.is_serving()))
     }
@@ -171,7 +174,7 @@ pub(super) struct Plan {
 /// A `Value` is a merge patch.
 pub(super) enum Write {
     Finalizers(Value),
-    Status(Box<StoredStatus>),
+    Status(Box<Status>),
     Event(Event),
     Service(Name, Value),
     Endpoints(Box<Endpoints>),
@@ -210,17 +213,17 @@ pub(super) fn route(inputs: &Inputs<'_>) -> Plan {
         return plan;
     }
     // The activators learn from the status which pods they may use.
-    if scaled.path.is_none() && inputs.narrow_selector() != scaled.status.service_selector.as_ref() {
+    if scaled.status.path.is_none() && inputs.narrow_selector() != scaled.status.service_selector.as_ref() {
         return plan;
     }
     // A new port is closed until the activators listen on it and its NetworkPolicy is in force.
     let ports: Vec<_> = scaled.routes().map(|route| route.activator_port).collect();
     let has_new_port = !progress.ports.is_empty() && ports.iter().any(|port| !progress.ports.contains(port));
-    if ((scaled.path.is_none() && since.is_none()) || has_new_port) && !inputs.probe_passed {
+    if ((scaled.status.path.is_none() && since.is_none()) || has_new_port) && !inputs.probe_passed {
         return Plan { needs_probe: true, ..plan };
     }
     plan.remember(|progress, _| progress.ports = ports);
-    let unchanged = if scaled.path == Some(RequestPath::Direct) { Path::Direct } else { Path::Activator };
+    let unchanged = if scaled.status.path == Some(RequestPath::Direct) { Path::Direct } else { Path::Activator };
     let ordered = progress.order.as_ref().map_or(unchanged, |order| order.path);
     // Not left to the next order: KEDA, a pause or a user who scales by hand may already be removing the pods.
     let is_pinned = scaled.spec.is_scaled_by_keda() || matches!(scaled.pause, Some(Pause::Current | Pause::At(0)));
@@ -237,7 +240,7 @@ pub(super) fn route(inputs: &Inputs<'_>) -> Plan {
     }
     // A client that has waited for `Ready` expects the Service to work at once.
     let is_in_force = path == RequestPath::Direct || since.is_some_and(|since| inputs.now - since >= PROXY_DELAY);
-    plan.path = (scaled.path.is_some() || (takeover.is_empty() && is_in_force)).then_some(path);
+    plan.path = (scaled.status.path.is_some() || (takeover.is_empty() && is_in_force)).then_some(path);
     plan.writes.extend(takeover);
     plan
 }

@@ -4,7 +4,8 @@
 
 use super::plan::{self, Inputs, Plan, Routed, SLOW_POLL, Write};
 use super::{Context, Progress, bind, endpoints, fallback, handover, network, nodes, probes, replicas, scale, status};
-use crate::api::{Invalid, Stored};
+use crate::api::Invalid;
+use crate::api::spec::ScaledService;
 use crate::cluster::cache::Entry;
 use crate::cluster::calls::{code, found, patch_params, post_params};
 use crate::cluster::errors::message;
@@ -24,7 +25,7 @@ use std::time::Instant;
 const UNUSED_POD_GRACE_SECONDS: u32 = 30;
 
 /// Returns the last plan that it has carried out.
-pub(super) async fn reconcile(object: &Stored, context: &Context) -> kube::Result<Plan> {
+pub(super) async fn reconcile(object: &ScaledService, context: &Context) -> kube::Result<Plan> {
     let scaled = &Scaled::new(name_of(object), object.clone(), None);
     let resolved = if scaled.deleting { None } else { Some(bind::resolve(context, scaled).await) };
     let (resolved, invalid) = match resolved {
@@ -33,7 +34,7 @@ pub(super) async fn reconcile(object: &Stored, context: &Context) -> kube::Resul
         resolved => (resolved.and_then(Result::ok), None),
     };
     let inputs = &mut read_caches(context, object, scaled, invalid);
-    let target = scaled.binding.as_ref().map(|binding| &binding.target);
+    let target = scaled.status.binding.as_ref().map(|binding| &binding.target);
     inputs.replicas = resolved.as_ref().filter(|(new, _)| Some(&new.binding.target) == target).map(|(_, count)| *count);
     inputs.resolved = resolved.map(|(resolved, _)| resolved);
     if handover::is_due(inputs) {
@@ -53,7 +54,7 @@ pub(super) async fn reconcile(object: &Stored, context: &Context) -> kube::Resul
     // Neither serves requests, so a failure must not hold up anything.
     try_each(context, inputs, endpoints::writes(inputs)).await;
     if let Some(patch) = plan::profile(inputs)
-        && let Err(error) = context.patch::<Stored>(&scaled.name, patch).await
+        && let Err(error) = context.patch::<ScaledService>(&scaled.name, patch).await
     {
         tracing::warn!(service = %scaled.name, error = message(&error), "cannot store the profile");
     }
@@ -61,18 +62,23 @@ pub(super) async fn reconcile(object: &Stored, context: &Context) -> kube::Resul
 }
 
 /// Rewrites only the slices, and reads nothing from the API server. Returns false if a pass is needed.
-pub(super) async fn sweep(object: &Stored, context: &Context) -> kube::Result<bool> {
+pub(super) async fn sweep(object: &ScaledService, context: &Context) -> kube::Result<bool> {
     let scaled = &Scaled::new(name_of(object), object.clone(), None);
-    let is_observed = object.status.as_ref().is_some_and(|it| it.fields.observed_generation == scaled.generation);
+    let is_observed = object.status.as_ref().is_some_and(|it| it.observed_generation == scaled.generation);
     let inputs = &mut read_caches(context, object, scaled, bind::check(context, scaled).err());
-    if !is_observed || handover::is_due(inputs) || scaled.route().is_some() != scaled.path.is_some() {
+    if !is_observed || handover::is_due(inputs) || scaled.route().is_some() != scaled.status.path.is_some() {
         return Ok(false);
     }
-    Ok(run(context, inputs, plan::route).await?.path == scaled.path)
+    Ok(run(context, inputs, plan::route).await?.path == scaled.status.path)
 }
 
-fn read_caches<'a>(context: &Context, object: &'a Stored, scaled: &'a Scaled, invalid: Option<Invalid>) -> Inputs<'a> {
-    let target = scaled.binding.as_ref().map(|binding| &binding.target);
+fn read_caches<'a>(
+    context: &Context,
+    object: &'a ScaledService,
+    scaled: &'a Scaled,
+    invalid: Option<Invalid>,
+) -> Inputs<'a> {
+    let target = scaled.status.binding.as_ref().map(|binding| &binding.target);
     let pods = context.cluster.pods_of(scaled);
     let workload = target.and_then(|it| context.workload(&scaled.name, it));
     let names: BTreeSet<&str> = scaled.routes().map(|route| route.service.as_str()).collect();
@@ -142,7 +148,7 @@ async fn hand_over(context: &Context, inputs: &mut Inputs<'_>) -> kube::Result<P
 /// Only a Deployment has a condition for it. Other controllers publish an Event.
 async fn replica_failure(context: &Context, inputs: &Inputs<'_>) -> Option<String> {
     let name = &inputs.scaled.name;
-    let target = &inputs.scaled.binding.as_ref()?.target;
+    let target = &inputs.scaled.status.binding.as_ref()?.target;
     let of_deployment = inputs.workload.as_ref().and_then(|workload| workload.replica_failure.clone());
     let of_deployment = of_deployment.filter(|_| inputs.replicas != Some(0));
     let since = context.progress(name, |progress| {
@@ -167,7 +173,7 @@ async fn replica_failure(context: &Context, inputs: &Inputs<'_>) -> Option<Strin
 
 /// Reads the bound workload's replicas, unless resolving the spec already has.
 async fn read_replicas(context: &Context, inputs: &mut Inputs<'_>, is_needed: bool) -> kube::Result<()> {
-    if let Some(binding) = inputs.scaled.binding.as_ref().filter(|_| is_needed && inputs.replicas.is_none()) {
+    if let Some(binding) = inputs.scaled.status.binding.as_ref().filter(|_| is_needed && inputs.replicas.is_none()) {
         let scale = scale::read(context, &inputs.scaled.name, &binding.target, &binding.resource).await?;
         inputs.replicas = scale.map(|(replicas, _)| replicas);
     }
@@ -205,11 +211,11 @@ async fn execute(context: &Context, inputs: &Inputs<'_>, mut plan: Plan) -> kube
     let name = &scaled.name;
     for write in std::mem::take(&mut plan.writes) {
         match write {
-            Write::Finalizers(patch) => context.patch::<Stored>(name, patch).await?,
+            Write::Finalizers(patch) => context.patch::<ScaledService>(name, patch).await?,
             Write::Status(status) => {
                 // The cached resource version makes a stale write a conflict.
-                let object = Stored { status: Some(*status), ..object.clone() };
-                context.api::<Stored>(name).replace_status(&name.name, &post_params(), &object).await?;
+                let object = ScaledService { status: Some(*status), ..object.clone() };
+                context.api::<ScaledService>(name).replace_status(&name.name, &post_params(), &object).await?;
             }
             Write::Event(event) => status::record(context, &object.object_ref(&()), &event).await,
             Write::Service(service, patch) => context.patch::<Service>(&service, patch).await?,

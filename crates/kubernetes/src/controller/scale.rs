@@ -1,7 +1,7 @@
 //! Orders, and the writes to the scale subresource.
 
 use super::Context;
-use crate::api::TargetRef;
+use crate::api::spec::TargetRef;
 use crate::cluster::Name;
 use crate::cluster::calls::{found, patch_params};
 use crate::cluster::errors::message;
@@ -83,7 +83,7 @@ pub(super) async fn read(
 
 /// Sets the replicas of the bound workload, if it exists.
 pub(super) async fn write(context: &Context, scaled: &Scaled, replicas: i64) -> kube::Result<()> {
-    let Some(binding) = &scaled.binding else { return Ok(()) };
+    let Some(binding) = &scaled.status.binding else { return Ok(()) };
     let patch = Patch::Merge(json!({"spec": {"replicas": replicas}}));
     let api = api(context, &scaled.name, &binding.target, &binding.resource);
     found(api.patch_scale(&binding.target.name, &patch_params(), &patch).await).map(drop)

@@ -2,7 +2,7 @@
 
 use super::objects::{Manager, ServiceInfo, SliceInfo, fingerprint, listed_key};
 use super::plan::{Inputs, Routed, Write};
-use crate::api::{RequestPath, ScaledPort};
+use crate::api::status::{RequestPath, ScaledPort};
 use crate::cluster::pod::PodInfo;
 use crate::names::{self, MANAGER_LABEL, SERVICE_LABEL};
 use k8s_openapi::api::core::v1::{ObjectReference, ServicePort};

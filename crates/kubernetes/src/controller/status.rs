@@ -4,9 +4,8 @@ use super::checks::Selection;
 use super::conditions::{self, State};
 use super::plan::{FAST_POLL, Inputs, Plan, SLOW_POLL, Write};
 use super::{Context, bind, fallback, replicas};
-use crate::api::{
-    AddedStatus, Condition, Decision, DozeStatus, Invalid, RequestPath, ScaledServiceStatus, StoredStatus as Status,
-};
+use crate::api::Invalid;
+use crate::api::status::{Condition, Decision, DozeStatus, RequestPath, Status};
 use crate::cluster::calls::code;
 use crate::cluster::errors;
 use crate::cluster::pod::PodInfo;
@@ -41,7 +40,7 @@ pub(super) fn plan(
     let denied = inputs.copies_policies.as_ref().err().filter(|_| inputs.scaled.route().is_some());
     let mut invalid = inputs.invalid.clone().or(denied.map(|error| Invalid::new("WriteDenied", "spec", error)));
     let is_unavailable = invalid.as_ref().is_some_and(|invalid| invalid.reason == bind::UNAVAILABLE);
-    let path = routing.as_ref().map_or(inputs.scaled.path, |plan| plan.path);
+    let path = routing.as_ref().map_or(inputs.scaled.status.path, |plan| plan.path);
     let mut next = None;
     match routing.and(scaling) {
         Ok(plan) => next = plan.recheck_after,
@@ -74,7 +73,7 @@ pub(super) fn plan(
 /// The status while a workload cannot be taken over or handed back.
 pub(super) fn handover_failed(inputs: &Inputs<'_>, error: &str) -> Vec<Write> {
     let old = inputs.object.status.clone().unwrap_or_default();
-    writes(&old, build(inputs, ("False", "WriteDenied", error.to_owned()), inputs.scaled.path, &old))
+    writes(&old, build(inputs, ("False", "WriteDenied", error.to_owned()), inputs.scaled.status.path, &old))
 }
 
 /// A changed status, and then its Events. It holds no load figures, so a service at rest causes no writes.
@@ -83,8 +82,7 @@ fn writes(old: &Status, new: Status) -> Vec<Write> {
         return Vec::new();
     }
     let mut writes = vec![Write::Status(new.clone().into())];
-    let old = &old.fields;
-    let new = new.fields;
+
     if let Some(decision) = new.last_decision.filter(|decision| old.last_decision.as_ref() != Some(decision)) {
         let note = format!("Desired replicas: {} ({})", decision.desired_replicas, decision.reason);
         writes.push(publish(EventType::Normal, "Scaled", &note));
@@ -145,12 +143,12 @@ fn doze(Dozing { record, requests, .. }: &Dozing) -> DozeStatus {
 fn build(inputs: &Inputs<'_>, ready: State, path: Option<RequestPath>, old: &Status) -> Status {
     let time = format!("{:.0}", inputs.time);
     let observed_generation = inputs.object.metadata.generation.unwrap_or_default();
-    let old = &old.fields;
+
     let scaled = inputs.scaled;
     let restricted = inputs.services.iter().filter(|_| inputs.access.is_restricted());
-    let added = match scaled.binding {
+    let next = match scaled.status.binding {
         None => scaled.status.clone(),
-        Some(_) => AddedStatus {
+        Some(_) => Status {
             service_selector: inputs.narrow_selector().cloned(),
             template: replicas::tried_template(inputs),
             sidecar_fallback: fallback::next(inputs),
@@ -160,7 +158,7 @@ fn build(inputs: &Inputs<'_>, ready: State, path: Option<RequestPath>, old: &Sta
             ..scaled.status.clone()
         },
     };
-    let states = [("Ready", ready)].into_iter().chain(conditions::others(inputs, &added));
+    let states = [("Ready", ready)].into_iter().chain(conditions::others(inputs, &next));
     let conditions = states.map(|(kind, (status, reason, message))| {
         let same = old.conditions.iter().find(|old| old.r#type == kind && old.status == status);
         Condition {
@@ -180,13 +178,12 @@ fn build(inputs: &Inputs<'_>, ready: State, path: Option<RequestPath>, old: &Sta
         reason: reason.to_owned(),
         time: time.clone(),
     });
-    let fields = ScaledServiceStatus {
+    Status {
         observed_generation,
         conditions: conditions.collect(),
         ready_replicas: inputs.pods.iter().map(|pod| i64::from(pod.is_serving())).sum(),
         path,
         last_decision: decision.or(old.last_decision.clone()).filter(|_| !inputs.scaled.spec.is_scaled_by_keda()),
-        binding: old.binding.clone(),
-    };
-    Status { fields, added }
+        ..next
+    }
 }

@@ -2,7 +2,7 @@
 //! so the hook itself only waits, and needs no right to write.
 
 use super::handover;
-use crate::api::ScaledService;
+use crate::api::spec::ScaledService;
 use crate::cluster::calls::code;
 use crate::cluster::clients::Clients;
 use crate::cluster::errors::message;

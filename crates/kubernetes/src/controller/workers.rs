@@ -84,7 +84,7 @@ async fn work(context: Arc<Context>, name: Name, dues: Dues, slots: Arc<Slots>) 
     let leading = || context.objects.get(&name).filter(|_| context.is_leading());
     loop {
         let due = changes.borrow_and_update().clone();
-        let is_bound = context.cluster.scaled.get(&name).is_some_and(|scaled| scaled.binding.is_some());
+        let is_bound = context.cluster.scaled.get(&name).is_some_and(|scaled| scaled.status.binding.is_some());
         let weight = if due.contains(&Due::UrgentSweep) { 1 } else { SWEEP_WIDTH / PLANNED_SWEEP_WIDTH };
         // Whatever becomes due meanwhile ends the wait for a slower kind of slot.
         let slot = if due.contains(&Due::Pass) || next <= Instant::now() {

@@ -1,7 +1,9 @@
 //! Offline injection into a stream of YAML or JSON manifests.
 
 use super::{Injection, Injector, Secrets};
-use crate::api::{self, AppAddress, PortRef, ScaledPort, ScaledServiceSpec, Settings};
+use crate::api::spec::{AppAddress, PortRef, Spec};
+use crate::api::status::ScaledPort;
+use crate::api::{self, Settings};
 use input::internal::Dialect;
 use k8s_openapi::api::core::v1::ServiceSpec;
 use serde::de::DeserializeOwned;
@@ -48,11 +50,10 @@ pub fn parse(bytes: &[u8]) -> Result<Vec<Value>, String> {
 }
 
 fn inject_target(objects: &mut [Value], scaled: &Value, name: &str, injector: &Injector) -> Result<(), String> {
-    // Decoded by itself first, because only that names the field of an error.
-    let spec: ScaledServiceSpec = spec_of(scaled)?;
+    let spec: Spec = spec_of(scaled)?;
     // As for a live object: a status without this field is from a release that knew only loopback.
     let is_loopback = scaled["status"]["binding"].is_object() && scaled["status"]["appAddress"] != "pod";
-    let settings = Settings::new(&spec_of(scaled)?, if is_loopback { AppAddress::Loopback } else { AppAddress::Pod });
+    let settings = Settings::new(&spec, if is_loopback { AppAddress::Loopback } else { AppAddress::Pod });
     if let Some(invalid) = &settings.invalid {
         return Err(invalid.to_string());
     }

@@ -10,7 +10,9 @@ mod secrets;
 
 pub(crate) use secrets::Secrets;
 
-use crate::api::{self, AppAddress, PortRef, ScaledPort, Settings};
+use crate::api::spec::{AppAddress, PortRef};
+use crate::api::status::ScaledPort;
+use crate::api::{self, Settings};
 use crate::names;
 use k8s_openapi::api::core::v1::PodSpec;
 use policy::duration;

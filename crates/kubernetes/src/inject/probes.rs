@@ -1,6 +1,6 @@
 //! The app's readiness probes, as the sidecar runs them.
 
-use crate::api::PortRef;
+use crate::api::spec::PortRef;
 use crate::names;
 use k8s_openapi::api::core::v1::{Container, PodSpec, Probe};
 use serde_json::{Value, json};

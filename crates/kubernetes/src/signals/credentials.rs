@@ -1,6 +1,6 @@
 //! Triggers' credentials. All come from the ScaledService's own namespace.
 
-use crate::api::Binding;
+use crate::api::status::Binding;
 use crate::cluster::calls::code;
 use crate::cluster::errors::message;
 use crate::names;

@@ -5,7 +5,8 @@
 mod credentials;
 pub(crate) mod usage;
 
-use crate::api::{Binding, Signals};
+use crate::api::Signals;
+use crate::api::status::Binding;
 use crate::cluster::reserved::Reserved;
 use crate::cluster::scaled::Scaled;
 use crate::cluster::{Cluster, Name};
@@ -65,7 +66,7 @@ impl Sources {
     /// Starts, replaces or stops a service's tasks.
     pub(crate) fn update(&self, name: &Name, scaled: Option<&Scaled>) {
         let mut running = self.running.lock();
-        let Some((scaled, binding)) = scaled.and_then(|scaled| Some((scaled, scaled.binding.as_ref()?))) else {
+        let Some((scaled, binding)) = scaled.and_then(|scaled| Some((scaled, scaled.status.binding.as_ref()?))) else {
             running.remove(name);
             return self.sink.set_signals(name, None);
         };

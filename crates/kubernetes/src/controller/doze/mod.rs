@@ -100,7 +100,7 @@ fn goal(context: &Context, pod: &PodInfo, room: Room) -> Option<Goal> {
     if scaled.deleting || is_releasing {
         return Some(Goal::Release);
     }
-    let has_hpa = scaled.binding.iter().any(|it| !context.hpas.find(scaled.target_key(&it.target)).is_empty());
+    let has_hpa = scaled.status.binding.iter().any(|it| !context.hpas.find(scaled.target_key(&it.target)).is_empty());
     if scaled.pause.is_some() || has_hpa {
         return Some(Goal::Wake);
     }

@@ -1,7 +1,7 @@
 //! Carries out one step for one pod. Each write holds only if the pod is still as the plan saw it.
 
 use super::plan::{self, Goal, Lowering, Step};
-use crate::api::PortRef;
+use crate::api::spec::PortRef;
 use crate::cluster::cache::Key;
 use crate::cluster::calls::{code, found, patch_params};
 use crate::cluster::errors::message;
@@ -208,7 +208,7 @@ impl Steps<'_> {
 
     /// Why the pod's requests must stay. Most causes would keep it from being replaced on a full node.
     async fn obstacle(&self, scaled: &Scaled, fresh: &Pod) -> Option<String> {
-        let target = &scaled.binding.as_ref()?.target;
+        let target = &scaled.status.binding.as_ref()?.target;
         let has_own_cost = |cost: &String| ![IDLE_COST, SHRUNK_COST].contains(&cost.as_str());
         let cause = if fresh.status.as_ref()?.qos_class.as_deref() == Some("Guaranteed") {
             "the pod's QoS class is Guaranteed, and cannot change"

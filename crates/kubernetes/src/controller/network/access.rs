@@ -2,7 +2,8 @@
 
 use super::labels_of;
 use super::rules::{self, PolicyInfo, Rule, Subject, selects};
-use crate::api::{PodTraits, PortRef};
+use crate::api::spec::PortRef;
+use crate::api::status::PodTraits;
 use crate::cluster::Name;
 use crate::names::{SERVICE_PORTS, SIDECAR_PORT, SIDECAR_PORT_NAME, STATS_PORT};
 use k8s_openapi::api::networking::v1::NetworkPolicyPeer as Peer;

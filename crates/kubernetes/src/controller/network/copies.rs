@@ -60,7 +60,8 @@ fn owner(context: &Context) -> Option<String> {
 /// Whether every namespace with a routed service has a copy, so that an activator with closed ports can serve.
 pub(crate) fn are_complete(context: &Context) -> bool {
     let scaled = &context.cluster.scaled;
-    let mut routed = scaled.names().into_iter().filter(|name| scaled.get(name).is_some_and(|it| it.path.is_some()));
+    let mut routed =
+        scaled.names().into_iter().filter(|name| scaled.get(name).is_some_and(|it| it.status.path.is_some()));
     owner(context).is_none() || routed.all(|name| context.copies.get(&name_for(context, &name.namespace)).is_some())
 }
 

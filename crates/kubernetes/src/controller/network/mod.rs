@@ -14,7 +14,9 @@ pub(super) use rules::PolicyInfo;
 
 use super::Context;
 use super::objects::ServiceInfo;
-use crate::api::{Invalid, Labels, PodTraits, PortRef};
+use crate::api::spec::PortRef;
+use crate::api::status::PodTraits;
+use crate::api::{Invalid, Labels};
 use crate::cluster::Name;
 use crate::cluster::cache::Key;
 use crate::cluster::pod::PodInfo;

@@ -3,7 +3,7 @@
 use super::access::{self, Access, Workload};
 use super::rules::{NAMESPACE_LABEL, PolicyInfo, Subject};
 use super::{copies, labels_of};
-use crate::api::PortRef;
+use crate::api::spec::PortRef;
 use crate::controller::tests::entry;
 use serde_json::{Value, from_value, json};
 

@@ -10,7 +10,9 @@ use super::objects::{ServiceInfo, SliceInfo};
 use super::plan::{self, Inputs, Plan, Resolved, Routed, Write};
 use super::workload::WorkloadInfo;
 use super::{Progress, fallback, handover, replicas, status};
-use crate::api::{Binding, Invalid, Stored};
+use crate::api::Invalid;
+use crate::api::spec::ScaledService;
+use crate::api::status::Binding;
 use crate::cluster::Name;
 use crate::cluster::activators::Activators;
 use crate::cluster::cache::Entry;
@@ -187,7 +189,7 @@ impl Model {
 
     /// The plans in the order of `reconcile`.
     fn pass(&mut self) -> kube::Result<()> {
-        let object: &Stored = &from_value(self.object.clone()).unwrap();
+        let object: &ScaledService = &from_value(self.object.clone()).unwrap();
         let scaled = &*entry::<Scaled>("web", self.object.clone());
         let workload = entry::<WorkloadInfo>("web", self.deployment.clone());
         let change = |n: i64| &self.pod_changes[(n as usize).min(self.pod_changes.len() - 1)];
@@ -224,7 +226,7 @@ impl Model {
             unreachable: self.unreachable.clone(),
             listening: None,
             has_hpa: self.has_hpa,
-            replicas: scaled.binding.as_ref().map(|_| self.replicas),
+            replicas: scaled.status.binding.as_ref().map(|_| self.replicas),
             probe_passed: false,
             progress: Progress::default(),
             now: self.began + Duration::from_secs(self.second),
@@ -282,7 +284,7 @@ impl Model {
             }
             Write::Status(status) => {
                 let old = std::mem::replace(&mut self.object["status"], json!(status));
-                (old["binding"] != json!(status.fields.binding)).then(|| "binding".into())
+                (old["binding"] != json!(status.binding)).then(|| "binding".into())
             }
             Write::Event(event) => Some(event.reason)
                 .inspect(|reason| self.events.push(reason.clone()))

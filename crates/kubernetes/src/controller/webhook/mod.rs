@@ -6,7 +6,8 @@ mod certificate;
 
 use super::objects::ServiceInfo;
 use super::{Context, adopt, bind};
-use crate::api::{Labels, ScaledPort};
+use crate::api::Labels;
+use crate::api::status::ScaledPort;
 use crate::cluster::Name;
 use crate::cluster::cache::{Entry, Key};
 use crate::cluster::decode::without_managed_fields;
@@ -153,7 +154,7 @@ impl Webhook {
             let running: Vec<_> = list("containers").into_iter().chain(helpers).collect();
             let ranges = context.limit_ranges.find(namespace);
             let quotas = context.quotas.find(namespace);
-            let original = scaled.binding.as_ref().map_or(1, |binding| binding.original_replicas);
+            let original = scaled.status.binding.as_ref().map_or(1, |binding| binding.original_replicas);
             let usual = original.max(scaled.settings.revision.bounds.min_scale.into());
             let live = context.cluster.pods_of(scaled).iter().filter(|pod| !pod.terminating).count() as i64;
             resources::fit(&self.injector.resources, (&running, (usual - live).max(1)), &ranges, &quotas)

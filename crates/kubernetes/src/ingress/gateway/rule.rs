@@ -1,7 +1,7 @@
 //! Parses one rule of an HTTPRoute or GRPCRoute.
 
 use super::api;
-use crate::api::PortRef;
+use crate::api::spec::PortRef;
 use crate::ingress::Problem;
 use crate::ingress::backend::{BackendRef, Parsed, Template};
 use crate::ingress::id::{Id, Kind};

@@ -1,7 +1,7 @@
 //! Checks a KIngress's spec, and converts what does not depend on other objects.
 
 use super::api;
-use crate::api::PortRef;
+use crate::api::spec::PortRef;
 use crate::cluster::Name;
 use crate::ingress::Problem;
 use crate::ingress::backend::BackendRef;

@@ -1,6 +1,6 @@
 //! Parses an Ingress's rules, default backend and TLS entries.
 
-use crate::api::PortRef;
+use crate::api::spec::PortRef;
 use crate::cluster::Name;
 use crate::ingress::annotations::Annotations;
 use crate::ingress::backend::{BackendRef, Parsed, Template};

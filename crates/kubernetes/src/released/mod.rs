@@ -1,5 +1,7 @@
 //! What releases made public and the product no longer uses. It converts to the current model.
 
+pub(crate) mod scaled_service;
+
 use crate::cluster::Cluster;
 use crate::controller::Config;
 use crate::internal;
