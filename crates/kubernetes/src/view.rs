@@ -1,6 +1,7 @@
 //! From a ScaledService and its pods to a revision's view. No I/O.
 
 use crate::api;
+use crate::api::condition::{ConditionStatus, Reason};
 use crate::api::status::{RequestPath, Route};
 use crate::cluster::pod::PodInfo;
 use crate::cluster::scaled::Scaled;
@@ -64,7 +65,10 @@ pub(crate) fn rejection(scaled: &Scaled, pods: &[Arc<PodInfo>], stall: Option<St
     if let Some(Stall::Failed(kind, text)) = stall {
         return Some((kind, text));
     }
-    let is_final = scaled.failure.as_ref().is_some_and(|it| it.reason == "ReplicaFailure" && it.status == "False");
+    let is_final = scaled
+        .failure
+        .as_ref()
+        .is_some_and(|it| it.reason == Reason::ReplicaFailure && it.status == ConditionStatus::False);
     (is_final && pods.iter().all(|pod| pod.terminating))
         .then(|| (TroubleKind::StartFailed, "no pod can be created; the ScaledService's status says why".to_owned()))
 }

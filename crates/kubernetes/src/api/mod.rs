@@ -3,6 +3,7 @@
 //! The public types are frozen as they were released. The programs use those of the modules `spec` and `status`,
 //! from which the CRD is derived. Doc comments of their fields are also the text of `kubectl explain`.
 
+pub(crate) mod condition;
 pub(crate) mod metric;
 mod pause;
 mod port;
@@ -25,19 +26,21 @@ pub(crate) use port::{is_encrypted, other_protocol, protocol, protocol_named, sc
 pub(crate) use settings::Settings;
 pub(crate) use signals::Signals;
 
+use condition::Reason;
+
 pub(crate) type Labels = std::collections::BTreeMap<String, String>;
 
 /// Why a ScaledService cannot be applied. It becomes the `Ready` condition.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{field}: {problem}")]
 pub(crate) struct Invalid {
-    pub(crate) reason: &'static str,
+    pub(crate) reason: Reason,
     pub(crate) field: String,
     pub(crate) problem: String,
 }
 
 impl Invalid {
-    pub(crate) fn new(reason: &'static str, field: impl Into<String>, problem: impl Into<String>) -> Invalid {
+    pub(crate) fn new(reason: Reason, field: impl Into<String>, problem: impl Into<String>) -> Invalid {
         Invalid { reason, field: field.into(), problem: problem.into() }
     }
 }

@@ -1,5 +1,6 @@
 //! Whether a ScaledService is paused, by its own fields or by KEDA's annotations.
 
+use super::condition::Reason;
 use super::spec::{REPLICAS_MAX, Spec};
 use super::{Invalid, Labels};
 
@@ -17,7 +18,8 @@ pub(crate) enum Pause {
 impl Spec {
     /// The fields, or else KEDA's annotations.
     pub(crate) fn pause(&self, annotations: &Labels) -> Result<Option<Pause>, Invalid> {
-        let invalid = |key, problem: &str| Invalid::new("InvalidSpec", format!("metadata.annotations[{key}]"), problem);
+        let invalid =
+            |key, problem: &str| Invalid::new(Reason::InvalidSpec, format!("metadata.annotations[{key}]"), problem);
         let replicas = annotations.get(KEDA_PAUSED_REPLICAS).map(|text| {
             let number = text.trim().parse().ok().filter(|number| *number <= REPLICAS_MAX);
             number.ok_or_else(|| invalid(KEDA_PAUSED_REPLICAS, &format!("must be a number from 0 to {REPLICAS_MAX}")))

@@ -1,6 +1,7 @@
 //! Which port of a Service is scaled by, and what it speaks.
 
 use super::Invalid;
+use super::condition::Reason;
 use super::spec::{PortRef, ServiceRef};
 use super::status::ScaledPort;
 use k8s_openapi::api::core::v1::{ServicePort, ServiceSpec};
@@ -53,12 +54,13 @@ pub(crate) fn scaled_port(wanted: &ServiceRef, service: &ServiceSpec) -> Result<
         Invalid::new(reason, "spec.service.name", format!("Service {name} is {what}; it needs a cluster IP"))
     };
     if service.type_.as_deref() == Some("ExternalName") {
-        return Err(bad_service("ExternalNameService", "of type ExternalName"));
+        return Err(bad_service(Reason::ExternalNameService, "of type ExternalName"));
     }
     if service.cluster_ip.as_deref() == Some("None") {
-        return Err(bad_service("HeadlessService", "headless"));
+        return Err(bad_service(Reason::HeadlessService, "headless"));
     }
-    let bad_port = |problem| Invalid::new("InvalidPort", "spec.service.port", format!("Service {name} {problem}"));
+    let bad_port =
+        |problem| Invalid::new(Reason::InvalidPort, "spec.service.port", format!("Service {name} {problem}"));
     let ports: Vec<&ServicePort> =
         service.ports.iter().flatten().filter(|port| matches!(port.protocol.as_deref(), None | Some("TCP"))).collect();
     let numbers = || ports.iter().map(|port| port.port.to_string()).collect::<Vec<_>>().join(", ");

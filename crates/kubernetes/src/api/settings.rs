@@ -1,5 +1,6 @@
 //! From a spec to the values that the components work with.
 
+use super::condition::Reason;
 use super::spec::{AppAddress, Metric, Spec};
 use super::{Invalid, Signals};
 use crate::inject::resources;
@@ -34,7 +35,7 @@ impl Settings {
         revision.configuration = workload.into();
         let mut invalid = problems.iter().find(|problem| !problem.is_tolerated).map(|problem| {
             let message = problem.message(|bound| format!("spec.{}", bound.resource));
-            Invalid::new("InvalidSpec", format!("spec.{}", problem.setting.resource), message)
+            Invalid::new(Reason::InvalidSpec, format!("spec.{}", problem.setting.resource), message)
         });
         let mut rules = ServiceRules {
             static_responses: spec.static_responses.clone(),
@@ -42,16 +43,16 @@ impl Settings {
             affinity: spec.affinity.clone(),
         };
         if let Err(problem) = rules.validate() {
-            invalid.get_or_insert(Invalid::new("InvalidSpec", "spec", problem));
+            invalid.get_or_insert(Invalid::new(Reason::InvalidSpec, "spec", problem));
             rules = ServiceRules::default();
         }
         let mut sidecar_resources = spec.sidecar_resources.clone();
         if let Some(Err((field, problem))) = sidecar_resources.as_ref().map(resources::validate) {
-            invalid.get_or_insert(Invalid::new("InvalidSpec", format!("spec.sidecarResources.{field}"), problem));
+            invalid.get_or_insert(Invalid::new(Reason::InvalidSpec, format!("spec.sidecarResources.{field}"), problem));
             sidecar_resources = None;
         }
         if spec.service.is_none() && !spec.additional_ports.is_empty() {
-            invalid.get_or_insert(Invalid::new("InvalidSpec", "spec.additionalPorts", "needs spec.service"));
+            invalid.get_or_insert(Invalid::new(Reason::InvalidSpec, "spec.additionalPorts", "needs spec.service"));
         }
         revision.doze_warm = spec.scaling.doze.warm.clone().unwrap_or_default();
         let doze_conflict = match doze::conflict(&revision) {
@@ -61,11 +62,11 @@ impl Settings {
             conflict => conflict,
         };
         if let Some(problem) = doze::warm_problem(&revision) {
-            invalid.get_or_insert(Invalid::new("InvalidSpec", "spec.scaling.doze.warm", problem));
+            invalid.get_or_insert(Invalid::new(Reason::InvalidSpec, "spec.scaling.doze.warm", problem));
             revision.doze_warm.clear();
         }
         if let Some(problem) = doze_conflict {
-            invalid.get_or_insert(Invalid::new("InvalidSpec", "spec.scaling.doze.for", problem));
+            invalid.get_or_insert(Invalid::new(Reason::InvalidSpec, "spec.scaling.doze.for", problem));
             revision.doze = Duration::ZERO;
         }
         // Only an activator applies these, so requests must not bypass it.

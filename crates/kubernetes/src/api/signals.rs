@@ -1,6 +1,7 @@
 //! What a ScaledService scales on besides requests.
 
 use super::Invalid;
+use super::condition::Reason;
 use super::spec::{Metric, Scaling, Spec};
 use policy::hpa::{Resource, ResourceTarget};
 use policy::signal::{Requests, ResourceSpec, SignalSpec};
@@ -70,7 +71,7 @@ fn main_resource(scaling: &Scaling) -> Result<Option<ResourceSpec>, Invalid> {
 }
 
 fn invalid(field: &str, problem: impl Into<String>) -> Invalid {
-    Invalid::new("InvalidSpec", format!("spec.{field}"), problem)
+    Invalid::new(Reason::InvalidSpec, format!("spec.{field}"), problem)
 }
 
 #[cfg(test)]

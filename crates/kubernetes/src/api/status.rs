@@ -1,6 +1,7 @@
 //! What the controller writes.
 
 use super::Labels;
+use super::condition::Condition;
 use super::schema::{labels, numbers};
 use super::spec::{AppAddress, PortRef, TargetRef};
 use schemars::JsonSchema;
@@ -53,24 +54,6 @@ pub struct Status {
     /// Set while the last pod dozes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) doze: Option<DozeStatus>,
-}
-
-/// One aspect of the state.
-#[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct Condition {
-    /// The aspect.
-    pub(crate) r#type: String,
-    /// True, False or Unknown.
-    pub(crate) status: String,
-    /// The cause, for programs.
-    pub(crate) reason: String,
-    /// The cause, for people.
-    pub(crate) message: String,
-    /// When the status last changed.
-    pub(crate) last_transition_time: String,
-    /// The generation that this condition describes.
-    pub(crate) observed_generation: i64,
 }
 
 /// Where the Service's EndpointSlices point.

@@ -1,5 +1,6 @@
 //! Objects as the API server stores them, also those of other releases.
 
+use super::condition::Reason;
 use super::spec::{ScaledService, Spec};
 use kube::CustomResourceExt;
 use policy::internal::settings::{self, Given, Platform};
@@ -64,4 +65,17 @@ fn a_wrong_setting_decodes_and_is_named() {
     for doze in [json!(null), json!("1m"), json!({"for": 0, "warm": null})] {
         assert_eq!(spec(json!({"scaling": {"doze": doze}})).resolve().unwrap().doze, Duration::ZERO);
     }
+}
+
+#[test]
+fn a_condition_of_a_newer_release_survives() {
+    let mut stored = stored();
+    let newer = json!({"type": "Drained", "status": "Partly", "reason": "NodeMaintenance"});
+    json_patch::merge(&mut stored["status"]["conditions"][1], &newer);
+    let status = from_value::<ScaledService>(stored.clone()).unwrap().status.unwrap();
+    assert_eq!(json!(status), stored["status"]);
+    let [known, unknown, ..] = &status.conditions[..] else { panic!("{status:?}") };
+    assert_eq!(known.reason, Reason::Managed);
+    assert_eq!([known, unknown].map(|condition| condition.reason.to_string()), ["Managed", "NodeMaintenance"]);
+    assert!(unknown.reason.failure().is_none() && unknown.event_type().is_none());
 }

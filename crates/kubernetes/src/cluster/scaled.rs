@@ -3,8 +3,9 @@
 use super::cache::{Entry, Key};
 use super::pod::PodInfo;
 use super::{Name, reserved, selector};
+use crate::api::condition::{Condition, Failure};
 use crate::api::spec::{AppAddress, ScaledService, ServiceRef, Spec, TargetRef};
-use crate::api::status::{Binding, Condition, Route, Status};
+use crate::api::status::{Binding, Route, Status};
 use crate::api::{Labels, Pause, Settings};
 use crate::names::{GUARDS_ANNOTATION, PROFILE_ANNOTATION};
 use kube::ResourceExt;
@@ -49,10 +50,10 @@ impl Entry for Scaled {
         let main = object.spec.service.iter();
         let further =
             main.clone().flat_map(|main| object.spec.additional_ports.iter().map(|port| port.service_ref(main)));
-        let is_failure = |condition: &Condition| match condition.reason.as_str() {
-            "ReplicaFailure" | "ProbeFailing" | "Unreachable" | "NodeUnreachable" => true,
-            "StartFailed" => status.template.as_ref().is_some_and(|template| template.failure.is_some()),
-            _ => false,
+        let is_failure = |condition: &Condition| match condition.reason.failure() {
+            Some(Failure::HiddenByPods) => true,
+            Some(Failure::PodStart) => status.template.as_ref().is_some_and(|template| template.failure.is_some()),
+            Some(Failure::Other) | None => false,
         };
         let mut scaled = Scaled {
             profile: profile.unwrap_or_default(),

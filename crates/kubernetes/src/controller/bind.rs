@@ -1,10 +1,10 @@
 //! Resolves a spec to the objects that it takes over, or says why it cannot.
 
-use super::checks::{self, MISMATCH, Selection};
+use super::checks::{self, Selection};
 use super::objects::ServiceInfo;
 use super::plan::Resolved;
-use super::uninstall::UNINSTALLING;
 use super::{Context, network, scale};
+use crate::api::condition::Reason;
 use crate::api::spec::{ServiceRef, TargetRef};
 use crate::api::status::{Binding, Route, ScaledPort};
 use crate::api::{self, Invalid};
@@ -19,7 +19,6 @@ use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
 use std::time::{Duration, Instant};
 
-pub(super) const UNAVAILABLE: &str = "TargetUnavailable";
 const TARGET: &str = "spec.scaleTargetRef";
 const SERVICE: &str = "spec.service.name";
 /// Far longer than a status write takes to come back through the watch.
@@ -40,7 +39,7 @@ pub(super) enum Error {
 pub(crate) fn check(context: &Context, scaled: &Scaled) -> Result<Vec<(String, ScaledPort)>, Invalid> {
     if context.cluster.is_uninstalling() {
         return Err(Invalid::new(
-            UNINSTALLING,
+            Reason::Uninstalling,
             "spec",
             "Zeroscale is being uninstalled, and has restored the workload",
         ));
@@ -50,7 +49,7 @@ pub(crate) fn check(context: &Context, scaled: &Scaled) -> Result<Vec<(String, S
     }
     if context.compat == Compat::Strict && scaled.settings.signals != Ok(None) {
         let problem = "triggers, CPU and memory need an autoscaler without ZEROSCALE_COMPAT=strict";
-        return Err(Invalid::new("InvalidSpec", "spec", problem));
+        return Err(Invalid::new(Reason::InvalidSpec, "spec", problem));
     }
     let target = &scaled.spec.scale_target_ref;
     let mut ports = Vec::new();
@@ -69,7 +68,7 @@ pub(crate) fn check(context: &Context, scaled: &Scaled) -> Result<Vec<(String, S
             if hpa.name.name.starts_with("keda-hpa-") { "; to leave it to KEDA, set spec.scaledBy: keda" } else { "" };
         let problem =
             format!("{target} is already scaled by the HorizontalPodAutoscaler (HPA) {}{hint}", hpa.name.name);
-        return Err(Invalid::new("TargetHasHPA", TARGET, problem));
+        return Err(Invalid::new(Reason::TargetHasHPA, TARGET, problem));
     }
     let main = ports.first().and_then(|(name, _)| context.service(&scaled.name, name));
     if let Some(service) = main.filter(|_| scaled.route().is_none()) {
@@ -79,7 +78,7 @@ pub(crate) fn check(context: &Context, scaled: &Scaled) -> Result<Vec<(String, S
 }
 
 fn check_port(context: &Context, scaled: &Scaled, wanted: &ServiceRef, index: usize) -> Result<ScaledPort, Invalid> {
-    let missing = || Invalid::new("ServiceNotFound", SERVICE, format!("Service {} does not exist", wanted.name));
+    let missing = || Invalid::new(Reason::ServiceNotFound, SERVICE, format!("Service {} does not exist", wanted.name));
     let service = context.service(&scaled.name, &wanted.name).ok_or_else(missing)?;
     let port = api::scaled_port(wanted, &service.spec)?;
     let is_bound = scaled.routes().any(|route| route.service == wanted.name && route.port.name == port.name);
@@ -117,11 +116,13 @@ fn check_selector(
     match Selection::of(selector, &workload.labels, &own) {
         Selection::All => Ok(()),
         _ if !is_main => {
-            Err(Invalid::new("InvalidSpec", SERVICE, format!("Service {name} must select all pods of {target}")))
+            Err(Invalid::new(Reason::InvalidSpec, SERVICE, format!("Service {name} must select all pods of {target}")))
         }
-        selection if leads_elsewhere || (selection == Selection::None && !is_bound) => {
-            Err(Invalid::new(MISMATCH, SERVICE, format!("Service {name} does not select the pods of {target}")))
-        }
+        selection if leads_elsewhere || (selection == Selection::None && !is_bound) => Err(Invalid::new(
+            Reason::SelectorMismatch,
+            SERVICE,
+            format!("Service {name} does not select the pods of {target}"),
+        )),
         _ => Ok(()),
     }
 }
@@ -163,18 +164,22 @@ async fn discover(context: &Context, target: &TargetRef) -> Result<String, Error
     let scalable = |name: &str| resources.iter().any(|resource| resource.name.strip_suffix("/scale") == Some(name));
     let resource = resources.iter().find(|resource| resource.kind == *kind && scalable(&resource.name));
     let problem = format!("{api_version} has no kind {kind} with a scale subresource");
-    Ok(resource.ok_or(Invalid::new("TargetNotScalable", "spec.scaleTargetRef.kind", problem))?.name.clone())
+    Ok(resource.ok_or(Invalid::new(Reason::TargetNotScalable, "spec.scaleTargetRef.kind", problem))?.name.clone())
 }
 
 async fn read_target(context: &Context, scaled: &Scaled, resource: &str) -> Result<(i64, String), Error> {
     let target = &scaled.spec.scale_target_ref;
     let invalid = match scale::read(context, &scaled.name, target, resource).await {
         Ok(Some((replicas, selector))) if !selector.is_empty() => return Ok((replicas, selector)),
-        Ok(Some(_)) => Invalid::new("TargetNotScalable", TARGET, format!("the scale of {target} has no selector")),
-        Ok(None) => Invalid::new("TargetNotFound", "spec.scaleTargetRef.name", format!("{target} does not exist")),
+        Ok(Some(_)) => {
+            Invalid::new(Reason::TargetNotScalable, TARGET, format!("the scale of {target} has no selector"))
+        }
+        Ok(None) => {
+            Invalid::new(Reason::TargetNotFound, "spec.scaleTargetRef.name", format!("{target} does not exist"))
+        }
         Err(error) if code(&error) == Some(403) => {
             let problem = format!("no permission to scale {resource}; add it to the chart value scaleTargets");
-            Invalid::new("TargetForbidden", TARGET, problem)
+            Invalid::new(Reason::TargetForbidden, TARGET, problem)
         }
         Err(error) if code(&error) == Some(503) => unavailable(target),
         Err(error) => return Err(error.into()),
@@ -185,7 +190,7 @@ async fn read_target(context: &Context, scaled: &Scaled, resource: &str) -> Resu
 /// Leaves out the error's text. That can differ each time, and each new status causes another pass.
 fn unavailable(target: &TargetRef) -> Invalid {
     let problem = format!("the API {} is unavailable; see `kubectl get apiservices`", target.api_version);
-    Invalid::new(UNAVAILABLE, "spec.scaleTargetRef.apiVersion", problem)
+    Invalid::new(Reason::TargetUnavailable, "spec.scaleTargetRef.apiVersion", problem)
 }
 
 /// Reserves the Services, the workload, and an activator port for each port of the app.
@@ -205,7 +210,7 @@ fn claim(context: &Context, scaled: &Scaled, wanted: Vec<(String, ScaledPort)>) 
     let field = |name: &str| if scaled.spec.service_name() == Some(name) { SERVICE } else { "spec.additionalPorts" };
     let keys: Vec<_> = wanted.iter().map(|(name, _)| (scaled.service_key(name), field(name))).chain([target]).collect();
     if let Some((other, field)) = keys.iter().find_map(|(key, field)| rival(*key).zip(Some(*field))) {
-        return Err(Invalid::new("Conflict", field, format!("already used by ScaledService {}", other.name)));
+        return Err(Invalid::new(Reason::Conflict, field, format!("already used by ScaledService {}", other.name)));
     }
     // A random start makes it unlikely that a port is reused while a stale
     // proxy still sends another service's requests to it.
@@ -221,7 +226,7 @@ fn claim(context: &Context, scaled: &Scaled, wanted: Vec<(String, ScaledPort)>) 
         let new = || kept.map(|route| route.activator_port).into_iter().chain(unheld).find(is_free);
         let full = || format!("all {} activator ports are in use", SERVICE_PORTS.len());
         let number = routes.iter().find(leads_there).map(|route| route.activator_port).or_else(new);
-        let activator_port = number.ok_or_else(|| Invalid::new("TooManyServices", SERVICE, full()))?;
+        let activator_port = number.ok_or_else(|| Invalid::new(Reason::TooManyServices, SERVICE, full()))?;
         routes.push(Route { service, port, activator_port });
     }
     let now = Instant::now();

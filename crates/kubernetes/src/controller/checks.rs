@@ -1,8 +1,8 @@
 //! What adoption would break: causes to refuse a Service, and causes for a warning. No I/O.
 
-use super::network::BLOCKED;
 use super::objects::ServiceInfo;
 use super::plan::Inputs;
+use crate::api::condition::Reason;
 use crate::api::status::{Route, ScaledPort};
 use crate::api::{self, Invalid, Labels};
 use crate::cluster::pod::PodInfo;
@@ -11,13 +11,11 @@ use crate::ingress::annotations::own;
 use crate::names::GUARDS_ANNOTATION;
 use std::sync::Arc;
 
-/// The reason of a Service that leads to other pods. It is handed back if it was taken over.
-pub(super) const MISMATCH: &str = "SelectorMismatch";
 /// Labels that a StatefulSet gives to each pod, which end in its ordinal.
 const ORDINAL_LABELS: [&str; 2] = ["statefulset.kubernetes.io/pod-name", "apps.kubernetes.io/pod-index"];
 
 /// A reason and a message.
-pub(super) type Warning = (&'static str, String);
+pub(super) type Warning = (Reason, String);
 
 /// Which of a workload's pods a Service's selector picks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,7 +51,7 @@ pub(super) fn obstacle(service: &ServiceInfo, port: &ScaledPort, field: &str) ->
     let name = &service.name.name;
     if service.is_of_argo_rollouts {
         let problem = format!("Argo Rollouts manages the selector of Service {name}");
-        return Some(Invalid::new("ManagedService", field, problem));
+        return Some(Invalid::new(Reason::ManagedService, field, problem));
     }
     let port = service.ports().find(|own| own.name.as_deref().unwrap_or_default() == port.name)?;
     let problem = format!(
@@ -61,7 +59,7 @@ pub(super) fn obstacle(service: &ServiceInfo, port: &ScaledPort, field: &str) ->
         port.port,
         api::other_protocol(port)?
     );
-    Some(Invalid::new("InvalidPort", format!("{field}.port"), problem))
+    Some(Invalid::new(Reason::InvalidPort, format!("{field}.port"), problem))
 }
 
 /// What does not work as it did without Zeroscale.
@@ -78,24 +76,25 @@ pub(super) fn warnings(inputs: &Inputs<'_>) -> Vec<Warning> {
     match inputs.selection() {
         Selection::All | Selection::Ordinal(_) => {}
         Selection::Labelled => warnings.push((
-            "NarrowSelector",
+            Reason::NarrowSelector,
             format!("Service {name} selects by a label that new pods lack, so the workload is not scaled in"),
         )),
         Selection::None => warnings.push((
-            MISMATCH,
+            Reason::SelectorMismatch,
             format!("the selector of Service {name} picks no pod and is ignored; requests go to the workload"),
         )),
     }
     if !inputs.scaled.settings.revision.doze.is_zero() && !inputs.sets_deletion_cost {
         let problem = "the last pod is kept but does not doze, because the chart value deletionCost.enabled is false";
-        warnings.push(("CannotDoze", problem.to_owned()));
+        warnings.push((Reason::CannotDoze, problem.to_owned()));
     }
     if inputs.shares_service {
-        warnings.push(("SharedService", format!("Service {name} also selects other pods, which get no requests")));
+        warnings
+            .push((Reason::SharedService, format!("Service {name} also selects other pods, which get no requests")));
     }
     warnings.extend(inputs.other_services.iter().map(|other| {
         let problem = "also selects the pods, but wakes nothing and is not counted; list it in spec.additionalPorts";
-        ("OtherService", format!("Service {} {problem}", other.name.name))
+        (Reason::OtherService, format!("Service {} {problem}", other.name.name))
     }));
     warnings.extend(misplaced_guards(inputs));
     warnings.dedup();
@@ -110,7 +109,7 @@ fn misplaced_guards(inputs: &Inputs<'_>) -> impl Iterator<Item = Warning> {
             service.info.misplaced_guards.as_ref()?,
         ))
     });
-    own.into_iter().chain(of_services).map(|problem| (problem.reason, problem.message))
+    own.into_iter().chain(of_services).map(|problem| (Reason::GuardsIgnored, problem.message))
 }
 
 fn of_policies(inputs: &Inputs<'_>) -> impl Iterator<Item = Warning> {
@@ -124,9 +123,9 @@ fn of_policies(inputs: &Inputs<'_>) -> impl Iterator<Item = Warning> {
     });
     let is_bypassed = access.is_restricted() && inputs.copies_policies == Ok(false);
     let warnings = [
-        (BLOCKED, access.blocked.clone()),
-        ("PolicyBypassed", is_bypassed.then(|| bypassed.to_owned())),
-        ("PolicyBlocksCallers", egress),
+        (Reason::PolicyBlocksActivators, access.blocked.clone()),
+        (Reason::PolicyBypassed, is_bypassed.then(|| bypassed.to_owned())),
+        (Reason::PolicyBlocksCallers, egress),
     ];
     warnings.into_iter().filter_map(|(reason, text)| Some((reason, text?)))
 }
@@ -141,16 +140,18 @@ fn of_service(service: &ServiceInfo, routes: &[&Route], may_sleep: bool) -> Vec<
     ];
     for (field, _) in policies.iter().filter(|(_, policy)| policy.as_deref() == Some("Local")) {
         let problem = "so only nodes with an activator respond while the activators are in the path";
-        warnings.push(("LocalTrafficPolicy", format!("Service {name} has {field}: Local, {problem}")));
+        warnings.push((Reason::LocalTrafficPolicy, format!("Service {name} has {field}: Local, {problem}")));
     }
     if let Some(cause) = service.pod_targets {
         let problem = "which loses all its targets at each path switch; set scaling.targetBurstCapacity to -1";
-        warnings
-            .push(("PodTargets", format!("Service {name} has a load balancer with pod targets ({cause}), {problem}")));
+        warnings.push((
+            Reason::PodTargets,
+            format!("Service {name} has a load balancer with pod targets ({cause}), {problem}"),
+        ));
     }
     if spec.session_affinity.as_deref() == Some("ClientIP") {
         let problem = "which does not hold while the activators are in the path; see spec.affinity";
-        warnings.push(("SessionAffinity", format!("Service {name} has sessionAffinity: ClientIP, {problem}")));
+        warnings.push((Reason::SessionAffinity, format!("Service {name} has sessionAffinity: ClientIP, {problem}")));
     }
     let is_routed = |name: &str| routes.iter().any(|route| route.port.name == name);
     let others = service.ports().filter(|port| may_sleep && !is_routed(port.name.as_deref().unwrap_or_default()));
@@ -158,7 +159,7 @@ fn of_service(service: &ServiceInfo, routes: &[&Route], may_sleep: bool) -> Vec<
     if !numbers.is_empty() {
         let problem = "list those that speak HTTP in spec.additionalPorts, or set scaling.minScale";
         let ports = numbers.join(", ");
-        warnings.push(("OtherPort", format!("Service {name} has ports that wake nothing ({ports}); {problem}")));
+        warnings.push((Reason::OtherPort, format!("Service {name} has ports that wake nothing ({ports}); {problem}")));
     }
     warnings
 }

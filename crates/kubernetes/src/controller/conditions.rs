@@ -2,6 +2,8 @@
 
 use super::plan::Inputs;
 use super::{checks, nodes, replicas};
+use crate::api::condition::ConditionStatus::{self, False, True, Unknown};
+use crate::api::condition::{ConditionType, Reason};
 use crate::api::status::{RequestPath, Route, Status};
 use crate::api::{Invalid, Pause};
 use crate::cluster::pod::PodInfo;
@@ -20,38 +22,43 @@ const PROBE_WAIT: Duration = Duration::from_secs(30);
 /// Warnings in one message.
 const WARNINGS_MAX: usize = 10;
 
-pub(super) type State = (&'static str, &'static str, String);
+pub(super) type State = (ConditionStatus, Reason, String);
 
 /// All but `Ready`, by type. `next` is the status that is about to be written.
-pub(super) fn others(inputs: &Inputs<'_>, next: &Status) -> Vec<(&'static str, State)> {
+pub(super) fn others(inputs: &Inputs<'_>, next: &Status) -> Vec<(ConditionType, State)> {
     let scaled = inputs.scaled;
     let states = [
-        ("Active", scaled.status.binding.as_ref().map(|_| active(inputs, next))),
-        ("SidecarInjected", scaled.route().map(|route| sidecar(inputs, route, next))),
-        ("SignalsHealthy", inputs.health.clone().map(signals)),
-        ("Compatible", scaled.route().map(|_| compatible(inputs))),
-        ("Paused", scaled.pause.filter(|_| scaled.status.binding.is_some()).map(|pause| paused(inputs, pause))),
+        (ConditionType::Active, scaled.status.binding.as_ref().map(|_| active(inputs, next))),
+        (ConditionType::SidecarInjected, scaled.route().map(|route| sidecar(inputs, route, next))),
+        (ConditionType::SignalsHealthy, inputs.health.clone().map(signals)),
+        (ConditionType::Compatible, scaled.route().map(|_| compatible(inputs))),
+        (
+            ConditionType::Paused,
+            scaled.pause.filter(|_| scaled.status.binding.is_some()).map(|pause| paused(inputs, pause)),
+        ),
     ];
     states.into_iter().filter_map(|(kind, state)| Some((kind, state?))).collect()
 }
 
 pub(super) fn ready(inputs: &Inputs<'_>, invalid: Option<&Invalid>, path: Option<RequestPath>) -> State {
     match (invalid, path) {
-        (Some(invalid), _) => ("False", invalid.reason, invalid.to_string()),
-        (None, _) if inputs.scaled.route().is_none() => ("True", "Managed", "Signals scale the workload".to_owned()),
+        (Some(invalid), _) => (False, invalid.reason.clone(), invalid.to_string()),
+        (None, _) if inputs.scaled.route().is_none() => {
+            (True, Reason::Managed, "Signals scale the workload".to_owned())
+        }
         (None, None) => {
             let port = inputs.scaled.route().map_or(0, |route| route.activator_port);
             let first = format!("the autoscaler must first reach each of them on port {port}");
-            ("Unknown", "Pending", format!("Waiting for the activators to take over the Service; {first}"))
+            (Unknown, Reason::Pending, format!("Waiting for the activators to take over the Service; {first}"))
         }
         (None, Some(_)) if inputs.scaled.spec.is_scaled_by_keda() => {
-            ("True", "Managed", "Requests are held and counted; KEDA scales the workload".to_owned())
+            (True, Reason::Managed, "Requests are held and counted; KEDA scales the workload".to_owned())
         }
         (None, Some(_)) if inputs.access.pins_path => {
             let path = "a NetworkPolicy keeps the activators in the path";
-            ("True", "Managed", format!("Requests to the Service scale the workload; {path}"))
+            (True, Reason::Managed, format!("Requests to the Service scale the workload; {path}"))
         }
-        (None, Some(_)) => ("True", "Managed", "Requests to the Service scale the workload".to_owned()),
+        (None, Some(_)) => (True, Reason::Managed, "Requests to the Service scale the workload".to_owned()),
     }
 }
 
@@ -66,33 +73,35 @@ fn active(inputs: &Inputs<'_>, next: &Status) -> State {
     let tried = next.template.as_ref().filter(|template| is_idle && is_current(&template.hash));
     match inputs.stall() {
         _ if let Some(text) = nodes::problem(inputs).filter(|_| !is_idle && serving(inputs).is_none()) => {
-            ("Unknown", "NodeUnreachable", text)
+            (Unknown, Reason::NodeUnreachable, text)
         }
-        Some(Stall::Failed(TroubleKind::StartFailed, text)) => ("False", "StartFailed", text),
-        Some(Stall::Failed(TroubleKind::StartTimeout, text)) => ("False", "StartTimeout", text),
-        Some(Stall::Unschedulable(text)) => ("Unknown", "Unschedulable", text),
+        Some(Stall::Failed(TroubleKind::StartFailed, text)) => (False, Reason::StartFailed, text),
+        Some(Stall::Failed(TroubleKind::StartTimeout, text)) => (False, Reason::StartTimeout, text),
+        Some(Stall::Unschedulable(text)) => (Unknown, Reason::Unschedulable, text),
         None if let Some(state) = serving(inputs) => state,
-        None if inputs.scaled.is_paused_at_zero(&inputs.pods) => ("False", "Paused", "Paused at zero".to_owned()),
+        None if inputs.scaled.is_paused_at_zero(&inputs.pods) => (False, Reason::Paused, "Paused at zero".to_owned()),
         None if let Some(failure) = &inputs.replica_failure => {
-            let status = if inputs.age(inputs.progress.lacking_since) < CREATE_WAIT { "Unknown" } else { "False" };
-            (status, "ReplicaFailure", failure.clone())
+            let status = if inputs.age(inputs.progress.lacking_since) < CREATE_WAIT { Unknown } else { False };
+            (status, Reason::ReplicaFailure, failure.clone())
         }
         None if let Some(text) = inputs.live_pods().find_map(|pod| failing_probe(inputs, pod)) => {
-            ("Unknown", "ProbeFailing", text)
+            (Unknown, Reason::ProbeFailing, text)
         }
         None if let Some(failure) = tried.and_then(|template| template.failure.as_ref()) => {
-            ("False", "StartFailed", format!("the changed template was tried: {failure}"))
+            (False, Reason::StartFailed, format!("the changed template was tried: {failure}"))
         }
-        None if let Some(pod) = old_pod => {
-            ("Unknown", "Starting", format!("The StatefulSet waits until its old pod {} has stopped", pod.name.name))
-        }
-        None if is_idle && is_worker => ("False", "Idle", "Scaled to zero until a trigger is active".to_owned()),
-        None if is_worker => ("Unknown", "Starting", "No pod is ready yet".to_owned()),
-        None if is_idle => ("False", "Idle", "Scaled to zero until the next request".to_owned()),
+        None if let Some(pod) = old_pod => (
+            Unknown,
+            Reason::Starting,
+            format!("The StatefulSet waits until its old pod {} has stopped", pod.name.name),
+        ),
+        None if is_idle && is_worker => (False, Reason::Idle, "Scaled to zero until a trigger is active".to_owned()),
+        None if is_worker => (Unknown, Reason::Starting, "No pod is ready yet".to_owned()),
+        None if is_idle => (False, Reason::Idle, "Scaled to zero until the next request".to_owned()),
         None if inputs.pods.iter().any(|pod| pod.is_serving()) => {
-            ("Unknown", "Starting", "Requests wait for a ready pod that the Service selects".to_owned())
+            (Unknown, Reason::Starting, "Requests wait for a ready pod that the Service selects".to_owned())
         }
-        None => ("Unknown", "Starting", "Requests wait for the first ready pod".to_owned()),
+        None => (Unknown, Reason::Starting, "Requests wait for the first ready pod".to_owned()),
     }
 }
 
@@ -108,19 +117,19 @@ fn serving(inputs: &Inputs<'_>) -> Option<State> {
         format!("the activators cannot reach pod {} on port {port}; {advice}", pod.name.name)
     });
     if reached.is_empty() {
-        return lost.map(|text| ("False", "Unreachable", text));
+        return lost.map(|text| (False, Reason::Unreachable, text));
     }
     let problem = lost.or_else(|| nodes::problem(inputs)).or(inputs.replica_failure.clone());
     if let Some(Dozing { record, .. }) = pods.iter().find_map(|pod| pod.dozing()).filter(|_| problem.is_none()) {
         return Some((
-            "True",
-            "Dozing",
+            True,
+            Reason::Dozing,
             format!("The pod dozes: {}", doze::describe(record.mebibytes(), &record.problems)),
         ));
     }
     Some((
-        "True",
-        "Serving",
+        True,
+        Reason::Serving,
         problem.map_or("Pods are ready".to_owned(), |it| format!("Some pods are ready, but {it}")),
     ))
 }
@@ -137,9 +146,9 @@ fn failing_probe(inputs: &Inputs<'_>, pod: &PodInfo) -> Option<String> {
 fn signals((health, is_complete): (Health, bool)) -> State {
     let failures = health.iter().filter_map(|(signal, error)| Some(format!("{signal}: {}", error.as_ref()?)));
     match failures.collect::<Vec<_>>().join("; ") {
-        failures if !failures.is_empty() => ("False", "SignalFailed", failures),
-        _ if is_complete => ("True", "Read", "The last reading of every signal succeeded".to_owned()),
-        _ => ("Unknown", "NotReadYet", "Some signals have not been read yet".to_owned()),
+        failures if !failures.is_empty() => (False, Reason::SignalFailed, failures),
+        _ if is_complete => (True, Reason::Read, "The last reading of every signal succeeded".to_owned()),
+        _ => (Unknown, Reason::NotReadYet, "Some signals have not been read yet".to_owned()),
     }
 }
 
@@ -147,56 +156,58 @@ fn sidecar(inputs: &Inputs<'_>, route: &Route, next: &Status) -> State {
     let expected = inject::summary(&inputs.scaled.name.name, &inputs.scaled.settings, &route.port);
     let sidecars = || inputs.live_pods().map(|pod| pod.sidecar.as_ref().map(|sidecar| &sidecar.summary));
     let (status, reason, message) = if !inputs.scaled.spec.sidecar {
-        ("False", "Disabled", "spec.sidecar is false, so the activators stay in the path")
+        (False, Reason::Disabled, "spec.sidecar is false, so the activators stay in the path")
     } else if inputs.scaled.bypasses_sidecar() {
-        ("False", "Disabled", "The activators enforce containerConcurrency, because it covers several ports")
+        (False, Reason::Disabled, "The activators enforce containerConcurrency, because it covers several ports")
     } else if let Some(fallback) = &next.sidecar_fallback {
         return (
-            "False",
-            "FellBack",
+            False,
+            Reason::FellBack,
             format!("New pods get no sidecar, and the activators serve them: {}", fallback.cause),
         );
     } else if sidecars().next().is_none() {
-        ("Unknown", "NoPods", "There are no pods")
+        (Unknown, Reason::NoPods, "There are no pods")
     } else if let Some(obstacle) = inputs.live_pods().find_map(|pod| pod.not_injected.as_ref()) {
         return (
-            "False",
-            "Missing",
+            False,
+            Reason::Missing,
             format!("Some pods have no sidecar, and the activators serve them: {obstacle:.300}"),
         );
     } else if sidecars().any(|sidecar| sidecar.is_none()) {
         (
-            "False",
-            "Missing",
+            False,
+            Reason::Missing,
             "Some pods have no sidecar; new pods get one if the namespace has the label zeroscale.dev/inject=enabled \
              and the API server can reach the autoscalers on port 8443",
         )
     } else if sidecars().any(|sidecar| sidecar != Some(&expected)) {
         (
-            "False",
-            "Outdated",
+            False,
+            Reason::Outdated,
             "Some sidecars have an earlier limit, timeout, port or address; restart the workload to update them",
         )
     } else {
-        ("True", "Injected", "Every pod has a current sidecar")
+        (True, Reason::Injected, "Every pod has a current sidecar")
     };
     (status, reason, message.to_owned())
 }
 
 fn compatible(inputs: &Inputs<'_>) -> State {
     let warnings = checks::warnings(inputs);
-    let Some((reason, _)) = warnings.first() else { return ("True", "NoWarnings", "No conflict is known".to_owned()) };
+    let Some((reason, _)) = warnings.first() else {
+        return (True, Reason::NoWarnings, "No conflict is known".to_owned());
+    };
     let mut texts: Vec<_> = warnings.iter().take(WARNINGS_MAX).map(|(_, text)| text.clone()).collect();
     texts.extend((warnings.len() > WARNINGS_MAX).then(|| format!("{} more", warnings.len() - WARNINGS_MAX)));
-    ("False", reason, texts.join(". "))
+    (False, reason.clone(), texts.join(". "))
 }
 
 fn paused(inputs: &Inputs<'_>, pause: Pause) -> State {
     match pause {
         _ if inputs.scaled.spec.is_scaled_by_keda() || (inputs.has_hpa && inputs.replicas != Some(0)) => {
-            ("False", "ScaledElsewhere", "KEDA or an HPA writes the replicas, so pause that as well".to_owned())
+            (False, Reason::ScaledElsewhere, "KEDA or an HPA writes the replicas, so pause that as well".to_owned())
         }
-        Pause::At(replicas) => ("True", "Paused", format!("The replicas are held at {replicas}")),
-        Pause::Current => ("True", "Paused", "The replicas are left as they are".to_owned()),
+        Pause::At(replicas) => (True, Reason::Paused, format!("The replicas are held at {replicas}")),
+        Pause::Current => (True, Reason::Paused, "The replicas are left as they are".to_owned()),
     }
 }

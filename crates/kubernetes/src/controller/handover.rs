@@ -1,10 +1,10 @@
 //! Plans the start and the end of a binding. No I/O.
 
-use super::checks::MISMATCH;
+use super::events::{EventReason, publish};
 use super::objects::Manager;
 use super::plan::{FAST_POLL, Inputs, PROXY_DELAY, Plan, Resolved, Routed, Write};
-use super::uninstall::UNINSTALLING;
 use super::{Progress, adopt, slices, status};
+use crate::api::condition::Reason;
 use crate::api::spec::ScaledService;
 use crate::api::status::{Binding, Status};
 use crate::names::FINALIZER;
@@ -31,7 +31,10 @@ pub(super) fn is_due(inputs @ Inputs { object, scaled, .. }: &Inputs<'_>) -> boo
 
 /// Whether the binding must end although the ScaledService stays.
 fn must_let_go(inputs: &Inputs<'_>) -> bool {
-    inputs.invalid.as_ref().is_some_and(|invalid| [UNINSTALLING, MISMATCH].contains(&invalid.reason))
+    inputs
+        .invalid
+        .as_ref()
+        .is_some_and(|invalid| [Reason::Uninstalling, Reason::SelectorMismatch].contains(&invalid.reason))
 }
 
 pub(super) fn plan(inputs: &Inputs<'_>) -> Plan {
@@ -83,7 +86,7 @@ pub(super) fn after_failure(inputs: &Inputs<'_>, error: &str) -> Vec<Write> {
         return plan.writes;
     }
     let note = format!("Not everything could be restored, so check the replicas and the Service's selector: {error}");
-    let mut writes = vec![status::publish(EventType::Warning, "RestoreFailed", &note)];
+    let mut writes = vec![publish(EventType::Warning, EventReason::RestoreFailed, &note)];
     for Routed { info, slices, .. } in &inputs.services {
         writes
             .extend(info.saved_selector.as_ref().and(info.meant_selector.as_ref()).map(|it| adopt::restore(info, it)));
@@ -118,7 +121,7 @@ fn release(inputs: &Inputs<'_>, binding: &Binding, services: &[&Routed], plan: &
     let is_broken = matches!(inputs.stall(), Some(Stall::Failed(..)));
     let stays_at_zero = scaled.spec.is_scaled_by_keda() && pods.is_empty();
     // A Service that selects other pods does not depend on ours.
-    let is_needed = inputs.invalid.as_ref().is_none_or(|invalid| invalid.reason != MISMATCH);
+    let is_needed = inputs.invalid.as_ref().is_none_or(|invalid| invalid.reason != Reason::SelectorMismatch);
     let may_wait = !services.is_empty()
         && inputs.replicas.is_some()
         && !(is_broken || stays_at_zero)
@@ -127,7 +130,7 @@ fn release(inputs: &Inputs<'_>, binding: &Binding, services: &[&Routed], plan: &
         return false;
     }
     // Nothing would write the endpoints of a Service without a selector once Zeroscale is gone.
-    let is_leaving = inputs.invalid.as_ref().is_some_and(|invalid| invalid.reason == UNINSTALLING);
+    let is_leaving = inputs.invalid.as_ref().is_some_and(|invalid| invalid.reason == Reason::Uninstalling);
     let of_workload = Some(scaled.match_labels()).filter(|labels| is_leaving && !labels.is_empty());
     let unrestored = services.iter().filter(|it| it.info.saved_selector.is_some() || it.info.selector().is_none());
     let restoring: Vec<_> = unrestored
@@ -144,7 +147,7 @@ fn release(inputs: &Inputs<'_>, binding: &Binding, services: &[&Routed], plan: &
     for Routed { info, slices, endpoints } in services {
         if info.selector().is_none() {
             let note = format!("Service {} has no selector, so it is left without endpoints", info.name.name);
-            plan.writes.push(status::publish(EventType::Warning, "NoSelector", &note));
+            plan.writes.push(publish(EventType::Warning, EventReason::NoSelector, &note));
             plan.writes.extend(endpoints.as_ref().map(|_| Write::DeleteEndpoints(info.name.clone())));
         }
         plan.writes.extend(slices::writes(slices, Vec::new()));

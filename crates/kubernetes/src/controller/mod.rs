@@ -10,6 +10,7 @@ mod checks;
 mod conditions;
 mod doze;
 mod endpoints;
+mod events;
 mod fallback;
 mod handover;
 mod ingress;

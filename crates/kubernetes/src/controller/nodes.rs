@@ -1,12 +1,14 @@
 //! Pods on nodes that are lost. Kubernetes would leave them for five minutes before it evicts them.
 
 use super::Context;
+use super::events::{EventReason, publish};
 use super::plan::{Inputs, Plan, Write};
 use crate::api::thousandths;
 use crate::cluster::Name;
 use crate::cluster::cache::{Entry, Key};
 use crate::cluster::pod::PodInfo;
 use k8s_openapi::api::core::v1::Node;
+use kube::runtime::events::EventType;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -113,7 +115,7 @@ pub(super) fn plan(inputs: &Inputs<'_>) -> Plan {
     for Stranded { pod, .. } in inputs.stranded.iter().filter(is_due) {
         let note = format!("Replacing pod {}, whose node {} does not respond", pod.name.name, node_of(pod));
         plan.writes.push(Write::DeletePod(pod.name.clone(), pod.uid.clone()));
-        plan.writes.push(super::status::publish(kube::runtime::events::EventType::Warning, "PodReplaced", &note));
+        plan.writes.push(publish(EventType::Warning, EventReason::PodReplaced, &note));
     }
     plan
 }

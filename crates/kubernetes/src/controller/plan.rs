@@ -10,6 +10,7 @@ use super::nodes::Stranded;
 use super::objects::{ServiceInfo, SliceInfo};
 use super::workload::WorkloadInfo;
 use super::{Progress, adopt, slices};
+use crate::api::condition::Reason;
 use crate::api::spec::{AppAddress, ScaledService};
 use crate::api::status::{Binding, RequestPath, Route, Status};
 use crate::api::{Invalid, Labels, Pause};
@@ -168,7 +169,7 @@ pub(super) struct Plan {
     /// The longest time until the next pass.
     pub(super) recheck_after: Option<Duration>,
     /// The reason of `Ready=False`. Not every cause is watched, so the object must be checked again.
-    pub(super) refusal: Option<&'static str>,
+    pub(super) refusal: Option<Reason>,
 }
 
 /// A `Value` is a merge patch.

@@ -3,7 +3,9 @@
 //! A plan writes only what differs, and every write triggers the next pass.
 
 use super::plan::{self, Inputs, Plan, Routed, SLOW_POLL, Write};
-use super::{Context, Progress, bind, endpoints, fallback, handover, network, nodes, probes, replicas, scale, status};
+use super::{
+    Context, Progress, bind, endpoints, events, fallback, handover, network, nodes, probes, replicas, scale, status,
+};
 use crate::api::Invalid;
 use crate::api::spec::ScaledService;
 use crate::cluster::cache::Entry;
@@ -217,7 +219,7 @@ async fn execute(context: &Context, inputs: &Inputs<'_>, mut plan: Plan) -> kube
                 let object = ScaledService { status: Some(*status), ..object.clone() };
                 context.api::<ScaledService>(name).replace_status(&name.name, &post_params(), &object).await?;
             }
-            Write::Event(event) => status::record(context, &object.object_ref(&()), &event).await,
+            Write::Event(event) => events::record(context, &object.object_ref(&()), &event).await,
             Write::Service(service, patch) => context.patch::<Service>(&service, patch).await?,
             Write::Endpoints(endpoints) => {
                 // For this resource a PUT also creates.

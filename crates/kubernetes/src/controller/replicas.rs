@@ -1,8 +1,8 @@
 //! Plans the replicas: the autoscaler's order, unless something holds them. No I/O.
 
 use super::checks::Selection;
+use super::events::{EventReason, publish};
 use super::plan::{Inputs, PROXY_DELAY, Plan, SLOW_POLL, Write};
-use super::status;
 use super::workload::Rollout;
 use crate::api::Pause;
 use crate::api::status::TriedTemplate;
@@ -111,7 +111,7 @@ pub(super) fn plan(inputs: &Inputs<'_>) -> Plan {
     if progress.settled_at == Some(wanted) {
         let note =
             format!("The replicas were changed to {current} and are {wanted} again; set spec.paused to scale by hand");
-        plan.writes.push(status::publish(EventType::Warning, "ScaleUndone", &note));
+        plan.writes.push(publish(EventType::Warning, EventReason::ScaleUndone, &note));
     }
     plan
 }

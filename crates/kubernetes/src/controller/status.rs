@@ -1,35 +1,20 @@
-//! A ScaledService's status, and the Events that its changes cause.
+//! A ScaledService's status, and the Events that its changes cause. No I/O.
 
 use super::checks::Selection;
 use super::conditions::{self, State};
+use super::events::{EventReason, publish};
 use super::plan::{FAST_POLL, Inputs, Plan, SLOW_POLL, Write};
-use super::{Context, bind, fallback, replicas};
+use super::{fallback, replicas};
 use crate::api::Invalid;
-use crate::api::status::{Condition, Decision, DozeStatus, RequestPath, Status};
+use crate::api::condition::ConditionStatus::False;
+use crate::api::condition::{Condition, ConditionType, Reason};
+use crate::api::status::{Decision, DozeStatus, RequestPath, Status};
 use crate::cluster::calls::code;
 use crate::cluster::errors;
 use crate::cluster::pod::PodInfo;
 use crate::doze::{CPU, Dozing, MEMORY};
 use crate::inject::resources;
-use k8s_openapi::api::core::v1::ObjectReference;
-use kube::runtime::events::{Event, EventType};
-
-/// The API's limits for an Event.
-const ACTION_BYTES_MAX: usize = 128;
-const NOTE_BYTES_MAX: usize = 1024;
-
-/// Reasons outside `Ready` and `Compatible` that are Warning Events.
-const FAILURES: [&str; 9] = [
-    "FellBack",
-    "NodeUnreachable",
-    "ProbeFailing",
-    "ReplicaFailure",
-    "SignalFailed",
-    "StartFailed",
-    "StartTimeout",
-    "Unreachable",
-    "Unschedulable",
-];
+use kube::runtime::events::EventType;
 
 /// Plans the status from the results of the pass's other plans. Fails if the pass must be retried.
 pub(super) fn plan(
@@ -38,14 +23,14 @@ pub(super) fn plan(
     scaling: kube::Result<Plan>,
 ) -> kube::Result<Plan> {
     let denied = inputs.copies_policies.as_ref().err().filter(|_| inputs.scaled.route().is_some());
-    let mut invalid = inputs.invalid.clone().or(denied.map(|error| Invalid::new("WriteDenied", "spec", error)));
-    let is_unavailable = invalid.as_ref().is_some_and(|invalid| invalid.reason == bind::UNAVAILABLE);
+    let mut invalid = inputs.invalid.clone().or(denied.map(|error| Invalid::new(Reason::WriteDenied, "spec", error)));
+    let is_unavailable = invalid.as_ref().is_some_and(|invalid| invalid.reason == Reason::TargetUnavailable);
     let path = routing.as_ref().map_or(inputs.scaled.status.path, |plan| plan.path);
     let mut next = None;
     match routing.and(scaling) {
         Ok(plan) => next = plan.recheck_after,
         Err(error) if matches!(code(&error), Some(400 | 403 | 422)) => {
-            invalid.get_or_insert(Invalid::new("WriteDenied", "spec", errors::message(&error)));
+            invalid.get_or_insert(Invalid::new(Reason::WriteDenied, "spec", errors::message(&error)));
         }
         // The status must be written, and it names this cause.
         Err(error) if code(&error) == Some(503) && is_unavailable => {}
@@ -73,7 +58,7 @@ pub(super) fn plan(
 /// The status while a workload cannot be taken over or handed back.
 pub(super) fn handover_failed(inputs: &Inputs<'_>, error: &str) -> Vec<Write> {
     let old = inputs.object.status.clone().unwrap_or_default();
-    writes(&old, build(inputs, ("False", "WriteDenied", error.to_owned()), inputs.scaled.status.path, &old))
+    writes(&old, build(inputs, (False, Reason::WriteDenied, error.to_owned()), inputs.scaled.status.path, &old))
 }
 
 /// A changed status, and then its Events. It holds no load figures, so a service at rest causes no writes.
@@ -85,49 +70,16 @@ fn writes(old: &Status, new: Status) -> Vec<Write> {
 
     if let Some(decision) = new.last_decision.filter(|decision| old.last_decision.as_ref() != Some(decision)) {
         let note = format!("Desired replicas: {} ({})", decision.desired_replicas, decision.reason);
-        writes.push(publish(EventType::Normal, "Scaled", &note));
+        writes.push(publish(EventType::Normal, EventReason::Scaled, &note));
     }
-    let is_known = |new: &Condition, old: &Condition| {
-        (&old.r#type, &old.reason) == (&new.r#type, &new.reason)
-            && (new.r#type != "Compatible" || old.message == new.message)
-    };
-    for condition in new.conditions.iter().filter(|new| !old.conditions.iter().any(|old| is_known(new, old))) {
-        let kind = match (condition.r#type.as_str(), condition.status.as_str(), condition.reason.as_str()) {
-            ("Ready" | "Paused", "True", _) => EventType::Normal,
-            ("Ready" | "Compatible" | "Paused", "False", _) => EventType::Warning,
-            (_, _, reason) if FAILURES.contains(&reason) => EventType::Warning,
-            _ => continue,
-        };
-        writes.push(publish(kind, &condition.reason, &condition.message));
+    for condition in new.conditions {
+        if !old.conditions.iter().any(|old| condition.repeats(old))
+            && let Some(type_) = condition.event_type()
+        {
+            writes.push(publish(type_, EventReason::Condition(condition.reason), &condition.message));
+        }
     }
     writes
-}
-
-pub(super) fn publish(type_: EventType, reason: &str, note: &str) -> Write {
-    // The recorder merges Events that differ only in their note.
-    let action = if matches!(reason, "Scaled" | "ScaleUndone" | "PodReplaced") { note } else { "Reconcile" };
-    Write::Event(event(type_, reason, action, note))
-}
-
-pub(super) fn event(type_: EventType, reason: &str, action: &str, note: &str) -> Event {
-    let cut = |text: &str, bytes| text[..text.floor_char_boundary(bytes)].to_owned();
-    let action = cut(action, ACTION_BYTES_MAX);
-    let note = Some(cut(note, NOTE_BYTES_MAX));
-    Event { type_, reason: reason.to_owned(), note, action, secondary: None }
-}
-
-pub(super) async fn record(context: &Context, object: &ObjectReference, event: &Event) {
-    // A namespace that is being deleted forbids new Events.
-    if let Err(error) = context.events.publish(event, object).await
-        && code(&error) != Some(403)
-    {
-        tracing::warn!(
-            namespace = object.namespace,
-            name = object.name,
-            error = errors::message(&error),
-            "cannot publish an Event"
-        );
-    }
 }
 
 fn doze(Dozing { record, requests, .. }: &Dozing) -> DozeStatus {
@@ -158,13 +110,13 @@ fn build(inputs: &Inputs<'_>, ready: State, path: Option<RequestPath>, old: &Sta
             ..scaled.status.clone()
         },
     };
-    let states = [("Ready", ready)].into_iter().chain(conditions::others(inputs, &next));
+    let states = [(ConditionType::Ready, ready)].into_iter().chain(conditions::others(inputs, &next));
     let conditions = states.map(|(kind, (status, reason, message))| {
         let same = old.conditions.iter().find(|old| old.r#type == kind && old.status == status);
         Condition {
-            r#type: kind.to_owned(),
-            status: status.to_owned(),
-            reason: reason.to_owned(),
+            r#type: kind,
+            status,
+            reason,
             message,
             last_transition_time: same.map_or(&time, |old| &old.last_transition_time).clone(),
             observed_generation,

@@ -11,8 +11,6 @@ use kube::Api;
 use kube::api::ListParams;
 use std::time::{Duration, Instant};
 
-/// The reason of `Ready=False` once a workload has been handed back.
-pub(super) const UNINSTALLING: &str = "Uninstalling";
 /// Within Helm's default timeout of 5 minutes, so that the advice is shown.
 const WAIT_MAX: Duration = Duration::from_secs(240);
 const POLL: Duration = Duration::from_secs(1);

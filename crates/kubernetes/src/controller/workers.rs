@@ -3,6 +3,7 @@
 
 use super::plan::Plan;
 use super::{CONCURRENCY, Context, backoff, reconcile};
+use crate::api::condition::Reason;
 use crate::cluster::Name;
 use crate::cluster::cache::RETRY;
 use crate::cluster::calls::{ERRORS, PASS_DEADLINE, code};
@@ -156,7 +157,7 @@ async fn holding<T>(slot: Option<SemaphorePermit<'_>>, work: impl Future<Output 
 }
 
 /// The generation of a spec, and the reason why it is refused or `None` for an error.
-type Cause = (Option<i64>, Option<&'static str>);
+type Cause = (Option<i64>, Option<Reason>);
 
 /// Since when passes have failed for the same cause.
 #[derive(Default)]
@@ -165,9 +166,9 @@ struct Failing(Option<(Cause, Instant)>);
 impl Failing {
     /// The time until the next pass, unless something changes before. `None` is a pass that ended in an error.
     fn pause(&mut self, generation: Option<i64>, outcome: Option<&Plan>) -> Duration {
-        let cause = (generation, outcome.and_then(|outcome| outcome.refusal));
+        let cause = (generation, outcome.and_then(|outcome| outcome.refusal.clone()));
         let since = self.0.take().filter(|(old, _)| *old == cause).map_or_else(Instant::now, |(_, since)| since);
-        let pause = match outcome.map(|plan| (plan.recheck_after.unwrap_or(RESYNC), plan.refusal)) {
+        let pause = match outcome.map(|plan| (plan.recheck_after.unwrap_or(RESYNC), &plan.refusal)) {
             Some((next, None)) => return next,
             Some((next, _)) => next.min(backoff(since)),
             // Held requests may be waiting for the API server to come back.
@@ -210,10 +211,10 @@ mod tests {
             }
             millis
         };
-        let missing = || outcome(Some("TargetNotFound"));
+        let missing = || outcome(Some(Reason::TargetNotFound));
         assert_eq!(pauses(8, 1, missing()).await, [1000, 1000, 2000, 4000, 8000, 16_000, 30_000, 30_000]);
         assert_eq!(pauses(3, 2, missing()).await, [1000, 1000, 2000]);
-        assert_eq!(pauses(1, 2, outcome(Some("Conflict"))).await, [1000]);
+        assert_eq!(pauses(1, 2, outcome(Some(Reason::Conflict))).await, [1000]);
         assert_eq!(pauses(7, 2, None).await, [200, 200, 400, 800, 1600, 2000, 2000]);
         assert_eq!(pauses(1, 2, outcome(None)).await, [600_000]);
         assert_eq!(pauses(1, 2, None).await, [200]);

@@ -4,7 +4,7 @@ use super::annotations::own;
 use super::id::{Id, Kind};
 use super::objects::{EndpointsInfo, PortInfo, ServiceInfo};
 use super::sources::Lookup;
-use super::{Problem, Translation};
+use super::{Problem, Reason, Translation};
 use crate::api;
 use crate::api::spec::PortRef;
 use crate::cluster::Name;
@@ -62,11 +62,12 @@ impl BackendRef {
     pub(super) fn target(&self, from: &Id, lookup: &mut Lookup<'_>) -> Result<Target, Problem> {
         lookup.permit(from, &Kind::Service.id(&self.service))?;
         let problem = |reason, text: &str| Problem::new(reason, format!("Service {} {text}", self.service));
-        let service = lookup.service(&self.service).ok_or_else(|| problem("BackendNotFound", "does not exist"))?;
+        let service =
+            lookup.service(&self.service).ok_or_else(|| problem(Reason::BackendNotFound, "does not exist"))?;
         let port = self.port_of(&service);
         if port.and_then(|port| port.app_protocol.as_deref()).is_some_and(api::is_encrypted) {
             return Err(problem(
-                "UnsupportedProtocol",
+                Reason::UnsupportedProtocol,
                 "asks for TLS by its appProtocol; backend TLS is not supported",
             ));
         }
@@ -74,7 +75,7 @@ impl BackendRef {
             lookup.addresses(host);
             return Ok(Target::Upstream(self.id.clone()));
         }
-        let port = port.ok_or_else(|| problem("BackendNotFound", &format!("has no TCP port {}", self.port)))?;
+        let port = port.ok_or_else(|| problem(Reason::BackendNotFound, &format!("has no TCP port {}", self.port)))?;
         let cover = lookup.local.and_then(|local| local.covers.get(&self.service));
         // Requests leave a revision before it is removed: as soon as Kubernetes lists the pods again.
         let mut is_back = || lookup.slices(&self.service).iter().any(|slice| !slice.is_ours && !slice.ready.is_empty());

@@ -3,10 +3,9 @@
 use super::annotations::own;
 use super::id::Kind;
 use super::networking::{CLASS_ANNOTATION, IngressInfo};
-use super::problem::CLOSED;
 use super::sources::Sources;
 use super::table::Table;
-use super::{ListenerId, Options, Problem, Translation};
+use super::{ListenerId, Options, Problem, Reason, Translation};
 use crate::cluster::Name;
 use crate::cluster::cache::{Cache, Entry};
 use crate::names;
@@ -21,9 +20,10 @@ use std::collections::{BTreeMap, BTreeSet};
 const API_VERSION: &str = "networking.k8s.io/v1";
 const PATH_TYPES: [&str; 3] = ["Exact", "Prefix", "ImplementationSpecific"];
 /// The reasons for which some requests are not served.
-const REFUSING: [&str; 5] = [CLOSED, "UnsupportedValue", "InvalidKind", "CanaryNotServed", "Invalid"];
+const REFUSING: [Reason; 5] =
+    [Reason::RouteClosed, Reason::UnsupportedValue, Reason::InvalidKind, Reason::CanaryNotServed, Reason::Invalid];
 /// These are about objects that need not be among the manifests.
-const NEEDS_CLUSTER: [&str; 2] = ["BackendNotFound", "InvalidCertificateRef"];
+const NEEDS_CLUSTER: [Reason; 2] = [Reason::BackendNotFound, Reason::InvalidCertificateRef];
 
 pub struct Report {
     pub text: String,
@@ -75,7 +75,7 @@ impl Loaded {
     fn add_ingress(&mut self, sources: &Sources, object: &Value) {
         let name = name_of(object);
         let mut own = Vec::new();
-        let ingress = decode(object).map_err(|error| own.push(Problem::new("Invalid", error))).ok();
+        let ingress = decode(object).map_err(|error| own.push(Problem::new(Reason::Invalid, error))).ok();
         let info = ingress.map(|mut ingress| {
             let spec = ingress.spec.get_or_insert_default();
             let class = spec.ingress_class_name.replace(names::INGRESS_CLASS.into());
@@ -84,7 +84,7 @@ impl Loaded {
         });
         sources.ingresses.set(&name, info, |name, info| sources.changed(Kind::Ingress, name, info));
         if self.problems.contains_key(&name) {
-            own.push(Problem::new("Duplicate", "it is defined more than once, and only the last one is checked"));
+            own.push(Problem::new(Reason::Duplicate, "it is defined more than once, and only the last one is checked"));
         }
         self.problems.insert(name, own);
     }
@@ -106,7 +106,7 @@ fn takes_any_host(ingress: &Translation) -> Option<Problem> {
     let has = |listener| ingress.served.placements.iter().any(|at| at.listener == listener && at.host == Host::Any);
     let differs = has(ListenerId::DefaultBackend) && !has(ListenerId::Ingress) && !ingress.served.is_catch_all;
     let text = "spec.defaultBackend: it also gets the requests for other hosts, which ingress-nginx would not give it";
-    differs.then(|| Problem::new("NoHost", text))
+    differs.then(|| Problem::new(Reason::NoHost, text))
 }
 
 /// The warning for guards on an object that they are not read from.

@@ -4,7 +4,7 @@ use super::canary::Usage;
 use super::defaults::Defaults;
 use super::hosts::Hosts;
 use super::id::{Id, Kind};
-use super::{ListenerId, Options, Problem, Translation};
+use super::{ListenerId, Options, Problem, Reason, Translation};
 use crate::cluster::cache::Key;
 use routes::PathMatch;
 use routes::internal::{Match, Overlap, Placed, overlaps, unserved_auth_paths};
@@ -64,7 +64,7 @@ fn shadowed(routes: &[(&Id, &Translation)], hosts: &Hosts<'_>, defaults: &Defaul
                 {
                     let path = condition.path_text();
                     let message = format!("an equal match for {}{path} in {} takes precedence", at.host, winner.0);
-                    add(found, id, Problem::new("RouteConflict", message));
+                    add(found, id, Problem::new(Reason::RouteConflict, message));
                 }
             }
         }
@@ -84,11 +84,11 @@ fn incomplete_checks(routes: &[(&Id, &Translation)], hosts: &Hosts<'_>, found: &
     for Overlap { guarded, open, path } in overlaps(&all) {
         let message =
             format!("{} serves {}{path} from the same backend without an access check", open.source, open.host);
-        add(found, guarded.source, Problem::new("UnguardedPath", message));
+        add(found, guarded.source, Problem::new(Reason::UnguardedPath, message));
     }
     for (guarded, path) in unserved_auth_paths(&all) {
         let message = format!("no rule for {} serves the auth request to {path}; requests get 503", guarded.host);
-        add(found, guarded.source, Problem::new("NoAuthRoute", message));
+        add(found, guarded.source, Problem::new(Reason::NoAuthRoute, message));
     }
 }
 
@@ -102,7 +102,7 @@ fn idle_canaries(routes: &[(&Id, &Translation)], found: &mut Found) {
     for (id, usage) in usages() {
         if matches!(usage, Usage::Offers(paths) if *paths > taken.get(&id.name).copied().unwrap_or(0)) {
             let text = "a path has no main Ingress with the same host and path in this namespace, or an older canary";
-            add(found, id, Problem::new("CanaryNotServed", text));
+            add(found, id, Problem::new(Reason::CanaryNotServed, text));
         }
     }
 }

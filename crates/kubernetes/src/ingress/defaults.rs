@@ -4,7 +4,7 @@
 //! same for a host that has any of its annotations or an access check.
 
 use super::id::Id;
-use super::{ListenerId, Placement, Problem, Translation};
+use super::{ListenerId, Placement, Problem, Reason, Translation};
 use routes::Host;
 use routes::internal::{Route, Rule};
 use std::collections::{BTreeMap, HashMap};
@@ -87,7 +87,7 @@ impl<'a> Defaults<'a> {
                 _ => {}
             }
         }
-        messages.into_iter().map(|message| Problem::new("RouteConflict", message)).collect()
+        messages.into_iter().map(|message| Problem::new(Reason::RouteConflict, message)).collect()
     }
 }
 

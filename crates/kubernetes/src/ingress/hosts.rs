@@ -4,7 +4,7 @@
 
 use super::defaults::Defaults;
 use super::id::{Id, Kind};
-use super::{ListenerId, Options, Placement, Problem, Translation};
+use super::{ListenerId, Options, Placement, Problem, Reason, Translation};
 use routes::internal::{Listener, Route, covers_host};
 use routes::{Certificate, Host};
 use std::collections::{BTreeMap, HashMap};
@@ -110,7 +110,7 @@ impl<'a> Hosts<'a> {
         };
         let (host, _) = route.served.tls_hosts.iter().find(|(host, is_named)| !is_named && !has_secret(host))?;
         let text = format!("spec.tls: no Ingress names a Secret for {host}, and there is no default certificate");
-        Some(Problem::new("NoCertificate", format!("{text}; its TLS handshakes fail")))
+        Some(Problem::new(Reason::NoCertificate, format!("{text}; its TLS handshakes fail")))
     }
 
     /// For the shared ports. A reserved host has a listener of its own, so that not even another
@@ -154,6 +154,6 @@ impl<'a> Hosts<'a> {
             }
         }
         messages.dedup();
-        messages.into_iter().map(|message| Problem::new("HostConflict", message)).collect()
+        messages.into_iter().map(|message| Problem::new(Reason::HostConflict, message)).collect()
     }
 }

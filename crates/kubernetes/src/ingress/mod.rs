@@ -45,7 +45,7 @@ use gateway::api::Reference;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::ObjectMeta;
 pub(crate) use options::Options;
-pub(crate) use problem::Problem;
+pub(crate) use problem::{Problem, Reason};
 use routes::internal::Route;
 use routes::{Certificate, Host};
 use std::sync::Arc;

@@ -8,7 +8,7 @@ use super::knative::KnativeIngress;
 use super::networking::IngressInfo;
 use super::objects::{EndpointsInfo, GrantInfo, NamespaceInfo, SecretInfo, ServiceInfo};
 use super::users::{UserSecret, UserSecrets};
-use super::{Options, Problem};
+use super::{Options, Problem, Reason};
 use crate::cluster::cache::{Cache, Entry, Key};
 use crate::cluster::{Changes, Cluster, Name};
 use kube::api::Api;
@@ -206,13 +206,13 @@ impl<'a> Lookup<'a> {
         let grants = self.depend_on(Kind::ReferenceGrant, &namespace).grants.find(Key::new(&namespace));
         match grants.iter().any(|grant| grant.allows(from, to)) {
             true => Ok(()),
-            false => Err(Problem::new("RefNotPermitted", format!("no ReferenceGrant allows the use of {to}"))),
+            false => Err(Problem::new(Reason::RefNotPermitted, format!("no ReferenceGrant allows the use of {to}"))),
         }
     }
 
     /// A bad pair is returned with its problem, so that the activator keeps the last good one.
     pub(super) fn certificate(&mut self, name: &Name) -> (Option<Arc<Certificate>>, Option<Problem>) {
-        let problem = |text: &str| Problem::new("InvalidCertificateRef", format!("Secret {name} {text}"));
+        let problem = |text: &str| Problem::new(Reason::InvalidCertificateRef, format!("Secret {name} {text}"));
         match self.depend_on(Kind::Secret, name).secrets.get(name) {
             None => (None, Some(problem("does not exist or is not of type kubernetes.io/tls"))),
             Some(secret) => {

@@ -3,7 +3,7 @@
 //! They have the same JSON form as the current types, by which they convert, and the current types' schemas.
 #![allow(clippy::duplicated_attributes, reason = "printer columns share types")]
 
-use crate::api::{metric, spec, status};
+use crate::api::{condition, metric, spec, status};
 use k8s_openapi::api::core::v1::ServicePort;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::CustomResource;
@@ -484,7 +484,7 @@ current_schemas! {
     ResourceMetric: metric::ResourceMetric,
     MetricTarget: metric::MetricTarget,
     TargetKind: metric::TargetKind,
-    Condition: status::Condition,
+    Condition: condition::Condition,
     RequestPath: status::RequestPath,
     Decision: status::Decision,
     Binding: status::Binding,

@@ -4,7 +4,7 @@ mod merge;
 mod services;
 mod status;
 
-use super::status::{event, record};
+use super::events::{event, record};
 use super::{CONCURRENCY, Context, backoff};
 use crate::cluster::cache::{Key, RETRY};
 use crate::cluster::calls::{ERRORS, PASS_DEADLINE, code, found, patch_params};
@@ -201,7 +201,7 @@ async fn write(context: &Context, id: &Id, report: Report) -> kube::Result<()> {
     }
     for Problem { reason, message } in &report.problems {
         // The recorder merges Events that differ only in their note.
-        let event = event(EventType::Warning, reason, message, message);
+        let event = event(EventType::Warning, &reason.to_string(), message, message);
         record(context, &object.object_ref(&resource), &event).await;
     }
     Ok(())

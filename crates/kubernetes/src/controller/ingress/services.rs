@@ -6,11 +6,11 @@ use crate::cluster::cache::Key;
 use crate::cluster::calls::patch_params;
 use crate::cluster::errors::message;
 use crate::controller::Context;
-use crate::ingress::Problem;
 use crate::ingress::gateway::Gateway;
 use crate::ingress::objects::{Entrance, ServiceInfo};
 use crate::ingress::sources::Sources;
 use crate::ingress::table::Table;
+use crate::ingress::{Problem, Reason};
 use crate::names::{self, GATEWAY_PORTS};
 use k8s_openapi::api::core::v1::Service;
 use kube::api::Patch;
@@ -41,7 +41,7 @@ impl Services {
             self.0.remove(name);
             return Ok(());
         };
-        let problem = |message| Problem::new("NoResources", message);
+        let problem = |message| Problem::new(Reason::NoResources, message);
         let ports = self.assign(sources, name, gateway);
         let ports = ports.ok_or_else(|| problem(format!("all {} activator ports are in use", GATEWAY_PORTS.len())))?;
         // A Service needs a port. An existing one stays, so that a bad edit does not cost the address.

@@ -2,10 +2,11 @@
 
 use crate::cluster::Name;
 use crate::ingress::gateway::{ClassInfo, Gateway, Listener};
-use crate::ingress::{ListenerId, Origin, Problem, Translation, fingerprint};
+use crate::ingress::{ListenerId, Origin, Problem, Reason, Translation, fingerprint};
 use crate::names::GATEWAY_CONTROLLER;
 use serde_json::{Value, json};
 use std::collections::HashMap;
+use std::fmt::Display;
 use std::net::IpAddr;
 
 /// The condition of a route that loses a match to an equal one.
@@ -74,17 +75,18 @@ pub(super) fn gateway(
     let accepted = match (&gateway.rejected, listeners.iter().find_map(|listener| listener.rejected.as_ref())) {
         (None, Some(problem)) => {
             let any = listeners.iter().any(|listener| listener.rejected.is_none());
-            condition(origin, "Accepted", any, "ListenersNotValid", &problem.message)
+            condition(origin, "Accepted", any, Reason::ListenersNotValid, &problem.message)
         }
         (rejected, _) => unless(origin, "Accepted", rejected.as_ref()),
     };
     let states: Vec<_> = listeners.iter().map(|listener| unprogrammed(gateway, listener)).collect();
-    let unprogrammed = if states.iter().all(|state| state.as_ref().is_some_and(|state| state.reason == "Invalid")) {
+    let unprogrammed = if states.iter().all(|state| state.as_ref().is_some_and(|state| state.reason == Reason::Invalid))
+    {
         states.first().cloned().flatten()
     } else if gateway.addresses.is_empty() {
-        Some(Problem::new("AddressNotAssigned", format!("Service {} has no address yet", gateway.service)))
+        Some(Problem::new(Reason::AddressNotAssigned, format!("Service {} has no address yet", gateway.service)))
     } else {
-        states.iter().flatten().find(|state| state.reason == "Pending").cloned()
+        states.iter().flatten().find(|state| state.reason == Reason::Pending).cloned()
     };
     let entries = listeners.iter().zip(&states).enumerate().map(|(index, (listener, state))| {
         let mut conditions = vec![
@@ -92,7 +94,7 @@ pub(super) fn gateway(
             unless(origin, "Programmed", state.as_ref()),
             unless(origin, "ResolvedRefs", listener.unresolved.first()),
         ];
-        let conflict = listener.rejected.iter().filter(|problem| problem.reason == "ProtocolConflict");
+        let conflict = listener.rejected.iter().filter(|problem| problem.reason == Reason::ProtocolConflict);
         conditions
             .extend(conflict.map(|problem| condition(origin, "Conflicted", true, problem.reason, &problem.message)));
         let kinds = listener.kinds.iter().map(|kind| json!({"group": kind.group(), "kind": kind.name()}));
@@ -116,15 +118,15 @@ pub(super) fn gateway(
 
 fn unprogrammed(gateway: &Gateway, listener: &Listener) -> Option<Problem> {
     match listener.rejected.as_ref().or(listener.unresolved.first().filter(|_| !listener.usable)) {
-        Some(problem) => Some(Problem::new("Invalid", &problem.message)),
+        Some(problem) => Some(Problem::new(Reason::Invalid, &problem.message)),
         None if listener.activator_port.is_some_and(|port| gateway.reachable.contains(&port)) => None,
-        None => Some(Problem::new("Pending", format!("Service {} has no ready activator yet", gateway.service))),
+        None => Some(Problem::new(Reason::Pending, format!("Service {} has no ready activator yet", gateway.service))),
     }
 }
 
 pub(super) fn route(route: &Translation, conflict: &[Problem]) -> Report {
     let origin = &route.origin;
-    let shadowed = conflict.iter().find(|problem| problem.reason == "RouteConflict");
+    let shadowed = conflict.iter().find(|problem| problem.reason == Reason::RouteConflict);
     let parents = route.parents.iter().map(|(parent, accepted)| {
         let mut conditions = vec![
             unless(origin, "Accepted", accepted.as_ref().err()),
@@ -164,15 +166,18 @@ fn problems(route: &Translation, conflict: &[Problem]) -> Vec<Problem> {
 
 /// A condition that is true unless there is a problem.
 fn unless(origin: &Origin, kind: &str, problem: Option<&Problem>) -> Value {
-    let (reason, message) = problem.map_or((kind, ""), |problem| (problem.reason, &problem.message));
-    condition(origin, kind, problem.is_none(), reason, message)
+    match problem {
+        Some(problem) => condition(origin, kind, false, problem.reason, &problem.message),
+        // The API's reason for a condition that holds is the name of its type.
+        None => condition(origin, kind, true, kind, ""),
+    }
 }
 
-fn condition(origin: &Origin, kind: &str, holds: bool, reason: &str, message: &str) -> Value {
+fn condition(origin: &Origin, kind: &str, holds: bool, reason: impl Display, message: &str) -> Value {
     json!({
         "type": kind,
         "status": if holds { "True" } else { "False" },
-        "reason": reason,
+        "reason": reason.to_string(),
         "message": format!("{message:.MESSAGE_CHARS_MAX$}"),
         "observedGeneration": origin.generation,
     })

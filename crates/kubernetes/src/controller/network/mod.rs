@@ -14,6 +14,7 @@ pub(super) use rules::PolicyInfo;
 
 use super::Context;
 use super::objects::ServiceInfo;
+use crate::api::condition::Reason;
 use crate::api::spec::PortRef;
 use crate::api::status::PodTraits;
 use crate::api::{Invalid, Labels};
@@ -25,9 +26,6 @@ use crate::names;
 use access::Workload;
 use rules::Subject;
 use std::sync::Arc;
-
-/// The reason of a policy that keeps the activators out.
-pub(super) const BLOCKED: &str = "PolicyBlocksActivators";
 
 /// What the policies mean for a bound service.
 pub(super) fn access(context: &Context, scaled: &Scaled, pods: &[Arc<PodInfo>]) -> Access {
@@ -48,7 +46,7 @@ pub(super) fn check(
         context.workload(&scaled.name, target).is_none() || pod.workload_key() == Some(scaled.target_key(target))
     });
     let access = evaluate(context, scaled, &pods, targets, || service.meant_selector.clone().unwrap_or_default());
-    access.blocked.map_or(Ok(()), |problem| Err(Invalid::new(BLOCKED, "spec.service", problem)))
+    access.blocked.map_or(Ok(()), |problem| Err(Invalid::new(Reason::PolicyBlocksActivators, "spec.service", problem)))
 }
 
 /// `selector` gives the labels that are known of a workload that has shown neither a pod nor a template.

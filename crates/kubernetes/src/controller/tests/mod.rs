@@ -11,6 +11,7 @@ use super::plan::{self, Inputs, Plan, Resolved, Routed, Write};
 use super::workload::WorkloadInfo;
 use super::{Progress, fallback, handover, replicas, status};
 use crate::api::Invalid;
+use crate::api::condition::Reason;
 use crate::api::spec::ScaledService;
 use crate::api::status::Binding;
 use crate::cluster::Name;
@@ -43,7 +44,7 @@ struct Model {
     /// `None` for an invalid spec.
     resolved: Option<Binding>,
     /// The reason why it is invalid.
-    refusal: &'static str,
+    refusal: Reason,
     deployment: Value,
     endpoints: Option<Value>,
     /// A merge patch for each pod, by number; the last is also for all further ones.
@@ -117,7 +118,7 @@ impl Model {
             replicas: 2,
             pods: [2; 2],
             resolved: from_value(binding).unwrap(),
-            refusal: "InvalidSpec",
+            refusal: Reason::InvalidSpec,
             deployment: json!({"metadata": {}, "spec": {"template": {"metadata": {"labels": {"app": "web"}}}}}),
             endpoints: None,
             pod_changes: vec![json!({})],
@@ -207,7 +208,7 @@ impl Model {
             object,
             scaled,
             resolved: resolved.filter(|_| !scaled.deleting),
-            invalid: self.resolved.is_none().then(|| Invalid::new(self.refusal, "spec", "is invalid")),
+            invalid: self.resolved.is_none().then(|| Invalid::new(self.refusal.clone(), "spec", "is invalid")),
             health: None,
             time: self.time(),
             stranded: pods.iter().filter(|pod| !pod.ready).filter_map(stranded).collect(),

@@ -227,15 +227,15 @@ fn uninstalling_restores_the_workload_and_keeps_the_object() {
     let restored = "0: replicas 2, 2: +selector, 3: -ours, 5: binding, 6: -finalizer";
     let at_once = "0: +selector, 1: -ours, 1: -ours, 3: binding, 4: -finalizer";
     check([
-        ("at zero", refused(Model::at(0, Activator), "Uninstalling"), restored),
-        ("no selector", refused(no_selector, "Uninstalling"), at_once),
+        ("at zero", refused(Model::at(0, Activator), Reason::Uninstalling), restored),
+        ("no selector", refused(no_selector, Reason::Uninstalling), at_once),
         (
             "a switch to other pods",
-            refused(Model::at(2, Direct).selector(json!({"app": "green"})), "SelectorMismatch"),
+            refused(Model::at(2, Direct).selector(json!({"app": "green"})), Reason::SelectorMismatch),
             at_once,
         ),
     ]);
-    assert_eq!(refused(Model::at(0, Activator), "Uninstalling").run(9).ready(), "Uninstalling");
+    assert_eq!(refused(Model::at(0, Activator), Reason::Uninstalling).run(9).ready(), "Uninstalling");
 }
 
 #[test]

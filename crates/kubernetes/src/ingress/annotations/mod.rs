@@ -9,9 +9,8 @@ mod snippets;
 mod tests;
 mod unsupported;
 
-use super::Problem;
 use super::canary::Canary;
-use super::problem::CLOSED;
+use super::{Problem, Reason};
 use http::StatusCode;
 use reader::{Reader, flag, parse};
 use routes::internal::{Guards, Pattern, Rewrite, Rule};
@@ -80,9 +79,9 @@ impl Annotations {
         read.closes_hosts = unsupported::report(reader, all);
         read.problems = std::mem::take(&mut reader.problems);
         // Only so many become Events.
-        read.problems.sort_by_key(|problem| problem.reason != CLOSED);
+        read.problems.sort_by_key(|problem| problem.reason != Reason::RouteClosed);
         read.guards = match read.problems.first() {
-            Some(problem) if problem.reason == CLOSED => Some(Guards::closed()),
+            Some(problem) if problem.reason == Reason::RouteClosed => Some(Guards::closed()),
             _ => (guards != Guards::default()).then(|| Arc::new(guards)),
         };
         read

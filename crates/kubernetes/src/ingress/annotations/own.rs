@@ -2,7 +2,7 @@
 
 use super::reader::PREFIX;
 use super::unsupported;
-use crate::ingress::Problem;
+use crate::ingress::{Problem, Reason};
 use crate::names::GUARDS_ANNOTATION as GUARDS;
 use input::internal::{Errors, Field};
 use input::yaml::{Node, Value};
@@ -33,7 +33,7 @@ fn may_control_access(key: &str) -> bool {
 /// The warning for a route's other annotations with our prefix, none of which has a meaning.
 pub(in crate::ingress) fn unknown(annotations: &BTreeMap<String, String>) -> Option<Problem> {
     let key = annotations.keys().find(|key| key.starts_with("zeroscale.dev/") && !may_control_access(key))?;
-    Some(Problem::new("AnnotationIgnored", format!("{key}: no effect; a route has only {GUARDS}")))
+    Some(Problem::new(Reason::AnnotationIgnored, format!("{key}: no effect; a route has only {GUARDS}")))
 }
 
 /// The first annotation that asks for guards, ours or ingress-nginx's, for an object that cannot have them.
@@ -51,7 +51,7 @@ pub(in crate::ingress) fn of_nginx(annotations: &BTreeMap<String, String>) -> Op
 /// The warning for the annotation `key` on an object that it is not read from.
 pub(crate) fn ignored_on(object: impl std::fmt::Display, key: &str) -> Problem {
     let places = if key.starts_with(PREFIX) { "an Ingress" } else { "an Ingress, HTTPRoute or GRPCRoute" };
-    Problem::new("GuardsIgnored", format!("{key} on {object} keeps nobody out; it is read only on {places}"))
+    Problem::new(Reason::GuardsIgnored, format!("{key} on {object} keeps nobody out; it is read only on {places}"))
 }
 
 fn read(text: &str) -> Result<Guards, String> {

@@ -1,6 +1,6 @@
 //! Takes ingress-nginx's annotations one by one, so that those which nothing has taken can be reported.
 
-use crate::ingress::Problem;
+use crate::ingress::{Problem, Reason};
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
@@ -42,7 +42,8 @@ impl<'a> Reader<'a> {
     }
 
     pub(super) fn ignore(&mut self, name: &str, cause: &str) {
-        self.problems.push(Problem::new("AnnotationIgnored", format!("{PREFIX}{name}: {cause}; it has no effect")));
+        self.problems
+            .push(Problem::new(Reason::AnnotationIgnored, format!("{PREFIX}{name}: {cause}; it has no effect")));
     }
 
     pub(super) fn close(&mut self, name: &str, cause: &str) {

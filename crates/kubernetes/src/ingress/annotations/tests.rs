@@ -1,8 +1,8 @@
-use crate::ingress::Options;
 use crate::ingress::check::check;
 use crate::ingress::id::Kind;
 use crate::ingress::publish::Publisher;
 use crate::ingress::tests::{put, shop};
+use crate::ingress::{Options, Reason};
 use routes::internal::{Guards, HttpsRedirect, Rule};
 use routes::{Host, PathMatch, Target};
 use serde_json::{Value, json};
@@ -300,7 +300,7 @@ fn a_canary_shares_the_main_rule_and_its_guards_whichever_is_older() {
     // The shop's HTTPRoute leads to the same Service without a check, which is reported too.
     let with_conflicts = |shop: &Publisher| {
         let all = shop.table.conflicts(Options::default());
-        all.values().filter(|problems| problems.iter().any(|problem| problem.reason != "UnguardedPath")).count()
+        all.values().filter(|problems| problems.iter().any(|problem| problem.reason != Reason::UnguardedPath)).count()
     };
     let canary = "canary=true\ncanary-weight=5\ncanary-by-header=X-New\ncanary-by-cookie=new";
     for age in [0, 9] {
@@ -391,7 +391,9 @@ fn a_host_keeps_its_certificate_whatever_a_newer_namespace_lists() {
             assert!(shop.table.conflicts(Options::default()).is_empty());
         } else if listed == "shop.x" {
             assert_eq!(
-                Vec::from_iter(shop.table.conflicts(Options::default()).into_values().flatten().map(|it| it.reason)),
+                Vec::from_iter(
+                    shop.table.conflicts(Options::default()).into_values().flatten().map(|it| it.reason.to_string())
+                ),
                 ["HostConflict"]
             );
         }

@@ -2,7 +2,7 @@
 
 use super::reader::{PREFIX, Reader, flag};
 use super::snippets;
-use crate::ingress::Problem;
+use crate::ingress::{Problem, Reason};
 use std::collections::BTreeMap;
 
 /// They ask for what the ingress does anyway.
@@ -103,7 +103,10 @@ pub(super) fn report(reader: &mut Reader<'_>, annotations: &BTreeMap<String, Str
         }
     }
     let warning = |names: &[String]| {
-        Problem::new("AnnotationIgnored", format!("{}: no effect; not supported, or not switched on", names.join(", ")))
+        Problem::new(
+            Reason::AnnotationIgnored,
+            format!("{}: no effect; not supported, or not switched on", names.join(", ")),
+        )
     };
     reader.problems.extend(ignored.chunks(NAMES_PER_EVENT).map(warning));
     closes_hosts

@@ -11,7 +11,7 @@ mod rule;
 use super::annotations::own;
 use super::id::{Id, Kind};
 use super::sources::Lookup;
-use super::{Origin, Problem};
+use super::{Origin, Problem, Reason};
 use crate::cluster::Name;
 use crate::cluster::cache::Entry;
 use crate::names;
@@ -37,7 +37,7 @@ impl Entry for ClassInfo {
         ClassInfo {
             origin: Origin::new(&class.metadata, class.status),
             is_ours: class.spec.controller_name == names::GATEWAY_CONTROLLER,
-            rejected: class.spec.parameters_ref.map(|_| unsupported("InvalidParameters", "spec.parametersRef")),
+            rejected: class.spec.parameters_ref.map(|_| unsupported(Reason::InvalidParameters, "spec.parametersRef")),
         }
     }
 }
@@ -96,11 +96,11 @@ pub(super) fn translate(name: &Name, lookup: &mut Lookup<'_>) -> Option<Gateway>
     let class = Name::new("", source.spec.gateway_class_name.as_str());
     let class = lookup.depend_on(Kind::GatewayClass, &class).classes.get(&class).filter(|class| class.is_ours)?;
     let rejected = if spec.infrastructure.parameters_ref.is_some() {
-        Some(unsupported("InvalidParameters", "spec.infrastructure.parametersRef"))
+        Some(unsupported(Reason::InvalidParameters, "spec.infrastructure.parametersRef"))
     } else if spec.addresses.iter().any(|address| !address.value.is_empty()) {
-        Some(unsupported("UnsupportedAddress", "spec.addresses[].value"))
+        Some(unsupported(Reason::UnsupportedAddress, "spec.addresses[].value"))
     } else if !spec.tls["backend"].is_null() {
-        Some(unsupported("Invalid", "spec.tls.backend"))
+        Some(unsupported(Reason::Invalid, "spec.tls.backend"))
     } else {
         class.rejected.clone().map(|problem| problem.at("GatewayClass"))
     };
@@ -110,7 +110,7 @@ pub(super) fn translate(name: &Name, lookup: &mut Lookup<'_>) -> Option<Gateway>
     let listeners = (0..spec.listeners.len()).map(|index| {
         let mut listener = listener(&Kind::Gateway.id(name), spec, index, lookup);
         if let Some(problem) = &rejected {
-            listener.rejected.get_or_insert(Problem::new("Invalid", &problem.message));
+            listener.rejected.get_or_insert(Problem::new(Reason::Invalid, &problem.message));
         }
         let port = found.as_ref().and_then(|service| service.target_of(listener.port));
         listener.activator_port =
@@ -143,14 +143,17 @@ fn listener(gateway: &Id, all: &GatewaySpec, index: usize, lookup: &mut Lookup<'
     let tls = spec.protocol == "HTTPS";
     let mut on_port = all.listeners.iter().filter(|other| other.port == spec.port && is_http(other));
     let rejected = if !is_http(spec) {
-        Some(Problem::new("UnsupportedProtocol", format!("{field}.protocol: must be HTTP or HTTPS")))
+        Some(Problem::new(Reason::UnsupportedProtocol, format!("{field}.protocol: must be HTTP or HTTPS")))
     } else if on_port.any(|other| other.protocol != spec.protocol) {
-        Some(Problem::new("ProtocolConflict", format!("{field}.port: {} has both HTTP and HTTPS listeners", spec.port)))
+        Some(Problem::new(
+            Reason::ProtocolConflict,
+            format!("{field}.port: {} has both HTTP and HTTPS listeners", spec.port),
+        ))
     } else if tls && !all.tls["frontend"].is_null() {
         // Serving it would let in the clients that it is meant to keep out.
-        Some(unsupported("UnsupportedValue", "spec.tls.frontend"))
+        Some(unsupported(Reason::UnsupportedValue, "spec.tls.frontend"))
     } else {
-        host.as_ref().err().map(|error| Problem::new("UnsupportedValue", format!("{field}.hostname: {error}")))
+        host.as_ref().err().map(|error| Problem::new(Reason::UnsupportedValue, format!("{field}.hostname: {error}")))
     };
     let mut certificates = Vec::new();
     let mut unresolved = Vec::new();
@@ -160,13 +163,13 @@ fn listener(gateway: &Id, all: &GatewaySpec, index: usize, lookup: &mut Lookup<'
         let (pair, problem) = match lookup.permit(gateway, &secret) {
             Err(problem) => (None, Some(problem)),
             Ok(()) if reference.is(Kind::Secret) => lookup.certificate(&secret.name),
-            Ok(()) => (None, Some(Problem::new("InvalidCertificateRef", "must be a Secret"))),
+            Ok(()) => (None, Some(Problem::new(Reason::InvalidCertificateRef, "must be a Secret"))),
         };
         certificates.extend(pair);
         unresolved.extend(problem.map(|problem| problem.at(&format!("{field}.tls.certificateRefs[{index}]"))));
     }
     if tls && references.is_empty() {
-        unresolved.push(Problem::new("InvalidCertificateRef", format!("{field}.tls.certificateRefs: is empty")));
+        unresolved.push(Problem::new(Reason::InvalidCertificateRef, format!("{field}.tls.certificateRefs: is empty")));
     }
     let has_certificate = unresolved.len() < references.len();
     let wanted = &spec.allowed_routes.kinds;
@@ -174,7 +177,7 @@ fn listener(gateway: &Id, all: &GatewaySpec, index: usize, lookup: &mut Lookup<'
     let kinds: Vec<Kind> = ROUTE_KINDS.into_iter().filter(allows).collect();
     if wanted.iter().any(|wanted| !kinds.iter().any(|kind| wanted.is(*kind))) {
         let message = format!("{field}.allowedRoutes.kinds: only HTTPRoute and GRPCRoute are supported");
-        unresolved.push(Problem::new("InvalidRouteKinds", message));
+        unresolved.push(Problem::new(Reason::InvalidRouteKinds, message));
     }
     Listener {
         name: spec.name.clone(),
@@ -191,6 +194,6 @@ fn listener(gateway: &Id, all: &GatewaySpec, index: usize, lookup: &mut Lookup<'
     }
 }
 
-fn unsupported(reason: &'static str, field: &str) -> Problem {
+fn unsupported(reason: Reason, field: &str) -> Problem {
     Problem::new(reason, "is not supported").at(field)
 }

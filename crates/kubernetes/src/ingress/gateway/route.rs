@@ -8,7 +8,7 @@ use crate::ingress::annotations::own;
 use crate::ingress::backend::Template;
 use crate::ingress::id::{Id, Kind};
 use crate::ingress::sources::Lookup;
-use crate::ingress::{ListenerId, Origin, Placement, Problem, Served, Translation, users};
+use crate::ingress::{ListenerId, Origin, Placement, Problem, Reason, Served, Translation, users};
 use crate::names;
 use kube::core::{Selector, SelectorExt};
 use routes::Host;
@@ -48,7 +48,7 @@ impl Entry for RouteInfo {
         for (index, source) in spec.rules.iter().enumerate() {
             let field = format!("spec.rules[{index}]");
             if let Err(error) = rule::add(&mut template, &id, &field, source, guards.as_ref()) {
-                invalid.push(Problem::new("UnsupportedValue", error).at(&field));
+                invalid.push(Problem::new(Reason::UnsupportedValue, error).at(&field));
             }
         }
         let hosts: Result<Box<[Host]>, String> = match spec.hostnames.as_slice() {
@@ -61,7 +61,7 @@ impl Entry for RouteInfo {
             origin: Origin::new(&metadata, json!({"parents": ours})),
             parents: spec.parent_refs.into_iter().filter(|parent| parent.is(Kind::Gateway)).map(Arc::new).collect(),
             rejected: match &hosts {
-                Err(error) => Some(Problem::new("UnsupportedValue", error).at("spec.hostnames")),
+                Err(error) => Some(Problem::new(Reason::UnsupportedValue, error).at("spec.hostnames")),
                 // Its rules must stay, or another route could serve their requests.
                 Ok(_) if template.controls_access() => None,
                 Ok(_) => invalid.first().filter(|_| invalid.len() == spec.rules.len()).cloned(),
@@ -134,18 +134,18 @@ impl RouteInfo {
                 && parent.port.is_none_or(|port| port == listener.port)
         });
         if listeners.is_empty() {
-            return none("NoMatchingParent", "spec.parentRefs", "has this sectionName and port");
+            return none(Reason::NoMatchingParent, "spec.parentRefs", "has this sectionName and port");
         }
         listeners.retain(|(_, listener)| allows(listener, &name, id, lookup));
         if listeners.is_empty() {
-            return none("NotAllowedByListeners", "spec.parentRefs", "allows this kind from this namespace");
+            return none(Reason::NotAllowedByListeners, "spec.parentRefs", "allows this kind from this namespace");
         }
         let mut attached = Vec::new();
         for (index, listener) in listeners {
             attached.extend(self.hosts.iter().filter_map(|host| Some((index, intersection(host, &listener.host)?))));
         }
         if attached.is_empty() {
-            return none("NoMatchingListenerHostname", "spec.hostnames", "serves any of these hosts");
+            return none(Reason::NoMatchingListenerHostname, "spec.hostnames", "serves any of these hosts");
         }
         Ok(attached)
     }

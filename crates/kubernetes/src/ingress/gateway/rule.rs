@@ -2,9 +2,9 @@
 
 use super::api;
 use crate::api::spec::PortRef;
-use crate::ingress::Problem;
 use crate::ingress::backend::{BackendRef, Parsed, Template};
 use crate::ingress::id::{Id, Kind};
+use crate::ingress::{Problem, Reason};
 use http::{HeaderName, HeaderValue, StatusCode};
 use routes::internal::{AllowedOrigins, Cors, Guards, List, Match, Pattern, Rule, Subject, Wildcard};
 use routes::{Filters, HeaderChanges, PathMatch, PathRewrite, Redirect};
@@ -35,7 +35,7 @@ pub(super) fn add(
     })?;
     let bare = Rule { matches, guards: guards.cloned(), ..Rule::default() };
     if has("ExtensionRef") {
-        let problem = Problem::new("InvalidKind", "ExtensionRef filters are not supported");
+        let problem = Problem::new(Reason::InvalidKind, "ExtensionRef filters are not supported");
         return template.push(bare, vec![(field.to_owned(), Err(problem), 1, Filters::default())]);
     }
     add_action(template, id, field, source, bare.clone())
@@ -76,7 +76,7 @@ fn add_action(template: &mut Template, id: &Id, field: &str, source: &api::Rule,
 
 fn backend(route: &Id, reference: &api::Reference) -> Parsed {
     if !reference.is(Kind::Service) {
-        return Err(Problem::new("InvalidKind", "the backend must be a Service"));
+        return Err(Problem::new(Reason::InvalidKind, "the backend must be a Service"));
     }
     let port = PortRef::Number(reference.port.unwrap_or_default().into());
     Ok(BackendRef::new(reference.name_from(&route.name), port, route.kind == Kind::GrpcRoute))

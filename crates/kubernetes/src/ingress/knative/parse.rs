@@ -3,8 +3,8 @@
 use super::api;
 use crate::api::spec::PortRef;
 use crate::cluster::Name;
-use crate::ingress::Problem;
 use crate::ingress::backend::BackendRef;
+use crate::ingress::{Problem, Reason};
 use http::uri::Authority;
 use http::{HeaderName, HeaderValue};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -71,7 +71,7 @@ impl Parsed {
     }
 
     fn keep<T>(&mut self, result: Result<T, String>) -> Option<T> {
-        result.map_err(|error| self.invalid.push(Problem::new("InvalidSpec", error))).ok()
+        result.map_err(|error| self.invalid.push(Problem::new(Reason::InvalidSpec, error))).ok()
     }
 
     fn rule(&mut self, name: &Name, field: &str, rule: &api::Rule) -> Option<HostRule> {

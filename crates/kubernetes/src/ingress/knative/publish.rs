@@ -5,7 +5,7 @@ use crate::cluster::clients::Clients;
 use crate::ingress::id::{Id, Kind};
 use crate::ingress::publish::Publisher;
 use crate::ingress::sources::Sources;
-use crate::ingress::{Origin, Problem, Translation, dns};
+use crate::ingress::{Origin, Problem, Reason, Translation, dns};
 use policy::internal::Snapshot;
 use routes::internal::RouteConfig;
 use std::collections::HashMap;
@@ -122,7 +122,7 @@ impl Publisher {
             Progress::Unresolved(problem.clone())
         } else if let Some(backend) = route.served.upstreams.iter().find(|backend| is_empty(&backend.id)) {
             let text = format!("Service {} has no ready endpoints", backend.service);
-            Progress::NoEndpoints(Problem::new("NoEndpoints", text))
+            Progress::NoEndpoints(Problem::new(Reason::NoEndpoints, text))
         } else {
             Progress::Served
         }

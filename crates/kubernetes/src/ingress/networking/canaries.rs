@@ -4,7 +4,7 @@ use super::IngressInfo;
 use crate::ingress::annotations::Annotations;
 use crate::ingress::canary::Usage;
 use crate::ingress::sources::Lookup;
-use crate::ingress::{ListenerId, Problem, Translation};
+use crate::ingress::{ListenerId, Problem, Reason, Translation};
 use routes::internal::Route;
 use routes::{Host, Target};
 use std::collections::BTreeSet;
@@ -66,11 +66,11 @@ fn can_serve(target: &Target, canary: &Translation, lookup: &mut Lookup<'_>) -> 
 fn problem(canary: &Annotations, main: &IngressInfo) -> Option<Problem> {
     let id = &main.id;
     if canary.checks_more_than(main.annotations()) {
-        Some(Problem::new("CanaryNotServed", format!("its access checks differ from those of {id}")))
+        Some(Problem::new(Reason::CanaryNotServed, format!("its access checks differ from those of {id}")))
     } else if canary.adds_nothing_to(main.annotations()) {
         None
     } else {
         let text = format!("only the canary's own annotations count; the rest are those of {id}");
-        Some(Problem::new("AnnotationIgnored", text))
+        Some(Problem::new(Reason::AnnotationIgnored, text))
     }
 }

@@ -9,7 +9,7 @@ use super::annotations::Annotations;
 use super::canary::Usage;
 use super::id::{Id, Kind};
 use super::sources::{Lookup, host_key, ingresses_key};
-use super::{ListenerId, Origin, Placement, Problem, Translation, users};
+use super::{ListenerId, Origin, Placement, Problem, Reason, Translation, users};
 use crate::cluster::Name;
 use crate::cluster::cache::{Entry, Key};
 use crate::names;
@@ -187,7 +187,7 @@ fn keep_passwords_encrypted(route: &mut Arc<Route>, result: &mut Translation) {
             Some(HttpsRedirect::WithCertificate) => guards.basic_auth.is_some() || guards.external_auth.is_some(),
             Some(HttpsRedirect::Never) => {
                 let text = "the redirect to HTTPS is turned off, so the password is also asked for over plain HTTP";
-                result.warnings.push(Problem::new("ClearTextPassword", text));
+                result.warnings.push(Problem::new(Reason::ClearTextPassword, text));
                 false
             }
             None => guards.basic_auth.is_some(),

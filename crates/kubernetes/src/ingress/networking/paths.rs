@@ -5,8 +5,8 @@
 
 use super::neighbours::Neighbours;
 use super::spec::PathType;
-use crate::ingress::Problem;
 use crate::ingress::annotations::Annotations;
+use crate::ingress::{Problem, Reason};
 use http::StatusCode;
 use routes::PathMatch;
 use routes::internal::{Match, Pattern, Rewrite, Rule};
@@ -74,7 +74,7 @@ impl<'a> Fitter<'a> {
             && (self.is_ambiguous || older.annotations().controls_access())
         {
             let message = format!("an equal path {text} in {} takes precedence", older.id);
-            self.problems.push(Problem::new("RouteConflict", message));
+            self.problems.push(Problem::new(Reason::RouteConflict, message));
             return Vec::new();
         }
         if !self.is_ambiguous {
@@ -93,7 +93,7 @@ impl<'a> Fitter<'a> {
         }
         if text == "/" && kind == PathType::Exact {
             let message = "an Exact path / never matches on a host with regular expressions; write /$ with use-regex";
-            self.problems.push(Problem::new("PathDiffers", message));
+            self.problems.push(Problem::new(Reason::PathDiffers, message));
             return Vec::new();
         }
         let yields = self.yields_to_exact(text, kind);
@@ -120,7 +120,7 @@ impl<'a> Fitter<'a> {
         let Some(source) = self.host.regex_sources().next() else { return };
         if self.problems.is_empty() {
             let theirs = format!("ingress-nginx reads {text} as a regular expression, because of {}", source.id);
-            self.problems.push(Problem::new("PathDiffers", format!("{theirs}; Zeroscale {ours}")));
+            self.problems.push(Problem::new(Reason::PathDiffers, format!("{theirs}; Zeroscale {ours}")));
         }
     }
 }

@@ -5,7 +5,7 @@ use crate::cluster::Name;
 use crate::ingress::annotations::Annotations;
 use crate::ingress::backend::{BackendRef, Parsed, Template};
 use crate::ingress::id::Id;
-use crate::ingress::{ListenerId, Problem};
+use crate::ingress::{ListenerId, Problem, Reason};
 use k8s_openapi::api::networking::v1::{HTTPIngressPath, IngressBackend, IngressRule, IngressSpec};
 use routes::internal::{Guards, Match, Pattern, Rule, covers_host};
 use routes::{Filters, Host, PathMatch};
@@ -135,7 +135,7 @@ impl<'a> Parser<'a> {
             self.host(&format!("{field}.host"), rule.host.as_deref().filter(|it| !it.is_empty()).unwrap_or("*"))?;
         if host == Host::Any {
             let text = "has no host, so it gets the requests for any host that match no other rule";
-            self.spec.invalid.push(Problem::new("NoHost", text).at(field));
+            self.spec.invalid.push(Problem::new(Reason::NoHost, text).at(field));
         }
         let mut template = Template::new(self.id);
         let mut types = Vec::new();
@@ -168,7 +168,7 @@ impl<'a> Parser<'a> {
             let message = format!(
                 "{text:?} is matched literally; a regular expression needs nginx.ingress.kubernetes.io/use-regex"
             );
-            self.spec.invalid.push(Problem::new("LiteralPath", message).at(&format!("{field}.path")));
+            self.spec.invalid.push(Problem::new(Reason::LiteralPath, message).at(&format!("{field}.path")));
         }
         let path = match path.path_type.as_str() {
             "Exact" => PathMatch::Exact(text.into()),
@@ -199,21 +199,22 @@ impl<'a> Parser<'a> {
         self.spec.invalid.push(
             match self.annotations.controls_access() && template.push(closed(), Vec::new()).is_ok() {
                 true => Problem::closing(field, error),
-                false => Problem::new("UnsupportedValue", format!("{field}.{error}")),
+                false => Problem::new(Reason::UnsupportedValue, format!("{field}.{error}")),
             },
         );
     }
 
     fn host(&mut self, field: &str, text: &str) -> Option<Host> {
-        let parsed =
-            text.parse().map_err(|error| self.spec.invalid.push(Problem::new("UnsupportedValue", error).at(field)));
+        let parsed = text
+            .parse()
+            .map_err(|error| self.spec.invalid.push(Problem::new(Reason::UnsupportedValue, error).at(field)));
         parsed.ok().map(|host| if let Host::Subdomains(domain) = host { Host::OneLabel(domain) } else { host })
     }
 }
 
 fn backend(id: &Id, backend: &IngressBackend, is_grpc: bool) -> Parsed {
     let service =
-        backend.service.as_ref().ok_or_else(|| Problem::new("InvalidKind", "the backend must be a Service"))?;
+        backend.service.as_ref().ok_or_else(|| Problem::new(Reason::InvalidKind, "the backend must be a Service"))?;
     let port = service.port.clone().unwrap_or_default();
     let port = port.name.map_or(PortRef::Number(port.number.unwrap_or_default().into()), PortRef::Name);
     Ok(BackendRef::new(Name::new(id.name.namespace.clone(), service.name.as_str()), port, is_grpc))

@@ -131,7 +131,7 @@ fn status(generation: i64, progress: &Progress, suffix: &str, now: Timestamp) ->
         };
         let mut condition = json!({"type": kind, "status": status, "lastTransitionTime": format!("{now:.0}")});
         if let Some(problem) = problem {
-            condition["reason"] = problem.reason.into();
+            condition["reason"] = problem.reason.to_string().into();
             condition["message"] = String::from_iter(problem.message.chars().take(MESSAGE_CHARS_MAX)).into();
         }
         condition
@@ -152,7 +152,7 @@ fn status(generation: i64, progress: &Progress, suffix: &str, now: Timestamp) ->
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ingress::Problem;
+    use crate::ingress::{Problem, Reason};
 
     #[test]
     fn a_ready_generation_is_written_once_and_survives_the_loss_of_endpoints() {
@@ -160,7 +160,7 @@ mod tests {
             change(origin, progress, "system.svc.local", Timestamp::now())
                 .map(|new| new["conditions"][2]["status"].clone())
         };
-        let problem = || Problem::new("Reason", "text");
+        let problem = || Problem::new(Reason::NoEndpoints, "text");
         let empty = Progress::NoEndpoints(problem());
         let rejected = Progress::Rejected(problem());
         let mut origin = Origin::default();
