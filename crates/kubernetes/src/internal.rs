@@ -3,7 +3,8 @@
 pub use crate::api::spec::{ScaledService, Spec as ScaledServiceSpec};
 pub use crate::api::status::Status as ScaledServiceStatus;
 pub use crate::cluster::activators::await_unlisted;
-pub use crate::controller::start::{Options as ControllerOptions, start as start_controller};
+pub use crate::controller::options::Options as ControllerOptions;
+pub use crate::controller::start::start as start_controller;
 pub use crate::controller::uninstall::await_release;
 pub use crate::doze::agent::{Options as DozeAgentOptions, run as run_doze_agent};
 pub use crate::ingress::check::{Report as IngressReport, check as check_ingresses, http_port as ingress_http_port};

@@ -1,21 +1,19 @@
 //! Resolves a spec to the objects that it takes over, or says why it cannot.
 
 use super::checks::{self, Selection};
+use super::context::Context;
 use super::objects::ServiceInfo;
 use super::plan::Resolved;
-use super::{Context, network, scale};
+use super::{network, scale};
 use crate::api::condition::Reason;
 use crate::api::spec::{ServiceRef, TargetRef};
 use crate::api::status::{Binding, Route, ScaledPort};
 use crate::api::{self, Invalid};
-use crate::cluster::Name;
 use crate::cluster::cache::Key;
 use crate::cluster::calls::{code, found};
 use crate::cluster::scaled::Scaled;
 use crate::names::SERVICE_PORTS;
-use parking_lot::Mutex;
 use policy::compat::Compat;
-use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
 use std::time::{Duration, Instant};
 
@@ -23,9 +21,6 @@ const TARGET: &str = "spec.scaleTargetRef";
 const SERVICE: &str = "spec.service.name";
 /// Far longer than a status write takes to come back through the watch.
 const CLAIM_LIFETIME: Duration = Duration::from_secs(30);
-
-/// Bindings that were made but may not be in the cache yet.
-pub(super) type Claims = Mutex<HashMap<Key, (Name, Instant)>>;
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Error {
@@ -36,7 +31,7 @@ pub(super) enum Error {
 }
 
 /// What the caches can tell. Returns the name and port of each Service that the spec asks for, the main one first.
-pub(crate) fn check(context: &Context, scaled: &Scaled) -> Result<Vec<(String, ScaledPort)>, Invalid> {
+pub(super) fn check(context: &Context, scaled: &Scaled) -> Result<Vec<(String, ScaledPort)>, Invalid> {
     if context.cluster.is_uninstalling() {
         return Err(Invalid::new(
             Reason::Uninstalling,
@@ -47,7 +42,7 @@ pub(crate) fn check(context: &Context, scaled: &Scaled) -> Result<Vec<(String, S
     if let Some(invalid) = &scaled.settings.invalid {
         return Err(invalid.clone());
     }
-    if context.compat == Compat::Strict && scaled.settings.signals != Ok(None) {
+    if context.setup.compat == Compat::Strict && scaled.settings.signals != Ok(None) {
         let problem = "triggers, CPU and memory need an autoscaler without ZEROSCALE_COMPAT=strict";
         return Err(Invalid::new(Reason::InvalidSpec, "spec", problem));
     }
@@ -62,7 +57,8 @@ pub(crate) fn check(context: &Context, scaled: &Scaled) -> Result<Vec<(String, S
             ports.push((wanted.name.clone(), port));
         }
     }
-    if let Some(hpa) = context.hpas.find(scaled.target_key(target)).first().filter(|_| !scaled.spec.is_scaled_by_keda())
+    if let Some(hpa) =
+        context.caches.hpas.find(scaled.target_key(target)).first().filter(|_| !scaled.spec.is_scaled_by_keda())
     {
         let hint =
             if hpa.name.name.starts_with("keda-hpa-") { "; to leave it to KEDA, set spec.scaledBy: keda" } else { "" };
@@ -70,7 +66,7 @@ pub(crate) fn check(context: &Context, scaled: &Scaled) -> Result<Vec<(String, S
             format!("{target} is already scaled by the HorizontalPodAutoscaler (HPA) {}{hint}", hpa.name.name);
         return Err(Invalid::new(Reason::TargetHasHPA, TARGET, problem));
     }
-    let main = ports.first().and_then(|(name, _)| context.service(&scaled.name, name));
+    let main = ports.first().and_then(|(name, _)| context.caches.service(&scaled.name, name));
     if let Some(service) = main.filter(|_| scaled.route().is_none()) {
         network::check(context, scaled, &service, &ports.iter().map(|(_, it)| &it.target_port).collect::<Vec<_>>())?;
     }
@@ -79,7 +75,7 @@ pub(crate) fn check(context: &Context, scaled: &Scaled) -> Result<Vec<(String, S
 
 fn check_port(context: &Context, scaled: &Scaled, wanted: &ServiceRef, index: usize) -> Result<ScaledPort, Invalid> {
     let missing = || Invalid::new(Reason::ServiceNotFound, SERVICE, format!("Service {} does not exist", wanted.name));
-    let service = context.service(&scaled.name, &wanted.name).ok_or_else(missing)?;
+    let service = context.caches.service(&scaled.name, &wanted.name).ok_or_else(missing)?;
     let port = api::scaled_port(wanted, &service.spec)?;
     let is_bound = scaled.routes().any(|route| route.service == wanted.name && route.port.name == port.name);
     if let Some(obstacle) = checks::obstacle(&service, &port, "spec.service").filter(|_| !is_bound) {
@@ -107,7 +103,8 @@ fn check_selector(
 ) -> Result<(), Invalid> {
     let target = &scaled.spec.scale_target_ref;
     let name = &service.name.name;
-    let Some((selector, workload)) = service.meant_selector.as_ref().zip(context.workload(&scaled.name, target)) else {
+    let Some((selector, workload)) = service.meant_selector.as_ref().zip(context.caches.workload(&scaled.name, target))
+    else {
         return Ok(());
     };
     let (own, others): (Vec<_>, Vec<_>) =

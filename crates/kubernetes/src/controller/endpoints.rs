@@ -2,40 +2,20 @@
 //!
 //! It lists the app's own ports, so that a scrape neither wakes the service nor keeps it awake.
 
-use super::objects::ServiceInfo;
+use super::objects::{HASH_LABEL, ServiceInfo};
 use super::plan::{Inputs, Write};
 use super::{adopt, slices};
 use crate::api::status::ScaledPort;
-use crate::cluster::Name;
-use crate::cluster::cache::Entry;
 use crate::hash::hash;
 use k8s_openapi::api::core::v1::{EndpointAddress, EndpointPort, EndpointSubset, Endpoints};
 use kube::ResourceExt;
 use kube::api::ObjectMeta;
 use std::collections::BTreeMap;
 
-/// Marks an Endpoints object as ours, with the hash of its contents.
-const HASH_LABEL: &str = "zeroscale.dev/endpoints";
 /// Without it Kubernetes would copy the object into slices that lead past the activators.
 const SKIP_MIRROR_LABEL: &str = "endpointslice.kubernetes.io/skip-mirror";
 /// Kubernetes truncates its own objects here.
 const ADDRESSES_MAX: usize = 1000;
-
-#[derive(Debug, PartialEq)]
-pub(super) struct EndpointsInfo {
-    pub(super) name: Name,
-    hash: Option<String>,
-}
-
-impl Entry for EndpointsInfo {
-    type Object = Endpoints;
-    const OPTIONAL: bool = true;
-    const LABELS: Option<&'static str> = Some(HASH_LABEL);
-
-    fn new(name: Name, endpoints: Endpoints, _: Option<&EndpointsInfo>) -> EndpointsInfo {
-        EndpointsInfo { name, hash: endpoints.labels().get(HASH_LABEL).cloned() }
-    }
-}
 
 /// Writes those that differ, once Kubernetes has let go of them.
 pub(super) fn writes(inputs: &Inputs<'_>) -> Vec<Write> {

@@ -1,6 +1,6 @@
 //! The Events that the controller publishes.
 
-use super::Context;
+use super::context::Context;
 use super::plan::Write;
 use crate::api::condition::Reason;
 use crate::cluster::calls::code;

@@ -3,7 +3,8 @@
 use super::events::{EventReason, publish};
 use super::objects::Manager;
 use super::plan::{FAST_POLL, Inputs, PROXY_DELAY, Plan, Resolved, Routed, Write};
-use super::{Progress, adopt, slices, status};
+use super::progress::Progress;
+use super::{adopt, slices, status};
 use crate::api::condition::Reason;
 use crate::api::spec::ScaledService;
 use crate::api::status::{Binding, Status};

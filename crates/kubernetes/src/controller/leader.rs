@@ -1,7 +1,7 @@
 //! Leader election among the autoscaler replicas.
 
-use super::Context;
-use super::workers::Due;
+use super::context::Context;
+use super::queue::Due;
 use crate::lease::Candidate;
 use crate::names::AUTOSCALER;
 use knative::config::ElectionConfig;
@@ -37,7 +37,7 @@ pub(super) async fn campaign(context: &Context, identity: &str) {
         let cut_off = async {
             sleep(earliest).await;
             loop {
-                context.cut_off.notified().await;
+                context.leadership.cut_off.notified().await;
                 if has_standby() {
                     break;
                 }
@@ -56,7 +56,7 @@ pub(super) async fn campaign(context: &Context, identity: &str) {
 }
 
 pub(super) async fn resign(context: &Context, identity: &str) {
-    if context.leading.swap(false, Ordering::Relaxed) {
+    if context.leadership.leading.swap(false, Ordering::Relaxed) {
         candidate(context, identity).release(AUTOSCALER).await;
     }
 }
@@ -68,7 +68,7 @@ fn candidate(context: &Context, identity: &str) -> Candidate {
 
 fn set_leading(context: &Context, leading: bool) {
     metrics::gauge!(LEADER).set(u8::from(leading));
-    if context.leading.swap(leading, Ordering::Relaxed) == leading {
+    if context.leadership.leading.swap(leading, Ordering::Relaxed) == leading {
         return;
     }
     tracing::info!(leading, "leadership changed");
@@ -78,14 +78,14 @@ fn set_leading(context: &Context, leading: bool) {
         .lock()
         .values_mut()
         .for_each(|progress| (progress.proxied_since, progress.settled_at) = (None, None));
-    let sweep = context.listed.lock().as_ref().map_or(Due::Sweep, |listed| listed.due);
+    let sweep = context.findings.listed.lock().as_ref().map_or(Due::Sweep, |listed| listed.due);
     [sweep, Due::Resync].into_iter().for_each(|due| context.schedule_all(due));
     // Requests may be waiting for the pods that were ordered while nobody led.
     let orders: Vec<_> = context.progress.lock().values().filter_map(|progress| progress.order.clone()).collect();
     for (scaled, wanted) in orders.iter().filter_map(|it| Some((context.cluster.scaled.get(&it.revision)?, it.wanted)))
     {
         if context.cluster.pods_of(&scaled).iter().filter(|pod| pod.is_serving()).count() < wanted as usize {
-            context.changes.add(&scaled.name);
+            context.queue.passes.add(&scaled.name);
         }
     }
 }

@@ -1,13 +1,11 @@
 //! Pods on nodes that are lost. Kubernetes would leave them for five minutes before it evicts them.
 
-use super::Context;
+use super::context::Context;
 use super::events::{EventReason, publish};
+use super::objects::unreachable_key;
 use super::plan::{Inputs, Plan, Write};
-use crate::api::thousandths;
 use crate::cluster::Name;
-use crate::cluster::cache::{Entry, Key};
 use crate::cluster::pod::PodInfo;
-use k8s_openapi::api::core::v1::Node;
 use kube::runtime::events::EventType;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,32 +16,6 @@ const HEARD_WITHIN: Duration = Duration::from_secs(5);
 const TAKEN_ON_WITHIN: Duration = Duration::from_secs(3);
 /// Above this share of unreachable nodes, the control plane is more likely at fault. It is Kubernetes' own threshold.
 const UNREACHABLE_SHARE_MAX: f64 = 0.55;
-
-#[derive(PartialEq)]
-pub(super) struct NodeInfo {
-    pub(super) name: Name,
-    /// Its kubelet has stopped reporting.
-    is_unreachable: bool,
-    /// In bytes.
-    pub(super) allocatable_memory: u64,
-}
-
-impl Entry for NodeInfo {
-    type Object = Node;
-
-    fn new(name: Name, node: Node, _: Option<&NodeInfo>) -> NodeInfo {
-        let memory =
-            node.status.as_ref().and_then(|status| thousandths(&status.allocatable.as_ref()?.get("memory")?.0));
-        let allocatable_memory = memory.unwrap_or(0).unsigned_abs() / 1000;
-        let mut conditions = node.status.into_iter().flat_map(|status| status.conditions).flatten();
-        let is_unreachable = conditions.any(|it| it.type_ == "Ready" && it.status == "Unknown");
-        NodeInfo { name, is_unreachable, allocatable_memory }
-    }
-
-    fn keys(&self) -> Vec<Key> {
-        self.is_unreachable.then(|| Key::new(())).into_iter().collect()
-    }
-}
 
 /// A pod that is not ready, on a node that cannot change that.
 #[derive(Clone)]
@@ -67,11 +39,11 @@ pub(super) enum Cause {
 pub(super) fn stranded(context: &Context, pods: &[Arc<PodInfo>]) -> Vec<Stranded> {
     let cause = |pod: &PodInfo| {
         let node = pod.node.as_ref().filter(|_| !pod.ready)?;
-        let count = || context.nodes.names().len();
-        if !context.nodes.get(&Name::new("", node.as_str()))?.is_unreachable {
+        let count = || context.caches.nodes.names().len();
+        if !context.caches.nodes.get(&Name::new("", node.as_str()))?.is_unreachable {
             let suspects = pod.started.is_none().then(|| context.cluster.suspect_nodes())?;
             (suspects.contains(node) && suspects.len() < count()).then_some(Cause::Suspect)
-        } else if context.nodes.find(Key::new(())).len() as f64 > UNREACHABLE_SHARE_MAX * count() as f64 {
+        } else if context.caches.nodes.find(unreachable_key()).len() as f64 > UNREACHABLE_SHARE_MAX * count() as f64 {
             Some(Cause::Outage)
         } else if context.cluster.heard.get(&pod.name).is_some_and(|at| at.elapsed() < HEARD_WITHIN) {
             Some(Cause::CutOff)

@@ -1,19 +1,25 @@
-//! What is kept of ScaledServices, Services, EndpointSlices and HorizontalPodAutoscalers.
+//! What is kept of the objects that the controller watches.
 
-use crate::api::Labels;
 use crate::api::spec::ScaledService;
+use crate::api::{Labels, thousandths};
 use crate::cluster::cache::{Entry, Key};
 use crate::cluster::{Name, selector};
+use crate::hash::hash;
 use crate::ingress::annotations::own;
 use crate::names::{self, MANAGER_LABEL, SERVICE_LABEL};
 use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
-use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
+use k8s_openapi::api::core::v1::{Endpoints, Node, Service, ServicePort, ServiceSpec};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
+use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::ResourceExt;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
+/// Marks an Endpoints object as ours, with the hash of its contents.
+pub(super) const HASH_LABEL: &str = "zeroscale.dev/endpoints";
+/// Label of a copied NetworkPolicy: the namespace that it is for.
+pub(super) const COPY_LABEL: &str = "zeroscale.dev/callers-of";
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 /// Annotations, each with a part of its value, that make a cloud load balancer send to the endpoints themselves.
 const POD_TARGETS: [(&str, &str); 6] = [
@@ -208,5 +214,66 @@ impl Entry for HpaInfo {
 
     fn keys(&self) -> Vec<Key> {
         vec![self.target]
+    }
+}
+
+#[derive(PartialEq)]
+pub(super) struct NodeInfo {
+    pub(super) name: Name,
+    /// Its kubelet has stopped reporting.
+    pub(super) is_unreachable: bool,
+    /// In bytes.
+    pub(super) allocatable_memory: u64,
+}
+
+impl Entry for NodeInfo {
+    type Object = Node;
+
+    fn new(name: Name, node: Node, _: Option<&NodeInfo>) -> NodeInfo {
+        let memory =
+            node.status.as_ref().and_then(|status| thousandths(&status.allocatable.as_ref()?.get("memory")?.0));
+        let allocatable_memory = memory.unwrap_or(0).unsigned_abs() / 1000;
+        let mut conditions = node.status.into_iter().flat_map(|status| status.conditions).flatten();
+        let is_unreachable = conditions.any(|it| it.type_ == "Ready" && it.status == "Unknown");
+        NodeInfo { name, is_unreachable, allocatable_memory }
+    }
+
+    fn keys(&self) -> Vec<Key> {
+        self.is_unreachable.then(unreachable_key).into_iter().collect()
+    }
+}
+
+/// Finds the unreachable nodes.
+pub(super) fn unreachable_key() -> Key {
+    Key::new(())
+}
+
+#[derive(Debug, PartialEq)]
+pub(super) struct EndpointsInfo {
+    pub(super) name: Name,
+    pub(super) hash: Option<String>,
+}
+
+impl Entry for EndpointsInfo {
+    type Object = Endpoints;
+    const OPTIONAL: bool = true;
+    const LABELS: Option<&'static str> = Some(HASH_LABEL);
+
+    fn new(name: Name, endpoints: Endpoints, _: Option<&EndpointsInfo>) -> EndpointsInfo {
+        EndpointsInfo { name, hash: endpoints.labels().get(HASH_LABEL).cloned() }
+    }
+}
+
+/// The [`hash`] of the spec and owner of a NetworkPolicy that `network::copies` has written.
+#[derive(PartialEq)]
+pub(super) struct CopyInfo(pub(super) String);
+
+impl Entry for CopyInfo {
+    type Object = NetworkPolicy;
+    const LABELS: Option<&'static str> = Some(COPY_LABEL);
+
+    fn new(_: Name, policy: NetworkPolicy, _: Option<&CopyInfo>) -> CopyInfo {
+        let owner = policy.owner_references().first().map(|owner| &owner.uid);
+        CopyInfo(hash(&(json!(policy.spec), owner)))
     }
 }

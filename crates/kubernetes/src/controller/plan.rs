@@ -4,12 +4,12 @@
 //! after the one before has been written or has failed, so that the replicas follow the latest order and the real path.
 
 use super::checks::Selection;
-use super::endpoints::EndpointsInfo;
 use super::network::Access;
 use super::nodes::Stranded;
-use super::objects::{ServiceInfo, SliceInfo};
+use super::objects::{EndpointsInfo, ServiceInfo, SliceInfo};
+use super::progress::Progress;
 use super::workload::WorkloadInfo;
-use super::{Progress, adopt, slices};
+use super::{adopt, slices};
 use crate::api::condition::Reason;
 use crate::api::spec::{AppAddress, ScaledService};
 use crate::api::status::{Binding, RequestPath, Route, Status};

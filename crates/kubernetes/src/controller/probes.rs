@@ -1,7 +1,8 @@
 //! What the controller finds out by connecting, because the API does not tell it.
 
+use super::context::Context;
+use super::fallback;
 use super::plan::Inputs;
-use super::{Context, fallback};
 use crate::cluster::Name;
 use crate::cluster::pod::PodInfo;
 use crate::names::{ACTIVATOR, WEBHOOK_PORT};
@@ -65,9 +66,9 @@ pub(super) async fn follow_unreachable(context: Arc<Context>) {
         let asked = activators.iter().filter(|pod| pod.is_serving() && context.is_leading());
         let lists = join_all(asked.map(|activator| timeout(TIMEOUT, unreachable_from(activator)))).await;
         let new: HashSet<Name> = lists.into_iter().flatten().flatten().flatten().collect();
-        let old = std::mem::replace(&mut *context.unreachable.lock(), new.clone());
+        let old = std::mem::replace(&mut *context.findings.unreachable.lock(), new.clone());
         for pod in old.symmetric_difference(&new).filter_map(|name| context.cluster.pods.get(name)) {
-            context.cluster.services_of(&pod).for_each(|scaled| context.changes.add(&scaled.name));
+            context.cluster.services_of(&pod).for_each(|scaled| context.queue.passes.add(&scaled.name));
         }
     }
 }

@@ -2,10 +2,10 @@
 //!
 //! A plan writes only what differs, and every write triggers the next pass.
 
+use super::context::Context;
 use super::plan::{self, Inputs, Plan, Routed, SLOW_POLL, Write};
-use super::{
-    Context, Progress, bind, endpoints, events, fallback, handover, network, nodes, probes, replicas, scale, status,
-};
+use super::progress::Progress;
+use super::{bind, endpoints, events, fallback, handover, network, nodes, probes, replicas, scale, status};
 use crate::api::Invalid;
 use crate::api::spec::ScaledService;
 use crate::cluster::cache::Entry;
@@ -82,32 +82,32 @@ fn read_caches<'a>(
 ) -> Inputs<'a> {
     let target = scaled.status.binding.as_ref().map(|binding| &binding.target);
     let pods = context.cluster.pods_of(scaled);
-    let workload = target.and_then(|it| context.workload(&scaled.name, it));
+    let workload = target.and_then(|it| context.caches.workload(&scaled.name, it));
     let names: BTreeSet<&str> = scaled.routes().map(|route| route.service.as_str()).collect();
-    let services = names.iter().filter_map(|name| context.service(&scaled.name, name)).map(|info| Routed {
-        slices: context.slices.find(info.key()),
-        endpoints: context.endpoints.get(&info.name),
+    let services = names.iter().filter_map(|name| context.caches.service(&scaled.name, name)).map(|info| Routed {
+        slices: context.caches.slices.find(info.key()),
+        endpoints: context.caches.endpoints.get(&info.name),
         info,
     });
     let labels = workload.as_ref().map(|workload| &workload.labels).or(pods.first().map(|pod| &pod.labels));
-    let mut other_services = context.services_selecting(&scaled.name, labels.unwrap_or(&scaled.match_labels()));
+    let mut other_services = context.caches.services_selecting(&scaled.name, labels.unwrap_or(&scaled.match_labels()));
     other_services.retain(|service| !names.is_empty() && !names.contains(&*service.name.name));
-    let main = scaled.route().and_then(|route| context.service(&scaled.name, &route.service));
+    let main = scaled.route().and_then(|route| context.caches.service(&scaled.name, &route.service));
     let behind = main.map(|service| context.pods_behind(&service)).unwrap_or_default();
     let activators = context.activators();
-    let denied = context.denied_copies.lock().get(&scaled.name.namespace).cloned();
+    let denied = context.findings.denied_copies.lock().get(&scaled.name.namespace).cloned();
     Inputs {
         object,
         scaled,
         resolved: None,
         invalid,
-        health: context.signals.health(&scaled.name),
+        health: context.findings.signals.health(&scaled.name),
         stranded: nodes::stranded(context, &pods),
         activators: activators.of_service(scaled),
         all_activators: activators.all().cloned().collect(),
         access: network::access(context, scaled, &pods),
-        copies_policies: denied.map_or(Ok(context.options.callers.is_some()), Err),
-        sets_deletion_cost: !context.options.omits_deletion_cost,
+        copies_policies: denied.map_or(Ok(context.setup.options.callers.is_some()), Err),
+        sets_deletion_cost: !context.setup.options.omits_deletion_cost,
         services: services.collect(),
         other_services,
         shares_service: behind.iter().any(|pod| pod.is_serving() && !scaled.owns(pod)),
@@ -116,12 +116,12 @@ fn read_caches<'a>(
         unreachable: pods
             .iter()
             .map(|pod| pod.name.clone())
-            .filter(|pod| context.unreachable.lock().contains(pod))
+            .filter(|pod| context.findings.unreachable.lock().contains(pod))
             .collect(),
         pods,
         listening: None,
         injection_hash: context.injection_hash(scaled),
-        has_hpa: target.is_some_and(|target| !context.hpas.find(scaled.target_key(target)).is_empty()),
+        has_hpa: target.is_some_and(|target| !context.caches.hpas.find(scaled.target_key(target)).is_empty()),
         replicas: None,
         probe_passed: false,
         progress: Progress::default(),

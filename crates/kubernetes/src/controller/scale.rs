@@ -1,6 +1,6 @@
 //! Orders, and the writes to the scale subresource.
 
-use super::Context;
+use super::context::Context;
 use crate::api::spec::TargetRef;
 use crate::cluster::Name;
 use crate::cluster::calls::{found, patch_params};
@@ -47,7 +47,7 @@ pub(super) async fn take_orders(context: Arc<Context>, mut orders: mpsc::Receive
                 drop(permit);
             });
         } else {
-            context.changes.add(&scaled.name);
+            context.queue.passes.add(&scaled.name);
         }
     }
 }
@@ -57,7 +57,7 @@ async fn wake(context: &Context, scaled: &Scaled, wanted: u32) {
         tracing::warn!(service = %scaled.name, error = message(&error), "wake-up failed; retrying");
     }
     // The reconcile repeats a failed write, and corrects one that overtook a newer order.
-    context.changes.add(&scaled.name);
+    context.queue.passes.add(&scaled.name);
 }
 
 fn api(context: &Context, service: &Name, target: &TargetRef, resource: &str) -> Api<DynamicObject> {

@@ -3,9 +3,10 @@
 //! A terminating activator keeps accepting until the leader confirms that no slice lists it. So a planned
 //! change can wait for the next one and share its writes, and only a failure is urgent.
 
+use super::context::{Context, Listed};
+use super::liveness;
 use super::objects::listed_key;
-use super::workers::Due;
-use super::{Context, liveness};
+use super::queue::Due;
 use crate::cluster::activators::Activators;
 use crate::cluster::pod::PodInfo;
 use crate::names::{ACTIVATOR, UNLISTED};
@@ -18,14 +19,6 @@ const SETTLE: Duration = Duration::from_secs(5);
 /// The longest wait, which is also that of a change that moves no traffic.
 const SETTLE_MAX: Duration = Duration::from_secs(30);
 const UNLISTED_POLL: Duration = Duration::from_millis(500);
-
-/// The activators that slices are written with.
-#[derive(Clone)]
-pub(super) struct Listed {
-    pub(super) activators: Activators,
-    /// The kind of sweep that their last change needs.
-    pub(super) due: Due,
-}
 
 /// How long a change may wait for the next.
 pub(super) fn settle(listed: &Activators, current: &Activators) -> Duration {
@@ -53,7 +46,7 @@ pub(super) async fn follow(context: Arc<Context>) {
     let mut due = Due::Sweep;
     loop {
         let listed = changes.borrow_and_update().clone();
-        *context.listed.lock() = Some(Listed { activators: listed.clone(), due });
+        *context.findings.listed.lock() = Some(Listed { activators: listed.clone(), due });
         context.schedule_all(due);
         let _ = changes.changed().await;
         let latest = Instant::now() + SETTLE_MAX;
@@ -71,7 +64,7 @@ pub(super) async fn release(context: Arc<Context>) {
         sleep(UNLISTED_POLL).await;
         let is_listed = |pod: &PodInfo| {
             // Anybody can write a slice with our label, but only those of scaled Services are ours.
-            let mut slices = context.slices.find(listed_key(&pod.uid)).into_iter();
+            let mut slices = context.caches.slices.find(listed_key(&pod.uid)).into_iter();
             context.activators().ready.iter().any(|ready| ready.uid == pod.uid)
                 || slices.any(|slice| {
                     context

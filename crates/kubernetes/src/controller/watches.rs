@@ -1,10 +1,10 @@
 //! The controller's watches, and which services each change concerns.
 
-use super::Context;
+use super::caches::Caches;
+use super::context::Context;
 use super::network::PolicyInfo;
-use super::nodes::NodeInfo;
-use super::objects::{Manager, ServiceInfo, SliceInfo};
-use super::workers::Due;
+use super::objects::{EndpointsInfo, Manager, NodeInfo, ServiceInfo, SliceInfo};
+use super::queue::Due;
 use crate::cluster::cache::Key;
 use crate::cluster::{Name, name_of};
 use crate::names;
@@ -19,7 +19,8 @@ const OPTIONAL_SYNC: Duration = Duration::from_secs(20);
 impl Context {
     pub(super) async fn watch(self: Arc<Self>) {
         let client = || self.cluster.watch_client.clone();
-        let changed = |key: Key| self.cluster.scaled.find(key).iter().for_each(|scaled| self.changes.add(&scaled.name));
+        let changed =
+            |key: Key| self.cluster.scaled.find(key).iter().for_each(|scaled| self.queue.passes.add(&scaled.name));
         // The copies of NetworkPolicies follow these changes too.
         let notify = |key: Key| self.cluster.scaled.find(key).iter().for_each(|it| self.cluster.notify(&it.name));
         let notify_all = || self.cluster.scaled.names().iter().for_each(|name| self.cluster.notify(name));
@@ -35,52 +36,58 @@ impl Context {
         };
         let node_changed = |node: &NodeInfo| {
             let pods = self.cluster.pods.find(Key::node(&node.name.name));
-            pods.iter().flat_map(|pod| self.cluster.services_of(pod)).for_each(|it| self.changes.add(&it.name));
+            pods.iter().flat_map(|pod| self.cluster.services_of(pod)).for_each(|it| self.queue.passes.add(&it.name));
         };
         // Most changes of our own slices are the echo of a write, and not worth a read of the scale.
         let slice_changed = |slice: &SliceInfo| match slice.manager {
             Manager::Zeroscale(_) => {
                 let users = self.cluster.scaled.find(slice.service);
-                users.iter().for_each(|scaled| self.scheduled.add(&(scaled.name.clone(), Due::Sweep)));
+                users.iter().for_each(|scaled| self.queue.scheduled.add(&(scaled.name.clone(), Due::Sweep)));
             }
             _ => changed(slice.service),
         };
-        let workloads = self.workloads.iter().map(|(resource, cache)| {
+        let workloads = self.caches.workloads.iter().map(|(resource, cache)| {
             let changed = |name: &Name, _: &_| notify(Key::workload(&name.namespace, &resource.kind, &name.name));
             cache.follow(Api::all_with(client(), resource), &resource.kind, changed)
         });
         let service_changed = |service: &ServiceInfo| {
             changed(service.key());
             // The status of a workload names each Service that selects its pods.
-            for (resource, cache) in &self.workloads {
+            for (resource, cache) in &self.caches.workloads {
                 let selected = service.pod_key().into_iter().flat_map(|key| cache.find(key));
                 for workload in selected.filter(|workload| service.selects(&workload.labels)) {
                     changed(Key::workload(&workload.name.namespace, &resource.kind, &workload.name.name));
                 }
             }
         };
+        let endpoints_changed = |it: &EndpointsInfo| changed(Key::service(&it.name.namespace, &it.name.name));
         tokio::select! {
             _ = join_all(workloads) => {}
-            () = self.endpoints.watch(client(), |it| changed(Key::service(&it.name.namespace, &it.name.name))) => {}
-            () = self.limit_ranges.watch(client(), |_| {}) => {}
-            () = self.quotas.watch(client(), |_| {}) => {}
-            () = self.objects.watch(client(), |object| self.changes.add(&name_of(object))) => {}
-            () = self.services.watch(client(), service_changed) => {}
-            () = self.slices.watch(client(), slice_changed) => {}
-            () = self.nodes.watch(client(), node_changed) => {}
-            () = self.namespaces.follow(Api::all(client()), "Namespace", namespace_changed) => {}
-            () = self.policies.watch(client(), policy_changed) => {}
-            () = self.hpas.watch(client(), |hpa| changed(hpa.target)) => {}
+            () = self.caches.endpoints.watch(client(), endpoints_changed) => {}
+            () = self.caches.limit_ranges.watch(client(), |_| {}) => {}
+            () = self.caches.quotas.watch(client(), |_| {}) => {}
+            () = self.caches.objects.watch(client(), |object| self.queue.passes.add(&name_of(object))) => {}
+            () = self.caches.services.watch(client(), service_changed) => {}
+            () = self.caches.slices.watch(client(), slice_changed) => {}
+            () = self.caches.nodes.watch(client(), node_changed) => {}
+            () = self.caches.namespaces.follow(Api::all(client()), "Namespace", namespace_changed) => {}
+            () = self.caches.policies.watch(client(), policy_changed) => {}
+            () = self.caches.hpas.watch(client(), |hpa| changed(hpa.target)) => {}
         }
     }
 
-    pub(crate) async fn synced(&self) {
-        let Context { cluster, objects, services, slices, hpas, .. } = self;
-        tokio::join!(cluster.synced(), objects.synced(), services.synced(), slices.synced(), hpas.synced());
-        let workloads = join_all(self.workloads.iter().map(|(_, cache)| cache.synced()));
+    pub(super) async fn synced(&self) {
+        let Caches { objects, services, slices, hpas, .. } = &self.caches;
+        tokio::join!(self.cluster.synced(), objects.synced(), services.synced(), slices.synced(), hpas.synced());
+        let workloads = join_all(self.caches.workloads.iter().map(|(_, cache)| cache.synced()));
         let optional = async {
-            tokio::join!(workloads, self.endpoints.synced(), self.limit_ranges.synced(), self.quotas.synced());
-            tokio::join!(self.nodes.synced(), self.namespaces.synced(), self.policies.synced());
+            tokio::join!(
+                workloads,
+                self.caches.endpoints.synced(),
+                self.caches.limit_ranges.synced(),
+                self.caches.quotas.synced()
+            );
+            tokio::join!(self.caches.nodes.synced(), self.caches.namespaces.synced(), self.caches.policies.synced());
         };
         let _ = tokio::time::timeout(OPTIONAL_SYNC, optional).await;
     }

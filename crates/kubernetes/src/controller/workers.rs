@@ -1,8 +1,10 @@
 //! When each ScaledService is reconciled. Each has a task, so that its passes never overlap, and
 //! the tasks share slots in such a way that slow or failing services do not delay the others.
 
+use super::context::Context;
 use super::plan::Plan;
-use super::{CONCURRENCY, Context, backoff, reconcile};
+use super::queue::Due;
+use super::{CONCURRENCY, backoff, reconcile};
 use crate::api::condition::Reason;
 use crate::cluster::Name;
 use crate::cluster::cache::RETRY;
@@ -28,18 +30,6 @@ const PLANNED_SWEEP_WIDTH: u32 = 2;
 /// Passes at a time after a change of leader.
 const RESYNC_WIDTH: usize = 1;
 
-/// What a service needs. A pass includes the others.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) enum Due {
-    Pass,
-    /// Its slices, because an activator has failed.
-    UrgentSweep,
-    /// Its slices.
-    Sweep,
-    /// A pass that nothing waits for.
-    Resync,
-}
-
 type Dues = watch::Sender<BTreeSet<Due>>;
 
 /// Runs until a pass panics.
@@ -49,14 +39,14 @@ pub(super) async fn run(context: Arc<Context>) {
     let mut workers = HashMap::<Name, (Dues, AbortHandle)>::new();
     loop {
         tokio::select! {
-            () = context.changes.wait() => {}
-            () = context.scheduled.wait() => {}
+            () = context.queue.passes.wait() => {}
+            () = context.queue.scheduled.wait() => {}
             Some(ended) = tasks.join_next() => if ended.is_err_and(|error| error.is_panic()) {
                 return;
             },
         }
-        let passes = context.changes.take().into_iter().map(|name| (name, Due::Pass));
-        let mut all: Vec<_> = passes.chain(context.scheduled.take()).collect();
+        let passes = context.queue.passes.take().into_iter().map(|name| (name, Due::Pass));
+        let mut all: Vec<_> = passes.chain(context.queue.scheduled.take()).collect();
         // Slots are granted in this order, so services with traffic leave a failed activator first.
         let is_busy = |name: &Name| context.progress.lock().get(name)?.order.as_ref().map(|order| order.wanted > 0);
         all.sort_by_cached_key(|(name, due)| (*due, is_busy(name) != Some(true)));
@@ -64,7 +54,7 @@ pub(super) async fn run(context: Arc<Context>) {
             if context.cluster.scaled.get(&name).is_none() {
                 context.progress.lock().remove(&name);
             }
-            if context.objects.get(&name).is_none() {
+            if context.caches.objects.get(&name).is_none() {
                 workers.remove(&name).inspect(|(_, task)| task.abort());
                 continue;
             }
@@ -82,7 +72,7 @@ async fn work(context: Arc<Context>, name: Name, dues: Dues, slots: Arc<Slots>) 
     let mut was_slow = false;
     let mut changes = dues.subscribe();
     let mut next = Instant::now() + RESYNC;
-    let leading = || context.objects.get(&name).filter(|_| context.is_leading());
+    let leading = || context.caches.objects.get(&name).filter(|_| context.is_leading());
     loop {
         let due = changes.borrow_and_update().clone();
         let is_bound = context.cluster.scaled.get(&name).is_some_and(|scaled| scaled.status.binding.is_some());

@@ -7,7 +7,7 @@ mod steps;
 #[cfg(test)]
 mod tests;
 
-use super::Context;
+use super::context::Context;
 use crate::cluster::Name;
 use crate::cluster::cache::Key;
 use crate::cluster::pod::PodInfo;
@@ -15,7 +15,6 @@ use crate::doze::{Dozing, MEMORY};
 use crate::names::DOZE_ANNOTATION;
 use k8s_openapi::jiff::Timestamp;
 use plan::{Goal, Step};
-use plumbing::config::env::Env;
 use policy::internal::doze::{self, Room};
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
@@ -26,27 +25,6 @@ use tokio::time::{sleep, timeout};
 /// The least and the most time between two looks at all dozing pods.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(50), Duration::from_millis(500));
 const NODE_PERCENTAGE: f64 = 25.0;
-
-/// The chart's values.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Options {
-    /// `None` if there are no agents.
-    agent_namespace: Option<String>,
-    node_percentage: Option<f64>,
-}
-
-impl Options {
-    pub(crate) fn read(env: &mut Env) -> Options {
-        let percentage = |text: &str| match policy::percent::parse(text)? {
-            percentage @ 0.0..=1000.0 => Ok(percentage),
-            _ => Err("must be between 0 and 1000".to_owned()),
-        };
-        Options {
-            agent_namespace: Some(env.text("ZEROSCALE_DOZE_AGENT_NAMESPACE")).filter(|name| !name.is_empty()),
-            node_percentage: env.own("ZEROSCALE_DOZE_NODE_PERCENTAGE", percentage),
-        }
-    }
-}
 
 /// A step in progress. Dropping it stops the step, which is safe because each write is conditional.
 struct Task {
@@ -64,7 +42,7 @@ pub(super) async fn run(context: Arc<Context>) {
         let progress = || context.progress.lock();
         ordered.retain(|name| progress().get(name).and_then(|it| it.order.as_ref()).is_some_and(|order| order.doze));
         let mut old = std::mem::take(&mut tasks);
-        let may_write = context.is_leading() && !context.options.omits_deletion_cost;
+        let may_write = context.is_leading() && !context.setup.options.omits_deletion_cost;
         for (pod, goal) in if may_write { goals(&context, &ordered) } else { Vec::new() } {
             let Some(step) = plan::step(goal, pod.doze.as_deref(), Timestamp::now()) else { continue };
             let inputs = (step.clone(), goal, pod.doze.clone());
@@ -100,8 +78,7 @@ fn goal(context: &Context, pod: &PodInfo, room: Room) -> Option<Goal> {
     if scaled.deleting || is_releasing {
         return Some(Goal::Release);
     }
-    let has_hpa = scaled.status.binding.iter().any(|it| !context.hpas.find(scaled.target_key(&it.target)).is_empty());
-    if scaled.pause.is_some() || has_hpa {
+    if scaled.pause.is_some() || context.caches.has_hpa(&scaled) {
         return Some(Goal::Wake);
     }
     // A new leader has no order yet, and a pod that is about to be removed needs no requests.
@@ -116,8 +93,8 @@ fn goal(context: &Context, pod: &PodInfo, room: Room) -> Option<Goal> {
 }
 
 fn cap(context: &Context, node: &str, swap: u64) -> u64 {
-    let allocatable = context.nodes.get(&Name::new("", node)).map_or(0, |node| node.allocatable_memory);
-    plan::cap(allocatable, context.options.doze.node_percentage.unwrap_or(NODE_PERCENTAGE), swap)
+    let allocatable = context.caches.nodes.get(&Name::new("", node)).map_or(0, |node| node.allocatable_memory);
+    plan::cap(allocatable, context.setup.options.doze.node_percentage.unwrap_or(NODE_PERCENTAGE), swap)
 }
 
 /// Applies each node's cap.

@@ -7,8 +7,9 @@ use crate::cluster::calls::{code, found, patch_params};
 use crate::cluster::errors::message;
 use crate::cluster::pod::{DELETION_COST, PodInfo};
 use crate::cluster::scaled::Scaled;
+use crate::controller::context::Context;
+use crate::controller::nodes;
 use crate::controller::replicas::{IDLE_COST, SHRUNK_COST};
-use crate::controller::{Context, nodes};
 use crate::doze::{self, Dozing, Record, Report, Requests};
 use crate::names::{DOZE_AGENT, DOZE_AGENT_PORT, DOZE_ANNOTATION};
 use http::Request;
@@ -128,7 +129,7 @@ impl Steps<'_> {
 
     /// What the agent of the pod's node says of it. No agent is asked about another node's pods.
     async fn report(&self) -> Option<Report> {
-        let namespace = self.context.options.doze.agent_namespace.as_ref()?;
+        let namespace = self.context.setup.options.doze.agent_namespace.as_ref()?;
         let neighbours = self.context.cluster.pods.find(Key::node(self.pod.node.as_ref()?));
         let is_agent = |it: &PodInfo| *it.name.namespace == **namespace && it.service_account == DOZE_AGENT;
         let agent = neighbours.iter().find(|it| is_agent(it) && !it.terminating && !it.finished)?;
@@ -143,7 +144,13 @@ impl Steps<'_> {
 
     /// Waits for as long as the agent responds. The error is a message for users.
     async fn reclaimed(&self, record: &Record) -> Result<Report, &'static str> {
-        self.context.options.doze.agent_namespace.as_ref().ok_or("the chart value doze.agent.enabled is not set")?;
+        self.context
+            .setup
+            .options
+            .doze
+            .agent_namespace
+            .as_ref()
+            .ok_or("the chart value doze.agent.enabled is not set")?;
         let mut heard = Instant::now();
         while heard.elapsed() < AGENT_WAIT {
             sleep(AGENT_POLL).await;
@@ -183,7 +190,7 @@ impl Steps<'_> {
         let lowering = Lowering {
             spec: &fresh.spec.clone().unwrap_or_default(),
             obstacle: self.obstacle(&scaled, &fresh).await,
-            ranges: &self.context.limit_ranges.find(Key::label(&self.pod.name.namespace, None)),
+            ranges: &self.context.caches.limit_ranges.find(Key::label(&self.pod.name.namespace, None)),
             report,
             cap: super::cap(self.context, node, report.map_or(0, |report| report.swap)),
         };
@@ -214,7 +221,7 @@ impl Steps<'_> {
             "the pod's QoS class is Guaranteed, and cannot change"
         } else if !nodes::is_replaceable(self.pod) {
             "only a ReplicaSet can replace a pod that wakes on a full node"
-        } else if self.context.workload(&scaled.name, target).is_some_and(|workload| !workload.may_surge) {
+        } else if self.context.caches.workload(&scaled.name, target).is_some_and(|workload| !workload.may_surge) {
             "the Deployment's strategy allows no second pod to replace one that wakes on a full node"
         } else if fresh.annotations().get(DELETION_COST).is_some_and(has_own_cost) {
             "the pod has a deletion cost of its own"

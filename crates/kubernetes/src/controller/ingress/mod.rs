@@ -4,8 +4,9 @@ mod merge;
 mod services;
 mod status;
 
+use super::context::Context;
 use super::events::{event, record};
-use super::{CONCURRENCY, Context, backoff};
+use super::{CONCURRENCY, backoff};
 use crate::cluster::cache::{Key, RETRY};
 use crate::cluster::calls::{ERRORS, PASS_DEADLINE, code, found, patch_params};
 use crate::cluster::transport::within;

@@ -5,7 +5,7 @@ use crate::cluster::Name;
 use crate::cluster::cache::Key;
 use crate::cluster::calls::patch_params;
 use crate::cluster::errors::message;
-use crate::controller::Context;
+use crate::controller::context::Context;
 use crate::ingress::gateway::Gateway;
 use crate::ingress::objects::{Entrance, ServiceInfo};
 use crate::ingress::sources::Sources;

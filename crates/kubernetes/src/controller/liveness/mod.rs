@@ -5,8 +5,9 @@
 
 mod verdict;
 
+use super::context::Context;
 use super::network::copies;
-use super::{Context, probes};
+use super::probes;
 use crate::cluster::calls::{found, patch_params};
 use crate::cluster::errors::message;
 use crate::cluster::pod::PodInfo;
@@ -95,7 +96,7 @@ async fn judge(context: &Context, own: &str, signs: &Mutex<HashMap<String, Signs
         let own_node = own_pod.as_ref().and_then(|pod| pod.node.as_deref());
         let Verdict { is_cut_off, mut changes } = verdict::decide(&replicas, own_node, || reporters(context));
         if is_cut_off {
-            context.cut_off.notify_waiters();
+            context.leadership.cut_off.notify_waiters();
         }
         // The activators of an earlier release keep serving until the new ones' ports are open.
         let may_admit =

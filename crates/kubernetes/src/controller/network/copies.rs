@@ -6,24 +6,23 @@ use super::access::Peers;
 use super::labels_of;
 use super::rules::with_labels;
 use crate::cluster::Name;
-use crate::cluster::cache::{Entry, Key, RETRY};
+use crate::cluster::cache::{Key, RETRY};
 use crate::cluster::calls::{ERRORS, code, patch_params};
 use crate::cluster::errors::message;
-use crate::controller::Context;
+use crate::controller::context::Context;
+use crate::controller::objects::COPY_LABEL;
 use crate::hash::hash;
 use crate::names::ACTIVATOR;
 use futures::{StreamExt, stream};
 use k8s_openapi::api::networking::v1::{NetworkPolicy, NetworkPolicyPeer as Peer};
+use kube::Api;
 use kube::api::Patch;
-use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// Label of a copy: the namespace that it is for.
-const LABEL: &str = "zeroscale.dev/callers-of";
 const PREFIX: &str = "zeroscale-callers-";
 /// Gathers changes, because each write makes every node's plugin reload.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -32,20 +31,6 @@ const WRITES_MAX: usize = 8;
 /// The callers of each activator port of one service.
 type Ports = Vec<(u16, Peers)>;
 
-/// The [`hash`] of a stored copy's spec and owner.
-#[derive(PartialEq)]
-pub(crate) struct CopyInfo(String);
-
-impl Entry for CopyInfo {
-    type Object = NetworkPolicy;
-    const LABELS: Option<&'static str> = Some(LABEL);
-
-    fn new(_: Name, policy: NetworkPolicy, _: Option<&CopyInfo>) -> CopyInfo {
-        let owner = policy.owner_references().first().map(|owner| &owner.uid);
-        CopyInfo(hash(&(json!(policy.spec), owner)))
-    }
-}
-
 fn name_for(context: &Context, namespace: &str) -> Name {
     Name::new(context.cluster.namespace.as_str(), format!("{PREFIX}{namespace}"))
 }
@@ -53,30 +38,31 @@ fn name_for(context: &Context, namespace: &str) -> Name {
 /// The UID of the chart's policy for the activators, if there should be copies. They must
 /// go with it: by themselves they would close the activators' other ports.
 fn owner(context: &Context) -> Option<String> {
-    let chart = context.policies.get(&Name::new(context.cluster.namespace.as_str(), ACTIVATOR));
-    context.options.callers.as_ref().and(chart).map(|policy| policy.uid.clone())
+    let chart = context.caches.policies.get(&Name::new(context.cluster.namespace.as_str(), ACTIVATOR));
+    context.setup.options.callers.as_ref().and(chart).map(|policy| policy.uid.clone())
 }
 
 /// Whether every namespace with a routed service has a copy, so that an activator with closed ports can serve.
-pub(crate) fn are_complete(context: &Context) -> bool {
+pub(in crate::controller) fn are_complete(context: &Context) -> bool {
     let scaled = &context.cluster.scaled;
     let mut routed =
         scaled.names().into_iter().filter(|name| scaled.get(name).is_some_and(|it| it.status.path.is_some()));
-    owner(context).is_none() || routed.all(|name| context.copies.get(&name_for(context, &name.namespace)).is_some())
+    owner(context).is_none()
+        || routed.all(|name| context.caches.copies.get(&name_for(context, &name.namespace)).is_some())
 }
 
-pub(crate) async fn run(context: Arc<Context>) {
+pub(in crate::controller) async fn run(context: Arc<Context>) {
     let cluster = &context.cluster;
-    let default = context.options.callers.as_deref().unwrap_or_default();
+    let default = context.setup.options.callers.as_deref().unwrap_or_default();
     let changes = cluster.subscribe();
     let api = Api::namespaced(cluster.watch_client.clone(), &cluster.namespace);
-    let watching = context.copies.follow(api, "NetworkPolicy", |name, _| {
+    let watching = context.caches.copies.follow(api, "NetworkPolicy", |name, _| {
         // No service has an empty name, so this marks just the namespace.
         changes.add(&Name::new(name.name.strip_prefix(PREFIX).unwrap_or_default(), ""));
     });
     let writing = async {
         // Without the tenants' policies, every port would be opened to everybody.
-        tokio::join!(context.synced(), context.policies.synced(), context.copies.synced());
+        tokio::join!(context.synced(), context.caches.policies.synced(), context.caches.copies.synced());
         let mut all = HashMap::<Arc<str>, BTreeMap<Arc<str>, Ports>>::new();
         let mut due = BTreeSet::new();
         let mut last_owner = None;
@@ -138,14 +124,14 @@ pub(super) fn spec<'a>(ports: impl Iterator<Item = &'a (u16, Peers)>, default: &
 /// Returns the namespace if that has failed, and keeps the error for its services' status.
 async fn write(context: &Context, namespace: Arc<str>, wanted: Option<(Value, String)>) -> Option<Arc<str>> {
     let name = name_for(context, &namespace);
-    let stored = context.copies.get(&name);
+    let stored = context.caches.copies.get(&name);
     let result = match wanted {
         _ if stored.as_ref().map(|stored| &stored.0) == wanted.as_ref().map(hash).as_ref() => Ok(()),
         None => context.delete::<NetworkPolicy>(&name).await,
         Some((spec, owner)) => {
             let owner =
                 json!({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "name": ACTIVATOR, "uid": owner});
-            let metadata = json!({"name": name.name, "labels": {LABEL: namespace}, "ownerReferences": [owner]});
+            let metadata = json!({"name": name.name, "labels": {COPY_LABEL: namespace}, "ownerReferences": [owner]});
             let policy = json!({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": metadata, "spec": spec});
             let api = context.api::<NetworkPolicy>(&name);
             api.patch(&name.name, &patch_params().force(), &Patch::Apply(policy)).await.map(drop)
@@ -157,9 +143,14 @@ async fn write(context: &Context, namespace: Arc<str>, wanted: Option<(Value, St
     }
     let denied = result.as_ref().err().filter(|error| matches!(code(error), Some(400 | 403 | 413 | 422)));
     let new = denied.map(|error| format!("cannot write NetworkPolicy {name}: {}", message(error)));
-    let mut errors = context.denied_copies.lock();
+    let mut errors = context.findings.denied_copies.lock();
     if errors.remove(&namespace) != new {
-        context.cluster.scaled.find(Key::namespace(&namespace)).iter().for_each(|it| context.changes.add(&it.name));
+        context
+            .cluster
+            .scaled
+            .find(Key::namespace(&namespace))
+            .iter()
+            .for_each(|it| context.queue.passes.add(&it.name));
     }
     errors.extend(new.map(|error| (namespace.clone(), error)));
     result.is_err().then_some(namespace)

@@ -12,7 +12,7 @@ mod tests;
 pub(super) use access::Access;
 pub(super) use rules::PolicyInfo;
 
-use super::Context;
+use super::context::Context;
 use super::objects::ServiceInfo;
 use crate::api::condition::Reason;
 use crate::api::spec::PortRef;
@@ -43,7 +43,7 @@ pub(super) fn check(
     let mut pods = context.pods_behind(service);
     let target = &scaled.spec.scale_target_ref;
     pods.retain(|pod| {
-        context.workload(&scaled.name, target).is_none() || pod.workload_key() == Some(scaled.target_key(target))
+        context.caches.workload(&scaled.name, target).is_none() || pod.workload_key() == Some(scaled.target_key(target))
     });
     let access = evaluate(context, scaled, &pods, targets, || service.meant_selector.clone().unwrap_or_default());
     access.blocked.map_or(Ok(()), |problem| Err(Invalid::new(Reason::PolicyBlocksActivators, "spec.service", problem)))
@@ -57,7 +57,7 @@ fn evaluate(
     targets: &[&PortRef],
     selector: impl FnOnce() -> Labels,
 ) -> Access {
-    let policies = context.policies.find(Key::namespace(&scaled.name.namespace));
+    let policies = context.caches.policies.find(Key::namespace(&scaled.name.namespace));
     if policies.is_empty() || targets.is_empty() {
         return Access { callers: vec![None; targets.len()], ..Access::default() };
     }
@@ -69,7 +69,7 @@ fn evaluate(
     known.dedup();
     let is_running = !known.is_empty();
     let last_pod = known.first().or(scaled.status.last_pod.as_ref()).cloned();
-    let template = context.workload(&scaled.name, &scaled.spec.scale_target_ref);
+    let template = context.caches.workload(&scaled.name, &scaled.spec.scale_target_ref);
     let template = template.map(|it| PodTraits { labels: it.labels.clone(), ports: it.ports.clone() });
     let needs_pod = last_pod.is_none() && template.is_none();
     if !is_running {
@@ -95,7 +95,7 @@ fn evaluate(
 }
 
 fn in_namespace(context: &Context, namespace: &str) -> Subject {
-    let known = context.namespaces.get(&Name::new("", namespace)).map(|it| it.labels.clone());
+    let known = context.caches.namespaces.get(&Name::new("", namespace)).map(|it| it.labels.clone());
     let mut namespace_labels = known.unwrap_or_default();
     namespace_labels.insert(rules::NAMESPACE_LABEL.to_owned(), namespace.to_owned());
     Subject { namespace: namespace.to_owned(), namespace_labels, ..Subject::default() }

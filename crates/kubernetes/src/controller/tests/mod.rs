@@ -3,13 +3,13 @@
 mod nodes;
 mod safety;
 
-use super::endpoints::{self, EndpointsInfo};
 use super::network::Access;
 use super::nodes::{Cause, Stranded};
-use super::objects::{ServiceInfo, SliceInfo};
+use super::objects::{EndpointsInfo, ServiceInfo, SliceInfo};
 use super::plan::{self, Inputs, Plan, Resolved, Routed, Write};
+use super::progress::Progress;
 use super::workload::WorkloadInfo;
-use super::{Progress, fallback, handover, replicas, status};
+use super::{endpoints, fallback, handover, replicas, status};
 use crate::api::Invalid;
 use crate::api::condition::Reason;
 use crate::api::spec::ScaledService;

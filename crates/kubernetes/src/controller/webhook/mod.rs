@@ -4,8 +4,9 @@
 
 mod certificate;
 
+use super::context::Context;
 use super::objects::ServiceInfo;
-use super::{Context, adopt, bind};
+use super::{adopt, bind};
 use crate::api::Labels;
 use crate::api::status::ScaledPort;
 use crate::cluster::Name;
@@ -152,8 +153,8 @@ impl Webhook {
         let fitted = || {
             let helpers = list("initContainers").into_iter().filter(|container| container["restartPolicy"] == "Always");
             let running: Vec<_> = list("containers").into_iter().chain(helpers).collect();
-            let ranges = context.limit_ranges.find(namespace);
-            let quotas = context.quotas.find(namespace);
+            let ranges = context.caches.limit_ranges.find(namespace);
+            let quotas = context.caches.quotas.find(namespace);
             let original = scaled.status.binding.as_ref().map_or(1, |binding| binding.original_replicas);
             let usual = original.max(scaled.settings.revision.bounds.min_scale.into());
             let live = context.cluster.pods_of(scaled).iter().filter(|pod| !pod.terminating).count() as i64;
@@ -161,8 +162,8 @@ impl Webhook {
         };
         let resources = &scaled.settings.sidecar_resources.clone().map_or_else(fitted, Ok)?;
         let labels: Labels = serde_json::from_value(pod["metadata"]["labels"].clone()).unwrap_or_default();
-        let listed = scaled.wanted_ports.iter().filter_map(|wanted| context.service(&scaled.name, &wanted.name));
-        let services: Vec<_> = listed.chain(context.services_selecting(&scaled.name, &labels)).collect();
+        let listed = scaled.wanted_ports.iter().filter_map(|wanted| context.caches.service(&scaled.name, &wanted.name));
+        let services: Vec<_> = listed.chain(context.caches.services_selecting(&scaled.name, &labels)).collect();
         let ports = services.iter().flat_map(|service| service.ports());
         let targets = ports.map(|port| ScaledPort::from(port).target_port).collect();
         let mut secrets = Secrets::random()?;
@@ -171,11 +172,11 @@ impl Webhook {
         let settings = &scaled.settings;
         let mut injected =
             self.injector.inject(pod, &Injection { service, settings, port, targets, resources, secrets })?;
-        if let Some(changes) = &context.options.security_context {
+        if let Some(changes) = &context.setup.options.security_context {
             json_patch::merge(&mut injected["spec"]["containers"][0]["securityContext"], changes);
         }
         let mut secrets = list("imagePullSecrets");
-        let missing = context.options.pull_secrets.iter().map(|name| json!({"name": name}));
+        let missing = context.setup.options.pull_secrets.iter().map(|name| json!({"name": name}));
         let missing = missing.filter(|it| !secrets.contains(it));
         secrets.extend(missing.collect::<Vec<_>>());
         if !secrets.is_empty() {

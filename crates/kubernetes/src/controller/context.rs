@@ -1,0 +1,129 @@
+//! What the controller's tasks share.
+
+use super::caches::Caches;
+use super::objects::ServiceInfo;
+use super::options::Options;
+use super::progress::Progress;
+use super::queue::{Due, Queue};
+use crate::cluster::activators::Activators;
+use crate::cluster::cache::Key;
+use crate::cluster::calls::{found, patch_params};
+use crate::cluster::pod::PodInfo;
+use crate::cluster::scaled::Scaled;
+use crate::cluster::{Cluster, Name};
+use crate::hash::hash;
+use crate::signals;
+use kube::api::Patch;
+use kube::core::NamespaceResourceScope;
+use kube::runtime::events::Recorder;
+use kube::{Api, Resource};
+use parking_lot::Mutex;
+use policy::compat::Compat;
+use serde::de::DeserializeOwned;
+use std::collections::{HashMap, HashSet};
+use std::fmt::Debug;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Instant;
+use tokio::sync::Notify;
+
+pub(super) struct Context {
+    pub(super) cluster: Arc<Cluster>,
+    pub(super) caches: Caches,
+    pub(super) setup: Setup,
+    pub(super) queue: Queue,
+    pub(super) leadership: Leadership,
+    pub(super) findings: Findings,
+    pub(super) progress: Mutex<HashMap<Name, Progress>>,
+    /// Bindings that were made but may not be in the cache yet.
+    pub(super) claims: Mutex<HashMap<Key, (Name, Instant)>>,
+    pub(super) events: Recorder,
+}
+
+/// What is fixed at the start.
+pub(super) struct Setup {
+    pub(super) options: Options,
+    pub(super) compat: Compat,
+    /// Identifies the installation's settings for sidecars.
+    pub(super) injector_hash: String,
+}
+
+#[derive(Default)]
+pub(super) struct Leadership {
+    pub(super) leading: AtomicBool,
+    /// Signals that another replica may be the better leader.
+    pub(super) cut_off: Notify,
+}
+
+/// What the background tasks have found out for the passes. Each field has one task that writes it.
+pub(super) struct Findings {
+    /// Why a namespace's NetworkPolicies cannot be copied.
+    pub(super) denied_copies: Mutex<HashMap<Arc<str>, String>>,
+    pub(super) listed: Mutex<Option<Listed>>,
+    /// Ready pods that an activator cannot reach.
+    pub(super) unreachable: Mutex<HashSet<Name>>,
+    pub(super) signals: Arc<signals::Sources>,
+}
+
+/// The activators that slices are written with.
+#[derive(Clone)]
+pub(super) struct Listed {
+    pub(super) activators: Activators,
+    /// The kind of sweep that their last change needs.
+    pub(super) due: Due,
+}
+
+impl Context {
+    pub(super) fn is_leading(&self) -> bool {
+        self.leadership.leading.load(Ordering::Relaxed)
+    }
+
+    /// The activators that slices are written with.
+    pub(super) fn activators(&self) -> Activators {
+        let listed = self.findings.listed.lock().as_ref().map(|listed| listed.activators.clone());
+        listed.unwrap_or_else(|| self.cluster.activators.borrow().clone())
+    }
+
+    pub(super) fn schedule_all(&self, due: Due) {
+        self.cluster.scaled.names().into_iter().for_each(|name| self.queue.scheduled.add(&(name, due)));
+    }
+
+    pub(super) fn progress<T>(&self, service: &Name, with: impl FnOnce(&mut Progress) -> T) -> T {
+        with(self.progress.lock().entry(service.clone()).or_default())
+    }
+
+    /// The pods that Kubernetes would list for the Service.
+    pub(super) fn pods_behind(&self, service: &ServiceInfo) -> Vec<Arc<PodInfo>> {
+        let pods = service.pod_key().into_iter().flat_map(|key| self.cluster.pods.find(key));
+        pods.filter(|pod| service.selects(&pod.labels) && !(pod.finished || pod.runs_once || pod.terminating)).collect()
+    }
+
+    /// Changes with whatever may make injection succeed where it has failed.
+    pub(super) fn injection_hash(&self, scaled: &Scaled) -> String {
+        let workload = self.caches.workload(&scaled.name, &scaled.spec.scale_target_ref);
+        hash(&(&self.setup.injector_hash, scaled.generation, workload.as_ref().map(|workload| &workload.template)))
+    }
+
+    pub(super) fn api<K: Namespaced>(&self, beside: &Name) -> Api<K> {
+        Api::namespaced(self.cluster.client.clone(), &beside.namespace)
+    }
+
+    /// Applies a JSON merge patch. An object that is gone needs none.
+    pub(super) async fn patch<K: Namespaced>(&self, name: &Name, patch: serde_json::Value) -> kube::Result<()> {
+        found(self.api::<K>(name).patch(&name.name, &patch_params(), &Patch::Merge(patch)).await).map(drop)
+    }
+
+    pub(super) async fn delete<K: Namespaced>(&self, name: &Name) -> kube::Result<()> {
+        found(self.api::<K>(name).delete(&name.name, &Default::default()).await).map(drop)
+    }
+}
+
+pub(super) trait Namespaced:
+    Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + DeserializeOwned + Debug
+{
+}
+
+impl<K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + DeserializeOwned + Debug> Namespaced
+    for K
+{
+}

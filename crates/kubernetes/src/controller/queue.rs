@@ -1,0 +1,23 @@
+//! The services that wait for the controller.
+
+use crate::cluster::{Changes, Name};
+use std::sync::Arc;
+
+pub(super) struct Queue {
+    /// The services that need a pass.
+    pub(super) passes: Arc<Changes>,
+    /// Those that need less, or need it later.
+    pub(super) scheduled: Changes<(Name, Due)>,
+}
+
+/// What a service needs. A pass includes the others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) enum Due {
+    Pass,
+    /// Its slices, because an activator has failed.
+    UrgentSweep,
+    /// Its slices.
+    Sweep,
+    /// A pass that nothing waits for.
+    Resync,
+}
