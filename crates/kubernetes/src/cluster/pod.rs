@@ -2,7 +2,9 @@
 
 use super::Name;
 use super::cache::{Entry, Key};
+use super::selector::selects;
 use super::sidecar::SidecarInfo;
+use crate::api::Labels;
 use crate::api::spec::PortRef;
 use crate::doze::Dozing;
 use crate::names;
@@ -166,6 +168,11 @@ impl PodInfo {
     pub(crate) fn may_serve_early(&self) -> bool {
         let is_known = self.sidecar.as_ref().is_some_and(|sidecar| sidecar.knows_readiness);
         is_known && !self.was_ready && !self.terminating && self.failure.is_none()
+    }
+
+    /// Whether requests may go to this pod of a workload. `selector` is its Service's, if that leaves out some pods.
+    pub(crate) fn is_routed_by(&self, selector: Option<&Labels>) -> bool {
+        selector.is_none_or(|selector| selects(selector, &self.labels))
     }
 
     pub(crate) fn app_port(&self, port: &PortRef) -> Option<u16> {

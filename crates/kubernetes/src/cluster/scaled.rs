@@ -145,7 +145,7 @@ impl Scaled {
 
     /// Whether the Service's selector picks this pod of the workload.
     pub(crate) fn routes_to(&self, pod: &PodInfo) -> bool {
-        self.status.service_selector.as_ref().is_none_or(|selector| selector::selects(selector, &pod.labels))
+        pod.is_routed_by(self.status.service_selector.as_ref())
     }
 
     /// The labels that the workload's selector fixes.

@@ -1,10 +1,10 @@
 //! Resolves a spec to the objects that it takes over, or says why it cannot.
 
-use super::checks::{self, Selection};
 use super::context::Context;
 use super::objects::ServiceInfo;
-use super::plan::Resolved;
-use super::{network, scale};
+use super::resolution::{Resolution, Resolved};
+use super::selection::Selection;
+use super::{checks, network, scale};
 use crate::api::condition::Reason;
 use crate::api::spec::{ServiceRef, TargetRef};
 use crate::api::status::{Binding, Route, ScaledPort};
@@ -23,7 +23,7 @@ const SERVICE: &str = "spec.service.name";
 const CLAIM_LIFETIME: Duration = Duration::from_secs(30);
 
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Error {
+enum Error {
     #[error(transparent)]
     Invalid(#[from] Invalid),
     #[error(transparent)]
@@ -124,8 +124,19 @@ fn check_selector(
     }
 }
 
-/// What the spec asks for, and the workload's current replicas.
-pub(super) async fn resolve(context: &Context, scaled: &Scaled) -> Result<(Resolved, i64), Error> {
+/// Reads what the spec asks for, and claims it. Fails if the API server has not decided that.
+pub(super) async fn resolve(context: &Context, scaled: &Scaled) -> kube::Result<Resolution> {
+    if scaled.deleting {
+        return Ok(Resolution::Deleting);
+    }
+    match resolve_spec(context, scaled).await {
+        Ok(resolved) => Ok(Resolution::Valid(resolved.into())),
+        Err(Error::Invalid(invalid)) => Ok(Resolution::Invalid(invalid)),
+        Err(Error::Api(error)) => Err(error),
+    }
+}
+
+async fn resolve_spec(context: &Context, scaled: &Scaled) -> Result<Resolved, Error> {
     let ports = check(context, scaled)?;
     let target = &scaled.spec.scale_target_ref;
     let previous = scaled.status.binding.as_ref().filter(|binding| binding.target == *target);
@@ -142,7 +153,7 @@ pub(super) async fn resolve(context: &Context, scaled: &Scaled) -> Result<(Resol
         original_replicas: previous.map_or(replicas, |binding| binding.original_replicas),
         route: routes.next(),
     };
-    Ok((Resolved { binding, additional_routes: routes.collect() }, replicas))
+    Ok(Resolved { binding, additional_routes: routes.collect(), replicas })
 }
 
 /// The name of the target's kind in API paths.

@@ -1,50 +1,16 @@
 //! What adoption would break: causes to refuse a Service, and causes for a warning. No I/O.
 
+use super::inputs::Inputs;
 use super::objects::ServiceInfo;
-use super::plan::Inputs;
+use super::selection::Selection;
 use crate::api::condition::Reason;
 use crate::api::status::{Route, ScaledPort};
-use crate::api::{self, Invalid, Labels};
-use crate::cluster::pod::PodInfo;
-use crate::cluster::selector::selects;
+use crate::api::{self, Invalid};
 use crate::ingress::annotations::own;
 use crate::names::GUARDS_ANNOTATION;
-use std::sync::Arc;
-
-/// Labels that a StatefulSet gives to each pod, which end in its ordinal.
-const ORDINAL_LABELS: [&str; 2] = ["statefulset.kubernetes.io/pod-name", "apps.kubernetes.io/pod-index"];
 
 /// A reason and a message.
 pub(super) type Warning = (Reason, String);
-
-/// Which of a workload's pods a Service's selector picks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Selection {
-    All,
-    /// One pod of a StatefulSet, which needs this many replicas.
-    Ordinal(i64),
-    /// Those with a label that the template lacks, so that new pods may never get it.
-    Labelled,
-    /// It contradicts the template, and picks none of the pods.
-    None,
-}
-
-impl Selection {
-    /// `labels` are those that every new pod has.
-    pub(super) fn of(selector: &Labels, labels: &Labels, pods: &[Arc<PodInfo>]) -> Selection {
-        let further: Vec<_> = selector.iter().filter(|(key, value)| labels.get(*key) != Some(value)).collect();
-        let ordinal = |value: &str| value.rsplit('-').next()?.parse::<u32>().ok();
-        match further[..] {
-            [] => Selection::All,
-            [(key, value)] if ORDINAL_LABELS.contains(&key.as_str()) => {
-                ordinal(value).map_or(Selection::None, |ordinal| Selection::Ordinal(i64::from(ordinal) + 1))
-            }
-            _ if pods.iter().any(|pod| !pod.terminating && selects(selector, &pod.labels)) => Selection::Labelled,
-            _ if further.iter().any(|(key, _)| labels.contains_key(*key)) => Selection::None,
-            _ => Selection::Labelled,
-        }
-    }
-}
 
 /// Why this port of the Service should not be taken over. `field` is where the spec names it.
 pub(super) fn obstacle(service: &ServiceInfo, port: &ScaledPort, field: &str) -> Option<Invalid> {
@@ -65,7 +31,7 @@ pub(super) fn obstacle(service: &ServiceInfo, port: &ScaledPort, field: &str) ->
 /// What does not work as it did without Zeroscale.
 pub(super) fn warnings(inputs: &Inputs<'_>) -> Vec<Warning> {
     let mut warnings = Vec::new();
-    for service in inputs.services.iter().map(|service| &*service.info) {
+    for service in inputs.services.bound.iter().map(|service| &*service.info) {
         let routes: Vec<_> = inputs.scaled.routes().filter(|route| *route.service == *service.name.name).collect();
         // A binding that is older than these checks, or than the cause, stays.
         let obstacles = routes.iter().filter_map(|route| obstacle(service, &route.port, "spec.service"));
@@ -73,7 +39,7 @@ pub(super) fn warnings(inputs: &Inputs<'_>) -> Vec<Warning> {
         warnings.extend(of_service(service, &routes, inputs.scaled.settings.revision.bounds.min_scale == 0));
     }
     let name = inputs.scaled.route().map_or("", |route| &route.service);
-    match inputs.selection() {
+    match inputs.services.selection {
         Selection::All | Selection::Ordinal(_) => {}
         Selection::Labelled => warnings.push((
             Reason::NarrowSelector,
@@ -84,15 +50,15 @@ pub(super) fn warnings(inputs: &Inputs<'_>) -> Vec<Warning> {
             format!("the selector of Service {name} picks no pod and is ignored; requests go to the workload"),
         )),
     }
-    if !inputs.scaled.settings.revision.doze.is_zero() && !inputs.sets_deletion_cost {
+    if !inputs.scaled.settings.revision.doze.is_zero() && !inputs.workload.sets_deletion_cost {
         let problem = "the last pod is kept but does not doze, because the chart value deletionCost.enabled is false";
         warnings.push((Reason::CannotDoze, problem.to_owned()));
     }
-    if inputs.shares_service {
+    if inputs.services.is_shared {
         warnings
             .push((Reason::SharedService, format!("Service {name} also selects other pods, which get no requests")));
     }
-    warnings.extend(inputs.other_services.iter().map(|other| {
+    warnings.extend(inputs.services.others.iter().map(|other| {
         let problem = "also selects the pods, but wakes nothing and is not counted; list it in spec.additionalPorts";
         (Reason::OtherService, format!("Service {} {problem}", other.name.name))
     }));
@@ -103,7 +69,7 @@ pub(super) fn warnings(inputs: &Inputs<'_>) -> Vec<Warning> {
 
 fn misplaced_guards(inputs: &Inputs<'_>) -> impl Iterator<Item = Warning> {
     let own = inputs.scaled.has_guards.then(|| own::ignored_on("the ScaledService", GUARDS_ANNOTATION));
-    let of_services = inputs.services.iter().filter_map(|service| {
+    let of_services = inputs.services.bound.iter().filter_map(|service| {
         Some(own::ignored_on(
             format_args!("Service {}", service.info.name.name),
             service.info.misplaced_guards.as_ref()?,
@@ -113,7 +79,7 @@ fn misplaced_guards(inputs: &Inputs<'_>) -> impl Iterator<Item = Warning> {
 }
 
 fn of_policies(inputs: &Inputs<'_>) -> impl Iterator<Item = Warning> {
-    let access = &inputs.access;
+    let access = &inputs.network.access;
     let bypassed = "a NetworkPolicy restricts the callers, but the activators admit all of theirs; \
                     set the chart values networkPolicy.enabled and networkPolicy.perService";
     let egress = access.blocked_egress.as_ref().zip(inputs.scaled.route()).map(|(policy, route)| {
@@ -121,7 +87,7 @@ fn of_policies(inputs: &Inputs<'_>) -> impl Iterator<Item = Warning> {
         let port = route.activator_port;
         format!("NetworkPolicy {name} lets its pods call this workload, but not the activators on port {port}")
     });
-    let is_bypassed = access.is_restricted() && inputs.copies_policies == Ok(false);
+    let is_bypassed = access.is_restricted() && inputs.network.copies_policies == Ok(false);
     let warnings = [
         (Reason::PolicyBlocksActivators, access.blocked.clone()),
         (Reason::PolicyBypassed, is_bypassed.then(|| bypassed.to_owned())),

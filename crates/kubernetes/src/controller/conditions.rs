@@ -1,6 +1,8 @@
 //! The status, reason and message of each condition. No I/O.
 
-use super::plan::Inputs;
+use super::fallback::Symptoms;
+use super::inputs::Inputs;
+use super::progress::Latest;
 use super::{checks, nodes, replicas};
 use crate::api::condition::ConditionStatus::{self, False, True, Unknown};
 use crate::api::condition::{ConditionType, Reason};
@@ -22,20 +24,30 @@ const PROBE_WAIT: Duration = Duration::from_secs(30);
 /// Warnings in one message.
 const WARNINGS_MAX: usize = 10;
 
+/// All that a pass knows when it writes the status.
+#[derive(Clone, Copy)]
+pub(super) struct Observed<'a> {
+    pub(super) inputs: &'a Inputs<'a>,
+    pub(super) latest: &'a Latest,
+    /// Before this pass has scaled. `None` if the workload does not exist.
+    pub(super) replicas: Option<i64>,
+    pub(super) symptoms: &'a Symptoms,
+}
+
+/// A condition's status, reason and message.
 pub(super) type State = (ConditionStatus, Reason, String);
 
 /// All but `Ready`, by type. `next` is the status that is about to be written.
-pub(super) fn others(inputs: &Inputs<'_>, next: &Status) -> Vec<(ConditionType, State)> {
+pub(super) fn others(observed: Observed<'_>, next: &Status) -> Vec<(ConditionType, State)> {
+    let Observed { inputs, replicas, .. } = observed;
     let scaled = inputs.scaled;
+    let binding = scaled.status.binding.as_ref();
     let states = [
-        (ConditionType::Active, scaled.status.binding.as_ref().map(|_| active(inputs, next))),
+        (ConditionType::Active, binding.map(|_| active(observed, next))),
         (ConditionType::SidecarInjected, scaled.route().map(|route| sidecar(inputs, route, next))),
         (ConditionType::SignalsHealthy, inputs.health.clone().map(signals)),
         (ConditionType::Compatible, scaled.route().map(|_| compatible(inputs))),
-        (
-            ConditionType::Paused,
-            scaled.pause.filter(|_| scaled.status.binding.is_some()).map(|pause| paused(inputs, pause)),
-        ),
+        (ConditionType::Paused, binding.and(scaled.pause).map(|pause| paused(inputs, replicas, pause))),
     ];
     states.into_iter().filter_map(|(kind, state)| Some((kind, state?))).collect()
 }
@@ -54,7 +66,7 @@ pub(super) fn ready(inputs: &Inputs<'_>, invalid: Option<&Invalid>, path: Option
         (None, Some(_)) if inputs.scaled.spec.is_scaled_by_keda() => {
             (True, Reason::Managed, "Requests are held and counted; KEDA scales the workload".to_owned())
         }
-        (None, Some(_)) if inputs.access.pins_path => {
+        (None, Some(_)) if inputs.network.access.pins_path => {
             let path = "a NetworkPolicy keeps the activators in the path";
             (True, Reason::Managed, format!("Requests to the Service scale the workload; {path}"))
         }
@@ -62,35 +74,45 @@ pub(super) fn ready(inputs: &Inputs<'_>, invalid: Option<&Invalid>, path: Option
     }
 }
 
-fn active(inputs: &Inputs<'_>, next: &Status) -> State {
+fn active(observed: Observed<'_>, next: &Status) -> State {
+    let Observed { inputs, latest, replicas, symptoms } = observed;
     let is_worker = inputs.scaled.route().is_none();
-    let ordered = inputs.progress.order.as_ref().map(|order| order.wanted.into());
-    let wanted = replicas::wanted(inputs).map(|(wanted, _)| wanted).filter(|_| !inputs.scaled.spec.is_scaled_by_keda());
-    let is_idle = wanted.or(ordered).map_or(inputs.pods.is_empty(), |wanted| wanted == 0);
-    let is_stateful = inputs.scaled.status.binding.as_ref().is_some_and(|binding| binding.target.kind == "StatefulSet");
-    let old_pod = inputs.pods.iter().find(|pod| pod.terminating).filter(|_| is_stateful && !is_idle);
-    let is_current = |hash: &String| inputs.workload.as_ref().is_some_and(|workload| workload.template == *hash);
+    let ordered = latest.progress.order.as_ref().map(|order| order.wanted.into());
+    let wanted = if inputs.scaled.spec.is_scaled_by_keda() {
+        None
+    } else {
+        replicas::wanted(inputs, latest, replicas).map(|(wanted, _)| wanted)
+    };
+    let is_idle = wanted.or(ordered).map_or(inputs.pods.all.is_empty(), |wanted| wanted == 0);
+    let waits_for_old_pod = inputs.is_stateful() && !is_idle;
+    let is_current = |hash: &String| inputs.workload.info.as_ref().is_some_and(|workload| workload.template == *hash);
     let tried = next.template.as_ref().filter(|template| is_idle && is_current(&template.hash));
-    match inputs.stall() {
-        _ if let Some(text) = nodes::problem(inputs).filter(|_| !is_idle && serving(inputs).is_none()) => {
-            (Unknown, Reason::NodeUnreachable, text)
+    let serving = serving(inputs, symptoms);
+    if !is_idle
+        && serving.is_none()
+        && let Some(text) = nodes::problem(inputs)
+    {
+        return (Unknown, Reason::NodeUnreachable, text);
+    }
+    match &inputs.pods.stall {
+        Some(Stall::Failed(TroubleKind::StartFailed, text)) => (False, Reason::StartFailed, text.clone()),
+        Some(Stall::Failed(TroubleKind::StartTimeout, text)) => (False, Reason::StartTimeout, text.clone()),
+        Some(Stall::Unschedulable(text)) => (Unknown, Reason::Unschedulable, text.clone()),
+        None if let Some(state) = serving => state,
+        None if inputs.scaled.is_paused_at_zero(&inputs.pods.all) => {
+            (False, Reason::Paused, "Paused at zero".to_owned())
         }
-        Some(Stall::Failed(TroubleKind::StartFailed, text)) => (False, Reason::StartFailed, text),
-        Some(Stall::Failed(TroubleKind::StartTimeout, text)) => (False, Reason::StartTimeout, text),
-        Some(Stall::Unschedulable(text)) => (Unknown, Reason::Unschedulable, text),
-        None if let Some(state) = serving(inputs) => state,
-        None if inputs.scaled.is_paused_at_zero(&inputs.pods) => (False, Reason::Paused, "Paused at zero".to_owned()),
-        None if let Some(failure) = &inputs.replica_failure => {
-            let status = if inputs.age(inputs.progress.lacking_since) < CREATE_WAIT { Unknown } else { False };
+        None if let Some(failure) = &symptoms.replica_failure => {
+            let status = if latest.age(latest.progress.lacking_since) < CREATE_WAIT { Unknown } else { False };
             (status, Reason::ReplicaFailure, failure.clone())
         }
-        None if let Some(text) = inputs.live_pods().find_map(|pod| failing_probe(inputs, pod)) => {
+        None if let Some(text) = inputs.pods.live().find_map(|pod| failing_probe(inputs, latest, pod)) => {
             (Unknown, Reason::ProbeFailing, text)
         }
         None if let Some(failure) = tried.and_then(|template| template.failure.as_ref()) => {
             (False, Reason::StartFailed, format!("the changed template was tried: {failure}"))
         }
-        None if let Some(pod) = old_pod => (
+        None if waits_for_old_pod && let Some(pod) = inputs.pods.all.iter().find(|pod| pod.terminating) => (
             Unknown,
             Reason::Starting,
             format!("The StatefulSet waits until its old pod {} has stopped", pod.name.name),
@@ -98,7 +120,7 @@ fn active(inputs: &Inputs<'_>, next: &Status) -> State {
         None if is_idle && is_worker => (False, Reason::Idle, "Scaled to zero until a trigger is active".to_owned()),
         None if is_worker => (Unknown, Reason::Starting, "No pod is ready yet".to_owned()),
         None if is_idle => (False, Reason::Idle, "Scaled to zero until the next request".to_owned()),
-        None if inputs.pods.iter().any(|pod| pod.is_serving()) => {
+        None if inputs.pods.all.iter().any(|pod| pod.is_serving()) => {
             (Unknown, Reason::Starting, "Requests wait for a ready pod that the Service selects".to_owned())
         }
         None => (Unknown, Reason::Starting, "Requests wait for the first ready pod".to_owned()),
@@ -106,10 +128,10 @@ fn active(inputs: &Inputs<'_>, next: &Status) -> State {
 }
 
 /// `None` without a ready pod.
-fn serving(inputs: &Inputs<'_>) -> Option<State> {
+fn serving(inputs: &Inputs<'_>, symptoms: &Symptoms) -> Option<State> {
     let pods = inputs.routed_pods();
     let (lost, reached): (Vec<_>, Vec<_>) =
-        pods.iter().filter(|pod| pod.is_serving()).partition(|pod| inputs.unreachable.contains(&pod.name));
+        pods.iter().filter(|pod| pod.is_serving()).partition(|pod| inputs.pods.unreachable.contains(&pod.name));
     let lost = lost.first().map(|pod| {
         let port =
             inputs.scaled.route().and_then(|route| pod.serving_port(&route.port.target_port)).unwrap_or_default();
@@ -119,8 +141,10 @@ fn serving(inputs: &Inputs<'_>) -> Option<State> {
     if reached.is_empty() {
         return lost.map(|text| (False, Reason::Unreachable, text));
     }
-    let problem = lost.or_else(|| nodes::problem(inputs)).or(inputs.replica_failure.clone());
-    if let Some(Dozing { record, .. }) = pods.iter().find_map(|pod| pod.dozing()).filter(|_| problem.is_none()) {
+    let problem = lost.or_else(|| nodes::problem(inputs)).or(symptoms.replica_failure.clone());
+    if problem.is_none()
+        && let Some(Dozing { record, .. }) = pods.iter().find_map(|pod| pod.dozing())
+    {
         return Some((
             True,
             Reason::Dozing,
@@ -134,8 +158,8 @@ fn serving(inputs: &Inputs<'_>) -> Option<State> {
     ))
 }
 
-fn failing_probe(inputs: &Inputs<'_>, pod: &PodInfo) -> Option<String> {
-    let app = pod.sidecar.as_ref()?.starting.as_ref().filter(|app| inputs.age(app.running_since) >= PROBE_WAIT)?;
+fn failing_probe(inputs: &Inputs<'_>, latest: &Latest, pod: &PodInfo) -> Option<String> {
+    let app = pod.sidecar.as_ref()?.starting.as_ref().filter(|app| latest.age(app.running_since) >= PROBE_WAIT)?;
     let cause = match app.app_is_ready {
         true => format!("it cannot reach the app on port {}", inputs.scaled.route()?.port.target_port),
         false => "the app's own probe does not pass".to_owned(),
@@ -154,7 +178,7 @@ fn signals((health, is_complete): (Health, bool)) -> State {
 
 fn sidecar(inputs: &Inputs<'_>, route: &Route, next: &Status) -> State {
     let expected = inject::summary(&inputs.scaled.name.name, &inputs.scaled.settings, &route.port);
-    let sidecars = || inputs.live_pods().map(|pod| pod.sidecar.as_ref().map(|sidecar| &sidecar.summary));
+    let sidecars = || inputs.pods.live().map(|pod| pod.sidecar.as_ref().map(|sidecar| &sidecar.summary));
     let (status, reason, message) = if !inputs.scaled.spec.sidecar {
         (False, Reason::Disabled, "spec.sidecar is false, so the activators stay in the path")
     } else if inputs.scaled.bypasses_sidecar() {
@@ -167,7 +191,7 @@ fn sidecar(inputs: &Inputs<'_>, route: &Route, next: &Status) -> State {
         );
     } else if sidecars().next().is_none() {
         (Unknown, Reason::NoPods, "There are no pods")
-    } else if let Some(obstacle) = inputs.live_pods().find_map(|pod| pod.not_injected.as_ref()) {
+    } else if let Some(obstacle) = inputs.pods.live().find_map(|pod| pod.not_injected.as_ref()) {
         return (
             False,
             Reason::Missing,
@@ -202,9 +226,9 @@ fn compatible(inputs: &Inputs<'_>) -> State {
     (False, reason.clone(), texts.join(". "))
 }
 
-fn paused(inputs: &Inputs<'_>, pause: Pause) -> State {
+fn paused(inputs: &Inputs<'_>, replicas: Option<i64>, pause: Pause) -> State {
     match pause {
-        _ if inputs.scaled.spec.is_scaled_by_keda() || (inputs.has_hpa && inputs.replicas != Some(0)) => {
+        _ if inputs.scaled.spec.is_scaled_by_keda() || (inputs.workload.has_hpa && replicas != Some(0)) => {
             (False, Reason::ScaledElsewhere, "KEDA or an HPA writes the replicas, so pause that as well".to_owned())
         }
         Pause::At(replicas) => (True, Reason::Paused, format!("The replicas are held at {replicas}")),

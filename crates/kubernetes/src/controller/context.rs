@@ -3,7 +3,7 @@
 use super::caches::Caches;
 use super::objects::ServiceInfo;
 use super::options::Options;
-use super::progress::Progress;
+use super::progress::{Latest, Progress};
 use super::queue::{Due, Queue};
 use crate::cluster::activators::Activators;
 use crate::cluster::cache::Key;
@@ -13,6 +13,7 @@ use crate::cluster::scaled::Scaled;
 use crate::cluster::{Cluster, Name};
 use crate::hash::hash;
 use crate::signals;
+use k8s_openapi::jiff::Timestamp;
 use kube::api::Patch;
 use kube::core::NamespaceResourceScope;
 use kube::runtime::events::Recorder;
@@ -90,6 +91,11 @@ impl Context {
 
     pub(super) fn progress<T>(&self, service: &Name, with: impl FnOnce(&mut Progress) -> T) -> T {
         with(self.progress.lock().entry(service.clone()).or_default())
+    }
+
+    pub(super) fn latest(&self, service: &Name) -> Latest {
+        let progress = self.progress(service, |progress| progress.clone());
+        Latest { progress, now: Instant::now(), time: Timestamp::now() }
     }
 
     /// The pods that Kubernetes would list for the Service.

@@ -2,8 +2,9 @@
 //!
 //! It lists the app's own ports, so that a scrape neither wakes the service nor keeps it awake.
 
+use super::inputs::{BoundService, Inputs};
 use super::objects::{HASH_LABEL, ServiceInfo};
-use super::plan::{Inputs, Write};
+use super::plan::Write;
 use super::{adopt, slices};
 use crate::api::status::ScaledPort;
 use crate::hash::hash;
@@ -19,10 +20,9 @@ const ADDRESSES_MAX: usize = 1000;
 
 /// Writes those that differ, once Kubernetes has let go of them.
 pub(super) fn writes(inputs: &Inputs<'_>) -> Vec<Write> {
-    let is_taken_over = |it: &&super::plan::Routed| {
-        inputs.scaled.status.path.is_some() && adopt::take_over(&it.info, &it.slices).is_empty()
-    };
-    let differing = inputs.services.iter().filter(is_taken_over).filter_map(|service| {
+    let is_taken_over =
+        |it: &&BoundService| inputs.scaled.status.path.is_some() && adopt::take_over(&it.info, &it.slices).is_empty();
+    let differing = inputs.services.bound.iter().filter(is_taken_over).filter_map(|service| {
         let desired = desired(inputs, &service.info);
         let stored = service.endpoints.as_ref().and_then(|endpoints| endpoints.hash.as_ref());
         (stored != desired.labels().get(HASH_LABEL)).then(|| Write::Endpoints(desired.into()))

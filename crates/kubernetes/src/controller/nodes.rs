@@ -2,8 +2,10 @@
 
 use super::context::Context;
 use super::events::{EventReason, publish};
+use super::inputs::{Cause, Inputs, Stranded};
 use super::objects::unreachable_key;
-use super::plan::{Inputs, Plan, Write};
+use super::plan::{Plan, Write};
+use super::progress::Latest;
 use crate::cluster::Name;
 use crate::cluster::pod::PodInfo;
 use kube::runtime::events::EventType;
@@ -16,25 +18,6 @@ const HEARD_WITHIN: Duration = Duration::from_secs(5);
 const TAKEN_ON_WITHIN: Duration = Duration::from_secs(3);
 /// Above this share of unreachable nodes, the control plane is more likely at fault. It is Kubernetes' own threshold.
 const UNREACHABLE_SHARE_MAX: f64 = 0.55;
-
-/// A pod that is not ready, on a node that cannot change that.
-#[derive(Clone)]
-pub(super) struct Stranded {
-    pub(super) pod: Arc<PodInfo>,
-    pub(super) cause: Cause,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Cause {
-    /// Kubernetes reports the node as unreachable.
-    Unreachable,
-    /// The same, but the pod still reports, so the node has lost only the API server.
-    CutOff,
-    /// Most nodes are unreachable.
-    Outage,
-    /// One of our pods there is silent, and no kubelet has taken this pod on.
-    Suspect,
-}
 
 pub(super) fn stranded(context: &Context, pods: &[Arc<PodInfo>]) -> Vec<Stranded> {
     let cause = |pod: &PodInfo| {
@@ -67,24 +50,24 @@ fn obstacle(inputs: &Inputs<'_>, Stranded { pod, cause }: &Stranded) -> Option<&
         }
         _ if pod.stays_on_node => "its tolerations keep it there",
         Cause::Outage => "so are most nodes, so no pod is replaced",
-        Cause::CutOff if !inputs.pods.iter().any(|pod| pod.is_serving()) => "it still reports, and gets requests",
+        Cause::CutOff if !inputs.pods.all.iter().any(|pod| pod.is_serving()) => "it still reports, and gets requests",
         _ => return None,
     })
 }
 
 /// Deletes the pods that can be replaced.
-pub(super) fn plan(inputs: &Inputs<'_>) -> Plan {
+pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest) -> Plan {
     // Its replacement may have been scheduled to the same node.
     let was_tried = |pod: &PodInfo| {
-        inputs.stranded.iter().any(|it| it.pod.terminating && it.pod.started.is_none() && it.pod.node == pod.node)
+        inputs.pods.stranded.iter().any(|it| it.pod.terminating && it.pod.started.is_none() && it.pod.node == pod.node)
     };
     let is_due = |it: &&Stranded| {
         !it.pod.terminating
             && obstacle(inputs, it).is_none()
-            && (it.cause != Cause::Suspect || (inputs.age(it.pod.created) >= TAKEN_ON_WITHIN && !was_tried(&it.pod)))
+            && (it.cause != Cause::Suspect || (latest.age(it.pod.created) >= TAKEN_ON_WITHIN && !was_tried(&it.pod)))
     };
     let mut plan = Plan::default();
-    for Stranded { pod, .. } in inputs.stranded.iter().filter(is_due) {
+    for Stranded { pod, .. } in inputs.pods.stranded.iter().filter(is_due) {
         let note = format!("Replacing pod {}, whose node {} does not respond", pod.name.name, node_of(pod));
         plan.writes.push(Write::DeletePod(pod.name.clone(), pod.uid.clone()));
         plan.writes.push(publish(EventType::Warning, EventReason::PodReplaced, &note));
@@ -95,7 +78,7 @@ pub(super) fn plan(inputs: &Inputs<'_>) -> Plan {
 /// What the workload waits for.
 pub(super) fn problem(inputs: &Inputs<'_>) -> Option<String> {
     let counts = |it: &&Stranded| it.cause != Cause::Suspect && !(it.pod.terminating && is_replaceable(&it.pod));
-    let stranded = inputs.stranded.iter().find(counts)?;
+    let stranded = inputs.pods.stranded.iter().find(counts)?;
     let pod = &stranded.pod;
     let next = obstacle(inputs, stranded).unwrap_or("it is being replaced");
     Some(format!("node {} of pod {} is unreachable; {next}", node_of(pod), pod.name.name))

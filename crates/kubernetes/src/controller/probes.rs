@@ -2,7 +2,8 @@
 
 use super::context::Context;
 use super::fallback;
-use super::plan::Inputs;
+use super::inputs::Inputs;
+use super::progress::Latest;
 use crate::cluster::Name;
 use crate::cluster::pod::PodInfo;
 use crate::names::{ACTIVATOR, WEBHOOK_PORT};
@@ -26,19 +27,19 @@ const UNREACHABLE_BYTES_MAX: usize = 4 << 20;
 
 /// Whether each of the service's activators has opened its ports.
 pub(super) async fn activators_listen(inputs: &Inputs<'_>) -> bool {
-    let addresses = inputs.activators.iter().filter_map(|pod| pod.ips.first());
+    let addresses = inputs.activators.chosen.iter().filter_map(|pod| pod.ips.first());
     let ports = addresses.flat_map(|ip| inputs.scaled.routes().map(|route| SocketAddr::new(*ip, route.activator_port)));
     let probes: Vec<_> = ports.collect::<HashSet<_>>().into_iter().map(TcpStream::connect).collect();
     matches!(timeout(TIMEOUT, try_join_all(probes)).await, Ok(Ok(all)) if !all.is_empty())
 }
 
 /// A pod whose app has no probe of its own and accepts connections, although its sidecar is not ready.
-pub(super) async fn listening(inputs: &Inputs<'_>) -> Option<Name> {
+pub(super) async fn listening(inputs: &Inputs<'_>, latest: &Latest) -> Option<Name> {
     let is_late = |pod: &&Arc<PodInfo>| {
         fallback::waits_for_sidecar(pod)
-            .is_some_and(|app| !app.app_has_probe && inputs.age(app.running_since) >= LISTEN_AFTER)
+            .is_some_and(|app| !app.app_has_probe && latest.age(app.running_since) >= LISTEN_AFTER)
     };
-    let pod = inputs.live_pods().find(is_late)?;
+    let pod = inputs.pods.live().find(is_late)?;
     let address = (*pod.ips.first()?, pod.app_port(&inputs.scaled.route()?.port.target_port)?);
     timeout(TIMEOUT, TcpStream::connect(address)).await.ok()?.ok().map(|_| pod.name.clone())
 }

@@ -2,7 +2,7 @@
 
 use k8s_openapi::jiff::Timestamp;
 use policy::internal::Order;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 #[derive(Clone, Default)]
 pub(super) struct Progress {
@@ -22,4 +22,23 @@ pub(super) struct Progress {
     pub(super) lacking_since: Option<Timestamp>,
     /// Since when an app has served beside a sidecar that is not ready.
     pub(super) stuck_since: Option<Instant>,
+}
+
+/// A service's progress and the clocks. Each plan gets them anew, so that it follows the latest order.
+pub(super) struct Latest {
+    pub(super) progress: Progress,
+    pub(super) now: Instant,
+    pub(super) time: Timestamp,
+}
+
+impl Latest {
+    /// Zero for `None`.
+    pub(super) fn elapsed(&self, since: Option<Instant>) -> Duration {
+        since.map_or(Duration::ZERO, |since| self.now - since)
+    }
+
+    /// Zero for `None`, and for a time that another clock has set in our future.
+    pub(super) fn age(&self, since: Option<Timestamp>) -> Duration {
+        since.and_then(|since| self.time.duration_since(since).try_into().ok()).unwrap_or_default()
+    }
 }

@@ -1,7 +1,8 @@
 //! The EndpointSlices of a Service.
 
+use super::inputs::{BoundService, Inputs};
 use super::objects::{Manager, ServiceInfo, SliceInfo, fingerprint, listed_key};
-use super::plan::{Inputs, Routed, Write};
+use super::plan::Write;
 use crate::api::status::{RequestPath, ScaledPort};
 use crate::cluster::pod::PodInfo;
 use crate::names::{self, MANAGER_LABEL, SERVICE_LABEL};
@@ -20,9 +21,9 @@ const ENDPOINTS_MAX: usize = 1000;
 pub(super) fn path(ordered: Path, inputs: &Inputs<'_>, pods: &[Arc<PodInfo>]) -> RequestPath {
     let serving = || pods.iter().filter(|pod| pod.is_serving());
     // Only an activator can limit and count for a pod without a sidecar.
-    let may_bypass = !inputs.access.pins_path && serving().all(|pod| pod.sidecar.is_some());
-    let is_wanted = ordered == Path::Direct || !inputs.activators.iter().any(|pod| pod.is_serving());
-    let bypasses = inputs.activators.is_empty() || (may_bypass && is_wanted);
+    let may_bypass = !inputs.network.access.pins_path && serving().all(|pod| pod.sidecar.is_some());
+    let is_wanted = ordered == Path::Direct || !inputs.activators.chosen.iter().any(|pod| pod.is_serving());
+    let bypasses = inputs.activators.chosen.is_empty() || (may_bypass && is_wanted);
     if serving().next().is_some() && bypasses { RequestPath::Direct } else { RequestPath::Activator }
 }
 
@@ -35,11 +36,11 @@ type Backend<'a> = (Option<u16>, &'a Arc<PodInfo>, bool);
 /// slices. Network plugins such as Cilium reset the connections of one that is removed.
 pub(super) fn desired(
     inputs: &Inputs<'_>,
-    service: &Routed,
+    service: &BoundService,
     path: RequestPath,
     pods: &[Arc<PodInfo>],
 ) -> Vec<EndpointSlice> {
-    let Routed { info, .. } = service;
+    let BoundService { info, .. } = service;
     let scaled = inputs.scaled;
     let mut slices = Vec::new();
     let living = || pods.iter().filter(|pod| pod.is_serving() || (pod.terminating && !pod.node_is_down));
@@ -52,8 +53,8 @@ pub(super) fn desired(
             let number = if has_sidecars { pod.serving_port(&target_port) } else { pod.app_port(&target_port) };
             (number, pod, pod.is_serving() && !is_proxied)
         });
-        let activators = inputs.all_activators.iter().map(|pod| {
-            let is_chosen = inputs.activators.iter().any(|chosen| chosen.uid == pod.uid);
+        let activators = inputs.activators.all.iter().map(|pod| {
+            let is_chosen = inputs.activators.chosen.iter().any(|chosen| chosen.uid == pod.uid);
             (route.map(|route| route.activator_port), pod, is_chosen && is_proxied)
         });
         let backends: Vec<Backend<'_>> = own.chain(activators).collect();
@@ -68,7 +69,7 @@ pub(super) fn desired(
 }
 
 /// A slice has one port number: activators and pods have different ones, and so may pods during a rollout.
-fn of_family(service: &Routed, port: &ServicePort, family: &str, backends: &[Backend<'_>]) -> Vec<EndpointSlice> {
+fn of_family(service: &BoundService, port: &ServicePort, family: &str, backends: &[Backend<'_>]) -> Vec<EndpointSlice> {
     let protocol = port.protocol.as_deref().unwrap_or_default();
     let prefix = format!("{}-zeroscale-{protocol}{}-{family}-", service.info.name.name, port.port).to_ascii_lowercase();
     let is_own = |slice: &&Arc<SliceInfo>| {

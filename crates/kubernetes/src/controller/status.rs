@@ -1,9 +1,9 @@
 //! A ScaledService's status, and the Events that its changes cause. No I/O.
 
-use super::checks::Selection;
-use super::conditions::{self, State};
+use super::conditions::{self, Observed, State};
 use super::events::{EventReason, publish};
-use super::plan::{FAST_POLL, Inputs, Plan, SLOW_POLL, Write};
+use super::plan::{FAST_POLL, Plan, SLOW_POLL, Write};
+use super::selection::Selection;
 use super::{fallback, replicas};
 use crate::api::Invalid;
 use crate::api::condition::ConditionStatus::False;
@@ -18,12 +18,18 @@ use kube::runtime::events::EventType;
 
 /// Plans the status from the results of the pass's other plans. Fails if the pass must be retried.
 pub(super) fn plan(
-    inputs: &Inputs<'_>,
+    observed: Observed<'_>,
+    invalid: Option<&Invalid>,
     routing: kube::Result<Plan>,
     scaling: kube::Result<Plan>,
 ) -> kube::Result<Plan> {
-    let denied = inputs.copies_policies.as_ref().err().filter(|_| inputs.scaled.route().is_some());
-    let mut invalid = inputs.invalid.clone().or(denied.map(|error| Invalid::new(Reason::WriteDenied, "spec", error)));
+    let Observed { inputs, replicas, .. } = observed;
+    let mut invalid = invalid.cloned();
+    if inputs.scaled.route().is_some()
+        && let Err(error) = &inputs.network.copies_policies
+    {
+        invalid.get_or_insert(Invalid::new(Reason::WriteDenied, "spec", error));
+    }
     let is_unavailable = invalid.as_ref().is_some_and(|invalid| invalid.reason == Reason::TargetUnavailable);
     let path = routing.as_ref().map_or(inputs.scaled.status.path, |plan| plan.path);
     let mut next = None;
@@ -37,28 +43,29 @@ pub(super) fn plan(
         Err(error) => return Err(error),
     }
     // Neither the time that a pod takes, nor the pods of other workloads, are watched.
-    let is_unwatched = inputs.lacks_pods() || inputs.selection() == Selection::None;
+    let is_unwatched = inputs.lacks_pods(replicas) || inputs.services.selection == Selection::None;
     let is_starting = |pod: &PodInfo| pod.started.is_some() && !pod.was_ready;
-    if inputs.live_pods().any(|pod| pod.node.is_some() && pod.started.is_none() && !pod.was_ready) {
+    if inputs.pods.live().any(|pod| pod.node.is_some() && pod.started.is_none() && !pod.was_ready) {
         // Its node may turn out to be lost.
         next = Some(next.map_or(FAST_POLL, |next| next.min(FAST_POLL)));
     } else if is_unwatched
-        || inputs.live_pods().any(|pod| is_starting(pod))
-        || inputs.stranded.iter().any(|it| !it.pod.terminating)
+        || inputs.pods.live().any(|pod| is_starting(pod))
+        || inputs.pods.stranded.iter().any(|it| !it.pod.terminating)
     {
         next = Some(next.map_or(SLOW_POLL, |next| next.min(SLOW_POLL)));
     } else if invalid.is_none() && path.is_none() && inputs.scaled.route().is_some() {
         next = Some(FAST_POLL);
     }
     let old = inputs.object.status.clone().unwrap_or_default();
-    let writes = writes(&old, build(inputs, conditions::ready(inputs, invalid.as_ref(), path), path, &old));
+    let writes = writes(&old, build(observed, conditions::ready(inputs, invalid.as_ref(), path), path, &old));
     Ok(Plan { writes, recheck_after: next, refusal: invalid.map(|invalid| invalid.reason), ..Plan::default() })
 }
 
 /// The status while a workload cannot be taken over or handed back.
-pub(super) fn handover_failed(inputs: &Inputs<'_>, error: &str) -> Vec<Write> {
+pub(super) fn handover_failed(observed: Observed<'_>, error: &str) -> Vec<Write> {
+    let inputs = observed.inputs;
     let old = inputs.object.status.clone().unwrap_or_default();
-    writes(&old, build(inputs, (False, Reason::WriteDenied, error.to_owned()), inputs.scaled.status.path, &old))
+    writes(&old, build(observed, (False, Reason::WriteDenied, error.to_owned()), inputs.scaled.status.path, &old))
 }
 
 /// A changed status, and then its Events. It holds no load figures, so a service at rest causes no writes.
@@ -92,25 +99,26 @@ fn doze(Dozing { record, requests, .. }: &Dozing) -> DozeStatus {
     DozeStatus { since, before_mib, after_mib, given_back: given_back.collect(), problems }
 }
 
-fn build(inputs: &Inputs<'_>, ready: State, path: Option<RequestPath>, old: &Status) -> Status {
-    let time = format!("{:.0}", inputs.time);
+fn build(observed: Observed<'_>, ready: State, path: Option<RequestPath>, old: &Status) -> Status {
+    let Observed { inputs, latest, symptoms, .. } = observed;
+    let time = format!("{:.0}", latest.time);
     let observed_generation = inputs.object.metadata.generation.unwrap_or_default();
 
     let scaled = inputs.scaled;
-    let restricted = inputs.services.iter().filter(|_| inputs.access.is_restricted());
+    let restricted = if inputs.network.access.is_restricted() { &inputs.services.bound[..] } else { &[] };
     let next = match scaled.status.binding {
         None => scaled.status.clone(),
         Some(_) => Status {
             service_selector: inputs.narrow_selector().cloned(),
             template: replicas::tried_template(inputs),
-            sidecar_fallback: fallback::next(inputs),
-            doze: inputs.pods.iter().find_map(|pod| pod.dozing()).map(doze),
-            last_pod: inputs.access.last_pod.clone(),
-            restricted_addresses: restricted.flat_map(|it| it.info.spec.cluster_ips.clone()).flatten().collect(),
+            sidecar_fallback: fallback::next(inputs, latest, symptoms),
+            doze: inputs.pods.all.iter().find_map(|pod| pod.dozing()).map(doze),
+            last_pod: inputs.network.access.last_pod.clone(),
+            restricted_addresses: restricted.iter().flat_map(|it| it.info.spec.cluster_ips.clone()).flatten().collect(),
             ..scaled.status.clone()
         },
     };
-    let states = [(ConditionType::Ready, ready)].into_iter().chain(conditions::others(inputs, &next));
+    let states = [(ConditionType::Ready, ready)].into_iter().chain(conditions::others(observed, &next));
     let conditions = states.map(|(kind, (status, reason, message))| {
         let same = old.conditions.iter().find(|old| old.r#type == kind && old.status == status);
         Condition {
@@ -122,20 +130,30 @@ fn build(inputs: &Inputs<'_>, ready: State, path: Option<RequestPath>, old: &Sta
             observed_generation,
         }
     });
-    let decided = old.last_decision.as_ref().map(|decision| decision.desired_replicas);
-    let ordered = || inputs.progress.order.as_ref().map(|order| (order.wanted.into(), order.reason));
-    let wanted = replicas::wanted(inputs).or_else(ordered).filter(|_| old.binding.is_some());
-    let decision = wanted.filter(|(wanted, _)| decided != Some(*wanted)).map(|(desired_replicas, reason)| Decision {
-        desired_replicas,
-        reason: reason.to_owned(),
-        time: time.clone(),
-    });
+
     Status {
         observed_generation,
         conditions: conditions.collect(),
-        ready_replicas: inputs.pods.iter().map(|pod| i64::from(pod.is_serving())).sum(),
+        ready_replicas: inputs.pods.all.iter().map(|pod| i64::from(pod.is_serving())).sum(),
         path,
-        last_decision: decision.or(old.last_decision.clone()).filter(|_| !inputs.scaled.spec.is_scaled_by_keda()),
+        last_decision: last_decision(observed, old, &time),
         ..next
     }
+}
+
+/// The stored one, unless the wanted replicas have changed.
+fn last_decision(observed: Observed<'_>, old: &Status, time: &str) -> Option<Decision> {
+    let Observed { inputs, latest, replicas, .. } = observed;
+    if inputs.scaled.spec.is_scaled_by_keda() {
+        return None;
+    }
+    let decided = old.last_decision.as_ref().map(|decision| decision.desired_replicas);
+    let ordered = || latest.progress.order.as_ref().map(|order| (order.wanted.into(), order.reason));
+    if old.binding.is_some()
+        && let Some((desired_replicas, reason)) = replicas::wanted(inputs, latest, replicas).or_else(ordered)
+        && decided != Some(desired_replicas)
+    {
+        return Some(Decision { desired_replicas, reason: reason.to_owned(), time: time.to_owned() });
+    }
+    old.last_decision.clone()
 }

@@ -1,15 +1,35 @@
 //! The plans against a model of the cluster, with one pass a second.
+//!
+//! An expectation such as `"0: +selector, 1: -ours"` lists the writes in order, each after the second of its pass.
+//!
+//! | entry | write |
+//! | --- | --- |
+//! | `+finalizer`, `-finalizer` | our finalizer is added to the ScaledService, or removed |
+//! | `binding` | the status gets another binding, or none |
+//! | `-selector`, `+selector` | the Service's selector is removed, or restored |
+//! | `slice A (B)` | one of our slices lists A as ready and B as terminating; 10.0.0.x are pods, 10.0.1.x activators |
+//! | `-ours`, `-theirs` | one of our slices is deleted, or Kubernetes' own |
+//! | `-endpoints` | the Service's Endpoints object is deleted |
+//! | `replicas N` | the workload is scaled |
+//! | `cost POD N`, `-pod POD` | a pod gets a deletion cost, or is deleted |
+//! | `NoSelector` | the Event with that reason |
 
 mod nodes;
 mod safety;
 
+use super::conditions::Observed;
+use super::fallback::{self, Symptoms};
+use super::handover::{self, Handover};
+use super::inputs::{
+    BoundService, Cause, Inputs, ListedActivators, Network, Pods, Services, Stranded, Workload, selection,
+};
 use super::network::Access;
-use super::nodes::{Cause, Stranded};
 use super::objects::{EndpointsInfo, ServiceInfo, SliceInfo};
-use super::plan::{self, Inputs, Plan, Resolved, Routed, Write};
-use super::progress::Progress;
+use super::plan::{Plan, Write};
+use super::progress::{Latest, Progress};
+use super::resolution::{Resolution, Resolved};
 use super::workload::WorkloadInfo;
-use super::{endpoints, fallback, handover, replicas, status};
+use super::{endpoints, replicas, route, status};
 use crate::api::Invalid;
 use crate::api::condition::Reason;
 use crate::api::spec::ScaledService;
@@ -20,6 +40,7 @@ use crate::cluster::cache::Entry;
 use crate::cluster::pod::PodInfo;
 use crate::cluster::scaled::Scaled;
 use crate::names::{MANAGER_LABEL, SERVICE_LABEL};
+use crate::view;
 use k8s_openapi::api::discovery::v1::Endpoint;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
@@ -188,74 +209,96 @@ impl Model {
         self
     }
 
-    /// The plans in the order of `reconcile`.
-    fn pass(&mut self) -> kube::Result<()> {
-        let object: &ScaledService = &from_value(self.object.clone()).unwrap();
-        let scaled = &*entry::<Scaled>("web", self.object.clone());
-        let workload = entry::<WorkloadInfo>("web", self.deployment.clone());
+    fn inputs<'a>(&self, object: &'a ScaledService, scaled: &'a Scaled) -> Inputs<'a> {
+        let info = entry::<WorkloadInfo>("web", self.deployment.clone());
         let change = |n: i64| &self.pod_changes[(n as usize).min(self.pod_changes.len() - 1)];
-        let service = scaled.route().map(|_| Routed {
+        let service = scaled.route().map(|_| BoundService {
             info: entry::<ServiceInfo>("web", self.service.clone()),
             slices: self.slices.iter().map(|(name, slice)| entry::<SliceInfo>(name, slice.clone())).collect(),
             endpoints: self.endpoints.clone().map(|endpoints| entry::<EndpointsInfo>("web", endpoints)),
         });
-        let resolved = self.resolved.clone().map(|binding| Resolved { binding, additional_routes: Vec::new() });
+
         let pods: Vec<_> =
             (0..self.pods[0]).map(|n| pod(&format!("web-{n}"), &format!("10.0.0.{n}"), change(n))).collect();
         let stranded = |pod: &Arc<PodInfo>| Some(Stranded { pod: pod.clone(), cause: self.lost_node? });
-        let activators = activators(&self.activators);
-        let inputs = &mut Inputs {
+        let pods = Pods {
+            stranded: pods.iter().filter(|pod| !pod.ready).filter_map(stranded).collect(),
+            unreachable: self.unreachable.clone(),
+            stall: view::stall(&pods, scaled.settings.revision.bounds.progress_deadline, self.time()),
+            all: pods,
+        };
+        let workload = Workload {
+            injection_hash: info.template.clone(),
+            info: Some(info),
+            has_hpa: self.has_hpa,
+            sets_deletion_cost: true,
+        };
+        let bound: Vec<_> = service.into_iter().collect();
+        let selection = selection(scaled, &bound, &workload, &pods);
+        Inputs {
             object,
             scaled,
-            resolved: resolved.filter(|_| !scaled.deleting),
-            invalid: self.resolved.is_none().then(|| Invalid::new(self.refusal.clone(), "spec", "is invalid")),
-            health: None,
-            time: self.time(),
-            stranded: pods.iter().filter(|pod| !pod.ready).filter_map(stranded).collect(),
+            workload,
             pods,
-            activators: activators.of_service(scaled),
-            all_activators: activators.all().cloned().collect(),
-            access: self.access.clone(),
-            copies_policies: Ok(true),
-            sets_deletion_cost: true,
-            services: service.into_iter().collect(),
-            other_services: Vec::new(),
-            shares_service: false,
-            replica_failure: workload.replica_failure.clone(),
-            injection_hash: workload.template.clone(),
-            workload: Some(workload),
-            unreachable: self.unreachable.clone(),
-            listening: None,
-            has_hpa: self.has_hpa,
-            replicas: scaled.status.binding.as_ref().map(|_| self.replicas),
-            probe_passed: false,
-            progress: Progress::default(),
-            now: self.began + Duration::from_secs(self.second),
+            services: Services { bound, selection, is_shared: false, others: Vec::new() },
+            activators: ListedActivators::new(&activators(&self.activators), scaled),
+            network: Network { access: self.access.clone(), copies_policies: Ok(true) },
+            health: None,
+        }
+    }
+
+    /// The plans in the order of `reconcile`.
+    fn pass(&mut self) -> kube::Result<()> {
+        let object: &ScaledService = &from_value(self.object.clone()).unwrap();
+        let scaled = &*entry::<Scaled>("web", self.object.clone());
+        let resolution = &match self.resolved.clone() {
+            _ if scaled.deleting => Resolution::Deleting,
+            Some(binding) => {
+                Resolution::Valid(Resolved { binding, additional_routes: Vec::new(), replicas: self.replicas }.into())
+            }
+            None => Resolution::Invalid(Invalid::new(self.refusal.clone(), "spec", "is invalid")),
         };
-        if handover::is_due(inputs) {
-            if self.carry_out(inputs, handover::plan).is_err() && self.failing.1 == 403 {
-                handover::after_failure(inputs, "denied")
-                    .into_iter()
-                    .for_each(|write| _ = self.write(write, inputs.now));
+        let inputs = &self.inputs(object, scaled);
+        let replicas = scaled.status.binding.as_ref().map(|_| self.replicas);
+        if handover::is_due(object, scaled, resolution) {
+            let result = self.carry_out(|latest, _| Handover { inputs, latest, resolution, replicas }.plan());
+            if result.is_err() && self.failing.1 == 403 {
+                let latest = &self.latest();
+                let writes = Handover { inputs, latest, resolution, replicas }.after_failure("denied");
+                writes.into_iter().for_each(|write| _ = self.write(write, latest.now));
             }
             return Ok(());
         }
-        let routing = self.carry_out(inputs, plan::route);
-        let scaling = self.carry_out(inputs, replicas::plan);
-        let replacing = self.carry_out(inputs, fallback::plan).and(self.carry_out(inputs, super::nodes::plan));
-        let writes = status::plan(inputs, routing, replacing.and(scaling))?.writes;
-        writes.into_iter().chain(endpoints::writes(inputs)).try_for_each(|write| self.write(write, inputs.now))
+        let routing = self.carry_out(|latest, probe_passed| route::plan(inputs, latest, probe_passed));
+        let scaling = self.carry_out(|latest, probe_passed| replicas::plan(inputs, latest, replicas, probe_passed));
+        let replica_failure = inputs.workload.info.as_ref().unwrap().replica_failure.clone();
+        let symptoms = &Symptoms { replica_failure, listening: None };
+        let falling_back = self.carry_out(|latest, _| fallback::plan(inputs, latest, symptoms));
+        let replacing = self.carry_out(|latest, _| super::nodes::plan(inputs, latest));
+        let latest = &self.latest();
+        let observed = Observed { inputs, latest, replicas, symptoms };
+        let writes =
+            status::plan(observed, resolution.invalid(), routing, falling_back.and(replacing).and(scaling))?.writes;
+        writes.into_iter().chain(endpoints::writes(inputs)).try_for_each(|write| self.write(write, latest.now))
     }
 
     fn time(&self) -> Timestamp {
         Timestamp::from_second(self.second as i64).unwrap()
     }
 
-    fn carry_out(&mut self, inputs: &mut Inputs<'_>, planner: fn(&Inputs<'_>) -> Plan) -> kube::Result<Plan> {
-        (inputs.progress, inputs.probe_passed) = (self.progress.clone(), false);
-        inputs.probe_passed = planner(inputs).needs_probe && self.activators_listen;
-        let mut plan = planner(inputs);
-        plan.writes.drain(..).try_for_each(|write| self.write(write, inputs.now))?;
+    fn latest(&self) -> Latest {
+        Latest {
+            progress: self.progress.clone(),
+            now: self.began + Duration::from_secs(self.second),
+            time: self.time(),
+        }
+    }
+
+    fn carry_out(&mut self, planner: impl Fn(&Latest, bool) -> Plan) -> kube::Result<Plan> {
+        let latest = self.latest();
+        let probe_passed = planner(&latest, false).needs_probe && self.activators_listen;
+        let mut plan = planner(&latest, probe_passed);
+        plan.writes.drain(..).try_for_each(|write| self.write(write, latest.now))?;
         Ok(plan)
     }
 

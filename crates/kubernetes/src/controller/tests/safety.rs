@@ -1,6 +1,7 @@
 //! A service that worked keeps working, or its status says why not.
 
 use super::*;
+use crate::controller::creation;
 
 impl Model {
     pub(super) fn condition(&self, kind: &str) -> (&str, &str) {
@@ -251,4 +252,29 @@ fn only_a_binding_of_an_earlier_release_defaults_to_loopback() {
     assert_eq!(Model::at(1, Direct).object["status"]["appAddress"], "pod");
     let released = Model::at(1, Direct).with(|model| model.object["status"]["appAddress"] = Value::Null);
     assert_eq!(released.run(1).object["status"]["appAddress"], "loopback");
+}
+
+#[test]
+fn a_recent_event_of_the_workload_says_why_its_pods_are_missing() {
+    let mut model = Model::at(0, Activator);
+    let object = &from_value(model.object.clone()).unwrap();
+    let scaled = &*entry::<Scaled>("web", model.object.clone());
+    let inputs = &model.inputs(object, scaled);
+    let target = &from_value(json!({"kind": "Rollout", "name": "web"})).unwrap();
+    for (second, replicas, needs_events) in [(40, 1, false), (43, 0, false), (50, 1, false), (53, 1, true)] {
+        model.second = second;
+        model.carry_out(|latest, _| creation::plan(inputs, latest, Some(replicas))).unwrap();
+        assert_eq!(creation::needs_events(target, &model.latest()), needs_events, "at {second} s");
+    }
+    for (kind, name, second, counts) in [
+        ("Rollout", "web", 44, true),
+        ("Rollout", "web", 43, false),
+        ("ReplicaSet", "web-5d", 52, true),
+        ("ReplicaSet", "web-canary-5d", 52, false),
+    ] {
+        let time = Timestamp::from_second(second).unwrap();
+        let event = json!({"metadata": {}, "involvedObject": {"kind": kind, "name": name}, "lastTimestamp": time, "message": "over quota"});
+        let failure = creation::failure_among(vec![from_value(event).unwrap()], target, &model.latest());
+        assert_eq!(failure.as_deref(), counts.then_some("over quota"), "{name} at {second} s");
+    }
 }
