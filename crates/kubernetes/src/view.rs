@@ -139,8 +139,11 @@ impl Inputs<'_> {
         let announced = (self.announced)(pod).filter(|ip| early && (pod.ips.is_empty() || pod.ips.contains(ip)));
         let ip = pod.ips.first().copied().or(announced);
         let route = self.scaled.route();
-        let sidecar = pod.sidecar.as_ref().filter(|_| !self.scaled.bypasses_sidecar());
-        let port = route.and_then(|route| sidecar.map(|it| it.port).or_else(|| pod.app_port(&route.port.target_port)));
+        let uses_sidecar = !self.scaled.bypasses_sidecar();
+        let sidecar = if uses_sidecar { pod.sidecar.as_ref() } else { None };
+        let port = route.and_then(|Route { port, .. }| {
+            if uses_sidecar { pod.serving_port(&port.target_port) } else { pod.app_port(&port.target_port) }
+        });
         let address = ip.zip(port).map(SocketAddr::from);
         let (state, address) = match address {
             _ if pod.terminating => (PodState::Terminating, address.unwrap_or(NO_ADDRESS)),

@@ -134,6 +134,15 @@ impl Cluster {
         self.subscribers.lock().iter().for_each(|changes| changes.add(service));
     }
 
+    pub(crate) fn notify_all(&self) {
+        self.scaled.names().iter().for_each(|name| self.notify(name));
+    }
+
+    /// The ScaledServices that have taken over what the key stands for, by name.
+    pub(crate) fn holders(&self, key: Key) -> impl Iterator<Item = Arc<Scaled>> {
+        self.scaled.find(key).into_iter().filter(move |scaled| scaled.holds(key))
+    }
+
     fn scaled_changed(&self, scaled: &Scaled) {
         self.notify(&scaled.name);
         // Another ScaledService may have been refused what this one held.
@@ -149,7 +158,7 @@ impl Cluster {
         }
         if self.runs_as(pod, names::UNINSTALL) {
             *self.hook_seen.lock() = Some(Instant::now());
-            self.scaled.names().iter().for_each(|name| self.notify(name));
+            self.notify_all();
         } else if self.runs_as(pod, names::ACTIVATOR) {
             let new = Activators::of(&self.replicas(names::ACTIVATOR));
             self.activators.send_if_modified(|old| std::mem::replace(old, new.clone()) != new);

@@ -140,7 +140,7 @@ impl Entry for PodInfo {
 }
 
 impl PodInfo {
-    pub(crate) fn label_keys(&self) -> impl Iterator<Item = Key> {
+    pub(super) fn label_keys(&self) -> impl Iterator<Item = Key> {
         let labels = self.labels.iter().map(|(key, value)| Some((key.as_str(), value.as_str())));
         labels.chain([None]).map(|label| Key::label(&self.name.namespace, label))
     }

@@ -28,27 +28,48 @@ pub(crate) struct Reserved(pub(crate) HashMap<IpAddr, Owner>);
 impl Reserved {
     pub(crate) fn now(cluster: &Cluster) -> Reserved {
         let mut owners = HashMap::new();
-        for scaled in cluster.scaled.find(restricted_key()) {
-            let pods = cluster.pods_of(&scaled);
-            let services = scaled.status.restricted_addresses.iter().filter_map(|ip| ip.parse::<IpAddr>().ok());
-            let all = services.chain(pods.iter().flat_map(|pod| pod.ips.iter().copied()));
-            owners.extend(all.map(|ip| (ip, Owner::Tenant(scaled.name.namespace.clone()))));
-        }
-        for (account, owner) in [(names::ACTIVATOR, Owner::Activator), (names::AUTOSCALER, Owner::Autoscaler)] {
-            owners.extend(cluster.replicas(account).iter().flat_map(|pod| &pod.ips).map(|ip| (*ip, owner.clone())));
-        }
-        let services = cluster.own_services.names().into_iter().filter_map(|name| cluster.own_services.get(&name));
-        services.for_each(|service| owners.extend(service.0.iter().cloned()));
+        for_each_address(cluster, |ip, owner| _ = owners.insert(ip, owner.clone()));
         Reserved(owners)
     }
 
     /// The owner of an address, unless that is this namespace or nobody.
     pub(crate) fn against(&self, namespace: &str, ip: IpAddr) -> Option<&Owner> {
-        self.0.get(&ip.to_canonical()).filter(|owner| !matches!(owner, Owner::Tenant(own) if **own == *namespace))
+        self.0.get(&ip.to_canonical()).filter(|owner| !owner.is_tenant(namespace))
+    }
+}
+
+/// [`Reserved::against`] for a single address, without building the map.
+pub(crate) fn owner_against(cluster: &Cluster, namespace: &str, ip: IpAddr) -> Option<Owner> {
+    let wanted = ip.to_canonical();
+    let mut found = None;
+    for_each_address(cluster, |ip, owner| {
+        if ip == wanted {
+            found = Some(owner.clone());
+        }
+    });
+    found.filter(|owner| !owner.is_tenant(namespace))
+}
+
+/// Of several owners of one address, the last one counts.
+fn for_each_address(cluster: &Cluster, mut visit: impl FnMut(IpAddr, &Owner)) {
+    for scaled in cluster.scaled.find(restricted_key()) {
+        let owner = Owner::Tenant(scaled.name.namespace.clone());
+        scaled.status.restricted_addresses.iter().filter_map(|ip| ip.parse().ok()).for_each(|ip| visit(ip, &owner));
+        cluster.pods_of(&scaled).iter().flat_map(|pod| &pod.ips).for_each(|ip| visit(*ip, &owner));
+    }
+    for (account, owner) in [(names::ACTIVATOR, Owner::Activator), (names::AUTOSCALER, Owner::Autoscaler)] {
+        cluster.replicas(account).iter().flat_map(|pod| &pod.ips).for_each(|ip| visit(*ip, &owner));
+    }
+    for service in cluster.own_services.names().iter().filter_map(|name| cluster.own_services.get(name)) {
+        service.0.iter().for_each(|(ip, owner)| visit(*ip, owner));
     }
 }
 
 impl Owner {
+    fn is_tenant(&self, namespace: &str) -> bool {
+        matches!(self, Owner::Tenant(own) if **own == *namespace)
+    }
+
     /// Why the address is refused.
     pub(crate) fn refusal(&self) -> &'static str {
         match self {

@@ -114,6 +114,11 @@ impl Scaled {
         self.status.binding.iter().map(|binding| self.target_key(&binding.target)).chain(routed)
     }
 
+    /// Whether it has taken over what the key stands for.
+    pub(crate) fn holds(&self, key: Key) -> bool {
+        self.held_keys().any(|held| held == key)
+    }
+
     /// `None` for a worker, and before the first binding.
     pub(crate) fn route(&self) -> Option<&Route> {
         self.status.binding.as_ref()?.route.as_ref()

@@ -83,10 +83,7 @@ fn check_port(context: &Context, scaled: &Scaled, wanted: &ServiceRef, index: us
     }
     let is_main = scaled.spec.service_name() == Some(&wanted.name);
     // A conflict with another ScaledService is the more exact reason.
-    let is_taken = |key: Key| {
-        let mut others = context.cluster.scaled.find(key).into_iter().filter(|other| other.name != scaled.name);
-        others.any(|other| other.held_keys().any(|held| held == key))
-    };
+    let is_taken = |key: Key| context.cluster.holders(key).any(|other| other.name != scaled.name);
     let conflicts = is_taken(service.key()) || is_taken(scaled.target_key(&scaled.spec.scale_target_ref));
     if (index == 0 || !is_main) && !conflicts {
         check_selector(context, scaled, &service, (is_main, is_bound))?;
@@ -204,15 +201,14 @@ fn unavailable(target: &TargetRef) -> Invalid {
 /// Reserves the Services, the workload, and an activator port for each port of the app.
 fn claim(context: &Context, scaled: &Scaled, wanted: Vec<(String, ScaledPort)>) -> Result<Vec<Route>, Invalid> {
     let mut claims = context.claims.lock();
-    let holds = |who: &Scaled, key| who.held_keys().any(|held| held == key);
     let rival = |key: Key| {
-        let bound = context.cluster.scaled.find(key).into_iter().filter(|other| holds(other, key));
+        let bound = context.cluster.holders(key);
         let claimed = claims
             .get(&key)
             .filter(|(name, at)| at.elapsed() < CLAIM_LIFETIME && context.cluster.scaled.get(name).is_some());
         let mut holders = bound.map(|other| other.name.clone()).chain(claimed.map(|(name, _)| name.clone()));
         // Two can hold one key after a restore from a backup: the first by name keeps it.
-        holders.find(|other| if holds(scaled, key) { *other < scaled.name } else { *other != scaled.name })
+        holders.find(|other| if scaled.holds(key) { *other < scaled.name } else { *other != scaled.name })
     };
     let target = (scaled.target_key(&scaled.spec.scale_target_ref), TARGET);
     let field = |name: &str| if scaled.spec.service_name() == Some(name) { SERVICE } else { "spec.additionalPorts" };
@@ -228,7 +224,7 @@ fn claim(context: &Context, scaled: &Scaled, wanted: Vec<(String, ScaledPort)>) 
         let leads_there = |route: &&Route| route.port.target_port == port.target_port;
         // The main route keeps its port whatever it leads to.
         let kept = if routes.is_empty() { scaled.route() } else { scaled.other_ports().find(leads_there) };
-        let unheld = SERVICE_PORTS.skip(start).chain(SERVICE_PORTS).filter(|number| !holds(scaled, Key::new(number)));
+        let unheld = SERVICE_PORTS.skip(start).chain(SERVICE_PORTS).filter(|number| !scaled.holds(Key::new(number)));
         let is_free =
             |number: &u16| rival(Key::new(number)).is_none() && routes.iter().all(|it| it.activator_port != *number);
         let new = || kept.map(|route| route.activator_port).into_iter().chain(unheld).find(is_free);
@@ -239,7 +235,7 @@ fn claim(context: &Context, scaled: &Scaled, wanted: Vec<(String, ScaledPort)>) 
     }
     let now = Instant::now();
     let ports = routes.iter().map(|route| Key::new(route.activator_port));
-    for key in keys.into_iter().map(|(key, _)| key).chain(ports).filter(|key| !holds(scaled, *key)) {
+    for key in keys.into_iter().map(|(key, _)| key).chain(ports).filter(|key| !scaled.holds(*key)) {
         claims.retain(|_, (_, at)| now - *at < CLAIM_LIFETIME);
         claims.insert(key, (scaled.name.clone(), now));
     }

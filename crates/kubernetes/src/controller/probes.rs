@@ -52,7 +52,7 @@ pub(super) async fn is_current(replica: &PodInfo, is_activator: bool) -> Option<
         if !is_activator {
             return TcpStream::connect((ip, WEBHOOK_PORT)).await.ok().map(|_| true);
         }
-        let mut client = SimpleClient::connect(&SocketAddr::new(ip, ACTIVATOR_ADMIN_PORT).to_string()).await.ok()?;
+        let mut client = connect_to_admin_port(replica).await?;
         // An activator of an earlier release responds with 404.
         Some(client.send(Request::get("/api-server")).await.ok()?.status() != StatusCode::SERVICE_UNAVAILABLE)
     };
@@ -76,10 +76,14 @@ pub(super) async fn follow_unreachable(context: Arc<Context>) {
 
 /// `None` if the activator does not tell, as one of an earlier release does not.
 async fn unreachable_from(activator: &PodInfo) -> Option<Vec<Name>> {
-    let address = SocketAddr::new(*activator.ips.first()?, ACTIVATOR_ADMIN_PORT).to_string();
-    let mut client = SimpleClient::connect(&address).await.ok()?;
+    let mut client = connect_to_admin_port(activator).await?;
     let response = client.send(Request::get("/unreachable")).await.ok().filter(|it| it.status().is_success())?;
     let body = read_body(response, UNREACHABLE_BYTES_MAX).await.ok()?;
     let names = str::from_utf8(&body).ok()?.lines().filter_map(|line| line.split_once('/'));
     Some(names.map(|(namespace, name)| Name::new(namespace, name)).collect())
+}
+
+async fn connect_to_admin_port(activator: &PodInfo) -> Option<SimpleClient> {
+    let address = SocketAddr::new(*activator.ips.first()?, ACTIVATOR_ADMIN_PORT);
+    SimpleClient::connect(&address.to_string()).await.ok()
 }

@@ -66,14 +66,7 @@ pub(super) async fn release(context: Arc<Context>) {
             // Anybody can write a slice with our label, but only those of scaled Services are ours.
             let mut slices = context.caches.slices.find(listed_key(&pod.uid)).into_iter();
             context.activators().ready.iter().any(|ready| ready.uid == pod.uid)
-                || slices.any(|slice| {
-                    context
-                        .cluster
-                        .scaled
-                        .find(slice.service)
-                        .iter()
-                        .any(|it| it.held_keys().any(|key| key == slice.service))
-                })
+                || slices.any(|slice| context.cluster.holders(slice.service).next().is_some())
         };
         for pod in context.cluster.replicas(ACTIVATOR) {
             if context.is_leading() && pod.terminating && pod.has_gate && !pod.unlisted && !is_listed(&pod) {

@@ -23,15 +23,14 @@ impl Context {
             |key: Key| self.cluster.scaled.find(key).iter().for_each(|scaled| self.queue.passes.add(&scaled.name));
         // The copies of NetworkPolicies follow these changes too.
         let notify = |key: Key| self.cluster.scaled.find(key).iter().for_each(|it| self.cluster.notify(&it.name));
-        let notify_all = || self.cluster.scaled.names().iter().for_each(|name| self.cluster.notify(name));
         let namespace_changed = |name: &Name, _: &_| match *name.name == self.cluster.namespace {
-            true => notify_all(),
+            true => self.cluster.notify_all(),
             false => notify(Key::namespace(&name.name)),
         };
         // The chart's policy owns the copies.
         let owner = Name::new(self.cluster.namespace.as_str(), names::ACTIVATOR);
         let policy_changed = |policy: &PolicyInfo| match policy.name == owner {
-            true => notify_all(),
+            true => self.cluster.notify_all(),
             false => notify(Key::namespace(&policy.name.namespace)),
         };
         let node_changed = |node: &NodeInfo| {

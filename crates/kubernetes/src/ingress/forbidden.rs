@@ -1,6 +1,6 @@
 //! The addresses that a plain upstream must not have. A tenant can name any in an ExternalName or an EndpointSlice.
 
-use crate::cluster::reserved::{Owner, Reserved};
+use crate::cluster::reserved::{Owner, Reserved, owner_against};
 use crate::cluster::scaled::Scaled;
 use crate::cluster::{Cluster, Name};
 use std::collections::HashMap;
@@ -10,7 +10,7 @@ use std::sync::Arc;
 /// Says why a route of a namespace must not call an auth server at an address.
 pub fn auth_server_refusal(cluster: Arc<Cluster>) -> impl Fn(&str, IpAddr) -> Option<&'static str> {
     move |namespace, ip| match super::dns::is_allowed(&ip) {
-        true => Reserved::now(&cluster).against(namespace, ip).filter(|it| **it != Owner::Ingress).map(Owner::refusal),
+        true => owner_against(&cluster, namespace, ip).filter(|it| *it != Owner::Ingress).map(|it| it.refusal()),
         false => Some("the address is loopback or link-local"),
     }
 }

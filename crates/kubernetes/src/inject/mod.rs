@@ -3,7 +3,7 @@
 //! Pods are edited as JSON, so that fields newer than our API types survive.
 
 pub mod manifests;
-mod ports;
+pub(crate) mod ports;
 pub(crate) mod probes;
 pub(crate) mod resources;
 mod secrets;

@@ -25,9 +25,14 @@ impl Ports {
         let numbers = text.split(|char: char| !char.is_ascii_alphanumeric()).filter_map(|word| word.parse().ok());
         let taken: HashSet<i64> = numbers.chain(targets.iter().copied()).collect();
         let free = |usual: u16| {
-            let port = (usual..=u16::MAX).step_by(STEP).find(|port| !taken.contains(&(*port).into()));
+            let port = first_free(usual, |port| taken.contains(&port));
             port.ok_or_else(|| format!("spec.containers: the sidecar needs port {usual} or a replacement"))
         };
         Ok(Ports { serving: free(names::SIDECAR_PORT)?, drain: free(DRAIN_PORT)?, stats: free(STAT_PORT)? })
     }
+}
+
+/// The usual port, or the first of its replacements that is not taken.
+pub(crate) fn first_free(usual: u16, is_taken: impl Fn(i64) -> bool) -> Option<u16> {
+    (usual..=u16::MAX).step_by(STEP).find(|port| !is_taken((*port).into()))
 }

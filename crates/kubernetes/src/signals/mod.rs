@@ -7,7 +7,7 @@ pub(crate) mod usage;
 
 use crate::api::Signals;
 use crate::api::status::Binding;
-use crate::cluster::reserved::Reserved;
+use crate::cluster::reserved::owner_against;
 use crate::cluster::scaled::Scaled;
 use crate::cluster::{Cluster, Name};
 use credentials::InNamespace;
@@ -135,7 +135,7 @@ impl Service {
             local_addresses: false,
         };
         let service = self.clone();
-        let forbidden = move |ip| Some(Reserved::now(&service.cluster).against(&service.name.namespace, ip)?.refusal());
+        let forbidden = move |ip| Some(owner_against(&service.cluster, &service.name.namespace, ip)?.refusal());
         triggers::internal::run_except(poller, Arc::new(forbidden), move |reading| self.report(&reading)).await;
     }
 

@@ -5,6 +5,7 @@ use super::rules::{self, PolicyInfo, Rule, Subject, selects};
 use crate::api::spec::PortRef;
 use crate::api::status::PodTraits;
 use crate::cluster::Name;
+use crate::inject::ports::first_free;
 use crate::names::{SERVICE_PORTS, SIDECAR_PORT, SIDECAR_PORT_NAME, STATS_PORT};
 use k8s_openapi::api::networking::v1::NetworkPolicyPeer as Peer;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -117,10 +118,10 @@ impl Ports {
             PortRef::Name(name) => named.get(name).copied(),
         };
         let is_served = workload.uses_sidecar && workload.targets.first() == Some(&target);
-        let present = named.get(SIDECAR_PORT_NAME).copied().filter(|_| is_served);
-        let usual = i64::from(SIDECAR_PORT);
-        let expected = if app == Some(usual) || named.values().any(|it| *it == usual) { usual + 10_000 } else { usual };
-        let sidecar = present.or((is_served && workload.gets_sidecar).then_some(expected));
+        let present = if is_served { named.get(SIDECAR_PORT_NAME).copied() } else { None };
+        let is_taken = |number| app == Some(number) || named.values().any(|own| *own == number);
+        let expected = if is_served && workload.gets_sidecar { first_free(SIDECAR_PORT, is_taken) } else { None };
+        let sidecar = present.or(expected.map(i64::from));
         named.extend(sidecar.map(|number| (SIDECAR_PORT_NAME.to_owned(), number)));
         let is_app_needed = sidecar.is_none() || (present.is_none() && workload.is_running);
         Ports { named, app, sidecar, needed: [sidecar, app.filter(|_| is_app_needed)] }

@@ -96,6 +96,7 @@ pub(in crate::controller) async fn run(context: Arc<Context>) {
     tokio::join!(watching, writing);
 }
 
+/// Evaluated apart from the passes: a copy must follow its policy also while the service's pass fails or waits.
 fn ports(context: &Context, name: &Name) -> Option<Ports> {
     let scaled = context.cluster.scaled.get(name).filter(|scaled| scaled.route().is_some())?;
     let callers = super::access(context, &scaled, &context.cluster.pods_of(&scaled)).callers;

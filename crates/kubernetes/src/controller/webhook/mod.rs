@@ -187,10 +187,10 @@ impl Webhook {
 
     fn service(&self, name: Name, object: &Value) -> Result<Mutation, BoxError> {
         let service = ServiceInfo::new(name, decode(object)?, None);
-        let users = self.context.cluster.scaled.find(service.key());
-        let is_managed =
-            users.iter().any(|scaled| !scaled.deleting && scaled.held_keys().any(|key| key == service.key()));
-        let Some(patch) = adopt::patch(&service).filter(|_| is_managed) else { return Ok(None) };
+        if self.context.cluster.holders(service.key()).all(|scaled| scaled.deleting) {
+            return Ok(None);
+        }
+        let Some(patch) = adopt::patch(&service) else { return Ok(None) };
         let mut mutated = object.clone();
         let saved = |it: &Value| it["metadata"]["annotations"][SELECTOR_ANNOTATION].clone();
         json_patch::merge(&mut mutated, &patch);
