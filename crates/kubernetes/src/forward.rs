@@ -113,5 +113,8 @@ fn holder(lease: &Lease, now: Timestamp) -> Option<&str> {
         return Some(identity);
     }
     let age = now.as_second() - spec.renew_time.as_ref()?.0.as_second();
-    own::Holder::parse(identity).filter(|_| Some(age) <= spec.lease_duration_seconds.map(i64::from)).map(|of| of.pod)
+    if age > i64::from(spec.lease_duration_seconds?) {
+        return None;
+    }
+    own::Holder::parse(identity).map(|holder| holder.pod)
 }

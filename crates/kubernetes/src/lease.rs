@@ -120,7 +120,8 @@ impl Candidate {
         let spec = lease.spec.get_or_insert_default();
         // A free Lease is written too, so that an acquisition that was cut off gets a conflict.
         if spec.holder_identity.as_ref().is_none_or(|holder| holder.is_empty() || *holder == self.identity) {
-            (spec.holder_identity, spec.lease_duration_seconds) = (self.vacant.clone(), Some(1));
+            spec.holder_identity = self.vacant.clone();
+            spec.lease_duration_seconds = Some(1);
             spec.renew_time = Some(MicroTime(Timestamp::now()));
             self.api.replace(name, &post_params(), &lease).await?;
         }

@@ -39,7 +39,10 @@ pub(crate) fn stall(pods: &[Arc<PodInfo>], start_timeout: Duration, now: Timesta
         let is_suspect = pod.sidecar.as_ref().is_some_and(|sidecar| sidecar.is_suspect());
         if let Some(message) = &pod.unschedulable {
             Some(Stall::Unschedulable(format!("pod {} is unschedulable, requests wait: {message}", pod.name.name)))
-        } else if let Some(failure) = pod.failure.as_ref().filter(|_| !pod.ready && !is_suspect) {
+        } else if !pod.ready
+            && !is_suspect
+            && let Some(failure) = &pod.failure
+        {
             Some(Stall::Failed(TroubleKind::StartFailed, failure.clone()))
         } else {
             let text = || format!("no pod became ready within {}", duration::text(start_timeout));
@@ -161,7 +164,8 @@ impl Inputs<'_> {
         let since = same.map_or(now, |known| known.since);
         let secret = sidecar.and_then(|sidecar| sidecar.secret.clone());
         // To an activator a dozing pod is like any other.
-        let doze = pod.dozing().filter(|_| !self.probes).map(|Dozing { record, .. }| {
+        let dozing = if self.probes { None } else { pod.dozing() };
+        let doze = dozing.map(|Dozing { record, .. }| {
             Arc::new(Doze { since: moment(record.since.0), memory: record.memory, problems: record.problems.clone() })
         });
         Pod { has_sidecar: Some(sidecar.is_some()), secret, doze, ..Pod::new(name, address, state, since) }

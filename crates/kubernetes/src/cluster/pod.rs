@@ -92,7 +92,7 @@ impl Entry for PodInfo {
             workload: workload(&meta),
             ips: status.pod_ips.iter().flatten().filter_map(|address| address.ip.parse().ok()).collect(),
             named_ports: ports.filter_map(|port| Some((port.name.clone()?, port.container_port))).collect(),
-            not_injected: annotation(names::INJECTED_ANNOTATION).filter(|_| sidecar.is_none()),
+            not_injected: if sidecar.is_none() { annotation(names::INJECTED_ANNOTATION) } else { None },
             runs_once: spec.restart_policy.as_ref().is_some_and(|policy| policy != "Always"),
             sidecar,
             ready,
@@ -128,10 +128,10 @@ impl Entry for PodInfo {
         let calls_us = !self.finished && (self.sidecar.is_some() || self.service_account == names::ACTIVATOR);
         let is_hook = !self.finished && self.service_account == names::UNINSTALL;
         let hook = is_hook.then(|| Key::new((&self.name.namespace, names::UNINSTALL)));
-        let addresses = self.ips.iter().filter(|_| calls_us).map(Key::new);
+        let addresses = if calls_us { &self.ips[..] } else { &[] };
         let dozing = self.doze.as_ref().map(|_| Key::new(names::DOZE_ANNOTATION));
         self.label_keys()
-            .chain(addresses)
+            .chain(addresses.iter().map(Key::new))
             .chain(hook)
             .chain(dozing)
             .chain(self.node.as_deref().map(Key::node))

@@ -94,8 +94,11 @@ impl Entry for OwnService {
     fn new(_: Name, service: Service, _: Option<&OwnService>) -> OwnService {
         let spec = service.spec.unwrap_or_default();
         let selects = |key: &str, value: &str| spec.selector.iter().any(|it| it.get(key).is_some_and(|it| it == value));
+        if !selects(names::NAME_LABEL.0, names::NAME_LABEL.1) {
+            return OwnService(Vec::new());
+        }
         let owner = if selects(names::COMPONENT_LABEL, "activator") { Owner::Ingress } else { Owner::Autoscaler };
-        let ips = spec.cluster_ips.iter().flatten().filter(|_| selects(names::NAME_LABEL.0, names::NAME_LABEL.1));
+        let ips = spec.cluster_ips.iter().flatten();
         OwnService(ips.filter_map(|ip| Some((ip.parse().ok()?, owner.clone()))).collect())
     }
 }

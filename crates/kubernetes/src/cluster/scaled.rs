@@ -83,7 +83,8 @@ impl Entry for Scaled {
         }
         if let Some(Pause::At(replicas @ 1..)) = scaled.pause {
             let bounds = &mut scaled.settings.revision.bounds;
-            (bounds.min_scale, bounds.max_scale) = (replicas as _, replicas as _);
+            bounds.min_scale = replicas as _;
+            bounds.max_scale = replicas as _;
         }
         scaled
     }

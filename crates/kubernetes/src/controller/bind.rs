@@ -57,8 +57,8 @@ pub(super) fn check(context: &Context, scaled: &Scaled) -> Result<Vec<(String, S
             ports.push((wanted.name.clone(), port));
         }
     }
-    if let Some(hpa) =
-        context.caches.hpas.find(scaled.target_key(target)).first().filter(|_| !scaled.spec.is_scaled_by_keda())
+    if !scaled.spec.is_scaled_by_keda()
+        && let Some(hpa) = context.caches.hpas.find(scaled.target_key(target)).first()
     {
         let hint =
             if hpa.name.name.starts_with("keda-hpa-") { "; to leave it to KEDA, set spec.scaledBy: keda" } else { "" };
@@ -67,7 +67,9 @@ pub(super) fn check(context: &Context, scaled: &Scaled) -> Result<Vec<(String, S
         return Err(Invalid::new(Reason::TargetHasHPA, TARGET, problem));
     }
     let main = ports.first().and_then(|(name, _)| context.caches.service(&scaled.name, name));
-    if let Some(service) = main.filter(|_| scaled.route().is_none()) {
+    if scaled.route().is_none()
+        && let Some(service) = main
+    {
         network::check(context, scaled, &service, &ports.iter().map(|(_, it)| &it.target_port).collect::<Vec<_>>())?;
     }
     Ok(ports)
@@ -78,7 +80,7 @@ fn check_port(context: &Context, scaled: &Scaled, wanted: &ServiceRef, index: us
     let service = context.caches.service(&scaled.name, &wanted.name).ok_or_else(missing)?;
     let port = api::scaled_port(wanted, &service.spec)?;
     let is_bound = scaled.routes().any(|route| route.service == wanted.name && route.port.name == port.name);
-    if let Some(obstacle) = checks::obstacle(&service, &port, "spec.service").filter(|_| !is_bound) {
+    if !is_bound && let Some(obstacle) = checks::obstacle(&service, &port, "spec.service") {
         return Err(obstacle);
     }
     let is_main = scaled.spec.service_name() == Some(&wanted.name);

@@ -73,11 +73,10 @@ fn set_leading(context: &Context, leading: bool) {
     }
     tracing::info!(leading, "leadership changed");
     // Another leader may have moved the Services meanwhile.
-    context
-        .progress
-        .lock()
-        .values_mut()
-        .for_each(|progress| (progress.proxied_since, progress.settled_at) = (None, None));
+    context.progress.lock().values_mut().for_each(|progress| {
+        progress.proxied_since = None;
+        progress.settled_at = None;
+    });
     let sweep = context.findings.listed.lock().as_ref().map_or(Due::Sweep, |listed| listed.due);
     [sweep, Due::Resync].into_iter().for_each(|due| context.schedule_all(due));
     // Requests may be waiting for the pods that were ordered while nobody led.

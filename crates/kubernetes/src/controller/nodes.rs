@@ -21,7 +21,10 @@ const UNREACHABLE_SHARE_MAX: f64 = 0.55;
 
 pub(super) fn stranded(context: &Context, pods: &[Arc<PodInfo>]) -> Vec<Stranded> {
     let cause = |pod: &PodInfo| {
-        let node = pod.node.as_ref().filter(|_| !pod.ready)?;
+        if pod.ready {
+            return None;
+        }
+        let node = pod.node.as_ref()?;
         let count = || context.caches.nodes.names().len();
         if !context.caches.nodes.get(&Name::new("", node.as_str()))?.is_unreachable {
             let suspects = pod.started.is_none().then(|| context.cluster.suspect_nodes())?;

@@ -168,7 +168,8 @@ impl Entry for SliceInfo {
         let label = |key| slice.labels().get(key).map_or("", String::as_str);
         let mut conditions = slice.endpoints.iter().filter_map(|endpoint| endpoint.conditions.as_ref());
         let is_ours = label(MANAGER_LABEL) == names::MANAGER;
-        let pods = slice.endpoints.iter().filter(|_| is_ours).filter_map(|endpoint| {
+        let ours = if is_ours { &slice.endpoints[..] } else { &[] };
+        let pods = ours.iter().filter_map(|endpoint| {
             Some((listed_key(endpoint.target_ref.as_ref()?.uid.as_ref()?), endpoint.conditions.as_ref()?.ready?))
         });
         SliceInfo {

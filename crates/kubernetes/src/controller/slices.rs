@@ -79,8 +79,8 @@ fn of_family(service: &BoundService, port: &ServicePort, family: &str, backends:
     let mut by_number = BTreeMap::<u16, Vec<Endpoint>>::new();
     for (number, pod, is_ready) in backends {
         let is_listed = || existing.iter().any(|it| it.port == *number && it.pods.contains_key(&listed_key(&pod.uid)));
-        if let Some((number, endpoint)) =
-            number.zip(endpoint(pod, family, *is_ready)).filter(|_| *is_ready || is_listed())
+        if (*is_ready || is_listed())
+            && let Some((number, endpoint)) = number.zip(endpoint(pod, family, *is_ready))
         {
             by_number.entry(number).or_default().push(endpoint);
         }

@@ -22,12 +22,12 @@ const UNLISTED_POLL: Duration = Duration::from_millis(500);
 
 /// How long a change may wait for the next.
 pub(super) fn settle(listed: &Activators, current: &Activators) -> Duration {
-    let is_patient = |pod: &PodInfo| pod.ready && pod.has_gate && !pod.is_hurried && !pod.unlisted;
+    let awaits_unlisting = |pod: &PodInfo| pod.ready && pod.has_gate && !pod.is_hurried && !pod.unlisted;
     let accepts = |old: &Arc<PodInfo>| {
         old.is_serving()
             && current
                 .all()
-                .any(|new| (&new.uid, &new.ips) == (&old.uid, &old.ips) && (new.is_serving() || is_patient(new)))
+                .any(|new| (&new.uid, &new.ips) == (&old.uid, &old.ips) && (new.is_serving() || awaits_unlisting(new)))
     };
     let serving = |of: &Activators| Activators { ready: of.ready.clone(), departing: Vec::new() };
     if serving(listed) == serving(current) {

@@ -72,7 +72,7 @@ async fn work(context: Arc<Context>, name: Name, dues: Dues, slots: Arc<Slots>) 
     let mut was_slow = false;
     let mut changes = dues.subscribe();
     let mut next = Instant::now() + RESYNC;
-    let leading = || context.caches.objects.get(&name).filter(|_| context.is_leading());
+    let object_if_leading = || if context.is_leading() { context.caches.objects.get(&name) } else { None };
     loop {
         let due = changes.borrow_and_update().clone();
         let is_bound = context.cluster.scaled.get(&name).is_some_and(|scaled| scaled.status.binding.is_some());
@@ -85,7 +85,7 @@ async fn work(context: Arc<Context>, name: Name, dues: Dues, slots: Arc<Slots>) 
                 biased;
                 slot = slots.sweeps.acquire_many(weight), if due.iter().any(|due| *due != Due::Resync) => {
                     dues.send_modify(|dues| dues.retain(|due| matches!(due, Due::Pass | Due::Resync)));
-                    let Some(object) = leading() else { continue };
+                    let Some(object) = object_if_leading() else { continue };
                     let sweeping = Box::pin(within(PASS_DEADLINE, reconcile::sweep(&object, &context)));
                     if !holding(slot.ok(), sweeping).await.0.is_ok_and(|is_done| is_done) {
                         next = Instant::now();
@@ -99,7 +99,7 @@ async fn work(context: Arc<Context>, name: Name, dues: Dues, slots: Arc<Slots>) 
         // The pass sees every change that came while it waited for its slot.
         dues.send_modify(BTreeSet::clear);
         next = Instant::now() + RESYNC;
-        let Some(object) = leading() else { continue };
+        let Some(object) = object_if_leading() else { continue };
         // Boxed, so that an idle task does not keep the memory of its requests.
         let result;
         (result, was_slow) =

@@ -78,8 +78,9 @@ impl BackendRef {
         let port = port.ok_or_else(|| problem(Reason::BackendNotFound, &format!("has no TCP port {}", self.port)))?;
         let cover = lookup.local.and_then(|local| local.covers.get(&self.service));
         // Requests leave a revision before it is removed: as soon as Kubernetes lists the pods again.
-        let mut is_back = || lookup.slices(&self.service).iter().any(|slice| !slice.is_ours && !slice.ready.is_empty());
-        Ok(match cover.filter(|cover| cover.port == port.name && !(cover.releasing && is_back())) {
+        let mut has_restored_endpoints =
+            || lookup.slices(&self.service).iter().any(|slice| !slice.is_ours && !slice.ready.is_empty());
+        Ok(match cover.filter(|cover| cover.port == port.name && !(cover.releasing && has_restored_endpoints())) {
             Some(cover) => Target::Revision(cover.revision.clone()),
             None => Target::Upstream(self.id.clone()),
         })

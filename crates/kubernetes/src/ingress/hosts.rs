@@ -140,7 +140,8 @@ impl<'a> Hosts<'a> {
                 |owner| format!("{host} is reserved for the namespace of {owner}; its rules here are not served");
             messages.extend(self.reserved_by(id, host).map(message));
         }
-        for (host, pair) in route.served.certificates.iter().filter(|_| id.kind == Kind::Ingress) {
+        let certificates = if id.kind == Kind::Ingress { &route.served.certificates[..] } else { &[] };
+        for (host, pair) in certificates {
             let Some(provider) = self.provider(host).filter(|provider| *provider != namespace(id)) else { continue };
             let is_copy =
                 self.listed(host).any(|((_, id), other)| namespace(id) == provider && other.chain == pair.chain);

@@ -75,7 +75,7 @@ impl Entry for ServiceInfo {
         ServiceInfo {
             name,
             ports: ports.collect(),
-            external_name: spec.external_name.as_deref().filter(|_| is_type("ExternalName")).map(Arc::from),
+            external_name: if is_type("ExternalName") { spec.external_name.as_deref().map(Arc::from) } else { None },
             prefers_ipv6: spec.ip_families.iter().flatten().next().is_some_and(|family| family == "IPv6"),
             misplaced_guards,
             entrance,
@@ -119,7 +119,8 @@ impl Entry for EndpointsInfo {
         let mut ready = Vec::new();
         let mut draining = Vec::new();
         // The API server does not check an FQDN slice for loopback or link-local addresses.
-        for endpoint in slice.endpoints.iter().filter(|_| slice.address_type != "FQDN") {
+        let endpoints = if slice.address_type == "FQDN" { &[] } else { &slice.endpoints[..] };
+        for endpoint in endpoints {
             let address = endpoint.addresses.first().and_then(|address| address.parse::<IpAddr>().ok());
             let conditions = endpoint.conditions.clone().unwrap_or_default();
             if conditions.ready != Some(false) {

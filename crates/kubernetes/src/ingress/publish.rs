@@ -81,7 +81,7 @@ impl Publisher {
             pending.retain(|name| {
                 let scaled = cluster.scaled.get(name).filter(|scaled| scaled.route().is_some());
                 let awaits_snapshot = scaled.is_some() && !world.borrow().revisions.contains_key(name);
-                self.set_scaled(name, scaled.as_deref().filter(|_| !awaits_snapshot));
+                self.set_scaled(name, if awaits_snapshot { None } else { scaled.as_deref() });
                 awaits_snapshot
             });
             if self.ingress {
@@ -114,7 +114,10 @@ impl Publisher {
             services.remove(name);
             services.extend(rules.map(|rules| (name.clone(), rules.clone())));
         }
-        let new = scaled.filter(|_| self.ingress).and_then(|scaled| {
+        let new = scaled.and_then(|scaled| {
+            if !self.ingress {
+                return None;
+            }
             let route = scaled.route()?;
             let releasing = scaled.deleting || scaled.spec.service_name() != Some(&route.service);
             let cover = Cover { revision: name.clone(), port: route.port.name.clone(), releasing };

@@ -85,7 +85,8 @@ impl Table {
             // The new rules would return 503 until DNS has responded. The old ones stay where they are still allowed.
             let listeners: HashSet<_> = new.served.placements.iter().map(|new| &new.listener).collect();
             old.served.placements.retain(|old| listeners.contains(&old.listener));
-            (new.served, new.awaits_dns) = (old.served, true);
+            new.served = old.served;
+            new.awaits_dns = true;
             update.awaited.append(&mut lookup.awaited);
             update.rerouted = true;
         } else if (&new.served, new.origin.created) == (&old.served, old.origin.created) {
@@ -143,7 +144,8 @@ impl Table {
                 let Some(number) = listener.activator_port else { continue };
                 let port = own.entry(number).or_default();
                 let host = listener.host.clone();
-                (port.public_port, port.tls) = (listener.port, listener.tls);
+                port.public_port = listener.port;
+                port.tls = listener.tls;
                 port.certificates.extend(listener.certificates.iter().map(|pair| (host.clone(), pair.clone())));
                 port.listeners.push(Listener { host, routes: take(ListenerId::Gateway(name.clone(), index)) });
             }

@@ -57,7 +57,10 @@ fn inject_target(objects: &mut [Value], scaled: &Value, name: &str, injector: &I
     if let Some(invalid) = &settings.invalid {
         return Err(invalid.to_string());
     }
-    let Some(wanted) = spec.service.as_ref().filter(|_| spec.sidecar) else { return Ok(()) };
+    if !spec.sidecar {
+        return Ok(());
+    }
+    let Some(wanted) = &spec.service else { return Ok(()) };
     let find = |kind: &str, name: &str| {
         let named = || {
             objects

@@ -123,8 +123,8 @@ impl Injector {
         };
         let mut containers = list("containers", names::SIDECAR);
         let mut volumes = list("volumes", TOKEN_VOLUME);
-        for container in containers.iter_mut().filter(|_| is_injected(pod)) {
-            if container["lifecycle"]["preStop"]["httpGet"]["path"] == DRAIN_PATH {
+        for container in &mut containers {
+            if is_injected(pod) && container["lifecycle"]["preStop"]["httpGet"]["path"] == DRAIN_PATH {
                 json_patch::merge(container, &json!({"lifecycle": {"preStop": null}}));
             }
         }

@@ -43,7 +43,8 @@ fn translate(container: &Container, probe: &Probe) -> Option<Value> {
     if probe.initial_delay_seconds > Some(0) || probe.success_threshold > Some(1) {
         return None;
     }
-    let port = |port, host: &Option<String>| port_number(container, &PortRef::from(port)).filter(|_| host.is_none());
+    let port =
+        |port, host: &Option<String>| if host.is_none() { port_number(container, &PortRef::from(port)) } else { None };
     let (kind, check) = match (&probe.http_get, &probe.tcp_socket, &probe.grpc) {
         (Some(get), ..) => {
             let check = json!({

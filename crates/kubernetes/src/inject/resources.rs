@@ -56,7 +56,8 @@ impl Entry for QuotaInfo {
         let is_scoped = spec.scope_selector.is_some() || spec.scopes.is_some_and(|scopes| !scopes.is_empty());
         let left = spec.hard.iter().flatten().map(|(key, hard)| {
             let left = thousandths(&hard.0).map(|hard| hard.saturating_sub(amount(&used, key).unwrap_or(0)));
-            (if key.contains('.') { key.clone() } else { format!("requests.{key}") }, left.filter(|_| !is_scoped))
+            let key = if key.contains('.') { key.clone() } else { format!("requests.{key}") };
+            (key, if is_scoped { None } else { left })
         });
         QuotaInfo(Key::label(&name.namespace, None), left.collect())
     }
@@ -77,7 +78,7 @@ fn given(quantity: &Value) -> Option<i64> {
 /// Checks a user's `resources`, and returns the path and the problem of the first wrong value.
 pub(crate) fn validate(resources: &Value) -> Result<(), (String, &'static str)> {
     for (kind, list) in resources.as_object().into_iter().flatten() {
-        let list = list.as_object().filter(|_| KINDS.contains(&kind.as_str()));
+        let list = if KINDS.contains(&kind.as_str()) { list.as_object() } else { None };
         for (name, quantity) in list.ok_or((kind.clone(), "expected `requests` or `limits`, each a map"))? {
             let amount = given(quantity).filter(|amount| *amount >= 0);
             let amount = amount.ok_or((format!("{kind}.{name}"), "must be a quantity such as 100m or 64Mi"))?;

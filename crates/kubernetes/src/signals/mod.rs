@@ -78,7 +78,7 @@ impl Sources {
                 return self.sink.set_signals(name, None);
             }
             (Err(_), Some(current)) => current.signals.clone(),
-            (Err(_), None) => return self.sink.set_signals(name, Some(Arc::new(holding(binding)))),
+            (Err(_), None) => return self.sink.set_signals(name, Some(Arc::new(placeholder_spec(binding)))),
         };
         if current.is_some_and(|current| current.signals == signals && current.binding == *binding) {
             return;
@@ -114,7 +114,7 @@ impl Sources {
 
 /// Stands in for invalid signals when no valid ones are known, as after a restart. A trigger that is
 /// never read keeps the pods; without it a worker would count as idle.
-fn holding(binding: &Binding) -> SignalSpec {
+fn placeholder_spec(binding: &Binding) -> SignalSpec {
     SignalSpec {
         requests: if binding.route.is_some() { Requests::Scale } else { Requests::Never },
         triggers: vec![TriggerSpec::new("invalid-spec", "invalid", Duration::ZERO)],

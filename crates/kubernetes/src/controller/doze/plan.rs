@@ -118,10 +118,14 @@ pub(super) fn after_warm_up(record: &Record, report: &Report, now: Timestamp) ->
 
 /// The record after the agent has found `usage` bytes in memory, if that changes it.
 pub(super) fn after_usage(record: &Record, usage: u64, now: Timestamp) -> Option<Record> {
-    let mut record =
-        Some(record.clone()).filter(|it| it.memory.is_some_and(|(_, after)| usage > doze::allowance(after)))?;
+    let (_, after) = record.memory?;
+    if usage <= doze::allowance(after) {
+        return None;
+    }
+    let mut record = record.clone();
     if doze::may_repeat(record.repeated.as_ref().map(|at| age(at, now))) {
-        (record.reclaim, record.repeated) = (Some(MicroTime(now)), Some(MicroTime(now)));
+        record.reclaim = Some(MicroTime(now));
+        record.repeated = Some(MicroTime(now));
     } else {
         record.swap = None;
         record.keep_memory(doze::regrew(usage));
@@ -149,13 +153,16 @@ pub(super) struct Lowering<'a> {
 impl Lowering<'_> {
     /// The record at the end of a reclaim. It holds the problems so far.
     pub(super) fn apply(self, mut record: Record) -> Record {
-        (record.reclaim, record.lowered) = (None, Requests::new());
+        record.reclaim = None;
+        record.lowered = Requests::new();
         let measured = self.report.filter(|report| !report.usage.is_empty());
         let before = record.memory.map(|(before, _)| before);
         record.memory = measured.map(|report| (before.unwrap_or(report.before), report.total()));
         let paged_out = measured.filter(|report| report.is_paged_out);
         record.swap = paged_out.map(|report| report.swap);
-        if let Some(obstacle) = self.obstacle.filter(|_| !record.original.is_empty()) {
+        if !record.original.is_empty()
+            && let Some(obstacle) = self.obstacle
+        {
             record.problems.extend([kept(format!("the requests stay, because {obstacle}"))]);
             return record;
         }

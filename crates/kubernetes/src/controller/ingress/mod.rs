@@ -113,7 +113,7 @@ impl Writer {
             }
             let report =
                 table.gateway(&id.name).map(|gateway| status::gateway(&id.name, gateway, &self.attached, error));
-            reports.extend(news(&mut self.warned, id, report));
+            reports.extend(unpublished(&mut self.warned, id, report));
         }
         if let Err(error) = services::delete_unused(context, sources, table).await {
             failed("the Service of a deleted Gateway", &error);
@@ -127,7 +127,7 @@ impl Writer {
                 Kind::Ingress => table.route(&id).and_then(|ingress| status::ingress(ingress, conflict, &addresses)),
                 _ => table.route(&id).map(|route| status::route(route, conflict)),
             };
-            news(&mut self.warned, id, report)
+            unpublished(&mut self.warned, id, report)
         });
         reports.extend(others.take(BATCH));
         let writes = stream::iter(reports)
@@ -167,7 +167,7 @@ fn replace<K: Clone + Eq + std::hash::Hash, V: PartialEq>(old: &mut HashMap<K, V
 }
 
 /// The report without the Events that were already published, or `None` if it changes nothing.
-fn news(warned: &mut HashMap<Id, Key>, id: Id, report: Option<Report>) -> Option<(Id, Report)> {
+fn unpublished(warned: &mut HashMap<Id, Key>, id: Id, report: Option<Report>) -> Option<(Id, Report)> {
     let last = warned.remove(&id);
     let mut report = report?;
     if !report.problems.is_empty() {

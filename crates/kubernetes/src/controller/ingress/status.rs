@@ -117,7 +117,8 @@ pub(super) fn gateway(
 }
 
 fn unprogrammed(gateway: &Gateway, listener: &Listener) -> Option<Problem> {
-    match listener.rejected.as_ref().or(listener.unresolved.first().filter(|_| !listener.usable)) {
+    let unusable = if listener.usable { None } else { listener.unresolved.first() };
+    match listener.rejected.as_ref().or(unusable) {
         Some(problem) => Some(Problem::new(Reason::Invalid, &problem.message)),
         None if listener.activator_port.is_some_and(|port| gateway.reachable.contains(&port)) => None,
         None => Some(Problem::new(Reason::Pending, format!("Service {} has no ready activator yet", gateway.service))),

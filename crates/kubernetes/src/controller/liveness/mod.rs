@@ -26,12 +26,12 @@ use verdict::{Replica, SILENT_AFTER, Verdict};
 
 const SILENT: &str = "zeroscale_kubernetes_silent_replicas";
 const PROBE_EVERY: Duration = Duration::from_secs(1);
-const JUDGE_EVERY: Duration = Duration::from_millis(250);
+const EVALUATE_EVERY: Duration = Duration::from_millis(250);
 /// A longer pause between two verdicts means that this process has stalled.
 const STALL: Duration = Duration::from_millis(1500);
 
 /// What is known of one replica, by its UID.
-struct Signs {
+struct Heartbeat {
     /// Its last batch of stats or passed probe.
     last: Instant,
     /// Since when there has been no silence.
@@ -40,7 +40,7 @@ struct Signs {
     is_stale: bool,
 }
 
-impl Signs {
+impl Heartbeat {
     fn note(&mut self, at: Instant) {
         if !self.is_stale && at > self.last {
             self.since = if at - self.last >= SILENT_AFTER { at } else { self.since };
@@ -51,9 +51,9 @@ impl Signs {
 
 pub(super) async fn run(context: Arc<Context>, own: String) {
     metrics::describe_gauge!(SILENT, "Activators and autoscalers that the leader has taken out of service.");
-    let signs = Mutex::default();
+    let heartbeats = Mutex::default();
     context.synced().await;
-    tokio::join!(probe(&context, &own, &signs), judge(&context, &own, &signs));
+    tokio::join!(probe(&context, &own, &heartbeats), evaluate(&context, &own, &heartbeats));
 }
 
 /// The other replicas, and whether each is an activator.
@@ -63,30 +63,30 @@ fn others(context: &Context, own: &str) -> Vec<(Arc<PodInfo>, bool)> {
     all.into_iter().flatten().filter(|(pod, _)| *pod.name.name != *own).collect()
 }
 
-async fn probe(context: &Context, own: &str, signs: &Mutex<HashMap<String, Signs>>) {
+async fn probe(context: &Context, own: &str, heartbeats: &Mutex<HashMap<String, Heartbeat>>) {
     let mut ticks = interval(PROBE_EVERY);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
         let probes = others(context, own).into_iter().map(|(pod, is_activator)| async move {
             let is_current = probes::is_current(&pod, is_activator).await;
-            if let Some((signs, is_current)) = signs.lock().get_mut(&pod.uid).zip(is_current) {
-                signs.is_stale = !is_current;
-                signs.note(Instant::now());
+            if let Some((heartbeat, is_current)) = heartbeats.lock().get_mut(&pod.uid).zip(is_current) {
+                heartbeat.is_stale = !is_current;
+                heartbeat.note(Instant::now());
             }
         });
         join_all(probes).await;
     }
 }
 
-async fn judge(context: &Context, own: &str, signs: &Mutex<HashMap<String, Signs>>) {
+async fn evaluate(context: &Context, own: &str, heartbeats: &Mutex<HashMap<String, Heartbeat>>) {
     let cluster = &context.cluster;
     loop {
         let before = Instant::now();
-        sleep(JUDGE_EVERY).await;
+        sleep(EVALUATE_EVERY).await;
         // The others' silence says nothing while we could not have heard them.
-        let is_deaf = before.elapsed() > STALL || !*cluster.contact.borrow();
-        let replicas = observe(context, others(context, own), &mut signs.lock(), is_deaf);
+        let was_not_listening = before.elapsed() > STALL || !*cluster.contact.borrow();
+        let replicas = observe(context, others(context, own), &mut heartbeats.lock(), was_not_listening);
         let own_pod = cluster.pods.get(&crate::cluster::Name::new(cluster.namespace.as_str(), own));
         let silent = replicas.iter().map(|it| &it.pod).chain(&own_pod).filter(|pod| pod.is_silent());
         metrics::gauge!(SILENT).set(silent.count() as f64);
@@ -112,22 +112,23 @@ async fn judge(context: &Context, own: &str, signs: &Mutex<HashMap<String, Signs
 fn observe(
     context: &Context,
     pods: Vec<(Arc<PodInfo>, bool)>,
-    all: &mut HashMap<String, Signs>,
-    is_deaf: bool,
+    all: &mut HashMap<String, Heartbeat>,
+    was_not_listening: bool,
 ) -> Vec<Replica> {
     all.retain(|uid, _| pods.iter().any(|(pod, _)| pod.uid == *uid));
     let now = Instant::now();
     let replica = |(pod, is_activator): (Arc<PodInfo>, bool)| {
-        let signs = all.entry(pod.uid.clone()).or_insert(Signs { last: now, since: now, is_stale: false });
+        let heartbeat = all.entry(pod.uid.clone()).or_insert(Heartbeat { last: now, since: now, is_stale: false });
         // A pod that is starting has not had its chance yet.
-        if is_deaf || !(pod.ready || pod.is_silent()) {
-            (signs.last, signs.since) = (now, now);
+        if was_not_listening || !(pod.ready || pod.is_silent()) {
+            heartbeat.last = now;
+            heartbeat.since = now;
         } else if let Some(at) = context.cluster.heard.get(&pod.name) {
-            signs.note(*at);
+            heartbeat.note(*at);
         }
-        let silent_for = now.saturating_duration_since(signs.last);
-        let heard_for = signs.last - signs.since;
-        Replica { pod, is_activator, silent_for, heard_for, is_stale: signs.is_stale }
+        let silent_for = now.saturating_duration_since(heartbeat.last);
+        let heard_for = heartbeat.last - heartbeat.since;
+        Replica { pod, is_activator, silent_for, heard_for, is_stale: heartbeat.is_stale }
     };
     pods.into_iter().map(replica).collect()
 }

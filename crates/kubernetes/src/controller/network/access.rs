@@ -91,7 +91,7 @@ pub(super) fn decide(
             access.pins_path |=
                 is_delegated || all.as_ref().map_or(direct.is_some(), |all| all.iter().any(is_kept_out));
             // While pods differ, as in a rollout, a caller of any restricted pod may call.
-            if let Some(all) = all.filter(|_| !is_delegated) {
+            if !is_delegated && let Some(all) = all {
                 extend(callers.get_or_insert_default(), all);
             }
         }
@@ -124,7 +124,7 @@ impl Ports {
         let sidecar = present.or(expected.map(i64::from));
         named.extend(sidecar.map(|number| (SIDECAR_PORT_NAME.to_owned(), number)));
         let is_app_needed = sidecar.is_none() || (present.is_none() && workload.is_running);
-        Ports { named, app, sidecar, needed: [sidecar, app.filter(|_| is_app_needed)] }
+        Ports { named, app, sidecar, needed: [sidecar, if is_app_needed { app } else { None }] }
     }
 }
 

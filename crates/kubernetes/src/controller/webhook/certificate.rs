@@ -45,7 +45,8 @@ impl Certificate {
         let now = SystemTime::now();
         let mut params = rcgen::CertificateParams::new([format!("{WEBHOOK}.{namespace}.svc")])?;
         // Backdated, because the API server's clock may be behind.
-        (params.not_before, params.not_after) = ((now - DAY).into(), (now + DAY * VALID_DAYS).into());
+        params.not_before = (now - DAY).into();
+        params.not_after = (now + DAY * VALID_DAYS).into();
         let certificate = params.self_signed(&key)?.pem();
         Ok(Certificate { issued: Timestamp::now().as_second(), certificate, key: key.serialize_pem() })
     }

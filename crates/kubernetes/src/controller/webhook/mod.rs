@@ -133,7 +133,10 @@ impl Webhook {
                 && !(scaled.deleting || scaled.bypasses_sidecar() || context.cluster.is_uninstalling())
                 && fallback.is_none_or(|fallback| fallback.hash != context.injection_hash(scaled))
         };
-        let Some((port, scaled)) = bound.or_else(unbound).filter(|_| !pod.runs_once) else { return Ok(None) };
+        if pod.runs_once {
+            return Ok(None);
+        }
+        let Some((port, scaled)) = bound.or_else(unbound) else { return Ok(None) };
         let object = avoiding(object.clone(), context.cluster.suspect_nodes());
         if pod.sidecar.is_some() || !wants_sidecar(&scaled) {
             return Ok(Some((object, None)));
@@ -167,7 +170,9 @@ impl Webhook {
         let ports = services.iter().flat_map(|service| service.ports());
         let targets = ports.map(|port| ScaledPort::from(port).target_port).collect();
         let mut secrets = Secrets::random()?;
-        secrets.peer.take_if(|_| context.cluster.replicas(ACTIVATOR).iter().any(|activator| !activator.has_gate));
+        if context.cluster.replicas(ACTIVATOR).iter().any(|activator| !activator.has_gate) {
+            secrets.peer = None;
+        }
         let service = &scaled.name.name;
         let settings = &scaled.settings;
         let mut injected =

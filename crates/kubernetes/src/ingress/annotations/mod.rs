@@ -202,10 +202,12 @@ fn redirect(reader: &mut Reader<'_>, kind: &str, default: StatusCode) -> Option<
 
 /// ingress-nginx takes a number alone, but people write a unit too.
 fn seconds(text: &str) -> Result<Duration, String> {
-    policy::duration::parse(&format!("{text}s"))
-        .ok()
-        .filter(|_| text.ends_with(|it: char| it.is_ascii_digit()))
-        .map_or_else(|| policy::duration::parse(text), Ok)
+    if text.ends_with(|it: char| it.is_ascii_digit())
+        && let Ok(duration) = policy::duration::parse(&format!("{text}s"))
+    {
+        return Ok(duration);
+    }
+    policy::duration::parse(text)
 }
 
 /// Plain HTTP to a backend that expects TLS would show its requests on the network.

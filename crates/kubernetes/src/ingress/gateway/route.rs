@@ -64,7 +64,8 @@ impl Entry for RouteInfo {
                 Err(error) => Some(Problem::new(Reason::UnsupportedValue, error).at("spec.hostnames")),
                 // Its rules must stay, or another route could serve their requests.
                 Ok(_) if template.controls_access() => None,
-                Ok(_) => invalid.first().filter(|_| invalid.len() == spec.rules.len()).cloned(),
+                Ok(_) if invalid.len() == spec.rules.len() => invalid.first().cloned(),
+                Ok(_) => None,
             },
             hosts: hosts.unwrap_or_default(),
             // After a status write, the activator still holds the previous copy.

@@ -137,7 +137,7 @@ fn grpc_path(source: &Value) -> Result<Match, String> {
                 None => "[^/]+".to_owned(),
             };
             let text = format!("/{}/{}", part(service), part(method));
-            let pattern = pattern("matches.method", r#type.filter(|_| !is_exact).or(Some(REGEX)), &text)?;
+            let pattern = pattern("matches.method", if is_exact { Some(REGEX) } else { r#type }, &text)?;
             return Ok(pattern.map(Match::of_pattern).unwrap_or_default());
         }
     };

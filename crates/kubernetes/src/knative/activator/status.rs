@@ -75,7 +75,7 @@ impl Writer {
                 }
             }
             let unfinished = failure.is_some();
-            failing_since = failing_since.or_else(|| Some(Instant::now())).filter(|_| unfinished);
+            failing_since = if unfinished { failing_since.or_else(|| Some(Instant::now())) } else { None };
             if let Some((name, error)) = failure
                 && failing_since.take_if(|since| since.elapsed() >= WARN_AFTER).is_some()
             {

@@ -68,7 +68,10 @@ impl Inputs<'_> {
         let subsets = self.public.iter().flat_map(|endpoints| &endpoints.subsets);
         let pods = subsets.filter(|subset| subset.ports.get(self.revision.port).is_some()).flat_map(|it| &it.pods);
         let listed: BTreeSet<IpAddr> = pods.filter(|(.., ready)| *ready).map(|(_, ip, _)| *ip).collect();
-        self.ingress.filter(|_| !listed.contains(&self.own)).cloned().unwrap_or(listed)
+        match self.ingress {
+            Some(replicas) if !listed.contains(&self.own) => replicas.clone(),
+            _ => listed,
+        }
     }
 }
 

@@ -166,7 +166,8 @@ impl Objects {
         pa.meta.annotations.get(keys::CLASS.name).filter(|class| *class == class::KPA)?;
         let target = &pa.spec.target;
         let is_deployment = target.kind == "Deployment" && target.api_version == "apps/v1";
-        let workload = self.workloads.get(&Name::new(name.namespace.clone(), &*target.name)).filter(|_| is_deployment);
+        let workload =
+            if is_deployment { self.workloads.get(&Name::new(name.namespace.clone(), &*target.name)) } else { None };
         let revision = pa.meta.labels.get(REVISION_LABEL).map(|revision| revision_key(&name.namespace, revision));
         let pods = revision.map(|key| self.pods.find(key)).unwrap_or_default();
         let pods = pods.iter().map(|pod| pod.0.clone()).filter(|pod| !pod.finished).collect();

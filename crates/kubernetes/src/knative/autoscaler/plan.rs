@@ -55,7 +55,11 @@ pub(super) fn plan(inputs: &Inputs<'_>, now: Moment, compat: Compat) -> Result<P
         sks: sks.as_ref(),
         metric: metric_spec.as_ref(),
         // Without a decision, the reconcile reports the missing label.
-        decision: reported.decision.filter(|_| is_labelled(CONFIGURATION_LABEL) && is_labelled(REVISION_LABEL)),
+        decision: if is_labelled(CONFIGURATION_LABEL) && is_labelled(REVISION_LABEL) {
+            reported.decision
+        } else {
+            None
+        },
         pods: Counts { ready, ..Counts::default() },
         target,
         // At zero there is nothing left for a probe to protect.
@@ -70,8 +74,8 @@ pub(super) fn plan(inputs: &Inputs<'_>, now: Moment, compat: Compat) -> Result<P
     let metric_status =
         metric.filter(|metric| metric.owned && !is_updated).and_then(|Existing { is: metric, .. }| {
             let is_scraped = ready > 0 && !metric.spec.scrape_target.is_empty();
-            let status =
-                metric.status.after(metric.generation, &reported.scrape_error.filter(|_| is_scraped).into(), now);
+            let scrape_error = if is_scraped { reported.scrape_error } else { None };
+            let status = metric.status.after(metric.generation, &scrape_error.into(), now);
             // A schema may prune the annotation, and pods that start need the API server more.
             let is_due = learned.supersedes(metric.profile.or(written)) && ready as usize == family.pods.len();
             let profile = if is_due { learned.or(metric.profile) } else { metric.profile };

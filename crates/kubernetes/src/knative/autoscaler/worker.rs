@@ -278,7 +278,9 @@ impl Worker {
     }
 
     fn report(&mut self, problem: Option<String>) {
-        if let Some(error) = problem.as_ref().filter(|_| problem != self.problem) {
+        if problem != self.problem
+            && let Some(error) = &problem
+        {
             tracing::warn!(revision = %self.name, error, "cannot reconcile the PodAutoscaler");
         }
         self.problem = problem;
