@@ -1,5 +1,6 @@
 //! `zeroscale check` for Kubernetes Ingresses.
 
+use kubernetes::internal::is_ingress;
 use serde_json::Value;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -48,12 +49,10 @@ pub(crate) fn check(files: &[PathBuf]) -> Option<ExitCode> {
 
 fn mentions_ingress(file: &Path) -> bool {
     let Ok(bytes) = input::file::read(file, crate::inject::FILE_MIB_MAX) else { return false };
+    // The API group shows an Ingress whose kind is mistyped.
+    let mentions = |text: &str| text.contains("Ingress") || text.contains("networking.k8s.io/");
     match input::file::unicode(&bytes) {
-        Ok(text) => text.contains("Ingress"),
-        Err(_) => String::from_utf8_lossy(&bytes).contains("Ingress"),
+        Ok(text) => mentions(&text),
+        Err(_) => mentions(&String::from_utf8_lossy(&bytes)),
     }
-}
-
-fn is_ingress(object: &Value) -> bool {
-    object["kind"] == "Ingress"
 }

@@ -7,7 +7,9 @@ pub use crate::controller::options::Options as ControllerOptions;
 pub use crate::controller::start::start as start_controller;
 pub use crate::controller::uninstall::await_release;
 pub use crate::doze::agent::{Options as DozeAgentOptions, run as run_doze_agent};
-pub use crate::ingress::check::{Report as IngressReport, check as check_ingresses, http_port as ingress_http_port};
+pub use crate::ingress::check::{
+    Report as IngressReport, check as check_ingresses, http_port as ingress_http_port, is_ingress,
+};
 pub use crate::ingress::forbidden::auth_server_refusal;
 pub use crate::ingress::options::Options as IngressOptions;
 pub use crate::ingress::publish::start as publish_routes;
