@@ -81,7 +81,7 @@ impl Model {
 
     /// Rebuilds the services from the sources, and extends their histories.
     pub(crate) fn update(&mut self, now: f64) {
-        self.version = self.version + 1;
+        self.version += 1;
         self.now = now;
         self.services = self.fold(false);
         let mut lost = self.fold(true);

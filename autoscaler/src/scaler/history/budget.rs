@@ -51,8 +51,8 @@ fn level(mut bytes: Vec<usize>, max: usize) -> usize {
         if bytes > each {
             return each;
         }
-        left = left - bytes;
-        others = others - 1;
+        left -= bytes;
+        others -= 1;
     }
     usize::MAX
 }

@@ -209,7 +209,7 @@ impl ReplayBody {
     /// Reads from the start, invalidating earlier views.
     pub fn view(&self) -> View {
         let mut state = self.shared.lock();
-        state.turn = state.turn + 1;
+        state.turn += 1;
         state.next = 0;
         View { kept: self.clone(), turn: state.turn, done: false }
     }

@@ -110,7 +110,7 @@ impl Cluster {
         self.events.push(self.step, EventKind::Scaled(before, wanted));
         self.wanted = wanted;
         self.peak = self.peak.max(wanted);
-        self.scale_changes = self.scale_changes + 1;
+        self.scale_changes += 1;
         for _ in before..wanted {
             self.created += 1;
             let number = self.created;
@@ -153,8 +153,8 @@ impl Cluster {
         for pod in self.pods.iter_mut().filter(|pod| pod.phase == Phase::Starting) {
             pod.delay += 1.0 - (per_node as f64 / (starting[&pod.node] * per_start as f64)).min(1.0);
             if pod.delay >= 1.0 {
-                pod.delay = pod.delay - 1.0;
-                pod.until = pod.until + 1;
+                pod.delay -= 1.0;
+                pod.until += 1;
                 pod.started.1 = pod.started.1 + elapsed(1);
             }
         }
@@ -200,7 +200,7 @@ impl Cluster {
         self.schedule();
         self.counts = Counts::default();
         self.next = u64::MAX;
-        self.version = self.version + 1;
+        self.version += 1;
         for pod in &mut self.pods {
             if pod.phase == Phase::Starting && pod.until <= step {
                 pod.phase = Phase::Ready;

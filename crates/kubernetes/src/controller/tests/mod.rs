@@ -204,7 +204,8 @@ impl Model {
                 self.slices.insert("theirs".into(), json!({"metadata": {"labels": labels}, "endpoints": endpoints}));
             }
             let _ = self.pass();
-            (self.pods, self.second) = ([self.pods[1], self.replicas], self.second + 1);
+            self.pods = [self.pods[1], self.replicas];
+            self.second += 1;
         }
         self
     }
@@ -496,7 +497,12 @@ fn the_last_pod_goes_only_after_the_activators_have_been_in_the_path_for_the_gra
 
 #[test]
 fn a_failure_to_route_restarts_the_grace_period_but_does_not_delay_a_wake_up() {
-    let denied = |model: Model| model.with(|model| (model.slices, model.failing) = (BTreeMap::new(), (1..2, 403)));
+    let denied = |model: Model| {
+        model.with(|model| {
+            model.slices = BTreeMap::new();
+            model.failing = (1..2, 403);
+        })
+    };
     let waking = denied(Model::at(0, Activator).order(1, Activator));
     assert_eq!(waking.clone().run(1).ready(), "WriteDenied");
     assert_eq!(waking.timeline(), "0: replicas 1, 1: slice 10.0.1.1");

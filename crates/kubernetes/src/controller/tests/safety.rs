@@ -223,7 +223,12 @@ fn the_endpoints_object_lists_the_apps_own_port_and_is_not_mirrored() {
 
 #[test]
 fn uninstalling_restores_the_workload_and_keeps_the_object() {
-    let refused = |model: Model, reason| model.with(|model| (model.resolved, model.refusal) = (None, reason));
+    let refused = |model: Model, reason| {
+        model.with(|model| {
+            model.resolved = None;
+            model.refusal = reason;
+        })
+    };
     let no_selector = Model::at(2, Direct).with(|model| model.service["metadata"]["annotations"] = json!({}));
     let restored = "0: replicas 2, 2: +selector, 3: -ours, 5: binding, 6: -finalizer";
     let at_once = "0: +selector, 1: -ours, 1: -ours, 3: binding, 4: -finalizer";
