@@ -92,7 +92,10 @@ fn the_product_does_not_use_the_released_model() {
         policy::world::{Frontend,Frontends,Order,Pod,PodPhase,RevisionView,Snapshot} kubernetes::snapshots
         platform::process::{Config,Control,Extras,Options,Service,start,start_with,start_controlled}
         platform::file::{orders,pruned_orders,snapshots,snapshots_and_routes} autoscaler::{Links,run}
-        activator::{Config,Links,run} activator::env::{Settings,read}";
+        activator::{Config,Links,run} activator::env::{Settings,read}
+        kubernetes::api::{ScaledService,ScaledServiceSpec,ScaledServiceStatus,ScaledBy,TargetRef,ServiceRef,Scaling}
+        kubernetes::api::{Metric,Timeouts,GoDuration,PortRef,MetricSpec,MetricKind,ResourceMetric,MetricTarget}
+        kubernetes::api::{TargetKind,Condition,RequestPath,Decision,Binding,Route,ScaledPort}";
     let paths = frozen.split_whitespace().flat_map(|group| {
         let (module, names) = group.rsplit_once("::").unwrap();
         names.trim_matches(['{', '}']).split(',').map(move |name| format!("{module}::{name}"))
