@@ -332,6 +332,63 @@ spec:
                 - failureThreshold
                 - replicas
                 type: object
+              needs:
+                description: Other ScaledServices that wake with this one, and keep a pod while it runs.
+                items:
+                  description: One ScaledService of the same namespace by its name, or several by their labels.
+                  properties:
+                    name:
+                      description: Name of the ScaledService.
+                      maxLength: 253
+                      minLength: 1
+                      nullable: true
+                      type: string
+                    ready:
+                      description: "Starts this workload only once they are ready, and stops them only after it. Default: they start together."
+                      type: boolean
+                    selector:
+                      description: >-
+                        Selects ScaledServices by their own labels. {} selects all others of the
+                        namespace.
+                      properties:
+                        matchExpressions:
+                          items:
+                            properties:
+                              key:
+                                maxLength: 317
+                                type: string
+                              operator:
+                                enum:
+                                - In
+                                - NotIn
+                                - Exists
+                                - DoesNotExist
+                                type: string
+                              values:
+                                items:
+                                  maxLength: 63
+                                  type: string
+                                maxItems: 256
+                                type: array
+                            required:
+                            - key
+                            - operator
+                            type: object
+                          maxItems: 32
+                          type: array
+                        matchLabels:
+                          additionalProperties:
+                            maxLength: 63
+                            type: string
+                          maxProperties: 32
+                          type: object
+                      type: object
+                  type: object
+                  x-kubernetes-validations:
+                  - message: set either name or selector
+                    rule: has(self.name) != has(self.selector)
+                maxItems: 256
+                type: array
               paused:
                 description: Leaves the replicas as they are, whatever the load.
                 nullable: true
@@ -723,9 +780,9 @@ spec:
                 - message: activationScale must not exceed maxScale
                   rule: self.maxScale == 0 || self.activationScale <= self.maxScale
               service:
-                description: >-
-                  The Service that callers use. Without one the workload is a worker, which
-                  scales by its triggers or metrics.
+                description: |-
+                  The Service that callers use. Without one the workload is a worker, which scales by its triggers or metrics,
+                  or runs while others need it.
                 nullable: true
                 properties:
                   name:
@@ -1127,6 +1184,11 @@ spec:
                 required:
                 - since
                 type: object
+              keptAwake:
+                description: >-
+                  Set while a workload with needs must run whatever its load, for example to try
+                  a new template.
+                type: boolean
               lastDecision:
                 description: The last change of the desired number of pods.
                 nullable: true

@@ -240,8 +240,10 @@ impl Components {
         let snapshot = self.world.borrow().clone();
         let longest = snapshot.revisions.values().map(|view| view.spec.stop_timeout).max().unwrap_or_default();
         self.platform_stop.cancel();
-        // The workers stop after the services.
-        if tokio::time::timeout(2 * longest + PLATFORM_MARGIN, self.platform_ended).await.is_err() {
+        // The workers stop after the servers, and each dependency that is awaited after its dependants.
+        let awaiting = snapshot.revisions.values().filter(|view| view.needs.iter().any(|need| need.is_awaited));
+        let stages = 2 + 2 * awaiting.filter(|view| !view.pods.is_empty()).count() as u32;
+        if tokio::time::timeout(stages * longest + PLATFORM_MARGIN, self.platform_ended).await.is_err() {
             tracing::warn!("pods did not exit in time; the reaper will kill them");
         }
         self.control.stop();

@@ -2,7 +2,7 @@
 //!
 //! | job | module |
 //! | --- | --- |
-//! | reading the files | [`watch`], [`yaml`], [`manifest`], [`template`], [`probe`], [`traffic`], [`triggers`], [`annotations`], [`ignored`] |
+//! | reading the files | [`watch`], [`yaml`], [`manifest`], [`template`], [`probe`], [`traffic`], [`triggers`], [`needs`], [`annotations`], [`ignored`] |
 //! | naming revisions and resolving their settings | [`ledger`], [`defaults`], [`revision`] |
 //! | applying an edit | [`rollout`], [`running`], [`ports`] |
 
@@ -12,6 +12,7 @@ mod guards;
 mod ignored;
 mod ledger;
 mod manifest;
+mod needs;
 mod ports;
 mod probe;
 mod revision;

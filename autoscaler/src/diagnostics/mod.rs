@@ -4,6 +4,7 @@
 pub(crate) mod doze;
 pub mod explain;
 mod exposition;
+pub(crate) mod needs;
 pub mod record;
 pub mod report;
 pub mod signals;
@@ -73,7 +74,8 @@ impl Autoscaler {
         for id in self.named(name)? {
             let (inquiry, beat) = {
                 let deciders = self.deciders.lock();
-                (deciders.get(&id).map(Inquiry::new), deciders.beat(self.config.tick, now))
+                let inquiry = deciders.get(&id).map(|decider| Inquiry::new(decider, &deciders));
+                (inquiry, deciders.beat(self.config.tick, now))
             };
             match (inquiry, at) {
                 (None, _) => {}

@@ -1,6 +1,7 @@
 //! The revisions of `GET /status`: each one's [`RevisionStatus`] and its current traffic.
 
 use super::doze::DozeReport;
+use super::needs::NeedsReport;
 use super::signals::SignalsReport;
 use super::status::{self, DECISIONS_SHOWN, RevisionStatus, tidy};
 use crate::Autoscaler;
@@ -30,6 +31,8 @@ pub struct RevisionReport {
     pub signals: Option<Arc<SignalsReport>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) doze: Option<DozeReport>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) needs: Option<NeedsReport>,
 }
 
 impl RevisionReport {
@@ -37,6 +40,12 @@ impl RevisionReport {
     #[doc(hidden)]
     pub fn doze(&self) -> Option<&DozeReport> {
         self.doze.as_ref()
+    }
+
+    /// Set if the revision needs another, or another needs it now.
+    #[doc(hidden)]
+    pub fn needs(&self) -> Option<&NeedsReport> {
+        self.needs.as_ref()
     }
 }
 
@@ -54,7 +63,9 @@ impl Autoscaler {
             let (concurrency, request_rate) = recent_traffic(decider, now).unzip();
             let signals = decider.signals_report().cloned();
             let doze = DozeReport::of(&decider.view, now);
-            RevisionReport { status: status::of(id, decider, now, shown), request_rate, concurrency, signals, doze }
+            let needs = NeedsReport::of(decider, &deciders);
+            let status = status::of(id, decider, now, shown);
+            RevisionReport { status, request_rate, concurrency, signals, doze, needs }
         });
         reports.collect()
     }
@@ -62,7 +73,7 @@ impl Autoscaler {
 
 /// Average concurrency and request rate.
 fn recent_traffic(decider: &Decider, now: Moment) -> Option<(f64, f64)> {
-    if decider.view.pods.is_empty() && decider.ordered.unwrap_or(0) == 0 {
+    if decider.view.pods.is_empty() && decider.wanted().unwrap_or(0) == 0 {
         return Some((0.0, 0.0));
     }
     decider.history.newest_first().next()?.summary.as_ref().ok()?;

@@ -100,7 +100,7 @@ pub(crate) fn of(id: &RevisionId, decider: &Decider, now: Moment, shown: usize) 
     RevisionStatus {
         revision: id.to_string(),
         service: spec.service.to_string(),
-        wanted: decider.ordered,
+        wanted: decider.wanted(),
         ready: ready(view),
         pods: view.pods.iter().map(|pod| pod_status(pod, now)).collect(),
         mode: if newest.is_some_and(|summary| summary.in_panic) { "panic" } else { "stable" }.to_owned(),
@@ -137,7 +137,12 @@ fn pod_status(pod: &policy::internal::Pod, now: Moment) -> PodStatus {
 
 pub(crate) fn decision_status(record: &Record, spec: &ServiceSpec, now: Moment) -> DecisionStatus {
     let summary = record.summary.as_ref().ok();
-    let limits = limits(record, spec);
+    let mut limits = limits(record, spec);
+    let mut why = sentence(record, spec.scale.metric, &limits);
+    if let Some(kept) = record.kept() {
+        limits.push(kept.limit());
+        why = format!("{why}, {}", kept.phrase());
+    }
     DecisionStatus {
         since_seconds: now.since(record.at).as_secs_f64(),
         last_seconds: now.since(record.last).as_secs_f64(),
@@ -149,12 +154,12 @@ pub(crate) fn decision_status(record: &Record, spec: &ServiceSpec, now: Moment) 
         panic: summary.map(|summary| tidy(summary.panic)),
         panic_mode: summary.is_some_and(|summary| summary.in_panic),
         path: path_name(record.path).to_owned(),
-        why: sentence(record, spec.scale.metric, &limits),
+        why,
         limits,
     }
 }
 
-/// Every limit that applied, in order: those of the request load, the signals and the bounds.
+/// The limits of the revision's own order, as they applied: those of the request load, the signals and the bounds.
 pub(super) fn limits(record: &Record, spec: &ServiceSpec) -> Vec<LimitStatus> {
     let name = |limit| match limit {
         // A doze extends the retention, and is the last to end.

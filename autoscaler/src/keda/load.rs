@@ -15,6 +15,8 @@ pub(super) struct Load {
     pub(super) has_pods: bool,
     /// Whether pods may have unreported requests.
     pub(super) is_unreported: bool,
+    /// Whether another service needs it now.
+    is_needed: bool,
 }
 
 impl Load {
@@ -34,11 +36,12 @@ impl Load {
             rps: rps.unwrap_or(0.0).max(0.0),
             has_pods: ready > 0 || decider::starting(&decider.view) > 0,
             is_unreported: ready > 0 && reports_are_missing,
+            is_needed: decider.needs.need.is_current(),
         }
     }
 
     /// Any request counts, whatever the metric, or KEDA would remove the pod that it waits for.
     pub(super) fn is_active(&self) -> bool {
-        self.concurrency > 0.0 || self.rps > 0.0
+        self.concurrency > 0.0 || self.rps > 0.0 || self.is_needed
     }
 }

@@ -5,6 +5,7 @@ use crate::scaler::demand::SignalsReport;
 use crate::scaler::durations::Durations;
 use crate::scaler::early::EarlyReports;
 use crate::scaler::history::{History, NewDecision};
+use crate::scaler::kept::KeptReport;
 use crate::scaler::schedule::Schedule;
 use plumbing::runtime::clock;
 use policy::collect::{Collection, Dropped, Silence};
@@ -12,7 +13,8 @@ use policy::compat::Compat;
 use policy::decider::Status;
 use policy::internal::backlog::Backlog;
 use policy::internal::doze;
-use policy::internal::evaluate::{self, Evaluation, ScaleInputs, ScalerState};
+use policy::internal::evaluate::{self, Evaluation, ScaleInputs, ScalerState, evaluate_with_signals};
+use policy::internal::needs::{self, Need, NeedState};
 use policy::internal::settings::DOZE;
 use policy::internal::{Order, Pod, ServiceView};
 use policy::moment::Moment;
@@ -45,6 +47,8 @@ pub(crate) enum Input<'a> {
     Signals(Option<&'a Arc<SignalSpec>>),
     /// A CPU, memory or trigger reading.
     Reading(&'a Reading),
+    /// What other services now ask of the revision.
+    Need(&'a Need),
     /// A tick.
     Due,
 }
@@ -62,6 +66,9 @@ pub(crate) struct Evaluated {
     /// Pods ordered so far; `None` before the first order.
     pub(crate) ordered: Option<u32>,
     pub(crate) order: Option<Order>,
+    pub(crate) kept: Option<KeptReport>,
+    /// Whether the revision now asks something else of its dependencies.
+    pub(crate) concerns_dependencies: bool,
     /// The history's size in bytes before and after the evaluation.
     pub(crate) history: (usize, usize),
 }
@@ -104,8 +111,11 @@ pub(crate) struct Decider {
     pub(crate) schedules: Vec<Schedule>,
     pub(crate) memory: Memory,
     pub(crate) zero: ZeroState,
-    /// The last order's number of pods; `None` before the first.
+    /// The pods that its own demand has ordered; `None` before the first order. See [`Decider::wanted`].
     pub(crate) ordered: Option<u32>,
+    /// Whether that order is for a doze.
+    pub(super) would_doze: bool,
+    pub(crate) needs: NeedState,
     /// The last known desired count.
     pub(crate) requested: Option<i32>,
     pub(crate) path: Path,
@@ -145,6 +155,8 @@ impl Decider {
             zero: dozing.unwrap_or_else(|| ZeroState::new(now, config.compat)),
             compat: config.compat,
             ordered: dozing.map(|_| 1),
+            would_doze: dozing.is_some(),
+            needs: NeedState::default(),
             requested: None,
             path: Path::Activator,
             history: History::default(),
@@ -242,6 +254,8 @@ impl Decider {
                     signals.observe(reading, ready(&self.view), now);
                 }
             }
+            Input::Need(need) if self.compat == Compat::Better => self.needs.need = need.clone(),
+            Input::Need(_) => {}
             Input::Due => return Effect::Decided(self.evaluate(now).into()),
         }
         Effect::Updated
@@ -282,6 +296,16 @@ impl Decider {
         let mut signals = self.signals.take()?;
         signals.restart();
         Some(signals)
+    }
+
+    /// The last order's number of pods, with those that other services need.
+    pub(crate) fn wanted(&self) -> Option<u32> {
+        self.ordered.max(self.needs.kept)
+    }
+
+    /// What the revision asks of its dependencies.
+    pub(crate) fn state(&self) -> needs::State {
+        needs::state(&self.view, self.ordered, self.would_doze)
     }
 
     /// Whether a trigger needs pods while none are desired.
@@ -415,6 +439,7 @@ impl Decider {
     /// Evaluates the revision. Unchanged orders are repeated on purpose, to repair a lost one.
     fn evaluate(&mut self, now: Moment) -> Evaluated {
         let view = self.view.clone();
+        let state_before = (!view.needs.is_empty()).then(|| self.state());
         if self.compat == Compat::Better {
             let scraped = self.last_scrape.is_some_and(|scraped| now.since(scraped) < SCRAPE_VALID_FOR);
             let is_known = |name: &str| scraped && view.pods.iter().any(|pod| *pod.name == *name);
@@ -438,8 +463,9 @@ impl Decider {
         let (evaluation, demand) = match &mut self.signals {
             None => (evaluate::evaluate(&view.spec, &inputs, state, self.compat, now), None),
             Some(signals) => {
-                let made = evaluate::evaluate_with_signals(&view.spec, &inputs, state, signals, self.ordered, now);
-                (made.0, Some(made.1))
+                let (evaluation, demand) =
+                    evaluate_with_signals(&view.spec, &inputs, state, signals, self.ordered, &self.needs, now);
+                (evaluation, Some(demand))
             }
         };
         let signals = demand.as_ref().map(|demand| Arc::new(SignalsReport::of(demand)));
@@ -447,29 +473,38 @@ impl Decider {
         if let Some(pods) = verdict.order {
             self.ordered = Some(pods);
         }
-        if verdict.want >= 0 {
-            self.requested = Some(verdict.want);
+        self.needs.keep(&view, &mut self.ordered, demand.as_ref().map(|demand| demand.pods));
+        let kept = KeptReport::of(&self.needs, self.ordered);
+        if let Some(pods) = kept.as_ref().map(|kept| kept.to).or((verdict.want >= 0).then_some(verdict.want)) {
+            self.requested = Some(pods);
         }
         self.path = verdict.path;
         self.decisions += 1;
         // A pod that was idle before its first stats arrived has never been ordered.
-        let kept = self.ordered.or((inputs.ready > 0).then_some(1));
-        let doze = doze::is_due(&view.spec, &self.zero, verdict, kept, now);
-        if doze {
-            self.ordered = kept;
+        let retained = self.ordered.or((inputs.ready > 0).then_some(1));
+        self.would_doze = doze::is_due(&view.spec, &self.zero, verdict, retained, now);
+        if self.would_doze {
+            self.ordered = retained;
         }
-        let fresh = NewDecision { at: now, decision, verdict, ordered: self.ordered, signals: signals.as_ref() };
+        let doze = self.would_doze && self.needs.need.allows_doze() && kept.is_none();
+        let ordered = self.wanted();
+        let fresh = NewDecision { at: now, decision, verdict, ordered, signals: signals.as_ref(), kept: kept.as_ref() };
         let last_rule = demand.and_then(|demand| demand.steps.last().map(|step| step.0));
-        let reason = if doze { DOZE.name } else { short_reason(&fresh, last_rule) };
+        let reason = match doze {
+            true => DOZE.name,
+            false if kept.is_some() || self.would_doze => needs::RULE,
+            false => short_reason(&fresh, last_rule),
+        };
         let before = self.history.bytes();
         if self.history.add(&fresh) {
-            tracing::info!(revision = %self.id, wanted = self.ordered, path = path_name(self.path), reason, "decided");
+            tracing::info!(revision = %self.id, wanted = ordered, path = path_name(self.path), reason, "decided");
         }
-        let order = self.ordered.map(|wanted| {
+        let order = ordered.map(|wanted| {
             let go_first = self.go_first(&view, wanted, now);
             Order {
                 revision: self.id.clone(),
                 wanted,
+                for_needs: wanted - self.ordered.unwrap_or(wanted),
                 path: self.path,
                 reason,
                 go_first,
@@ -480,7 +515,9 @@ impl Decider {
         if let Some(evaluations) = &self.evaluations {
             evaluations.send_replace(());
         }
-        Evaluated { evaluation, signals, ordered: self.ordered, order, history: (before, self.history.bytes()) }
+        let concerns_dependencies = state_before.is_some_and(|before| before != self.state());
+        let history = (before, self.history.bytes());
+        Evaluated { evaluation, signals, ordered, order, kept, concerns_dependencies, history }
     }
 
     /// The pods to remove first when scaling down.

@@ -8,6 +8,7 @@ use crate::scaler::history::History;
 use crate::scaler::history::budget::Budget;
 use policy::internal::Order;
 use policy::internal::forecast::Beat;
+use policy::internal::needs::{Edge, Graph, Need, State};
 use policy::moment::Moment;
 use policy::revision::RevisionId;
 use policy::signal::Signals;
@@ -31,6 +32,10 @@ pub(crate) struct Deciders {
     past: u64,
     /// The last serial number assigned.
     serials: u64,
+    /// The needs between the deciders, by their indexes; `None` while there are none.
+    graph: Option<Graph>,
+    /// Whether the deciders may lack a change of what their dependants ask.
+    are_needs_stale: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -61,6 +66,8 @@ impl Deciders {
             round: Round::default(),
             past: 0,
             serials: 0,
+            graph: None,
+            are_needs_stale: false,
         }
     }
 
@@ -89,11 +96,47 @@ impl Deciders {
     /// Accounts for the history's growth, and returns the evaluation's order, if any.
     pub(crate) fn order(&mut self, effect: Effect) -> Option<Order> {
         let Effect::Decided(evaluated) = effect else { return None };
+        self.are_needs_stale |= evaluated.concerns_dependencies;
         let (before, after) = evaluated.history;
         if self.budget.changed(before, after) {
             self.trim_histories();
         }
         evaluated.order
+    }
+
+    /// Reads the needs from the views. Call it after deciders were added or removed, or a view's needs changed.
+    pub(crate) fn link(&mut self) {
+        let edges_of = |decider: &Option<Decider>| -> Vec<Edge> {
+            let needs = decider.iter().flat_map(|decider| decider.view.needs.iter());
+            let known = needs.filter_map(|need| Some((self.indexes.get(&need.revision)?, need.is_awaited)));
+            known.map(|(&to, is_awaited)| Edge { to, is_awaited }).collect()
+        };
+        let edges: Vec<_> = self.all.iter().map(edges_of).collect();
+        self.are_needs_stale |= self.graph.is_some();
+        self.graph = edges.iter().any(|edges| !edges.is_empty()).then(|| Graph::new(edges));
+    }
+
+    /// Notes that a revision may ask something else of its dependencies, other than by an evaluation.
+    pub(crate) fn expire_needs(&mut self) {
+        self.are_needs_stale |= self.graph.is_some();
+    }
+
+    /// The revisions whose need differs from the one that they were last given, with the new one.
+    pub(crate) fn changed_needs(&mut self) -> Vec<(RevisionId, Need)> {
+        if !std::mem::take(&mut self.are_needs_stale) {
+            return Vec::new();
+        }
+        let states: Vec<_> = self.all.iter().map(|it| it.as_ref().map_or(State::Asleep, Decider::state)).collect();
+        let keepers = self.graph.as_ref().map(|graph| graph.spread(&states)).unwrap_or_default();
+        let need_of = |index: usize| match keepers.get(index).copied().flatten() {
+            Some(keeper) if let Some(decider) = &self.all[keeper.node] => {
+                Need::By { service: decider.view.spec.service.clone(), state: keeper.state }
+            }
+            _ if self.graph.as_ref().is_some_and(|graph| graph.is_dependency(index)) => Need::Idle,
+            _ => Need::None,
+        };
+        let all = self.all.iter().enumerate().filter_map(|(index, it)| Some((it.as_ref()?, need_of(index))));
+        all.filter(|(decider, need)| decider.needs.need != *need).map(|(decider, need)| (decider.id(), need)).collect()
     }
 
     /// Trims the histories to the budget.
@@ -184,7 +227,7 @@ impl Deciders {
     pub(crate) fn begin(&mut self) -> bool {
         let over = self.due.is_empty();
         if over {
-            self.due.extend(0..self.all.len());
+            self.due.extend((0..self.all.len()).filter(|index| self.all[*index].is_some()));
             self.round.begun = true;
         }
         over

@@ -10,6 +10,8 @@ pub(crate) mod demand;
 pub(crate) mod durations;
 pub(crate) mod early;
 pub(crate) mod history;
+pub(crate) mod kept;
+mod needs;
 mod pace;
 pub(crate) mod profiles;
 pub(crate) mod recording;
@@ -245,7 +247,9 @@ impl Autoscaler {
         let mut deciders = self.deciders.lock();
         let mut profiles = self.profiles.lock();
         let listed = || snapshot.revisions.keys().filter(|id| is_here(id));
-        if listed().count() != deciders.iter().count() || listed().any(|id| deciders.get(id).is_none()) {
+        let mut must_link =
+            listed().count() != deciders.iter().count() || listed().any(|id| deciders.get(id).is_none());
+        if must_link {
             profiles.update(&deciders);
         }
         deciders.retain(|id| {
@@ -258,6 +262,7 @@ impl Autoscaler {
         for (id, view) in snapshot.revisions.iter().filter(|(id, _)| is_here(id)) {
             if let Some(decider) = deciders.get_mut(id) {
                 if !Arc::ptr_eq(view, &decider.view) {
+                    must_link |= view.needs != decider.view.needs;
                     self.tap.pass(decider, &Input::View(view), now);
                 }
                 continue;
@@ -279,6 +284,11 @@ impl Autoscaler {
             }
             deciders.insert(id.clone(), decider);
         }
+        if must_link {
+            deciders.link();
+        }
+        deciders.expire_needs();
+        self.schedule_dependencies(&mut deciders, now);
         deciders.trim_histories();
     }
 
@@ -300,8 +310,11 @@ impl Autoscaler {
         new.backlog.assume(old.backlog.profile());
         new.signals = old.release_signals();
         new.evaluations = old.evaluations.take();
+        new.needs.need = old.needs.need.clone();
         *old = new;
         deciders.again(revision);
+        deciders.expire_needs();
+        self.schedule_dependencies(&mut deciders, now);
         self.work_due.notify_one();
     }
 
@@ -319,6 +332,7 @@ impl Autoscaler {
             }
             orders.extend(deciders.order(effect));
         }
+        self.evaluate_dependencies(&mut deciders, &mut orders, now);
         orders
     }
 
@@ -349,6 +363,7 @@ impl Autoscaler {
                 orders.extend(deciders.order(effect));
             }
         }
+        self.evaluate_dependencies(&mut deciders, &mut orders, now);
         orders
     }
 
@@ -393,6 +408,10 @@ impl Autoscaler {
             if revisions % PREFETCH_BATCH == 0 {
                 deciders.prefetch_due(PREFETCH_BATCH.min(most - revisions), |decider| decider.prefetch_evaluation(now));
             }
+            // Spreading walks the whole graph, so it happens once for many evaluations.
+            if !deciders.are_due() {
+                self.schedule_dependencies(&mut deciders, now);
+            }
             let Some(decider) = deciders.next() else { break };
             revisions += 1;
             let effect = self.pass(decider, &Input::Due, now);
@@ -400,6 +419,7 @@ impl Autoscaler {
                 give(order);
             }
         }
+        self.schedule_dependencies(&mut deciders, now);
         let over = !deciders.are_due();
         drop(deciders);
         let mut pace = self.pace.lock();

@@ -10,14 +10,16 @@
 //! | `lookup` | the revision of a request among many, by its host |
 //! | `headers` | a request's headers on their way to the app, a response's back |
 //! | `decision` | a revision's wish and order, with windows full of load |
+//! | `needs` | a round over 1,000 services, by the number of edges between them |
 
 mod admission;
 mod decision;
 mod headers;
 mod lookup;
+mod needs;
 mod timeline;
 
 use criterion::{criterion_group, criterion_main};
 
-criterion_group!(all, admission::run, timeline::run, lookup::run, headers::run, decision::run);
+criterion_group!(all, admission::run, timeline::run, lookup::run, headers::run, decision::run, needs::run);
 criterion_main!(all);

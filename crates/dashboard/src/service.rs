@@ -1,7 +1,7 @@
 //! Folds the revisions of a service into the figures that the page shows.
 
 use crate::history::Figures;
-use crate::status::{ColdStart, Decision, Revision, Signal, Traffic};
+use crate::status::{ColdStart, Decision, Needs, Revision, Signal, Traffic};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -66,6 +66,8 @@ pub(crate) struct Row<'a> {
     failing_triggers: Vec<(&'a str, &'a str)>,
     /// The memory of a dozing pod, and any problems.
     doze: Option<&'a str>,
+    /// The dependencies that its first pod waits for.
+    waiting_for: &'a [String],
 }
 
 /// The service view, apart from its history.
@@ -75,6 +77,7 @@ pub(crate) struct Details<'a> {
     row: Row<'a>,
     /// The revision whose metric, windows and target label the load chart.
     lead: &'a str,
+    needs: Option<&'a Needs>,
     revisions: &'a [Arc<Revision>],
     rejections: Option<BTreeMap<&'a str, u64>>,
     cold_start_count: Option<u64>,
@@ -103,6 +106,7 @@ impl Service {
             trouble: None,
             failing_triggers: Vec::new(),
             doze: None,
+            waiting_for: &[],
         };
         if self.is_lost {
             return unknown;
@@ -119,6 +123,7 @@ impl Service {
             trouble: self.trouble(),
             failing_triggers: self.failing_triggers().collect(),
             doze: self.revisions.iter().find_map(|it| Some(it.doze.as_ref()?.summary.as_str())),
+            waiting_for: lead.needs.as_ref().map_or(&[], |needs| &needs.waiting_for),
             ..unknown
         }
     }
@@ -135,6 +140,7 @@ impl Service {
         Details {
             row: self.row(id),
             lead: &self.lead().revision,
+            needs: self.lead().needs.as_ref().filter(|_| !self.is_lost),
             revisions: &self.revisions,
             rejections,
             cold_start_count: self.sum_traffic(|traffic| traffic.cold_start_count),

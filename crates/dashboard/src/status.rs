@@ -55,6 +55,8 @@ pub(crate) struct Revision {
     pub(crate) concurrency: Option<f64>,
     /// Set while its last pod dozes.
     pub(crate) doze: Option<Doze>,
+    /// Set if it needs another service, or another needs it now.
+    pub(crate) needs: Option<Needs>,
     /// Set if it scales on CPU, memory or triggers.
     pub(crate) signals: Option<Signals>,
     /// Only a local instance has it.
@@ -66,6 +68,14 @@ pub(crate) struct Revision {
 pub(crate) struct Doze {
     /// The memory before and after, and any problems.
     pub(crate) summary: String,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) struct Needs {
+    pub(crate) services: Vec<String>,
+    /// Those that its first pod waits for.
+    pub(crate) waiting_for: Vec<String>,
+    pub(crate) needed_by: Option<String>,
 }
 
 #[derive(Debug, Deserialize, Serialize)]

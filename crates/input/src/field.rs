@@ -55,6 +55,14 @@ impl<'a> Field<'a> {
         !matches!(self.value, Value::Null)
     }
 
+    pub fn is_list(&self) -> bool {
+        matches!(self.value, Value::List(_))
+    }
+
+    pub fn is_mapping(&self) -> bool {
+        matches!(self.value, Value::Map(_))
+    }
+
     /// Reports it if it is absent.
     pub fn required(self) -> Field<'a> {
         if !self.exists() {
@@ -139,7 +147,7 @@ impl<'a> Field<'a> {
 
     /// A list, or one text with commas.
     pub fn words(&self) -> Vec<&'a str> {
-        let fields = if matches!(self.value, Value::List(_)) { self.items() } else { vec![self.clone()] };
+        let fields = if self.is_list() { self.items() } else { vec![self.clone()] };
         let words = fields.iter().filter_map(Field::text).flat_map(|text| text.split(',')).map(str::trim);
         words.filter(|word| !word.is_empty()).collect()
     }

@@ -11,6 +11,7 @@
 //! | replicas, EndpointSlices and status from orders | [`controller`] | autoscaler |
 //! | what ingresses, load balancers and meshes need | `vendors` | autoscaler |
 //! | leader election | `lease` | autoscaler |
+//! | waiting for dependencies | `startup` | both |
 //! | triggers and resource usage | [`signals`] | autoscaler |
 //! | sidecar injection | [`inject`] | autoscaler, CLI |
 //! | running in Knative's Deployments | [`mod@knative`] | both |
@@ -34,6 +35,7 @@ pub mod names;
 mod publish;
 mod released;
 pub mod signals;
+mod startup;
 mod vendors;
 mod view;
 

@@ -4,6 +4,7 @@
 use crate::announce::Announcements;
 use crate::cluster::{Cluster, Name};
 use crate::signals::Sources;
+use crate::startup::Startup;
 use crate::view::{self, Inputs};
 use k8s_openapi::jiff::Timestamp;
 use plumbing::runtime::clock;
@@ -81,6 +82,8 @@ impl Publisher {
 
     fn update(&mut self, name: Name) {
         let scaled = self.cluster.scaled.get(&name);
+        // Reading them is what notifies the services whose links this one has changed, even by its deletion.
+        let links = self.cluster.links(&name);
         if let Reader::Autoscaler(sources) = &self.reader {
             sources.update(&name, scaled.as_deref());
         }
@@ -95,12 +98,14 @@ impl Publisher {
         };
         let mut pods = self.cluster.pods_of(scaled);
         pods.sort_by_key(|pod| pod.created);
-        if pods.iter().any(|pod| !pod.was_ready) {
+        let startup = Startup::of(&self.cluster, scaled, &pods);
+        if startup.may_expire || pods.iter().any(|pod| !pod.was_ready) {
             self.starting.insert(name.clone());
         }
         let stall = view::stall(&pods, scaled.settings.revision.bounds.progress_deadline, Timestamp::now());
         let paused = scaled.is_paused_at_zero(&pods);
         let trouble = match self.reader {
+            _ if startup.failure.is_some() => startup.failure,
             Reader::Activator(_) => view::rejection(scaled, &pods, stall),
             Reader::Autoscaler(_) => view::diagnosis(scaled, &pods, stall),
         };
@@ -116,6 +121,10 @@ impl Publisher {
             },
             trouble,
             paused,
+            needs: match self.reader {
+                Reader::Activator(_) => Arc::default(),
+                Reader::Autoscaler(_) => links.needs.clone(),
+            },
             probes: matches!(self.reader, Reader::Activator(_)),
         };
         let is_same_object = |old: &&ServiceView| old.port.as_ref().is_some_and(|port| port.uid == scaled.uid);

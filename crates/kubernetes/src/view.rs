@@ -10,7 +10,7 @@ use crate::signals::usage::moment;
 use k8s_openapi::jiff::Timestamp;
 use policy::duration;
 use policy::internal::doze::Doze;
-use policy::internal::{AdditionalPort, OwnPort, Pod, PodState, ServiceView};
+use policy::internal::{AdditionalPort, Dependency, OwnPort, Pod, PodState, ServiceView};
 use policy::moment::Moment;
 use policy::world::{Network, Path, Trouble, TroubleKind};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -89,6 +89,7 @@ pub(crate) struct Inputs<'a> {
     pub(crate) announced: &'a dyn Fn(&PodInfo) -> Option<IpAddr>,
     pub(crate) trouble: Option<(TroubleKind, String)>,
     pub(crate) paused: bool,
+    pub(crate) needs: Arc<[Dependency]>,
     /// The reader probes pods, as an activator does.
     pub(crate) probes: bool,
 }
@@ -125,6 +126,9 @@ impl Inputs<'_> {
             port: Some(OwnPort { uid: self.scaled.uid.clone(), number: route.map_or(0, |route| route.activator_port) }),
             additional_ports: self.additional_ports(),
             paused: self.paused,
+            needs: self.needs.clone(),
+            // A deletion restores the replicas, and waits for a ready pod.
+            is_kept_awake: self.scaled.status.kept_awake || self.scaled.deleting,
         }
     }
 

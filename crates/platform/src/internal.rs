@@ -27,7 +27,7 @@ pub mod file {
 }
 
 pub mod process {
-    pub use crate::process::config::{App, Check, Config, Links, SidecarRequest, Startup};
+    pub use crate::process::config::{App, Check, Config, Links, SidecarRequest, Startup, WorkerProbe};
     pub use crate::process::control::{Control, Limit};
     pub use crate::process::doze::obstacle as doze_obstacle;
     pub use crate::process::drain::{Urgency, drain_limit};

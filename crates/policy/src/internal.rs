@@ -1,8 +1,8 @@
 //! What the workspace's crates share beyond the public API. It may change in any release.
 
 pub use crate::model::service::{
-    AdditionalPort, Order, OwnPort, Pod, PodState, ServiceSpec, ServiceView, Snapshot, USUAL_TIMEOUT,
+    AdditionalPort, Dependency, Order, OwnPort, Pod, PodState, ServiceSpec, ServiceView, Snapshot, USUAL_TIMEOUT,
 };
 pub use crate::model::settings;
 pub use crate::released::convert::{Converter, frontends};
-pub use crate::scaling::{backlog, doze, evaluate, forecast};
+pub use crate::scaling::{backlog, doze, evaluate, forecast, needs};

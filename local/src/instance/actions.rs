@@ -103,7 +103,7 @@ impl Actions {
                 let done = match action {
                     Action::Restart => this.pods.restart(&id).await,
                     _ if this.pods.app(&id).is_some_and(|app| app.worker) => {
-                        Err("it is a worker, which only its triggers scale".into())
+                        Err("it is a worker, which only its triggers scale, or the services that need it".into())
                     }
                     Action::Wake => this.wake(&id).await,
                     Action::Sleep => this.sleep(&id, false).await,
@@ -224,6 +224,9 @@ impl Actions {
         let least = self.view(id)?.spec.bounds.min_scale;
         if least > 0 {
             return Err(format!("its min-scale is {least}"));
+        }
+        if let Some(dependant) = self.autoscaler.needed_by(id) {
+            return Err(format!("it is needed by {dependant}"));
         }
         self.pods.pause(id, true).await?;
         if is_forced {

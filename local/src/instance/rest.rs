@@ -19,7 +19,8 @@ pub(crate) async fn run(actions: Actions) {
             let Ok(view) = actions.view(&load.revision) else { continue };
             let has_other_pods = view.pods.iter().any(|pod| !pod.is_leaving());
             let is_needed = load.held > 0 || has_other_pods && load.in_flight > 0;
-            if is_needed || view.spec.bounds.min_scale > 0 {
+            let must_run = view.spec.bounds.min_scale > 0 || actions.autoscaler.needed_by(&load.revision).is_some();
+            if is_needed || must_run {
                 let _ = actions.pods.resume(&load.revision).await;
             } else if !has_other_pods {
                 // The autoscaler must forget the load too, or it would keep asking for the pod.

@@ -46,7 +46,8 @@ async fn check(actions: &Actions, limited: BTreeMap<RevisionId, Limit>, waits: &
     let oldest_held = oldest_held(actions, &snapshot);
     let mut waiters = Vec::new();
     for (id, limit, view) in &stalled {
-        let Some(&held_since) = oldest_held.get(&view.spec.service) else { continue };
+        let at_dependant = actions.autoscaler.needed_by(id).and_then(|dependant| oldest_held.get(&dependant));
+        let Some(&held_since) = oldest_held.get(&view.spec.service).or(at_dependant) else { continue };
         if now.since(held_since) >= patience(&view.spec) {
             let _ = actions.pods.abort_blockers(id).await;
         }
@@ -133,7 +134,8 @@ fn candidates(actions: &Actions) -> Vec<Candidate> {
         // Nothing shows whether a worker has a job.
         let is_worker = actions.pods.app(id).is_none_or(|app| app.worker);
         let is_within_minimum = view.count(counts) <= view.spec.bounds.min_scale.unsigned_abs();
-        if is_worker || is_within_minimum || triggered.contains(&id.to_string()) {
+        let is_needed = actions.autoscaler.needed_by(id).is_some();
+        if is_worker || is_within_minimum || is_needed || triggered.contains(&id.to_string()) {
             continue;
         }
         let is_unused = load.held == 0 && (load.in_flight == 0 || quiet.contains(id));

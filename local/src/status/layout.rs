@@ -45,6 +45,9 @@ fn block(revision: &Revision, requests: Option<&str>, route: Option<&ServiceRout
     if let Some(doze) = revision.doze() {
         rows.add("dozing", &format!("for {}: {}", span(doze.for_seconds), doze.summary));
     }
+    for (label, text) in revision.needs().iter().flat_map(|needs| needs.rows()) {
+        rows.add(label, &text);
+    }
     rows.add("mode", &status.mode);
     let is_worker = revision.signals.as_ref().is_some_and(|signals| signals.requests == Requests::Never.as_str());
     if !is_worker {

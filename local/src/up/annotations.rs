@@ -16,7 +16,8 @@ pub(super) const GUARDS: &str = "zeroscale.dev/guards";
 pub(super) const DOZE_WARM: &str = "zeroscale.dev/doze-warm";
 pub(super) const WORKER: &str = "zeroscale.dev/worker";
 pub(super) const TRIGGERS: &str = "zeroscale.dev/triggers";
-const OURS: [&str; 11] = [
+pub(super) const NEEDS: &str = "zeroscale.dev/needs";
+const OURS: [&str; 12] = [
     LOCAL_COMMAND,
     SLEEP_AFTER,
     DOZE_WARM,
@@ -28,6 +29,7 @@ const OURS: [&str; 11] = [
     GUARDS,
     WORKER,
     TRIGGERS,
+    NEEDS,
 ];
 /// Those that mean nothing without requests.
 pub(super) const OF_REQUESTS: [&str; 6] = [PORT, HOSTS, STATIC_RESPONSES, WAITING_PAGE, AFFINITY, GUARDS];
@@ -70,6 +72,10 @@ impl<'a> Own<'a> {
         for (_, field) in service.entries().filter(|(key, _)| key.starts_with(AUTOSCALING)) {
             field.error("belongs under spec.template.metadata.annotations");
         }
+        Own::unchecked(service, template)
+    }
+
+    pub(super) fn unchecked(service: Field<'a>, template: Field<'a>) -> Own<'a> {
         Own { service, template }
     }
 

@@ -56,7 +56,7 @@ pub(super) fn of_metadata(metadata: &Field<'_>) -> Vec<String> {
     noted.collect()
 }
 
-pub(super) fn of_pod(pod: &Field<'_>, container: &Field<'_>, worker: bool) -> Vec<String> {
+pub(super) fn of_pod(pod: &Field<'_>, container: &Field<'_>, worker: bool, is_dependency: bool) -> Vec<String> {
     let is_above = |field: &Field<'_>, default| field.count().is_some_and(|count| count > default);
     let mut fields = Vec::from(POD.map(|(key, effect)| (pod.get(key), effect)));
     fields.extend([
@@ -64,9 +64,14 @@ pub(super) fn of_pod(pod: &Field<'_>, container: &Field<'_>, worker: bool) -> Ve
         (container.get("resources").get("limits"), "the app's CPU, memory and devices are not limited"),
         (container.get("livenessProbe"), "a pod is replaced only if it exits or stays unready"),
     ]);
-    for probe in ["startupProbe", "readinessProbe"].map(|key| container.get(key)) {
-        if worker {
-            fields.push((probe, "a worker is ready once it has started"));
+    for key in ["startupProbe", "readinessProbe"] {
+        let probe = container.get(key);
+        if worker && !is_dependency {
+            fields.push((probe, "a worker is ready once it has started, unless another service needs it"));
+            continue;
+        }
+        if worker && key == "startupProbe" {
+            fields.push((probe, "a worker has only a readinessProbe"));
             continue;
         }
         let [delay, successes] = ["initialDelaySeconds", "successThreshold"].map(|key| probe.get(key));

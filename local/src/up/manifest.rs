@@ -1,15 +1,18 @@
 //! Reads all files into one [`Manifest`]: Knative Services, lists of them, and `ingress` documents.
 
-use super::annotations::{GUARDS, HOSTS, OF_REQUESTS, Own, PORT, WORKER};
+use super::annotations::{GUARDS, HOSTS, NEEDS, OF_REQUESTS, Own, PORT, WORKER};
 use super::defaults::Defaults;
 use super::guards::{self, Checks};
 use super::ignored;
+use super::needs;
 use super::revision;
 use super::template::{self, Template};
 use super::traffic::{self, Target};
 use super::triggers::{self, Sources, Triggers};
 use super::yaml::{self, Errors, Field};
 use crate::settings::NAME_MAX;
+use input::yaml::Node;
+use policy::compat::Compat;
 use routes::internal::Guards;
 use routes::{Certificate, Host, ServiceRules};
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,6 +20,7 @@ use std::num::NonZeroU16;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+const SERVING: &str = "serving.knative.dev/v1";
 /// Of all `NAME_URL` variables, which the reaper takes in one message with a pod's command.
 const URL_BYTES_MAX: usize = 92 << 10;
 /// What one of them takes beside the name.
@@ -47,6 +51,9 @@ pub(super) struct Service {
     /// It has no route and no URL.
     pub(super) worker: bool,
     pub(super) triggers: Option<Arc<Triggers>>,
+    pub(super) needs: Vec<needs::Entry>,
+    /// Another service needs it.
+    pub(super) is_dependency: bool,
 }
 
 /// A name and its place.
@@ -63,6 +70,8 @@ struct Reader<'a> {
     manifest: Manifest,
     defaults: &'a Defaults,
     sources: Sources<'a>,
+    /// The services that others need.
+    dependencies: BTreeSet<String>,
     /// The certificate and key files that were named.
     other_files: Vec<PathBuf>,
 }
@@ -87,12 +96,31 @@ pub(super) fn read(files: &[PathBuf], defaults: &Defaults) -> (Edit, Vec<PathBuf
         documents.extend(found.map(|document| (document, folder.clone())));
     }
     let sources = Sources::new(documents.iter().map(|(document, _)| document));
-    let mut reader = Reader { manifest: Manifest::default(), defaults, sources, other_files: Vec::new() };
+    let dependencies = dependencies(files.iter().zip(&trees));
+    let mut reader = Reader { manifest: Manifest::default(), defaults, sources, dependencies, other_files: Vec::new() };
     let others: Vec<_> = documents.iter().filter(|(document, folder)| !reader.document(document, folder)).collect();
     others.into_iter().for_each(|(document, _)| reader.note_if_unused(document));
-    let Reader { manifest, other_files, .. } = reader;
+    let Reader { mut manifest, other_files, .. } = reader;
     manifest.check_conflicts(&errors);
+    manifest.check_needs(defaults, &errors);
     (Edit { guards: manifest.guards(), manifest: errors.or(manifest) }, other_files)
+}
+
+/// The names that any Service needs. A worker is read differently if it is among them, so they are found first.
+fn dependencies<'a>(files: impl Iterator<Item = (&'a PathBuf, &'a Vec<Node>)>) -> BTreeSet<String> {
+    // Reading the Services reports these errors again.
+    let errors = Errors::default();
+    let roots = files.flat_map(|(file, trees)| trees.iter().map(|tree| Field::root(tree, file, &errors)));
+    let mut by_service = BTreeMap::new();
+    for document in roots.flat_map(unlisted) {
+        if document.get("apiVersion").text() == Some(SERVING) && document.get("kind").text() == Some("Service") {
+            let template = document.get("spec").get("template");
+            let [own, of_template] = [&document, &template].map(|object| object.get("metadata").get("annotations"));
+            let entries = needs::read(&Own::unchecked(own, of_template).get(NEEDS));
+            by_service.insert(document.get("metadata").get("name").text(), entries);
+        }
+    }
+    by_service.into_values().flatten().map(|entry| entry.service).collect()
 }
 
 /// The items of a list, or the document itself.
@@ -113,7 +141,7 @@ impl Reader<'_> {
                 let listeners = document.clone().only("ingress").get("ingress").only("listeners").get("listeners");
                 listeners.items().into_iter().for_each(|listener| self.listener(listener, folder));
             }
-            (Some("Service"), Some("serving.knative.dev/v1")) => self.service(document, folder),
+            (Some("Service"), Some(SERVING)) => self.service(document, folder),
             (Some("Service"), other) if other != Some("v1") => version.error("must be serving.knative.dev/v1"),
             (Some(other), Some(group)) if !group.starts_with("serving.knative.dev") || other == "DomainMapping" => {
                 return false;
@@ -145,11 +173,19 @@ impl Reader<'_> {
         let own = Own::new(metadata.get("annotations"), self::metadata(&field).get("annotations"));
         let notes = &mut self.manifest.notes;
         notes.extend([&metadata, &field.get("metadata")].into_iter().flat_map(ignored::of_metadata));
-        let mut template = template::read(&field, &own, folder, self.defaults.concurrency(), notes);
+        let is_dependency = metadata.get("name").text().is_some_and(|name| self.dependencies.contains(name));
+        let mut template = template::read(&field, &own, folder, self.defaults.concurrency(), is_dependency, notes);
         let triggers =
             self.sources.of(metadata.get("name").text().unwrap_or_default(), &own, &field.get("spec"), &template);
-        if triggers::imply_bounds(&mut template, triggers.as_ref()) {
-            own.get(WORKER).error("nothing would wake it; add triggers with an event source, or a min-scale of 1");
+        if triggers::imply_bounds(&mut template, triggers.as_ref(), is_dependency) {
+            own.get(WORKER).error(
+                "nothing would wake it; add triggers with an event source, or a min-scale of 1, \
+                 or name it in the needs of another service",
+            );
+        }
+        let needs = needs::read(&own.get(NEEDS));
+        if !needs.is_empty() && self.defaults.compat == Compat::Strict {
+            own.get(NEEDS).error("--compat strict scales on requests only");
         }
         for (key, problem) in revision::check(&template, triggers.is_some(), self.defaults) {
             own.get(&key).error(problem);
@@ -185,6 +221,8 @@ impl Reader<'_> {
             rules: Some(own.rules()).filter(|rules| *rules != ServiceRules::default()).map(Arc::new),
             worker,
             triggers: triggers.map(Arc::new),
+            needs,
+            is_dependency,
             guards: if annotations.iter().any(guards::are_mistyped) { Some(Guards::closed()) } else { guards },
         };
         self.manifest.services.insert(name, service);
@@ -229,6 +267,18 @@ impl Manifest {
 
     pub(super) fn guards(&self) -> Checks {
         self.services.iter().filter_map(|(name, service)| Some((name.clone(), service.guards.clone()?))).collect()
+    }
+
+    fn check_needs(&mut self, defaults: &Defaults, errors: &Errors) {
+        let all = self.services.iter().map(|(name, service)| (name.as_str(), &service.needs[..]));
+        needs::check(&all.collect(), defaults, errors);
+        for entry in self.services.values().flat_map(|service| &service.needs).filter(|entry| entry.is_awaited) {
+            let latest = self.services.get(&entry.service).and_then(|dependency| dependency.templates.last());
+            if latest.is_some_and(|(_, template)| template.worker && template.probe.of_worker().is_none()) {
+                let effect = "has no readinessProbe, so it counts as ready as soon as its process has started";
+                self.notes.push(format!("{}: {} {effect}", entry.place, entry.service));
+            }
+        }
     }
 
     fn check_conflicts(&self, errors: &Errors) {

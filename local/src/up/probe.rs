@@ -2,8 +2,9 @@
 
 use super::yaml::{self, Field};
 use http::{HeaderName, HeaderValue};
-use platform::internal::process::Check;
+use platform::internal::process::{Check, WorkerProbe};
 use serde::{Deserialize, Serialize};
+use std::num::NonZeroU16;
 
 const KEYS: &str = "httpGet tcpSocket exec grpc periodSeconds timeoutSeconds failureThreshold initialDelaySeconds
     successThreshold terminationGracePeriodSeconds";
@@ -17,6 +18,9 @@ pub(super) struct Probe {
     headers: Vec<(String, String)>,
     command: Vec<String>,
     grpc: Option<String>,
+    /// Only a worker's probe has one, because Zeroscale chooses a server's port.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    port: Option<u16>,
     pub(super) period: u32,
     pub(super) timeout: u32,
     pub(super) failures: u32,
@@ -30,6 +34,14 @@ impl Probe {
             (_, Some(service)) => Check::Grpc(service),
             _ if self.command.is_empty() => Check::Tcp,
             _ => Check::Exec(self.command.iter().map(Into::into).collect()),
+        }
+    }
+
+    /// `None` if it has neither a command nor a port.
+    pub(super) fn of_worker(&self) -> Option<WorkerProbe> {
+        match self.check() {
+            Check::Exec(command) => Some(WorkerProbe::Exec(command)),
+            check => Some(WorkerProbe::Port(self.port?, check)),
         }
     }
 }
@@ -51,6 +63,22 @@ pub(super) fn budget(probe: &Field<'_>) -> u32 {
     let said = delay.or(period).or(failures);
     // The defaults are Kubernetes'.
     said.map_or(0, |_| period.unwrap_or(10).saturating_mul(failures.unwrap_or(3)).saturating_add(delay.unwrap_or(0)))
+}
+
+/// Like [`read`], with the port. That may be a number, or the container's port by name or by default.
+pub(super) fn read_for_worker(probe: Field<'_>, container: &Field<'_>) -> Probe {
+    let scheme = probe.get("httpGet").get("scheme");
+    if scheme.text().is_some_and(|scheme| !scheme.eq_ignore_ascii_case("HTTP")) {
+        scheme.error("must be HTTP");
+    }
+    let declared = container.get("ports").items().into_iter().next();
+    let handler = ["httpGet", "tcpSocket", "grpc"].into_iter().map(|name| probe.get(name)).find(Field::exists);
+    let port = handler.and_then(|handler| {
+        let port = handler.get("port");
+        let named = declared.filter(|declared| !port.exists() || declared.get("name").text() == port.text());
+        named.map_or(port, |declared| declared.get("containerPort")).required().parse("a port number")
+    });
+    Probe { port: port.map(NonZeroU16::get), ..read(probe) }
 }
 
 pub(super) fn read(probe: Field<'_>) -> Probe {
@@ -85,6 +113,7 @@ pub(super) fn read(probe: Field<'_>) -> Probe {
         headers: get.get("httpHeaders").items().into_iter().filter_map(header).collect(),
         command,
         grpc: grpc.exists().then(|| grpc.get("service").text().unwrap_or_default().to_owned()),
+        port: None,
         period: number("periodSeconds"),
         timeout: number("timeoutSeconds"),
         failures: number("failureThreshold"),

@@ -16,7 +16,7 @@ use crate::instance::actions::{Action, Actions};
 use crate::instance::overview::{Overview, ServiceRoute, Share};
 use crate::instance::state::State;
 use crate::signals;
-use policy::internal::Snapshot;
+use policy::internal::{Dependency, Snapshot};
 use policy::revision::RevisionId;
 use routes::internal::RouteConfig;
 use std::collections::{BTreeMap, BTreeSet};
@@ -222,7 +222,10 @@ impl Rollout {
             let pending = self.pending.get(service);
             let next = pending.map_or(serving, |pending| &pending.shares);
             let served = &with_traffic(serving) | &with_traffic(next);
-            let triggers = self.manifest.services.get(service).and_then(|service| service.triggers.clone());
+            let described = self.manifest.services.get(service);
+            let triggers = described.and_then(|service| service.triggers.clone());
+            let is_dependency = described.is_some_and(|service| service.is_dependency);
+            let needs = self.needs_of(service);
             for Share { revision, .. } in serving.iter().chain(next) {
                 let Some(template) = self.ledger.template(service, revision).cloned() else { continue };
                 let standby = pending.is_some_and(|pending| pending.stops_first) && !names(next, revision);
@@ -230,7 +233,10 @@ impl Rollout {
                     active.entry(service).or_default().push(revision);
                 }
                 let triggers = if served.contains(revision) { triggers.clone() } else { None };
-                desired.insert(revision.clone(), Desired { service: service.clone(), template, triggers, standby });
+                let service = service.clone();
+                let needs = needs.clone();
+                desired
+                    .insert(revision.clone(), Desired { service, template, triggers, needs, is_dependency, standby });
             }
         }
         for (name, old) in self.running.all() {
@@ -242,6 +248,16 @@ impl Rollout {
             }
         }
         desired
+    }
+
+    /// The revisions that have traffic, of each service that this one needs.
+    fn needs_of(&self, service: &str) -> Arc<[Dependency]> {
+        let entries = self.manifest.services.get(service).into_iter().flat_map(|service| &service.needs);
+        let dependencies = entries.flat_map(|entry| {
+            let revisions = self.serving.get(&entry.service).map(|shares| with_traffic(shares)).unwrap_or_default();
+            revisions.into_iter().map(|name| Dependency { revision: revision::id(&name), is_awaited: entry.is_awaited })
+        });
+        dependencies.collect()
     }
 
     /// For each revision that has lost its route, the one that has most of its service's traffic.
@@ -378,13 +394,18 @@ impl Rollout {
         self.overview.send_replace(Overview { errors, services: services.collect() });
     }
 
-    /// Removes the revisions that have neither a route nor a held request. The platform drains their pods.
+    /// Removes the revisions that have no route, no held request and no dependant that must stop first. The platform
+    /// drains their pods.
     async fn retire(&mut self) {
         let shares = self.serving.values().chain(self.pending.values().map(|pending| &pending.shares)).flatten();
         let mut unused = self.running.names();
         shares.for_each(|share| _ = unused.remove(&share.revision));
         let waited_for = self.actions.activator.load().into_iter().filter(|load| load.held > 0);
         let kept = waited_for.filter(|load| unused.remove(&*load.revision.name)).count();
+        let snapshot = self.world.borrow().clone();
+        let running = snapshot.revisions.values().filter(|view| !view.pods.is_empty());
+        let awaited = running.flat_map(|view| view.needs.iter()).filter(|need| need.is_awaited);
+        let kept = kept + awaited.filter(|need| unused.remove(&*need.revision.name)).count();
         self.retire_at = (kept > 0).then(|| Instant::now() + RETIRE_EVERY);
         self.running.remove(&unused).await;
     }

@@ -7,6 +7,7 @@ use super::triggers::Triggers;
 use crate::instance::actions::Actions;
 use crate::signals;
 use platform::internal::process::App;
+use policy::internal::Dependency;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -16,6 +17,9 @@ pub(super) struct Desired {
     pub(super) service: String,
     pub(super) template: Arc<Template>,
     pub(super) triggers: Option<Arc<Triggers>>,
+    pub(super) needs: Arc<[Dependency]>,
+    /// Another service needs its service.
+    pub(super) is_dependency: bool,
     /// See [`App::standby`].
     pub(super) standby: bool,
 }
@@ -58,8 +62,14 @@ impl Running {
             if known == Some(&desired) {
                 continue;
             }
-            let Desired { service, template, triggers, standby } = &desired;
-            let app = App { standby: *standby, ..revision::resolve(service, &name, template, &self.defaults) };
+            let Desired { service, template, triggers, needs, is_dependency, standby } = &desired;
+            let app = App {
+                standby: *standby,
+                needs: needs.clone(),
+                is_dependency: *is_dependency,
+                worker_probe: if template.worker && *is_dependency { template.probe.of_worker() } else { None },
+                ..revision::resolve(service, &name, template, &self.defaults)
+            };
             if known.is_none_or(|known| known.template != *template || known.triggers != *triggers) {
                 // Dropping the old signals removes the revision's, so it must come first.
                 self.signals.remove(&name);

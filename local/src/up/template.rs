@@ -70,11 +70,13 @@ impl Template {
 }
 
 /// `folder` is the file's, and `concurrency` the default limit. `notes` gets the fields that have no effect.
+/// A worker is probed only if it `is_dependency`.
 pub(super) fn read(
     template: &Field<'_>,
     own: &Own<'_>,
     folder: &Path,
     concurrency: u32,
+    is_dependency: bool,
     notes: &mut Vec<String>,
 ) -> Template {
     let pod = template.get("spec").required().only(POD);
@@ -108,7 +110,7 @@ pub(super) fn read(
         }
     }
     let startup = has_startup.then_some(startup);
-    notes.extend(ignored::of_pod(&pod, &container, worker));
+    notes.extend(ignored::of_pod(&pod, &container, worker, is_dependency));
     if directory.is_none() {
         notes.extend(ignored::note(&container.get("workingDir"), "the local command runs in the file's directory"));
     }
@@ -125,7 +127,11 @@ pub(super) fn read(
         stop_timeout: pod.get("terminationGracePeriodSeconds").count(),
         h2c,
         millicores: thousandths(&container.get("resources").get("requests").get("cpu")),
-        probe: probe::read(readiness),
+        probe: if worker && is_dependency {
+            probe::read_for_worker(readiness, &container)
+        } else {
+            probe::read(readiness)
+        },
         worker,
         start: Some(Start {
             container_port,

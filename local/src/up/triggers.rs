@@ -74,15 +74,14 @@ pub(super) fn target<'a>(document: &Field<'a>) -> Option<&'a str> {
 }
 
 fn read(field: &Field<'_>) -> File {
-    let is_list = field.typed::<serde_json::Value>(|_, _| None).is_some_and(|value| value.is_array());
-    if is_list { File::of_list(field) } else { File::of_spec(field.clone()) }
+    if field.is_list() { File::of_list(field) } else { File::of_spec(field.clone()) }
 }
 
 /// Adds the pod counts that the triggers imply to a template that does not set them. A worker that
 /// nothing can wake keeps one pod. Returns whether that is at odds with the template.
-pub(super) fn imply_bounds(template: &mut Template, triggers: Option<&Triggers>) -> bool {
+pub(super) fn imply_bounds(template: &mut Template, triggers: Option<&Triggers>, is_dependency: bool) -> bool {
     let mut bounds = triggers.map(|triggers| triggers.file.bounds).unwrap_or_default();
-    let must_stay = template.worker && !triggers.is_some_and(|triggers| triggers.can_wake);
+    let must_stay = template.worker && !is_dependency && !triggers.is_some_and(|triggers| triggers.can_wake);
     bounds.min = bounds.min.or(must_stay.then_some(1));
     for (key, pods) in
         [(keys::MIN_SCALE, bounds.min), (keys::MAX_SCALE, bounds.max), (keys::ACTIVATION_SCALE, bounds.activation)]

@@ -34,6 +34,11 @@ fn in_chromium_the_page_shows_a_workers_trigger_and_links_to_services() {
 }
 
 #[test]
+fn in_chromium_the_page_names_what_a_wake_up_waits_for() {
+    in_chromium("needs");
+}
+
+#[test]
 fn in_chromium_the_page_is_usable_with_1000_services_and_stalled_viewers() {
     in_chromium("scale");
 }

@@ -189,6 +189,7 @@ impl Replay {
             RecordedInput::Reading(reading) => {
                 decider.apply(&Input::Reading(&self.changes.signals.reading(reading.reading())), now)
             }
+            RecordedInput::Need(need) => decider.apply(&Input::Need(&need.need()?), now),
             RecordedInput::Due => decider.apply(&Input::Due, now),
         };
         let made = effect.decided().map(Decided::of);

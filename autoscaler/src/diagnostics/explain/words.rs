@@ -4,6 +4,7 @@ use super::Step;
 use crate::diagnostics::signals::SignalsReport;
 use crate::diagnostics::status;
 use crate::diagnostics::text::{self, Calculation};
+use crate::scaler::kept::KeptReport;
 use crate::scaler::recording::decided::{Decided, Limit, LoadDecision};
 use policy::compat::Compat;
 use policy::moment::Moment;
@@ -46,7 +47,11 @@ impl Decided {
         let words = |(name, from, to): &Limit| text::limit(name, *from, *to);
         let load = self.wish.iter().flat_map(|wish| &wish.limits).map(words);
         let signals = self.signals.iter().flat_map(|of| &of.limits).map(|of| text::limit(&of.limit, of.from, of.to));
-        load.chain(signals).chain(self.bounds.iter().map(words)).fold(start, |line, limit| line + ", " + &limit)
+        let needs = self.needs.iter().map(KeptReport::phrase);
+        load.chain(signals)
+            .chain(self.bounds.iter().map(words))
+            .chain(needs)
+            .fold(start, |line, limit| line + ", " + &limit)
     }
 }
 

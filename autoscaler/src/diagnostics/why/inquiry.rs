@@ -4,11 +4,14 @@ use super::backlog::BacklogReport;
 use super::settings::{self, what};
 use super::{Change, Changes, Decision, Explanation, Inputs, Limit, Load, Refused, Why, Window};
 use crate::diagnostics::doze::DozeReport;
+use crate::diagnostics::needs::NeedsReport;
 use crate::diagnostics::status::{LimitStatus, limits, metric, tidy};
 use crate::diagnostics::text;
 use crate::scaler::decider::{Decider, path_name, ready, starting};
+use crate::scaler::deciders::Deciders;
 use crate::scaler::early::EarlyReports;
 use crate::scaler::history::{History, Record};
+use crate::scaler::kept::KeptReport;
 use crate::scaler::schedule::Schedule;
 use plumbing::runtime::clock;
 use policy::active::Active;
@@ -50,11 +53,12 @@ pub(crate) struct Inquiry {
     pub(crate) history: History,
     pub(crate) early: EarlyReports,
     pub(crate) signals: Option<Arc<SignalSpec>>,
+    pub(crate) needs: Option<NeedsReport>,
 }
 
 impl Inquiry {
     /// Copies the decider's state, so that the forecast runs without its lock.
-    pub(crate) fn new(decider: &Decider) -> Inquiry {
+    pub(crate) fn new(decider: &Decider, deciders: &Deciders) -> Inquiry {
         let mut collection = decider.collection.clone();
         collection.settle();
         Inquiry {
@@ -71,6 +75,7 @@ impl Inquiry {
             history: decider.history.clone(),
             early: decider.early.clone(),
             signals: decider.signals.as_ref().map(|signals| signals.spec.clone()),
+            needs: NeedsReport::of(decider, deciders),
         }
     }
 
@@ -85,13 +90,15 @@ impl Inquiry {
         let max_scale = self.view.spec.bounds.max_scale;
         let is_at_max = max_scale > 0 && self.ordered == Some(max_scale.unsigned_abs());
         let has_queue = has_queue(&self.view.spec, ready(&self.view), &self.collection, now);
-        let is_predictable = self.signals.is_none() && (is_at_max || !has_queue);
+        let is_needed = self.needs.as_ref().is_some_and(|needs| needs.needed_by.is_some());
+        let is_predictable = self.signals.is_none() && !is_needed && (is_at_max || !has_queue);
         let changes = if is_predictable { self.changes(beat, now) } else { None };
         let why = Why { inputs: Some(self.inputs(now)), undecided: gone, changes, ..self.head(now, now) };
         let backlog = self.backlog.sizing.map(BacklogReport::new);
         Explanation {
             backlog,
             doze: DozeReport::of(&self.view, now),
+            needs: self.needs.clone(),
             ..self.with_decisions(why, [before, newest, None])
         }
     }
@@ -115,7 +122,7 @@ impl Inquiry {
         // Only the present profile is known.
         let profile = Some(self.backlog.profile().to_string()).filter(|text| !text.is_empty() && why.inputs.is_some());
         let why = Why { decision, before, after, ..why };
-        Explanation { why, signals, signals_before, signals_after, profile, backlog: None, doze: None }
+        Explanation { why, signals, signals_before, signals_after, profile, backlog: None, doze: None, needs: None }
     }
 
     fn head(&self, at: Moment, now: Moment) -> Why {
@@ -206,6 +213,7 @@ impl Inquiry {
 
     fn decision(&self, record: &Record) -> Decision {
         let summary = record.summary.as_ref();
+        let own_limits = limits(record, &self.view.spec).into_iter().map(|limit| self.limit(limit));
         Decision {
             from: seconds(record.at),
             to: seconds(record.last),
@@ -225,7 +233,7 @@ impl Inquiry {
                 ready: summary.ready,
                 starting: summary.starting,
             }),
-            limits: limits(record, &self.view.spec).into_iter().map(|limit| self.limit(limit)).collect(),
+            limits: own_limits.chain(record.kept().map(need_as_limit)).collect(),
             desired: summary.ok().map(|summary| summary.desired),
             wanted: record.ordered,
             path: path_name(record.path).to_owned(),
@@ -247,6 +255,11 @@ impl Inquiry {
         };
         Limit { limit, from, to, what: what.to_owned(), setting }
     }
+}
+
+fn need_as_limit(kept: &KeptReport) -> Limit {
+    let LimitStatus { limit, from, to } = kept.limit();
+    Limit { limit, from, to, what: kept.phrase(), setting: None }
 }
 
 fn change_of(change: &forecast::Change, unit: &str) -> Change {

@@ -25,6 +25,7 @@ pub mod words;
 pub(crate) mod tests;
 
 use super::doze::DozeReport;
+use super::needs::NeedsReport;
 use super::signals::SignalsReport;
 use backlog::BacklogReport;
 pub(crate) use near::near;
@@ -60,6 +61,9 @@ pub struct Explanation {
     /// Set while a pod dozes; `None` for a past time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) doze: Option<DozeReport>,
+    /// Set if it needs another service, or another needs it now; `None` for a past time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) needs: Option<NeedsReport>,
 }
 
 impl From<Why> for Explanation {
@@ -72,6 +76,7 @@ impl From<Why> for Explanation {
             profile: None,
             backlog: None,
             doze: None,
+            needs: None,
         }
     }
 }
@@ -97,8 +102,8 @@ pub struct Why {
     pub decision: Option<Decision>,
     /// True if the autoscaler was not running at that time; `decision` is then its last earlier one.
     pub undecided: bool,
-    /// The forecast; `None` for a past time, for a revision with signals, and while requests wait below
-    /// `max-scale`.
+    /// The forecast; `None` for a past time, for a revision with signals or one that another needs now, and while
+    /// requests wait below `max-scale`.
     pub changes: Option<Changes>,
     /// The decision before `decision`.
     pub before: Option<Decision>,

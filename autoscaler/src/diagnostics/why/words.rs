@@ -2,10 +2,12 @@
 
 use super::time::clock;
 use super::{Change, Changes, Decision, Explanation, Inputs, Limit, Load, Setting, Why, Window};
+use crate::diagnostics::needs::NeedsReport;
 use crate::diagnostics::signals::SignalsReport;
 use crate::diagnostics::text::{self, Calculation, Rows, number, pods};
 use jiff::tz::TimeZone;
 use policy::internal::backlog::Profile;
+use policy::internal::needs;
 use std::fmt::Write;
 
 /// Seconds that the sparkline shows, one per column.
@@ -80,6 +82,9 @@ impl Block<'_> {
         }
         if let Some(error) = inputs.and_then(|inputs| inputs.trouble.as_ref()) {
             self.rows.add("error", error);
+        }
+        for (label, text) in self.whole.needs.iter().flat_map(NeedsReport::rows) {
+            self.rows.add(label, &text);
         }
         if let Some(doze) = &self.whole.doze {
             self.rows
@@ -218,7 +223,11 @@ fn reason(decision: &Decision, signals: Option<&SignalsReport>, metric: &str) ->
         None => text::no_decision(decision.no_decision.as_deref().unwrap_or("unknown")),
     };
     let start = SignalsReport::sentence(signals, start);
-    decision.limits.iter().fold(start, |line, limit| line + ", " + &text::limit(&limit.limit, limit.from, limit.to))
+    let phrase = |limit: &Limit| match &*limit.limit {
+        needs::RULE => limit.what.clone(),
+        name => text::limit(name, limit.from, limit.to),
+    };
+    decision.limits.iter().fold(start, |line, limit| line + ", " + &phrase(limit))
 }
 
 fn limit(limit: &Limit) -> String {

@@ -2,6 +2,7 @@
 
 use super::{AGE_MAX, BYTES_MAX, History, Reasons, Record, Summary};
 use crate::scaler::demand::SignalsReport;
+use crate::scaler::kept::KeptReport;
 use policy::limit::{LimitKind, Step};
 use policy::moment::Moment;
 use policy::revision::RevisionId;
@@ -29,6 +30,9 @@ struct Line {
     /// Keyed by record index.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     signals: BTreeMap<usize, Arc<SignalsReport>>,
+    /// Keyed the same way.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    needs: BTreeMap<usize, KeptReport>,
 }
 
 /// A [`Record`] as an array. Times are Unix milliseconds, and the `bool` marks the direct path.
@@ -66,7 +70,7 @@ impl Row {
     }
 
     /// Returns `None` for an invalid row.
-    fn record(self, signals: Option<Arc<SignalsReport>>) -> Option<Record> {
+    fn record(self, signals: Option<Arc<SignalsReport>>, kept: Option<KeptReport>) -> Option<Record> {
         let Row(at, last, times, ordered, direct, want, summary, steps) = self;
         let summary = match summary {
             Ok(row) => Ok(row.summary()?),
@@ -82,7 +86,7 @@ impl Row {
             path: if direct { Path::Direct } else { Path::Activator },
             want,
             summary,
-            reasons: Reasons::new(steps.into_iter().map(step).collect::<Option<_>>()?, signals),
+            reasons: Reasons::new(steps.into_iter().map(step).collect::<Option<_>>()?, signals, kept),
         })
     }
 }
@@ -120,7 +124,8 @@ pub(crate) fn write_line(to: &mut impl Write, revision: &RevisionId, history: &H
     let valid = || history.newest_first().rev().filter(is_valid);
     let records = valid().map(Row::of).collect();
     let signals = valid().enumerate().filter_map(|(index, record)| Some((index, record.signals()?.clone()))).collect();
-    serde_json::to_writer(&mut *to, &Line { revision: revision.to_string(), records, signals })?;
+    let needs = valid().enumerate().filter_map(|(index, record)| Some((index, record.kept()?.clone()))).collect();
+    serde_json::to_writer(&mut *to, &Line { revision: revision.to_string(), records, signals, needs })?;
     to.write_all(b"\n")
 }
 
@@ -146,11 +151,12 @@ pub(crate) fn read(mut from: impl BufRead, now: Moment, bytes_max: usize) -> io:
     let mut all = BTreeMap::new();
     let mut used = 0;
     while used <= bytes_max && next(&mut line)? {
-        let Ok(Line { revision, records, mut signals }) = serde_json::from_slice(&line) else { continue };
+        let Ok(Line { revision, records, mut signals, mut needs }) = serde_json::from_slice(&line) else { continue };
         let Some((namespace, name)) = revision.split_once('/') else { continue };
         let mut history = History::default();
         let mut newest = Moment::MIN;
-        for record in records.into_iter().enumerate().filter_map(|(index, row)| row.record(signals.remove(&index))) {
+        let record = |(index, row): (usize, Row)| row.record(signals.remove(&index), needs.remove(&index));
+        for record in records.into_iter().enumerate().filter_map(record) {
             let is_valid = record.at >= newest && record.last <= now + std::time::Duration::from_secs(1);
             if is_valid && now.since(record.last) <= AGE_MAX {
                 newest = record.last;

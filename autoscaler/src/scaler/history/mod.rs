@@ -5,6 +5,7 @@ pub(crate) mod budget;
 pub(crate) mod file;
 
 use crate::scaler::demand::SignalsReport;
+use crate::scaler::kept::KeptReport;
 use policy::limit::{LimitKind, Step};
 use policy::moment::Moment;
 use policy::scale::{Decision, Undecided};
@@ -38,20 +39,27 @@ pub(crate) struct Record {
     pub(crate) reasons: Reasons,
 }
 
-/// The limits that applied (the decision's, then the bounds) and the signals' demand. The second variant fits
-/// in the first one's space, so records without signals pay nothing for it.
+/// The limits that applied (the decision's, then the bounds) and what else set the count. The second variant fits
+/// in the first one's space, so records that have only limits pay nothing for it.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Reasons {
     Load(Box<[Step]>),
-    Signals(Box<(Box<[Step]>, Arc<SignalsReport>)>),
+    More(Box<MoreReasons>),
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct MoreReasons {
+    steps: Box<[Step]>,
+    signals: Option<Arc<SignalsReport>>,
+    kept: Option<KeptReport>,
 }
 
 impl Reasons {
-    fn new(steps: Box<[Step]>, signals: Option<Arc<SignalsReport>>) -> Reasons {
-        match signals {
-            None => Reasons::Load(steps),
-            Some(signals) => Reasons::Signals(Box::new((steps, signals))),
+    fn new(steps: Box<[Step]>, signals: Option<Arc<SignalsReport>>, kept: Option<KeptReport>) -> Reasons {
+        if signals.is_none() && kept.is_none() {
+            return Reasons::Load(steps);
         }
+        Reasons::More(Box::new(MoreReasons { steps, signals, kept }))
     }
 }
 
@@ -125,6 +133,7 @@ pub(crate) struct NewDecision<'a> {
     pub(crate) verdict: &'a ZeroVerdict,
     pub(crate) ordered: Option<u32>,
     pub(crate) signals: Option<&'a Arc<SignalsReport>>,
+    pub(crate) kept: Option<&'a KeptReport>,
 }
 
 impl NewDecision<'_> {
@@ -146,8 +155,12 @@ impl NewDecision<'_> {
             path: self.verdict.path,
             want: self.verdict.want,
             summary: self.summary(),
-            reasons: Reasons::new(self.steps().copied().collect(), self.signals.cloned()),
+            reasons: self.reasons(),
         }
+    }
+
+    fn reasons(&self) -> Reasons {
+        Reasons::new(self.steps().copied().collect(), self.signals.cloned(), self.kept.cloned())
     }
 }
 
@@ -155,14 +168,21 @@ impl Record {
     pub(crate) fn steps(&self) -> &[Step] {
         match &self.reasons {
             Reasons::Load(steps) => steps,
-            Reasons::Signals(both) => &both.0,
+            Reasons::More(more) => &more.steps,
         }
     }
 
     pub(crate) fn signals(&self) -> Option<&Arc<SignalsReport>> {
         match &self.reasons {
             Reasons::Load(_) => None,
-            Reasons::Signals(both) => Some(&both.1),
+            Reasons::More(more) => more.signals.as_ref(),
+        }
+    }
+
+    pub(crate) fn kept(&self) -> Option<&KeptReport> {
+        match &self.reasons {
+            Reasons::Load(_) => None,
+            Reasons::More(more) => more.kept.as_ref(),
         }
     }
 
@@ -173,6 +193,7 @@ impl Record {
         (self.ordered, self.path, self.want) == (fresh.ordered, fresh.verdict.path, fresh.verdict.want)
             && reasons(&self.summary) == reasons(&fresh.summary())
             && self.steps().iter().map(kind).eq(fresh.steps().map(kind))
+            && self.kept() == fresh.kept
             && match (self.signals(), fresh.signals) {
                 (Some(before), Some(now)) => before.has_reasons_of(now),
                 (before, now) => before.is_none() && now.is_none(),
@@ -190,12 +211,13 @@ impl Record {
         match &mut self.reasons {
             // Merged decisions have the same kinds of steps, so the allocation is reused.
             Reasons::Load(steps) => steps.iter_mut().zip(fresh.steps()).for_each(|(place, step)| *place = *step),
-            reasons => *reasons = Reasons::new(fresh.steps().copied().collect(), fresh.signals.cloned()),
+            reasons => *reasons = fresh.reasons(),
         }
     }
 
     fn heap_bytes(&self) -> usize {
-        size_of_val(self.steps()) + self.signals().map_or(0, |signals| signals.bytes())
+        let kept = self.kept().map_or(0, |kept| size_of::<MoreReasons>() + kept.needed_by.len() + kept.state.len());
+        size_of_val(self.steps()) + self.signals().map_or(0, |signals| signals.bytes()) + kept
     }
 }
 

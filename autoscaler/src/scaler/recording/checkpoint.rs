@@ -2,6 +2,7 @@
 //!
 //! Restarts use `policy::saved` instead, which is smaller and shifts samples to the present.
 
+use super::need::RecordedNeed;
 use super::number::Number;
 use super::signal::RecordedSignals;
 use crate::scaler::decider::{self, Decider};
@@ -10,6 +11,7 @@ use policy::collect::{Collection, SavedCollection};
 use policy::compat::Compat;
 use policy::decider::Status;
 use policy::internal::backlog::{Backlog, Check, Current, Estimate, UnderBacklog, Work};
+use policy::internal::needs::NeedState;
 use policy::moment::Moment;
 use policy::reporters::{Reporters, SavedReporter, SavedReporters};
 use policy::revision::Aggregation;
@@ -59,6 +61,10 @@ pub(crate) struct Checkpoint {
     direct: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     signals: Option<RecordedSignals>,
+    #[serde(default, skip_serializing_if = "RecordedNeed::is_none")]
+    need: RecordedNeed,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    kept: Option<u32>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -146,6 +152,7 @@ impl Decider {
             ordered,
             path,
             signals,
+            needs,
             // Derived from the view and the settings.
             view: _,
             id: _,
@@ -153,6 +160,7 @@ impl Decider {
             silence: _,
             schedules: _,
             // Decisions do not read these.
+            would_doze: _,
             durations: _,
             requested: _,
             history: _,
@@ -184,6 +192,8 @@ impl Decider {
             ordered: *ordered,
             direct: *path == Path::Direct,
             signals: signals.as_deref().map(RecordedSignals::of),
+            need: RecordedNeed::of(&needs.need),
+            kept: needs.kept,
         }
     }
 
@@ -220,6 +230,8 @@ impl Decider {
         self.ordered = checkpoint.ordered;
         let signals = checkpoint.signals.map(RecordedSignals::signals).transpose()?;
         self.signals = if self.compat == Compat::Better { signals.map(Box::new) } else { None };
+        let needs = NeedState { need: checkpoint.need.need()?, kept: checkpoint.kept };
+        self.needs = if self.compat == Compat::Better { needs } else { NeedState::default() };
         Ok(())
     }
 }

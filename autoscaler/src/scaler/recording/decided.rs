@@ -3,6 +3,7 @@
 use super::number::Number;
 use crate::scaler::decider::Evaluated;
 use crate::scaler::demand::SignalsReport;
+use crate::scaler::kept::KeptReport;
 use policy::internal::evaluate::Evaluation;
 use policy::limit::Steps;
 use policy::scale::Decision;
@@ -29,6 +30,9 @@ pub struct Decided {
     pub(crate) bounds: Vec<Limit>,
     /// Pods wanted after `bounds`; -1 = unknown.
     pub(crate) want: i32,
+    /// Set if another service's need has raised the order.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) needs: Option<KeptReport>,
     /// Pods ordered so far.
     pub(crate) ordered: Option<u32>,
     pub(crate) direct: bool,
@@ -54,6 +58,7 @@ pub struct Outcome {
     in_panic: bool,
     undecided: Option<String>,
     signal_states: Vec<String>,
+    needs: Option<String>,
 }
 
 /// The recorded form of [`Decision`].
@@ -95,13 +100,14 @@ pub struct Difference {
 
 impl Decided {
     pub(crate) fn of(evaluated: &Evaluated) -> Decided {
-        let Evaluated { evaluation: Evaluation { decision, verdict }, signals, ordered, order, .. } = evaluated;
+        let Evaluated { evaluation: Evaluation { decision, verdict }, signals, ordered, order, kept, .. } = evaluated;
         Decided {
             wish: decision.as_ref().ok().map(LoadDecision::of),
             undecided: decision.as_ref().err().map(|why| why.as_str().to_owned()),
             signals: signals.clone(),
             bounds: limits(&verdict.steps),
             want: verdict.want,
+            needs: kept.clone(),
             ordered: *ordered,
             direct: verdict.path == Path::Direct,
             activators: verdict.activators,
@@ -129,6 +135,7 @@ impl Decided {
             in_panic,
             undecided: undecided.clone(),
             signal_states,
+            needs: self.needs.as_ref().map(KeptReport::phrase),
         }
     }
 
@@ -179,6 +186,7 @@ impl Decided {
             fact("excess_burst_capacity", wish.map(|wish| wish.excess_burst_capacity)),
             ("bounds", acted(Some(&self.bounds))),
             fact("want", self.want),
+            ("needs", self.needs.as_ref().map_or("no".to_owned(), KeptReport::phrase)),
             fact("ordered", self.ordered),
             ("path", if self.direct { "direct" } else { "activator" }.to_owned()),
             fact("activators", self.activators),
@@ -186,6 +194,7 @@ impl Decided {
             fact("go_first", &self.go_first),
             fact("doze", self.doze),
             fact("signal_details", signals),
+            fact("needs_details", &self.needs),
         ]
     }
 }

@@ -2,6 +2,7 @@
 
 use super::checkpoint::Checkpoint;
 use super::decided::Decided;
+use super::need::RecordedNeed;
 use super::number::Number;
 use super::signal::{RecordedReading, RecordedSpec};
 use super::view::View;
@@ -102,6 +103,7 @@ pub(crate) enum RecordedInput {
     Scraped(Round),
     Signals(Option<RecordedSpec>),
     Reading(RecordedReading),
+    Need(RecordedNeed),
     Due,
 }
 
@@ -218,6 +220,7 @@ impl RecordedInput {
             }),
             Input::Signals(spec) => RecordedInput::Signals(spec.map(|spec| RecordedSpec::of(spec))),
             Input::Reading(reading) => RecordedInput::Reading(RecordedReading::of(reading)),
+            Input::Need(need) => RecordedInput::Need(RecordedNeed::of(need)),
             Input::Due => RecordedInput::Due,
         }
     }

@@ -9,6 +9,7 @@
 mod checkpoint;
 pub(crate) mod decided;
 pub(crate) mod line;
+mod need;
 mod number;
 pub(crate) mod signal;
 pub mod stream;

@@ -50,6 +50,13 @@ export interface Row {
   failing_triggers: [string, string][];
   /** The memory of a dozing pod, and any problems. */
   doze: string | null;
+  /** The dependencies that its first pod waits for. */
+  waiting_for: string[];
+}
+
+export interface Needs {
+  services: string[];
+  needed_by: string | null;
 }
 
 export interface Decision {
@@ -63,6 +70,7 @@ export interface Decision {
 
 export interface Service extends Row {
   lead: string;
+  needs: Needs | null;
   revisions: Revision[];
   rejections: Record<string, number> | null;
   cold_start_count: number | null;

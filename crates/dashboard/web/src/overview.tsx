@@ -201,7 +201,7 @@ function ServiceRow({ row, showPlace }: { row: Row; showPlace: boolean }) {
           {figures[index]}
         </td>
       ))}
-      <td class="decision" title={row.trouble ?? problem ?? row.doze ?? row.decision?.why}>
+      <td class="decision" title={row.trouble ?? problem ?? remarkOf(row)}>
         {problem === null ? <LastDecision row={row} /> : <p class="error">{problem}</p>}
       </td>
     </tr>
@@ -214,14 +214,19 @@ function problemOf({ trouble, failing_triggers }: Row): string | null {
   return failing_triggers.map(([name, error]) => `${name}: ${error}`).join("; ") || null;
 }
 
-function LastDecision({ row: { doze, decision, state } }: { row: Row }) {
+function remarkOf({ waiting_for, doze, decision }: Row): string | undefined {
+  return waiting_for.length > 0 ? `waiting for ${waiting_for.join(", ")}` : (doze ?? decision?.why);
+}
+
+function LastDecision({ row }: { row: Row }) {
+  const { decision, state } = row;
   if (decision === null) return state === "unknown" ? <Unavailable /> : <span class="muted">None yet</span>;
   return (
     <>
       <p>
         {outcome(decision.wanted)} <span class="muted">· {ago(decision.since_seconds)}</span>
       </p>
-      <p class="muted">{doze ?? decision.why}</p>
+      <p class="muted">{remarkOf(row)}</p>
     </>
   );
 }

@@ -1,7 +1,7 @@
 // One service: its current figures, its charts and its panels.
 
 import type { ComponentChildren } from "preact";
-import type { History, Service } from "./api";
+import type { History, Needs, Service } from "./api";
 import { Chart, type Line } from "./chart";
 import { Badge, Figure, InFlight, PathName, Place, Pods, Unavailable } from "./figures";
 import { count, number, span } from "./format";
@@ -39,6 +39,11 @@ export function ServiceView({ id }: { id: string }) {
   );
 }
 
+function relations({ services, needed_by }: Needs): string {
+  const needs = services.length > 0 ? `Needs ${services.join(", ")}.` : "";
+  return needed_by === null ? needs : `${needs} Needed by ${needed_by}.`.trim();
+}
+
 function Details({ service }: { service: Service }) {
   const lead = service.revisions.find(({ revision }) => revision === service.lead);
   if (!lead) return null;
@@ -58,12 +63,19 @@ function Details({ service }: { service: Service }) {
           <samp>{error}</samp>
         </p>
       ))}
+      {service.waiting_for.length > 0 && (
+        <p class="notice busy">
+          <strong>It starts once {service.waiting_for.length > 1 ? "these are" : "this is"} ready.</strong>
+          <samp>{service.waiting_for.join(", ")}</samp>
+        </p>
+      )}
       {service.doze !== null && (
         <p class="notice busy">
           <strong>Its last pod is dozing.</strong>
           <samp>{service.doze}</samp>
         </p>
       )}
+      {service.needs !== null && <p class="muted needs">{relations(service.needs)}</p>}
       <dl class={`card flush tiles${service.is_worker ? " two" : ""}`}>
         <Tile label="Pods">
           <Pods ready={service.ready} wanted={service.wanted} />

@@ -82,6 +82,7 @@ pub(crate) enum Reason {
     Dozing,
     Idle,
     Starting,
+    WaitingForNeeds,
     StartFailed,
     StartTimeout,
     Unschedulable,

@@ -5,6 +5,7 @@
 
 pub(crate) mod condition;
 pub(crate) mod metric;
+pub(crate) mod needs;
 mod pause;
 mod port;
 mod schema;

@@ -17,7 +17,11 @@ pub(super) fn maximum(setting: &Setting) -> f64 {
 /// Removes what the API server rejects or warns about in the schemas of other crates' types, and bounds
 /// their integers, since one object that does not decode would stop the watch of all of them.
 pub(super) fn structural(schema: &mut Schema) {
-    schema.remove("additionalProperties");
+    // Without it, the API server would drop every key of a map.
+    let is_bounded_map = schema.get("maxProperties").is_some();
+    if !is_bounded_map {
+        schema.remove("additionalProperties");
+    }
     let format = schema.get("format").and_then(|format| format.as_str()).unwrap_or_default().to_owned();
     if matches!(format.as_str(), "int32" | "uint32") {
         schema.ensure_object().entry("minimum").or_insert(i32::MIN.into());

@@ -55,6 +55,9 @@ impl Settings {
         if spec.service.is_none() && !spec.additional_ports.is_empty() {
             invalid.push(Invalid::new(Reason::InvalidSpec, "spec.additionalPorts", "needs spec.service"));
         }
+        if spec.is_scaled_by_keda() && !spec.needs.is_empty() {
+            invalid.push(Invalid::new(Reason::InvalidSpec, "spec.needs", "KEDA decides when the workload runs"));
+        }
         revision.doze_warm = spec.scaling.doze.warm.clone().unwrap_or_default();
         let doze_conflict = match doze::conflict(&revision) {
             _ if revision.doze.is_zero() => None,

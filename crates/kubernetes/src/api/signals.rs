@@ -49,10 +49,21 @@ impl Signals {
         if service.is_scaled_by_keda() && has_signals {
             return Err(invalid("scaledBy", "with keda, triggers, CPU and memory belong in the ScaledObject"));
         }
-        if service.service.is_none() && spec.triggers.is_empty() && (!has_signals || scaling.min_scale == 0) {
-            return Err(invalid("service", "required, unless there is a trigger, or CPU or memory with a minScale"));
+        let is_worker = service.service.is_none();
+        if is_worker && service.is_scaled_by_keda() {
+            return Err(invalid("service", "required with scaledBy: keda"));
         }
-        Ok(has_signals.then(|| Signals { spec, interval: config.interval(), triggers: config.triggers }))
+        Ok((has_signals || is_worker).then(|| Signals { spec, interval: config.interval(), triggers: config.triggers }))
+    }
+
+    /// Refuses a worker whose own signals would neither wake it nor keep it running. Only its dependants could.
+    pub(crate) fn check_without_dependants(&self, scaling: &Scaling) -> Result<(), Invalid> {
+        let scales_while_running = !self.spec.resources.is_empty() && scaling.min_scale > 0;
+        if self.spec.requests != Requests::Never || !self.triggers.is_empty() || scales_while_running {
+            return Ok(());
+        }
+        let problem = "required, unless there is a trigger, or CPU or memory with a minScale, or another ScaledService needs this one";
+        Err(invalid("service", problem))
     }
 }
 
@@ -79,7 +90,10 @@ mod tests {
     use super::*;
 
     fn signals(yaml: &str) -> Result<Option<Signals>, Invalid> {
-        Signals::new(&serde_saphyr::from_str(&format!("{{scaleTargetRef: {{name: web}}, {yaml}}}")).unwrap())
+        let spec: Spec = serde_saphyr::from_str(&format!("{{scaleTargetRef: {{name: web}}, {yaml}}}")).unwrap();
+        let signals = Signals::new(&spec)?;
+        signals.iter().try_for_each(|signals| signals.check_without_dependants(&spec.scaling))?;
+        Ok(signals)
     }
 
     #[test]

@@ -4,10 +4,12 @@
 #![allow(clippy::duplicated_attributes, reason = "printer columns share types")]
 
 use super::metric::MetricSpec;
+use super::needs::NeedSpec;
 use super::schema::{any_object, maximum, minimum, structural};
 use super::status::Status;
 use kube::CustomResource;
 use policy::internal::doze::{WARM_PATH_BYTES_MAX, WARM_PATHS_MAX};
+use policy::internal::needs::NEEDS_MAX;
 use policy::internal::settings::{self, Platform, Setting};
 use routes::{Affinity, StaticResponse, WaitingPage};
 use schemars::transform::RecursiveTransform;
@@ -52,7 +54,8 @@ pub(super) const REPLICAS_MAX: u32 = 100_000;
 pub struct Spec {
     /// The workload to scale. It must have a scale subresource with a selector.
     pub(crate) scale_target_ref: TargetRef,
-    /// The Service that callers use. Without one the workload is a worker, which scales by its triggers or metrics.
+    /// The Service that callers use. Without one the workload is a worker, which scales by its triggers or metrics,
+    /// or runs while others need it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) service: Option<ServiceRef>,
     /// Who writes the replicas. With keda, a ScaledObject does, and Zeroscale only holds and counts requests.
@@ -82,6 +85,10 @@ pub struct Spec {
     /// The pods to run while a trigger keeps failing. Without it the current pods stay.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) fallback: Option<Fallback>,
+    /// Other ScaledServices that wake with this one, and keep a pod while it runs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = NEEDS_MAX))]
+    pub(crate) needs: Vec<NeedSpec>,
     /// Timeouts of requests and pods.
     #[serde(default)]
     pub(crate) timeouts: Timeouts,

@@ -64,6 +64,9 @@ pub struct Status {
     /// triggers cannot reach them or the pods.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) restricted_addresses: Vec<String>,
+    /// Set while a workload with needs must run whatever its load, for example to try a new template.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) kept_awake: bool,
     /// Set while the last pod dozes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) doze: Option<DozeStatus>,

@@ -45,6 +45,11 @@ impl Key {
         Key::new(("namespace", name))
     }
 
+    /// The ScaledServices of the namespace that have needs.
+    pub(crate) fn dependants(namespace: &str) -> Key {
+        Key::new(("dependants", namespace))
+    }
+
     pub(crate) fn node(name: &str) -> Key {
         Key::new(("node", name))
     }
@@ -113,6 +118,11 @@ impl<T: Entry> Cache<T> {
         let mut names: Vec<&Name> = state.index.get(&key).into_iter().flatten().collect();
         names.sort_unstable();
         names.into_iter().filter_map(|name| state.entries.get(name).cloned()).collect()
+    }
+
+    /// Whether any entry has that key.
+    pub(crate) fn has(&self, key: Key) -> bool {
+        self.state.read().index.contains_key(&key)
     }
 
     pub(crate) fn names(&self) -> Vec<Name> {

@@ -10,6 +10,7 @@ mod contact;
 pub(crate) mod decode;
 pub(crate) mod errors;
 mod name;
+pub(crate) mod needs;
 pub(crate) mod pod;
 pub(crate) mod pod_filter;
 pub(crate) mod reserved;
@@ -29,6 +30,7 @@ use cache::{Cache, Key};
 use clients::Clients;
 use dashmap::DashMap;
 use kube::{Api, Client};
+use needs::{Graphs, Links};
 use parking_lot::Mutex;
 use pod::PodInfo;
 use pod_filter::PodFilter;
@@ -56,6 +58,7 @@ pub struct Cluster {
     pub(crate) scaled: Cache<Scaled>,
     pub(crate) pods: Cache<PodInfo>,
     own_services: Cache<OwnService>,
+    needs: Graphs,
     subscribers: Mutex<Vec<Arc<Changes>>>,
     /// Its changes concern every service, but subscribers are not notified of them.
     pub(crate) activators: watch::Sender<Activators>,
@@ -91,6 +94,7 @@ impl Cluster {
             scaled: Cache::default(),
             pods: Cache::default(),
             own_services: Cache::default(),
+            needs: Graphs::default(),
             subscribers: Mutex::default(),
             activators: watch::Sender::default(),
             own_objects: watch::Sender::default(),
@@ -148,8 +152,20 @@ impl Cluster {
         self.scaled.find(key).into_iter().filter(move |scaled| scaled.holds(key))
     }
 
+    /// What a ScaledService needs, and whether others need it.
+    pub(crate) fn links(&self, name: &Name) -> Arc<Links> {
+        self.needs.links(name, &self.scaled, |changed| self.notify(changed))
+    }
+
+    /// Also notifies those that wait for the service.
+    fn notify_with_dependants(&self, service: &Name) {
+        self.notify(service);
+        self.needs.awaiting(service).iter().for_each(|dependant| self.notify(dependant));
+    }
+
     fn scaled_changed(&self, scaled: &Scaled) {
-        self.notify(&scaled.name);
+        self.needs.note_change(&scaled.name, &self.scaled);
+        self.notify_with_dependants(&scaled.name);
         // Another ScaledService may have been refused what this one held.
         scaled.held_keys().flat_map(|key| self.scaled.find(key)).for_each(|rival| self.notify(&rival.name));
     }
@@ -157,7 +173,7 @@ impl Cluster {
     fn pod_changed(&self, pod: &PodInfo) {
         // Workloads are not watched, so a pod is the first sign that a missing one has been created.
         let targeting = pod.workload_key().into_iter().flat_map(|key| self.scaled.find(key));
-        self.services_of(pod).chain(targeting).for_each(|scaled| self.notify(&scaled.name));
+        self.services_of(pod).chain(targeting).for_each(|scaled| self.notify_with_dependants(&scaled.name));
         if *pod.name.namespace == self.namespace {
             self.own_objects.send_replace(());
         }

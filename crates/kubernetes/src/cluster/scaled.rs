@@ -18,6 +18,8 @@ pub(crate) struct Scaled {
     pub(crate) name: Name,
     pub(crate) uid: Arc<str>,
     pub(crate) deleting: bool,
+    /// By which others select it in their needs.
+    pub(crate) labels: Labels,
     pub(crate) spec: Spec,
     /// `spec.service`, and then `spec.additionalPorts`.
     pub(crate) wanted_ports: Vec<ServiceRef>,
@@ -70,6 +72,7 @@ impl Entry for Scaled {
             name,
             uid: object.metadata.uid.unwrap_or_default().into(),
             deleting,
+            labels: object.metadata.labels.unwrap_or_default(),
             generation: object.metadata.generation.unwrap_or_default(),
             // Whoever mistyped an annotation still meant to pause.
             pause: if deleting { None } else { pause.unwrap_or(Some(Pause::Current)) },
@@ -106,6 +109,7 @@ impl Entry for Scaled {
             .chain(self.pods.as_ref().map(PodFilter::key))
             .chain([Key::namespace(&self.name.namespace)])
             .chain((!self.status.restricted_addresses.is_empty()).then(reserved::restricted_key))
+            .chain((!self.spec.needs.is_empty()).then(|| Key::dependants(&self.name.namespace)))
             .collect()
     }
 }

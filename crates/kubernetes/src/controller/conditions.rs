@@ -13,6 +13,7 @@ use crate::cluster::pod::PodInfo;
 use crate::doze::Dozing;
 use crate::inject;
 use crate::signals::Health;
+use crate::startup::Startup;
 use crate::vendors::row::Setting;
 use crate::view::Stall;
 use policy::internal::doze;
@@ -67,6 +68,9 @@ pub(super) fn ready(inputs: &Inputs<'_>, invalid: Option<&Invalid>, next: &Statu
         (None, _) if is_tried_at_zero => {
             (Unknown, Reason::TryingTemplate, "A pod is starting, to try the workload's changed template".to_owned())
         }
+        (None, _) if inputs.scaled.route().is_none() && inputs.is_dependency => {
+            (True, Reason::Managed, "The workload runs while a service needs it, or its signals ask for it".to_owned())
+        }
         (None, _) if inputs.scaled.route().is_none() => {
             (True, Reason::Managed, "Signals scale the workload".to_owned())
         }
@@ -118,6 +122,7 @@ fn active(observed: Observed<'_>, next: &Status) -> State {
         return (Unknown, Reason::NodeUnreachable, text);
     }
     match &inputs.pods.stall {
+        Some(Stall::Failed(..)) | None if !is_idle && let Some(state) = start_with_needs(inputs) => state,
         Some(Stall::Failed(TroubleKind::StartFailed, text)) => (False, Reason::StartFailed, text.clone()),
         Some(Stall::Failed(TroubleKind::StartTimeout, text)) => (False, Reason::StartTimeout, text.clone()),
         Some(Stall::Unschedulable(text)) => (Unknown, Reason::Unschedulable, text.clone()),
@@ -140,6 +145,9 @@ fn active(observed: Observed<'_>, next: &Status) -> State {
             Reason::Starting,
             format!("The StatefulSet waits until its old pod {} has stopped", pod.name.name),
         ),
+        None if is_idle && is_worker && inputs.is_dependency => {
+            (False, Reason::Idle, "Scaled to zero until a service needs it".to_owned())
+        }
         None if is_idle && is_worker => (False, Reason::Idle, "Scaled to zero until a trigger is active".to_owned()),
         None if is_worker => (Unknown, Reason::Starting, "No pod is ready yet".to_owned()),
         None if is_idle => (False, Reason::Idle, "Scaled to zero until the next request".to_owned()),
@@ -147,6 +155,23 @@ fn active(observed: Observed<'_>, next: &Status) -> State {
             (Unknown, Reason::Starting, "Requests wait for a ready pod that the Service selects".to_owned())
         }
         None => (Unknown, Reason::Starting, "Requests wait for the first ready pod".to_owned()),
+    }
+}
+
+/// `None` unless a dependency, or the old pod of one, explains why no pod is ready.
+fn start_with_needs(inputs: &Inputs<'_>) -> Option<State> {
+    let Startup { waiting_for, old_pod, failure, .. } = &inputs.startup;
+    match (failure, old_pod) {
+        (Some((TroubleKind::StartFailed, text)), _) if inputs.pods.stall.is_some() || !waiting_for.is_empty() => {
+            Some((False, Reason::StartFailed, text.clone()))
+        }
+        _ if !waiting_for.is_empty() => {
+            Some((Unknown, Reason::WaitingForNeeds, format!("Waiting for {} to be ready", waiting_for.join(", "))))
+        }
+        (_, Some(pod)) if inputs.pods.live().next().is_none() => {
+            Some((Unknown, Reason::Starting, format!("Waiting until the old pod {} has stopped", pod.name)))
+        }
+        _ => None,
     }
 }
 

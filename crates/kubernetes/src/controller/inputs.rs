@@ -13,6 +13,7 @@ use crate::cluster::activators::Activators;
 use crate::cluster::pod::PodInfo;
 use crate::cluster::scaled::Scaled;
 use crate::signals::Health;
+use crate::startup::Startup;
 use crate::vendors::Finding;
 use crate::vendors::row::Setting;
 use crate::view::Stall;
@@ -27,6 +28,9 @@ pub(super) struct Inputs<'a> {
     pub(super) services: Services,
     pub(super) activators: ListedActivators,
     pub(super) network: Network,
+    pub(super) startup: Startup,
+    /// Another ScaledService needs it.
+    pub(super) is_dependency: bool,
     /// With whether it covers all signals.
     pub(super) health: Option<(Health, bool)>,
 }

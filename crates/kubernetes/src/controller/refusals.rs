@@ -31,6 +31,7 @@ pub(super) fn check(context: &Context, scaled: &Scaled) -> Result<Ports, Vec<Inv
         let problem = "triggers, CPU and memory need an autoscaler without ZEROSCALE_COMPAT=strict";
         causes.push(Invalid::new(Reason::InvalidSpec, "spec", problem));
     }
+    causes.extend(check_needs(context, scaled));
     let mut ports = Ports::new();
     for (index, wanted) in scaled.wanted_ports.iter().enumerate() {
         let (port, own_causes) = check_service(context, scaled, wanted, index);
@@ -87,6 +88,20 @@ fn has_same_target(context: &Context, scaled: &Scaled, one: &ScaledPort, other: 
     let workload = context.caches.workload(&scaled.name, &scaled.spec.scale_target_ref);
     let number = |port: &ScaledPort| target_number(workload.as_deref(), &port.target_port);
     one.target_port == other.target_port || (number(one).is_some() && number(one) == number(other))
+}
+
+fn check_needs(context: &Context, scaled: &Scaled) -> Vec<Invalid> {
+    let links = context.cluster.links(&scaled.name);
+    let mut causes = links.invalid.clone();
+    if context.setup.compat == Compat::Strict && !scaled.spec.needs.is_empty() {
+        let problem = "requires an autoscaler without ZEROSCALE_COMPAT=strict";
+        causes.push(Invalid::new(Reason::InvalidSpec, "spec.needs", problem));
+    }
+    // Other errors of the signals are among those of the settings.
+    if scaled.settings.signals.is_ok() {
+        causes.extend(links.signals_of(scaled).err());
+    }
+    causes
 }
 
 fn check_acknowledged(scaled: &Scaled) -> Option<Invalid> {

@@ -17,22 +17,41 @@ use policy::internal::Order;
 pub(super) fn wanted(inputs: &Inputs<'_>, latest: &Latest, replicas: Option<i64>) -> Option<(i64, &'static str)> {
     let current = replicas?;
     let order = latest.progress.order.as_ref();
+    let for_needs = order.map_or(0, |order| order.for_needs.into());
+    wanted_after(inputs, latest, current, order.map(|order| with_doze(inputs, order, current)), for_needs)
+}
+
+/// Whether the workload would have a pod even without any load, so that its dependencies must run too.
+pub(super) fn is_kept_awake(inputs: &Inputs<'_>, latest: &Latest, replicas: Option<i64>) -> bool {
+    let when_idle = |current| wanted_after(inputs, latest, current, Some((0, "idle")), 0);
+    !inputs.scaled.spec.needs.is_empty() && replicas.and_then(when_idle).is_some_and(|(wanted, _)| wanted > 0)
+}
+
+/// `for_needs` of the ordered pods are there only for other services.
+fn wanted_after(
+    inputs: &Inputs<'_>,
+    latest: &Latest,
+    current: i64,
+    order: Option<(i64, &'static str)>,
+    for_needs: i64,
+) -> Option<(i64, &'static str)> {
     let (ordered, reason) = match inputs.scaled.pause {
         // An HPA that came later owns the replicas, but it never scales from zero.
         _ if inputs.workload.has_hpa && current > 0 => return Some((current, "hpa")),
         Some(Pause::At(replicas)) => return Some((replicas.into(), "paused")),
         Some(Pause::Current) => return Some((current, "paused")),
         None if inputs.workload.has_hpa => return Some((1, "hpa")),
-        None => with_doze(inputs, order?, current),
+        None => order?,
     };
     let has_lost_route = inputs.scaled.routes().any(|route| ports::is_lost(inputs, route));
     Some(match inputs.services.selection {
         _ if has_lost_route && ordered < current.max(1) => (current.max(1), "port"),
         Selection::Labelled if ordered < current => (current, "selector"),
-        _ if let Some(hold) = adopted_pods::hold(inputs, latest, ordered, current)
+        // Adopted pods of two services that need each other would otherwise keep each other for good.
+        _ if let Some(hold) = adopted_pods::hold(inputs, latest, ordered - for_needs, current)
             && hold.replicas > 0 =>
         {
-            (hold.replicas, "adoption")
+            (hold.replicas.max(ordered), "adoption")
         }
         Selection::Ordinal(needed) if ordered > 0 && ordered < needed => (needed, "selector"),
         _ if ordered == 0 && template::needs_pod(inputs) => (1, "new template"),
@@ -57,7 +76,8 @@ fn with_doze(inputs: &Inputs<'_>, order: &Order, current: i64) -> (i64, &'static
 /// Marks the pods that should go first. A ReplicaSet removes those with the lowest cost.
 fn deletion_costs(inputs: &Inputs<'_>, latest: &Latest, current: i64) -> Vec<Write> {
     let order = latest.progress.order.as_ref();
-    let hold = order.and_then(|order| adopted_pods::hold(inputs, latest, with_doze(inputs, order, current).0, current));
+    let own = order.map(|order| with_doze(inputs, order, current).0 - i64::from(order.for_needs));
+    let hold = own.and_then(|own| adopted_pods::hold(inputs, latest, own, current));
     let adopted = adopted_pods::among(inputs, adopted_pods::next(inputs, latest).as_ref());
     let goes_first = |pod: &PodInfo| match hold.as_ref().and_then(|hold| hold.removed.as_ref()) {
         Some(removed) => pod.name == *removed,
@@ -96,6 +116,10 @@ pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, replicas: Option<i64>, 
     if wanted == current {
         plan.remember(move |progress, _| progress.settled_at = Some(current));
         return plan;
+    }
+    if current == 0 && inputs.startup.is_held() {
+        // Events end the wait. The poll finds a dependency whose start times out.
+        return Plan { recheck_after: Some(SLOW_POLL), ..plan };
     }
     if scaled.route().is_some() && wanted == 0 {
         let grace = scaled.pause.map_or(scaled.settings.revision.bounds.grace.max(PROXY_DELAY), |_| PROXY_DELAY);

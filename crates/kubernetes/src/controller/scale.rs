@@ -6,6 +6,7 @@ use crate::cluster::Name;
 use crate::cluster::calls::{found, patch_params};
 use crate::cluster::errors::message;
 use crate::cluster::scaled::Scaled;
+use crate::startup::Startup;
 use kube::Api;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind, Patch};
 use policy::internal::Order;
@@ -39,7 +40,7 @@ pub(super) async fn take_orders(context: Arc<Context>, mut orders: mpsc::Receive
             && !context.cluster.is_uninstalling()
             && !scaled.spec.is_scaled_by_keda()
             && context.is_leading()
-            && context.cluster.pods_of(&scaled).iter().all(|pod| pod.terminating);
+            && may_start(&context, &scaled);
         if is_wake && let Ok(permit) = wakes.clone().try_acquire_owned() {
             let context = context.clone();
             tokio::spawn(async move {
@@ -50,6 +51,12 @@ pub(super) async fn take_orders(context: Arc<Context>, mut orders: mpsc::Receive
             context.queue.passes.add(&scaled.name);
         }
     }
+}
+
+/// Whether it has no pod, and nothing keeps the first one from starting.
+fn may_start(context: &Context, scaled: &Scaled) -> bool {
+    let pods = context.cluster.pods_of(scaled);
+    pods.iter().all(|pod| pod.terminating) && !Startup::of(&context.cluster, scaled, &pods).is_held()
 }
 
 async fn wake(context: &Context, scaled: &Scaled, wanted: u32) {

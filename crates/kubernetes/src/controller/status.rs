@@ -109,7 +109,7 @@ fn build(
     path: Option<RequestPath>,
     old: &Status,
 ) -> Status {
-    let Observed { inputs, latest, symptoms, .. } = observed;
+    let Observed { inputs, latest, replicas, symptoms } = observed;
     let time = format!("{:.0}", latest.time);
     let observed_generation = inputs.object.metadata.generation.unwrap_or_default();
 
@@ -126,6 +126,7 @@ fn build(
             template: template::next(inputs, latest, symptoms),
             sidecar_fallback: fallback::next(inputs, latest, symptoms),
             doze: inputs.pods.all.iter().find_map(|pod| pod.dozing()).map(doze),
+            kept_awake: replicas::is_kept_awake(inputs, latest, replicas),
             last_pod: inputs.network.access.last_pod.clone(),
             restricted_addresses: restricted.iter().flat_map(|it| it.info.spec.cluster_ips.clone()).flatten().collect(),
             ..scaled.status.clone()

@@ -71,8 +71,8 @@ impl Sources {
             return self.sink.set_signals(name, None);
         };
         let current = running.get(name).map(|running| &running.service).filter(|service| service.uid == scaled.uid);
-        let signals = match (&scaled.settings.signals, current) {
-            (Ok(Some(signals)), _) => signals.clone(),
+        let signals = match (self.cluster.links(name).signals_of(scaled), current) {
+            (Ok(Some(signals)), _) => signals,
             (Ok(None), _) => {
                 running.remove(name);
                 return self.sink.set_signals(name, None);
@@ -108,7 +108,8 @@ impl Sources {
         let health = service.health.lock().clone();
         let spec = &service.signals.spec;
         let is_complete = health.len() == spec.triggers.len() + usize::from(!spec.resources.is_empty());
-        Some((health, is_complete))
+        let has_signals = !spec.triggers.is_empty() || !spec.resources.is_empty();
+        has_signals.then_some((health, is_complete))
     }
 }
 

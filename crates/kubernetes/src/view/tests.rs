@@ -63,6 +63,7 @@ fn an_announcement_counts_until_the_api_says_otherwise() {
             announced: &|_| "10.0.0.1".parse().ok(),
             trouble: None,
             paused: false,
+            needs: Arc::default(),
             probes: true,
         };
         let view = inputs.view(None, Moment::default());
@@ -78,7 +79,16 @@ fn a_pod_on_a_node_that_is_down_is_not_starting_but_activators_still_probe_it() 
     let seen = [false, true].map(|probes| {
         let scaled = &scaled();
         let announced = &|_: &PodInfo| None;
-        let inputs = Inputs { scaled, pods, activators: &[], announced, trouble: None, paused: false, probes };
+        let inputs = Inputs {
+            scaled,
+            pods,
+            activators: &[],
+            announced,
+            trouble: None,
+            paused: false,
+            needs: Arc::default(),
+            probes,
+        };
         inputs.view(None, Moment::default()).pods.remove(0)
     });
     assert!(seen[0].is_leaving() && seen[1].is_starting());
@@ -123,8 +133,16 @@ fn a_pod_that_may_doze_is_counted_while_its_replacement_is_due() {
         scaled.keeps_a_pod = keeps_a_pod;
         let last = steps.iter().fold(None, |previous, pods| {
             let announced = &|_: &PodInfo| None;
-            let inputs =
-                Inputs { scaled: &scaled, pods, activators: &[], announced, trouble: None, paused: false, probes };
+            let inputs = Inputs {
+                scaled: &scaled,
+                pods,
+                activators: &[],
+                announced,
+                trouble: None,
+                paused: false,
+                needs: Arc::default(),
+                probes,
+            };
             Some(inputs.view(previous.as_ref(), Moment::default()))
         });
         Vec::from_iter(last.unwrap().pods.iter().map(|pod| pod.state))

@@ -62,6 +62,8 @@ fn view(parsed: resolve::View, before: Option<&Arc<ServiceView>>, now: Moment) -
         port: None,
         additional_ports: Vec::new(),
         paused: false,
+        needs: Arc::default(),
+        is_kept_awake: false,
         profile: Default::default(),
     }
 }

@@ -315,6 +315,7 @@ mod tests {
             writer.record(Order {
                 revision,
                 wanted: 1,
+                for_needs: 0,
                 path: Path::Direct,
                 reason: "",
                 go_first: Vec::new(),

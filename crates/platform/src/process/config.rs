@@ -3,7 +3,7 @@
 use super::backoff::Backoff;
 use super::output::Output;
 use http::{HeaderName, HeaderValue};
-use policy::internal::ServiceSpec;
+use policy::internal::{Dependency, ServiceSpec};
 use policy::moment::Moment;
 use policy::revision::RevisionId;
 use policy::world::{Holding, PodName, Routes};
@@ -73,8 +73,12 @@ pub struct App {
     pub env: Vec<(OsString, OsString)>,
     /// Expands `$(NAME)` in the command and the variables, as Kubernetes does.
     pub expand: bool,
-    /// It serves no requests, so it has no port, sidecar or probe, and is ready once started.
+    /// It serves no requests, so it gets no port or sidecar. Without a `worker_probe` it is ready once started.
     pub worker: bool,
+    pub worker_probe: Option<WorkerProbe>,
+    pub needs: Arc<[Dependency]>,
+    /// Another service lists it in its needs.
+    pub is_dependency: bool,
     /// The port of an app that ignores `PORT`, which then can have only one pod.
     pub fixed_port: Option<u16>,
     /// A port that the app may open instead of `PORT`. If it does, it can have only one pod.
@@ -100,6 +104,9 @@ impl App {
             env: Vec::new(),
             expand: false,
             worker: false,
+            worker_probe: None,
+            needs: Arc::default(),
+            is_dependency: false,
             fixed_port: None,
             container_port: None,
             standby: false,
@@ -129,6 +136,15 @@ pub enum Check {
     Grpc(String),
     /// This command exits with 0. It has the app's directory and variables.
     Exec(Vec<OsString>),
+}
+
+/// A worker's readiness probe.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum WorkerProbe {
+    /// This command exits with 0.
+    Exec(Vec<OsString>),
+    /// The check passes on a port that the worker has chosen.
+    Port(u16, Check),
 }
 
 /// A probe that must pass once, before the readiness probe begins.

@@ -32,6 +32,8 @@ pub enum Limit {
     Predecessor,
     /// The app has exited with 0, and no request has asked for it since.
     Exited,
+    /// A service that it waits for is not ready.
+    Needs,
 }
 
 impl fmt::Display for Limit {
@@ -42,6 +44,7 @@ impl fmt::Display for Limit {
             Limit::ContainerPort(port) => write!(f, "containerPort {port}"),
             Limit::Predecessor => f.write_str("the previous revision"),
             Limit::Exited => f.write_str("the app's own exit"),
+            Limit::Needs => f.write_str("its needs"),
         }
     }
 }

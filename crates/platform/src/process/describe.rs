@@ -64,11 +64,14 @@ pub(super) fn check(check: &Check, port: u16) -> String {
         Check::Tcp => format!("open port {port}"),
         Check::Http { path, .. } => format!("pass GET {path} on port {port}"),
         Check::Grpc(_) => format!("pass the gRPC health check on port {port}"),
-        Check::Exec(command) => {
-            let line = command.split_first().map(|(program, args)| command_line(program, args));
-            format!("open port {port} and pass the probe `{}`", line.unwrap_or_default())
-        }
+        Check::Exec(command) => format!("open port {port} and {}", exec_probe(command)),
     }
+}
+
+/// Like [`check`], for a command alone.
+pub(super) fn exec_probe(command: &[OsString]) -> String {
+    let line = command.split_first().map(|(program, args)| command_line(program, args));
+    format!("pass the probe `{}`", line.unwrap_or_default())
 }
 
 /// What to do about an app that opened `listeners` instead of `port` on loopback.

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 /// The longest pause between probes of an unready pod.
-const UNREADY_PERIOD: Duration = Duration::from_millis(200);
+pub(super) const UNREADY_PERIOD: Duration = Duration::from_millis(200);
 /// How long the port may stay closed, beyond twice the app's start time: a
 /// wrapper such as nodemon may be restarting the server itself.
 const REOPEN_TIMEOUT: Duration = Duration::from_secs(3);

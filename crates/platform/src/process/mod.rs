@@ -17,6 +17,7 @@ mod health;
 mod inspect;
 mod launch;
 mod names;
+mod needs;
 mod output;
 mod owner;
 mod pause;
@@ -28,6 +29,7 @@ pub mod reaper;
 mod reconcile;
 mod revision;
 pub(crate) mod setup;
+mod worker;
 
 pub use crate::released::process::{
     Config, Control, Extras, Links, Options, Readiness, SeatRequest, Service, start, start_controlled, start_with,

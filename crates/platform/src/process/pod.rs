@@ -12,8 +12,7 @@ use super::owner::{ContainerPort, Owner};
 use super::probe::{Miss, Probe};
 use super::readiness::{Passed, until_passed};
 use super::reaper::{End, Exit};
-use super::revision::NO_ADDRESS;
-use super::{describe, doze, health};
+use super::{describe, doze, health, worker};
 use parking_lot::Mutex;
 use plumbing::internal::listener;
 use policy::internal::ServiceSpec;
@@ -84,10 +83,10 @@ pub(super) struct PodTask {
 /// This many consecutive crashes at startup are reported as a start failure. An app that was ready
 /// for `READY_MIN` is able to start, so requests keep waiting for it.
 const CRASHES_MAX: u32 = 3;
-const READY_MIN: Duration = Duration::from_millis(500);
+pub(super) const READY_MIN: Duration = Duration::from_millis(500);
 
 /// Why a process's run ends.
-enum RunEnd {
+pub(super) enum RunEnd {
     /// The pod is no longer wanted.
     Stop,
     /// The process ended, or could not be started.
@@ -157,7 +156,7 @@ impl PodTask {
         let mut sidecar = None;
         let (run_end, ready_for) = match launched.port.as_ref().map(|port| port.address()) {
             Some(app) => self.serve(&mut launched, app, &mut sidecar).await,
-            None => self.work(&mut launched).await,
+            None => worker::run(self, &mut launched).await,
         };
         if ready_for.is_some_and(|time| time >= self.shared.config.backoff.reset_after) {
             self.failures = 0;
@@ -223,32 +222,7 @@ impl PodTask {
         (run_end, (!passed.was_never_accepted()).then(|| ready_since.elapsed()))
     }
 
-    /// Like [`PodTask::serve`], for a worker.
-    async fn work(&self, launched: &mut Launched) -> (RunEnd, Option<Duration>) {
-        let mut desired = self.desired.clone();
-        let started = launched.process.started();
-        let since = launched.since;
-        let ready = async {
-            let pid = started.await;
-            // After a crash the worker must stay up briefly, or each attempt would clear the failure.
-            if self.failed_starts > 0 {
-                sleep(READY_MIN).await;
-            }
-            if pid.is_some() {
-                self.ready(pid, None, NO_ADDRESS, since.elapsed()).await;
-            }
-            std::future::pending::<std::convert::Infallible>().await
-        };
-        let run_end = tokio::select! {
-            biased;
-            end = launched.process.ended() => RunEnd::Ended(end),
-            () = drain::stop_requested(&mut desired) => RunEnd::Stop,
-            never = ready => match never {},
-        };
-        (run_end, Some(since.elapsed()))
-    }
-
-    async fn ready(&self, pid: Option<u32>, port: Option<u16>, address: SocketAddr, start_took: Duration) {
+    pub(super) async fn ready(&self, pid: Option<u32>, port: Option<u16>, address: SocketAddr, start_took: Duration) {
         info!(pod = %self.name, pid, port, took_ms = start_took.as_secs_f64() * 1e3, "pod ready");
         let entry = pid.map(|pid| (self.name.clone(), (self.app.revision.clone(), pid)));
         self.shared.registry.lock().pids.extend(entry);

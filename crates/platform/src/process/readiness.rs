@@ -16,7 +16,7 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
 /// The least time between two runs of a probe's command, each of which starts a process.
-const EXEC_INTERVAL: Duration = Duration::from_millis(100);
+pub(super) const EXEC_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The first successful probe of a starting app.
 pub(super) struct Passed {

@@ -7,7 +7,7 @@ use super::drain::{Desired, Urgency};
 use super::names::Names;
 use super::pod::{PodEvent, PodTask, Report};
 use super::revision::Revision;
-use super::{HARD_MAX_PODS, Shared, doze, launch};
+use super::{HARD_MAX_PODS, Shared, doze, launch, needs};
 use policy::internal::{Order, Snapshot};
 use policy::revision::RevisionId;
 use policy::world::PodName;
@@ -132,6 +132,7 @@ impl Reconciler {
         // No pod is started only to doze.
         let wanted = if !revision.takes_orders() || (doze && revision.ordered == 0) { 0 } else { wanted };
         revision.doze.send_if_modified(|dozes| std::mem::replace(dozes, doze) != doze);
+        let is_first = !std::mem::replace(&mut revision.has_had_order, true);
         let scaled = revision.ordered != wanted;
         if scaled {
             info!(revision = %id, from = revision.ordered, to = wanted, %reason, "pods wanted");
@@ -142,7 +143,7 @@ impl Reconciler {
         if switched {
             info!(revision = %id, ?path, %reason, "path switched");
         }
-        scaled || switched
+        scaled || switched || (is_first && revision.is_waiting)
     }
 
     fn apply_command(&mut self, command: Command) {
@@ -221,12 +222,11 @@ impl Reconciler {
         }
     }
 
-    /// Stops the servers, and once they are gone the workers, which may be the databases that they save to.
     fn stop_in_order(&mut self) {
         let now = self.now();
-        let has_servers = self.revisions.values().any(|revision| !revision.app.worker && revision.len() > 0);
-        let due = self.revisions.values_mut().filter(|revision| !(revision.app.worker && has_servers));
-        due.for_each(|revision| revision.stop(now));
+        for id in needs::due_to_stop(&self.revisions) {
+            self.revisions.entry(id).and_modify(|revision| revision.stop(now));
+        }
     }
 
     fn forget(&mut self, ended: Result<Id, JoinError>) {
@@ -249,6 +249,7 @@ impl Reconciler {
             self.stop_in_order();
         } else {
             self.mark_blocked();
+            needs::mark(&mut self.revisions);
             self.grow();
         }
         let now = self.now();
@@ -294,7 +295,7 @@ impl Reconciler {
             return;
         }
         let blockers: Vec<&Revision> = match revision.limit() {
-            None | Some(Limit::Exited) => return,
+            None | Some(Limit::Exited | Limit::Needs) => return,
             Some(Limit::MaxScale | Limit::ContainerPort(_)) => vec![revision],
             Some(Limit::Predecessor) => self.revisions.values().filter(|old| old.blocks(revision)).collect(),
             Some(Limit::MaxPods) => {
@@ -372,8 +373,9 @@ impl Reconciler {
         self.publish_limits();
         let mut changed = self.version == 0 || !self.world.borrow().revisions.keys().eq(self.revisions.keys());
         let mut revisions = BTreeMap::new();
+        let now = self.now();
         for (id, revision) in &mut self.revisions {
-            let (view, is_new) = revision.refresh_view();
+            let (view, is_new) = revision.refresh_view(now);
             changed |= is_new;
             revisions.insert(id.clone(), Arc::clone(view));
         }

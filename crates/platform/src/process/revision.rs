@@ -4,9 +4,10 @@ use super::config::App;
 use super::control::{Limit, Reply};
 use super::drain::Desired;
 use super::pod::{Failure, PodEvent};
+use policy::internal::needs::start::Progress;
 use policy::internal::{Pod, PodState, ServiceView};
 use policy::moment::Moment;
-use policy::world::{Path, PodName, Trouble};
+use policy::world::{Path, PodName, Trouble, TroubleKind};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -17,6 +18,8 @@ pub(super) const NO_ADDRESS: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(I
 pub(super) struct Revision {
     pub(super) app: Arc<App>,
     pub(super) ordered: u32,
+    /// False while `ordered` is still the app's initial count.
+    pub(super) has_had_order: bool,
     /// As ordered, but at most one pod once the app has listened on its container's port.
     wanted: u32,
     /// When it last began to want a pod.
@@ -25,6 +28,10 @@ pub(super) struct Revision {
     pinned: Option<u16>,
     /// Another revision [`Revision::blocks`] it.
     pub(super) is_blocked: bool,
+    /// Its first pod waits for a dependency.
+    pub(super) is_waiting: bool,
+    /// Why it has no ready pod, in words that name its dependencies. It replaces `trouble` in the view.
+    pub(super) failure_with_needs: Option<(TroubleKind, String)>,
     /// Its app has exited with 0, so the missing pod waits for a request.
     pub(super) is_resting: bool,
     /// Orders cannot start pods.
@@ -57,10 +64,13 @@ impl Revision {
         let initial = if app.standby { 0 } else { app.initial };
         Revision {
             ordered: initial,
+            has_had_order: false,
             wanted: initial,
             wanted_since: now,
             pinned: None,
             is_blocked: false,
+            is_waiting: false,
+            failure_with_needs: None,
             is_resting: false,
             paused: false,
             removed: false,
@@ -101,6 +111,20 @@ impl Revision {
         self.app.spec.quiet_after.is_some() && self.ordered == 0 && self.takes_orders()
     }
 
+    pub(super) fn has_failed(&self) -> bool {
+        self.trouble.is_some()
+    }
+
+    pub(super) fn progress(&self) -> Progress {
+        Progress {
+            name: self.app.spec.service.clone(),
+            needs: self.app.needs.clone(),
+            has_started: self.pods.iter().any(|entry| !entry.pod.is_leaving()),
+            is_ready: self.pods.iter().any(|entry| entry.pod.takes_requests()),
+            failure: self.trouble.as_ref().map(|trouble| (trouble.kind, trouble.text.to_string())),
+        }
+    }
+
     /// All pods, terminating ones included.
     pub(super) fn len(&self) -> usize {
         self.pods.len()
@@ -133,10 +157,13 @@ impl Revision {
     /// Whether a missing pod may start now. Terminating pods count toward
     /// `max_scale`, because they may still hold a port, a lock or a GPU.
     pub(super) fn may_grow(&self) -> bool {
-        let max_scale = if self.pinned.is_some() { 1 } else { self.app.spec.bounds.max_scale.max(0).unsigned_abs() };
+        // A worker that others need is usually a database, whose files one process must have let go of first.
+        let has_no_spare = self.pinned.is_some() || (self.app.worker && self.app.is_dependency);
+        let max_scale = if has_no_spare { 1 } else { self.app.spec.bounds.max_scale.max(0).unsigned_abs() };
         self.staying() < self.wanted
             && !self.is_blocked
             && !self.is_resting
+            && !self.is_waiting
             && (max_scale == 0 || self.len() < max_scale.max(self.wanted) as usize)
     }
 
@@ -146,6 +173,7 @@ impl Revision {
             _ if self.may_grow() => Limit::MaxPods,
             _ if self.is_resting => Limit::Exited,
             _ if self.is_blocked => Limit::Predecessor,
+            _ if self.is_waiting => Limit::Needs,
             Some(port) => Limit::ContainerPort(port),
             None => Limit::MaxScale,
         })
@@ -319,11 +347,19 @@ impl Revision {
     }
 
     /// Returns the current view, and whether it changed.
-    pub(super) fn refresh_view(&mut self) -> (&Arc<ServiceView>, bool) {
+    pub(super) fn refresh_view(&mut self, now: Moment) -> (&Arc<ServiceView>, bool) {
+        let with_needs = self.failure_with_needs.as_ref().map(|(kind, text)| {
+            let same = self.view.trouble.as_ref().filter(|known| known.kind == *kind);
+            Trouble { kind: *kind, text: text.as_str().into(), since: same.map_or(now, |known| known.since) }
+        });
+        // Whatever the autoscaler orders for a revision that is replaced or paused, it will not run.
+        let may_run = self.takes_orders() || !self.pods.is_empty();
         let view = ServiceView {
             pods: self.pods.iter().map(|entry| entry.pod.clone()).collect(),
             path: self.path,
-            trouble: self.trouble.clone(),
+            trouble: with_needs.or_else(|| self.trouble.clone()),
+            needs: if may_run { self.app.needs.clone() } else { Arc::default() },
+            is_kept_awake: self.is_waiting && self.ordered > 0 && !self.has_had_order,
             over_limit: self.over_limit(),
             ..ServiceView::new(self.app.spec.clone(), self.path_since)
         };

@@ -122,6 +122,18 @@ pub struct ServiceView {
     pub paused: bool,
     /// What the platform has stored of earlier orders, as the first guess of a new autoscaler.
     pub profile: Profile,
+    /// The revisions that it needs while it runs.
+    pub needs: Arc<[Dependency]>,
+    /// The platform runs a pod whatever is ordered, for example to try a new template.
+    pub is_kept_awake: bool,
+}
+
+/// A revision that another one needs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Dependency {
+    pub revision: RevisionId,
+    /// The dependant starts only once it is ready, and it stops only after the dependant.
+    pub is_awaited: bool,
 }
 
 impl ServiceView {
@@ -142,6 +154,8 @@ impl ServiceView {
             additional_ports: Vec::new(),
             paused: false,
             profile: Profile::default(),
+            needs: Arc::default(),
+            is_kept_awake: false,
         }
     }
 
@@ -249,6 +263,8 @@ pub struct Order {
     pub revision: RevisionId,
     /// The desired number of pods.
     pub wanted: u32,
+    /// How many of them are wanted only because another service needs this one.
+    pub for_needs: u32,
     pub path: Path,
     /// A few words for the platform's log.
     pub reason: &'static str,

@@ -51,7 +51,16 @@ impl From<&current::Pod> for Pod {
 
 impl From<Order> for current::Order {
     fn from(Order { revision, wanted, path, reason, go_first }: Order) -> current::Order {
-        current::Order { revision, wanted, path, reason, go_first, doze: false, profile: Default::default() }
+        current::Order {
+            revision,
+            wanted,
+            for_needs: 0,
+            path,
+            reason,
+            go_first,
+            doze: false,
+            profile: Default::default(),
+        }
     }
 }
 
@@ -82,6 +91,8 @@ fn import(view: &RevisionView, frontend: Option<&Arc<Frontend>>, old: Option<&Se
         port: frontend.map(|it| OwnPort { uid: it.uid.clone(), number: it.port }),
         additional_ports: Vec::new(),
         paused: false,
+        needs: Arc::default(),
+        is_kept_awake: false,
         profile: Default::default(),
     }
 }

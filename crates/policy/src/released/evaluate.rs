@@ -11,6 +11,7 @@ use crate::moment::Moment;
 use crate::scale::Memory;
 use crate::scaling::backlog::Backlog;
 use crate::scaling::evaluate as current;
+use crate::scaling::needs::NeedState;
 use crate::signal::{Demand, Signals};
 use crate::zero::ZeroState;
 
@@ -60,5 +61,13 @@ pub fn evaluate_with_signals(
     ordered: Option<u32>,
     now: Moment,
 ) -> (Evaluation, Demand) {
-    current::evaluate_with_signals(&spec.into(), inputs, state.current(spec), signals, ordered, now)
+    current::evaluate_with_signals(
+        &spec.into(),
+        inputs,
+        state.current(spec),
+        signals,
+        ordered,
+        &NeedState::default(),
+        now,
+    )
 }

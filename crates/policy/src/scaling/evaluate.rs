@@ -12,7 +12,8 @@ use crate::revision::{Bounds, ScaleSpec};
 use crate::scale::{self, Decision, Memory, Observed, Ready, Undecided};
 use crate::scaling::backlog::{Backlog, Size};
 use crate::scaling::doze;
-use crate::signal::{Demand, Requests, Signals, Situation};
+use crate::scaling::needs::NeedState;
+use crate::signal::{Combined, Demand, Requests, Signals, Situation};
 use crate::zero::{ZeroInput, ZeroState, ZeroVerdict};
 use std::time::Duration;
 
@@ -74,13 +75,14 @@ pub fn evaluate(
 
 /// Like [`evaluate`], for a revision with signals, which only the default mode has. `ordered` is
 /// the last order's pod count. The decision's limits are those of the request load, and the
-/// [`Demand`] continues from there.
+/// [`Demand`] continues from there. The verdict leaves out pods that only another service's need keeps.
 pub fn evaluate_with_signals(
     spec: &ServiceSpec,
     inputs: &ScaleInputs,
     mut state: ScalerState<'_>,
     signals: &mut Signals,
     ordered: Option<u32>,
+    needs: &NeedState,
     now: Moment,
 ) -> (Evaluation, Demand) {
     const NO_LOAD: Load = Load::Average { stable: 0.0, panic: 0.0 };
@@ -108,9 +110,10 @@ pub fn evaluate_with_signals(
     let by_requests = if known { decision.ok().map(|made| made.desired.clamp(0, max_pods)) } else { None };
     let current = ordered.unwrap_or(inputs.ready.saturating_add(inputs.starting));
     let current = i32::try_from(current).unwrap_or(i32::MAX);
-    let demand = signals.demand(&Situation { revision: spec, current, by_requests, floor: inputs.floor }, now);
+    let situation = Situation { revision: spec, current, by_requests, floor: inputs.floor, needs };
+    let Combined { demand, own_pods } = signals.demand(&situation, now);
     if let Ok(made) = &mut decision {
-        made.desired = demand.pods;
+        made.desired = own_pods;
         for step in std::mem::take(&mut made.why.steps).iter() {
             made.why.steps.change(step.limit, step.from.min(max_pods), step.to.min(max_pods));
         }

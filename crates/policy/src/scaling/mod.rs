@@ -7,6 +7,7 @@ pub mod doze;
 pub mod evaluate;
 pub mod forecast;
 pub mod limit;
+pub mod needs;
 pub mod reconciler;
 pub mod saved;
 pub mod scale;

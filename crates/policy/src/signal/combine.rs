@@ -9,6 +9,7 @@ use super::{Requests, SignalSpec, Signals};
 use crate::hpa::{self, Controller, Metric, Reason, Scale, Select, Settings};
 use crate::model::service::ServiceSpec;
 use crate::moment::Moment;
+use crate::scaling::needs::{Need, NeedState};
 
 /// A decision's inputs other than the signals.
 #[derive(Clone, Copy, Debug)]
@@ -20,6 +21,13 @@ pub(crate) struct Situation<'a> {
     pub(crate) by_requests: Option<i32>,
     /// A schedule's minimum.
     pub(crate) floor: Option<i32>,
+    pub(crate) needs: &'a NeedState,
+}
+
+pub(crate) struct Combined {
+    pub(crate) demand: Demand,
+    /// The demand's pods, or 0 if the revision runs only because another needs it.
+    pub(crate) own_pods: i32,
 }
 
 impl Signals {
@@ -29,14 +37,15 @@ impl Signals {
         triggers.any(|(of, known)| Source::trigger(of, known, &self.spec, 0, now).active)
     }
 
-    pub(crate) fn demand(&mut self, situation: &Situation<'_>, now: Moment) -> Demand {
-        let Situation { revision, current, by_requests, floor } = *situation;
+    pub(crate) fn demand(&mut self, situation: &Situation<'_>, now: Moment) -> Combined {
+        let Situation { revision, current, by_requests, floor, needs } = *situation;
         let found_running = self.blind_until.is_none() && current > 0;
         let blind = found_running && self.spec.requests != Requests::Never;
         let blind_until = *self.blind_until.get_or_insert(if blind { now + revision.scale.stable_window } else { now });
         let by_requests = by_requests.filter(|&pods| pods > 0 || now >= blind_until);
-        let situation = &Situation { by_requests, ..*situation };
-        if current == 0 {
+        let running = current.max(needs.kept.map_or(0, |pods| i32::try_from(pods).unwrap_or(i32::MAX)));
+        let situation = &Situation { by_requests, current: running, ..*situation };
+        if running == 0 {
             // Both describe pods that are gone.
             self.usage = None;
             self.controller = Controller::default();
@@ -57,7 +66,7 @@ impl Signals {
         let keeps_one = match spec.requests {
             _ if active => Some(Rule::TriggerActive),
             _ if cooldown.is_some() => Some(Rule::Cooldown),
-            Requests::Never if polled.is_empty() => Some(Rule::NoWakeUp),
+            Requests::Never if polled.is_empty() && needs.need == Need::None => Some(Rule::NoWakeUp),
             _ => None,
         };
         let unknown = by_requests.is_none() || polled.iter().any(|source| source.shown.state.is_unknown());
@@ -68,13 +77,19 @@ impl Signals {
             Demand { requests: spec.requests, by_requests, signals: Vec::new(), steps: Vec::new(), cooldown, pods };
         // A revision that no route leads to has been replaced, and only finishes its requests.
         let retired = !revision.scale.reachable && spec.requests != Requests::Never;
-        if !retired && (keeps_one.is_some() || min_pods > 0 || (unknown && current > 0)) {
+        let has_own_demand = !retired && (keeps_one.is_some() || min_pods > 0 || (unknown && current > 0));
+        let runs_for_others = !has_own_demand && needs.need.is_current();
+        if has_own_demand {
             run_hpa(controller, spec, situation, &mut sources, &mut demand, now);
             if let Some(rule) = keeps_one {
                 demand.raise(rule, 1);
                 demand.raise(Rule::ActivationScale, revision.scale.activation_scale);
             } else if pods > 0 {
                 demand.raise(Rule::ActivationScale, revision.scale.activation_scale);
+            }
+        } else if runs_for_others {
+            if !sources.is_empty() {
+                run_hpa(controller, spec, situation, &mut sources, &mut demand, now);
             }
         } else {
             for source in &mut sources[..spec.resources.len()] {
@@ -87,7 +102,8 @@ impl Signals {
         }
         demand.raise(Rule::Schedule, floor.unwrap_or(0));
         demand.signals = sources.into_iter().map(|source| source.shown).collect();
-        demand
+        let own_pods = if runs_for_others { 0 } else { demand.pods };
+        Combined { demand, own_pods }
     }
 }
 

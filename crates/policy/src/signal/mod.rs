@@ -11,7 +11,7 @@ mod sources;
 mod spec;
 mod state;
 
-pub(crate) use combine::Situation;
+pub(crate) use combine::{Combined, Situation};
 pub use demand::{Demand, Rule, SignalDemand, State, Unit};
 pub use reading::{MetricType, Reading, TriggerValue, Usage};
 pub use spec::{Fallback, FallbackBehavior, Requests, ResourceSpec, SignalSpec, TriggerSpec};

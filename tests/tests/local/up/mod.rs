@@ -7,6 +7,7 @@ mod files;
 mod guards;
 mod idleness;
 mod long_connections;
+mod needs;
 mod one_copy;
 mod ports;
 mod probes;

@@ -15,6 +15,7 @@
 //! | `cost POD N`, `-pod POD` | a pod gets a deletion cost, or is deleted |
 
 mod adoption;
+mod needs;
 mod nodes;
 mod releases;
 mod safety;
@@ -45,6 +46,7 @@ use crate::cluster::cache::Entry;
 use crate::cluster::pod::PodInfo;
 use crate::cluster::scaled::Scaled;
 use crate::names::{MANAGER_LABEL, SERVICE_LABEL};
+use crate::startup::Startup;
 use crate::vendors::Finding;
 use crate::view;
 use k8s_openapi::api::discovery::v1::Endpoint;
@@ -83,6 +85,7 @@ struct Model {
     activators: Vec<(u8, Value)>,
     access: Access,
     findings: Vec<Finding>,
+    startup: Startup,
     events: Vec<String>,
     has_hpa: bool,
     namespace_is_terminating: bool,
@@ -125,6 +128,7 @@ fn order() -> Order {
     Order {
         revision,
         wanted: 0,
+        for_needs: 0,
         path: Activator,
         reason: "test",
         go_first: Vec::new(),
@@ -175,6 +179,7 @@ impl Model {
             activators: vec![(1, json!({}))],
             access: Access::default(),
             findings: Vec::new(),
+            startup: Startup::default(),
             events: Vec::new(),
             has_hpa: false,
             namespace_is_terminating: false,
@@ -269,6 +274,8 @@ impl Model {
             services: Services { bound, unbound: Vec::new(), selection, is_shared: false, others: Vec::new() },
             activators: ListedActivators::new(&activators(&self.activators), scaled),
             network: Network { access: self.access.clone(), copies_policies: Ok(true) },
+            startup: self.startup.clone(),
+            is_dependency: false,
             health: None,
         }
     }

@@ -425,6 +425,7 @@ impl Simulation {
             announced,
             trouble: None,
             paused: false,
+            needs: Arc::default(),
             probes: true,
         };
         let mut ready = inputs.view(None, Default::default()).pods;

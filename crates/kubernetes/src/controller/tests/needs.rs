@@ -1,0 +1,52 @@
+//! A workload whose first pod waits for others.
+
+use super::*;
+use policy::world::TroubleKind;
+
+fn waiting(model: &mut Model) {
+    model.object["spec"]["needs"] = json!([{"name": "db", "ready": true}]);
+    model.startup.waiting_for = vec!["db".into()];
+}
+
+fn active(model: &Model) -> (&str, &str) {
+    let conditions = model.object["status"]["conditions"].as_array().unwrap();
+    let active = conditions.iter().find(|condition| condition["type"] == "Active").unwrap();
+    (active["reason"].as_str().unwrap(), active["message"].as_str().unwrap())
+}
+
+fn has_scaled(model: &Model) -> bool {
+    model.log.iter().any(|(_, write)| write.starts_with("replicas"))
+}
+
+#[test]
+fn the_first_pod_waits_and_the_status_says_for_what() {
+    let model = Model::at(0, Activator).with(waiting).order(1, Activator).run(5);
+    assert!(!has_scaled(&model));
+    assert_eq!(active(&model), ("WaitingForNeeds", "Waiting for db to be ready"));
+
+    let failure = "it needs db, which cannot start: no such image";
+    let model = model.with(|model| model.startup.failure = Some((TroubleKind::StartFailed, failure.into()))).run(1);
+    assert_eq!(active(&model), ("StartFailed", failure));
+
+    let model = model.with(|model| model.startup = Startup::default()).run(1);
+    assert_eq!(model.replicas, 1);
+}
+
+#[test]
+fn a_needed_worker_gets_no_pod_beside_its_old_one() {
+    let stopping = |model: &mut Model| model.startup.old_pod = Some(Name::new("shop", "web-0"));
+    let model = Model::at(0, Activator).with(stopping).order(1, Activator).run(5);
+    assert!(!has_scaled(&model));
+    assert_eq!(active(&model), ("Starting", "Waiting until the old pod web-0 has stopped"));
+}
+
+#[test]
+fn the_trial_of_a_template_wakes_the_dependencies_and_waits_for_them() {
+    let model = Model::at(0, Activator).with(waiting).run(2);
+    assert_eq!(model.object["status"]["keptAwake"], Value::Null);
+    let edit = |model: &mut Model| model.deployment["spec"]["template"]["metadata"]["labels"]["v"] = json!("2");
+    let model = model.with(edit).run(5);
+    assert_eq!(model.object["status"]["keptAwake"], true);
+    assert!(!has_scaled(&model));
+    assert_eq!(model.with(|model| model.startup = Startup::default()).run(1).replicas, 1);
+}

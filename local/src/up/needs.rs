@@ -1,0 +1,78 @@
+//! Reads the services that a service needs, and checks the graph of all of them.
+
+use super::defaults::Defaults;
+use super::yaml::{self, Errors, Field};
+use policy::internal::needs::{Edge, Graph, NEEDS_MAX};
+use std::collections::BTreeMap;
+
+/// One service that another needs.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Entry {
+    pub(super) service: String,
+    /// The dependant starts only once it is ready.
+    pub(super) is_awaited: bool,
+    /// Where it is written, as the start of an error.
+    pub(super) place: String,
+}
+
+/// Reads names with commas or spaces between them, or a list of names and of `{name: db, ready: true}`.
+pub(super) fn read(annotation: &Field<'_>) -> Vec<Entry> {
+    let entries = annotation.embedded(|field| {
+        let items = if field.is_list() { field.items() } else { vec![field.clone()] };
+        Some(items.into_iter().flat_map(read_item).collect::<Vec<_>>())
+    });
+    let entries = entries.unwrap_or_default();
+    if entries.len() > NEEDS_MAX {
+        annotation.error(format_args!("{} services are more than {NEEDS_MAX}", entries.len()));
+        return Vec::new();
+    }
+    entries
+}
+
+fn read_item(item: Field<'_>) -> Vec<Entry> {
+    let entry = |service: &str, is_awaited| Entry { service: service.to_owned(), is_awaited, place: item.place() };
+    if !item.is_mapping() {
+        let names = item.text().unwrap_or_default().split([',', ' ', '\t', '\n']);
+        return names.filter(|name| !name.is_empty()).map(|name| entry(name, false)).collect();
+    }
+    let item = item.clone().only("name ready");
+    let is_awaited = yaml::boolean(&item.get("ready")).unwrap_or(false);
+    item.get("name").required().text().map(|name| entry(name.trim(), is_awaited)).into_iter().collect()
+}
+
+/// Reports the entries that cannot be carried out. `all` has the entries of every service.
+pub(super) fn check(all: &BTreeMap<&str, &[Entry]>, defaults: &Defaults, errors: &Errors) {
+    let numbers: BTreeMap<&str, usize> = all.keys().copied().zip(0..).collect();
+    let edge = |entry: &Entry| Some(Edge { to: *numbers.get(&*entry.service)?, is_awaited: entry.is_awaited });
+    let graph = Graph::new(all.values().map(|entries| entries.iter().filter_map(edge).collect()).collect());
+    let deadlocks = graph.deadlocks();
+    for (from, (name, entries)) in all.iter().enumerate() {
+        for (index, entry) in entries.iter().enumerate() {
+            let other = &entry.service;
+            let problem = match edge(entry) {
+                None => unknown(other, all.keys().copied()),
+                Some(edge) if edge.to == from => "a service cannot need itself".to_owned(),
+                Some(_) if entries[..index].iter().any(|earlier| earlier.service == *other) => {
+                    format!("{other} is listed twice")
+                }
+                Some(edge) if edge.is_awaited && deadlocks.contains(&(from, edge.to)) => {
+                    format!("{name} and {other} would wait for each other; remove a `ready` from the cycle")
+                }
+                Some(_) => continue,
+            };
+            errors.add(format_args!("{}: {problem}", entry.place));
+        }
+        let most = defaults.max_pods;
+        if let Some(Entry { place, .. }) = entries.first()
+            && most > 0
+            && graph.reaches_more_than(from, most as usize)
+        {
+            errors.add(format_args!("{place}: {name} and all that it needs are more than --max-pods {most}"));
+        }
+    }
+}
+
+fn unknown<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> String {
+    let hint = input::closest(name, known).map(|known| format!("; did you mean {known}?"));
+    format!("there is no service {name:?}{}", hint.unwrap_or_default())
+}
