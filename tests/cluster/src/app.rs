@@ -1,5 +1,6 @@
 //! An app that describes itself and the request. `/MILLIS` takes that long, and `/metrics` is for Prometheus.
 //! `STATUS` sets its status, by which load generators can tell two apps apart. `BIND` sets its address.
+//! `START_MILLIS` delays its start, and `CALLS` is a URL that it calls for each request.
 //! It exits at once on TERM, so only Zeroscale's drain saves its requests.
 
 use bytes::Bytes;
@@ -26,6 +27,8 @@ pub(crate) async fn serve() -> anyhow::Result<()> {
 }
 
 async fn listen(port: u16) -> anyhow::Result<()> {
+    let start_millis = std::env::var("START_MILLIS").map_or(Ok(0), |millis| millis.parse())?;
+    tokio::time::sleep(Duration::from_millis(start_millis)).await;
     let listener = TcpListener::bind((std::env::var("BIND").unwrap_or("0.0.0.0".to_owned()), port)).await?;
     let (listening, in_flight) = (crate::unix_seconds(), Arc::new(()));
     let status = std::env::var("STATUS").map_or(Ok(StatusCode::OK), |status| status.parse())?;
@@ -52,6 +55,9 @@ async fn listen(port: u16) -> anyhow::Result<()> {
                 };
                 let millis = request.uri().path()[1..].parse().unwrap_or(0);
                 request.into_body().collect().await?;
+                if let Ok(url) = std::env::var("CALLS") {
+                    crate::client::once(url.parse()?).await?;
+                }
                 tokio::time::sleep(Duration::from_millis(millis)).await;
                 drop(guard);
                 anyhow::Ok(Response::builder().status(status).body(Full::<Bytes>::from(body))?)

@@ -13,6 +13,7 @@ mod services {
     mod fallback;
     mod injection;
     mod lifecycle;
+    mod needs;
     mod network;
     mod pause;
     mod policies;
@@ -37,6 +38,7 @@ mod system {
     mod install;
     mod isolation;
     mod lost_node;
+    mod needs;
     mod rollout;
     mod size;
 }

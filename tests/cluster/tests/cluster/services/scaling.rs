@@ -44,9 +44,7 @@ fn a_running_deployment_goes_to_zero_and_back_under_wrk() {
 #[test]
 fn a_stateful_set_scales_too() {
     let ns = Namespace::new("stateful");
-    let mut app = App::new("web").scaled(json!({"scaleTargetRef": {"kind": "StatefulSet"}}));
-    app.workload["kind"] = "StatefulSet".into();
-    ns.deploy(&app);
+    ns.deploy(&App::new("web").stateful());
     println!("figure: StatefulSet requests, none lost: {}", cycle(&ns, || wrk(&ns)));
     // The same pod name, with a new UID and address.
     assert_eq!(ns.curl("web")["pod"], "web-0");

@@ -69,6 +69,16 @@ impl App {
         App { scaled: merged(self.scaled, json!({"spec": spec})), ..self }
     }
 
+    /// A worker, whose Service is left alone.
+    pub(crate) fn worker(self) -> App {
+        self.scaled(json!({"service": null, "containerConcurrency": null}))
+    }
+
+    pub(crate) fn stateful(mut self) -> App {
+        self.workload["kind"] = "StatefulSet".into();
+        self.scaled(json!({"scaleTargetRef": {"kind": "StatefulSet"}}))
+    }
+
     pub(crate) fn on_node(self, node: &str) -> App {
         self.workload(json!({"template": {"spec": {"nodeSelector": {"kubernetes.io/hostname": node}}}}))
     }

@@ -1,0 +1,88 @@
+//! A service that waits for its database.
+
+use crate::support::*;
+
+/// It is ready once the file `/tmp/open` exists, and stops only once `/tmp/stop` does.
+fn gated(app: App) -> App {
+    let script = "fixture & trap 'until busybox test -e /tmp/stop; do busybox sleep 0.1; done; exit' TERM; wait";
+    let probe = json!({"exec": {"command": ["busybox", "test", "-e", "/tmp/open"]}, "periodSeconds": 1});
+    app.container(json!({"command": ["busybox", "sh", "-c", script], "readinessProbe": probe}))
+}
+
+fn touch(ns: &Namespace, app: &str, file: &str) {
+    until(&format!("{file} in {app}"), || {
+        let command = |pod: &Value| format!("kubectl -n {} exec {} -c app -- busybox touch {file}", ns.0, name(pod));
+        ns.pods(app).first().is_some_and(|pod| try_sh(&command(pod), b"").is_ok())
+    });
+}
+
+fn replicas_of(ns: &Namespace, workload: &str) -> Value {
+    ns.get(workload)["spec"]["replicas"].take()
+}
+
+fn awaiting_db() -> App {
+    App::new("web").scaled(json!({"needs": [{"name": "db", "ready": true}]}))
+}
+
+#[test]
+fn a_database_starts_before_its_app_and_stops_after_it() {
+    let ns = Namespace::new("needs");
+    ns.apply(&gated(App::new("db")).worker().stateful().yaml());
+    assert_contains(&ns.until_reason("db", "Ready", "InvalidSpec"), "or another ScaledService needs this one");
+    ns.deploy(&gated(awaiting_db()));
+    ns.until_reason("db", "Ready", "Managed");
+    until("both sleep", || {
+        // The database may have got a pod before its dependant was taken over.
+        let _ = try_sh(&format!("kubectl -n {} exec db-0 -- busybox touch /tmp/open /tmp/stop", ns.0), b"");
+        condition(&ns.get("scaledservices/db"), "Active")["reason"] == "Idle" && ns.pods("db").is_empty()
+    });
+
+    std::thread::scope(|scope| {
+        let request = scope.spawn(|| ns.curl("web"));
+        assert_eq!(ns.until_reason("web", "Active", "WaitingForNeeds"), "Waiting for db to be ready");
+        let zeroscale = |command: &str| sh(&format!("zeroscale {command} --kube -n {}", ns.0));
+        until("the cause in `why`", || zeroscale("why db").contains("needed by web"));
+        assert_contains(&zeroscale("status web"), "waiting for db");
+        assert_eq!(replicas_of(&ns, "deployments/web"), 0);
+        touch(&ns, "db", "/tmp/open");
+        touch(&ns, "web", "/tmp/open");
+        request.join().unwrap();
+    });
+    assert_eq!(ns.get("services/db")["spec"]["selector"], json!({"app": "db"}));
+
+    until("the app is stopping", || ns.pods("web").iter().any(|pod| pod["metadata"]["deletionTimestamp"].is_string()));
+    let why = || sh(&format!("zeroscale why db --kube -n {}", ns.0));
+    until("the database waits for it", || why().contains("needed by web until its last pod is gone"));
+    assert_eq!(replicas_of(&ns, "statefulsets/db"), 1);
+    touch(&ns, "web", "/tmp/stop");
+    touch(&ns, "db", "/tmp/stop");
+    ns.until_pods("db", 0);
+}
+
+#[test]
+fn a_new_template_is_tried_with_its_database_and_one_that_cannot_start_is_named() {
+    let ns = Namespace::new("needs-trial");
+    ns.apply(&awaiting_db().yaml());
+    let error = ns.until_reason("web", "Ready", "InvalidSpec");
+    assert_eq!(error, "spec.needs[0].name: the namespace has no ScaledService db");
+    ns.apply(&App::new("db").worker().yaml());
+    ns.until_routed("web");
+    ns.until_reason("db", "Active", "Idle");
+
+    let tried = ns.status("web")["template"].take();
+    ns.patch("deployments/web", json!({"spec": {"template": {"metadata": {"annotations": {"edit": "1"}}}}}));
+    until("the template has passed", || ns.status("web")["template"] != tried);
+    assert_eq!(ns.status("web")["template"]["failure"], Value::Null);
+    ns.until_event("db", "Scaled", "1 (needs)");
+    ns.until_pods("web", 0);
+    ns.until_pods("db", 0);
+
+    ns.apply(&App::new("db").worker().container(json!({"image": "localhost/zeroscale-test/missing:1"})).yaml());
+    let response = ns.exec("curl -sS -i --max-time 120 web");
+    assert_contains(&response, "start_failed");
+    assert_contains(&response, "it needs db, which cannot start");
+    assert_contains(&ns.until_reason("web", "Active", "StartFailed"), "it needs db, which cannot start");
+
+    ns.patch("scaledservices/db", json!({"spec": {"needs": [{"selector": {}, "ready": true}]}}));
+    assert_contains(&ns.until_reason("db", "Ready", "InvalidSpec"), "spec.needs[0].ready: db and web would wait");
+}

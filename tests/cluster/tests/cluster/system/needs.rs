@@ -1,0 +1,112 @@
+//! Many services that one request wakes.
+
+use crate::support::*;
+
+fn seconds(response: &Value, key: &str) -> f64 {
+    response[key].as_f64().unwrap()
+}
+
+fn cluster_ip(ns: &Namespace, app: &str) -> String {
+    text(&ns.get(&format!("services/{app}"))["spec"]["clusterIP"]).to_owned()
+}
+
+/// The namespace's writes to scale subresources so far.
+fn scale_writes(ns: &Namespace) -> Vec<Value> {
+    let is_scale =
+        |write: &Value| write["objectRef"]["namespace"] == ns.0 && write["objectRef"]["subresource"] == "scale";
+    writes().into_iter().filter(is_scale).collect()
+}
+
+fn until_asleep(ns: &Namespace) {
+    until("only the client's pod", || list(&ns.0, "pods", "").len() == 1);
+}
+
+#[test]
+fn a_chain_wakes_in_little_more_than_the_time_of_one_service_on_own_node() {
+    until_settled();
+    let ns = Namespace::new("chain");
+    for (app, next) in [("alone", None), ("d", None), ("c", Some("d")), ("b", Some("c")), ("a", Some("b"))] {
+        let mut env = vec![json!({"name": "START_MILLIS", "value": "2000"})];
+        env.extend(next.map(|next| json!({"name": "CALLS", "value": format!("http://{}", cluster_ip(&ns, next))})));
+        let needs = Vec::from_iter(next.map(|next| json!({"name": next})));
+        ns.deploy(&App::new(app).container(json!({"env": env})).scaled(json!({"needs": needs})));
+    }
+    let wake = |app: &str| {
+        until_quiet();
+        let response = parse(&ns.exec(&format!("fixture once http://{}", cluster_ip(&ns, app))));
+        seconds(&response, "received") - seconds(&response, "sent")
+    };
+    let mut ratios = Vec::new();
+    for _ in 0..count(1, 5) {
+        let alone = wake("alone");
+        until_asleep(&ns);
+        let before = scale_writes(&ns).len();
+        let chain = wake("a");
+        for app in ["a", "b", "c", "d"] {
+            assert_eq!(ns.pods(app).len(), 1, "{app}");
+        }
+        until_asleep(&ns);
+        assert_eq!(scale_writes(&ns).len() - before, 8, "each goes to one pod and back");
+        println!("figure: one service wakes in {alone:.2} s, a chain of four in {chain:.2} s");
+        ratios.push(chain / alone);
+    }
+    ratios.sort_by(f64::total_cmp);
+    let ratio = ratios[ratios.len() / 2];
+    println!("figure: a chain of four against one service, median ratio {ratio:.2}");
+    if is_full() {
+        assert!(ratio <= 1.25);
+    }
+}
+
+#[test]
+fn one_request_orders_twenty_workloads_and_a_new_leader_stops_none_on_own_node() {
+    until_settled();
+    let ns = Namespace::new("preview");
+    let selected = |mut app: App| {
+        app.scaled["metadata"]["labels"] = json!({"preview": "7"});
+        app
+    };
+    let mut apps = vec![selected(App::new("db").worker().stateful())];
+    apps.extend((0..16).map(|number| selected(App::new(&format!("worker{number}")).worker())));
+    apps.extend((0..3).map(|number| selected(App::new(&format!("api{number}")))));
+    let needs = json!([{"selector": {"matchLabels": {"preview": "7"}}}]);
+    ns.deploy(&App::new("web").scaled(json!({"needs": needs})));
+    ns.deploy(&App::new("unselected"));
+    ns.apply(&apps.iter().map(App::yaml).collect::<String>());
+    for app in &apps {
+        ns.until_reason(name(&app.scaled), "Ready", "Managed");
+        ns.until_reason(name(&app.scaled), "Active", "Idle");
+    }
+    until_asleep(&ns);
+    until_quiet();
+
+    let before = scale_writes(&ns).len();
+    let response = parse(&ns.exec(&format!("fixture once http://{}", cluster_ip(&ns, "web"))));
+    let report = ns.during_load("web", || {
+        let pods = || {
+            Vec::from_iter(apps.iter().map(|app| ns.until_pods(name(&app.workload), 1)[0]["metadata"]["uid"].take()))
+        };
+        let running = pods();
+        let last = scale_writes(&ns)[before..].iter().take(21).map(|write| write["stageTimestamp"].to_string()).max();
+        let written: f64 = sh(&format!("date -d {} +%s.%N", last.unwrap())).trim().parse().unwrap();
+        let took = written - seconds(&response, "sent");
+        println!("figure: from one request to the last of 21 scale writes: {took:.3} s");
+        assert!(!is_full() || took <= 1.0);
+
+        // The second new leader is a replica that started after the wake-up.
+        for _ in 0..2 {
+            let old = leader().unwrap();
+            request("DELETE", &path(SYSTEM, &format!("pods/{}", name(&old))), "").unwrap();
+            kill(&old, "autoscaler");
+            until("another leader", || leader().is_some_and(|new| name(&new) != name(&old)));
+            until_settled();
+        }
+        ns.curl("web/8000");
+        assert_eq!(pods(), running);
+        assert_eq!(ns.pods("unselected").len(), 0);
+    });
+    assert_none_lost("two killed leaders", &report);
+    let of_others = scale_writes(&ns)[before..].iter().filter(|write| write["objectRef"]["name"] != "web").count();
+    assert_eq!(of_others, apps.len(), "each is scaled once");
+    until_asleep(&ns);
+}
