@@ -9,10 +9,20 @@ fn gated(app: App) -> App {
     app.container(json!({"command": ["busybox", "sh", "-c", script], "readinessProbe": probe}))
 }
 
-fn touch(ns: &Namespace, app: &str, file: &str) {
-    until(&format!("{file} in {app}"), || {
-        let command = |pod: &Value| format!("kubectl -n {} exec {} -c app -- busybox touch {file}", ns.0, name(pod));
-        ns.pods(app).first().is_some_and(|pod| try_sh(&command(pod), b"").is_ok())
+/// Returns whether the app has a pod in which the file could be created.
+fn touch(ns: &Namespace, app: &str, file: &str) -> bool {
+    let command = |pod: &Value| format!("kubectl -n {} exec {} -c app -- busybox touch {file}", ns.0, name(pod));
+    ns.pods(app).first().is_some_and(|pod| try_sh(&command(pod), b"").is_ok())
+}
+
+fn let_start(ns: &Namespace, app: &str) {
+    until(&format!("a pod of {app}"), || touch(ns, app, "/tmp/open"));
+}
+
+fn let_stop(ns: &Namespace, app: &str) {
+    until(&format!("{app} sleeps"), || {
+        touch(ns, app, "/tmp/stop");
+        condition(&ns.get(&format!("scaledservices/{app}")), "Active")["reason"] == "Idle" && ns.pods(app).is_empty()
     });
 }
 
@@ -31,11 +41,12 @@ fn a_database_starts_before_its_app_and_stops_after_it() {
     assert_contains(&ns.until_reason("db", "Ready", "InvalidSpec"), "or another ScaledService needs this one");
     ns.deploy(&gated(awaiting_db()));
     ns.until_reason("db", "Ready", "Managed");
-    until("both sleep", || {
-        // The database may have got a pod before its dependant was taken over.
-        let _ = try_sh(&format!("kubectl -n {} exec db-0 -- busybox touch /tmp/open /tmp/stop", ns.0), b"");
-        condition(&ns.get("scaledservices/db"), "Active")["reason"] == "Idle" && ns.pods("db").is_empty()
+    // The database may have got a pod before its dependant was taken over.
+    until("the database is idle", || {
+        touch(&ns, "db", "/tmp/open");
+        replicas_of(&ns, "statefulsets/db") == 0
     });
+    let_stop(&ns, "db");
 
     std::thread::scope(|scope| {
         let request = scope.spawn(|| ns.curl("web"));
@@ -44,8 +55,8 @@ fn a_database_starts_before_its_app_and_stops_after_it() {
         until("the cause in `why`", || zeroscale("why db").contains("needed by web"));
         assert_contains(&zeroscale("status web"), "waiting for db");
         assert_eq!(replicas_of(&ns, "deployments/web"), 0);
-        touch(&ns, "db", "/tmp/open");
-        touch(&ns, "web", "/tmp/open");
+        let_start(&ns, "db");
+        let_start(&ns, "web");
         request.join().unwrap();
     });
     assert_eq!(ns.get("services/db")["spec"]["selector"], json!({"app": "db"}));
@@ -54,9 +65,8 @@ fn a_database_starts_before_its_app_and_stops_after_it() {
     let why = || sh(&format!("zeroscale why db --kube -n {}", ns.0));
     until("the database waits for it", || why().contains("needed by web until its last pod is gone"));
     assert_eq!(replicas_of(&ns, "statefulsets/db"), 1);
-    touch(&ns, "web", "/tmp/stop");
-    touch(&ns, "db", "/tmp/stop");
-    ns.until_pods("db", 0);
+    let_stop(&ns, "web");
+    let_stop(&ns, "db");
 }
 
 #[test]

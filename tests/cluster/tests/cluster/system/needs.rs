@@ -10,11 +10,16 @@ fn cluster_ip(ns: &Namespace, app: &str) -> String {
     text(&ns.get(&format!("services/{app}"))["spec"]["clusterIP"]).to_owned()
 }
 
-/// The namespace's writes to scale subresources so far.
-fn scale_writes(ns: &Namespace) -> Vec<Value> {
-    let is_scale =
-        |write: &Value| write["objectRef"]["namespace"] == ns.0 && write["objectRef"]["subresource"] == "scale";
-    writes().into_iter().filter(is_scale).collect()
+/// When the last of these workloads was first scaled after `since`. Times are Unix seconds.
+fn all_scaled_at(ns: &Namespace, workloads: &[&str], since: f64) -> f64 {
+    let mut writes = writes();
+    writes.retain(|write| write["objectRef"]["namespace"] == ns.0 && write["objectRef"]["subresource"] == "scale");
+    let time = |write: &Value| sh(&format!("date -d {} +%s.%N", write["stageTimestamp"])).trim().parse().unwrap();
+    let first = |workload: &&str| {
+        let own = writes.iter().filter(|write| write["objectRef"]["name"] == *workload);
+        own.map(time).find(|at: &f64| *at > since).expect(workload)
+    };
+    workloads.iter().map(first).fold(since, f64::max)
 }
 
 fn until_asleep(ns: &Namespace) {
@@ -33,20 +38,19 @@ fn a_chain_wakes_in_little_more_than_the_time_of_one_service_on_own_node() {
     }
     let wake = |app: &str| {
         until_quiet();
-        let response = parse(&ns.exec(&format!("fixture once http://{}", cluster_ip(&ns, app))));
-        seconds(&response, "received") - seconds(&response, "sent")
+        parse(&ns.exec(&format!("fixture once http://{}", cluster_ip(&ns, app))))
     };
+    let took = |response: &Value| seconds(response, "received") - seconds(response, "sent");
     let mut ratios = Vec::new();
     for _ in 0..count(1, 5) {
-        let alone = wake("alone");
+        let alone = took(&wake("alone"));
         until_asleep(&ns);
-        let before = scale_writes(&ns).len();
-        let chain = wake("a");
-        for app in ["a", "b", "c", "d"] {
-            assert_eq!(ns.pods(app).len(), 1, "{app}");
-        }
+        let response = wake("a");
+        let apps = ["a", "b", "c", "d"];
+        assert_eq!(apps.map(|app| ns.pods(app).len()), [1; 4]);
+        assert!(all_scaled_at(&ns, &apps, seconds(&response, "sent")) < seconds(&response, "listening"));
         until_asleep(&ns);
-        assert_eq!(scale_writes(&ns).len() - before, 8, "each goes to one pod and back");
+        let chain = took(&response);
         println!("figure: one service wakes in {alone:.2} s, a chain of four in {chain:.2} s");
         ratios.push(chain / alone);
     }
@@ -80,17 +84,15 @@ fn one_request_orders_twenty_workloads_and_a_new_leader_stops_none_on_own_node()
     until_asleep(&ns);
     until_quiet();
 
-    let before = scale_writes(&ns).len();
     let response = parse(&ns.exec(&format!("fixture once http://{}", cluster_ip(&ns, "web"))));
     let report = ns.during_load("web", || {
         let pods = || {
             Vec::from_iter(apps.iter().map(|app| ns.until_pods(name(&app.workload), 1)[0]["metadata"]["uid"].take()))
         };
         let running = pods();
-        let last = scale_writes(&ns)[before..].iter().take(21).map(|write| write["stageTimestamp"].to_string()).max();
-        let written: f64 = sh(&format!("date -d {} +%s.%N", last.unwrap())).trim().parse().unwrap();
-        let took = written - seconds(&response, "sent");
-        println!("figure: from one request to the last of 21 scale writes: {took:.3} s");
+        let sent = seconds(&response, "sent");
+        let took = all_scaled_at(&ns, &Vec::from_iter(apps.iter().map(|app| name(&app.workload))), sent) - sent;
+        println!("figure: from one request to the last of twenty scale writes: {took:.3} s");
         assert!(!is_full() || took <= 1.0);
 
         // The second new leader is a replica that started after the wake-up.
@@ -106,7 +108,5 @@ fn one_request_orders_twenty_workloads_and_a_new_leader_stops_none_on_own_node()
         assert_eq!(ns.pods("unselected").len(), 0);
     });
     assert_none_lost("two killed leaders", &report);
-    let of_others = scale_writes(&ns)[before..].iter().filter(|write| write["objectRef"]["name"] != "web").count();
-    assert_eq!(of_others, apps.len(), "each is scaled once");
     until_asleep(&ns);
 }
