@@ -1,7 +1,7 @@
 //! Folds the revisions of a service into the figures that the page shows.
 
 use crate::history::Figures;
-use crate::status::{ColdStart, Decision, Needs, Revision, Signal, Traffic};
+use crate::status::{ColdStart, Decision, Revision, Signal, Traffic};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -68,6 +68,8 @@ pub(crate) struct Row<'a> {
     doze: Option<&'a str>,
     /// The dependencies that its first pod waits for.
     waiting_for: &'a [String],
+    /// The service that keeps it from zero.
+    needed_by: Option<&'a str>,
 }
 
 /// The service view, apart from its history.
@@ -77,7 +79,8 @@ pub(crate) struct Details<'a> {
     row: Row<'a>,
     /// The revision whose metric, windows and target label the load chart.
     lead: &'a str,
-    needs: Option<&'a Needs>,
+    /// Its dependencies.
+    needs: &'a [String],
     revisions: &'a [Arc<Revision>],
     rejections: Option<BTreeMap<&'a str, u64>>,
     cold_start_count: Option<u64>,
@@ -107,6 +110,7 @@ impl Service {
             failing_triggers: Vec::new(),
             doze: None,
             waiting_for: &[],
+            needed_by: None,
         };
         if self.is_lost {
             return unknown;
@@ -124,6 +128,7 @@ impl Service {
             failing_triggers: self.failing_triggers().collect(),
             doze: self.revisions.iter().find_map(|it| Some(it.doze.as_ref()?.summary.as_str())),
             waiting_for: lead.needs.as_ref().map_or(&[], |needs| &needs.waiting_for),
+            needed_by: lead.needs.as_ref().and_then(|needs| needs.needed_by.as_deref()),
             ..unknown
         }
     }
@@ -140,7 +145,7 @@ impl Service {
         Details {
             row: self.row(id),
             lead: &self.lead().revision,
-            needs: self.lead().needs.as_ref().filter(|_| !self.is_lost),
+            needs: self.lead().needs.as_ref().map_or(&[], |needs| &needs.services),
             revisions: &self.revisions,
             rejections,
             cold_start_count: self.sum_traffic(|traffic| traffic.cold_start_count),

@@ -52,10 +52,7 @@ export interface Row {
   doze: string | null;
   /** The dependencies that its first pod waits for. */
   waiting_for: string[];
-}
-
-export interface Needs {
-  services: string[];
+  /** The service that keeps it from zero. */
   needed_by: string | null;
 }
 
@@ -70,7 +67,8 @@ export interface Decision {
 
 export interface Service extends Row {
   lead: string;
-  needs: Needs | null;
+  /** Its dependencies. */
+  needs: string[];
   revisions: Revision[];
   rejections: Record<string, number> | null;
   cold_start_count: number | null;

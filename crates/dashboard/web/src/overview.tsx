@@ -214,8 +214,10 @@ function problemOf({ trouble, failing_triggers }: Row): string | null {
   return failing_triggers.map(([name, error]) => `${name}: ${error}`).join("; ") || null;
 }
 
-function remarkOf({ waiting_for, doze, decision }: Row): string | undefined {
-  return waiting_for.length > 0 ? `waiting for ${waiting_for.join(", ")}` : (doze ?? decision?.why);
+function remarkOf({ waiting_for, needed_by, doze, decision }: Row): string | undefined {
+  if (waiting_for.length > 0) return `waiting for ${waiting_for.join(", ")}`;
+  if (doze === null && needed_by !== null) return `needed by ${needed_by}`;
+  return doze ?? decision?.why;
 }
 
 function LastDecision({ row }: { row: Row }) {

@@ -1,7 +1,7 @@
 // One service: its current figures, its charts and its panels.
 
 import type { ComponentChildren } from "preact";
-import type { History, Needs, Service } from "./api";
+import type { History, Service } from "./api";
 import { Chart, type Line } from "./chart";
 import { Badge, Figure, InFlight, PathName, Place, Pods, Unavailable } from "./figures";
 import { count, number, span } from "./format";
@@ -39,9 +39,14 @@ export function ServiceView({ id }: { id: string }) {
   );
 }
 
-function relations({ services, needed_by }: Needs): string {
-  const needs = services.length > 0 ? `Needs ${services.join(", ")}.` : "";
-  return needed_by === null ? needs : `${needs} Needed by ${needed_by}.`.trim();
+function Relations({ service: { needs, needed_by } }: { service: Service }) {
+  if (needs.length === 0 && needed_by === null) return null;
+  return (
+    <p class="muted needs">
+      {needs.length > 0 && `Needs ${needs.join(", ")}. `}
+      {needed_by !== null && `Needed by ${needed_by}.`}
+    </p>
+  );
 }
 
 function Details({ service }: { service: Service }) {
@@ -65,7 +70,7 @@ function Details({ service }: { service: Service }) {
       ))}
       {service.waiting_for.length > 0 && (
         <p class="notice busy">
-          <strong>It starts once {service.waiting_for.length > 1 ? "these are" : "this is"} ready.</strong>
+          <strong>Its first pod waits for what it needs.</strong>
           <samp>{service.waiting_for.join(", ")}</samp>
         </p>
       )}
@@ -75,7 +80,7 @@ function Details({ service }: { service: Service }) {
           <samp>{service.doze}</samp>
         </p>
       )}
-      {service.needs !== null && <p class="muted needs">{relations(service.needs)}</p>}
+      <Relations service={service} />
       <dl class={`card flush tiles${service.is_worker ? " two" : ""}`}>
         <Tile label="Pods">
           <Pods ready={service.ready} wanted={service.wanted} />

@@ -20,7 +20,7 @@ await withDashboard([JSON.stringify(web), api], async ({ page, ui, file, send })
   await inspect(page, "needs-overview", ["light"]);
 
   await page.getByRole("link", { name: "web", exact: true }).click();
-  const notice = page.locator(".notice", { hasText: "It starts once this is ready." });
+  const notice = page.locator(".notice", { hasText: "Its first pod waits for what it needs." });
   assert.equal(await notice.locator("samp").textContent(), "api");
   await inspect(page, "needs");
 
