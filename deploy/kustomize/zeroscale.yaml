@@ -780,9 +780,9 @@ spec:
                 - message: activationScale must not exceed maxScale
                   rule: self.maxScale == 0 || self.activationScale <= self.maxScale
               service:
-                description: |-
-                  The Service that callers use. Without one the workload is a worker, which scales by its triggers or metrics,
-                  or runs while others need it.
+                description: >-
+                  The Service that callers use. Without one the workload is a worker, scaled by
+                  triggers, metrics or dependants.
                 nullable: true
                 properties:
                   name:

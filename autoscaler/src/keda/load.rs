@@ -45,3 +45,24 @@ impl Load {
         self.concurrency > 0.0 || self.rps > 0.0 || self.is_needed
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scaler::decider::Input;
+    use policy::internal::needs::{Need, State};
+    use policy::internal::{ServiceSpec, ServiceView};
+    use policy::revision::RevisionId;
+
+    #[test]
+    fn a_service_without_requests_is_active_while_another_needs_it() {
+        let now = Moment::default();
+        let view = ServiceView::new(ServiceSpec::named("api").into(), now);
+        let mut decider = Decider::new(RevisionId::new("default", "api"), view.into(), &Default::default(), now);
+        for (need, is_active) in [(Need::By { service: "web".into(), state: State::Active }, true), (Need::Idle, false)]
+        {
+            decider.apply(&Input::Need(&need), now);
+            assert_eq!(Load::of(&mut decider, false, now).is_active(), is_active);
+        }
+    }
+}

@@ -475,8 +475,9 @@ impl Decider {
         }
         self.needs.keep(&view, &mut self.ordered, demand.as_ref().map(|demand| demand.pods));
         let kept = KeptReport::of(&self.needs, self.ordered);
-        if let Some(pods) = kept.as_ref().map(|kept| kept.to).or((verdict.want >= 0).then_some(verdict.want)) {
-            self.requested = Some(pods);
+        let requested = kept.as_ref().map_or(verdict.want, |kept| kept.to);
+        if requested >= 0 {
+            self.requested = Some(requested);
         }
         self.path = verdict.path;
         self.decisions += 1;

@@ -98,7 +98,7 @@ impl Publisher {
         };
         let mut pods = self.cluster.pods_of(scaled);
         pods.sort_by_key(|pod| pod.created);
-        let startup = Startup::of(&self.cluster, scaled, &pods);
+        let startup = Startup::of(&self.cluster, scaled, &pods, |_, _| false);
         if startup.may_expire || pods.iter().any(|pod| !pod.was_ready) {
             self.starting.insert(name.clone());
         }

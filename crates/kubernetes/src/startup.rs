@@ -23,10 +23,17 @@ pub(crate) struct Startup {
 }
 
 impl Startup {
-    pub(crate) fn of(cluster: &Cluster, scaled: &Scaled, pods: &[Arc<PodInfo>]) -> Startup {
+    /// `is_removed` tells the pods of a service that are about to terminate, although the cache does not show it yet.
+    pub(crate) fn of(
+        cluster: &Cluster,
+        scaled: &Scaled,
+        pods: &[Arc<PodInfo>],
+        is_removed: impl Fn(&Name, &PodInfo) -> bool,
+    ) -> Startup {
         let links = cluster.links(&scaled.name);
         let has_no_spare = links.is_dependency && scaled.route().is_none();
-        let old_pod = pods.iter().find(|pod| has_no_spare && pod.terminating && !pod.node_is_down);
+        let is_leaving = |pod: &PodInfo| pod.terminating || is_removed(&scaled.name, pod);
+        let old_pod = pods.iter().find(|pod| has_no_spare && is_leaving(pod) && !pod.node_is_down);
         let old_pod = old_pod.map(|pod| pod.name.clone());
         if links.needs.is_empty() {
             return Startup { old_pod, ..Startup::default() };
@@ -34,7 +41,9 @@ impl Startup {
         let may_expire = Cell::new(false);
         let find = |name: &Name| {
             let dependency = cluster.scaled.get(name).filter(|it| it.status.binding.is_some())?;
-            let progress = progress(cluster, &dependency, &cluster.pods_of(&dependency));
+            let mut pods = cluster.pods_of(&dependency);
+            pods.retain(|pod| !is_removed(name, pod));
+            let progress = progress(cluster, &dependency, &pods);
             may_expire.set(may_expire.get() || (progress.has_started && !progress.is_ready));
             Some(progress)
         };

@@ -103,7 +103,7 @@ impl Actions {
                 let done = match action {
                     Action::Restart => this.pods.restart(&id).await,
                     _ if this.pods.app(&id).is_some_and(|app| app.worker) => {
-                        Err("it is a worker, which only its triggers scale, or the services that need it".into())
+                        Err("it is a worker, which only its triggers and its dependants scale".into())
                     }
                     Action::Wake => this.wake(&id).await,
                     Action::Sleep => this.sleep(&id, false).await,

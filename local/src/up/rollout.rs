@@ -401,11 +401,11 @@ impl Rollout {
         let mut unused = self.running.names();
         shares.for_each(|share| _ = unused.remove(&share.revision));
         let waited_for = self.actions.activator.load().into_iter().filter(|load| load.held > 0);
-        let kept = waited_for.filter(|load| unused.remove(&*load.revision.name)).count();
+        let mut kept = waited_for.filter(|load| unused.remove(&*load.revision.name)).count();
         let snapshot = self.world.borrow().clone();
         let running = snapshot.revisions.values().filter(|view| !view.pods.is_empty());
         let awaited = running.flat_map(|view| view.needs.iter()).filter(|need| need.is_awaited);
-        let kept = kept + awaited.filter(|need| unused.remove(&*need.revision.name)).count();
+        kept += awaited.filter(|need| unused.remove(&*need.revision.name)).count();
         self.retire_at = (kept > 0).then(|| Instant::now() + RETIRE_EVERY);
         self.running.remove(&unused).await;
     }

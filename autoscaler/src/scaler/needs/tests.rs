@@ -31,6 +31,8 @@ struct Service {
     /// The requests in flight, or the length of a worker's queue.
     load: f64,
     reported: f64,
+    /// The activation threshold of a worker's trigger.
+    wakes_above: f64,
     order: Option<Order>,
 }
 
@@ -47,7 +49,7 @@ impl Service {
             |name: &&str| Dependency { revision: id(name.trim_end_matches('!')), is_awaited: name.ends_with('!') };
         let needs = needs.iter().map(dependency).collect();
         let view = ServiceView { needs, ..ServiceView::new(spec.into(), Moment::default()) };
-        Service { view, signals: None, takes: 2 * SECOND, load: 0.0, reported: 0.0, order: None }
+        Service { view, signals: None, takes: 2 * SECOND, load: 0.0, reported: 0.0, wakes_above: 0.0, order: None }
     }
 
     fn worker(name: &str, needs: &[&str], has_trigger: bool) -> Service {
@@ -137,7 +139,8 @@ impl Rig {
             let load = service.load;
             if service.signals.is_some() {
                 let metric_type = MetricType::AverageValue;
-                let value = Ok(TriggerValue { value: load, target: 100.0, metric_type, active: load > 0.0 });
+                let value =
+                    Ok(TriggerValue { value: load, target: 100.0, metric_type, active: load > service.wakes_above });
                 self.autoscaler.observe(id, &Reading::Trigger { name: "jobs".into(), value }, self.now);
             } else if std::mem::replace(&mut service.reported, load) > 0.0 || load > 0.0 {
                 let stat = Stat {
@@ -321,6 +324,18 @@ fn a_worker_without_triggers_sleeps_only_while_something_lists_it() {
     assert_eq!(rig.awake_over(6), ["db", ""]);
     rig.service("web").view.needs = Arc::default();
     assert_eq!(rig.awake_over(20), ["", "db"]);
+}
+
+#[test]
+fn the_signals_of_a_needed_worker_scale_it_but_keep_neither_it_nor_its_dependencies() {
+    let search = Service { load: 250.0, wakes_above: 1000.0, ..Service::worker("search", &["web"], true) };
+    let mut rig = Rig::new([Service::server("web", &["search"]), search]);
+    assert_eq!(rig.awake_over(4), [""]);
+    rig.service("web").load = 1.0;
+    rig.run(10);
+    assert_eq!(rig.service("search").wanted(), 3);
+    rig.service("web").load = 0.0;
+    assert_eq!(rig.awake_over(20), ["search web", ""]);
 }
 
 fn random_services(random: &mut fastrand::Rng) -> Vec<Service> {

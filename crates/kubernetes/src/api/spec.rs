@@ -54,8 +54,7 @@ pub(super) const REPLICAS_MAX: u32 = 100_000;
 pub struct Spec {
     /// The workload to scale. It must have a scale subresource with a selector.
     pub(crate) scale_target_ref: TargetRef,
-    /// The Service that callers use. Without one the workload is a worker, which scales by its triggers or metrics,
-    /// or runs while others need it.
+    /// The Service that callers use. Without one the workload is a worker, scaled by triggers, metrics or dependants.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) service: Option<ServiceRef>,
     /// Who writes the replicas. With keda, a ScaledObject does, and Zeroscale only holds and counts requests.

@@ -14,6 +14,7 @@ use crate::cluster::scaled::Scaled;
 use crate::cluster::{Cluster, Name};
 use crate::hash::hash;
 use crate::signals;
+use crate::startup::Startup;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::Patch;
 use kube::core::NamespaceResourceScope;
@@ -124,6 +125,13 @@ impl Context {
     pub(super) fn latest(&self, service: &Name) -> Latest {
         let progress = self.progress(service, |progress| progress.clone());
         Latest { progress, now: Instant::now(), time: Timestamp::now() }
+    }
+
+    pub(super) fn startup(&self, scaled: &Scaled, pods: &[Arc<PodInfo>]) -> Startup {
+        let is_removed = |service: &Name, pod: &PodInfo| {
+            self.progress.lock().get(service).is_some_and(|progress| progress.has_removed(pod, Instant::now()))
+        };
+        Startup::of(&self.cluster, scaled, pods, is_removed)
     }
 
     /// The pods that Kubernetes would list for the Service.

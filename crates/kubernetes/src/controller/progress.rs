@@ -1,8 +1,12 @@
 //! What the controller remembers of a service between passes.
 
+use crate::cluster::pod::PodInfo;
 use k8s_openapi::jiff::Timestamp;
 use policy::internal::Order;
 use std::time::{Duration, Instant};
+
+/// A pod that has not begun to terminate this long after a step to zero has been spared, by a failed write or a pause.
+const REMOVAL_TIME: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Default)]
 pub(super) struct Progress {
@@ -26,6 +30,16 @@ pub(super) struct Progress {
     pub(super) lacking_since: Option<Timestamp>,
     /// Since when an app has served beside a sidecar that is not ready.
     pub(super) stuck_since: Option<Instant>,
+    /// The UIDs of the pods that a dependency had at its last step to zero, and when that was.
+    pub(super) removed: Option<(Vec<String>, Instant)>,
+}
+
+impl Progress {
+    /// Whether the pod is on its way out, which the cache may not show yet.
+    pub(super) fn has_removed(&self, pod: &PodInfo, now: Instant) -> bool {
+        let recent = self.removed.as_ref().filter(|(_, at)| now.saturating_duration_since(*at) < REMOVAL_TIME);
+        recent.is_some_and(|(pods, _)| pods.contains(&pod.uid))
+    }
 }
 
 /// A service's progress and the clocks. Each plan gets them anew, so that it follows the latest order.

@@ -10,7 +10,6 @@ use crate::cluster::Name;
 use crate::cluster::cache::Key;
 use crate::cluster::pod_filter::PodFilter;
 use crate::cluster::scaled::Scaled;
-use crate::startup::Startup;
 use crate::view;
 use k8s_openapi::jiff::Timestamp;
 use std::collections::BTreeSet;
@@ -29,7 +28,7 @@ pub(super) fn inputs<'a>(context: &Context, object: &'a ScaledService, scaled: &
             access: network::access(context, scaled, &pods.all),
             copies_policies: denied.map_or(Ok(context.setup.options.callers.is_some()), Err),
         },
-        startup: Startup::of(&context.cluster, scaled, &pods.all),
+        startup: context.startup(scaled, &pods.all),
         is_dependency: context.cluster.links(&scaled.name).is_dependency,
         health: context.findings.signals.health(&scaled.name),
         workload,

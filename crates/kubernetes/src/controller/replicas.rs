@@ -132,6 +132,11 @@ pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, replicas: Option<i64>, 
     } else if scaled.route().is_some() && wanted < current && inputs.workload.sets_deletion_cost {
         plan.writes.extend(deletion_costs(inputs, latest, current));
     }
+    if wanted == 0 && inputs.is_dependency {
+        // A dependant that wakes at this moment must not start against these pods.
+        let pods = inputs.pods.live().map(|pod| pod.uid.clone()).collect();
+        plan.remember(|progress, now| progress.removed = Some((pods, now)));
+    }
     plan.writes.push(Write::Replicas(wanted));
     plan.remember(move |progress, _| progress.settled_at = Some(wanted));
     // The replicas have changed although our wish has not.

@@ -6,7 +6,6 @@ use crate::cluster::Name;
 use crate::cluster::calls::{found, patch_params};
 use crate::cluster::errors::message;
 use crate::cluster::scaled::Scaled;
-use crate::startup::Startup;
 use kube::Api;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind, Patch};
 use policy::internal::Order;
@@ -56,7 +55,7 @@ pub(super) async fn take_orders(context: Arc<Context>, mut orders: mpsc::Receive
 /// Whether it has no pod, and nothing keeps the first one from starting.
 fn may_start(context: &Context, scaled: &Scaled) -> bool {
     let pods = context.cluster.pods_of(scaled);
-    pods.iter().all(|pod| pod.terminating) && !Startup::of(&context.cluster, scaled, &pods).is_held()
+    pods.iter().all(|pod| pod.terminating) && !context.startup(scaled, &pods).is_held()
 }
 
 async fn wake(context: &Context, scaled: &Scaled, wanted: u32) {

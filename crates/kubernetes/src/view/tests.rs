@@ -72,25 +72,17 @@ fn an_announcement_counts_until_the_api_says_otherwise() {
     }
 }
 
+/// Without announcements.
+fn inputs<'a>(scaled: &'a Scaled, pods: &'a [Arc<PodInfo>], probes: bool) -> Inputs<'a> {
+    let needs = Arc::default();
+    Inputs { scaled, pods, activators: &[], announced: &|_| None, trouble: None, paused: false, needs, probes }
+}
+
 #[test]
 fn a_pod_on_a_node_that_is_down_is_not_starting_but_activators_still_probe_it() {
     let conditions = json!([{"type": "Ready", "status": "False"}, {"type": "ContainersReady", "status": "True"}]);
     let pods = &[pod(&[status("10.0.0.1", "True"), json!({"status": {"conditions": conditions}})])];
-    let seen = [false, true].map(|probes| {
-        let scaled = &scaled();
-        let announced = &|_: &PodInfo| None;
-        let inputs = Inputs {
-            scaled,
-            pods,
-            activators: &[],
-            announced,
-            trouble: None,
-            paused: false,
-            needs: Arc::default(),
-            probes,
-        };
-        inputs.view(None, Moment::default()).pods.remove(0)
-    });
+    let seen = [false, true].map(|probes| inputs(&scaled(), pods, probes).view(None, Moment::default()).pods.remove(0));
     assert!(seen[0].is_leaving() && seen[1].is_starting());
     assert_eq!(seen[1].address.to_string(), "10.0.0.1:8012");
 }
@@ -132,18 +124,7 @@ fn a_pod_that_may_doze_is_counted_while_its_replacement_is_due() {
         let mut scaled = scaled();
         scaled.keeps_a_pod = keeps_a_pod;
         let last = steps.iter().fold(None, |previous, pods| {
-            let announced = &|_: &PodInfo| None;
-            let inputs = Inputs {
-                scaled: &scaled,
-                pods,
-                activators: &[],
-                announced,
-                trouble: None,
-                paused: false,
-                needs: Arc::default(),
-                probes,
-            };
-            Some(inputs.view(previous.as_ref(), Moment::default()))
+            Some(inputs(&scaled, pods, probes).view(previous.as_ref(), Moment::default()))
         });
         Vec::from_iter(last.unwrap().pods.iter().map(|pod| pod.state))
     };

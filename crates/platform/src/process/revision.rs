@@ -333,7 +333,6 @@ impl Revision {
 
     /// Records the start failure of a pod that last failed, or began to start, at `previous`. The revision has
     /// failed only if each of its pods has failed since then: one that has not is ready, or may be about to be.
-    /// The trouble's `since` is kept while the kind stays the same.
     fn fail(&mut self, failure: Failure, previous: Moment, now: Moment) {
         self.abandon_restart(&failure, now);
         let may_serve = |entry: &Entry| !entry.pod.is_leaving() && entry.failed_at.is_none_or(|at| at < previous);
@@ -341,17 +340,13 @@ impl Revision {
             return;
         }
         let Failure { kind, text } = failure;
-        let same = self.trouble.as_ref().filter(|trouble| trouble.kind == kind);
-        let since = same.map_or(now, |trouble| trouble.since);
-        self.trouble = Some(Trouble { kind, text: text.into(), since });
+        self.trouble = Some(trouble_after(self.trouble.as_ref(), kind, &text, now));
     }
 
     /// Returns the current view, and whether it changed.
     pub(super) fn refresh_view(&mut self, now: Moment) -> (&Arc<ServiceView>, bool) {
-        let with_needs = self.failure_with_needs.as_ref().map(|(kind, text)| {
-            let same = self.view.trouble.as_ref().filter(|known| known.kind == *kind);
-            Trouble { kind: *kind, text: text.as_str().into(), since: same.map_or(now, |known| known.since) }
-        });
+        let previous = self.view.trouble.as_ref();
+        let with_needs = self.failure_with_needs.as_ref().map(|(kind, text)| trouble_after(previous, *kind, text, now));
         // Whatever the autoscaler orders for a revision that is replaced or paused, it will not run.
         let may_run = self.takes_orders() || !self.pods.is_empty();
         let view = ServiceView {
@@ -377,6 +372,12 @@ impl Revision {
             entry.desired.send_if_modified(|current| std::mem::replace(current, current.advanced(desired)) != *current);
         }
     }
+}
+
+/// Its `since` is kept while the kind stays the same.
+fn trouble_after(previous: Option<&Trouble>, kind: TroubleKind, text: &str, now: Moment) -> Trouble {
+    let since = previous.filter(|previous| previous.kind == kind).map_or(now, |previous| previous.since);
+    Trouble { kind, text: text.into(), since }
 }
 
 impl Entry {

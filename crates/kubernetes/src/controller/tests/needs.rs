@@ -1,5 +1,6 @@
 //! A workload whose first pod waits for others.
 
+use super::simulation::{Simulation, deployment, scaled_service, service};
 use super::*;
 use policy::world::TroubleKind;
 
@@ -49,4 +50,26 @@ fn the_trial_of_a_template_wakes_the_dependencies_and_waits_for_them() {
     assert_eq!(model.object["status"]["keptAwake"], true);
     assert!(!has_scaled(&model));
     assert_eq!(model.with(|model| model.startup = Startup::default()).run(1).replicas, 1);
+}
+
+#[tokio::test]
+async fn a_dependency_that_has_just_been_scaled_to_zero_is_not_ready_although_its_pod_still_is() {
+    let mut simulation = Simulation::new(deployment(0), service());
+    simulation.create("web", scaled_service());
+    simulation.settle();
+    let context = simulation.context();
+    let spec = json!({"scaleTargetRef": {"name": "front"}, "needs": [{"name": "web", "ready": true}]});
+    let front = entry::<Scaled>("front", json!({"metadata": {}, "spec": spec}));
+    context.cluster.scaled.set(&front.name, Some((*front).clone()), |_, _| {});
+    assert!(!context.startup(&front, &[]).is_held());
+
+    simulation.order = (0, Activator);
+    for _ in 0..30 {
+        simulation.tick();
+        if simulation.deployment["spec"]["replicas"] == 0 {
+            break;
+        }
+    }
+    assert_eq!(simulation.serving().len(), 1);
+    assert_eq!(context.startup(&front, &[]).waiting_for.join(" "), "web");
 }

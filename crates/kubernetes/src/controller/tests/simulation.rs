@@ -111,7 +111,7 @@ impl Simulation {
         simulation
     }
 
-    fn context(&self) -> Arc<Context> {
+    pub(super) fn context(&self) -> Arc<Context> {
         self.webhook.context.clone()
     }
 
