@@ -107,10 +107,20 @@ impl Rig {
     fn restart(&mut self) {
         self.autoscaler = Autoscaler::new(Config { silence: Silence::Idle, ..Config::default() });
         self.record();
-        for (id, service) in &self.services {
+        let mut running = Vec::new();
+        for (id, service) in &mut self.services {
             self.autoscaler.set_signals(id, service.signals.clone().map(Arc::new), self.now);
+            if service.progress().has_started {
+                running.push(id.clone());
+            } else {
+                // An order that was still waiting for a dependency is lost.
+                service.order = None;
+            }
         }
         self.settle();
+        for id in running {
+            assert!(self.services[&id].wanted() > 0, "the restart stops {id}");
+        }
     }
 
     fn record(&mut self) {

@@ -40,7 +40,8 @@ impl Signals {
     pub(crate) fn demand(&mut self, situation: &Situation<'_>, now: Moment) -> Combined {
         let Situation { revision, current, by_requests, floor, needs } = *situation;
         let found_running = self.blind_until.is_none() && current > 0;
-        let blind = found_running && self.spec.requests != Requests::Never;
+        // A dependant that waits for a worker has no pod yet, so only its next report shows that it is waking.
+        let blind = found_running && (self.spec.requests != Requests::Never || needs.need != Need::None);
         let blind_until = *self.blind_until.get_or_insert(if blind { now + revision.scale.stable_window } else { now });
         let by_requests = by_requests.filter(|&pods| pods > 0 || now >= blind_until);
         let running = current.max(needs.kept.map_or(0, |pods| i32::try_from(pods).unwrap_or(i32::MAX)));
