@@ -107,12 +107,14 @@ async fn while_the_link_is_down_no_poke_is_lost_and_of_batches_the_newest_is_kep
     uplink.connected(true).await;
     for round in 0..3 {
         ingest.kill().await;
+        uplink.connected(false).await;
         for n in 0..200 {
             uplink.sink.send(batch(f64::from(n), &format!("r{n}"), true));
             uplink.sink.send(batch(f64::from(n), "r", false));
             uplink.sink.send(batch(f64::from(n), &format!("r{n}"), true));
+            // The client shares this thread. It must have taken all batches before the link is back.
+            tokio::task::yield_now().await;
         }
-        uplink.connected(false).await;
         ingest = Ingest::start(&address.to_string(), Limits::default()).await;
         let mut poked = Vec::new();
         let mut newest = Vec::new();
