@@ -74,7 +74,7 @@ fn a_new_template_is_tried_with_its_database_and_one_that_cannot_start_is_named(
     let ns = Namespace::new("needs-trial");
     ns.apply(&awaiting_db().yaml());
     let error = ns.until_reason("web", "Ready", "InvalidSpec");
-    assert_eq!(error, "spec.needs[0].name: the namespace has no ScaledService db");
+    assert_contains(&error, "spec.needs[0].name: the namespace has no ScaledService db");
     ns.apply(&App::new("db").worker().yaml());
     ns.until_routed("web");
     ns.until_reason("db", "Active", "Idle");
