@@ -177,7 +177,8 @@ async fn a_receiver_that_hangs_has_one_call_and_then_the_newest_stat() {
     let (program, app) = pushing(receiver.address, &[]).await;
     got(&seen, 1).await;
     seen.hangs.store(true, Ordering::SeqCst);
-    program.logged("no response within 2s").await;
+    // The sidecar and the receiver have the same timeout, so the error may be either's.
+    program.logged("stats cannot be pushed").await;
     let mut stream = send(program.main, GET).await;
     app.release();
     assert_ok(&mut stream).await;
